@@ -28,7 +28,7 @@ async function serveExpress(cache: Cache<string>, options: Partial<Options>): Pr
   app.use(
     ((_error, _request, response, _next) => void response.status(500).send('failed')) as express.ErrorRequestHandler,
   );
-  const server = app.listen(0, '127.0.0.1');
+  const server = app.listen(0, '127.0.0.1').unref();
   await new Promise((resolve) => server.once('listening', resolve));
   const { port } = server.address() as AddressInfo;
   return {
@@ -51,7 +51,14 @@ async function statuses(gets: readonly Get[], each: number): Promise<number[]> {
   return (await Promise.all(calls)).map(({ status }) => status);
 }
 
+/** Asserts that the number in a header is what remains of a minute that began after `startMs`. */
+function assertSecondsLeft(startMs: number, header: string, pattern: RegExp): void {
+  const seconds = Number(pattern.exec(header)?.[1]);
+  assert.ok(seconds <= 60 && seconds >= 60 - Math.ceil((Date.now() - startMs) / 1_000), header);
+}
+
 test('Express: two servers together allow exactly the limit, and the response says when to retry', async () => {
+  const startMs = Date.now();
   const caches = await pair<string>();
   const servers = await Promise.all(caches.map((cache) => serveExpress(cache, {})));
   const gets = servers.map(({ get }) => get);
@@ -61,9 +68,9 @@ test('Express: two servers together allow exactly the limit, and the response sa
     [5, 15],
   );
   const { headers } = await gets[0]!();
-  assert.match(headers.get('ratelimit')!, /^"5-in-1min"; r=0; t=(60|59)$/);
+  assertSecondsLeft(startMs, headers.get('ratelimit')!, /^"5-in-1min"; r=0; t=(\d+)$/);
   assert.match(headers.get('ratelimit-policy')!, /^"5-in-1min"; q=5; w=60; pk=:.+:$/);
-  assert.match(headers.get('retry-after')!, /^(60|59)$/);
+  assertSecondsLeft(startMs, headers.get('retry-after')!, /^(\d+)$/);
   // Other clients behind the proxy have their own limits. All IPv6 clients of a network share one.
   assert.equal((await gets[0]!('/', from('192.0.2.1'))).status, 200);
   for (let i = 0; i < 6; i++)
@@ -117,6 +124,7 @@ async function serveFastify(cache: Cache<string>, options: RateLimitPluginOption
 }
 
 test('Fastify: two servers together allow exactly the limit, with the header fields of the current draft', async () => {
+  const startMs = Date.now();
   const caches = await pair<string>();
   const servers = await Promise.all(caches.map((cache) => serveFastify(cache)));
   const calls = Array.from({ length: 10 }, () => servers.map((server) => server.inject('/'))).flat();
@@ -127,8 +135,8 @@ test('Fastify: two servers together allow exactly the limit, with the header fie
   );
   const { headers } = await servers[1]!.inject('/');
   assert.equal(headers['ratelimit-policy'], '"default";q=5');
-  assert.match(String(headers.ratelimit), /^"default";r=0;t=(60|59)$/);
-  assert.match(String(headers['retry-after']), /^(60|59)$/);
+  assertSecondsLeft(startMs, String(headers.ratelimit), /^"default";r=0;t=(\d+)$/);
+  assertSecondsLeft(startMs, String(headers['retry-after']), /^(\d+)$/);
   assert.equal(headers['x-ratelimit-limit'], undefined);
   // A route with its own limit, and another client.
   const login = async (headers: Record<string, string> = {}) =>
