@@ -33,7 +33,7 @@ async function chaos(platform, first, { seed, rounds }) {
 }
 
 /** Rolling and blue-green deployments of one to three instances, beside a thread that keeps one core busy. */
-async function deployments(platform, first, { rounds }) {
+async function deployments(platform, first, { rounds, untimed }) {
   const busy = new Worker('for (;;);', { eval: true });
   const logged = platform.log.length;
   let running = [first];
@@ -55,7 +55,8 @@ async function deployments(platform, first, { rounds }) {
   } finally {
     await busy.terminate();
   }
-  return () => assert.equal(platform.log.length, logged, 'the instances have logged warnings');
+  const counts = (line) => !(untimed && line.includes('a slow request'));
+  return () => assert.equal(platform.log.slice(logged).filter(counts).length, 0, 'the instances have logged warnings');
 }
 
 export const longScenarios = { chaos, deployments };

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ByteReader, ByteWriter, type Logger, silentLogger } from '@dcache/base';
-import { DcacheError, type ErrorCode } from '@dcache/protocol';
+import { DcacheError, type ErrorCode, NotAppendedError } from '@dcache/protocol';
 import { ConfChangeType, type ConfState, type MembershipChange, type RaftStatus } from '@dcache/raft';
 import type { Member } from '@dcache/serf';
 import { Directory, readIdentity, writeIdentity } from '@dcache/state';
@@ -323,6 +323,9 @@ test('a change that a new leader cannot make yet is a warning only if that lasts
     ...silentLogger,
     warn: (_, text) => void warnings.push(text),
   });
+  made.clock.pass(200);
+  made.log.under.shift()!.reject(new NotAppendedError('leadership is being handed to another node'));
+  await turn();
   await failing(made, 'busy', 800);
   assert.deepEqual(warnings, []);
   await failing(made, 'busy', 2_000);
