@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { freePort } from './free-port.mjs';
@@ -29,7 +30,7 @@ class Instance {
   constructor(args, port, log) {
     this.#port = port;
     this.#child = spawn(process.execPath, args, { env, detached: true, stdio: ['ignore', 'ignore', 'pipe'] });
-    this.#child.stderr.on('data', (text) => log.push(`${new Date().toISOString()} ${port} ${text}`));
+    createInterface(this.#child.stderr).on('line', (line) => log.push(`${new Date().toISOString()} ${port} ${line}\n`));
     this.exitCode = once(this.#child, 'exit').then(([code]) => code);
   }
 

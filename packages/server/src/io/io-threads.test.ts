@@ -9,6 +9,7 @@ import type { Worker } from 'node:worker_threads';
 import { SeededRandom, systemClock } from '@dcache/base';
 import { until } from '@dcache/testing';
 import { command, noThreads, portOf, started, Wire } from '#test/thread-node.js';
+import { firstRevisionOf } from '../log/cluster-id.js';
 import { Server } from '../node/server.js';
 import { RequestMetrics } from '../observe/metrics-requests.js';
 import { IoThreads } from './io-threads.js';
@@ -161,7 +162,12 @@ function testThreads(): void {
         [plain, server].map(async (node) => {
           const answer = await fetch(`http://127.0.0.1:${portOf(node)}${path}`, init);
           const headers = Object.fromEntries([...answer.headers].filter(([name]) => !ownHeaders.has(name)));
-          return { status: answer.status, headers, hasTag: answer.headers.has('etag'), text: await answer.text() };
+          const body = await answer.text();
+          // Each cluster begins at its own revision.
+          const first = firstRevisionOf(node.status().cluster!);
+          const text = body.replace(/(?<=revision\D+)\d+/g, (revision) => String(Number(revision) - first));
+          headers['content-length'] &&= String(Number(headers['content-length']) + text.length - body.length);
+          return { status: answer.status, headers, hasTag: answer.headers.has('etag'), text };
         }),
       );
       assert.deepEqual(answers[1], answers[0], `${init?.method ?? 'GET'} ${path}`);
