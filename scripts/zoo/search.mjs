@@ -1,8 +1,8 @@
 // Searches for one bug in a process of its own, which the bug may block or end:
-// `search.mjs FILE core|driver|long|pipelines|stalls|calm|elections|usurpers|rebels|flickers|backups|leaves FROM COUNT`
+// `search.mjs FILE core|driver|long|pipelines|stalls|calm|elections|usurpers|rebels|flickers|backups|leaves FROM COUNT [EPISODE]`
 import { pathToFileURL } from 'node:url';
 
-const [file, simulation, from, count] = process.argv.slice(2);
+const [file, simulation, from, count, episode] = process.argv.slice(2);
 const { pipelineRuns, simulate, simulateDriver, simulateFailover, simulateLeaves, stallRuns } = await import(
   pathToFileURL(file).href
 );
@@ -28,6 +28,7 @@ const runs = {
   usurpers,
   rebels,
   flickers,
+  backups: episode ? { episode } : {},
 };
 
 /** Resolves when the parent process has received the message. */

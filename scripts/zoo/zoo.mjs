@@ -102,9 +102,9 @@ async function bundle(outfile, { file, edits, also } = {}) {
 }
 
 /** Runs seeds from `from` on. Resolves with the first failure, or undefined. */
-function search(file, simulation, from, seeds) {
+function search(file, { simulation, episode = '' }, from, seeds) {
   return new Promise((resolve) => {
-    const child = fork(join(packages, '..', 'scripts', 'zoo', 'search.mjs'), [file, simulation, from, seeds], {
+    const child = fork(join(packages, '..', 'scripts', 'zoo', 'search.mjs'), [file, simulation, from, seeds, episode], {
       execArgv: ['--max-old-space-size=1024'],
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
     });
@@ -157,14 +157,13 @@ async function hunt(bug, { seeds }, folder) {
   const file = join(folder, `${bug.name}.mjs`);
   await bundle(file, bug);
   for (let from = 1; from <= seeds; ) {
-    const found = await search(file, bug.simulation, from, seeds - from + 1);
+    const found = await search(file, bug, from, seeds - from + 1);
     if (found === undefined) return undefined;
     from = found.seed + 1;
     // A failure counts only if it happens again in a new process. Otherwise the simulation did not cause it.
-    const isAgain = (await search(file, bug.simulation, found.seed, 1)) !== undefined;
+    const isAgain = (await search(file, bug, found.seed, 1)) !== undefined;
     if (!isAgain) console.error(`${bug.name}: seed ${found.seed} failed only once: ${found.message}`);
-    const isBadAnyway =
-      isAgain && (await search(join(folder, 'none.mjs'), bug.simulation, found.seed, 1)) !== undefined;
+    const isBadAnyway = isAgain && (await search(join(folder, 'none.mjs'), bug, found.seed, 1)) !== undefined;
     if (isBadAnyway) console.error(`seed ${found.seed} of the ${bug.simulation} simulation fails without any bug`);
     if (isAgain && !isBadAnyway) return found;
     process.exitCode = 1;
