@@ -30,6 +30,7 @@ function target(
   nowMs: number,
   fail: (command: Command, at: number) => string | undefined = () => undefined,
   maxBytes: number = 100 * mebibyte,
+  delayMs = 0,
 ) {
   const machine = new CacheStateMachine({ maxBytes });
   const sent: Command[] = [];
@@ -37,7 +38,7 @@ function target(
     sent.push(command);
     const fault = fail(command, sent.length);
     // Simulates a lost response: the command is applied, but the sender gets no reply.
-    const reply = machine.apply({ data: encodeLogEntry({ stampMs: nowMs, commands: [command] }) })[0]!;
+    const reply = machine.apply({ data: encodeLogEntry({ stampMs: nowMs + delayMs, commands: [command] }) })[0]!;
     if (fault) throw new DcacheError(fault as 'unknown-outcome', fault);
     return reply;
   };
@@ -75,6 +76,18 @@ test('a file is restored however it was split, with expiry times, flags and larg
     assert.equal(brief?.flags, 7);
     assert.equal(machine.read(utf8('large'))?.value.length, 300_000);
   }
+});
+
+test('values keep their expiry time if their write is late or repeated, and replace no existing key', async () => {
+  const saved = { value: utf8('saved'), expiresAtMs: 5_000 };
+  const many = Object.fromEntries(Array.from({ length: 3_000 }, (_, at) => [`key-${at}`, saved]));
+  const { machine, restore } = target(2_000, (_, at) => (at % 2 === 0 ? 'unknown-outcome' : undefined), undefined, 700);
+  machine.store.set(utf8('key-0'), utf8('newer'), { revision: 1 });
+  const result = await restore.run(read(file({ ...many, due: { ...saved, expiresAtMs: 2_500 } })), false);
+  assert.deepEqual(result, { restored: 3_000, expired: 0, skipped: 1, evicted: 0 });
+  assert.equal(machine.read(utf8('key-1'))?.expiresAtMs, 5_000);
+  assert.equal(machine.read(utf8('key-0'))?.expiresAtMs, 0);
+  assert.equal(machine.read(utf8('due')), undefined);
 });
 
 test('entries that have expired since the snapshot are not restored', async () => {

@@ -6,7 +6,9 @@ import {
   checkReply,
   DcacheError,
   type EntryWrite,
+  ExpiryType,
   hasTypePrefix,
+  ifAbsent,
   isLibrariesKey,
   librariesKey,
   maxLimits,
@@ -15,6 +17,8 @@ import {
   ReplyType,
   RespError,
   type StampedCommand,
+  type UpdateCommand,
+  UpdateType,
   WriteSequence,
   withSession,
 } from '@dcache/protocol/commands';
@@ -29,13 +33,17 @@ export interface RestoreTarget {
   readonly clock: Clock;
   /** Log time. */
   readonly nowMs: () => number;
+  /** True for an engine, whose clock may differ. It gets the remaining time of each entry, instead of its expiry time. */
+  readonly hasOwnClock?: boolean;
   /** Longer values are skipped, because no server accepts them. */
   readonly maxValueBytes: number;
   /** Returns this node's store, after it has applied every acknowledged write. */
   readonly settled: () => Promise<Pick<Store, 'get' | 'has' | 'stats'>>;
 }
 
-/** Bytes of one `load` command. It is smaller than a batch, so that writes of clients fit beside it. */
+type SavedValue = Pick<EntryWrite, 'key' | 'value' | 'flags'> & Pick<ScanEntry, 'expiresAtMs'>;
+
+/** Bytes of one command. It is smaller than a batch, so that writes of clients fit beside it. */
 const batchBytes = 512 * 1024;
 const batchEntries = 1_024;
 /** How long a batch is retried while there is no leader, in milliseconds. */
@@ -47,7 +55,7 @@ const sessionTtlMs = 300_000;
 
 /**
  * Writes the entries of a snapshot into the cluster through the log. They are written in bounded batches, so that
- * clients are served meanwhile. `load` writes only missing keys, so concurrent writes of clients win. All batches use
+ * clients are served meanwhile. Only missing keys are written, so concurrent writes of clients win. All batches use
  * one session, so that each is applied once, even if the leader changes.
  *
  * Entries keep their expiry time, and expired ones are skipped. They get new revisions, because a revision is the
@@ -71,10 +79,10 @@ export class SnapshotRestore {
     if (replace) await this.#write({ type: CommandType.clear });
     let expired = 0;
     let restored = 0;
-    let batch: EntryWrite[] = [];
+    let batch: SavedValue[] = [];
     let bytes = 0;
     const flush = async (): Promise<void> => {
-      const count = (await this.#write({ type: CommandType.load, entries: batch })).count ?? 0;
+      const count = await this.#restoreValues(batch);
       restored += count;
       skipped += batch.length - count;
       batch = [];
@@ -83,7 +91,6 @@ export class SnapshotRestore {
     for (const page of pages(saved)) {
       for (const entry of page) {
         const { key, expiresAtMs, flags, valueBytes } = entry;
-        const ttlMs = expiresAtMs === 0 ? 0 : expiresAtMs - nowMs();
         if (hasExpired(expiresAtMs, nowMs())) expired++;
         else if (!this.#isAccepted(entry)) skipped++;
         else if (collectionTypeOf(flags) !== undefined) {
@@ -93,7 +100,7 @@ export class SnapshotRestore {
           else skipped++;
         } else {
           if (bytes + valueBytes > batchBytes && batch.length > 0) await flush();
-          batch.push({ key, value: saved.get(key)!.value, ttlMs, flags });
+          batch.push({ key, value: saved.get(key)!.value, expiresAtMs, flags });
           bytes += key.length + valueBytes;
           if (batch.length === batchEntries) await flush();
         }
@@ -107,6 +114,26 @@ export class SnapshotRestore {
     });
     const evicted = Math.min(restored, await this.#countMissing(saved, evictions));
     return { restored: restored - evicted, expired, skipped, evicted };
+  }
+
+  /** Returns the number of written values. */
+  async #restoreValues(values: readonly SavedValue[]): Promise<number> {
+    const { nowMs, hasOwnClock } = this.#target;
+    const entries: EntryWrite[] = [];
+    const writes: UpdateCommand[] = [];
+    for (const { key, value, flags, expiresAtMs } of values) {
+      if (expiresAtMs === 0) entries.push({ key, value, flags, ttlMs: 0 });
+      else if (hasOwnClock) entries.push({ key, value, flags, ttlMs: Math.max(1, expiresAtMs - nowMs()) });
+      else {
+        // A TTL in `load` would begin when the leader takes the command, which can be a minute later.
+        const update = { type: UpdateType.replace, value, flags, expiry: { type: ExpiryType.at, ms: expiresAtMs } };
+        writes.push({ type: CommandType.update, key, update, condition: ifAbsent });
+      }
+    }
+    const loaded = entries.length === 0 ? 0 : ((await this.#write({ type: CommandType.load, entries })).count ?? 0);
+    if (writes.length === 0) return loaded;
+    const { results = [] } = await this.#write({ type: CommandType.transaction, checks: [], writes });
+    return loaded + results.filter(({ type }) => type === ReplyType.ok).length;
   }
 
   /** Returns false if the collection is left out for a reason that the result names: it exists, or does not fit. */

@@ -65,6 +65,7 @@ export class EngineRestore {
       clock,
       maxValueBytes,
       nowMs: () => clock.wallMs(),
+      hasOwnClock: true,
       // The engine does not report which keys it has evicted.
       settled: async () => ({ has: () => true, get: () => undefined, stats: () => new Store().stats() }),
     }).run(this.#saved, false);
