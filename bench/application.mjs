@@ -33,7 +33,7 @@ if (unknown !== undefined) {
 }
 const packages = installPacked('application', { 'package.json': '{ "private": true }' }, [
   'bullmq@6',
-  'ioredis@5',
+  'ioredis@6',
   'pg@8',
 ]);
 if (isInstallOnly) process.exit();

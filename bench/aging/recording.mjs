@@ -45,7 +45,7 @@ export async function record({ Queue, Worker, Redis }, port, jobs) {
     client.pipe(server).pipe(client);
   });
   await once(proxy.listen(0, '127.0.0.1'), 'listening');
-  const connection = new Redis(proxy.address().port, '127.0.0.1', { maxRetriesPerRequest: null });
+  const connection = new Redis(proxy.address().port, '127.0.0.1', { maxRetriesPerRequest: null, protocol: 2 });
   const queue = new Queue('q', { connection, defaultJobOptions: { removeOnComplete: true } });
   const take = (names) => seen.splice(0).filter((call) => names.test(nameOf(call)));
   const add = async (count) => {

@@ -11,7 +11,7 @@ export const ownLib = fileURLToPath(new URL('../../lib', import.meta.url));
 
 /** Installs BullMQ and ioredis into a temporary directory, and returns its path. */
 export function installClients() {
-  return installPacked('aging', { 'package.json': '{ "private": true }' }, ['bullmq@6', 'ioredis@5']);
+  return installPacked('aging', { 'package.json': '{ "private": true }' }, ['bullmq@6', 'ioredis@6']);
 }
 
 /** Loads BullMQ and ioredis from a folder that has them. Without one, it installs them into a temporary folder. */

@@ -8,9 +8,9 @@ import { buildSync } from 'esbuild';
 import { freePortFiles, installPacked, isInstallOnly, run } from './packed.mjs';
 
 const packages = [
-  ...['bullmq@6', 'ioredis@5', 'redis@5', 'connect-redis@9', 'express@5', 'express-session@1'],
+  ...['bullmq@6', 'ioredis@6', 'redis@5', 'connect-redis@9', 'express@5', 'express-session@1'],
   ...['socket.io@4', 'socket.io-client@4', '@socket.io/redis-adapter@8', '@sinonjs/fake-timers@14'],
-  ...['ioredis6@npm:ioredis@6', 'redis4@npm:redis@4', 'redis6@npm:redis@6', 'keyv@5', '@keyv/redis@5'],
+  ...['ioredis5@npm:ioredis@5', 'redis4@npm:redis@4', 'redis6@npm:redis@6', 'keyv@5', '@keyv/redis@5'],
 ];
 const textOf = (path) => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8');
 const files = {

@@ -9,6 +9,7 @@ import { freePortFiles, installPacked, isInstallOnly, run } from './packed.mjs';
 
 forceIoThreads();
 
+// This suite covers the previous major versions of ioredis and node-redis, which several of these libraries require.
 const packages = [
   ...['async-cache-dedupe@3', 'bee-queue@2', 'bottleneck@2', 'bull@4', 'bullmq@6', 'ioredis@5', 'redis-semaphore@5'],
   ...['rolling-rate-limiter@0.4', 'redis@4', 'redis-om@0.4', 'apicache@1', 'express@4', 'redis3@npm:redis@3'],

@@ -23,7 +23,7 @@ const packages = [
     'jest@30',
     'vitest@4',
     'mocha@11',
-    'ioredis@5',
+    'ioredis@6',
   ],
   ...[
     '@nestjs/common@11',

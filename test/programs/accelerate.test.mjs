@@ -9,8 +9,8 @@ import { RedisStore } from 'connect-redis';
 import { embedRedis } from 'dcache/embedded';
 import express from 'express';
 import session from 'express-session';
-import { Redis as Ioredis5 } from 'ioredis';
-import { Redis as Ioredis6 } from 'ioredis6';
+import { Redis as Ioredis6 } from 'ioredis';
+import { Redis as Ioredis5 } from 'ioredis5';
 import Keyv from 'keyv';
 import * as nodeRedis5 from 'redis';
 import * as nodeRedis4 from 'redis4';
@@ -135,7 +135,7 @@ for (const [version, library, options] of [
   });
 
 test('BullMQ runs jobs on accelerated clients', async (t) => {
-  const connection = redis.accelerate(new Ioredis5(redis.url, { maxRetriesPerRequest: null }));
+  const connection = redis.accelerate(new Ioredis6(redis.url, { maxRetriesPerRequest: null }));
   const queue = new Queue('sums', { connection });
   const worker = new Worker('sums', async ({ data }) => data.a + data.b, { connection });
   t.after(async () => {
@@ -177,7 +177,7 @@ test('Keyv reads through an accelerated client', async (t) => {
 
 test('fake timers neither stop the reads nor keep a key alive', async (t) => {
   const other = await embedRedis({ logger, drainMs: 0 });
-  const late = new Ioredis5(other.url);
+  const late = new Ioredis6(other.url);
   t.after(() => late.quit().then(() => other.stop()));
   await late.set('brief', 'value', 'PX', 500);
   const clock = FakeTimers.install({ toFake: ['Date', 'performance', 'hrtime', 'setTimeout', 'setImmediate'] });

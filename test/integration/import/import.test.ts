@@ -252,7 +252,7 @@ describe('an import', { skip: noRedis }, () => {
     const importer = start(t, engine.url, '--follow');
     await importer.says(/all keys are copied/);
     await ours.pipeline().set('changed', '2').del('deleted').set('new', '1').expire('later', 900).exec();
-    await theirs.pipeline().client('KILL', 'TYPE', 'replica').set('next', '1').exec();
+    await theirs.pipeline().client('KILL', 'TYPE', 'REPLICA').set('next', '1').exec();
     await has('next', '1');
     assert.match(await theirs.info('stats'), /sync_full:1\r\nsync_partial_ok:1/);
     const text = await ends(importer, 7, 'SIGTERM');

@@ -13,7 +13,7 @@ async function start(t: TestContext, options: EmbeddedOptions = {}) {
   const logger = { ...silentLogger, warn };
   const redis = await embedRedis({ logger, drainMs: 0, ...options });
   const clients: Redis[] = [];
-  const connect = (more: RedisOptions = {}, url = redis.url): Redis => {
+  const connect = (more: Omit<RedisOptions, 'replyMapping'> = {}, url = redis.url): Redis => {
     const client = new Redis(url, more).on('error', () => {});
     clients.push(client);
     return client;
@@ -161,7 +161,7 @@ test('reads go on after a broken connection, end with the node, and let timers r
   await getsLocal(client);
   const waiting = [client.blpop('queue', 0), client.get('key')];
   await eventually('it waits', async () => /flags=b/.test(String(await plain.client('LIST'))));
-  await plain.client('KILL', 'TYPE', 'normal', 'SKIPME', 'yes');
+  await plain.call('CLIENT', 'KILL', 'TYPE', 'normal', 'SKIPME', 'yes');
   await plain.set('key', 'value');
   await plain.rpush('queue', 'job');
   assert.deepEqual(await Promise.all(waiting), [['queue', 'job'], 'value']);
