@@ -61,12 +61,19 @@ describe('a cluster whose clients tell each other something', () => {
       let received = '';
       subscriber.on('data', (text) => (received += text)).write('SUBSCRIBE first\r\n');
       await once(subscriber, 'data');
+      // The reply to PING shows that a thread has read its input. I/O threads read independently, so each must answer, and a second
+      // round shows that the main thread has what they read. The kernel gives each connection a random thread.
+      const threads = Number(process.env['DCACHE_IO_THREADS'] ?? 0);
+      const probes = threads === 0 ? [publisher] : Array.from({ length: 10 * threads }, () => publisher.duplicate());
+      subscribers.push(...probes.filter((probe) => probe !== publisher));
+      const ping = () => Promise.all(probes.map((probe) => probe.ping()));
       for (let round = 0; round < 30; round++) {
-        // The second command arrives while the first one waits for the leader. The reply to PING shows that the node has read it.
+        // The second command arrives while the first one waits for the leader.
         for (const name of ['a', 'b']) {
           subscriber.write(`SUBSCRIBE ${name}${at}:${round}\r\n`);
-          await publisher.ping();
+          await ping();
         }
+        if (threads > 0) await ping();
         await publisher.publish(`b${at}:${round}`, `joined ${round}.`);
         await eventually('the message arrives', () => received.includes(`joined ${round}.`));
       }
