@@ -23,17 +23,27 @@ export class HostFacts {
     this.isNetworkProven = isNetworkProven;
   }
 
-  /** For the next record. Gossip alone proves no network, because the port for replication may be blocked. */
+  /** Looks for a member on another host. Gossip alone proves no network, because the port for replication may be blocked. */
+  checkNetwork(): void {
+    const { serf } = this.#localNode;
+    const { voters = [], learners = [] } = this.#group.status()?.confState ?? {};
+    for (const { tags, address } of serf.members()) {
+      const id = Number(tags.get(memberTags.raftId));
+      // A command in the same container also joins on a platform without a network.
+      if (voters.includes(id) || learners.includes(id)) this.isNetworkProven ||= address !== serf.localMember().address;
+    }
+  }
+
+  /** For the next record. */
   describe(): WriterHosts {
+    this.checkNetwork();
     const { serf, discovery, diskKind, openLog } = this.#localNode;
     const { voters = [], learners = [] } = this.#group.status()?.confState ?? {};
     const disks: Record<string, DiskKind> = diskKind ? { [openLog.raftId]: diskKind } : {};
-    for (const { tags, address } of serf.members()) {
+    for (const { tags } of serf.members()) {
       const id = Number(tags.get(memberTags.raftId));
       const kind = tags.get(memberTags.disk);
       if (voters.includes(id) && (kind === 'directory' || kind === 'volume')) disks[id] = kind;
-      // A command in the same container also joins on a platform without a network.
-      if (voters.includes(id) || learners.includes(id)) this.isNetworkProven ||= address !== serf.localMember().address;
     }
     const hasOthers = voters.length + learners.length > 1;
     return { hasNetwork: discovery !== undefined && (this.isNetworkProven || hasOthers), disks };

@@ -25,6 +25,11 @@ for (const episode of [...Object.keys(withDiscovery), 'replaced while frozen', '
     }
   });
 
+for (const [seed, sentence] of [[113, 'a member that joins and leaves between two polls proves the network']] as const)
+  test(sentence, async () => {
+    assert.equal((await simulateFailover({ seed })).violation, undefined);
+  });
+
 test('a seed gives the same history again', async () => {
   assert.equal((await simulateFailover({ seed: 2 })).digest, (await simulateFailover({ seed: 2 })).digest);
 });
