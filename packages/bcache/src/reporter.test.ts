@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { createServer } from 'node:net';
-import { type TestContext, test } from 'node:test';
+import { afterEach, type TestContext, test } from 'node:test';
 import { freePort, until } from '@dcache/testing';
 import { type Cache, createCache } from './cache.js';
 import { joinFault } from './net/join-fault.js';
@@ -21,7 +21,15 @@ function warningsOf(context: TestContext): Warning[] {
   return warnings;
 }
 
-const start = (options: CacheOptions): Promise<Cache<unknown>> => createCache({ listen: '127.0.0.1:0', ...options });
+const started: Cache<unknown>[] = [];
+// An open cache of a failed test would keep the process running.
+afterEach(() => Promise.all(started.splice(0).map((cache) => cache.close())));
+
+async function start(options: CacheOptions): Promise<Cache<unknown>> {
+  const cache = await createCache({ listen: '127.0.0.1:0', ...options });
+  started.push(cache);
+  return cache;
+}
 
 test('a node that finds no peer warns once, with each address and its reason, and reports when it finds another node', {
   timeout: 60_000,
