@@ -55,6 +55,33 @@ test('a voter that was replaced during a pause serves no command from its outdat
   assert.match((await Promise.all(replies)).join(), /^10,11$/);
 });
 
+for (const count of [1, 2, 3])
+  test(`a script that outlasts the writer's lease runs once, in a cluster of ${count}`, async (t) => {
+    const options = {
+      backup: newBackup(),
+      discovery: 'backup',
+      secret: 's'.repeat(16),
+      advertise: '127.0.0.1',
+    } as const;
+    const all: Application[] = [];
+    while (all.length < count) {
+      all.push(new Application(t, { ...options, backupTakeoverMs: 3_000, scriptTimeoutMs: 60_000 }));
+      await all.at(-1)!.ready();
+    }
+    const client = new Redis(await all.at(-1)!.ready(), { retryStrategy: () => null });
+    t.after(() => client.disconnect());
+    const script = "for i = 1, tonumber(ARGV[1]) do end return redis.call('INCR', KEYS[1])";
+    // The loop grows until it takes longer than the lease on this machine.
+    for (let run = 1, rounds = 1e7, tookMs = 0; tookMs < 3_000; run++) {
+      await client.set('expiring', 1, 'PX', 1_000);
+      const startMs = performance.now();
+      assert.equal(await client.eval(script, 1, 'n', rounds), run);
+      tookMs = performance.now() - startMs;
+      rounds = Math.round(rounds * Math.min(10, 4_000 / tookMs));
+    }
+    for (const { output } of all) assert.doesNotMatch(output, /restored the state/);
+  });
+
 test('after three applications have crashed, any two of their disks start again', async (t) => {
   const peers = await Promise.all([1, 2, 3].map(async () => `127.0.0.1:${await freePort()}`));
   const options = peers.map((listen) => ({ listen, peers, expect: 3, dataDir: newDirectory() }));

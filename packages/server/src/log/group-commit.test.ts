@@ -330,3 +330,28 @@ test('a node that has lost its leadership computes nothing, and waits for none o
   commit.led();
   await refused;
 });
+
+for (const isConfirmed of [true, false])
+  test(`no entry passes a computed write that waits for a confirmation, which ${isConfirmed ? 'comes' : 'fails'}`, async () => {
+    const [log, clock] = [new FakeLog(), new HandClock()];
+    let end = (): void => {};
+    const confirmations = [
+      new Promise<void>((resolve, reject) => {
+        end = isConfirmed ? resolve : () => reject(new NotAppendedError('the term has ended'));
+      }),
+    ];
+    const commit = new GroupCommit(log.propose, new LogTime(clock), 1e6, { clock, confirm: () => confirmations.pop() });
+    const computed: SetCommand[] = [];
+    const compute = (key: string) => commit.appendComputed(() => computed[computed.push(set(key)) - 1]);
+    const first = Promise.allSettled([compute('long'), compute('next'), commit.append(set('a'))]);
+    await turn();
+    const later = [commit.appendTime(), commit.append(set('b'))];
+    await turn();
+    assert.deepEqual([log.entries.length, computed.length], [0, 1]);
+    computed[0]!.value.fill(9);
+    end();
+    const [[long]] = await Promise.all([first, ...later]);
+    assert.equal(long.status, isConfirmed ? 'fulfilled' : 'rejected');
+    assert.deepEqual(log.entries.flatMap(keysOf), [...(isConfirmed ? ['long'] : []), 'a', 'b', 'next']);
+    assert.deepEqual([computed.length, (log.entries[0]!.commands[0] as SetCommand).value[0]], [2, 0]);
+  });
