@@ -98,11 +98,12 @@ test('a client without the password reads nothing, and one that tracks its keys 
   const { redis, connect, client, plain } = await start(t, { secret: 'the-secret-of-the-application' });
   await plain.set('key', 'value');
   await getsLocal(client);
-  const stranger = redis.accelerate(connect({ enableReadyCheck: false }, `redis://127.0.0.1:${redis.port}`));
+  // With RESP3, ioredis does not connect without the password, and gives invalidations no message event.
+  const stranger = redis.accelerate(connect({ enableReadyCheck: false, protocol: 2 }, `redis://127.0.0.1:${redis.port}`));
   for (let tries = 0; tries < 3; tries++) await assert.rejects(stranger.get('key'), /NOAUTH/);
   await stranger.auth(redis.password!);
   await getsLocal(stranger);
-  const listener = connect();
+  const listener = connect({ protocol: 2 });
   const told: unknown[] = [];
   await client.client('TRACKING', 'ON', 'REDIRECT', await listener.client('ID'));
   await listener.on('message', (_, keys) => told.push(keys)).subscribe('__redis__:invalidate');
