@@ -13,7 +13,7 @@ docker container prune -f > /dev/null
 docker image prune -f > /dev/null
 docker image inspect base > /dev/null 2>&1 || docker import base.tar base
 docker build -q -t node:24-slim stand-in
-# Each page of a process can take one of the 65,530 mappings that the host allows. Swap keeps npm and the compiler below that.
+# Each page of a process can take one of the 65,530 mappings that the host allows. Swap keeps npm below that.
 [ -e /swap ] || { fallocate -l 2G /swap && chmod 600 /swap && mkswap /swap; }
 swapon /swap
 export BUILD_FLAGS='--memory 200m --memory-swap -1'
@@ -62,16 +62,25 @@ export async function runInGuest(work, args, buildsImages) {
   return Number(status);
 }
 
-/** The stand-in for the base image has all packages of both builds in npm's cache. */
+/**
+ * The stand-in for the base image has all packages of both builds in npm's cache. It also has the output of the compiler, which
+ * takes half an hour in the guest. There, the compiler only finds that it is up to date.
+ */
 function prepareStandIn(work, share) {
   const home = join(work, 'home');
   const registry = run('npm', ['config', 'get', 'registry'], work).trim();
   writeFiles(home, { '.npmrc': `offline=true\naudit=false\nupdate-notifier=false\nregistry=${registry}\n` });
+  writeFiles(share, { 'stand-in/Dockerfile': 'FROM base\nADD home.tar /root/\nADD compiled.tar /src/\n' });
   for (const name of ['source', 'shop']) {
     run('npm', ['ci', '--ignore-scripts', '--no-audit', '--cache', join(home, '.npm')], join(share, name));
+    if (name === 'source') precompile(join(share, name));
     rmSync(join(share, name, 'node_modules'), { recursive: true });
   }
-  // The variable makes the compiler, which is written in Go, collect its garbage early.
-  writeFiles(share, { 'stand-in/Dockerfile': 'FROM base\nENV GOMEMLIMIT=200MiB\nADD home.tar /root/\n' });
   run('tar', ['-C', home, '-cf', 'stand-in/home.tar', '.'], share);
+}
+
+function precompile(source) {
+  const [compile] = /npx tsc -b[\w /.]+/.exec(readFileSync(join(source, 'Dockerfile'), 'utf8'));
+  const pack = 'tar --remove-files -cf ../stand-in/compiled.tar packages/*/dist packages/*/test/dist';
+  run('sh', ['-c', `${compile} && ${pack}`], source);
 }

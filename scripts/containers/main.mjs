@@ -1,7 +1,8 @@
 // Builds both images from their Dockerfiles, and tests them under enforced memory limits: docs/development/testing.md.
-// Usage: npm run test:containers -- [--guest] [--keep DIRECTORY] [STEP...]
+// Usage: npm run test:containers -- [--guest] [--keep DIRECTORY] [--image NAME] [STEP...]
 //   --guest   uses a guest even if there is a Docker engine
 //   --keep    keeps the guest and its images in DIRECTORY, so that a later run can leave out the step `build`
+//   --image   application or server. Default: both
 //   steps     arm64, build, volumes, compose, memory. Default: all
 import { spawnSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
@@ -15,11 +16,13 @@ import { runInGuest } from './guest.mjs';
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const allSteps = ['arm64', 'build', 'volumes', 'compose', 'memory'];
 const { values, positionals } = parseArgs({
-  options: { guest: { type: 'boolean' }, keep: { type: 'string' } },
+  options: { guest: { type: 'boolean' }, keep: { type: 'string' }, image: { type: 'string' } },
   allowPositionals: true,
 });
 const steps = positionals.length > 0 ? positionals : allSteps;
 if (!steps.every((step) => allSteps.includes(step))) throw new TypeError(`the steps are ${allSteps.join(', ')}`);
+const images = ['application', 'server'].filter((name) => name === (values.image ?? name));
+if (images.length === 0) throw new TypeError('--image takes application or server');
 const work = resolve(values.keep ?? mkdtempSync(join(tmpdir(), 'dcache-containers-')));
 if (!values.keep) process.once('exit', () => rmSync(work, { recursive: true, force: true }));
 const source = join(work, 'share/source');
@@ -60,7 +63,7 @@ if (dockerSteps.length > 0) {
   if (steps.includes('build')) copyShop();
   const hasEngine = !values.guest && spawnSync('docker', ['info']).status === 0;
   console.log(`Docker runs ${hasEngine ? 'on this machine' : 'in a guest'}`);
-  const args = ['source/scripts/containers/checks.mjs', ...dockerSteps];
+  const args = ['source/scripts/containers/checks.mjs', ...images, ...dockerSteps];
   process.exitCode = hasEngine
     ? (spawnSync(process.execPath, args, { cwd: join(work, 'share'), stdio: 'inherit' }).status ?? 1)
     : await runInGuest(work, args, steps.includes('build'));

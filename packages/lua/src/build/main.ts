@@ -18,3 +18,5 @@ function write(name: string, content: Uint8Array): void {
 const notice = readFileSync(new URL('../../NOTICE.txt', import.meta.url));
 write('lua.wasm', patch(dependency('dist/liblua5.1.wasm')));
 write('lua-licenses.txt', Buffer.from(`${notice}\nwasmoon-lua5.1 (MIT)\n\n${dependency('LICENSE')}`));
+// In User-mode Linux, Node.js can otherwise wait without end for a task of its garbage collector.
+process.exit();
