@@ -347,11 +347,12 @@ for (const isConfirmed of [true, false])
     await turn();
     const later = [commit.appendTime(), commit.append(set('b'))];
     await turn();
+    await assert.rejects(commit.append(set('large', 1e6)), { code: 'busy' });
     assert.deepEqual([log.entries.length, computed.length], [0, 1]);
     computed[0]!.value.fill(9);
     end();
     const [[long]] = await Promise.all([first, ...later]);
     assert.equal(long.status, isConfirmed ? 'fulfilled' : 'rejected');
-    assert.deepEqual(log.entries.flatMap(keysOf), [...(isConfirmed ? ['long'] : []), 'a', 'b', 'next']);
+    assert.deepEqual(log.entries.flatMap(keysOf), [...(isConfirmed ? ['long'] : []), 'a', 'next', 'b']);
     assert.deepEqual([computed.length, (log.entries[0]!.commands[0] as SetCommand).value[0]], [2, 0]);
   });
