@@ -32,7 +32,7 @@ export async function runInGuest(work, args, buildsImages) {
   }
   if (buildsImages) prepareStandIn(work, share);
   // BuildKit would download the frontend that the line "# syntax" names.
-  const job = `set -e\ncd /share\nexport DOCKER_BUILDKIT=0\n${buildsImages ? buildBase : ''}node ${args.join(' ')}\n`;
+  const job = `set -e\ncd /share\nexport IN_GUEST=1 DOCKER_BUILDKIT=0\n${buildsImages ? buildBase : ''}node ${args.join(' ')}\n`;
   writeFiles(share, { 'job.sh': job, 'job.log': '', 'job.status': '' });
 
   const kernel = [
