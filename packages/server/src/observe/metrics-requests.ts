@@ -195,9 +195,13 @@ export class RequestMetrics {
     if (!this.#logger || !aboutValueLimit.test(message)) return;
     this.#logger.warn(
       { protocol, error: message.slice(0, 200) },
-      `refused a value above ${settingAdvice('max-value-bytes', (name) => name, '32 MiB')}, ` +
+      `refused a value above ${settingAdvice('max-value-bytes', (name) => name, 'the limit for values')} or the memory limit, ` +
         'which its client may not report; ' +
-        settingAdvice('max-value-bytes', () => 'raise the limit on all nodes, up to 32mb', 'store smaller values') +
+        settingAdvice(
+          'max-value-bytes',
+          () => 'raise the limit on all nodes, up to 32mb',
+          'store smaller values, or see docs/sizing.md',
+        ) +
         '. Further cases are not logged',
     );
     this.#logger = undefined;
