@@ -99,7 +99,9 @@ test('a client without the password reads nothing, and one that tracks its keys 
   await plain.set('key', 'value');
   await getsLocal(client);
   // With RESP3, ioredis does not connect without the password, and gives invalidations no message event.
-  const stranger = redis.accelerate(connect({ enableReadyCheck: false, protocol: 2 }, `redis://127.0.0.1:${redis.port}`));
+  const stranger = redis.accelerate(
+    connect({ enableReadyCheck: false, protocol: 2 }, `redis://127.0.0.1:${redis.port}`),
+  );
   for (let tries = 0; tries < 3; tries++) await assert.rejects(stranger.get('key'), /NOAUTH/);
   await stranger.auth(redis.password!);
   await getsLocal(stranger);
