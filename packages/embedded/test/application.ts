@@ -51,7 +51,9 @@ export class Application {
   /** Resolves with `redis.url`. */
   async ready(): Promise<string> {
     const url = (): string | undefined => /^ready at (\S+)\n/m.exec(this.output)?.[1];
-    await eventually('an instance is ready', () => url() !== undefined);
+    await eventually('an instance is ready', () => url() !== undefined).catch((error: Error) => {
+      throw new Error(`${error.message}; its output:\n${this.output.slice(-2_000)}`);
+    });
     return url()!;
   }
 
