@@ -266,6 +266,24 @@ describe('with --engine,', { skip: noRedis }, () => {
     });
   });
 
+  test('a command that has not reached the engine does not count as blocked, but CLIENT UNBLOCK ends it', async () => {
+    const engine = await RedisEngine.start(1);
+    await withNode([engine], ['--request-timeout', '60s'], async (node, wire) => {
+      const [{ child }, other] = [engine.nodes[0]!, new RespWire(node.rpcPort)];
+      const id = (await wire.send('CLIENT', 'ID')).slice(1, -2);
+      child.kill('SIGSTOP');
+      const reply = wire.send('BLPOP', 'none', '30');
+      await eventually(
+        'the node has it',
+        async () => (await other.send('CLIENT', 'UNBLOCK', id, 'ERROR')) === ':1\r\n',
+      );
+      assert.match(await other.send('CLIENT', 'LIST', 'ID', id), / flags=N /);
+      child.kill('SIGCONT');
+      assert.match(await reply, /^-UNBLOCKED /);
+      other.close();
+    });
+  });
+
   test('the limits of the node apply to values', async () => {
     const engine = await RedisEngine.start(1);
     await withNode([engine], ['--max-value-bytes', '1000'], async (_, wire) => {

@@ -94,6 +94,8 @@ describe('with a Redis Cluster as the engine,', { skip: noRedis }, () => {
       assert.equal(await wire.send('GET', key), `$8\r\n${key}\r\n`);
     }
     assert.equal(await wire.send('MGET', moved, stays), `*2\r\n$8\r\n${moved}\r\n$8\r\n${stays}\r\n`);
+    assert.equal(await wire.send('RPUSH', '{b}list', 'x'), ':1\r\n');
+    assert.equal(await wire.send('BLPOP', '{b}list', '1'), '*2\r\n$7\r\n{b}list\r\n$1\r\nx\r\n');
     assert.match(await from.wire.send('MIGRATE', '127.0.0.1', `${to.port}`, stays, '0', '1000'), /OK/);
     for (const one of [to, from]) await one.wire.send('CLUSTER', 'SETSLOT', '3300', 'NODE', ids[1]!);
     // This node has not noticed yet that the slot has moved.

@@ -7,7 +7,7 @@ import type { ClientTracking } from '../shared/tracking.js';
 export interface Waiting {
   /** In the form of the store. */
   readonly keys?: readonly Uint8Array[] | undefined;
-  /** A read has not looked at its keys yet. It does not count as blocked, because `$` would still skip a new entry. */
+  /** A read has not read its keys yet, or the engine lacks the command. It does not count as blocked, because `$` would still skip a new entry. */
   isStarting?: boolean;
   /** Ends the wait as if its time were over, or with an error. */
   unblock(error?: RespError): void;
