@@ -9,10 +9,9 @@ type Basis = Omit<BackupContext, 'settings' | 'hooks' | 'machine'>;
 /**
  * Moves the leadership away from a node that alone has lost the object store. The members tell each other by gossip:
  *
- *   failing     the leader cannot use the object store
- *   confirming  its lease has just ended, so the requests of its followers wait, as its own do
- *   expired     the lease was not renewed in time, so its followers must refuse requests, too
- *   reachable   a follower has seen one of these, and has tested its own access
+ *   failing    the leader cannot use the object store
+ *   expired    its lease has expired too, so its followers must not serve either
+ *   reachable  a follower has seen one of the two, and has tested its own access
  *
  * Without that test, an outage of the object store would pass the leadership round, and reset the backup lag each time.
  */
@@ -23,8 +22,6 @@ export class StoreAccess {
   #healthyMs: number;
   /** The number of answered polls, and when it last grew. A request that hangs causes no error for a long time. */
   #answered: { readonly polls: number; readonly atMs: number };
-  /** Since when this follower has seen that its leader confirms the lease. */
-  #confirmingSinceMs: number | undefined;
 
   constructor(basis: Basis, isSealed: () => boolean) {
     this.#basis = basis;
@@ -41,13 +38,8 @@ export class StoreAccess {
 
   /** The lease of the leader. Unless it is valid, a standby may have replaced this cluster without its knowledge. */
   get leaseState(): LeaseState {
-    const { node, lease, timing, clock } = this.#basis;
-    const tag = node.leaderTerm() === undefined ? this.#leaderTag : undefined;
-    const nowMs = clock.monotonicMs();
-    this.#confirmingSinceMs = tag === 'confirming' ? (this.#confirmingSinceMs ?? nowMs) : undefined;
-    if (this.#confirmingSinceMs === undefined) return tag === 'expired' ? tag : lease.state;
-    // The next tag may never arrive.
-    return nowMs - this.#confirmingSinceMs < timing.confirmMs + timing.leaseMs ? 'confirming' : 'expired';
+    const { node, lease } = this.#basis;
+    return node.leaderTerm() === undefined && this.#leaderTag === 'expired' ? 'expired' : lease.state;
   }
 
   get #leaderTag(): string | undefined {
@@ -65,8 +57,7 @@ export class StoreAccess {
     // No poll runs during the last upload of a handover.
     if (chain.polls !== this.#answered.polls || this.#isSealed()) this.#answered = { polls: chain.polls, atMs: nowMs };
     const isFailing = nowMs - Math.min(this.#healthyMs, this.#answered.atMs) >= timing.stepDownMs;
-    const { state } = lease;
-    localNode.setStoreAccess(state !== 'valid' ? state : isFailing ? 'failing' : undefined);
+    localNode.setStoreAccess(lease.hasExpired ? 'expired' : isFailing ? 'failing' : undefined);
     if (!isFailing) return;
     const { voters } = group.log.status().confState;
     const able = localNode.membersOf(node.cluster()).filter(({ tags }) => tags.get(memberTags.store) === 'reachable');
@@ -78,7 +69,7 @@ export class StoreAccess {
 
   async #follow(): Promise<void> {
     const { group, localNode, chain, clock } = this.#basis;
-    const isAsked = group.requests.state === 'open' && (this.#leaderTag ?? 'reachable') !== 'reachable';
+    const isAsked = group.requests.state === 'open' && (this.#leaderTag === 'failing' || this.#leaderTag === 'expired');
     const canLead = isAsked && (await this.#testAccess().catch(() => false));
     localNode.setStoreAccess(canLead ? 'reachable' : undefined);
     this.#healthyMs = clock.monotonicMs();
