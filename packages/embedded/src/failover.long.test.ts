@@ -68,10 +68,7 @@ for (const count of [1, 2, 3])
       all.push(new Application(t, { ...options, backupTakeoverMs: 3_000, scriptTimeoutMs: 60_000 }));
       await all.at(-1)!.ready();
     }
-    // A follower may disconnect its clients while the lease is expired. A script that is refused each time uses up these attempts.
-    let attempts = count === 1 ? 0 : 3;
-    const retryStrategy = (): number | null => (attempts-- > 0 ? 500 : null);
-    const client = new Redis(await all.at(-1)!.ready(), { retryStrategy }).on('error', () => {});
+    const client = new Redis(await all.at(-1)!.ready(), { retryStrategy: () => null });
     t.after(() => client.disconnect());
     const script = "for i = 1, tonumber(ARGV[1]) do end return redis.call('INCR', KEYS[1])";
     // The loop grows until it takes longer than the lease on this machine.
