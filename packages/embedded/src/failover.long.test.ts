@@ -75,11 +75,12 @@ for (const count of [1, 2, 3])
     for (let run = 1, rounds = 1e7, tookMs = 0; tookMs < 3_000; run++) {
       await client.set('expiring', 1, 'PX', 1_000);
       const startMs = performance.now();
-      assert.equal(await client.eval(script, 1, 'n', rounds), run);
+      const reply = await client.eval(script, 1, 'n', rounds).catch((error: Error) => error.message);
+      assert.equal(reply, run, `${reply} in place of ${run}\n${all.map(({ output }) => output).join('\n')}`);
       tookMs = performance.now() - startMs;
       rounds = Math.round(rounds * Math.min(10, 4_000 / tookMs));
     }
-    for (const { output } of all) assert.doesNotMatch(output, /restored the state/);
+    for (const { output } of all) assert.doesNotMatch(output, /restored the state|cannot use/);
   });
 
 test('after three applications have crashed, any two of their disks start again', async (t) => {

@@ -1,6 +1,7 @@
 import type { Availability } from '@dcache/redis';
 import type { BackupContext } from './backup-context.js';
 import { reasons } from './failover-policy.js';
+import type { StoreAccess } from './store-access.js';
 import type { LeaseState } from './writer-lease.js';
 
 /** Interval of the check while clients wait, in milliseconds. No event tells that a node has become ready. */
@@ -12,13 +13,20 @@ type Basis = Pick<BackupContext, 'group' | 'lease' | 'tasks' | 'changes' | 'cloc
 export class AvailabilityMonitor {
   current: Availability = { kind: 'normal' };
   readonly #basis: Basis;
-  readonly #compute: () => Availability;
+  readonly #access: StoreAccess;
+  readonly #compute: (lease: LeaseState) => Availability;
   readonly #onChange: (availability: Availability) => void;
   #lease: LeaseState = 'valid';
   #cancelTimer: (() => void) | undefined;
 
-  constructor(basis: Basis, compute: () => Availability, onChange: (availability: Availability) => void) {
+  constructor(
+    basis: Basis,
+    access: StoreAccess,
+    compute: (lease: LeaseState) => Availability,
+    onChange: (availability: Availability) => void,
+  ) {
     this.#basis = basis;
+    this.#access = access;
     this.#compute = compute;
     this.#onChange = onChange;
   }
@@ -51,17 +59,19 @@ export class AvailabilityMonitor {
     if (tasks.signal.aborted) return;
     const { state } = lease;
     if (this.#lease === 'valid' && state !== 'valid') tasks.wake('handover');
+    if (this.#lease !== state) tasks.wake('access');
     this.#lease = state;
-    const next = this.#compute();
+    const { leaseState } = this.#access;
+    const next = this.#compute(leaseState);
     if (next.kind === 'electing' || next.kind === 'failing-over')
       this.#cancelTimer = clock.after(waitingMs, () => this.#update());
     // Other threads read on while this thread is paused. The clocks come first, so that a pause here shortens the time.
     const now = { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
-    const { remainingMs } = lease;
+    const remainingMs = Math.min(lease.remainingMs, leaseState === 'valid' ? Number.POSITIVE_INFINITY : 0);
     group.leaseTable.limit({ monotonicMs: now.monotonicMs + remainingMs, wallMs: now.wallMs + remainingMs });
     // A node that is about to become ready may already lead, and must run the jobs of its followers.
     group.suspend(next.kind === 'unavailable' || next.reason === reasons.leaseExpired ? next.reason : undefined);
-    group.requests.hold(state === 'confirming');
+    group.requests.hold(leaseState === 'confirming');
     if (next.kind === this.current.kind && next.reason === this.current.reason) return;
     this.current = next;
     this.#onChange(next);

@@ -4,30 +4,35 @@ import { memberTags } from '../members/member-tags.js';
 import type { BackupContext } from './backup-context.js';
 import type { LeaseState } from './writer-lease.js';
 
-type Basis = Omit<BackupContext, 'settings' | 'hooks' | 'machine'>;
+type Basis = Omit<BackupContext, 'hooks' | 'machine'>;
 
 /**
  * Moves the leadership away from a node that alone has lost the object store. The members tell each other by gossip:
  *
- *   failing    the leader cannot use the object store
- *   expired    its lease has expired too, so its followers must not serve either
- *   reachable  a follower has seen one of the two, and has tested its own access
+ *   failing     the leader cannot use the object store
+ *   confirming  its lease has just ended, so the requests of its followers wait, as its own do
+ *   expired     the lease was not renewed in time, so its followers must refuse requests, too
+ *   reachable   a follower has seen one of these, and has tested its own access
  *
  * Without that test, an outage of the object store would pass the leadership round, and reset the backup lag each time.
  */
 export class StoreAccess {
   readonly #basis: Basis;
   readonly #isSealed: () => boolean;
-  /** The last time at which this node was no leader, or had no failed task. */
-  #healthyMs: number;
-  /** The number of answered polls, and when it last grew. A request that hangs causes no error for a long time. */
-  #answered: { readonly polls: number; readonly atMs: number };
+  /** The monotonic time of the last check. */
+  #checkedMs: number;
+  /** For how long this leader has had a failed task. */
+  #failedForMs = 0;
+  /** The number of answered polls, and for how long it has not grown. A request that hangs causes no error for a long time. */
+  #polls = 0;
+  #unansweredForMs = 0;
+  /** Since when this follower has seen that its leader confirms the lease. */
+  #confirmingSinceMs: number | undefined;
 
   constructor(basis: Basis, isSealed: () => boolean) {
     this.#basis = basis;
     this.#isSealed = isSealed;
-    this.#healthyMs = basis.clock.monotonicMs();
-    this.#answered = { polls: 0, atMs: this.#healthyMs };
+    this.#checkedMs = basis.clock.monotonicMs();
   }
 
   start(): void {
@@ -38,8 +43,14 @@ export class StoreAccess {
 
   /** The lease of the leader. Unless it is valid, a standby may have replaced this cluster without its knowledge. */
   get leaseState(): LeaseState {
-    const { node, lease } = this.#basis;
-    return node.leaderTerm() === undefined && this.#leaderTag === 'expired' ? 'expired' : lease.state;
+    const { node, lease, settings, timing, clock } = this.#basis;
+    const tag = node.leaderTerm() === undefined ? this.#leaderTag : undefined;
+    const nowMs = clock.monotonicMs();
+    this.#confirmingSinceMs = tag === 'confirming' ? (this.#confirmingSinceMs ?? nowMs) : undefined;
+    if (this.#confirmingSinceMs === undefined) return tag === 'expired' ? tag : lease.state;
+    // The next tag may never arrive. It may also wait for the leader's next script.
+    const limitMs = timing.confirmMs + timing.leaseMs + settings.scriptTimeoutMs;
+    return nowMs - this.#confirmingSinceMs < limitMs ? 'confirming' : 'expired';
   }
 
   get #leaderTag(): string | undefined {
@@ -51,13 +62,18 @@ export class StoreAccess {
   async #lead(): Promise<void> {
     const { group, localNode, node, chain, lease, tasks, timing, clock, logger } = this.#basis;
     const nowMs = clock.monotonicMs();
+    // A check is late after a pause or a long script. No response could arrive in that time, so it does not count.
+    const elapsedMs = Math.min(nowMs - this.#checkedMs, timing.pollMs);
+    this.#checkedMs = nowMs;
     // A full bucket is full for all members.
     const errors = [tasks.errors.get('upload'), tasks.errors.get('handover')];
-    if (!errors.some((error) => error && !isFull(error))) this.#healthyMs = nowMs;
+    this.#failedForMs = errors.some((error) => error && !isFull(error)) ? this.#failedForMs + elapsedMs : 0;
     // No poll runs during the last upload of a handover.
-    if (chain.polls !== this.#answered.polls || this.#isSealed()) this.#answered = { polls: chain.polls, atMs: nowMs };
-    const isFailing = nowMs - Math.min(this.#healthyMs, this.#answered.atMs) >= timing.stepDownMs;
-    localNode.setStoreAccess(lease.hasExpired ? 'expired' : isFailing ? 'failing' : undefined);
+    this.#unansweredForMs = chain.polls === this.#polls && !this.#isSealed() ? this.#unansweredForMs + elapsedMs : 0;
+    this.#polls = chain.polls;
+    const isFailing = Math.max(this.#failedForMs, this.#unansweredForMs) >= timing.stepDownMs;
+    const { state } = lease;
+    localNode.setStoreAccess(state !== 'valid' ? state : isFailing ? 'failing' : undefined);
     if (!isFailing) return;
     const { voters } = group.log.status().confState;
     const able = localNode.membersOf(node.cluster()).filter(({ tags }) => tags.get(memberTags.store) === 'reachable');
@@ -69,11 +85,13 @@ export class StoreAccess {
 
   async #follow(): Promise<void> {
     const { group, localNode, chain, clock } = this.#basis;
-    const isAsked = group.requests.state === 'open' && (this.#leaderTag === 'failing' || this.#leaderTag === 'expired');
+    const isAsked = group.requests.state === 'open' && (this.#leaderTag ?? 'reachable') !== 'reachable';
     const canLead = isAsked && (await this.#testAccess().catch(() => false));
     localNode.setStoreAccess(canLead ? 'reachable' : undefined);
-    this.#healthyMs = clock.monotonicMs();
-    this.#answered = { polls: chain.polls, atMs: this.#healthyMs };
+    this.#checkedMs = clock.monotonicMs();
+    this.#failedForMs = 0;
+    this.#polls = chain.polls;
+    this.#unansweredForMs = 0;
   }
 
   /** Also uploads what the leader cannot. */
