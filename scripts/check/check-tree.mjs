@@ -66,12 +66,10 @@ const entries = {
 const folderOrders = {
   redis: 'node syntax shared command execution types rdb scripts admin connection rest'.split(' '),
   server:
-    'settings security log peers messages members lease watch near group capacity backup observe page api admin io engine solo node cli embedding'.split(
+    'settings security log peers messages members lease watch near group capacity backup observe page context api lifecycle admin io engine solo node cli embedding'.split(
       ' ',
     ),
 };
-/** What all kinds of nodes share. The earlier folders of the server may import these files. */
-const sharedByNodes = /\/node\/(node-context|server-context|lifecycle|diagnostics)\.js$/;
 const maxFolderFiles = 40;
 /**
  * Rules of connections that exist once, for the main thread and for I/O threads: the constructor of what applies them, and the
@@ -108,7 +106,7 @@ const single = [
   {
     what: 'how a node starts and stops',
     looks: /\bnew Security\(|\bdescribeTakenPorts\((?!$|error: )/,
-    home: 'packages/server/src/node/lifecycle.ts',
+    home: 'packages/server/src/lifecycle/lifecycle.ts',
   },
   {
     what: 'how a write gets a promise',
@@ -118,7 +116,7 @@ const single = [
   {
     what: 'how a node describes itself',
     looks: /\bnodeMetrics\((?!$)|\boverview\(\{/,
-    home: 'packages/server/src/node/diagnostics.ts',
+    home: 'packages/server/src/lifecycle/diagnostics.ts',
   },
 ];
 /** Shared test helpers. Only tests may import them. */
@@ -138,9 +136,7 @@ function againstOrder(name, file, target) {
   const order = folderOrders[name] ?? [];
   const [from, to] = [file, join(dirname(file), target)].map((path) => path.split(sep)[0]);
   const isLater = order.includes(from) && order.indexOf(to) > order.indexOf(from);
-  return isLater && !sharedByNodes.test(target)
-    ? `${from} may import only from the folders before it in: ${order.join(', ')}`
-    : undefined;
+  return isLater ? `${from} may import only from the folders before it in: ${order.join(', ')}` : undefined;
 }
 
 function checkFolders(name, source) {

@@ -19,8 +19,8 @@
 export { CacheStateMachine } from '@dcache/state';
 export type { BackupHooks, BackupStatus } from './backup/hooks.js';
 export { main } from './cli/main.js';
+export type { ServerContext, ServerParts } from './context/server-context.js';
 export { Server } from './node/server.js';
-export type { ServerContext, ServerParts } from './node/server-context.js';
 export type { ServerStatus } from './observe/status.js';
 export type { ServerOptions } from './settings/options.js';
 export type { WrittenOptions } from './settings/program-options.js';

@@ -4,11 +4,11 @@ import { DcacheError, ReadLevel, type ServerInfo } from '@dcache/protocol/comman
 import { writeSnapshotFile } from '@dcache/state';
 import type { AdminHandler, RestoreIntake, SavedSnapshot } from '../api/grpc/admin.js';
 import type { Diagnostics } from '../api/http/internal.js';
+import type { NodeContext } from '../context/node-context.js';
 import type { Group } from '../group/group.js';
 import type { Router } from '../group/router.js';
 import { LeaderWait } from '../log/leader-wait.js';
 import type { ReplicatedLog } from '../log/replicated-log.js';
-import type { NodeContext } from '../node/node-context.js';
 import { SnapshotFileReader } from './snapshot-file.js';
 import { SnapshotRestore } from './snapshot-restore.js';
 

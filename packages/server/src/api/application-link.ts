@@ -1,10 +1,10 @@
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import type { RespApi } from '@dcache/redis';
 import type { StoreSharing } from '@dcache/store';
+import type { NodeContext } from '../context/node-context.js';
 import type { Group } from '../group/group.js';
 import { type ApplicationReport, Shared, type ToApplication, type ToNode } from '../lease/application-messages.js';
 import { SharedNumbers } from '../lease/shared-numbers.js';
-import type { NodeContext } from '../node/node-context.js';
 
 /** Time from a read of the application to the request for its report, in milliseconds. */
 const reportMs = 50;

@@ -1,6 +1,6 @@
 import type { Group } from '../group/group.js';
 import type { LocalNode } from '../members/local-node.js';
-import type { NodeContext } from '../node/node-context.js';
+import type { BaseContext } from '../settings/base-context.js';
 import type { BufferingMachine } from './buffering-machine.js';
 import type { Chain } from './chain.js';
 import type { Changes } from './changes.js';
@@ -12,7 +12,7 @@ import type { HostFacts } from './writer-hosts.js';
 import type { WriterLease } from './writer-lease.js';
 
 /** What the components of one `NodeBackup` share. Each picks the part that it needs. */
-export interface BackupContext extends Pick<NodeContext, 'settings' | 'clock' | 'logger'> {
+export interface BackupContext extends BaseContext {
   readonly timing: Timing;
   readonly hooks: BackupHooks;
   readonly group: Group;

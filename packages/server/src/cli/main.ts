@@ -1,8 +1,8 @@
 import { claimHeap, systemClock, useSettingNames, withoutSecrets } from '@dcache/base';
 import type { Logger as PinoLogger } from 'pino';
+import type { ServerContext } from '../context/server-context.js';
 import type { EngineServer } from '../engine/engine-server.js';
 import type { Server } from '../node/server.js';
-import type { ServerContext } from '../node/server-context.js';
 import { logFatal } from '../observe/fatal-log.js';
 import { LogOutput } from '../observe/log-output.js';
 import { standardError } from '../observe/log-target.js';

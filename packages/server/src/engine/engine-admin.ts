@@ -4,7 +4,7 @@ import { keyCountOf, writeSnapshotFile } from '@dcache/state';
 import { SnapshotFileReader } from '../admin/snapshot-file.js';
 import type { AdminHandler, RestoreIntake, SavedSnapshot } from '../api/grpc/admin.js';
 import type { Diagnostics } from '../api/http/internal.js';
-import type { NodeContext } from '../node/node-context.js';
+import type { NodeContext } from '../context/node-context.js';
 import { EngineBackup } from './engine-backup.js';
 import type { EngineCache } from './engine-cache.js';
 import type { EngineLink } from './engine-link.js';

@@ -1,6 +1,6 @@
 import type { Authorize } from '../api/access.js';
 import type { ClientResources } from '../api/client-resources.js';
-import type { NodeContext } from '../node/node-context.js';
+import type { NodeContext } from '../context/node-context.js';
 import type { MainLink } from './main-link.js';
 import type { SharedState } from './shared-state.js';
 import type { ThreadCache } from './thread-cache.js';

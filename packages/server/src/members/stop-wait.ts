@@ -1,5 +1,5 @@
 import { pause } from '@dcache/base';
-import type { NodeContext } from '../node/node-context.js';
+import type { BaseContext } from '../settings/base-context.js';
 import type { LocalNode } from './local-node.js';
 import type { Membership } from './membership.js';
 import { isVoteNeeded } from './standing.js';
@@ -13,7 +13,7 @@ const pollIntervalMs = 250;
  * cluster. (docs/design/membership.md#updates-of-the-helm-chart)
  */
 export async function waitUntilSpared(
-  { settings, clock, logger }: Pick<NodeContext, 'settings' | 'clock' | 'logger'>,
+  { settings, clock, logger }: BaseContext,
   group: { readonly isMember: boolean; readonly membership: Pick<Membership, 'standing'> },
   localNode: Pick<LocalNode, 'announceStop'>,
   signal: AbortSignal,

@@ -3,8 +3,8 @@ import { readFile } from 'node:fs/promises';
 import { afterEach, test } from 'node:test';
 import { utf8 } from '@dcache/base';
 import { FakeS3, until } from '@dcache/testing';
+import type { ServerContext } from '../context/server-context.js';
 import { Server } from './server.js';
-import type { ServerContext } from './server-context.js';
 
 const servers: Server[] = [];
 

@@ -11,8 +11,12 @@ import { ApiServer } from '../api/api-server.js';
 import { ApplicationLink } from '../api/application-link.js';
 import type { WaitingClients } from '../api/waiting-clients.js';
 import type { Restart } from '../backup/failover-state.js';
+import type { NodeContext } from '../context/node-context.js';
+import { type ServerContext, throwFatal } from '../context/server-context.js';
 import type { Group } from '../group/group.js';
 import { peersOf } from '../group/peer-links.js';
+import { NodeDiagnostics } from '../lifecycle/diagnostics.js';
+import { Lifecycle } from '../lifecycle/lifecycle.js';
 import { SupersededError } from '../members/seniority.js';
 import { waitUntilSpared } from '../members/stop-wait.js';
 import { readinessOf, reportOf } from '../observe/group-report.js';
@@ -21,10 +25,6 @@ import type { ResolvedOptions } from '../settings/options.js';
 import { portInTags, redisPorts } from '../settings/redis-ports.js';
 import { WatchService } from '../watch/watch-service.js';
 import { ClusterNode } from './cluster-node.js';
-import { NodeDiagnostics } from './diagnostics.js';
-import { Lifecycle } from './lifecycle.js';
-import type { NodeContext } from './node-context.js';
-import { type ServerContext, throwFatal } from './server-context.js';
 import { takeDown } from './shutdown.js';
 
 /** What a node needs of its `Server`. */

@@ -10,9 +10,9 @@ import { afterEach, test } from 'node:test';
 import { fromUtf8, silentLogger, utf8 } from '@dcache/base';
 import { CommandType, ReadLevel, ReplyType, type SetCommand } from '@dcache/protocol';
 import { freePort, turn, until } from '@dcache/testing';
+import type { ServerContext } from '../context/server-context.js';
 import type { ServerOptions } from '../settings/options.js';
 import { Server } from './server.js';
-import type { ServerContext } from './server-context.js';
 
 const servers: Server[] = [];
 const folders: string[] = [];

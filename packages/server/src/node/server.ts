@@ -12,15 +12,15 @@ import type {
 import { WaitingClients } from '../api/waiting-clients.js';
 import type { Restart } from '../backup/failover-state.js';
 import { setLogAside } from '../backup/replaced-log.js';
+import type { NodeContext } from '../context/node-context.js';
+import { type ServerContext, throwFatal } from '../context/server-context.js';
 import { freeUnused } from '../group/memory-return.js';
+import { basisOf } from '../lifecycle/lifecycle.js';
 import type { Overview } from '../observe/overview.js';
 import type { ServerStatus } from '../observe/status.js';
 import { fromProgram, unusedDataDir, type WrittenOptions, withOptionNames } from '../settings/program-options.js';
 import type { RedisPorts } from '../settings/redis-ports.js';
-import { basisOf } from './lifecycle.js';
-import type { NodeContext } from './node-context.js';
 import { maxOutageMs } from './outage.js';
-import { type ServerContext, throwFatal } from './server-context.js';
 import { ServerNode } from './server-node.js';
 
 /** Interval of the check whether a former standby is ready, in milliseconds. */

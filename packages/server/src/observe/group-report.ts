@@ -3,7 +3,7 @@ import { canBeFull } from '@dcache/store';
 import type { Group } from '../group/group.js';
 import type { LocalNode } from '../members/local-node.js';
 import { hasDeadVoter } from '../members/standing.js';
-import type { NodeReport } from '../node/diagnostics.js';
+import type { NodeReport } from './node-report.js';
 import { isReady } from './status.js';
 
 /**

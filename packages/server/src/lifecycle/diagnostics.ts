@@ -1,23 +1,14 @@
 import type { ServerInfo } from '@dcache/protocol';
 import type { ApiServer } from '../api/api-server.js';
 import type { Diagnostics } from '../api/http/internal.js';
+import type { NodeContext } from '../context/node-context.js';
+import type { ServerContext } from '../context/server-context.js';
 import { type GroupedStore, groupKeys, type KeyGroups } from '../observe/key-groups.js';
 import { type NodeStats, nodeMetrics } from '../observe/metrics-node.js';
+import type { NodeReport } from '../observe/node-report.js';
 import { type Overview, overview } from '../observe/overview.js';
 import type { ServerStatus } from '../observe/status.js';
 import { version } from '../version.js';
-import type { NodeContext } from './node-context.js';
-import type { ServerContext } from './server-context.js';
-
-/** What a node knows about itself and its data. */
-export interface NodeReport
-  extends Omit<NodeStats, 'serf' | 'isReady' | 'mux' | 'droppedLogLines' | 'version'>,
-    Pick<ServerStatus, 'raftId' | 'rpcAddr' | 'cluster' | 'role' | 'leader' | 'entries' | 'stateHash' | 'servers'> {
-  /** Undefined on a node without gossip. As `gossip`, only called while the node runs. */
-  readonly serf: () => NodeStats['serf'];
-  /** The status of each member in gossip, by name. */
-  readonly gossip: () => ReadonlyMap<string, string>;
-}
 
 /** How to ask a node for its state. Its kinds differ in this. */
 export interface ReportingNode {

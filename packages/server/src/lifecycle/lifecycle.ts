@@ -2,6 +2,8 @@ import { availableParallelism } from 'node:os';
 import { alignedClock, assert, pause, silentLogger } from '@dcache/base';
 import { DcacheError, defaultLimits } from '@dcache/protocol/commands';
 import type { ApiServer } from '../api/api-server.js';
+import type { NodeContext } from '../context/node-context.js';
+import type { ServerContext } from '../context/server-context.js';
 import type { RequestGate } from '../group/request-gate.js';
 import { RequestMetrics } from '../observe/metrics-requests.js';
 import { SlowLog } from '../observe/slow-log.js';
@@ -11,8 +13,6 @@ import { Security } from '../security/security.js';
 import { checkOptionNames } from '../settings/effective.js';
 import { resolveOptions, type ServerOptions } from '../settings/options.js';
 import { threadCount } from '../settings/thread-count.js';
-import type { NodeContext } from './node-context.js';
-import type { ServerContext } from './server-context.js';
 import { describeTakenPorts } from './taken-ports.js';
 
 /** Throws a `TypeError` for an invalid option. */

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { test } from 'node:test';
 import { freePort } from '@dcache/testing';
-import { Server } from './server.js';
+import { Server } from '../node/server.js';
 
 test('a start that finds ports in use names all of them and their flags', async () => {
   const [rpcPort, serfPort] = [await freePort(), await freePort()];

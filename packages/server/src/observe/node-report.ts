@@ -1,0 +1,12 @@
+import type { NodeStats } from './metrics-node.js';
+import type { ServerStatus } from './status.js';
+
+/** What a node knows about itself and its data. */
+export interface NodeReport
+  extends Omit<NodeStats, 'serf' | 'isReady' | 'mux' | 'droppedLogLines' | 'version'>,
+    Pick<ServerStatus, 'raftId' | 'rpcAddr' | 'cluster' | 'role' | 'leader' | 'entries' | 'stateHash' | 'servers'> {
+  /** Undefined on a node without gossip. As `gossip`, only called while the node runs. */
+  readonly serf: () => NodeStats['serf'];
+  /** The status of each member in gossip, by name. */
+  readonly gossip: () => ReadonlyMap<string, string>;
+}
