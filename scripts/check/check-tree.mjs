@@ -81,41 +81,41 @@ const owners = {
   HttpGetFastPath: 'api/http/plain-path.ts',
   HttpSetFastPath: 'api/http/plain-path.ts',
 };
-/** Rules that the server and its store must contain only once: what they decide, how another copy looks, and the file that has the rule. */
+/** Rules that the server and its store must contain only once: what they decide, a pattern that finds another copy, and the file that has the rule. */
 const single = [
   {
     what: 'whether an entry has expired',
-    looks: /expiresAtMs\b.{0,9} [!=]== 0 (&&|\|\|).*[<>]/,
+    pattern: /expiresAtMs\b.{0,9} [!=]== 0 (&&|\|\|).*[<>]/,
     home: 'packages/store/src/has-expired.ts',
   },
   {
     what: 'how a list is read from bytes',
-    looks: /for \(let \w+ = reader\.varint\(\)/,
+    pattern: /for \(let \w+ = reader\.varint\(\)/,
     home: 'packages/base/src/bytes.ts',
   },
   {
     what: 'the name of a key',
-    looks: /Buffer\.from\((\w+)\.buffer, \1\.byteOffset, \1\.length\)\.toString\('latin1'\)/,
+    pattern: /Buffer\.from\((\w+)\.buffer, \1\.byteOffset, \1\.length\)\.toString\('latin1'\)/,
     home: 'packages/state/src/key-name.ts',
   },
   {
     what: 'which time to live a write gets by default',
-    looks: /\bwithDefaultTtl\((?!command: |write, )/,
+    pattern: /\bwithDefaultTtl\((?!command: |write, )/,
     home: 'packages/server/src/group/request-gate.ts',
   },
   {
     what: 'how a node starts and stops',
-    looks: /\bnew Security\(|\bdescribeTakenPorts\((?!$|error: )/,
+    pattern: /\bnew Security\(|\bdescribeTakenPorts\((?!$|error: )/,
     home: 'packages/server/src/lifecycle/lifecycle.ts',
   },
   {
     what: 'how a write gets a promise',
-    looks: /new Promise\b.*\.submit\(|commandBytes\(\w+\), resolve\b/,
+    pattern: /new Promise\b.*\.submit\(|commandBytes\(\w+\), resolve\b/,
     home: 'packages/server/src/log/write-receiver.ts',
   },
   {
     what: 'how a node describes itself',
-    looks: /\bnodeMetrics\((?!$)|\boverview\(\{/,
+    pattern: /\bnodeMetrics\((?!$)|\boverview\(\{/,
     home: 'packages/server/src/lifecycle/diagnostics.ts',
   },
 ];
@@ -202,11 +202,11 @@ for (const [name, allowed] of Object.entries(arrows)) {
           file !== owner.replaceAll('/', sep)
         )
           faults.push(`${place}:${at + 1} repeats a rule of connections: use what ${owner} offers`);
-        for (const { what, looks, home } of isForTests ||
+        for (const { what, pattern, home } of isForTests ||
         !['server', 'embedded', 'redis', 'state', 'store'].includes(name)
           ? []
           : single)
-          if (looks.test(line) && place !== home)
+          if (pattern.test(line) && place !== home)
             faults.push(`${place}:${at + 1} decides ${what}, as ${home} does: call that`);
         if (file.startsWith('core/') && !file.endsWith('.test.ts') && line.includes('Math.random'))
           faults.push(`${place}:${at + 1} uses Math.random: pass a source of randomness to the core instead`);

@@ -2,8 +2,8 @@
 
 export const commandBugs = [
   {
-    name: 'job-returns-its-arguments',
-    story: 'a SET inside a job gives its buffer back, while the reply to a later read is a view of it',
+    name: 'task-returns-its-arguments',
+    story: 'a SET inside a task gives its buffer back, while the reply to a later read is a view of it',
     search: ['--only', 'crossing', '--place', 'leader'],
     file: 'redis/dist/execution/step.js',
     edits: [

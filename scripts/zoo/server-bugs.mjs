@@ -53,15 +53,15 @@ export const serverBugs = [
   },
   {
     name: 'takes-the-leaders-word',
-    story: 'a job runs again when its leader has forgotten it, although its entry is still in the log',
-    file: 'redis/dist/execution/sent-jobs.js',
+    story: 'a task runs again when its leader has forgotten it, although its entry is still in the log',
+    file: 'redis/dist/execution/sent-tasks.js',
     simulation: 'stalls',
     edits: [['await fence();', ';']],
   },
   {
-    name: 'waits-for-a-forgotten-job',
-    story: 'a follower waits for the result of a job that its leader has given up',
-    file: 'redis/dist/execution/sent-jobs.js',
+    name: 'waits-for-a-forgotten-task',
+    story: 'a follower waits for the result of a task that its leader has given up',
+    file: 'redis/dist/execution/sent-tasks.js',
     simulation: 'calm',
     edits: [
       [
@@ -209,7 +209,7 @@ export const serverBugs = [
   {
     name: 'ignores-watch',
     story: 'the leader runs a transaction although a watched key has changed',
-    file: 'redis/dist/execution/job-batch.js',
+    file: 'redis/dist/execution/task-batch.js',
     edits: [['of step.watched)', 'of [])']],
   },
   {
@@ -267,14 +267,14 @@ export const serverBugs = [
   {
     name: 'write-overtakes-a-message',
     story: 'a write behind a script shares its entry, and so precedes the message of that script',
-    file: 'redis/dist/execution/job-batch.js',
+    file: 'redis/dist/execution/task-batch.js',
     simulation: 'pipelines',
     edits: [['batched.hasPublished && waitsForMessages', 'false && waitsForMessages']],
   },
   {
     name: 'publishes-without-a-receipt',
     story: 'a script that only publishes runs again on the next leader',
-    file: 'redis/dist/execution/job-batch.js',
+    file: 'redis/dist/execution/task-batch.js',
     simulation: 'pipelines',
     edits: [[' || this.effects.length > effects', '']],
   },

@@ -34,8 +34,8 @@ const quick = new Set([
   ...['commits-past-what-it-was-sent', 'votes-for-any-log', 'votes-twice', 'counts-old-terms'],
   ...['follows-an-old-leader', 'leader-counts-itself-at-once', 'snapshot-forgets-the-sessions'],
   ...['message-overtakes-a-write', 'log-time-goes-back'],
-  ...['takes-the-leaders-word', 'waits-for-a-forgotten-job'],
-  ...['commits-without-a-holder', 'counts-no-keys', 'job-returns-its-arguments'],
+  ...['takes-the-leaders-word', 'waits-for-a-forgotten-task'],
+  ...['commits-without-a-holder', 'counts-no-keys', 'task-returns-its-arguments'],
 ]);
 /** A bug can cause an endless loop. A seed that takes longer than this counts as such; in milliseconds. */
 const longestSeedMs = 120_000;

@@ -1,7 +1,7 @@
 import { setMaxListeners } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { cachedCredentials, credentialsIn, type Environment } from './credentials.js';
-import { FolderStorage } from './folder-storage.js';
+import { DirectoryStorage } from './directory-storage.js';
 import { roleIn } from './role-credentials.js';
 import { S3Client } from './s3-client.js';
 import { S3Storage } from './s3-storage.js';
@@ -33,7 +33,7 @@ export function openStorage(text: string, options: StorageOptions = {}): ObjectS
     throw wrong('has an unknown part after ? or #', 'only endpoint, region and style, and only with s3://');
   if (url.protocol === 'file:') {
     if (url.host) throw wrong('has a host or a relative path', 'three slashes: file:///absolute/directory');
-    return new FolderStorage(fileURLToPath(url), signal);
+    return new DirectoryStorage(fileURLToPath(url), signal);
   }
 
   const bucket = url.host;

@@ -12,7 +12,7 @@
  * ```
  *
  * Read next: `embed.ts` (the thread of the application), `instance.ts` (the worker thread), `client-listener.ts`,
- * `shared-folder.ts`, `exit-hooks.ts`, `reload.ts`, `routes.ts`.
+ * `shared-directory.ts`, `exit-hooks.ts`, `reload.ts`, `routes.ts`.
  */
 export type { BackupStatus } from 'dcache/embedding/application';
 export { embedRedis } from './embed-redis.js';

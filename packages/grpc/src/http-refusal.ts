@@ -3,7 +3,7 @@ import type { Stream } from './core/stream.js';
 import { Status, type StatusError } from './status.js';
 
 /** The response to a request that is not a gRPC call (gRPC over HTTP/2, "Requests"). */
-export interface HttpAnswer {
+export interface HttpResponse {
   readonly status: number;
   readonly isHead: boolean;
   readonly error: StatusError;
@@ -11,7 +11,7 @@ export interface HttpAnswer {
   readonly headers: readonly string[];
 }
 
-export function wrongMethod(method: string): HttpAnswer {
+export function wrongMethod(method: string): HttpResponse {
   return {
     status: 405,
     isHead: method === 'HEAD',
@@ -24,7 +24,7 @@ export function wrongMethod(method: string): HttpAnswer {
   };
 }
 
-export function wrongContentType(type: string): HttpAnswer {
+export function wrongContentType(type: string): HttpResponse {
   return {
     status: 415,
     isHead: false,
@@ -44,10 +44,10 @@ const maxDroppedBytes = 16 * 1_048_576;
 export class HttpRefusal implements StreamOwner {
   readonly #host: CallHost;
   readonly #stream: Stream<StreamOwner>;
-  readonly #answer: HttpAnswer;
+  readonly #answer: HttpResponse;
   #droppedBytes = 0;
 
-  constructor(host: CallHost, stream: Stream<StreamOwner>, answer: HttpAnswer) {
+  constructor(host: CallHost, stream: Stream<StreamOwner>, answer: HttpResponse) {
     this.#host = host;
     this.#stream = stream;
     this.#answer = answer;

@@ -26,8 +26,8 @@ export function newMachine(isGuest: (script: LuaSource) => boolean = () => false
 const shared = newMachine();
 
 /** Ends a script when its time is checked for this number of times, so that the speed of the machine does not matter. */
-export function endAfter(looks: number): () => void {
-  let left = looks;
+export function endAfter(polls: number): () => void {
+  let left = polls;
   return () => {
     if (--left <= 0) throw Object.assign(new Error('the time is over'), { code: 'timeout' });
   };

@@ -157,10 +157,10 @@ export class TestCluster implements AsyncDisposable {
     const stopped = Promise.all([...this.nodes.values()].map((node) => node.stop()));
     // After a failed test, a disk may never respond.
     let timer: NodeJS.Timeout | undefined;
-    const patience = new Promise((resolve) => {
+    const timeout = new Promise((resolve) => {
       timer = setTimeout(resolve, 5_000);
     });
-    await Promise.race([stopped, patience]);
+    await Promise.race([stopped, timeout]);
     clearTimeout(timer);
     clearInterval(this.#keepAlive);
   }

@@ -27,7 +27,7 @@ export { runCommand } from './execution/run-step.js';
 export type { Availability, RespBackup, RespOutage } from './node/backup.js';
 export type { LibrariesListener, RespCache, RespData, StoreReadOptions, Transact } from './node/cache.js';
 export type { RespDisk } from './node/disk.js';
-export type { JobLink, RelayLinks, RespRelay, RespStream, SendResults, StreamListener } from './node/peers.js';
+export type { RelayLinks, RespRelay, RespStream, SendResults, StreamListener, TaskLink } from './node/peers.js';
 export { dumpCollection, dumpLibraries, dumpString } from './rdb/payload.js';
 export { fill } from './rdb/streams.js';
 export { encodeCommand, RestBatch, type Words } from './rest/batch.js';

@@ -17,7 +17,7 @@ import { CacheStateMachine, type ChangeListener, type Find } from '@dcache/state
 import type { StoreOptions } from '@dcache/store';
 import { HandClock, turn } from '@dcache/testing';
 import { RespClient, type RespServer } from '#src/command/command.js';
-import { type Job, JobStop } from '#src/command/job.js';
+import { type LeaderTask, TaskStop } from '#src/command/leader-task.js';
 import { RespConnection } from '#src/connection/connection.js';
 import { type RespApiOptions, respServerOf } from '#src/connection/resp-api.js';
 import { commands } from '#src/connection/table.js';
@@ -141,8 +141,8 @@ export class HandNode {
     return lines.map(argsOf).map((args) => classify(new Step(owner, commands.named(args[0]!)!, args, 0)));
   }
 
-  /** A job with one step for each command. One with BLPOP waits. */
-  job(...lines: readonly string[]): Job {
+  /** A task with one step for each command. One with BLPOP waits. */
+  task(...lines: readonly string[]): LeaderTask {
     const isWait = lines[0]!.startsWith('BLPOP');
     return {
       steps: lines.map((line) => ({
@@ -151,7 +151,7 @@ export class HandNode {
         watched: [],
       })),
       ...{ version: 2, maxBytes: 2 ** 20, isAlone: false, hasTexts: false, fits: () => true },
-      stop: isWait ? new JobStop() : undefined,
+      stop: isWait ? new TaskStop() : undefined,
     };
   }
 

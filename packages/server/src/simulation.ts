@@ -32,7 +32,7 @@ export { Group } from './group/group.js';
 export type { Links } from './group/group-options.js';
 export { handlePeerFrame } from './group/peer-frames.js';
 export { LeaseView } from './lease/lease-view.js';
-export { basisOf } from './lifecycle/lifecycle.js';
+export { nodeContextOf } from './lifecycle/lifecycle.js';
 export type { LocalLog } from './log/local-log.js';
 export { Volume } from './log/volume.js';
 export { ClusterWatch } from './members/cluster-watch.js';

@@ -17,7 +17,7 @@ export interface Visit extends Pick<ClientResources, 'requests' | 'answers'> {
   readonly socket: Duplex;
   /** The values of each run. */
   readonly written: readonly string[];
-  readonly looks: readonly StoreReadOptions[];
+  readonly reads: readonly StoreReadOptions[];
   readonly state: { missesReads: boolean; leader: string; isLocal: boolean; givesStamps: boolean; barriers: number };
   /** The results of the next runs. */
   readonly results: (Reply | Error)[];
@@ -43,7 +43,7 @@ export function visit(options: VisitOptions = {}): Visit {
   const written: string[] = [];
   const results: (Reply | Error)[] = [];
   const state = { missesReads: false, leader: 'self', isLocal: false, givesStamps: false, barriers: 0 };
-  const looks: StoreReadOptions[] = [];
+  const reads: StoreReadOptions[] = [];
   const confirm = (): Promise<void> => new Promise((resolve) => waiting.push(resolve));
   const cache = {
     submit: (command: SetCommand | TransactionCommand, receiver: WriteReceiver): void => {
@@ -65,14 +65,14 @@ export function visit(options: VisitOptions = {}): Visit {
     },
     store: { get: () => found, borrow: () => found },
     readStore: async <Result>(asked: StoreReadOptions, read: (find: Find) => Result): Promise<Result> => {
-      looks.push(asked);
+      reads.push(asked);
       await (asked.barrier ?? confirm());
       if (state.leader === 'none') throw new DcacheError('no-leader', 'nothing was done');
       return read(() => found);
     },
     beginBarrier: () => (state.givesStamps && ++state.barriers ? confirm() : undefined),
     findNow: () => (state.isLocal ? () => found : undefined),
-    jobs: state,
+    tasks: state,
     views: () => views?.(),
     nowMs: () => 5,
     usage: { stats: () => ({ entries: 1 }) },
@@ -114,7 +114,7 @@ export function visit(options: VisitOptions = {}): Visit {
     connection,
     socket,
     written,
-    looks,
+    reads,
     state,
     results,
     stopReading: () => (isReading = false),

@@ -42,8 +42,8 @@ test('the error of eventually names the missing condition and the last exception
 
 test('until also works if a test has replaced the global timers', async (context) => {
   context.mock.timers.enable({ apis: ['setTimeout'] });
-  let looks = 0;
-  await until('three looks', () => ++looks === 3);
+  let polls = 0;
+  await until('three polls', () => ++polls === 3);
 });
 
 test('a check that can return null does not compile, because null would end the wait', async () => {

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { HandClock, turn } from '@dcache/testing';
 import { ownerOf } from '../locks/owner.js';
 import { PeerWatch } from '../locks/peer-watch.js';
-import { FillLeases, type LeaseAnswer } from './fill-leases.js';
+import { FillLeases, type LeaseResponse } from './fill-leases.js';
 import { decodeLease, LeaseOutcome, LeaseWait } from './lease.js';
 
 /** Several desks. The test controls their messages and their time. */
@@ -67,8 +67,8 @@ class Coordinators {
   }
 
   /** Requests a lease, and records the answer. */
-  ask(node: string, leaseMs = 30_000): { answer: LeaseAnswer | undefined } {
-    const noted: { answer: LeaseAnswer | undefined } = { answer: undefined };
+  ask(node: string, leaseMs = 30_000): { answer: LeaseResponse | undefined } {
+    const noted: { answer: LeaseResponse | undefined } = { answer: undefined };
     this.desks
       .get(node)!
       .ask('', 'k', leaseMs, LeaseWait.yes)

@@ -180,7 +180,7 @@ export class Target {
   /** Brings `losses` and the clock up to date. It creates the fence, so it is not for a dry run. */
   async check(): Promise<void> {
     this.#isFenced = true;
-    // The first one finds that the key has changed, and the second one looks why.
+    // The first one finds that the key has changed, and the second one finds out why.
     for (let left = 2; left > 0; left--) await this.read(0, []);
     this.#clock = (await this.#repeat(readClock)) ?? this.#clock;
   }

@@ -21,7 +21,7 @@ export class ProcessTree {
   readonly mark: string = randomUUID();
   /** The process of the command, while it runs. */
   root: number | undefined;
-  /** The processes at the last look, and its time. Ids are reused, so they are only trusted for a moment. */
+  /** The processes at the last poll, and its time. Ids are reused, so they are only trusted for a moment. */
   #seen = new Set<number>();
   #seenAtMs = 0;
   /** The processes that have received a forwarded shutdown signal. */

@@ -1,9 +1,9 @@
 import { ClosedStreams } from './closed-streams.js';
 import { type ConnectionEvents, type ConnectionLimits, defaultConnectionLimits } from './connection-events.js';
 import { ControlFrames } from './control-frames.js';
-import { Farewell } from './farewell.js';
 import { defaultTableBytes, defaultWindow, Flag, FrameType, maxStreamId, maxWindow, Setting, u32 } from './frame.js';
 import { Http2FrameReader } from './frame-reader.js';
+import { GracefulShutdown } from './graceful-shutdown.js';
 import { type BlockHead, HeaderBlocks } from './header-block.js';
 import { HeaderDecoder, type HeaderList } from './header-decoder.js';
 import type { FixedHeader } from './header-encoder.js';
@@ -31,7 +31,7 @@ export class Connection<Owner> {
   readonly #streams = new StreamTable<Owner>();
   readonly #closed = new ClosedStreams();
   readonly #control: ControlFrames<Owner>;
-  readonly #farewell: Farewell;
+  readonly #shutdown: GracefulShutdown;
   #hasSettings = false;
   #lastStream = 0;
   /** Bytes received on all streams since the last WINDOW_UPDATE for the connection. */
@@ -58,7 +58,7 @@ export class Connection<Owner> {
       ended: (stream) => this.#endLocal(stream),
       drained: (stream) => this.#events.drained(stream),
     });
-    this.#farewell = new Farewell(this.#sender);
+    this.#shutdown = new GracefulShutdown(this.#sender);
     this.#control = new ControlFrames(this.#sender, () => this.#streams.all());
     const { maxStreams, streamWindow, connectionWindow, maxListBytes } = this.#limits;
     this.#sender.settings([
@@ -184,16 +184,16 @@ export class Connection<Owner> {
     this.#noteOutput();
   }
 
-  /** Asks the client to open no more streams: see `Farewell`. */
+  /** Asks the client to open no more streams: see `GracefulShutdown`. */
   leave(): void {
     if (this.#isClosed) return;
-    this.#farewell.begin();
+    this.#shutdown.begin();
     this.#noteOutput();
   }
 
   /** The client has confirmed the shutdown, and new streams are refused. */
   get hasLeft(): boolean {
-    return this.#farewell.isOver;
+    return this.#shutdown.isOver;
   }
 
   #isOpen(stream: Stream<Owner>): boolean {
@@ -339,7 +339,7 @@ export class Connection<Owner> {
     const stream = new Stream<Owner>(id, this.#sender.streamWindow, this.#limits.streamWindow);
     stream.isRemoteEnded = isEnd;
     stream.missingBytes = bodyBytes;
-    if (this.#farewell.isOver || this.#streams.size >= this.#limits.maxStreams)
+    if (this.#shutdown.isOver || this.#streams.size >= this.#limits.maxStreams)
       return this.#refuse(stream, ErrorCode.refusedStream);
     const broken =
       fault ??
@@ -401,7 +401,7 @@ export class Connection<Owner> {
 
   #onPing(flags: number, id: number, payload: Uint8Array): void {
     this.#control.onPing(flags, id, payload);
-    if ((flags & Flag.ack) !== 0) this.#farewell.answered(payload, this.#lastStream);
+    if ((flags & Flag.ack) !== 0) this.#shutdown.answered(payload, this.#lastStream);
   }
 
   #onReset(id: number, bytes: Uint8Array, start: number, end: number): void {

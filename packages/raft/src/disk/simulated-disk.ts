@@ -30,7 +30,7 @@ export class SimulatedDisk {
   syncs = 0;
 
   readonly #random: Random;
-  readonly #folders = new Map<string, Folder>();
+  readonly #folders = new Map<string, Directory>();
   #generation = 0;
   #failSyncs = 0;
   #held: (() => void)[] = [];
@@ -250,7 +250,7 @@ export class SimulatedDisk {
     inode.dirty = new Set();
   }
 
-  #change(folder: Folder, name: string, inode: Inode | undefined): void {
+  #change(folder: Directory, name: string, inode: Inode | undefined): void {
     const change = (names: Map<string, Inode>): void => {
       if (inode === undefined) names.delete(name);
       else names.set(name, inode);
@@ -266,19 +266,19 @@ export class SimulatedDisk {
     return inode;
   }
 
-  #split(path: string): [Folder, string] {
+  #split(path: string): [Directory, string] {
     const cut = path.lastIndexOf('/');
     return [this.#folder(path.slice(0, cut)), path.slice(cut + 1)];
   }
 
-  #folder(path: string): Folder {
+  #folder(path: string): Directory {
     const folder = this.#folders.get(path);
     if (folder === undefined) throw systemError('ENOENT', path);
     return folder;
   }
 }
 
-interface Folder {
+interface Directory {
   names: Map<string, Inode>;
   durable: Map<string, Inode>;
   /** Changes since the last sync of the directory, in order. */

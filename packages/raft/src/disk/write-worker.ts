@@ -74,7 +74,7 @@ export interface WriteOptions {
   readonly isTrusted?: boolean;
 }
 
-interface Job {
+interface QueuedWrite {
   readonly fd: number;
   readonly bytes: Uint8Array;
   readonly position: number;
@@ -94,7 +94,7 @@ interface Writer {
 }
 
 let writer: Writer | undefined;
-const jobs: Job[] = [];
+const queue: QueuedWrite[] = [];
 let isWorking = false;
 
 /**
@@ -104,16 +104,16 @@ let isWorking = false;
  */
 export function writeInWorker(fd: number, bytes: Uint8Array, position: number, options: WriteOptions): Promise<void> {
   return new Promise((resolve, reject) => {
-    jobs.push({ fd, bytes, position, options, resolve, reject });
+    queue.push({ fd, bytes, position, options, resolve, reject });
     if (!isWorking) void workOff();
   });
 }
 
-/** Runs the jobs in order. Never rejects. */
+/** Runs the queued writes in order. Never rejects. */
 async function workOff(): Promise<void> {
   isWorking = true;
   let used: Writer | undefined;
-  for (let job = jobs.shift(); job !== undefined; job = jobs.shift()) {
+  for (let queued = queue.shift(); queued !== undefined; queued = queue.shift()) {
     try {
       if (writer === undefined) {
         writer = startWriter();
@@ -122,17 +122,17 @@ async function workOff(): Promise<void> {
       // The process must not exit during a write.
       if (used !== writer) writer.worker.ref();
       used = writer;
-      await write(writer, job);
-      job.resolve();
+      await write(writer, queued);
+      queued.resolve();
     } catch (error) {
-      job.reject(error as Error);
+      queued.reject(error as Error);
     }
   }
   used?.worker.unref();
   isWorking = false;
 }
 
-async function write(to: Writer, { fd, bytes, position, options }: Job): Promise<void> {
+async function write(to: Writer, { fd, bytes, position, options }: QueuedWrite): Promise<void> {
   const { lock, syncs, isTrusted } = options;
   const { fields } = to.mailbox;
   fields[Field.lockLength] =

@@ -4,11 +4,11 @@ import { eventually } from '@dcache/testing';
 import { HandNode } from '#test/hand-node.js';
 import { maxAtOnce } from './step.js';
 
-test('a read in steps keeps its reply if the node repeats the last look', async () => {
+test('a read in steps keeps its reply if the node repeats the last read', async () => {
   const node = new HandNode();
   const { cache } = node.server;
   const { readStore } = cache;
-  // A node does this if the first look has found an entry that is about to expire.
+  // A node does this if the first read has found an entry that is about to expire.
   cache.readStore = (options, read) => readStore(options, read).then(() => readStore(options, read));
   const client = node.connect();
   await client.send('SET a 1');

@@ -188,7 +188,7 @@ export async function readAlone(step: Step): Promise<RespReply> {
   );
 }
 
-/** The work on collections that follows a look at them. `kept` are their items at that moment. */
+/** The work on collections that follows a read of them. `kept` are their items at that moment. */
 class LaterWork {
   readonly kept: readonly (KeptCollection | undefined)[];
   readonly run: (kept: LaterWork['kept']) => Promise<RespReply>;
@@ -261,14 +261,14 @@ function readInSteps(step: Step): Promise<RespReply> {
     room.begin();
     const allowance = new Allowance(admit);
     let current: Find = () => undefined;
-    // A look that finds an expired entry lets the log remove it, and is then repeated. But the steps cannot go back, so the repetition
-    // reads the next keys. The entry must therefore count as missing in the first look.
+    // A read that finds an expired entry lets the log remove it, and is then repeated. But the steps cannot go back, so the repetition
+    // reads the next keys. The entry must therefore count as missing in the first read.
     const nowMs = (): number => server.cache.nowMs();
     const entries = entriesOf(server, (key) => unlessExpired(current(key), nowMs));
     const steps = runRead(step, entries, inSteps, allowance);
     let next: IteratorResult<undefined, RespReply> | undefined;
     const runSome = (): IteratorResult<undefined, RespReply> => {
-      // The last look can be repeated, too. A generator returns its result only once.
+      // The last read can be repeated, too. A generator returns its result only once.
       if (next?.done) return next;
       const untilMs = performance.now() + stepsMs;
       for (let count = 1; ; count++) {

@@ -3,7 +3,7 @@ import { endWith, readAlone } from './reads.js';
 import { runInSlices } from './sliced.js';
 import type { Step } from './step.js';
 import { waitFor } from './waits.js';
-import { writeAlone } from './write-run.js';
+import { writeAlone } from './write-batch.js';
 
 /** Runs a step that shares nothing with its neighbours. Returns a promise if it has to wait. */
 export function runAlone(step: Step): Promise<void> | undefined {

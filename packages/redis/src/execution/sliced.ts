@@ -3,10 +3,10 @@ import { DcacheError, RespError, type RespReply } from '@dcache/protocol/command
 import { maxReadBytes, tooManyBytes } from '@dcache/state';
 import type { Arguments, Division } from '../command/command.js';
 import { bytesOf } from '../node/reply-bytes.js';
-import { runJob } from './job-run.js';
 import { encodedIfLarge } from './listing.js';
+import { runTask } from './run-task.js';
 import { insideOf, maxAtOnce, Step } from './step.js';
-import { writeAlone } from './write-run.js';
+import { writeAlone } from './write-batch.js';
 
 /** Runs the slices one after the other. Continues even if the client disconnects, so that the command is applied completely. */
 export async function runInSlices(step: Step, { from, to, isCounted, check }: Division): Promise<RespReply> {
@@ -43,7 +43,7 @@ async function runSlice({ owner, asked, database, remember }: Step, args: Argume
   for (const one of args) slice.bytes += one.length;
   try {
     if (asked.kind === 'write' && !asked.insteadFor?.(args)) return await writeAlone(slice);
-    while (!slice.isDone) await runJob([slice], { replyBytes: 0 });
+    while (!slice.isDone) await runTask([slice], { replyBytes: 0 });
     if (slice.error !== undefined) throw slice.error;
     return slice.reply;
   } finally {

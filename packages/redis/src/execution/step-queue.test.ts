@@ -28,7 +28,7 @@ function make() {
   };
 }
 
-/** The runs of `b` and `c` are on their way together. */
+/** The batches of `b` and `c` are on their way together. */
 async function overlapping(): Promise<ReturnType<typeof make>> {
   const made = make();
   made.send('SET a 1');
@@ -46,7 +46,7 @@ test('the commands that arrive together need one entry, and each read sees the w
   assert.deepEqual([replies(), node.entries, queue.isRunning], [':1 1 :2 2', 1, false]);
 });
 
-test('on a shared connection, a run begins at once and names the one before it', async () => {
+test('on a shared connection, a batch begins at once and names the one before it', async () => {
   const { node, replies } = await overlapping();
   assert.deepEqual(
     node.pending.map(({ receiver }) => receiver.order?.after?.sequence),
@@ -78,7 +78,7 @@ test('after an unknown outcome, no later write runs, but a read does', async () 
   );
 });
 
-test('if a run is refused because of one write, its steps run one by one', async () => {
+test('if a batch is refused because of one write, its steps run one by one', async () => {
   const { node, state, send, replies } = make();
   const refusal = new DcacheError('too-large', 'a value is too large');
   send('INCR a', 'SET b large', 'INCR a');
@@ -89,7 +89,7 @@ test('if a run is refused because of one write, its steps run one by one', async
   assert.deepEqual([replies(), state.failures], [':1 -ERR :2', 0]);
 });
 
-test('no run follows one that has had no reply for long', async () => {
+test('no batch follows one that has had no reply for long', async () => {
   const { node, queue, send } = await overlapping();
   node.clock.pass(1_000);
   send('INCR d');

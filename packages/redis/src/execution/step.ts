@@ -58,7 +58,7 @@ export interface StepOwner {
   readonly ended: (step: Step) => void;
 }
 
-/** The barrier of reads that has begun while earlier commands ran. `order` is that of the last run among them. */
+/** The barrier of reads that has begun while earlier commands ran. `order` is that of the last batch among them. */
 export interface EarlyBarrier {
   readonly barrier: Promise<void>;
   readonly order: WriteOrder | undefined;
@@ -79,12 +79,12 @@ export class Step {
   readonly remember: Remember | undefined;
   readonly startMs: number;
   /**
-   * A `read` needs no log. A `write` is known before anything is read. A `job` reads before it writes. A step that runs `alone`
+   * A `read` needs no log. A `write` is known before anything is read. A `task` reads before it writes. A step that runs `alone`
    * shares nothing with its neighbours. Those of an `engine` are sent together, and so are those with a `message`.
    *
-   * This tells how the step could run by itself, not how it has run: a `read` or a `write` can join the job of a neighbour.
+   * This tells how the step could run by itself, not how it has run: a `read` or a `write` can join the task of a neighbour.
    */
-  kind: 'read' | 'write' | 'job' | 'alone' | 'engine' | 'message' = 'alone';
+  kind: 'read' | 'write' | 'task' | 'alone' | 'engine' | 'message' = 'alone';
   message: Message | undefined = undefined;
   /** For a step that runs alone or on an engine. Default: as the kind of its command demands. */
   run: (() => RespReply | Promise<RespReply>) | undefined = undefined;
@@ -96,7 +96,7 @@ export class Step {
   watched: readonly Check[] = noChecks;
   /** The size of the arguments. */
   bytes = 0;
-  /** The first write of this step in the transaction of its run, or for a read the number of writes before it. */
+  /** The first write of this step in the transaction of its batch, or for a read the number of writes before it. */
   place = 0;
   early: EarlyBarrier | undefined = undefined;
   reply: RespReply = undefined;
@@ -153,12 +153,12 @@ export function classify(step: Step): Step {
   if (step.division || (step.bytes > largeChangeBytes && command !== asked && command.kind === 'write')) return step;
   if (command.kind === 'session' || (command.kind !== 'write' && command.toPlan?.(args))) return step;
   if (command.kind !== 'write' || command.insteadFor?.(args)) {
-    step.kind = command.kind === 'read' ? 'read' : 'job';
+    step.kind = command.kind === 'read' ? 'read' : 'task';
     return step;
   }
   // A command that removes more than 99 items may need steps for its reply.
   if (args.length > maxAtOnce || (command.removal?.(args) && (args[2]?.length ?? 0) > 2)) return step;
-  // The node checks the write with its run. If one is invalid, they run one by one.
+  // The node checks the write with its batch. If one is invalid, they run one by one.
   const write = command.toCommand(args, owner.moment(), database);
   step.write = write;
   if (!write) step.end(command.toReply(undefined, args));
@@ -172,7 +172,7 @@ function divisionOf(command: RespCommand, args: Arguments): Division | undefined
 }
 
 /** Some options of SET need a second write if the key has a collection. Nothing may come between the two. */
-export function mayNeedJob({ write, command }: Step): boolean {
+export function mayNeedTask({ write, command }: Step): boolean {
   return write?.type === CommandType.update && command.kind === 'write' && command.replaceCollection !== undefined;
 }
 
@@ -197,12 +197,12 @@ export function classifyTransaction(step: Step, queue: readonly Queued[], watche
   step.members = members;
   step.watched = watched;
   const { limits } = owner.client.server;
-  let isJob = watched.length > 0;
+  let isTask = watched.length > 0;
   let hasWrite = false;
   let hasRead = false;
   for (const member of members) {
     try {
-      if (isForLeader(member.asked, member.args)) member.kind = 'job';
+      if (isForLeader(member.asked, member.args)) member.kind = 'task';
       else if (member.asked.kind === 'session') member.end(undefined);
       else if (classify(member).write) checkWrite(member.write!, limits);
     } catch (error) {
@@ -211,9 +211,9 @@ export function classifyTransaction(step: Step, queue: readonly Queued[], watche
     step.bytes += member.bytes;
     hasWrite ||= member.kind === 'write';
     hasRead ||= member.kind === 'read';
-    isJob ||= (!member.isDone && member.kind !== 'write' && member.kind !== 'read') || mayNeedJob(member);
+    isTask ||= (!member.isDone && member.kind !== 'write' && member.kind !== 'read') || mayNeedTask(member);
   }
-  // A read in a run can miss its place, and the reply to a transaction must be complete.
-  step.kind = isJob || (hasWrite && hasRead) ? 'job' : hasWrite ? 'write' : 'alone';
+  // A read in a batch can miss its place, and the reply to a transaction must be complete.
+  step.kind = isTask || (hasWrite && hasRead) ? 'task' : hasWrite ? 'write' : 'alone';
   return step;
 }

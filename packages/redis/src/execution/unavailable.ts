@@ -22,7 +22,7 @@ export function mayWrite({ command, members, kind, args }: Step): boolean {
 /** Whether a read would have to wait for a leader now. */
 export function lacksLeader(server: RespServer): boolean {
   try {
-    return server.hasCache && server.cache.jobs?.leader === 'none' && !server.cache.findNow();
+    return server.hasCache && server.cache.tasks?.leader === 'none' && !server.cache.findNow();
   } catch {
     // The read gets this error at once.
     return false;

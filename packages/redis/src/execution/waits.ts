@@ -1,24 +1,24 @@
 import { CommandType, DcacheError, noReply, nullArray, RespError, type RespReply } from '@dcache/protocol/commands';
 import type { WaitPlan } from '../command/command.js';
-import { type Job, JobStop } from '../command/job.js';
+import { type LeaderTask, TaskStop } from '../command/leader-task.js';
 import { bytesOf } from '../node/reply-bytes.js';
 import { entriesOf } from './entries.js';
 import { runRead, whole } from './invoke.js';
-import { freeBytes } from './job-run.js';
+import { freeBytes } from './run-task.js';
 import type { Step } from './step.js';
 
 /** If the input of a client ends within this time after its command, the client has probably sent both together. In milliseconds. */
 const togetherMs = 100;
 
 /**
- * Runs a command that can wait for items. It waits on the leader, as a job (docs/design/commands.md#blocking-commands). This node ends the wait when its time is over
+ * Runs a command that can wait for items. It waits on the leader, as a task (docs/design/commands.md#blocking-commands). This node ends the wait when its time is over
  * or its client leaves. Rejects with a `RespError` or a `DcacheError`.
  */
 export async function waitFor(step: Step, plan: WaitPlan): Promise<RespReply> {
   const { client } = step.owner;
   const { cache, clock } = client.server;
   const startMs = clock.monotonicMs();
-  const stop = new JobStop();
+  const stop = new TaskStop();
   /** The reply if there are no items. */
   let last = nullArray as RespReply;
   /** The client gets no items any more, so those on their way return to their key. */
@@ -61,7 +61,7 @@ export async function waitFor(step: Step, plan: WaitPlan): Promise<RespReply> {
 }
 
 /** Returns `nullArray` if the wait has ended without items. */
-async function take(step: Step, plan: WaitPlan, stop: JobStop, isGone: () => boolean): Promise<RespReply> {
+async function take(step: Step, plan: WaitPlan, stop: TaskStop, isGone: () => boolean): Promise<RespReply> {
   const { command, database, remember, owner } = step;
   const { server, writer } = owner.client;
   let { args } = step;
@@ -83,12 +83,12 @@ async function take(step: Step, plan: WaitPlan, stop: JobStop, isGone: () => boo
     }
     // An item that is taken goes to one client, so the data limits the memory. A read goes to all that wait.
     const maxBytes = command.kind === 'read' ? freeBytes : Number.MAX_SAFE_INTEGER;
-    const job: Job = {
+    const task: LeaderTask = {
       steps: [{ kind: 'wait', commands: [{ args, database }], watched: [], remember }],
       ...{ version: writer.version, maxBytes, isAlone: false, hasTexts: false, stop },
       fits: (bytes) => bytes <= maxBytes,
     };
-    const { outcomes, revision = 0 } = await server.jobs.run(job);
+    const { outcomes, revision = 0 } = await server.tasks.run(task);
     const [outcome] = outcomes;
     owner.client.revision = Math.max(owner.client.revision, revision);
     if (outcome instanceof DcacheError || outcome instanceof RespError) throw outcome;

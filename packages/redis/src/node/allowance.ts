@@ -179,7 +179,7 @@ export function withAllowances(cache: RespCache): RespCache {
     transact: (compute, clients) => cache.transact(compute, clients),
     check: () => cache.check?.(),
     ...(cache.announceBusy && { announceBusy: cache.announceBusy }),
-    ...(cache.jobs && { jobs: cache.jobs }),
+    ...(cache.tasks && { tasks: cache.tasks }),
     get revision() {
       return cache.revision;
     },

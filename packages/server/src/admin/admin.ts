@@ -30,16 +30,16 @@ const leaderWaitMs = 5_000;
 export class Admin implements AdminHandler {
   readonly diagnostics: Diagnostics;
   readonly #group: Group;
-  readonly #basis: NodeContext;
+  readonly #context: NodeContext;
   readonly #stop: () => void;
   #isSaving = false;
   #isRestoring = false;
 
   /** `stop` stops the node after it has left. */
-  constructor(group: Group, diagnostics: Diagnostics, basis: NodeContext, stop: () => void) {
+  constructor(group: Group, diagnostics: Diagnostics, context: NodeContext, stop: () => void) {
     this.#group = group;
     this.diagnostics = diagnostics;
-    this.#basis = basis;
+    this.#context = context;
     this.#stop = stop;
   }
 
@@ -52,7 +52,7 @@ export class Admin implements AdminHandler {
   async transferLeadership(to: string | undefined): Promise<string> {
     const { log, router } = this.#running();
     this.#checkLeads(log, router.servers());
-    if (to === this.#basis.settings.id) return to;
+    if (to === this.#context.settings.id) return to;
     if (to !== undefined) await this.#catchUpWithMembers(router);
     try {
       await log.transferLeadership(to === undefined ? undefined : this.#voterNamed(to, log));
@@ -68,13 +68,13 @@ export class Admin implements AdminHandler {
   /** The new leader becomes known shortly after the transfer. */
   async #leaderName(log: ReplicatedLog, router: Router): Promise<string | undefined> {
     if (log.leader() === 0)
-      await new LeaderWait(log, this.#basis.clock).next(this.#basis.clock.monotonicMs() + leaderWaitMs);
+      await new LeaderWait(log, this.#context.clock).next(this.#context.clock.monotonicMs() + leaderWaitMs);
     return router.servers().find((server) => server.isLeader)?.id;
   }
 
   async leave(id: string | undefined): Promise<(() => void) | undefined> {
     const { log, router, departure } = this.#running();
-    if (id !== undefined && id !== this.#basis.settings.id) {
+    if (id !== undefined && id !== this.#context.settings.id) {
       this.#checkLeads(log, router.servers());
       await this.#catchUpWithMembers(router);
       await this.#removeDead(id);
@@ -84,15 +84,15 @@ export class Admin implements AdminHandler {
     if (result === 'last')
       throw new DcacheError(
         'precondition-failed',
-        `${this.#basis.settings.id} is the last voter: stop it to end the cluster`,
+        `${this.#context.settings.id} is the last voter: stop it to end the cluster`,
       );
-    if (result === 'unheard' && !this.#basis.settings.inMemory && log.leader() !== 0)
+    if (result === 'unheard' && !this.#context.settings.inMemory && log.leader() !== 0)
       throw new DcacheError(
         'precondition-failed',
-        `${this.#basis.settings.id} stays a member, because a majority of the other voters did not respond; start or remove the missing ones first`,
+        `${this.#context.settings.id} stays a member, because a majority of the other voters did not respond; start or remove the missing ones first`,
       );
     if (result === 'unheard') throw new DcacheError('no-leader', 'no leader took the request to leave; try again');
-    this.#basis.logger.info({ id: this.#basis.settings.id }, 'leaves at the request of a client');
+    this.#context.logger.info({ id: this.#context.settings.id }, 'leaves at the request of a client');
     return this.#stop;
   }
 
@@ -133,9 +133,9 @@ export class Admin implements AdminHandler {
     if (this.#isRestoring) throw new DcacheError('busy', 'this node restores a snapshot for another client');
     this.#isRestoring = true;
     const { stateMachine, time } = this.#group;
-    const { maxValueBytes } = this.#basis.settings;
+    const { maxValueBytes } = this.#context.settings;
     const { maxBytes } = stateMachine.store.stats();
-    const reader = SnapshotFileReader.forStore(maxBytes, (message) => this.#basis.logger.warn({}, message));
+    const reader = SnapshotFileReader.forStore(maxBytes, (message) => this.#context.logger.warn({}, message));
     return {
       write: (chunk) => reader.write(chunk),
       finish: async (replace): Promise<RestoreResult> => {
@@ -149,7 +149,7 @@ export class Admin implements AdminHandler {
           );
         const restore = new SnapshotRestore({
           write: (command) => router.write(command),
-          clock: this.#basis.clock,
+          clock: this.#context.clock,
           nowMs: () => time.nowMs(),
           maxValueBytes,
           settled: async () => {
@@ -158,7 +158,7 @@ export class Admin implements AdminHandler {
           },
         });
         const result = await restore.run(saved, replace);
-        this.#basis.logger.info({ ...result, replaced: replace ? entries : 0 }, 'a snapshot was restored');
+        this.#context.logger.info({ ...result, replaced: replace ? entries : 0 }, 'a snapshot was restored');
         return result;
       },
       close: () => {
@@ -169,7 +169,7 @@ export class Admin implements AdminHandler {
 
   /** A node that has just started still applies its log. Waits for the entries that it knows to be committed. */
   async #caughtUp(log: ReplicatedLog): Promise<void> {
-    const clock = this.#basis.clock;
+    const clock = this.#context.clock;
     const { commitIndex } = log.status();
     const deadlineMs = clock.monotonicMs() + catchUpMs;
     for (;;) {
@@ -195,7 +195,7 @@ export class Admin implements AdminHandler {
     if (seen?.status === 'alive')
       throw new DcacheError('precondition-failed', `${name} is alive at ${seen.rpcAddr}; ask it itself to leave`);
     await membership.remove(id, 'client');
-    this.#basis.logger.info({ id: name }, 'removed at the request of a client');
+    this.#context.logger.info({ id: name }, 'removed at the request of a client');
   }
 
   #checkLeads(log: ReplicatedLog, servers: readonly ServerInfo[]): void {

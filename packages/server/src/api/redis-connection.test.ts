@@ -52,7 +52,7 @@ test('messages and replies after a SET that still runs wait for its reply', asyn
   assert.equal(one.said, '+OK\r\n$7\r\nmessage\r\n+PONG\r\n');
 });
 
-test('the writes that arrive while a run is on its way become the next run', async () => {
+test('the writes that arrive while a batch is on its way become the next batch', async () => {
   const one = visit();
   await one.tell(setCommand('x'));
   await one.tell(setCommand('y') + setCommand('z'));
@@ -62,7 +62,7 @@ test('the writes that arrive while a run is on its way become the next run', asy
   assert.equal(one.said, '+OK\r\n'.repeat(3));
 });
 
-test('reads between writes are answered at their places in one run', async () => {
+test('reads between writes are answered at their places in one batch', async () => {
   const one = visit();
   await one.tell('GET a\r\nSET a a\r\nGET a\r\nSET b b\r\nSET c c\r\nGET d\r\n');
   assert.equal(await one.answer(), 1);
@@ -78,7 +78,7 @@ test('a read that has missed its place fails, and does not see later writes', as
   assert.match(one.said, /^\+OK\r\n-BUSY this node could not read between the writes.*\r\n\+OK\r\n$/);
 });
 
-test('a large read runs between two runs', async () => {
+test('a large read runs between two batches', async () => {
   const one = visit({ valueBytes: 3_000_000 });
   await one.tell('SET a a\r\nGET large\r\nSET b b\r\n');
   for (const written of [['a'], ['a'], ['a', 'b']]) {
@@ -187,7 +187,7 @@ test('a write behind PUBLISH waits until the other nodes have the message, but a
   }
 });
 
-test('if the leader refuses a run because of one write, the others succeed', async () => {
+test('if the leader refuses a batch because of one write, the others succeed', async () => {
   const one = visit();
   const refusal = new DcacheError('unsupported', 'not before the upgrade has ended');
   one.results.push(refusal, { type: ReplyType.ok, revision: 1 }, refusal);

@@ -8,13 +8,13 @@ import { visit } from '#test/redis-visit.js';
 const ok = { type: ReplyType.ok, revision: 1 };
 const notInOrder = new NotAppendedError('the write before it was not applied');
 
-/** A connection that has shown that it is shared. Its first two runs are over. */
+/** A connection that has shown that it is shared. Its first two batches are over. */
 async function shared(clock = new HandClock()) {
   const one = visit({ clock });
   one.state.givesStamps = true;
   await one.tell('SET a first\r\n');
   await one.tell('SET a second\r\n');
-  assert.deepEqual(one.written, ['first'], 'the first run has no stamp, so nothing can follow it');
+  assert.deepEqual(one.written, ['first'], 'the first batch has no stamp, so nothing can follow it');
   while ((await one.answer()) > 0);
   // A new connection expects large replies, and so admits few commands.
   await one.tell('PING\r\n'.repeat(50));
@@ -28,7 +28,7 @@ async function shared(clock = new HandClock()) {
   });
 }
 
-test('a run names the one before it, and the replies keep their order', async () => {
+test('a batch names the one before it, and the replies keep their order', async () => {
   const one = await shared();
   await one.each('SET a x', 'SET b y', 'SET c z');
   assert.deepEqual(one.runs(), ['x', 'y after 3', 'z after 4']);
@@ -40,7 +40,7 @@ test('a run names the one before it, and the replies keep their order', async ()
   assert.equal(one.runs().at(-1), 'last');
 });
 
-test('with 16 runs on their way, further writes wait for the first one, and share a run', async () => {
+test('with 16 batches on their way, further writes wait for the first one, and share a batch', async () => {
   const one = await shared();
   await one.each(...Array.from({ length: 18 }, (_, at) => `SET a ${at + 1}`));
   assert.equal(one.runs().length, 16);
@@ -49,7 +49,7 @@ test('with 16 runs on their way, further writes wait for the first one, and shar
   assert.equal(one.runs().at(-1), '17+18 after 18');
 });
 
-test('no run follows one that has had no reply for long', async () => {
+test('no batch follows one that has had no reply for long', async () => {
   const clock = new HandClock();
   const one = await shared(clock);
   await one.each('SET a x');
@@ -60,7 +60,7 @@ test('no run follows one that has had no reply for long', async () => {
   assert.deepEqual(one.runs(), ['x', 'y']);
 });
 
-test('a run that came out of order is sent anew, before later writes', async () => {
+test('a batch that came out of order is sent anew, before later writes', async () => {
   const one = await shared();
   one.results.push(ok, notInOrder, notInOrder);
   await one.each('SET a x', 'SET a y', 'SET a z');
@@ -72,7 +72,7 @@ test('a run that came out of order is sent anew, before later writes', async () 
   assert.deepEqual(one.codes(), ['+OK', '+OK', '+OK', '+OK']);
 });
 
-test('if a run fails, its error waits for the runs behind it, and none of them is sent anew', async () => {
+test('if a batch fails, its error waits for the batches behind it, and none of them is sent anew', async () => {
   const one = await shared();
   one.results.push(new DcacheError('no-leader', 'nothing was done'), notInOrder);
   await one.each('SET a x', 'SET a y');
@@ -85,7 +85,7 @@ test('if a run fails, its error waits for the runs behind it, and none of them i
   assert.deepEqual(one.runs(), ['x', 'y after 3', 'again']);
 });
 
-test('if the leader refuses a run because of one write, the writes behind it still come later', async () => {
+test('if the leader refuses a batch because of one write, the writes behind it still come later', async () => {
   const one = await shared();
   const refusal = new DcacheError('too-large', 'too large');
   one.results.push(refusal, notInOrder, ok, refusal);
@@ -105,44 +105,44 @@ for (const [why, first, second] of [
     assert.equal(one.runs().length, 1);
   });
 
-test('a write that removes what an earlier run adds waits for it, because clients may wait for the items', async () => {
+test('a write that removes what an earlier batch adds waits for it, because clients may wait for the items', async () => {
   const one = await shared();
   await one.each('LPUSH list x', 'SET other y', 'DEL list');
   assert.equal(one.runs().length, 2);
 });
 
-test('a read begins its barrier when it arrives, and must see the run before it', async () => {
+test('a read begins its barrier when it arrives, and must see the batch before it', async () => {
   const one = await shared();
   await one.each('SET a x', 'STRLEN a', 'STRLEN b');
   assert.equal(one.state.barriers, 2);
   await one.answer(1);
-  assert.equal(one.looks.length, 0);
+  assert.equal(one.reads.length, 0);
   await one.answer();
   assert.deepEqual(one.codes(), ['+OK', ':1', ':1']);
   assert.deepEqual(
-    one.looks.map(({ after }) => after?.sequence),
+    one.reads.map(({ after }) => after?.sequence),
     [3, 3],
   );
-  assert.notEqual(one.looks[0]!.barrier, one.looks[1]!.barrier, 'no read uses a barrier from before its arrival');
+  assert.notEqual(one.reads[0]!.barrier, one.reads[1]!.barrier, 'no read uses a barrier from before its arrival');
 });
 
-test('a write behind such reads takes them into its run', async () => {
+test('a write behind such reads takes them into its batch', async () => {
   const one = await shared();
   await one.each('SET a x', 'GET a', 'SET a y');
   assert.deepEqual(one.runs(), ['x', 'y after 3']);
   await one.answer();
   assert.deepEqual(one.codes(), ['+OK', '$1', '0', '+OK']);
-  assert.equal(one.looks.length, 0);
+  assert.equal(one.reads.length, 0);
 });
 
-test('a read gives up its barrier if the run before it is sent anew', async () => {
+test('a read gives up its barrier if the batch before it is sent anew', async () => {
   const one = await shared();
   one.results.push(ok, notInOrder);
   await one.each('SET a x', 'SET a y', 'KEYS *');
   while ((await one.answer()) > 0);
   assert.deepEqual(one.runs(), ['x', 'y after 3', 'y']);
   assert.equal(one.state.barriers, 2);
-  assert.equal(one.looks[0]!.after?.sequence, 5);
+  assert.equal(one.reads[0]!.after?.sequence, 5);
 });
 
 test('a write waits for the reads before it', async () => {
@@ -153,7 +153,7 @@ test('a write waits for the reads before it', async () => {
   assert.deepEqual(one.codes(), [':1', ':1', '+OK']);
 });
 
-test('the runs of a client with NOLOOP do not overlap, because its invalidations wait until it has no write on its way', async () => {
+test('the batches of a client with NOLOOP do not overlap, because its invalidations wait until it has no write on its way', async () => {
   const one = await shared();
   await one.each('CLIENT TRACKING ON NOLOOP', 'SET a x', 'SET a y');
   assert.deepEqual(one.runs(), ['x']);

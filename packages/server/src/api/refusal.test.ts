@@ -5,7 +5,7 @@ import { parseAddress } from '@dcache/base';
 import { freePort, until } from '@dcache/testing';
 import { Server } from '../node/server.js';
 import {
-  decodeHelloAnswer,
+  decodeHelloResponse,
   encodeHello,
   featureLevel,
   HelloStatus,
@@ -38,7 +38,7 @@ async function refused(
   socket.write(encodeHello({ protocolMin, protocolMax, feature, cluster, from: 1, to: 2, name, nonce }));
   const parts: Buffer[] = [];
   for await (const part of socket) parts.push(part as Buffer);
-  const { answer, gossip } = decodeHelloAnswer(takeHandshake(Buffer.concat(parts), 0)!.body);
+  const { answer, gossip } = decodeHelloResponse(takeHandshake(Buffer.concat(parts), 0)!.body);
   return { status: answer.status, gossip };
 }
 

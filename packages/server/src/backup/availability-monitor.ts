@@ -7,12 +7,12 @@ import type { LeaseState } from './writer-lease.js';
 /** Interval of the check while clients wait, in milliseconds. No event tells that a node has become ready. */
 const waitingMs = 50;
 
-type Basis = Pick<BackupContext, 'group' | 'lease' | 'tasks' | 'changes' | 'clock' | 'timing'>;
+type Context = Pick<BackupContext, 'group' | 'lease' | 'tasks' | 'changes' | 'clock' | 'timing'>;
 
 /** Keeps the result of `availabilityOf` current, and applies it to the gate that the requests of all protocols pass. */
 export class AvailabilityMonitor {
   current: Availability = { kind: 'normal' };
-  readonly #basis: Basis;
+  readonly #context: Context;
   readonly #access: StoreAccess;
   readonly #compute: (lease: LeaseState) => Availability;
   readonly #onChange: (availability: Availability) => void;
@@ -20,25 +20,25 @@ export class AvailabilityMonitor {
   #cancelTimer: (() => void) | undefined;
 
   constructor(
-    basis: Basis,
+    context: Context,
     access: StoreAccess,
     compute: (lease: LeaseState) => Availability,
     onChange: (availability: Availability) => void,
   ) {
-    this.#basis = basis;
+    this.#context = context;
     this.#access = access;
     this.#compute = compute;
     this.#onChange = onChange;
   }
 
   start(): void {
-    this.#basis.changes.listen(() => this.#update());
+    this.#context.changes.listen(() => this.#update());
     this.#update();
   }
 
   /** Call it when Raft runs. */
   watchLease(): void {
-    const { lease, tasks, timing, clock } = this.#basis;
+    const { lease, tasks, timing, clock } = this.#context;
     if (tasks.signal.aborted) return;
     lease.start();
     const stop = clock.every(timing.tickMs, () => {
@@ -50,11 +50,11 @@ export class AvailabilityMonitor {
 
   /** Call it before each request. After a pause, the event loop may read sockets before it runs timers. */
   checkLease(): void {
-    if (this.#lease === 'valid' && this.#basis.lease.hasExpired) this.#update();
+    if (this.#lease === 'valid' && this.#context.lease.hasExpired) this.#update();
   }
 
   #update(): void {
-    const { group, lease, tasks, clock } = this.#basis;
+    const { group, lease, tasks, clock } = this.#context;
     this.#cancelTimer?.();
     if (tasks.signal.aborted) return;
     const { state } = lease;
@@ -69,7 +69,7 @@ export class AvailabilityMonitor {
     const now = { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
     const remainingMs = Math.min(lease.remainingMs, leaseState === 'valid' ? Number.POSITIVE_INFINITY : 0);
     group.leaseTable.limit({ monotonicMs: now.monotonicMs + remainingMs, wallMs: now.wallMs + remainingMs });
-    // A node that is about to become ready may already lead, and must run the jobs of its followers.
+    // A node that is about to become ready may already lead, and must run the tasks of its followers.
     group.suspend(next.kind === 'unavailable' || next.reason === reasons.leaseExpired ? next.reason : undefined);
     group.requests.hold(leaseState === 'confirming');
     if (next.kind === this.current.kind && next.reason === this.current.reason) return;

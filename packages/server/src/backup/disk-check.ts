@@ -10,7 +10,7 @@ import type { BackupContext } from './backup-context.js';
 export const checkMs = 3_000;
 const markerName = 'backup-unchecked';
 
-type Basis = Omit<BackupContext, 'settings' | 'timing' | 'machine' | 'node' | 'lease'>;
+type Context = Omit<BackupContext, 'settings' | 'timing' | 'machine' | 'node' | 'lease'>;
 
 /**
  * Compares the data directory with the backup at the start, because it may be an old copy or have been truncated. If
@@ -18,17 +18,17 @@ type Basis = Omit<BackupContext, 'settings' | 'timing' | 'machine' | 'node' | 'l
  * difference, so a marker file remembers the missing check across restarts.
  */
 export class DiskCheck {
-  readonly #basis: Basis;
+  readonly #context: Context;
   /** Resolves when the marker is written. Undefined without one. */
   #marked: Promise<void> | undefined;
 
-  constructor(basis: Basis) {
-    this.#basis = basis;
+  constructor(context: Context) {
+    this.#context = context;
   }
 
   /** The first read of the backup. Rejects only for a missing key, or if a node with data can never use it. */
   async readBackup(): Promise<void> {
-    const { chain, localNode, clock, logger } = this.#basis;
+    const { chain, localNode, clock, logger } = this.#context;
     const { hasHistory, dataDir } = localNode.openLog;
     if (dataDir !== '' && existsSync(join(dataDir, markerName))) this.#marked = Promise.resolve();
     const late = (): Error => new BackupError('storage', `${chain.archive.url} does not answer`);
@@ -48,7 +48,7 @@ export class DiskCheck {
 
   /** Resolves when the first upload of the only voter has compared the two, or after `checkMs`. */
   async awaitComparison(isStandby: () => boolean): Promise<void> {
-    const { group, localNode, chain, uploader, tasks, changes } = this.#basis;
+    const { group, localNode, chain, uploader, tasks, changes } = this.#context;
     const { dataDir } = localNode.openLog;
     const isAlone = (): boolean => group.log.status().confState.voters.every((id) => id === group.log.id);
     const isPending = (): boolean =>
@@ -63,7 +63,7 @@ export class DiskCheck {
 
   /** The disk replaces an `unproven` record, because it has usually just outrun an outage of the object store. */
   compared(unproven: Head | undefined): void {
-    const { localNode, hooks, logger } = this.#basis;
+    const { localNode, hooks, logger } = this.#context;
     if (!this.#marked) return;
     // A marker that stays causes a needless event at most.
     this.#marked.then(() => rm(join(localNode.openLog.dataDir, markerName))).catch(() => {});

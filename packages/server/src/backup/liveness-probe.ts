@@ -1,7 +1,7 @@
 import type { BackupContext } from './backup-context.js';
 import type { ProbeResult } from './failover-policy.js';
 
-type Basis = Pick<BackupContext, 'chain' | 'localNode' | 'timing' | 'clock'>;
+type Context = Pick<BackupContext, 'chain' | 'localNode' | 'timing' | 'clock'>;
 
 interface Observation extends ProbeResult {
   readonly writer: string | undefined;
@@ -21,16 +21,16 @@ export class LivenessProbe {
    * is no leader to put these into a record.
    */
   otherProbers: readonly string[] = [];
-  readonly #basis: Basis;
+  readonly #context: Context;
   #renewedMs: number | undefined;
   #last: Observation | undefined;
 
-  constructor(basis: Basis) {
-    this.#basis = basis;
+  constructor(context: Context) {
+    this.#context = context;
   }
 
   get result(): ProbeResult {
-    const { head } = this.#basis.chain;
+    const { head } = this.#context.chain;
     const last = this.#last;
     // The missing answers of a dead writer must not count against its successor.
     if (!last || last.writer !== head?.cluster) return noResult;
@@ -39,7 +39,7 @@ export class LivenessProbe {
 
   /** Call it after each poll of the chain. */
   async repeat(): Promise<void> {
-    const { chain, timing, clock } = this.#basis;
+    const { chain, timing, clock } = this.#context;
     const { archive, head } = chain;
     const address = await this.#meetProbers();
     const nowMs = clock.monotonicMs();
@@ -76,12 +76,12 @@ export class LivenessProbe {
     this.otherProbers = [];
     if (this.#renewedMs === undefined) return;
     this.#renewedMs = undefined;
-    await this.#basis.chain.archive.storage.delete('standby').catch(() => {});
+    await this.#context.chain.archive.storage.delete('standby').catch(() => {});
   }
 
   /** Reads the last probe before this node overwrites it. Returns the address for its own, once gossip runs. */
   async #meetProbers(): Promise<string | undefined> {
-    const { chain, localNode } = this.#basis;
+    const { chain, localNode } = this.#context;
     if (!localNode.discovery || localNode.rpcAddr === '') return undefined;
     const { ownAddress } = localNode.discovery;
     const sender = await chain.archive.senderOf('standby');

@@ -1,7 +1,10 @@
 import { audit, isFull, prune } from '@dcache/backup';
 import type { BackupContext } from './backup-context.js';
 
-type Basis = Pick<BackupContext, 'node' | 'chain' | 'uploader' | 'tasks' | 'settings' | 'timing' | 'clock' | 'logger'>;
+type Context = Pick<
+  BackupContext,
+  'node' | 'chain' | 'uploader' | 'tasks' | 'settings' | 'timing' | 'clock' | 'logger'
+>;
 
 /** The most time between two searches for old objects, in milliseconds. */
 const pruneMs = 3_600_000;
@@ -13,18 +16,18 @@ const pageNames = 1_000;
 
 /** The leader's care for the objects: it deletes old ones, and checks that the needed ones exist. */
 export class Maintenance {
-  readonly #basis: Basis;
+  readonly #context: Context;
   readonly #startedMs: number;
   #prunedMs = Number.NEGATIVE_INFINITY;
   #pages = 1;
 
-  constructor(basis: Basis) {
-    this.#basis = basis;
-    this.#startedMs = basis.clock.monotonicMs();
+  constructor(context: Context) {
+    this.#context = context;
+    this.#startedMs = context.clock.monotonicMs();
   }
 
   start(): void {
-    const { tasks, timing } = this.#basis;
+    const { tasks, timing } = this.#context;
     const auditEveryMs = (): number => this.#pages * Math.min(auditMs, auditIntervals * timing.uploadMs);
     const pruneEveryMs = (): number => timing.uploadMs;
     void tasks.repeat('audit', auditEveryMs, () => this.audit());
@@ -32,7 +35,7 @@ export class Maintenance {
   }
 
   async audit(): Promise<void> {
-    const { chain, uploader, node } = this.#basis;
+    const { chain, uploader, node } = this.#context;
     const { head } = uploader;
     if (!head || node.leaderTerm() === undefined || chain.missing) return;
     const { missing, records } = await audit(chain.archive, head);
@@ -41,7 +44,7 @@ export class Maintenance {
   }
 
   async #prune(): Promise<void> {
-    const { chain, uploader, node, tasks, settings, clock, logger } = this.#basis;
+    const { chain, uploader, node, tasks, settings, clock, logger } = this.#context;
     const { head } = uploader;
     const retentionMs = settings.backupRetentionMs;
     // Uploads may fail for want of room.
@@ -62,7 +65,7 @@ export class Maintenance {
   }
 
   #repair(missing: string): void {
-    this.#basis.chain.missing = missing;
-    this.#basis.tasks.wake('upload');
+    this.#context.chain.missing = missing;
+    this.#context.tasks.wake('upload');
   }
 }

@@ -8,7 +8,7 @@ import type { BackupContext } from './backup-context.js';
 /** Has one line: `CLUSTER ORIGIN SEQUENCE`. */
 const fileName = 'backup-origin';
 
-type Basis = Pick<BackupContext, 'chain' | 'localNode' | 'node'>;
+type Context = Pick<BackupContext, 'chain' | 'localNode' | 'node'>;
 
 /**
  * Remembers in the data directory which backup its cluster has written. A record names only the last 16 writers, so an
@@ -17,14 +17,14 @@ type Basis = Pick<BackupContext, 'chain' | 'localNode' | 'node'>;
 export class OriginFile {
   /** Resolves when no write is in progress. Never rejects. */
   saved: Promise<void> = Promise.resolve();
-  readonly #basis: Basis;
+  readonly #context: Context;
 
-  constructor(basis: Basis) {
-    this.#basis = basis;
+  constructor(context: Context) {
+    this.#context = context;
   }
 
   async load(): Promise<void> {
-    const { chain, localNode } = this.#basis;
+    const { chain, localNode } = this.#context;
     const { dataDir } = localNode.openLog;
     if (dataDir === '') return;
     const text = await readFile(join(dataDir, fileName), 'utf8').catch(() => '');
@@ -34,7 +34,7 @@ export class OriginFile {
 
   /** Call it when the last record may have changed. Writes once for each cluster and backup. */
   update(): void {
-    const { chain, localNode, node } = this.#basis;
+    const { chain, localNode, node } = this.#context;
     const { dataDir } = localNode.openLog;
     const { head, written } = chain;
     if (dataDir === '' || !head || head.cluster !== node.cluster()) return;

@@ -18,7 +18,7 @@ import type { Verdict } from './failover-state.js';
 import { handoverWarning, missingVolumeWarning } from './start-advice.js';
 import { hasNetwork } from './writer-hosts.js';
 
-type Basis = Pick<
+type Context = Pick<
   BackupContext,
   'machine' | 'hosts' | 'node' | 'chain' | 'lease' | 'hooks' | 'settings' | 'timing' | 'clock' | 'logger'
 >;
@@ -36,11 +36,11 @@ const maxAheadMs = 60_000;
  * Returns false if the backup was empty. Rejects if it cannot tell, so that a cluster never begins empty by mistake. A
  * standby gives its verdict, and gets the code `foreign` if another instance was first.
  */
-export async function startFromBackup(basis: Basis, cluster: string, verdict?: Verdict): Promise<boolean> {
-  const { chain, machine, lease, hooks, timing, clock, logger } = basis;
+export async function startFromBackup(context: Context, cluster: string, verdict?: Verdict): Promise<boolean> {
+  const { chain, machine, lease, hooks, timing, clock, logger } = context;
   const { archive } = chain;
   const { url } = archive;
-  let replay = replayOf(basis);
+  let replay = replayOf(context);
   const overtaken = (): Error => new BackupError('foreign', `another instance has continued the backup ${url}`);
   let hasWaited = false;
   let waitsForVolume = false;
@@ -51,12 +51,12 @@ export async function startFromBackup(basis: Basis, cluster: string, verdict?: V
     takeoverMs: timing.takeoverMs,
     follow: async () => {
       // The state is no longer that of a record, so no further record fits it.
-      if (setsTimeBack) replay = replayOf(basis);
+      if (setsTimeBack) replay = replayOf(context);
       await replay.run();
       // The new writer may be reachable, or another instance has joined the old writer during the download.
       const isJoinable = !hasWaited && replay.head !== undefined && hasNetwork(replay.head);
       if (verdict?.kind === 'unreachable' && (replay.head?.cluster !== verdict.writer || isJoinable)) throw overtaken();
-      if (replay.head || !basis.settings.backupRequired) return replay.head;
+      if (replay.head || !context.settings.backupRequired) return replay.head;
       throw new BackupError(
         'not-found',
         `no backup found at ${url}; check the URL, or start once without ${settingName('backup-required')}`,
@@ -67,20 +67,20 @@ export async function startFromBackup(basis: Basis, cluster: string, verdict?: V
       hasWaited = true;
     },
     mayReplace: (head) => {
-      if (!basis.hosts.lacksVolumeOf(head)) return true;
+      if (!context.hosts.lacksVolumeOf(head)) return true;
       if (!waitsForVolume) logger.warn({}, missingVolumeWarning(url, head));
       waitsForVolume = true;
       return false;
     },
     begin: async (head) => {
       setsTimeBack = (head?.timeMs ?? 0) > clock.wallMs() + maxAheadMs;
-      if (setsTimeBack) await setTimeBack(basis, head!);
-      return firstRecord(basis, cluster, head, setsTimeBack);
+      if (setsTimeBack) await setTimeBack(context, head!);
+      return firstRecord(context, cluster, head, setsTimeBack);
     },
   };
   const claiming = (): Promise<Head | undefined> =>
     verdict?.kind === 'vacant' ? claimAfter(archive, verdict.after, options) : claim(archive, options);
-  const own = await withRoom(basis, claiming).catch((error) => {
+  const own = await withRoom(context, claiming).catch((error) => {
     if (!(error instanceof BackupError)) throw error;
     throw new BackupError(error.code, `cannot start from the backup: ${error.message}`, { cause: error });
   });
@@ -110,7 +110,7 @@ export async function startFromBackup(basis: Basis, cluster: string, verdict?: V
   return true;
 }
 
-function replayOf({ chain, machine, clock, logger }: Basis): Replay {
+function replayOf({ chain, machine, clock, logger }: Context): Replay {
   let saidMs = clock.monotonicMs();
   return new Replay(chain.archive, machine, {
     onDamage: (error) => logger.warn({}, `${error.message}; the node tries an earlier snapshot`),
@@ -123,7 +123,7 @@ function replayOf({ chain, machine, clock, logger }: Basis): Replay {
 }
 
 async function firstRecord(
-  { chain, machine, node, timing, clock }: Basis,
+  { chain, machine, node, timing, clock }: Context,
   cluster: string,
   head: Head | undefined,
   setsTimeBack: boolean,
@@ -150,7 +150,7 @@ async function firstRecord(
  * successors. A new cluster begins at its own clock instead. This does not bring back the keys that have expired early.
  * (docs/design/backup.md)
  */
-async function setTimeBack({ chain, machine, clock, logger }: Basis, head: Head): Promise<void> {
+async function setTimeBack({ chain, machine, clock, logger }: Context, head: Head): Promise<void> {
   const nowMs = Math.floor(clock.wallMs());
   // A clock that precedes the whole backup is probably the wrong one. Expiry times stay then, or the next instance
   // would expire all keys.
@@ -164,7 +164,7 @@ async function setTimeBack({ chain, machine, clock, logger }: Basis, head: Head)
 }
 
 /** A claim needs room, and no leader may be left to prune a full volume. */
-async function withRoom<Result>({ chain, settings, clock }: Basis, run: () => Promise<Result>): Promise<Result> {
+async function withRoom<Result>({ chain, settings, clock }: Context, run: () => Promise<Result>): Promise<Result> {
   try {
     return await run();
   } catch (error) {

@@ -5,7 +5,7 @@ import type { RetirementCause } from './failover-state.js';
 import type { Handover } from './handover.js';
 import { ForeignBackupError } from './uploader.js';
 
-type Basis = Pick<
+type Context = Pick<
   BackupContext,
   'group' | 'localNode' | 'machine' | 'chain' | 'uploader' | 'node' | 'hooks' | 'logger'
 >;
@@ -15,26 +15,26 @@ type Basis = Pick<
  * the process exited, its supervisor would restart it, and it would request the backup as a new instance.
  */
 export async function stopCluster(
-  basis: Basis,
+  context: Context,
   handover: Handover,
   cause: RetirementCause,
   isNewProcess: boolean,
 ): Promise<boolean> {
-  const { group, localNode } = basis;
+  const { group, localNode } = context;
   group.requests.close(cause === 'failed-over' ? reasons.failingOver : reasons.replaced);
   group.rest();
-  if (cause === 'failed-over') return stopForFailover(basis);
-  if (cause !== 'unreachable') return stopReplaced(basis, handover, isNewProcess);
+  if (cause === 'failed-over') return stopForFailover(context);
+  if (cause !== 'unreachable') return stopReplaced(context, handover, isNewProcess);
   const isEmpty = !localNode.openLog.hasHistory;
   await group.stop();
   return isEmpty;
 }
 
-async function stopReplaced(basis: Basis, handover: Handover, isNewProcess: boolean): Promise<boolean> {
-  const { group, chain, node, hooks, logger } = basis;
+async function stopReplaced(context: Context, handover: Handover, isNewProcess: boolean): Promise<boolean> {
+  const { group, chain, node, hooks, logger } = context;
   // Followers poll the object store only after a seal. It also binds a later leader that cannot reach the store.
   if (group.log.isLeader) await handover.seal().catch(() => {});
-  const isSaved = hasSavedAll(basis, handover.isSealed);
+  const isSaved = hasSavedAll(context, handover.isSealed);
   const { message } = chain.newerFormat ?? new ForeignBackupError(chain.archive.url, chain.head!, node.cluster()!);
   // A record has the revisions of its latest predecessors only.
   const isCertain = !isNewProcess || chain.head?.predecessors.includes(node.cluster()!);
@@ -53,7 +53,7 @@ async function stopReplaced(basis: Basis, handover: Handover, isNewProcess: bool
  * The node applies the tail of its log, as a new leader would: the old leader may have acknowledged entries whose
  * commit this node has not heard of. So the survivor of two voters has every acknowledged write.
  */
-async function stopForFailover({ group, localNode, machine, chain, node, logger }: Basis): Promise<boolean> {
+async function stopForFailover({ group, localNode, machine, chain, node, logger }: Context): Promise<boolean> {
   const { storage, hasHistory } = localNode.openLog;
   const { head } = chain;
   logger.warn({}, `cluster ${node.cluster()} has no leader, and none answers through the backup; this node fails over`);
@@ -70,7 +70,7 @@ async function stopForFailover({ group, localNode, machine, chain, node, logger 
 }
 
 /** If in doubt, false: a needless event is better than a silent loss. */
-function hasSavedAll({ group, machine, chain, uploader, node }: Basis, isSealed: boolean): boolean {
+function hasSavedAll({ group, machine, chain, uploader, node }: Context, isSealed: boolean): boolean {
   if (!chain.head) return false;
   const { cluster, predecessors, revisions, sequence } = chain.head;
   const { appliedIndex, lastIndex } = group.log.status();

@@ -1,10 +1,10 @@
 import { isFull } from '@dcache/backup';
-import type { PoolMember } from '../members/founder-vote.js';
+import type { PoolMember } from '../members/bootstrap-vote.js';
 import { memberTags } from '../members/member-tags.js';
 import type { BackupContext } from './backup-context.js';
 import type { LeaseState } from './writer-lease.js';
 
-type Basis = Omit<BackupContext, 'hooks' | 'machine'>;
+type Context = Omit<BackupContext, 'hooks' | 'machine'>;
 
 /**
  * Moves the leadership away from a node that alone has lost the object store. The members tell each other by gossip:
@@ -17,7 +17,7 @@ type Basis = Omit<BackupContext, 'hooks' | 'machine'>;
  * Without that test, an outage of the object store would pass the leadership round, and reset the backup lag each time.
  */
 export class StoreAccess {
-  readonly #basis: Basis;
+  readonly #context: Context;
   readonly #isSealed: () => boolean;
   /** The monotonic time of the last check. */
   #checkedMs: number;
@@ -29,21 +29,21 @@ export class StoreAccess {
   /** Since when this follower has seen that its leader confirms the lease. */
   #confirmingSinceMs: number | undefined;
 
-  constructor(basis: Basis, isSealed: () => boolean) {
-    this.#basis = basis;
+  constructor(context: Context, isSealed: () => boolean) {
+    this.#context = context;
     this.#isSealed = isSealed;
-    this.#checkedMs = basis.clock.monotonicMs();
+    this.#checkedMs = context.clock.monotonicMs();
   }
 
   start(): void {
-    const { tasks, timing, node } = this.#basis;
+    const { tasks, timing, node } = this.#context;
     const intervalMs = (): number => timing.pollMs;
     void tasks.repeat('access', intervalMs, () => (node.leaderTerm() === undefined ? this.#follow() : this.#lead()));
   }
 
   /** The lease of the leader. Unless it is valid, a standby may have replaced this cluster without its knowledge. */
   get leaseState(): LeaseState {
-    const { node, lease, settings, timing, clock } = this.#basis;
+    const { node, lease, settings, timing, clock } = this.#context;
     const tag = node.leaderTerm() === undefined ? this.#leaderTag : undefined;
     const nowMs = clock.monotonicMs();
     this.#confirmingSinceMs = tag === 'confirming' ? (this.#confirmingSinceMs ?? nowMs) : undefined;
@@ -54,13 +54,13 @@ export class StoreAccess {
   }
 
   get #leaderTag(): string | undefined {
-    const { group, localNode, node } = this.#basis;
+    const { group, localNode, node } = this.#context;
     const leader = localNode.membersOf(node.cluster()).find((member) => raftIdOf(member) === group.log.leader());
     return leader?.tags.get(memberTags.store);
   }
 
   async #lead(): Promise<void> {
-    const { group, localNode, node, chain, lease, tasks, timing, clock, logger } = this.#basis;
+    const { group, localNode, node, chain, lease, tasks, timing, clock, logger } = this.#context;
     const nowMs = clock.monotonicMs();
     // A check is late after a pause or a long script. No response could arrive in that time, so it does not count.
     const elapsedMs = Math.min(nowMs - this.#checkedMs, timing.pollMs);
@@ -84,7 +84,7 @@ export class StoreAccess {
   }
 
   async #follow(): Promise<void> {
-    const { group, localNode, chain, clock } = this.#basis;
+    const { group, localNode, chain, clock } = this.#context;
     const isAsked = group.requests.state === 'open' && (this.#leaderTag ?? 'reachable') !== 'reachable';
     const canLead = isAsked && (await this.#testAccess().catch(() => false));
     localNode.setStoreAccess(canLead ? 'reachable' : undefined);
@@ -96,7 +96,7 @@ export class StoreAccess {
 
   /** Also uploads what the leader cannot. */
   async #testAccess(): Promise<boolean> {
-    const { chain, uploader, node } = this.#basis;
+    const { chain, uploader, node } = this.#context;
     await chain.read();
     // As the leader, this node will put its replaced cluster into standby.
     if (chain.head?.cluster === node.cluster() && !this.#isSealed()) await uploader.upload();

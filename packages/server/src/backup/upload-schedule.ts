@@ -4,7 +4,7 @@ import type { Handover } from './handover.js';
 import type { BackupStatus } from './hooks.js';
 import { ForeignBackupError } from './uploader.js';
 
-type Basis = Pick<
+type Context = Pick<
   BackupContext,
   'group' | 'machine' | 'node' | 'chain' | 'uploader' | 'tasks' | 'hooks' | 'timing' | 'clock'
 >;
@@ -20,7 +20,7 @@ const stoppingMs = 50;
 export class UploadSchedule {
   readonly #onForeign: () => boolean;
   #hurriedUntilMs = Number.NEGATIVE_INFINITY;
-  readonly #basis: Basis;
+  readonly #context: Context;
   readonly #handover: Handover;
   /** The monotonic time of the oldest entry that may not be in the backup, or at which this node began to lead. */
   #waitingSinceMs: number | undefined;
@@ -29,15 +29,15 @@ export class UploadSchedule {
   #revision = 0;
 
   /** `onForeign` is called for a record of another writer, and returns whether that has replaced this cluster. */
-  constructor(basis: Basis, handover: Handover, onForeign: () => boolean) {
+  constructor(context: Context, handover: Handover, onForeign: () => boolean) {
     this.#onForeign = onForeign;
-    this.#basis = basis;
+    this.#context = context;
     this.#handover = handover;
   }
 
   /** Only valid on the leader. */
   get ageMs(): number {
-    const { uploader, clock } = this.#basis;
+    const { uploader, clock } = this.#context;
     const nowMs = clock.monotonicMs();
     // A handover and `BGSAVE` upload, too.
     this.#waitingSinceMs = uploader.isComplete ? undefined : (this.#waitingSinceMs ?? nowMs);
@@ -45,7 +45,7 @@ export class UploadSchedule {
   }
 
   get status(): BackupStatus {
-    const { uploader, tasks, chain } = this.#basis;
+    const { uploader, tasks, chain } = this.#context;
     const lost = chain.missing && `${chain.archive.url} has lost ${chain.missing}`;
     return {
       ageMs: this.ageMs,
@@ -55,7 +55,7 @@ export class UploadSchedule {
   }
 
   start(): void {
-    const { group, machine, tasks, timing, clock } = this.#basis;
+    const { group, machine, tasks, timing, clock } = this.#context;
     this.#revision = machine.revision;
     group.log.onLeaderChange(() => {
       this.#waitingSinceMs = undefined;
@@ -80,7 +80,7 @@ export class UploadSchedule {
 
   /** Whether the process may be killed at any moment. */
   get isHurried(): boolean {
-    return this.#basis.clock.monotonicMs() < this.#hurriedUntilMs;
+    return this.#context.clock.monotonicMs() < this.#hurriedUntilMs;
   }
 
   hurry(untilMs: number): void {
@@ -88,11 +88,11 @@ export class UploadSchedule {
   }
 
   report(): void {
-    if (this.#basis.node.leaderTerm() !== undefined) this.#basis.hooks.onStatus?.(this.status);
+    if (this.#context.node.leaderTerm() !== undefined) this.#context.hooks.onStatus?.(this.status);
   }
 
   async #upload(): Promise<void> {
-    const { group, machine, node, chain, uploader, tasks, timing, clock } = this.#basis;
+    const { group, machine, node, chain, uploader, tasks, timing, clock } = this.#context;
     if (node.leaderTerm() === undefined) {
       // Without a leader, nobody uploads, and a failover will need the entries.
       if (group.hasLeader) machine.buffer.dropBefore(node.nowMs() - 3 * timing.uploadMs - keptMs);

@@ -19,8 +19,8 @@ export class MemoryReturn {
   /** The same for the log. */
   #maxLogBytes = 0;
   #lastLogBytes = 0;
-  /** The number of looks since the store has become smaller. */
-  #looks = Number.POSITIVE_INFINITY;
+  /** The number of polls since the store has become smaller. */
+  #polls = Number.POSITIVE_INFINITY;
   #droppedBytes = 0;
 
   constructor(collect: (compacts?: boolean) => void = freeUnused) {
@@ -40,12 +40,12 @@ export class MemoryReturn {
     if (isSteady && Math.max(0, this.#maxBytes - allocatedBytes) + Math.max(0, logDecrease) >= minBytes) {
       this.#maxBytes = 0;
       this.#maxLogBytes = 0;
-      this.#looks = 0;
+      this.#polls = 0;
     }
     this.#maxBytes = Math.max(this.#maxBytes, allocatedBytes);
     this.#maxLogBytes = Math.max(this.#maxLogBytes, logBytes);
-    if (collectingPolls.includes(this.#looks)) this.#collect(this.#looks === compactingPoll && isSteady);
-    this.#looks++;
+    if (collectingPolls.includes(this.#polls)) this.#collect(this.#polls === compactingPoll && isSteady);
+    this.#polls++;
     return !isSteady;
   }
 

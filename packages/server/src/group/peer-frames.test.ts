@@ -6,7 +6,7 @@ import type { Reply } from '../peers/peers.js';
 import type { Group } from './group.js';
 import { handlePeerFrame } from './peer-frames.js';
 
-test('the only voter sends its delayed entries to a learner before the result of its job', () => {
+test('the only voter sends its delayed entries to a learner before the result of its task', () => {
   const sent: string[] = [];
   const group = {
     log: {
@@ -14,8 +14,8 @@ test('the only voter sends its delayed entries to a learner before the result of
       status: () => ({ confState: { voters: [1] } }),
       hurry: (to: number) => sent.push(`entries for ${to}`),
     },
-    jobs: { receive: (_: number, payload: Uint8Array, answer: Reply) => answer(ForwardFrame.jobResults, payload) },
+    tasks: { receive: (_: number, payload: Uint8Array, answer: Reply) => answer(ForwardFrame.taskResults, payload) },
   } as unknown as Group;
-  handlePeerFrame(group, 2, ForwardFrame.jobRequest, new Uint8Array(), () => sent.push('result') > 0, silentLogger);
+  handlePeerFrame(group, 2, ForwardFrame.taskRequest, new Uint8Array(), () => sent.push('result') > 0, silentLogger);
   assert.deepEqual(sent, ['entries for 2', 'result']);
 });

@@ -4,9 +4,9 @@ import type { ServerInfo } from '@dcache/protocol';
 import type { CacheStateMachine } from '@dcache/state';
 import type { LogTime } from '../log/log-time.js';
 import type { ChangeFeed } from '../watch/change-feed.js';
-import type { JobRunner } from './job-runner.js';
 import { Requests } from './requests.js';
 import type { Router } from './router.js';
+import type { TaskRunner } from './task-runner.js';
 
 test('a node that has just joined does not return an incomplete list of members', () => {
   const state = { members: [{ id: 'n1' }] as unknown as ServerInfo[], isComplete: false };
@@ -17,7 +17,7 @@ test('a node that has just joined does not return an incomplete list of members'
     none as CacheStateMachine,
     none as LogTime,
     none as ChangeFeed,
-    {} as JobRunner,
+    {} as TaskRunner,
     { defaultTtlMs: 0, maxValueBytes: 100 },
     () => undefined,
   );

@@ -25,17 +25,17 @@ export interface ReportingNode {
 
 /** The status, metrics and overview of any node. They are available even before it has started. */
 export class NodeDiagnostics implements Diagnostics {
-  readonly #basis: NodeContext;
+  readonly #nodeContext: NodeContext;
   readonly #context: ServerContext;
   readonly #node: ReportingNode;
   readonly #startedMs: number;
   #grouping: Promise<KeyGroups> | undefined;
 
-  constructor(basis: NodeContext, context: ServerContext, node: ReportingNode) {
-    this.#basis = basis;
+  constructor(nodeContext: NodeContext, context: ServerContext, node: ReportingNode) {
+    this.#nodeContext = nodeContext;
     this.#context = context;
     this.#node = node;
-    this.#startedMs = basis.clock.monotonicMs();
+    this.#startedMs = nodeContext.clock.monotonicMs();
   }
 
   get isReady(): boolean {
@@ -47,7 +47,7 @@ export class NodeDiagnostics implements Diagnostics {
   }
 
   identity(): Pick<ServerStatus, 'id' | 'cluster'> {
-    return { id: this.#basis.settings.id, cluster: this.#node.cluster?.() };
+    return { id: this.#nodeContext.settings.id, cluster: this.#node.cluster?.() };
   }
 
   status(): ServerStatus {
@@ -72,18 +72,18 @@ export class NodeDiagnostics implements Diagnostics {
   /** All metrics in the Prometheus text format. */
   async metrics(): Promise<{ readonly text: string; readonly type: string }> {
     await this.#node.apiServer().collect();
-    return nodeMetrics(this.#basis.metrics, this.#statsOf(this.#node.report()));
+    return nodeMetrics(this.#nodeContext.metrics, this.#statsOf(this.#node.report()));
   }
 
   /** The data of the overview page. */
   overview(): Overview {
     const report = this.#node.report();
-    const monotonicMs = this.#basis.clock.monotonicMs();
+    const monotonicMs = this.#nodeContext.clock.monotonicMs();
     const gossip = report.gossip();
     return overview({
       status: this.#statusOf(report),
       stats: this.#statsOf(report),
-      requests: this.#basis.metrics,
+      requests: this.#nodeContext.metrics,
       monotonicMs,
       uptimeSeconds: (monotonicMs - this.#startedMs) / 1_000,
       gossip: (name) => gossip.get(name),
@@ -93,7 +93,7 @@ export class NodeDiagnostics implements Diagnostics {
   #statusOf(report: NodeReport): ServerStatus {
     const raft = report.raft?.status;
     return {
-      id: this.#basis.settings.id,
+      id: this.#nodeContext.settings.id,
       raftId: report.raftId,
       rpcAddr: report.rpcAddr,
       cluster: report.cluster,

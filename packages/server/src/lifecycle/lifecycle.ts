@@ -16,7 +16,7 @@ import { threadCount } from '../settings/thread-count.js';
 import { describeTakenPorts } from './taken-ports.js';
 
 /** Throws a `TypeError` for an invalid option. */
-export function basisOf(options: ServerOptions, context: ServerContext): NodeContext {
+export function nodeContextOf(options: ServerOptions, context: ServerContext): NodeContext {
   const { logger = silentLogger, clock: rawClock = alignedClock, logsRequests } = context;
   const guard = new InputGuard(logger, rawClock);
   const clock = guard.clock(rawClock);
@@ -62,7 +62,7 @@ export interface NodeKind {
 
 /** Starts a node once and stops it once, also while it is still starting. */
 export class Lifecycle {
-  readonly #basis: NodeContext;
+  readonly #nodeContext: NodeContext;
   readonly #kind: NodeKind;
   readonly #endDrain = new AbortController();
   #starting: Promise<void> | undefined;
@@ -71,8 +71,8 @@ export class Lifecycle {
   #isStarted = false;
   #isLeaving = false;
 
-  constructor(basis: NodeContext, kind: NodeKind) {
-    this.#basis = basis;
+  constructor(nodeContext: NodeContext, kind: NodeKind) {
+    this.#nodeContext = nodeContext;
     this.#kind = kind;
   }
 
@@ -97,7 +97,7 @@ export class Lifecycle {
       await this.#starting;
     } catch (error) {
       await this.#takeDown();
-      throw await describeTakenPorts(error, this.#basis.settings);
+      throw await describeTakenPorts(error, this.#nodeContext.settings);
     }
   }
 
@@ -107,7 +107,7 @@ export class Lifecycle {
   }
 
   async drain(): Promise<void> {
-    const { settings, clock, logger } = this.#basis;
+    const { settings, clock, logger } = this.#nodeContext;
     const { id, drainMs } = settings;
     if (!this.#isStarted) return;
     if (drainMs === 0) return this.#kind.linger?.(this.#endDrain.signal);
@@ -127,7 +127,7 @@ export class Lifecycle {
   }
 
   async #startUp(): Promise<void> {
-    await this.#basis.tracing.load();
+    await this.#nodeContext.tracing.load();
     this.checkStarting();
     try {
       await this.#kind.startUp();
@@ -140,7 +140,7 @@ export class Lifecycle {
   }
 
   async #stop(): Promise<void> {
-    const { clock } = this.#basis;
+    const { clock } = this.#nodeContext;
     const { requests, apiServer } = this.#kind;
     this.#kind.interrupt();
     if (!this.#isStarted) apiServer.close();

@@ -1,4 +1,4 @@
-import type { PoolMember } from './founder-vote.js';
+import type { PoolMember } from './bootstrap-vote.js';
 import { memberTags } from './member-tags.js';
 import { seniorOf } from './seniority.js';
 

@@ -1,13 +1,13 @@
 import { type Address, type Clock, formatAddress, inTime, type Logger, pause } from '@dcache/base';
 import { lookUp, type Serf } from '@dcache/serf';
-import type { FounderVote, PoolMember } from './founder-vote.js';
+import type { BootstrapVote, PoolMember } from './bootstrap-vote.js';
 
 /** A node with `--bootstrap-expect` that belongs to no cluster yet. */
 export interface ExpectingNode {
   readonly serf: Pick<Serf, 'members' | 'join'>;
   readonly name: string;
   readonly join: readonly Address[];
-  readonly vote: FounderVote;
+  readonly vote: BootstrapVote;
   /** Whether a member can stand in the way of a new cluster. */
   readonly counts: (member: PoolMember) => boolean;
   /** Whether this node has adopted a cluster, or stops. */

@@ -47,7 +47,7 @@ export class ServerNode {
   readonly lifecycle: Lifecycle;
   /** The node was asked to leave, so it leaves the cluster even if its log is on disk. */
   leavesForGood = false;
-  readonly #basis: NodeContext;
+  readonly #nodeContext: NodeContext;
   readonly #readiness: ReadinessReporter;
   readonly #isCaughtUp: () => boolean;
   readonly #onFatal: (error: Error) => void;
@@ -57,11 +57,11 @@ export class ServerNode {
   /** An empty node follows this one under the same name. */
   #isReplaced = false;
 
-  constructor(basis: NodeContext, context: ServerContext, owner: NodeOwner) {
+  constructor(nodeContext: NodeContext, context: ServerContext, owner: NodeOwner) {
     const { clock: rawClock = alignedClock, onFatal = throwFatal, onLeft = () => {}, application } = context;
-    this.#basis = basis;
+    this.#nodeContext = nodeContext;
     this.#onFatal = onFatal;
-    const { settings, guard, clock, logger, metrics, security } = basis;
+    const { settings, guard, clock, logger, metrics, security } = nodeContext;
     const sharing = new StoreSharing();
     const hasThreads = settings.ioThreads > 0;
     let respApi: RespApi | undefined;
@@ -73,7 +73,7 @@ export class ServerNode {
       else owner.waitingClients.release();
     };
     const member = new ClusterNode({
-      ...basis,
+      ...nodeContext,
       onFatal: (error) => this.#fail(error),
       yieldsToOlderCluster: context.yieldsToOlderCluster,
       takePeer: hasThreads ? (socket: Socket) => this.apiServer.takePeer(socket) : undefined,
@@ -112,7 +112,7 @@ export class ServerNode {
       if (!capacity.hasTried) capacity.poll();
       return isCaughtUp() && (capacity.hasTried || !settings.followsOptions);
     };
-    const diagnostics = new NodeDiagnostics(basis, context, {
+    const diagnostics = new NodeDiagnostics(nodeContext, context, {
       isReady: () => member.isAvailable && isReady(),
       servers: () => group.requests.servers(),
       cluster: () => localNode.log?.cluster,
@@ -125,8 +125,8 @@ export class ServerNode {
     // The backup logs itself why the node restores or is a standby.
     const needsNoReport = (): boolean =>
       diagnostics.isReady || (backup?.failover.view().state ?? 'active') !== 'active';
-    this.#readiness = new ReadinessReporter({ ...basis, localNode, group, isReady: needsNoReport });
-    const admin = new Admin(group, diagnostics, basis, () => void owner.leave().then(onLeft, onFatal));
+    this.#readiness = new ReadinessReporter({ ...nodeContext, localNode, group, isReady: needsNoReport });
+    const admin = new Admin(group, diagnostics, nodeContext, () => void owner.leave().then(onLeft, onFatal));
     const watches = new WatchService({
       watches: group.changes.watches,
       clock,
@@ -138,7 +138,7 @@ export class ServerNode {
     });
     const { links, requests, relay, near, time } = group;
     this.apiServer = new ApiServer({
-      ...basis,
+      ...nodeContext,
       handler: requests,
       data: requests,
       views: (level) => requests.views(level),
@@ -162,19 +162,19 @@ export class ServerNode {
       waitingClients: owner.waitingClients,
       onResp: (resp) => {
         respApi = resp;
-        if (application) new ApplicationLink({ ...basis, port: application, sharing, group, resp });
+        if (application) new ApplicationLink({ ...nodeContext, port: application, sharing, group, resp });
         if (backup) onAvailability(backup.availability);
       },
       ...(hasThreads && {
         makePort: async (port, apis) => {
           const { IoThreads } = await import('../io/io-threads.js');
-          const threads = new IoThreads({ ...basis, ...apis, sharing, group, port });
+          const threads = new IoThreads({ ...nodeContext, ...apis, sharing, group, port });
           security.onReload = () => threads.reload();
           return threads;
         },
       }),
     });
-    this.lifecycle = new Lifecycle(basis, {
+    this.lifecycle = new Lifecycle(nodeContext, {
       requests,
       apiServer: this.apiServer,
       startUp: () => this.#startUp(),
@@ -182,7 +182,7 @@ export class ServerNode {
         this.#readiness.stop();
         return member.resign();
       },
-      linger: async (signal) => (member.isStandby ? undefined : waitUntilSpared(basis, group, localNode, signal)),
+      linger: async (signal) => (member.isStandby ? undefined : waitUntilSpared(nodeContext, group, localNode, signal)),
       interrupt: () => {
         this.#readiness.stop();
         member.interrupt();
@@ -231,8 +231,8 @@ export class ServerNode {
     const { localNode, group } = member;
     const founds = await member.enter(() => lifecycle.checkStarting());
     member.capacity.start(this.#isCaughtUp);
-    const { id, serfAddress } = this.#basis.settings;
-    this.#basis.logger.info(
+    const { id, serfAddress } = this.#nodeContext.settings;
+    this.#nodeContext.logger.info(
       {
         id,
         rpc: localNode.rpcAddr,
@@ -244,14 +244,14 @@ export class ServerNode {
   }
 
   #fail(error: Error): void {
-    const { inMemory, dataDir } = this.#basis.settings;
+    const { inMemory, dataDir } = this.#nodeContext.settings;
     if (error instanceof SupersededError) void this.#yield(error);
     else this.#onFatal(inMemory ? withRescue(error, this.member.group.stateMachine.store, dataDir) : error);
   }
 
   /** Takes no more requests, and saves the result of the earlier ones. */
   async #yield(error: SupersededError): Promise<void> {
-    const { settings, clock } = this.#basis;
+    const { settings, clock } = this.#nodeContext;
     const { requests, stateMachine } = this.member.group;
     requests.close();
     await requests.drain(clock);
@@ -261,13 +261,13 @@ export class ServerNode {
 
   /** Binds both ports. Returns the address at which other nodes reach the RPC port. */
   async #bind(): Promise<string> {
-    const { serfAddress, rpcPort, serfRpc, serfRpcAuth: authKey } = this.#basis.settings;
+    const { serfAddress, rpcPort, serfRpc, serfRpcAuth: authKey } = this.#nodeContext.settings;
     const { serf } = this.member.localNode;
     const { host } = serfAddress;
     const port = await this.apiServer.listen(await listenAddresses(host), rpcPort);
     this.lifecycle.checkStarting();
     await serf.start();
-    this.#basis.security.start();
+    this.#nodeContext.security.start();
     if (serfRpc) {
       const bind = formatAddress(serfRpc.host, serfRpc.port);
       this.#serfRpc = await startAgentRpc(serf, { bind, ...(authKey === undefined ? {} : { authKey }) });

@@ -15,7 +15,7 @@ import { setLogAside } from '../backup/replaced-log.js';
 import type { NodeContext } from '../context/node-context.js';
 import { type ServerContext, throwFatal } from '../context/server-context.js';
 import { freeUnused } from '../group/memory-return.js';
-import { basisOf } from '../lifecycle/lifecycle.js';
+import { nodeContextOf } from '../lifecycle/lifecycle.js';
 import type { Overview } from '../observe/overview.js';
 import type { ServerStatus } from '../observe/status.js';
 import { fromProgram, unusedDataDir, type WrittenOptions, withOptionNames } from '../settings/program-options.js';
@@ -33,7 +33,7 @@ const hurryMs = 600_000;
  * all by empty ones on the same ports. (docs/design/failover.md)
  */
 export class Server implements CommandHandler {
-  readonly #basis: NodeContext;
+  readonly #nodeContext: NodeContext;
   readonly #context: ServerContext;
   readonly #waitingClients: WaitingClients;
   #node: ServerNode;
@@ -51,10 +51,10 @@ export class Server implements CommandHandler {
   constructor(options: WrittenOptions, context: ServerContext = {}) {
     this.#context = context;
     try {
-      this.#basis = checkedBasis(options, context);
-      const { clock, settings } = this.#basis;
+      this.#nodeContext = checkedContext(options, context);
+      const { clock, settings } = this.#nodeContext;
       this.#waitingClients = new WaitingClients(clock, maxOutageMs(settings));
-      this.#node = this.#newNode(this.#basis, undefined);
+      this.#node = this.#newNode(this.#nodeContext, undefined);
       this.#shown = this.#node;
     } catch (error) {
       throw this.#named(error);
@@ -81,7 +81,7 @@ export class Server implements CommandHandler {
 
   /** Call it if the host may soon kill the process. For ten minutes, the backup uploads as during a stop. Nothing else changes. */
   hurryBackup(): void {
-    this.#hurriedUntilMs = this.#basis.clock.monotonicMs() + hurryMs;
+    this.#hurriedUntilMs = this.#nodeContext.clock.monotonicMs() + hurryMs;
     this.#node.member.backup?.hurry(this.#hurriedUntilMs);
   }
 
@@ -90,7 +90,7 @@ export class Server implements CommandHandler {
     this.hurryBackup();
     this.#node.member.localNode.declineVote(true);
     this.#cancelDecline?.();
-    this.#cancelDecline = this.#basis.clock.after(hurryMs, () => {
+    this.#cancelDecline = this.#nodeContext.clock.after(hurryMs, () => {
       this.#cancelDecline = undefined;
       this.#node.member.localNode.declineVote(false);
     });
@@ -142,7 +142,7 @@ export class Server implements CommandHandler {
 
   /** Reloads certificates and tokens. Invalid ones are logged, and the old ones stay in use. */
   reload(): void {
-    this.#basis.security.reload();
+    this.#nodeContext.security.reload();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -184,7 +184,7 @@ export class Server implements CommandHandler {
     return this.#shown.diagnostics.overview();
   }
 
-  #newNode(basis: NodeContext, restart: Restart | undefined): ServerNode {
+  #newNode(nodeContext: NodeContext, restart: Restart | undefined): ServerNode {
     const { onFatal = throwFatal } = this.#context;
     const onRestart = (next: Restart): void => {
       // No port is open between two nodes, and nothing else may keep the process alive.
@@ -194,7 +194,7 @@ export class Server implements CommandHandler {
         .then(() => this.#reportResumed(this.#node, next))
         .catch((error: Error) => this.#isStopping || onFatal(error));
     };
-    return new ServerNode(basis, this.#context, {
+    return new ServerNode(nodeContext, this.#context, {
       restart,
       onRestart,
       waitingClients: this.#waitingClients,
@@ -203,7 +203,7 @@ export class Server implements CommandHandler {
   }
 
   async #replaceNode(restart: Restart): Promise<void> {
-    const { settings, clock, logger } = this.#basis;
+    const { settings, clock, logger } = this.#nodeContext;
     await this.#starting;
     const old = this.#node;
     const kept = old.keptSettings(settings);
@@ -214,7 +214,7 @@ export class Server implements CommandHandler {
       logger[restart.isSaved ? 'info' : 'warn']({}, `the data of the replaced cluster is now in ${folder}`);
     }
     if (this.#isStopping) return;
-    this.#node = this.#newNode({ ...this.#basis, settings: kept }, restart);
+    this.#node = this.#newNode({ ...this.#nodeContext, settings: kept }, restart);
     this.#node.member.backup?.hurry(this.#hurriedUntilMs);
     this.#node.member.localNode.declineVote(this.#cancelDecline !== undefined);
     await this.#node.lifecycle.start();
@@ -222,7 +222,7 @@ export class Server implements CommandHandler {
   }
 
   async #reportResumed({ diagnostics, lifecycle, member }: ServerNode, restart: Restart): Promise<void> {
-    const { clock, logger } = this.#basis;
+    const { clock, logger } = this.#nodeContext;
     // The store of the replaced node is outside the heap, so V8 sees no reason to free it before the next one grows.
     freeUnused();
     while (!diagnostics.isReady && !lifecycle.isLeaving) await pause(clock, readyMs);
@@ -247,11 +247,11 @@ export class Server implements CommandHandler {
   }
 }
 
-function checkedBasis(written: WrittenOptions, context: ServerContext): NodeContext {
+function checkedContext(written: WrittenOptions, context: ServerContext): NodeContext {
   const options = fromProgram(written);
-  const basis = basisOf(options, context);
+  const nodeContext = nodeContextOf(options, context);
   const warning = unusedDataDir(options);
-  if (warning !== undefined && context.logger) context.logger.warn({ id: basis.settings.id }, warning);
+  if (warning !== undefined && context.logger) context.logger.warn({ id: nodeContext.settings.id }, warning);
   else if (warning !== undefined) process.emitWarning(warning);
-  return basis;
+  return nodeContext;
 }

@@ -28,16 +28,16 @@ export const ForwardFrame = {
   /** Asks for the state of the node's data: see `Recovery`. */
   dataRequest: 69,
   dataResponse: 70,
-  /** A node gives jobs to the leader: see `job-codec.ts`. */
-  jobRequest: 74,
-  jobResults: 75,
+  /** A node gives tasks to the leader: see `job-codec.ts`. */
+  taskRequest: 74,
+  taskResults: 75,
   /** A learner asks a voter for entries: see `NearbyLog`. */
   logRequest: 76,
   logResponse: 77,
   /** Nodes have stopped for good: see `LeaveNotices`. */
   farewell: 78,
-  /** A piece of large results of jobs: see `JobLink`. */
-  jobPiece: 79,
+  /** A piece of large results of tasks: see `TaskLink`. */
+  taskPiece: 79,
   /** A follower asks for the log time of the leader: see `TimeProbe`. */
   timeRequest: 80,
   timeResponse: 81,

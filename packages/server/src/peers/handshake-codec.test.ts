@@ -5,10 +5,10 @@ import { boundaryIntegers, boundaryTexts } from '@dcache/testing';
 import fc from 'fast-check';
 import {
   decodeHello,
-  decodeHelloAnswer,
+  decodeHelloResponse,
   encodeAnswerFields,
   encodeHello,
-  encodeHelloAnswer,
+  encodeHelloResponse,
   HelloStatus,
   peerPreface,
   takeHandshake,
@@ -54,9 +54,9 @@ test('an answer is decoded as it was encoded, or the encoder refuses it', () => 
   fc.assert(
     fc.property(answers, nonce, gossips, time, (answer, proof, gossip, time) => {
       const fields = encodeAnswerFields(answer);
-      const encode = (): Uint8Array => encodeHelloAnswer(fields, proof, gossip, time);
+      const encode = (): Uint8Array => encodeHelloResponse(fields, proof, gossip, time);
       if (answer.message === tooLong || gossip?.name.length === 129) return assert.throws(encode, BytesError);
-      assert.deepEqual(decodeHelloAnswer(takeHandshake(encode(), 0)!.body), { answer, fields, proof, gossip, time });
+      assert.deepEqual(decodeHelloResponse(takeHandshake(encode(), 0)!.body), { answer, fields, proof, gossip, time });
     }),
   );
 });

@@ -5,10 +5,10 @@ import { oldestLevel } from '../log/feature-gate.js';
 import {
   answerHello,
   decodeHello,
-  decodeHelloAnswer,
+  decodeHelloResponse,
   encodeAnswerFields,
   encodeHello,
-  encodeHelloAnswer,
+  encodeHelloResponse,
   HelloStatus,
   peerPreface,
   takeHandshake,
@@ -44,8 +44,8 @@ test('a hello and its answer are complete however the stream is split, and the f
   assert.equal(answer.status, HelloStatus.ok);
   const fields = encodeAnswerFields(answer);
   const proof = new Uint8Array([9]);
-  const whole = takeHandshake(encodeHelloAnswer(fields, proof), 0)!.body;
-  assert.deepEqual(decodeHelloAnswer(whole), { answer, fields, proof, gossip: undefined, time: undefined });
+  const whole = takeHandshake(encodeHelloResponse(fields, proof), 0)!.body;
+  assert.deepEqual(decodeHelloResponse(whole), { answer, fields, proof, gossip: undefined, time: undefined });
 });
 
 test('both sides send their time at the end, where earlier versions ignore it', () => {
@@ -57,30 +57,30 @@ test('both sides send their time at the end, where earlier versions ignore it', 
   assert.deepEqual(decodeHello(said).time, time);
   const fields = encodeAnswerFields(answerHello(hello, { id: 6, cluster: 'c1' }));
   const answer = (gossip?: { port: number; name: string }): Uint8Array =>
-    takeHandshake(encodeHelloAnswer(fields, new Uint8Array(), gossip, time), 0)!.body;
+    takeHandshake(encodeHelloResponse(fields, new Uint8Array(), gossip, time), 0)!.body;
   // An earlier version reads port 0 as missing gossip.
   assert.equal(Buffer.from(answer()).toString('hex'), `${Buffer.from(fields).toString('hex')}00000000${bytes}`);
-  const { gossip, time: told } = decodeHelloAnswer(answer());
+  const { gossip, time: told } = decodeHelloResponse(answer());
   assert.deepEqual([gossip, told], [undefined, time]);
-  assert.deepEqual(decodeHelloAnswer(answer({ port: 9, name: 'n' })).time, time);
+  assert.deepEqual(decodeHelloResponse(answer({ port: 9, name: 'n' })).time, time);
 });
 
 test('a refusal contains the gossip port after the proof, and then the name, where earlier versions ignore them', () => {
   const answer = answerHello(hello, { id: 6, cluster: undefined });
-  const bare = takeHandshake(encodeHelloAnswer(encodeAnswerFields(answer), new Uint8Array()), 0)!.body;
+  const bare = takeHandshake(encodeHelloResponse(encodeAnswerFields(answer), new Uint8Array()), 0)!.body;
   const text = Buffer.from('this node has not joined a cluster yet');
   const fields = Buffer.concat([Buffer.from(`0500000a${'0000000000000000'}26`, 'hex'), text, Buffer.from('00', 'hex')]);
   assert.equal(Buffer.from(bare).toString('hex'), `${fields.toString('hex')}00`);
   const tell = (name: string): Uint8Array =>
-    takeHandshake(encodeHelloAnswer(fields, new Uint8Array(), { port: 9_000, name }), 0)!.body;
+    takeHandshake(encodeHelloResponse(fields, new Uint8Array(), { port: 9_000, name }), 0)!.body;
   assert.equal(Buffer.from(tell('n6')).toString('hex'), `${Buffer.from(bare).toString('hex')}2328026e36`);
-  const told = (...tail: number[]): unknown => decodeHelloAnswer(Buffer.concat([bare, Uint8Array.from(tail)])).gossip;
+  const told = (...tail: number[]): unknown => decodeHelloResponse(Buffer.concat([bare, Uint8Array.from(tail)])).gossip;
   assert.deepEqual(told(0x23, 0x28, 2, 0x6e, 0x36), { port: 9_000, name: 'n6' });
   assert.deepEqual(told(0x23, 0x28, 2, 0x6e, 0x36, 7, 7), { port: 9_000, name: 'n6' }, 'of a later version');
   assert.deepEqual(told(0x23, 0x28), { port: 9_000, name: '' }, 'of an earlier one');
   assert.equal(told(), undefined, 'of one still earlier');
   assert.equal(told(0, 0, 2, 0x6e, 0x36), undefined, 'no node has its gossip at port 0');
-  assert.deepEqual(decodeHelloAnswer(tell('n'.repeat(128))).gossip, { port: 9_000, name: 'n'.repeat(128) });
+  assert.deepEqual(decodeHelloResponse(tell('n'.repeat(128))).gossip, { port: 9_000, name: 'n'.repeat(128) });
   assert.throws(() => told(0x23, 0x28, 0x81, 1, ...Buffer.alloc(129)), /a name of 129 bytes; at most 128/);
   for (const cut of [[0x23], [0x23, 0x28, 3, 0x6e, 0x36]]) assert.throws(() => told(...cut), BytesError);
 });

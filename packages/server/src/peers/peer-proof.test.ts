@@ -4,7 +4,7 @@ import { connect, createServer, type Socket } from 'node:net';
 import { after, test } from 'node:test';
 import type { TLSSocket } from 'node:tls';
 import { oldestLevel } from '../log/feature-gate.js';
-import { busyProtocol, decodeHelloAnswer, encodeHello, HelloStatus, takeHandshake } from './handshake.js';
+import { busyProtocol, decodeHelloResponse, encodeHello, HelloStatus, takeHandshake } from './handshake.js';
 import { isProof, newNonce, prove } from './peer-proof.js';
 import { acceptPeer, dialPeer, type PeerSecurity } from './peer-socket.js';
 
@@ -143,7 +143,7 @@ test('a refused node learns the reason, but not the cluster id or the Raft id', 
     const [answer] = (await once(socket, 'data')) as [Buffer];
     answers.push(answer);
   }
-  const told = answers.map((answer) => decodeHelloAnswer(takeHandshake(answer, 0)!.body).answer);
+  const told = answers.map((answer) => decodeHelloResponse(takeHandshake(answer, 0)!.body).answer);
   assert.deepEqual(
     told.map(({ status, from }) => [status, from]),
     [

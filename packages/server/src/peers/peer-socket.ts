@@ -5,13 +5,13 @@ import {
   answerHello,
   busyProtocol,
   decodeHello,
-  decodeHelloAnswer,
+  decodeHelloResponse,
   encodeAnswerFields,
   encodeHello,
-  encodeHelloAnswer,
+  encodeHelloResponse,
   featureLevel,
   type Hello,
-  type HelloAnswer,
+  type HelloResponse,
   HelloStatus,
   isTooOld,
   type PeerTime,
@@ -73,7 +73,7 @@ export class PeerRefusal extends Error {
   /** Its gossip port and name; undefined if it did not send them. */
   readonly gossip: RefuserGossip | undefined;
 
-  constructor({ status, message }: Pick<HelloAnswer, 'status' | 'message'>, gossip: RefuserGossip | undefined) {
+  constructor({ status, message }: Pick<HelloResponse, 'status' | 'message'>, gossip: RefuserGossip | undefined) {
     super(`refused: ${message}`);
     this.status = status;
     this.gossip = gossip;
@@ -177,7 +177,7 @@ async function introduce(
   });
   socket.write(hello);
   const body = await readHandshake(socket, 0);
-  const { answer, fields, proof, gossip, time } = decodeHelloAnswer(body);
+  const { answer, fields, proof, gossip, time } = decodeHelloResponse(body);
   if (isTooOld(answer.feature, self.level)) throw new Error(tooOldMessage('that node', answer.feature));
   if (answer.status !== HelloStatus.ok) throw new PeerRefusal(answer, gossip);
   const said = hello.subarray(peerPreface.length + 2);
@@ -261,14 +261,14 @@ async function answerWithoutKeys(
   socket: Socket,
   said: Uint8Array,
   hello: Hello,
-  how: { readonly answer: HelloAnswer; readonly self: PeerIdentity; readonly security: PeerSecurity },
+  how: { readonly answer: HelloResponse; readonly self: PeerIdentity; readonly security: PeerSecurity },
 ): Promise<Omit<Accepted, 'hello' | 'socket'>> {
   const { self, security } = how;
   const tokenKeys = how.answer.status === HelloStatus.ok ? security.tokenKeys?.() : undefined;
   const answer = tokenKeys ? { ...how.answer, nonce: newNonce() } : how.answer;
   const { name, gossipPort: port = 0 } = self;
   const gossip = areStrangers(answer.status) && port > 0 ? { port, name } : undefined;
-  const whole = encodeHelloAnswer(encodeAnswerFields(answer), new Uint8Array(), gossip, self.time);
+  const whole = encodeHelloResponse(encodeAnswerFields(answer), new Uint8Array(), gossip, self.time);
   socket.write(whole);
   if (answer.status !== HelloStatus.ok) return { refusal: answer.message, isProven: false };
   if (answer.nonce.length === 0) return { refusal: undefined, isProven: false };
@@ -291,13 +291,13 @@ async function demandProof(
   socket: Socket,
   said: Uint8Array,
   hello: Hello,
-  answer: HelloAnswer,
+  answer: HelloResponse,
   keys: PeerKeys,
   time: PeerTime | undefined,
 ): Promise<void> {
   const fields = encodeAnswerFields(answer);
   const mine = prove(keys[0]!, 'answer', hello.nonce, answer.nonce, concatBytes([said, fields]));
-  const whole = encodeHelloAnswer(fields, mine, undefined, time);
+  const whole = encodeHelloResponse(fields, mine, undefined, time);
   socket.write(whole);
   const theirs = await readHandshake(socket, 0);
   if (!isProof(theirs, keys, 'dial', hello.nonce, answer.nonce, concatBytes([said, whole.subarray(2)])))

@@ -8,12 +8,12 @@ import { type Message, MessageType, makeMessage } from '@dcache/raft';
 import { HandClock, turn, until } from '@dcache/testing';
 import { oldestLevel } from '../log/feature-gate.js';
 import {
-  decodeHelloAnswer,
+  decodeHelloResponse,
   encodeAnswerFields,
   encodeHello,
-  encodeHelloAnswer,
+  encodeHelloResponse,
   featureLevel,
-  type HelloAnswer,
+  type HelloResponse,
   HelloStatus,
   peerPreface,
   takeHandshake,
@@ -322,7 +322,7 @@ async function greet(port: number, hello: Partial<Parameters<typeof encodeHello>
   for await (const chunk of socket) {
     bytes = Buffer.concat([bytes, chunk as Buffer]);
     const taken = takeHandshake(bytes, 0);
-    if (taken) return { answer: decodeHelloAnswer(taken.body).answer, socket };
+    if (taken) return { answer: decodeHelloResponse(taken.body).answer, socket };
   }
   return { answer: undefined, socket };
 }
@@ -502,8 +502,8 @@ test('the dialing node learns why it was refused, however the answer is split, a
   const address = { host: '127.0.0.1', port: (server.address() as { port: number }).port };
   const self = { id: 1, name: 'n', cluster: 'c' };
 
-  const say = (said: Omit<HelloAnswer, 'nonce'>) =>
-    encodeHelloAnswer(encodeAnswerFields({ ...said, nonce: new Uint8Array() }), new Uint8Array());
+  const say = (said: Omit<HelloResponse, 'nonce'>) =>
+    encodeHelloResponse(encodeAnswerFields({ ...said, nonce: new Uint8Array() }), new Uint8Array());
   answer = say({ status: 2, protocol: 0, feature: oldestLevel, from: 5, message: 'it was started anew' });
   await assert.rejects(dialPeer(address, 4, self), /refused: it was started anew/);
   answer = say({ status: 0, protocol: 2, feature: oldestLevel, from: 4, message: '' });

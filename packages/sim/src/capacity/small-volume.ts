@@ -1,6 +1,6 @@
 import { utf8 } from '@dcache/base';
 import { type Command, CommandType, checkReply } from '@dcache/protocol';
-import { Folder } from '../failover/folder.js';
+import { DataDirectory } from '../failover/data-directory.js';
 import type { Site } from '../failover/site.js';
 import { Violation } from '../violation.js';
 
@@ -14,7 +14,7 @@ const value = new Uint8Array(20_000);
 export async function fillSmallVolume(site: Site): Promise<void> {
   const { scheduler } = site;
   const evicts = scheduler.chance(0.6);
-  const folder = new Folder(site.newId(), true);
+  const folder = new DataDirectory(site.newId(), true);
   const disk = folder.disk!;
   const volumeBytes = Math.round(scheduler.between(5.2, 6) * mib);
   disk.capacityBytes = volumeBytes;

@@ -90,7 +90,7 @@ export class Callers {
   readonly #stream: string;
   /** The shares of reads, and of commands that are no part of a run, in percent. */
   readonly #readShare: number;
-  readonly #jobShare: number;
+  readonly #taskShare: number;
   /** The number of calls before `stop`. */
   #stoppedAt = Number.POSITIVE_INFINITY;
 
@@ -102,7 +102,7 @@ export class Callers {
     this.#list = `${name}:list`;
     this.#stream = `${name}:stream`;
     this.#readShare = [0, 25, 50][random.below(3)]!;
-    this.#jobShare = [0, 10, 30][random.below(3)]!;
+    this.#taskShare = [0, 10, 30][random.below(3)]!;
   }
 
   /** Whether there is more to send. */
@@ -179,7 +179,7 @@ export class Callers {
   #draw(): Plan {
     const { random } = this.#options;
     if (random.below(100) < this.#readShare) return this.#read();
-    return random.below(100) < this.#jobShare ? this.#job() : this.#write();
+    return random.below(100) < this.#taskShare ? this.#task() : this.#write();
   }
 
   /** The number of the next call, and its own key. */
@@ -204,7 +204,7 @@ export class Callers {
     return { commands: together(push, slowWrite()), places: [this.#list] };
   }
 
-  #job(): Plan {
+  #task(): Plan {
     const [number, key] = this.#own;
     const plans: Plan[] = [
       { commands: [['EVAL', script, '1', this.#list, number]], places: [this.#list] },

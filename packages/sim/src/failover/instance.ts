@@ -1,12 +1,12 @@
 import { type Logger, SeededRandom } from '@dcache/base';
 import type { Transport, TransportHandler } from '@dcache/raft';
-import { basisOf, ClusterNode, type Group, type Links, type Restart, readinessOf } from 'dcache/simulation';
+import { ClusterNode, type Group, type Links, nodeContextOf, type Restart, readinessOf } from 'dcache/simulation';
 import { linksOf } from '../nodes/cache-node.js';
 import type { Connections } from '../nodes/connections.js';
 import { VirtualProcess } from '../nodes/process.js';
 import type { Scheduler } from '../scheduler.js';
 import type { Bucket, BucketUser, Reach } from './bucket.js';
-import { Folder } from './folder.js';
+import { DataDirectory } from './data-directory.js';
 import { PoolAgent } from './pool.js';
 
 export const takeoverMs = 4_000;
@@ -48,7 +48,7 @@ export interface InstanceOptions {
   readonly lacksVolume?: boolean;
   readonly expect?: number;
   readonly wallAheadMs?: number;
-  readonly folder?: Folder;
+  readonly folder?: DataDirectory;
   /** The options that become stored settings. With them, the instance keeps its limits as an embedded node does. */
   readonly settings?: StoredSettings;
 }
@@ -62,7 +62,7 @@ export class Instance implements BucketUser {
   side: number;
   reach: Reach = 'good';
   recordMs = 0;
-  folder: Folder;
+  folder: DataDirectory;
   /** A change takes effect at the next start. */
   settings: StoredSettings | undefined;
   /** Undefined while no process runs. */
@@ -88,7 +88,7 @@ export class Instance implements BucketUser {
     this.isAlone = options.isAlone ?? false;
     this.settings = options.settings;
     this.side = options.side ?? 0;
-    this.folder = options.folder ?? new Folder(world.newId(), this.#isDurable);
+    this.folder = options.folder ?? new DataDirectory(world.newId(), this.#isDurable);
   }
 
   get isReady(): boolean {
@@ -105,7 +105,7 @@ export class Instance implements BucketUser {
     const world = this.#world;
     const { scheduler } = world;
     const process = new VirtualProcess(scheduler, scheduler.between(0.99, 1.01), this.#options.wallAheadMs ?? 0);
-    if (restart || !this.#isDurable) this.folder = new Folder(world.newId(), this.#isDurable);
+    if (restart || !this.#isDurable) this.folder = new DataDirectory(world.newId(), this.#isDurable);
     [this.process, this.isStopping, this.troubledMs] = [process, false, scheduler.nowMs];
     world.note(`${this.id} starts${restart ? ' empty' : ''}`);
     this.#entering = this.#run(process, restart).catch((error: Error) => {
@@ -171,7 +171,7 @@ export class Instance implements BucketUser {
     };
     const agent = new PoolAgent(name, host, process);
     const node = new ClusterNode({
-      ...basisOf(settings, {
+      ...nodeContextOf(settings, {
         clock,
         logger: this.#logger(),
         ...(this.settings && { followsOptions: true, defaultEviction: 'none' }),

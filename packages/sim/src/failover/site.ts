@@ -6,7 +6,7 @@ import type { Scheduler } from '../scheduler.js';
 import type { TraceLog } from '../trace.js';
 import { type Check, Violation } from '../violation.js';
 import { Bucket } from './bucket.js';
-import { Folder } from './folder.js';
+import { DataDirectory } from './data-directory.js';
 import { Instance, type InstanceOptions, type World } from './instance.js';
 import { Ledger } from './ledger.js';
 
@@ -125,7 +125,7 @@ export class Site implements World {
   crashed(instance: Instance, error: Error): void {
     const code = error instanceof BackupError && error.code;
     // A simulated disk has no origin file, so it is refused after 16 later writers. The operator moves it away.
-    if (code === 'foreign' && this.instances.length > 17) instance.folder = new Folder(this.newId(), true);
+    if (code === 'foreign' && this.instances.length > 17) instance.folder = new DataDirectory(this.newId(), true);
     else if (code !== 'storage') this.fail('exception', `${instance.id} has ended: ${error.stack}`);
     instance.kill();
     this.scheduler.after(1_000, () => instance.process ?? instance.start());

@@ -4,7 +4,7 @@ import type { NodeView, Recording } from '../recording.js';
 import type { Scheduler } from '../scheduler.js';
 import type { TraceLog } from '../trace.js';
 import type { Checkers } from './checkers.js';
-import { LateAnswers } from './late-answers.js';
+import { LateResponses } from './late-responses.js';
 import { SimNode } from './node.js';
 import type { NodeSettings, NodeWorld } from './world.js';
 
@@ -28,7 +28,7 @@ export class Cluster {
   /** Nodes that were removed and have ended. */
   readonly removed: SimNode[] = [];
   diskQuality: DiskQuality = goodDisk;
-  readonly late: LateAnswers;
+  readonly late: LateResponses;
   readonly scheduler: Scheduler;
   readonly settings: NodeSettings;
   /** Number of messages that were lost, blocked, or had no receiver. */
@@ -46,7 +46,7 @@ export class Cluster {
     this.settings = settings;
     this.#trace = trace;
     this.network = new Network(scheduler, (from, to, message) => this.#deliver(from, to, message));
-    this.late = new LateAnswers(scheduler, (from, to, message) => this.#deliver(from, to, message));
+    this.late = new LateResponses(scheduler, (from, to, message) => this.#deliver(from, to, message));
     this.#world = {
       scheduler,
       checkers,

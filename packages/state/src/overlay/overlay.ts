@@ -97,7 +97,7 @@ export class Overlay implements Keyspace {
     return { entries: [...added, ...kept], next };
   }
 
-  /** Begins to record changes for one of several jobs. The result contains those that follow, up to the next call. */
+  /** Begins to record changes for one of several tasks. The result contains those that follow, up to the next call. */
   begin(): OverlayPart {
     this.#part = { names: [] };
     this.entries.changedNames = this.#part.names;

@@ -19,7 +19,7 @@ export class GrpcHealth {
   readonly #services: readonly string[];
   readonly #isReady: () => boolean;
   readonly #clock: Clock;
-  /** Stops the checks. Undefined without calls of `Watch`, because other calls look themselves. */
+  /** Stops the checks. Undefined without calls of `Watch`, because other calls check the health themselves. */
   #stop: (() => void) | undefined;
   /** The open calls of `Watch`. */
   readonly #watches = new Set<StreamCall>();

@@ -11,7 +11,7 @@ import { absoluteTarget } from './head.js';
 import { answerEarly } from './linger.js';
 
 /** An answer's headers; names in lower case. */
-export type AnswerHeaders = Readonly<Record<string, string | number>>;
+export type ResponseHeaders = Readonly<Record<string, string | number>>;
 
 /** A large body. Each part is created when the client has accepted the one before it. */
 export interface BodyParts {
@@ -19,7 +19,7 @@ export interface BodyParts {
   readonly parts: Iterator<Uint8Array, void>;
 }
 
-export type AnswerBody = string | Uint8Array | BodyParts;
+export type ResponseBody = string | Uint8Array | BodyParts;
 
 /** The address of a client. */
 export interface HttpClient {
@@ -56,9 +56,9 @@ export interface HttpExchange {
   /** Ignores the body. */
   dropBody(): void;
   /** Sends the answer. May be called once. The headers must include `content-length`. */
-  answer(status: number, headers: AnswerHeaders, body?: AnswerBody): void;
+  answer(status: number, headers: ResponseHeaders, body?: ResponseBody): void;
   /** Begins an answer of unknown length. The connection closes after it. */
-  stream(status: number, headers: AnswerHeaders): Writable;
+  stream(status: number, headers: ResponseHeaders): Writable;
   /**
    * The answer has begun. If it fails after that, abort the connection, so that the client sees that it is incomplete.
    */
@@ -73,7 +73,7 @@ export const joinedBytes = 4_096;
 const partBytes = 262_144;
 
 /** The parts of a body, if it is large. */
-export function partsOf(body: AnswerBody | undefined): Iterator<Uint8Array, void> | undefined {
+export function partsOf(body: ResponseBody | undefined): Iterator<Uint8Array, void> | undefined {
   if (body === undefined || typeof body === 'string') return undefined;
   if (!(body instanceof Uint8Array)) return body.parts;
   return body.length > partBytes ? inParts(body, partBytes) : undefined;
@@ -153,7 +153,7 @@ export class NodeExchange implements HttpExchange {
     this.#request.resume();
   }
 
-  answer(status: number, headers: AnswerHeaders, body?: AnswerBody): void {
+  answer(status: number, headers: ResponseHeaders, body?: ResponseBody): void {
     if (this.#isLast(headers['connection'] === 'close')) this.#response.shouldKeepAlive = false;
     this.#response.writeHead(status, headers);
     const parts = partsOf(body);
@@ -182,7 +182,7 @@ export class NodeExchange implements HttpExchange {
     });
   }
 
-  stream(status: number, headers: AnswerHeaders): Writable {
+  stream(status: number, headers: ResponseHeaders): Writable {
     this.#isLast(true);
     this.#response.shouldKeepAlive = false;
     this.#response.writeHead(status, headers);

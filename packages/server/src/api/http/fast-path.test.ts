@@ -151,8 +151,8 @@ test('a client that ends its side gets its answer first; without a request, its 
 test('a connection is closed after a minute without requests, but not while one is answered', async () => {
   const { exchanges, socket, sockets, said, fastPath } = await start();
   // One check every five seconds.
-  const pass = (looks: number): void => {
-    for (let poll = 0; poll < looks; poll++) fastPath.checkIdle();
+  const pass = (polls: number): void => {
+    for (let poll = 0; poll < polls; poll++) fastPath.checkIdle();
   };
   socket.write(get);
   await until('the request comes', () => exchanges.length === 1);

@@ -4,14 +4,14 @@ import type { Overview } from '../../observe/overview.js';
 import type { RequestHistory } from '../../observe/request-history.js';
 import type { ServerStatus } from '../../observe/status.js';
 import { pageFile, pagePaths } from '../../page/files.js';
-import type { AnswerBody } from './exchange.js';
+import type { ResponseBody } from './exchange.js';
 
 /** The response of one of the server's own pages. */
-export interface InternalAnswer {
+export interface InternalResponse {
   readonly status: number;
   /** Sent as JSON, if there is no `content`. */
   readonly body?: unknown;
-  readonly content?: AnswerBody;
+  readonly content?: ResponseBody;
   /** Additional headers. They override those that forbid caching of JSON. */
   readonly headers?: Readonly<Record<string, string>>;
 }
@@ -63,7 +63,7 @@ export async function answerInternal(
   diagnostics: Diagnostics,
   history: RequestHistory,
   servesRedis = false,
-): Promise<InternalAnswer | undefined> {
+): Promise<InternalResponse | undefined> {
   switch (path) {
     case '/-/live':
       return { status: 200, body: { live: true } };

@@ -1,6 +1,6 @@
 import { contentTypeOf, type ErrorCode, formatEtag, noSuchKey, ttlLeft } from '@dcache/protocol/commands';
 import type { StoredValue } from '@dcache/store';
-import type { AnswerHeaders } from './exchange.js';
+import type { ResponseHeaders } from './exchange.js';
 
 // Not imported, for the reason in `http.ts`.
 const { STATUS_CODES } = process.getBuiltinModule('node:http');
@@ -17,11 +17,11 @@ export const closing = 'connection: close\r\n\r\n';
 const fieldText = /^[\t\x20-\x7e\x80-\xff]*$/;
 
 /** The head of an answer. `ending` is `closing` or the result of `stayingText`. */
-export function answerHead(status: number, headers: AnswerHeaders, ending: string): string {
+export function answerHead(status: number, headers: ResponseHeaders, ending: string): string {
   return headLines(status, headers) + dateHeader() + ending;
 }
 
-function headLines(status: number, headers: AnswerHeaders): string {
+function headLines(status: number, headers: ResponseHeaders): string {
   let head = `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? 'Status'}\r\n`;
   for (const name in headers) {
     const value = headers[name]!;
@@ -42,7 +42,7 @@ export function errorHeaders(code: ErrorCode, body: string): Record<string, stri
 }
 
 /** A complete error for invalid bytes. The connection closes after it. */
-export function refusal(status: number, code: ErrorCode, text: string, headers: AnswerHeaders = {}): string {
+export function refusal(status: number, code: ErrorCode, text: string, headers: ResponseHeaders = {}): string {
   const body = `${text}\n`;
   return answerHead(status, { ...errorHeaders(code, body), ...headers }, closing) + body;
 }

@@ -2,10 +2,10 @@ import { once } from 'node:events';
 import type { Writable } from 'node:stream';
 import { encodeKey, type HttpKeysRequest, toDcacheError, type WatchedNews } from '@dcache/protocol/commands';
 import type { WatchSource } from '../../watch/watch-service.js';
-import type { AnswerHeaders, HttpExchange } from './exchange.js';
+import type { HttpExchange, ResponseHeaders } from './exchange.js';
 
 /** See the HTML standard, section "Server-sent events". */
-const headers: AnswerHeaders = {
+const headers: ResponseHeaders = {
   'content-type': 'text/event-stream; charset=utf-8',
   'cache-control': 'no-store',
   // Prevents that proxies buffer the events.

@@ -17,9 +17,9 @@ import type { Authorize } from '../access.js';
 import type { ClientResources } from '../client-resources.js';
 import type { HttpExchange } from '../http/exchange.js';
 import { checkCommandOrigin } from '../http/origin.js';
-import { answerError, RestAnswer } from './answer.js';
 import { InnerSocket } from './inner-socket.js';
 import { parseRestRequest, type RestRequest } from './request.js';
+import { answerError, RestResponse } from './response.js';
 
 export interface RestApiOptions {
   /** Serves a Redis client. */
@@ -85,7 +85,7 @@ export class RestApi {
   }
 
   async #run(exchange: HttpExchange, request: RestRequest, commands: string, format: Format): Promise<void> {
-    const answer = new RestAnswer(exchange, format);
+    const answer = new RestResponse(exchange, format);
     if (format.isDone) return void answer.end();
     const socket = new InnerSocket(exchange.client, this.#options.resources);
     this.#options.accept(socket as unknown as Socket);

@@ -30,13 +30,13 @@ export async function transactIfUnchanged(
 ): Promise<readonly EngineReply[]> {
   const { clock, untilMs, isAsking } = limit;
   const asking = isAsking ? [['ASKING']] : [];
-  const { sent: looks, places } = inDatabases(database, watches, ({ key }) => [
+  const { sent: reads, places } = inDatabases(database, watches, ({ key }) => [
     ...asking,
     ['WATCH', key],
     ...asking,
     ['EVAL', watchScript.source, '1', key],
   ]);
-  const seen = await lane.send(looks);
+  const seen = await lane.send(reads);
   const fault = seen.find((reply) => reply instanceof EngineError);
   if (fault) throw fault;
   if (!places.every((place, at) => isRevision(textOf(seen[place]), watches[at]!.revision))) {

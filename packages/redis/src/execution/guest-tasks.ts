@@ -7,13 +7,13 @@ import {
   type StepOutcome,
 } from '@dcache/protocol/commands';
 import type { RespServer } from '../command/command.js';
-import { type Job, JobStop } from '../command/job.js';
-import type { JobLink, SendResults } from '../node/peers.js';
-import { freeBytes } from './job-run.js';
+import { type LeaderTask, TaskStop } from '../command/leader-task.js';
+import type { SendResults, TaskLink } from '../node/peers.js';
+import { freeBytes } from './run-task.js';
 
 /**
  * How many ended requests are remembered. After a reconnection, the end of a request can overtake the request itself. Its sender then
- * repeats the jobs, so the late request must not run.
+ * repeats the tasks, so the late request must not run.
  */
 const maxEnded = 10_000;
 
@@ -22,19 +22,19 @@ type End = (results: Results, isEnd?: boolean) => ReturnType<SendResults>;
 
 interface Request {
   readonly from: number;
-  readonly stops: readonly JobStop[];
+  readonly stops: readonly TaskStop[];
   /** Sends the results on the connection of the sender's last message, because that of an earlier one may be closed. */
   end: End;
 }
 
-/** Receives the jobs of other nodes on the leader: see `SentJobs`. */
-export class GuestJobs {
-  readonly #link: Pick<JobLink, 'term' | 'leader'>;
-  readonly #run: (job: Job) => Promise<JobResult | DcacheError>;
+/** Receives the tasks of other nodes on the leader: see `SentTasks`. */
+export class GuestTasks {
+  readonly #link: Pick<TaskLink, 'term' | 'leader'>;
+  readonly #run: (task: LeaderTask) => Promise<JobResult | DcacheError>;
   readonly #requests = new Map<string, Request>();
   readonly #ended = new Set<string>();
 
-  constructor(link: Pick<JobLink, 'term' | 'leader'>, run: (job: Job) => Promise<JobResult | DcacheError>) {
+  constructor(link: Pick<TaskLink, 'term' | 'leader'>, run: (task: LeaderTask) => Promise<JobResult | DcacheError>) {
     this.#link = link;
     this.#run = run;
   }
@@ -42,37 +42,37 @@ export class GuestJobs {
   /** Throws a `BytesError`. */
   receive(payload: Uint8Array, answer: SendResults, from: number): void {
     // Copied, because the memory of the frame is reused.
-    const { jobs, nonce, number, term } = decodeJobRequest(new Uint8Array(payload));
+    const { jobs: tasks, nonce, number, term } = decodeJobRequest(new Uint8Array(payload));
     const id = `${nonce}:${number}`;
     const end: End = (results, isEnd = true) => answer(encodeJobResults({ nonce, number, isEnd, results }));
-    if (jobs.length === 0) return this.#end(id, end);
+    if (tasks.length === 0) return this.#end(id, end);
     if (this.#ended.has(id)) return;
     if (this.#link.leader !== 'self' || this.#link.term !== term)
-      return void end(jobs.map(({ version }, at) => [at, { outcomes: [] }, version]));
+      return void end(tasks.map(({ version }, at) => [at, { outcomes: [] }, version]));
     const request = { nonce, number, term };
-    const stops = jobs.map(() => new JobStop());
-    const all = jobs.map((job, at) =>
-      this.#run({ ...job, fits: (bytes) => bytes <= job.maxBytes, stop: stops[at], guest: { request, at } }),
+    const stops = tasks.map(() => new TaskStop());
+    const all = tasks.map((task, at) =>
+      this.#run({ ...task, fits: (bytes) => bytes <= task.maxBytes, stop: stops[at], guest: { request, at } }),
     );
-    // A job with an unknown outcome gets no result. Its sender then looks for a receipt in the log, and can tell its client the truth.
+    // A task with an unknown outcome gets no result. Its sender then looks for a receipt in the log, and can tell its client the truth.
     const settled = Promise.all(all).then((results) =>
       results.flatMap((result, at): Results => {
         const code = result instanceof DcacheError ? result.code : undefined;
         return code === 'unknown-outcome'
           ? []
-          : [[at, code === 'stopping' ? { outcomes: [] } : result, jobs[at]!.version]];
+          : [[at, code === 'stopping' ? { outcomes: [] } : result, tasks[at]!.version]];
       }),
     );
     const known: Request = { from, stops, end };
     this.#requests.set(id, known);
     void settled.then(async (results) => {
       // The request stays known while large results are sent. Otherwise the answer to its end would overtake them.
-      await known.end(results, results.length === jobs.length);
+      await known.end(results, results.length === tasks.length);
       this.#requests.delete(id);
     });
   }
 
-  /** Stops the jobs of a node whose connection has ended. Otherwise items could be taken for clients that are gone. */
+  /** Stops the tasks of a node whose connection has ended. Otherwise items could be taken for clients that are gone. */
   leave(id: number): void {
     for (const { from, stops } of this.#requests.values()) if (from === id) for (const one of stops) one.stop();
   }
@@ -93,22 +93,22 @@ export class GuestJobs {
 const lostRead = new DcacheError('busy', 'the leader that ran this read has failed; send it again');
 const lostReply = new DcacheError('unknown-outcome', 'the command has run, but its reply was lost with the leader');
 
-/** What a job has done. */
+/** What a task has done. */
 interface Done {
-  readonly queued: { readonly job: Job };
+  readonly queued: { readonly task: LeaderTask };
   readonly outcomes: readonly StepOutcome[];
   readonly bytes: number;
   readonly hasEffect: boolean;
 }
 
 /**
- * The receipts for the jobs of other nodes in one transaction. They enlarge the log of every node, and are needed only after a failure.
+ * The receipts for the tasks of other nodes in one transaction. They enlarge the log of every node, and are needed only after a failure.
  * So an error stands in for the reply to a read, which can be repeated, and for a large reply.
  */
 export function receiptsOf(all: readonly Done[], server: RespServer): readonly Uint8Array[] {
-  const requests = new Map<NonNullable<Job['guest']>['request'], Results[number][]>();
+  const requests = new Map<NonNullable<LeaderTask['guest']>['request'], Results[number][]>();
   for (const { queued, outcomes, bytes, hasEffect } of all) {
-    const { guest, steps } = queued.job;
+    const { guest, steps } = queued.task;
     if (!guest || !hasEffect) continue;
     const kept = outcomes.map((outcome, at) => {
       const { kind, commands } = steps[at]!;
@@ -116,7 +116,7 @@ export function receiptsOf(all: readonly Done[], server: RespServer): readonly U
       return bytes > freeBytes && typeof outcome === 'object' ? lostReply : outcome;
     });
     const results = requests.get(guest.request) ?? [];
-    results.push([guest.at, { outcomes: kept }, queued.job.version]);
+    results.push([guest.at, { outcomes: kept }, queued.task.version]);
     requests.set(guest.request, results);
   }
   return [...requests].map(([{ nonce, number }, results]) =>

@@ -9,19 +9,19 @@ import {
   maxTransactionBytes,
   requestOfResults,
 } from '@dcache/protocol/commands';
-import type { Job } from '../command/job.js';
-import type { JobLink } from '../node/peers.js';
+import type { LeaderTask } from '../command/leader-task.js';
+import type { TaskLink } from '../node/peers.js';
 
-/** Limits for one request: the number of its jobs, and the size of their arguments in bytes. A larger job is alone. */
-const maxJobs = 256;
+/** Limits for one request: the number of its tasks, and the size of their arguments in bytes. A larger task is alone. */
+const maxTasks = 256;
 const maxBytes = 524_288;
 /** Pause before the leader is asked again, in milliseconds. */
 const retryMs = 50;
-/** Maximum time for which the result of a job may stay unknown after a failure, in milliseconds. */
+/** Maximum time for which the result of a task may stay unknown after a failure, in milliseconds. */
 const maxUnknownMs = 10_000;
 
-export interface SentJobsContext {
-  readonly link: Pick<JobLink, 'send' | 'term'>;
+export interface SentTasksContext {
+  readonly link: Pick<TaskLink, 'send' | 'term'>;
   /** Resolves when this node has applied everything that is committed. */
   readonly barrier: () => Promise<unknown>;
   /** Appends an entry without effect to the log. Resolves when it is committed, and so all entries before it. */
@@ -30,8 +30,8 @@ export interface SentJobsContext {
 }
 
 interface Sent {
-  readonly job: Job;
-  /** The term in which the job was routed. If it ends before the job is sent, the job is routed again: this node may lead by then. */
+  readonly task: LeaderTask;
+  /** The term in which the task was routed. If it ends before the task is sent, the task is routed again: this node may lead by then. */
   readonly term: number;
   readonly settle: (result: JobResult | DcacheError) => void;
 }
@@ -42,20 +42,20 @@ interface Request {
   readonly number: number;
   readonly term: number;
   readonly all: readonly Sent[];
-  /** The places of the jobs without a result. */
+  /** The places of the tasks without a result. */
   readonly open: Set<number>;
   /** The receipts that are kept for the case that the results do not come. */
   readonly receipts: Uint8Array[];
   phase: Phase;
-  /** A receipt may be missing, so the log cannot prove that a job was not applied. */
+  /** A receipt may be missing, so the log cannot prove that a task was not applied. */
   hasGap: boolean;
 }
 
 /**
- * The jobs that this node gives to the leader. Each is applied once, and its client gets its result, also if the leader fails: the
+ * The tasks that this node gives to the leader. Each is applied once, and its client gets its result, also if the leader fails: the
  * entry of the log that has the writes also has a receipt with the results (see `Atomic`).
  *
- * The jobs of one turn share a request. It is over when each has a result. Until then, it is in one of these phases:
+ * The tasks of one turn share a request. It is over when each has a result. Until then, it is in one of these phases:
  *
  *   sent      The results will come.
  *   stopping  The client waits no longer. This node asks the leader to end the request. The results will still come.
@@ -63,7 +63,7 @@ interface Request {
  *             node asks the leader to end the request, and takes receipts as results.
  *   ended     The leader will append nothing more for it. But what it has appended can still be applied.
  *
- * Invariant: a job is given back for a repetition only if this node has applied an entry that is behind all entries of the request,
+ * Invariant: a task is given back for a repetition only if this node has applied an entry that is behind all entries of the request,
  * and has seen no receipt. That entry is one of a later term, or a fence that was appended after the end. A timeout or the word of
  * the leader proves nothing. Without this proof, the outcome is unknown after `maxUnknownMs`.
  *
@@ -71,8 +71,8 @@ interface Request {
  * for it (doubted). It confirms the end (ended). The fence cannot be committed before the entry of the BLPOP. So this node applies
  * the receipt first, and the client gets its item.
  */
-export class SentJobs {
-  readonly #context: SentJobsContext;
+export class SentTasks {
+  readonly #context: SentTasksContext;
   readonly #nonce = randomInt(1, 2 ** 48 - 1);
   /** The nonce as it begins each receipt for this node. */
   readonly #secret: Uint8Array = new ByteWriter(8).u64(this.#nonce).copy();
@@ -80,14 +80,14 @@ export class SentJobs {
   #waiting: Sent[] = [];
   #number = 0;
 
-  constructor(context: SentJobsContext) {
+  constructor(context: SentTasksContext) {
     this.#context = context;
   }
 
-  /** Sends a job with the others of this turn. Never rejects. An error concerns all steps. */
-  run(job: Job): Promise<JobResult | DcacheError> {
+  /** Sends a task with the others of this turn. Never rejects. An error concerns all steps. */
+  run(task: LeaderTask): Promise<JobResult | DcacheError> {
     return new Promise((settle) => {
-      if (this.#waiting.push({ job, term: this.#context.link.term, settle }) === 1) setImmediate(() => this.#flush());
+      if (this.#waiting.push({ task, term: this.#context.link.term, settle }) === 1) setImmediate(() => this.#flush());
     });
   }
 
@@ -105,7 +105,7 @@ export class SentJobs {
     const { nonce, number } = requestOfResults(payload);
     const request = nonce === this.#nonce ? this.#requests.get(number) : undefined;
     if (!request) return;
-    // The leader answers a request once. So a job that has no result now can only get one from the log.
+    // The leader answers a request once. So a task that has no result now can only get one from the log.
     this.#doubt(request, this.#take(request, payload) ? 'ended' : 'doubted');
   }
 
@@ -114,7 +114,7 @@ export class SentJobs {
     for (const request of this.#requests.values()) this.#doubt(request, 'doubted');
   }
 
-  /** This node has skipped entries, as with a snapshot. A missing receipt then no longer proves that a job was not applied. */
+  /** This node has skipped entries, as with a snapshot. A missing receipt then no longer proves that a task was not applied. */
   missed(): void {
     for (const request of this.#requests.values()) request.hasGap = true;
   }
@@ -123,16 +123,16 @@ export class SentJobs {
     let together: Sent[] = [];
     let allBytes = 0;
     for (const sent of this.#waiting.splice(0)) {
-      const { job, term, settle } = sent;
+      const { task, term, settle } = sent;
       let bytes = 0;
-      for (const { commands } of job.steps)
+      for (const { commands } of task.steps)
         for (const { args } of commands) for (const one of args) bytes += one.length + 4;
       if (term !== this.#context.link.term) settle({ outcomes: [] });
       else if (bytes > maxTransactionBytes) settle(entryTooLarge(bytes, maxTransactionBytes));
       // The results of a request come together. So a blocking command gets its own request, or it would delay the others.
-      else if (job.stop) this.#send([sent]);
+      else if (task.stop) this.#send([sent]);
       else {
-        if (together.length === maxJobs || allBytes + bytes > maxBytes) {
+        if (together.length === maxTasks || allBytes + bytes > maxBytes) {
           this.#send(together);
           [together, allBytes] = [[], 0];
         }
@@ -146,10 +146,10 @@ export class SentJobs {
   #send(all: readonly Sent[]): void {
     const [first] = all;
     if (!first) return;
-    const { term, job } = first;
+    const { term, task } = first;
     const number = ++this.#number;
-    const jobs = all.map((one) => one.job);
-    if (!this.#context.link.send(encodeJobRequest({ number, term, nonce: this.#nonce, jobs }))) {
+    const tasks = all.map((one) => one.task);
+    if (!this.#context.link.send(encodeJobRequest({ number, term, nonce: this.#nonce, jobs: tasks }))) {
       for (const { settle } of all) settle({ outcomes: [] });
       return;
     }
@@ -163,11 +163,11 @@ export class SentJobs {
       hasGap: false,
     };
     this.#requests.set(number, request);
-    if (job.stop?.isStopped) this.#enter(request, 'stopping');
-    else if (job.stop) job.stop.onStop = () => request.phase === 'sent' && this.#enter(request, 'stopping');
+    if (task.stop?.isStopped) this.#enter(request, 'stopping');
+    else if (task.stop) task.stop.onStop = () => request.phase === 'sent' && this.#enter(request, 'stopping');
   }
 
-  /** Settles the jobs that have a result in `content`. Returns whether the leader has ended the request. */
+  /** Settles the tasks that have a result in `content`. Returns whether the leader has ended the request. */
   #take(request: Request, content: Uint8Array): boolean {
     // Copied, because the memory of the frame is reused.
     const { results, isEnd } = decodeJobResults(new Uint8Array(content));
@@ -191,7 +191,7 @@ export class SentJobs {
     if (isFirst && request.open.size > 0) void this.#resolve(request);
   }
 
-  /** Ends a request, and finds out which jobs were applied. */
+  /** Ends a request, and finds out which tasks were applied. */
   async #resolve(request: Request): Promise<void> {
     const { clock } = this.#context;
     const untilMs = clock.monotonicMs() + maxUnknownMs;

@@ -13,15 +13,15 @@ import {
 import { type Find, holds, nameOf, type Overlay } from '@dcache/state';
 import { canBeFull } from '@dcache/store';
 import type { Entries, RespServer } from '../command/command.js';
-import type { TrackedStep } from '../command/job.js';
+import type { TrackedStep } from '../command/leader-task.js';
 import { replying } from '../node/allowance.js';
 import type { RespData } from '../node/cache.js';
 import { bytesOf } from '../node/reply-bytes.js';
 import { onOverlay } from './entries.js';
-import { receiptsOf } from './guest-jobs.js';
-import { checksOfJobs } from './job-checks.js';
-import { commandOf, lacksScript, roundResultOf, runJobStep, waitsForMessages } from './job-step.js';
-import type { ParkedJobs, QueuedJob } from './parked-jobs.js';
+import { receiptsOf } from './guest-tasks.js';
+import type { ParkedTasks, QueuedTask } from './parked-tasks.js';
+import { checksOfTasks } from './task-checks.js';
+import { commandOf, lacksScript, roundResultOf, runTaskStep, waitsForMessages } from './task-step.js';
 
 /** No further step begins after this time, in milliseconds. A batch blocks the event loop, so reads and heartbeats wait for it. */
 const maxMs = 20;
@@ -33,15 +33,15 @@ const maxBytes = 524_288;
 /** The limit for the writes with keyspace notifications. Above its own limit, `PendingWrites` merges writes, which loses notifications. */
 const maxToldBytes = 32_768;
 
-/** What a job has done in a batch. */
-export interface BatchedJob {
-  readonly queued: QueuedJob;
+/** What a task has done in a batch. */
+export interface BatchedTask {
+  readonly queued: QueuedTask;
   readonly outcomes: StepOutcome[];
   /** For each outcome, the names of the keys that its step has written. */
   readonly written: (readonly string[])[];
   /** The size of the replies. */
   bytes: number;
-  /** Whether it has written or has queued an effect. It must then not be repeated, so a job of another node needs a receipt. */
+  /** Whether it has written or has queued an effect. It must then not be repeated, so a task of another node needs a receipt. */
   hasEffect: boolean;
   hasPublished: boolean;
   /** The size of a reply for which the client has no memory. The client reserves it, and sends the step again. */
@@ -52,7 +52,7 @@ export interface BatchedJob {
 
 /** A step that is left out: it has failed, or its reply needs memory. With neither field, it is too large to share a batch. */
 interface Undone {
-  readonly queued: QueuedJob;
+  readonly queued: QueuedTask;
   readonly at: number;
   readonly error?: RespError | DcacheError;
   readonly neededBytes?: number;
@@ -72,35 +72,35 @@ function isOverfull({ eviction, usage }: RespData): boolean {
 }
 
 /**
- * Jobs that become one transaction. Each step sees the writes of the earlier ones, and a step that throws has no effect. After each
- * step, the jobs that wait for its keys get their items, as in Redis.
+ * Tasks that become one transaction. Each step sees the writes of the earlier ones, and a step that throws has no effect. After each
+ * step, the tasks that wait for its keys get their items, as in Redis.
  *
  * An **attempt** runs the steps on a new `Overlay`, until a limit ends it. Each step ends in one of these ways:
  *
  *   done      It has a reply. Its writes stay in the overlay.
- *   parked    It can wait, and has found nothing. Its job goes to `ParkedJobs`.
+ *   parked    It can wait, and has found nothing. Its task goes to `ParkedTasks`.
  *   left out  It has thrown, is too large, or its reply has no memory, and it has written nothing. It gets its error, or runs later.
  *   undone    The same after a write. An overlay cannot take a write back. So a new attempt repeats the earlier steps, leaves this one
  *             out, and ends there.
  *
  * Invariants:
  * - An attempt changes nothing outside of its overlay. Messages and other effects wait in `effects`.
- * - The outcomes of a job belong to its first steps, without a gap.
- * - A job of another node that has an effect has a receipt in the transaction.
+ * - The outcomes of a task belong to its first steps, without a gap.
+ * - A task of another node that has an effect has a receipt in the transaction.
  *
  * Example: a client waits in `BLPOP q`. The batch has `RPUSH q x` and a script that writes `a` and then exceeds its time. RPUSH is done,
  * and BLPOP takes `x`. The script is undone. The second attempt repeats RPUSH and BLPOP, and the script gets its error.
  */
-export class JobBatch {
+export class TaskBatch {
   readonly #server: RespServer;
-  readonly #parked: ParkedJobs;
-  /** The jobs that may run, in their order. */
-  jobs: readonly QueuedJob[];
-  /** The keys whose waiting jobs this batch serves. After a failure, they must be served again. */
+  readonly #parked: ParkedTasks;
+  /** The tasks that may run, in their order. */
+  tasks: readonly QueuedTask[];
+  /** The keys whose waiting tasks this batch serves. After a failure, they must be served again. */
   readonly names: TextSet;
-  /** The jobs that have a result in the last attempt. */
-  taken: BatchedJob[] = [];
-  /** The keys whose waiting jobs have not all been served. */
+  /** The tasks that have a result in the last attempt. */
+  taken: BatchedTask[] = [];
+  /** The keys whose waiting tasks have not all been served. */
   unserved: TextSet = new TextSet();
   /** To be called when the writes are in the log. */
   effects: (() => void)[] = [];
@@ -124,10 +124,10 @@ export class JobBatch {
   #find!: Find;
   #running: { readonly entries: Entries; readonly overlay: Overlay } | undefined;
 
-  constructor(server: RespServer, parked: ParkedJobs, jobs: readonly QueuedJob[], isSingle: boolean) {
+  constructor(server: RespServer, parked: ParkedTasks, tasks: readonly QueuedTask[], isSingle: boolean) {
     this.#server = server;
     this.#parked = parked;
-    this.jobs = jobs;
+    this.tasks = tasks;
     this.names = parked.takeReady();
     this.#maxSteps = isSingle || isOverfull(server.cache) ? 1 : Number.POSITIVE_INFINITY;
   }
@@ -139,13 +139,13 @@ export class JobBatch {
       if (isMessage) this.#messages++;
     };
     // The permission to exceed the memory limit covers the whole transaction. So only a first step gets it, and ends the batch.
-    // If the cache refuses a later script with `allow-oom`, `JobQueue` repeats each step alone, and the script gets it then.
+    // If the cache refuses a later script with `allow-oom`, `TaskQueue` repeats each step alone, and the script gets it then.
     const exceed = (): void => {
       this.#mayExceed ||= this.stepCount === 0;
     };
     this.#undone = undefined;
     this.#find = find;
-    const options = { later, exceed, needsCheck: checksOfJobs(this.#server.cache, nowMs) };
+    const options = { later, exceed, needsCheck: checksOfTasks(this.#server.cache, nowMs) };
     for (;;)
       try {
         return onOverlay(this.#server, find, nowMs, options, (...parts) => this.#attempt(...parts));
@@ -165,7 +165,7 @@ export class JobBatch {
     return this.#running!.overlay;
   }
 
-  /** Marks the jobs of the last attempt as not taken, so that another attempt or batch can run them. */
+  /** Marks the tasks of the last attempt as not taken, so that another attempt or batch can run them. */
   release(): void {
     for (const { queued } of this.taken) queued.isTaken = false;
   }
@@ -182,30 +182,30 @@ export class JobBatch {
     // would not get its error, and a script that has exceeded its time would run again in the next batch.
     this.#untilMs = this.#undone ? Number.POSITIVE_INFINITY : this.#server.clock.monotonicMs() + maxMs;
     this.#serveWaiting();
-    for (const queued of this.jobs) {
-      if (this.#isOver || (queued.job.isAlone && this.stepCount > 0)) break;
-      if (!queued.isParked && !queued.isTaken) this.#runJob(queued);
+    for (const queued of this.tasks) {
+      if (this.#isOver || (queued.task.isAlone && this.stepCount > 0)) break;
+      if (!queued.isParked && !queued.isTaken) this.#runTask(queued);
     }
     this.writes = overlay.writes;
-    // Without a receipt, another node would send its job again after a failure, and the messages would arrive twice.
-    const needsReceipt = this.taken.some(({ queued, hasPublished }) => hasPublished && queued.job.guest);
+    // Without a receipt, another node would send its task again after a failure, and the messages would arrive twice.
+    const needsReceipt = this.taken.some(({ queued, hasPublished }) => hasPublished && queued.task.guest);
     const { publisher, relay } = this.#server;
     this.usesStream = this.taken.some(({ hasPublished }) => hasPublished) && publisher.usesStream;
     if (!overlay.isChanged && !needsReceipt && !this.usesStream)
       return this.taken.some(({ outcomes }) => outcomes.length > 0) ? 'read' : 'nothing';
-    const ofJobs = receiptsOf(this.taken, this.#server);
-    const receipts = this.usesStream ? [...ofJobs, relay.stream!.receipt] : ofJobs;
+    const ofTasks = receiptsOf(this.taken, this.#server);
+    const receipts = this.usesStream ? [...ofTasks, relay.stream!.receipt] : ofTasks;
     const atomic = { mayExceed: this.#mayExceed, receipts };
     return { type: CommandType.transaction, checks: overlay.checks, writes: this.writes, atomic };
   }
 
-  #runJob(queued: QueuedJob): void {
-    const { steps, guest, stop, hasTexts, isAlone, maxBytes: maxReplyBytes } = queued.job;
-    const batched = newBatchedJob(queued);
+  #runTask(queued: QueuedTask): void {
+    const { steps, guest, stop, hasTexts, isAlone, maxBytes: maxReplyBytes } = queued.task;
+    const batched = newBatchedTask(queued);
     const isWait = steps[0]!.kind === 'wait';
-    // The sender has ended the request, so the job must not begin. A result without outcomes tells it that nothing was done.
+    // The sender has ended the request, so the task must not begin. A result without outcomes tells it that nothing was done.
     if (this.#isGivenUp(queued) || (guest && stop!.isStopped && !isWait)) return this.#take(batched);
-    // A job with a plan was parked, and is queued again only because its wait has ended.
+    // A task with a plan was parked, and is queued again only because its wait has ended.
     if (queued.plan) {
       batched.outcomes.push(nullArray);
       return this.#take(batched);
@@ -233,12 +233,12 @@ export class JobBatch {
       if (!holds(check.condition, (isKnown ? state?.held : this.#find(check.key))?.revision ?? 0)) return nullArray;
       if (!isKnown) checks.push(check);
     }
-    return runJobStep(step, this.#entries);
+    return runTaskStep(step, this.#entries);
   }
 
   /** Lets a command wait that has found nothing, unless its wait has ended. */
-  #parks({ queued, outcomes }: BatchedJob): boolean {
-    const { steps, stop } = queued.job;
+  #parks({ queued, outcomes }: BatchedTask): boolean {
+    const { steps, stop } = queued.task;
     const { args } = steps[0]!.commands[0]!;
     const command = commandOf(args, this.#server);
     const plan = stop!.isStopped || !('toPlan' in command) ? undefined : command.toPlan?.(args);
@@ -246,27 +246,27 @@ export class JobBatch {
     if (!plan) return false;
     this.#parked.add(queued, plan);
     // An earlier step of this batch may have taken the items. If the batch fails, they are still there, and no change of the key
-    // would wake this job.
+    // would wake this task.
     for (const key of plan.keys) this.names.add(nameOf(key));
     return true;
   }
 
-  /** A sender repeats its job when a later term has begun without a receipt. If this node ran the old copy too, it would apply twice. */
-  #isGivenUp({ job: { guest } }: QueuedJob): boolean {
-    return guest !== undefined && guest.request.term !== this.#server.cache.jobs?.term;
+  /** A sender repeats its task when a later term has begun without a receipt. If this node ran the old copy too, it would apply twice. */
+  #isGivenUp({ task: { guest } }: QueuedTask): boolean {
+    return guest !== undefined && guest.request.term !== this.#server.cache.tasks?.term;
   }
 
-  #take(batched: BatchedJob): void {
+  #take(batched: BatchedTask): void {
     batched.queued.isTaken = true;
     this.taken.push(batched);
   }
 
-  /** Serves the jobs that wait for changed keys. They can change further keys. */
+  /** Serves the tasks that wait for changed keys. They can change further keys. */
   #serveWaiting(): void {
     if (this.unserved.size === 0) return;
     for (const name of this.unserved) {
       const key = Buffer.from(name, 'latin1');
-      /** Groups of waiting jobs for which there is nothing. */
+      /** Groups of waiting tasks for which there is nothing. */
       const empty = new TextSet();
       for (const queued of this.#parked.of(name) ?? []) {
         const { type, group, lost, serve } = queued.plan!;
@@ -274,7 +274,7 @@ export class JobBatch {
         const isThere = this.#overlay.entries.peekMeta(key)?.collection?.type === type;
         if (!isThere && !lost) continue;
         if (this.#isOver) return;
-        const batched = newBatchedJob(queued);
+        const batched = newBatchedTask(queued);
         if (this.#isGivenUp(queued)) {
           this.#take(batched);
           continue;
@@ -289,7 +289,7 @@ export class JobBatch {
   }
 
   /** Adds the outcome of a step. Returns false if the step has none. With `mayFindNothing`, an undefined reply is no step. */
-  #runStep(batched: BatchedJob, work: () => RespReply, mayFindNothing = false): boolean {
+  #runStep(batched: BatchedTask, work: () => RespReply, mayFindNothing = false): boolean {
     const { queued, outcomes } = batched;
     const at = outcomes.length;
     if (this.#undone?.queued === queued && this.#undone.at === at) return this.#leaveOut(batched, this.#undone);
@@ -305,7 +305,7 @@ export class JobBatch {
       const reply = work();
       const bytes = bytesOf(reply);
       if (this.stepCount > 0 && written.bytes - writtenBefore > maxBytes) undone = { queued, at };
-      else if (!queued.job.fits(batched.bytes + bytes)) undone = { queued, at, neededBytes: bytes };
+      else if (!queued.task.fits(batched.bytes + bytes)) undone = { queued, at, neededBytes: bytes };
       else {
         outcomes.push(reply);
         if (mayFindNothing && reply === undefined) return true;
@@ -328,7 +328,7 @@ export class JobBatch {
     throw startAgain;
   }
 
-  #leaveOut(batched: BatchedJob, { error, neededBytes }: Undone): boolean {
+  #leaveOut(batched: BatchedTask, { error, neededBytes }: Undone): boolean {
     batched.neededBytes = neededBytes;
     if (error) batched.outcomes.push(error);
     if (error) this.#ended(batched, [], 0);
@@ -336,7 +336,7 @@ export class JobBatch {
     return error !== undefined;
   }
 
-  #ended(batched: BatchedJob, names: readonly string[], replyBytes: number): void {
+  #ended(batched: BatchedTask, names: readonly string[], replyBytes: number): void {
     const { clock, notifications } = this.#server;
     batched.written.push(names);
     this.#replyBytes += replyBytes;
@@ -356,7 +356,7 @@ export class JobBatch {
   }
 }
 
-function newBatchedJob(queued: QueuedJob): BatchedJob {
+function newBatchedTask(queued: QueuedTask): BatchedTask {
   return {
     queued,
     outcomes: [],

@@ -28,9 +28,9 @@ import { isOfOneWrite } from '../syntax/errors.js';
 import { entriesOf } from './entries.js';
 import { runRead, type Seen, whole } from './invoke.js';
 import { encodedRemoval } from './listing.js';
-import { maxAtOnce, mayNeedJob, type Step } from './step.js';
+import { maxAtOnce, mayNeedTask, type Step } from './step.js';
 
-/** The replies to the reads of a run need reserved memory beyond this size, in bytes. */
+/** The replies to the reads of a batch need reserved memory beyond this size, in bytes. */
 export const maxReadBytes = 2_097_152;
 
 const missed = (): DcacheError =>
@@ -43,10 +43,10 @@ export function writeCount(write: Command): number {
 }
 
 /**
- * A run: consecutive writes of one connection as one command of the log (docs/design/commands.md#order-within-a-connection). The reads between them are not in the log. This
+ * A write batch: consecutive writes of one connection as one command of the log (docs/design/commands.md#order-within-a-connection). The reads between them are not in the log. This
  * node answers them at their places while it applies the writes.
  */
-export class WriteRun implements WriteReceiver {
+export class WriteBatch implements WriteReceiver {
   readonly observe: WriteObserver | undefined;
   readonly order: WriteOrder | undefined;
   readonly #steps: readonly Step[];
@@ -102,7 +102,7 @@ export class WriteRun implements WriteReceiver {
     };
   }
 
-  /** The results stay in the steps until the run ends, so that all replies are sent together. */
+  /** The results stay in the steps until the batch ends, so that all replies are sent together. */
   #read(...[applied, find, stampMs]: Parameters<WriteObserver>): void {
     for (
       let step = this.#reads[this.#readCount];
@@ -128,14 +128,14 @@ export class WriteRun implements WriteReceiver {
     const first = this.#steps[0]!;
     const { client } = first.owner;
     client.revision = Math.max(client.revision, reply.revision);
-    if (this.#isPlain && reply.type === ReplyType.wrongType && mayNeedJob(first)) first.kind = 'job';
+    if (this.#isPlain && reply.type === ReplyType.wrongType && mayNeedTask(first)) first.kind = 'task';
     else if (this.#isPlain) endWrite(first, reply);
     else {
       const { results = [] } = reply;
       try {
         checkRefused(reply);
-        // A run has no checks, so only a refusal can stop it.
-        assert(reply.type === ReplyType.ok, 'a run has an unexpected reply');
+        // A batch has no checks, so only a refusal can stop it.
+        assert(reply.type === ReplyType.ok, 'a batch has an unexpected reply');
         if (this.#steps.length === 1 && !evictsAll(first) && results.every(hasNoRoom)) checkRefused(results[0]!);
       } catch (error) {
         return this.reject(error);
@@ -162,8 +162,8 @@ export function evictsAll({ owner }: Step): boolean {
 }
 
 /**
- * Gives the buffers of large values back to the pool. That is only safe after a run: its log entry has a copy, and its reads have
- * used the store. In a job, the overlay keeps the argument itself, so a later read replies with a view of it. The socket may send
+ * Gives the buffers of large values back to the pool. That is only safe after a batch: its log entry has a copy, and its reads have
+ * used the store. In a task, the overlay keeps the argument itself, so a later read replies with a view of it. The socket may send
  * that reply after the request of another client has overwritten the buffer.
  */
 function returnValues({ write }: Step): void {

@@ -3,12 +3,12 @@ import { type Command, CommandType, ExpiryType, ItemsOperationType, UpdateType }
 import { changedKeysOf, fewItems, movedItems, nameOf } from '@dcache/state';
 import { keysIn } from '../syntax/key-places.js';
 import { replyBytesNow } from './reads.js';
-import { mayNeedJob, type Step } from './step.js';
-import { evictsAll, maxReadBytes, writeCount } from './write-run.js';
+import { mayNeedTask, type Step } from './step.js';
+import { evictsAll, maxReadBytes, writeCount } from './write-batch.js';
 
-/** Limit for the arguments of steps that share a run or a job, in bytes. */
-export const maxRunBytes = 262_144;
-/** A session keeps 64 KiB of the reply to a run. A larger one could be lost with its leader. */
+/** Limit for the arguments of steps that share a batch or a task, in bytes. */
+export const maxGroupBytes = 262_144;
+/** A session keeps 64 KiB of the reply to a batch. A larger one could be lost with its leader. */
 const maxKeptBytes = 49_152;
 /** The size of the result of a write without its value. */
 const resultBytes = 32;
@@ -16,26 +16,26 @@ const resultBytes = 32;
 const minTtlMs = 1_000;
 
 /**
- * Decides which consecutive steps go to the leader together, and whether they are a run or a job. A run is cheaper: it is one command
- * of the log, and this node answers its reads while it applies it. A job runs on the leader, which sees the data and the waiting
+ * Decides which consecutive steps go to the leader together, and whether they are a batch or a task. A batch is cheaper: it is one command
+ * of the log, and this node answers its reads while it applies it. A task runs on the leader, which sees the data and the waiting
  * clients.
  *
- * A plan takes steps one by one. It begins as a run, can become a job, and never goes back. It ends before a step that must be alone
+ * A plan takes steps one by one. It begins as a batch, can become a task, and never goes back. It ends before a step that must be alone
  * or exceeds a limit. It is closed after a step that nothing may follow.
  *
- * Invariant: the steps have the same replies together as one after the other. So the plan is a job if
+ * Invariant: the steps have the same replies together as one after the other. So the plan is a task if
  * - a step reads before it writes, or
  * - a step must be applied completely or not at all, and has neighbours, or
  * - a step reads or removes items that an earlier one has added. Clients that wait for these items must get them first.
  *
- * Example: `RPUSH q x`, `SET a 1`, `GET a` are a run. With `LLEN q` behind them, they are a job: a client in `BLPOP q` takes `x`
+ * Example: `RPUSH q x`, `SET a 1`, `GET a` are a batch. With `LLEN q` behind them, they are a task: a client in `BLPOP q` takes `x`
  * before `LLEN` counts it.
  */
-export class RunPlan {
+export class BatchPlan {
   readonly #valueBytes: number;
   #count = 0;
-  #isJob = false;
-  /** A step must be applied completely or not at all. A run promises that only for a step that is alone. */
+  #isTask = false;
+  /** A step must be applied completely or not at all. A batch promises that only for a step that is alone. */
   #needsOwn = false;
   /** No further step may follow. */
   #isClosed = false;
@@ -55,8 +55,8 @@ export class RunPlan {
     this.#valueBytes = valueBytes;
   }
 
-  get isJob(): boolean {
-    return this.#isJob || (this.#needsOwn && this.#count > 1);
+  get isTask(): boolean {
+    return this.#isTask || (this.#needsOwn && this.#count > 1);
   }
 
   /** Adds the first of these steps, until one must come later. Returns their number. A first step that writes is always taken. */
@@ -69,9 +69,9 @@ export class RunPlan {
   #takes(step: Step): boolean {
     const { kind, members } = step;
     if (kind === 'alone' || kind === 'engine' || kind === 'message' || this.#isClosed) return false;
-    if (this.#count > 0 && this.#bytes + step.bytes > maxRunBytes) return false;
+    if (this.#count > 0 && this.#bytes + step.bytes > maxGroupBytes) return false;
     if (kind === 'read' && !this.#takesRead(step)) return false;
-    if (kind === 'job') this.#isJob = true;
+    if (kind === 'task') this.#isTask = true;
     if (kind === 'write') {
       if (members ? members.some(isLong) : isLong(step)) {
         if (this.#count > 0) return false;
@@ -84,7 +84,7 @@ export class RunPlan {
         this.#add(step, false);
         this.#noteFilled(step);
       }
-      this.#needsOwn ||= members ? !evictsAll(step) : mayNeedJob(step);
+      this.#needsOwn ||= members ? !evictsAll(step) : mayNeedTask(step);
       this.#isClosed ||= this.#resultBytes > maxKeptBytes;
     }
     this.#bytes += step.bytes;
@@ -97,7 +97,7 @@ export class RunPlan {
     this.#readBytes += replyBytesNow(step) + this.#bytes;
     if (this.#readBytes > maxReadBytes) return false;
     // Clients that wait get their items before the read. Only the leader knows them.
-    this.#isJob ||= this.#filled.length > 0 && this.#hasFilled(keysIn(step.command, step.args) ?? []);
+    this.#isTask ||= this.#filled.length > 0 && this.#hasFilled(keysIn(step.command, step.args) ?? []);
     return true;
   }
 
@@ -111,12 +111,12 @@ export class RunPlan {
       const isConditional =
         write.type === CommandType.setMany ? write.sets.some(({ condition }) => condition) : write.checks.length > 0;
       const mayFail =
-        isConditional || (write.type === CommandType.setMany && (!evictsAll(step) || step.bytes > maxRunBytes));
+        isConditional || (write.type === CommandType.setMany && (!evictsAll(step) || step.bytes > maxGroupBytes));
       this.#needsOwn ||= mayFail;
-      this.#isJob ||= mayFail && isMember;
+      this.#isTask ||= mayFail && isMember;
     }
     // Clients that wait get their items before the next command runs. Only the leader knows them.
-    this.#isJob ||= this.#filled.length > 0 && this.#empties(write, step);
+    this.#isTask ||= this.#filled.length > 0 && this.#empties(write, step);
   }
 
   #noteFilled({ write }: Step): void {

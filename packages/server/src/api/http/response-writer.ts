@@ -3,7 +3,7 @@ import { writeAndReturn } from '@dcache/base';
 import { nameOf } from '@dcache/state';
 import type { ClientResources } from '../client-resources.js';
 import { ResponseReservation } from '../response-reservation.js';
-import { type AnswerBody, joinedBytes, partsOf } from './exchange.js';
+import { joinedBytes, partsOf, type ResponseBody } from './exchange.js';
 
 /** A client that reads none of its answer for this time is disconnected. In milliseconds. */
 export const stallMs = 60_000;
@@ -15,7 +15,7 @@ const slowestBytesPerMs = 64;
 const maxTextBytes = 65_536;
 
 /** Writes answers to the socket of a client, and stops reading from a client that does not read them. */
-export class AnswerWriter {
+export class ResponseWriter {
   readonly #socket: Socket;
   readonly #resources: ClientResources;
   /** Small answers that `flush` sends in one write, as Latin-1. */
@@ -55,7 +55,7 @@ export class AnswerWriter {
   }
 
   /** Sends an answer of any size. `flush` must have been called. */
-  send(head: string, body: AnswerBody | undefined): void {
+  send(head: string, body: ResponseBody | undefined): void {
     const socket = this.#socket;
     if (!socket.writable) return;
     this.#parts = partsOf(body);

@@ -1,19 +1,19 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
+import { BootstrapVote, type PoolMember } from './bootstrap-vote.js';
 import { countNodes } from './expected-nodes.js';
-import { FounderVote, type PoolMember } from './founder-vote.js';
 
 /** Nodes whose gossip arrives only when the test says so. */
 class Pool {
   readonly founders: number[] = [];
-  readonly #votes: FounderVote[];
+  readonly #votes: BootstrapVote[];
   readonly #views: Map<number, PoolMember>[];
   readonly #listed: number;
 
   constructor(size: number, expect: number, listed: number) {
     let ids = 0;
-    this.#votes = Array.from({ length: size }, (_, at) => new FounderVote(`n${at}`, expect, () => `claim${++ids}`));
+    this.#votes = Array.from({ length: size }, (_, at) => new BootstrapVote(`n${at}`, expect, () => `claim${++ids}`));
     this.#views = this.#votes.map(() => new Map());
     this.#listed = listed;
   }

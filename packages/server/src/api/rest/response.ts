@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import type { Writable } from 'node:stream';
 import { systemClock } from '@dcache/base';
 import { EventFormat, type Format } from '@dcache/redis';
-import type { AnswerHeaders, HttpExchange } from '../http/exchange.js';
+import type { HttpExchange, ResponseHeaders } from '../http/exchange.js';
 
 /**
  * A longer body is sent while it is created, and its connection closes after it. In characters. A shorter beginning is not counted
@@ -14,7 +14,7 @@ const keepAliveMs = 15_000;
 
 const statuses: Readonly<Record<string, number>> = { NOAUTH: 401, WRONGPASS: 401, NOPERM: 403, LOADING: 503 };
 
-function headersOf(contentType: string): AnswerHeaders {
+function headersOf(contentType: string): ResponseHeaders {
   return { 'content-type': contentType, 'cache-control': 'no-store', 'x-content-type-options': 'nosniff' };
 }
 
@@ -27,7 +27,7 @@ export function answerError(exchange: HttpExchange, error: string): void {
 }
 
 /** Sends what a format creates: at once if it is small, otherwise as fast as the client reads. */
-export class RestAnswer {
+export class RestResponse {
   readonly #exchange: HttpExchange;
   readonly #format: Format;
   #stream: Writable | undefined;

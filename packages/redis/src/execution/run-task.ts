@@ -1,17 +1,17 @@
 import { DcacheError, type JobResult, RespError, type StepOutcome } from '@dcache/protocol/commands';
 import type { Arguments, RespServer } from '../command/command.js';
-import type { Job, TrackedStep } from '../command/job.js';
+import type { LeaderTask, TrackedStep } from '../command/leader-task.js';
 import { bytesOf } from '../node/reply-bytes.js';
 import { textOf } from '../syntax/arguments.js';
-import { roundResultOf } from './job-step.js';
 import type { Step } from './step.js';
+import { roundResultOf } from './task-step.js';
 
-/** The replies to a job need no reserved memory up to this size, in bytes. */
+/** The replies to a task need no reserved memory up to this size, in bytes. */
 export const freeBytes = 65_536;
 
-/** What a connection has learned from its last jobs. */
-export interface JobHints {
-  /** The size of a large reply, which the next job may have, too. */
+/** What a connection has learned from its last tasks. */
+export interface TaskHints {
+  /** The size of a large reply, which the next task may have, too. */
   replyBytes: number;
 }
 
@@ -19,7 +19,7 @@ export interface JobHints {
  * Lets the leader run these steps, and ends at least one of them. If it rejects, the error concerns all steps that have not
  * ended.
  */
-export async function runJob(steps: readonly Step[], hints: JobHints): Promise<void> {
+export async function runTask(steps: readonly Step[], hints: TaskHints): Promise<void> {
   const first = steps[0]!;
   const { client } = first.owner;
   const { server } = client;
@@ -29,8 +29,8 @@ export async function runJob(steps: readonly Step[], hints: JobHints): Promise<v
   hints.replyBytes >>= 1;
   while (!first.isDone) {
     const endTracking = server.tracking.beginWrite(client);
-    const job: Job = {
-      steps: steps.map((step) => toJobStep(step, hasTexts)),
+    const task: LeaderTask = {
+      steps: steps.map((step) => toTaskStep(step, hasTexts)),
       version: client.writer.version,
       maxBytes,
       isAlone: endTracking !== undefined,
@@ -39,13 +39,13 @@ export async function runJob(steps: readonly Step[], hints: JobHints): Promise<v
     };
     let result: JobResult | undefined;
     try {
-      result = await server.jobs.run(job);
+      result = await server.tasks.run(task);
       client.revision = Math.max(client.revision, result.revision ?? 0);
       const { outcomes } = result;
       let allBytes = 0;
       for (let at = 0; at < outcomes.length; at++) {
         const outcome = outcomes[at];
-        const round = roundResultOf(job.steps[at]!, outcome);
+        const round = roundResultOf(task.steps[at]!, outcome);
         if (round) {
           // A command that is not over is the last one that has run. The step keeps its count.
           const step = steps[at]!;
@@ -62,7 +62,7 @@ export async function runJob(steps: readonly Step[], hints: JobHints): Promise<v
     }
     hasTexts ||= result.lacksScript === true;
     if (first.isDone || !result.neededBytes) continue;
-    // The data can grow before the next attempt. With the exact size, a job on a growing key would be repeated without end.
+    // The data can grow before the next attempt. With the exact size, a task on a growing key would be repeated without end.
     maxBytes = Math.max(Math.ceil(1.25 * result.neededBytes), 2 * maxBytes);
     await first.openReplyMemory().read(async (admit) => admit(maxBytes));
   }
@@ -73,7 +73,10 @@ export function endWithOutcome(step: Step, outcome: StepOutcome): void {
   else step.end(outcome);
 }
 
-function toJobStep({ asked, args, database, members, watched, remember, owner }: Step, hasTexts: boolean): TrackedStep {
+function toTaskStep(
+  { asked, args, database, members, watched, remember, owner }: Step,
+  hasTexts: boolean,
+): TrackedStep {
   const { server } = owner.client;
   const sent = (one: Pick<Step, 'asked' | 'args' | 'database'>): TrackedStep['commands'][number] => ({
     database: one.database,

@@ -1,5 +1,5 @@
 import { ByteReader, ByteWriter, type Clock, pause } from '@dcache/base';
-import type { JobLink as RedisJobLink, SendResults } from '@dcache/redis';
+import type { TaskLink as RedisTaskLink, SendResults } from '@dcache/redis';
 import { ForwardFrame, type FrameSender } from './forwarder.js';
 
 /*
@@ -12,10 +12,10 @@ const pieceBytes = 1_048_576;
 /** Pause before each piece, in milliseconds. */
 const pieceMs = 2;
 
-export interface JobLinkContext {
+export interface TaskLinkContext {
   readonly sender: FrameSender;
   readonly log: { readonly id: number; leader(): number; readonly leaderTerm: number };
-  /** As in `RedisJobLink`. */
+  /** As in `RedisTaskLink`. */
   readonly waitForLeader: (sinceMs: number) => Promise<void>;
   readonly clock: Clock;
 }
@@ -23,9 +23,9 @@ export interface JobLinkContext {
 /** Sends a frame back on the same connection. Returns false if the connection is full or has ended. */
 type Answer = (kind: number, payload: Uint8Array) => boolean;
 
-/** The messages about jobs that nodes give to the leader, without their meaning. */
-export class JobLink implements RedisJobLink {
-  readonly #context: JobLinkContext;
+/** The messages about tasks that nodes give to the leader, without their meaning. */
+export class TaskLink implements RedisTaskLink {
+  readonly #context: TaskLinkContext;
   /** The results that are arriving, by their ids. */
   readonly #pieces = new Map<number, Uint8Array[]>();
   /** The number of connections to each node that have ended. */
@@ -39,7 +39,7 @@ export class JobLink implements RedisJobLink {
   onLeave: (id: number) => void = () => {};
   onGap: () => void = () => {};
 
-  constructor(context: JobLinkContext) {
+  constructor(context: TaskLinkContext) {
     this.#context = context;
     this.waitForLeader = context.waitForLeader;
   }
@@ -48,7 +48,7 @@ export class JobLink implements RedisJobLink {
     return this.#context.log.leaderTerm;
   }
 
-  get leader(): RedisJobLink['leader'] {
+  get leader(): RedisTaskLink['leader'] {
     const { log } = this.#context;
     const leader = log.leader();
     if (leader === 0) return 'none';
@@ -59,7 +59,7 @@ export class JobLink implements RedisJobLink {
     const { sender, log } = this.#context;
     const leader = log.leader();
     if (leader === 0 || leader === log.id) return false;
-    return sender.sendFrame(leader, ForwardFrame.jobRequest, request) === 'sent';
+    return sender.sendFrame(leader, ForwardFrame.taskRequest, request) === 'sent';
   }
 
   /** Called by the state machine: see its `onReceipt`. */
@@ -72,7 +72,7 @@ export class JobLink implements RedisJobLink {
   receive(from: number, payload: Uint8Array, answer: Answer): void {
     const breaks = this.#breaks.get(from);
     const send: SendResults = (results) => {
-      if (results.length <= pieceBytes && answer(ForwardFrame.jobResults, results)) return undefined;
+      if (results.length <= pieceBytes && answer(ForwardFrame.taskResults, results)) return undefined;
       return this.#sendPieces(results, answer, () => this.#breaks.get(from) !== breaks);
     };
     this.onRequest(payload, send, from);
@@ -118,7 +118,7 @@ export class JobLink implements RedisJobLink {
       const piece = writer.u8(Number(isLast)).bytes(bytes).finish();
       for (let waitMs = pieceMs; ; waitMs = Math.min(2 * waitMs, 100)) {
         await pause(clock, waitMs);
-        if (answer(ForwardFrame.jobPiece, piece)) break;
+        if (answer(ForwardFrame.taskPiece, piece)) break;
         if (isBroken()) return;
       }
     }

@@ -3,21 +3,21 @@ import type { Transact } from '@dcache/redis';
 import { type CacheStateMachine, type Find, unlessExpired } from '@dcache/state';
 import type { GroupCommit } from '../log/group-commit.js';
 import type { RaftReplicatedLog } from '../log/replicated-log.js';
-import type { JobLink } from '../peers/job-link.js';
+import type { TaskLink } from '../peers/task-link.js';
 
-export interface JobRunnerContext {
-  readonly link: JobLink;
+export interface TaskRunnerContext {
+  readonly link: TaskLink;
   readonly groupCommit: GroupCommit;
   readonly log: Pick<RaftReplicatedLog, 'leaderTerm' | 'readBarrier' | 'announceBusy'>;
   readonly stateMachine: CacheStateMachine;
 }
 
 /** Gives work that reads before it writes a state that no other write changes meanwhile (docs/design/scripts.md#from-a-script-to-a-log-entry). */
-export class JobRunner {
-  readonly link: JobLink;
-  readonly #context: JobRunnerContext;
+export class TaskRunner {
+  readonly link: TaskLink;
+  readonly #context: TaskRunnerContext;
 
-  constructor(context: JobRunnerContext) {
+  constructor(context: TaskRunnerContext) {
     this.#context = context;
     this.link = context.link;
   }

@@ -3,19 +3,19 @@ import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
 import { type Command, CommandType, decodeJobResults } from '@dcache/protocol/commands';
 import { HandNode, shown } from '#test/hand-node.js';
-import type { Job } from '../command/job.js';
-import { JobBatch } from './job-batch.js';
-import { ParkedJobs } from './parked-jobs.js';
+import type { LeaderTask } from '../command/leader-task.js';
+import { ParkedTasks } from './parked-tasks.js';
+import { TaskBatch } from './task-batch.js';
 
-/** Computes one batch. `outcomes` has those of each job, in the order of the jobs. */
-function compute(node: HandNode, jobs: readonly Job[], isSingle = false) {
-  const parked = new ParkedJobs(
+/** Computes one batch. `outcomes` has those of each task, in the order of the tasks. */
+function compute(node: HandNode, tasks: readonly LeaderTask[], isSingle = false) {
+  const parked = new ParkedTasks(
     () => node.server,
     () => {},
   );
   const fresh = { settle: () => {}, sinceMs: 0, plan: undefined, isParked: false, isTaken: false, failures: 0 };
-  const queued = jobs.map((job) => ({ ...fresh, job }));
-  const batch = new JobBatch(node.server, parked, queued, isSingle);
+  const queued = tasks.map((task) => ({ ...fresh, task }));
+  const batch = new TaskBatch(node.server, parked, queued, isSingle);
   const write = batch.compute(node.find, 1);
   const outcomes = queued.map((one) =>
     batch.taken
@@ -28,40 +28,40 @@ function compute(node: HandNode, jobs: readonly Job[], isSingle = false) {
 
 test('each step sees the writes before it, and the store sees none of them', () => {
   const node = new HandNode();
-  const { write, outcomes } = compute(node, [node.job('INCR n', 'GET n'), node.job('INCR n')]);
+  const { write, outcomes } = compute(node, [node.task('INCR n', 'GET n'), node.task('INCR n')]);
   assert.deepEqual([outcomes, node.find(utf8('n'))], [[':1 1', ':2'], undefined]);
   node.apply(write as Command);
   assert.equal(shown(node.find(utf8('n'))!.value), '2');
 });
 
-test('a batch of reads needs no entry, and one whose jobs all wait has read nothing', () => {
+test('a batch of reads needs no entry, and one whose tasks all wait has read nothing', () => {
   const node = new HandNode();
-  assert.equal(compute(node, [node.job('GET a')]).write, 'read');
-  const { write, queued } = compute(node, [node.job('BLPOP q 0')]);
+  assert.equal(compute(node, [node.task('GET a')]).write, 'read');
+  const { write, queued } = compute(node, [node.task('BLPOP q 0')]);
   assert.deepEqual([write, queued[0]!.isParked], ['nothing', true]);
 });
 
-test('a job that waits gets its item before the next step runs', () => {
+test('a task that waits gets its item before the next step runs', () => {
   const node = new HandNode();
-  const { outcomes } = compute(node, [node.job('BLPOP q 0'), node.job('RPUSH q x', 'LLEN q')]);
+  const { outcomes } = compute(node, [node.task('BLPOP q 0'), node.task('RPUSH q x', 'LLEN q')]);
   assert.deepEqual(outcomes, ['*2 q x', ':1 :0']);
 });
 
 test('a step that fails without a write has its error, and the batch goes on', () => {
   const node = new HandNode();
-  const { outcomes } = compute(node, [node.job('SET a x', 'INCR a', 'GET a')]);
+  const { outcomes } = compute(node, [node.task('SET a x', 'INCR a', 'GET a')]);
   assert.deepEqual(outcomes, ['+OK -ERR x']);
 });
 
 test('a step whose reply has no memory is undone with its messages, and the earlier steps stay', () => {
   const node = new HandNode();
   const script = "EVAL redis.call('SET','a','1')\tredis.call('PUBLISH','c','m')\treturn\tstring.rep('x',5000) 0";
-  const tight = { ...node.job(script), fits: (bytes: number) => bytes < 1_000 };
+  const tight = { ...node.task(script), fits: (bytes: number) => bytes < 1_000 };
   const { batch, write, outcomes } = compute(node, [
-    node.job('BLPOP q 0'),
-    node.job('RPUSH q x'),
+    node.task('BLPOP q 0'),
+    node.task('RPUSH q x'),
     tight,
-    node.job('INCR n'),
+    node.task('INCR n'),
   ]);
   assert.deepEqual(outcomes, ['*2 q x', ':1', '', undefined]);
   assert.ok(batch.taken.at(-1)!.neededBytes! >= 5_000);
@@ -71,17 +71,17 @@ test('a step whose reply has no memory is undone with its messages, and the earl
 
 test('a batch ends at its limit, and a large step waits for the beginning of the next one', () => {
   const node = new HandNode();
-  const large = node.job(`SET a ${'x'.repeat(600_000)}`);
-  assert.deepEqual(compute(node, [node.job('INCR n'), large]).outcomes, [':1', undefined]);
-  assert.deepEqual(compute(node, [large, node.job('INCR n')]).outcomes, ['+OK', undefined]);
-  assert.deepEqual(compute(node, [node.job('INCR n', 'INCR n')], true).outcomes, [':1']);
+  const large = node.task(`SET a ${'x'.repeat(600_000)}`);
+  assert.deepEqual(compute(node, [node.task('INCR n'), large]).outcomes, [':1', undefined]);
+  assert.deepEqual(compute(node, [large, node.task('INCR n')]).outcomes, ['+OK', undefined]);
+  assert.deepEqual(compute(node, [node.task('INCR n', 'INCR n')], true).outcomes, [':1']);
 });
 
-test('a job of another node has a receipt if it has an effect, and does not run in another term', () => {
+test('a task of another node has a receipt if it has an effect, and does not run in another term', () => {
   const node = new HandNode();
-  Object.assign(node.server.cache, { jobs: { term: 3 } });
-  const guest = (line: string, at: number, term = 3): Job => ({
-    ...node.job(line),
+  Object.assign(node.server.cache, { tasks: { term: 3 } });
+  const guest = (line: string, at: number, term = 3): LeaderTask => ({
+    ...node.task(line),
     stop: { isStopped: false } as never,
     guest: { request: { nonce: 1, number: 1, term }, at },
   });

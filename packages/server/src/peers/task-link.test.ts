@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HandClock, turn } from '@dcache/testing';
-import { JobLink } from './job-link.js';
+import { TaskLink } from './task-link.js';
 
 test('large results wait for a full connection as long as it is open', async () => {
   for (const isBroken of [false, true]) {
     const clock = new HandClock();
     const log = { id: 2, leader: () => 1, leaderTerm: 1 };
-    const link = new JobLink({ sender: {} as never, log, waitForLeader: turn, clock });
+    const link = new TaskLink({ sender: {} as never, log, waitForLeader: turn, clock });
     const results = Buffer.alloc(2_500_000, 'abc');
     const received: Uint8Array[] = [];
     let isFull = true;

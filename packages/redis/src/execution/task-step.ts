@@ -1,6 +1,6 @@
 import { RespError, type RespReply, type StepOutcome } from '@dcache/protocol/commands';
 import type { Arguments, Entries, RespCommand, RespServer, RoundResult } from '../command/command.js';
-import type { TrackedStep } from '../command/job.js';
+import type { TrackedStep } from '../command/leader-task.js';
 import { textOf } from '../syntax/arguments.js';
 import { runOn, runQueued } from './invoke.js';
 
@@ -19,7 +19,7 @@ export function lacksScript({ commands }: TrackedStep, server: RespServer): bool
 }
 
 /**
- * Whether a step must wait for the next batch if an earlier step of its job has published. Messages are sent only after their
+ * Whether a step must wait for the next batch if an earlier step of its task has published. Messages are sent only after their
  * transaction, so a write in the same one would overtake them. A script behind a script does not wait: some queues publish in each script, and a
  * pipeline would need one entry of the log for each.
  */
@@ -31,8 +31,8 @@ export function waitsForMessages({ commands }: TrackedStep, before: TrackedStep,
   });
 }
 
-/** Runs a step of a job. Throws the error that undoes the step. */
-export function runJobStep({ kind, commands, remember }: TrackedStep, entries: Entries): RespReply {
+/** Runs a step of a task. Throws the error that undoes the step. */
+export function runTaskStep({ kind, commands, remember }: TrackedStep, entries: Entries): RespReply {
   const calls = commands.map(({ args, database }) => ({
     command: commandOf(args, entries.server),
     args,

@@ -14,7 +14,7 @@ const maxLateMs = 60;
  * Delivers second copies of responses to a leader after the next election, when they are most harmful: another node is
  * leader then, or the same one in a later term.
  */
-export class LateAnswers {
+export class LateResponses {
   /** Probability that a response has such a copy. */
   share = 0;
   /** Number of delivered copies. */

@@ -4,15 +4,15 @@ import { utf8 } from '@dcache/base';
 import { CommandType, DcacheError, NotAppendedError } from '@dcache/protocol/commands';
 import { turn } from '@dcache/testing';
 import { HandNode, shown } from '#test/hand-node.js';
-import type { Job } from '../command/job.js';
-import { JobQueue } from './job-queue.js';
+import type { LeaderTask } from '../command/leader-task.js';
+import { TaskQueue } from './task-queue.js';
 
 function make(node = new HandNode()) {
-  const queue = new JobQueue(() => node.server);
+  const queue = new TaskQueue(() => node.server);
   const results: string[] = [];
-  const run = (given: Job | string): void => {
+  const run = (given: LeaderTask | string): void => {
     const at = results.push('?') - 1;
-    void queue.run(typeof given === 'string' ? node.job(given) : given).then((result) => {
+    void queue.run(typeof given === 'string' ? node.task(given) : given).then((result) => {
       results[at] = result instanceof DcacheError ? shown(result) : result.outcomes.map(shown).join(' ') || 'not run';
     });
   };
@@ -21,7 +21,7 @@ function make(node = new HandNode()) {
 
 const publish = "EVAL redis.call('INCR','n')\treturn\tredis.call('PUBLISH','c','m') 0";
 
-test('jobs of one turn share an entry, and have results and send messages only after it is applied', async () => {
+test('tasks of one turn share an entry, and have results and send messages only after it is applied', async () => {
   const { node, results, run } = make();
   for (const line of ['INCR n', publish, 'INCR n']) run(line);
   await turn(3);
@@ -30,7 +30,7 @@ test('jobs of one turn share an entry, and have results and send messages only a
   assert.deepEqual([results, node.relayed], [[':1', ':0', ':3'], ['m']]);
 });
 
-test('a job is given back only if its entry was not appended, and never runs again after an unknown outcome', async () => {
+test('a task is given back only if its entry was not appended, and never runs again after an unknown outcome', async () => {
   for (const [error, result] of [
     [new NotAppendedError('another node leads'), 'not run'],
     [new DcacheError('unknown-outcome', 'late'), '-unknown-outcome'],
@@ -43,7 +43,7 @@ test('a job is given back only if its entry was not appended, and never runs aga
   }
 });
 
-test('a job runs again on the new state if its own entry evicts a key that it has read', async () => {
+test('a task runs again on the new state if its own entry evicts a key that it has read', async () => {
   const { node, results, run } = make();
   node.apply({ type: CommandType.set, key: utf8('a'), value: new Uint8Array(2_000), ttlMs: 0, flags: 0 });
   node.machine.store.setMaxBytes(1_000, 0);
@@ -53,20 +53,20 @@ test('a job runs again on the new state if its own entry evicts a key that it ha
   assert.deepEqual([results, node.entries, shown(node.find(utf8('length'))!.value)], [['$-1'], 2, '0']);
 });
 
-test('if a full cache refuses a batch, each job gets its own transaction', async () => {
+test('if a full cache refuses a batch, each task gets its own transaction', async () => {
   const { node, results, run } = make(new HandNode({ maxBytes: 10_000, eviction: 'none' }));
   const value = 'x'.repeat(4_000);
-  run(node.job(`SET old ${value}`, 'SET small 1', `SET older ${value}`));
+  run(node.task(`SET old ${value}`, 'SET small 1', `SET older ${value}`));
   await node.commitAll();
   for (const line of [`SET a ${value}`, 'DEL small', `SET b ${value}`]) run(line);
   await node.commitAll();
   assert.deepEqual(results.slice(1), ['-OOM', ':1', '-OOM']);
 });
 
-test('jobs that wait get items in the order of their arrival, and one that is stopped gets none', async () => {
+test('tasks that wait get items in the order of their arrival, and one that is stopped gets none', async () => {
   const { node, results, run } = make();
-  const stopped = node.job('BLPOP q 0');
-  for (const job of [stopped, 'BLPOP q 0', 'BLPOP q 0', 'BLPOP q 0']) run(job);
+  const stopped = node.task('BLPOP q 0');
+  for (const task of [stopped, 'BLPOP q 0', 'BLPOP q 0', 'BLPOP q 0']) run(task);
   await turn(3);
   stopped.stop!.stop();
   await turn(3);
@@ -75,7 +75,7 @@ test('jobs that wait get items in the order of their arrival, and one that is st
   assert.deepEqual(results, ['*-1', '*2 q a', '*2 q b', '?', ':2']);
 });
 
-test('at a change of the leader, a job that waits is given back, but not one whose item is in the log', async () => {
+test('at a change of the leader, a task that waits is given back, but not one whose item is in the log', async () => {
   const { node, queue, results, run } = make();
   for (const line of ['BLPOP q 0', 'BLPOP q 0', 'RPUSH q a']) run(line);
   await turn(3);
@@ -84,7 +84,7 @@ test('at a change of the leader, a job that waits is given back, but not one who
   assert.deepEqual(results, ['*2 q a', 'not run', ':1']);
 });
 
-test('a job that has waited too long for a slow log does not begin', async () => {
+test('a task that has waited too long for a slow log does not begin', async () => {
   const { node, results, run } = make();
   run('INCR n');
   await turn(3);

@@ -17,7 +17,7 @@ const codeOf = (error: unknown): string | undefined => (error as NodeJS.ErrnoExc
  *
  * The folder is created, but not its parent: a volume that is not mounted must not look like an empty backup.
  */
-export class FolderStorage implements ObjectStorage {
+export class DirectoryStorage implements ObjectStorage {
   readonly url: string;
   readonly #root: string;
   readonly #signal: AbortSignal | undefined;

@@ -21,7 +21,7 @@ interface Claim {
  * until the claimant has withdrawn it. A claimant founds the cluster when all nodes that it knows back its claim. So two
  * founders have no backer in common, however late gossip is.
  */
-export class FounderVote {
+export class BootstrapVote {
   readonly #name: string;
   readonly #expect: number;
   readonly #newId: () => string;

@@ -2,11 +2,11 @@ import { TextMap, TextSet } from '@dcache/base';
 import type { DcacheError, JobResult } from '@dcache/protocol/commands';
 import { type Change, nameOf } from '@dcache/state';
 import type { RespServer, WaitPlan } from '../command/command.js';
-import type { Job } from '../command/job.js';
+import type { LeaderTask } from '../command/leader-task.js';
 
-/** A job on the node that runs it. */
-export interface QueuedJob {
-  readonly job: Job;
+/** A task on the node that runs it. */
+export interface QueuedTask {
+  readonly task: LeaderTask;
   readonly settle: (result: JobResult | DcacheError) => void;
   /** The monotonic time of its arrival. */
   readonly sinceMs: number;
@@ -19,15 +19,15 @@ export interface QueuedJob {
   failures: number;
 }
 
-/** The jobs of all nodes that wait for items, by their keys and in the order of their arrival. */
-export class ParkedJobs {
+/** The tasks of all nodes that wait for items, by their keys and in the order of their arrival. */
+export class ParkedTasks {
   readonly #server: () => RespServer;
   readonly #onReady: () => void;
-  readonly #byName = new TextMap<Set<QueuedJob>>();
+  readonly #byName = new TextMap<Set<QueuedTask>>();
   #ready = new TextSet();
   #stopListening: (() => void) | undefined;
 
-  /** `onReady` is called when a key has changed for which a job waits. That can be while an entry is applied, so it must not read the cache. */
+  /** `onReady` is called when a key has changed for which a task waits. That can be while an entry is applied, so it must not read the cache. */
   constructor(server: () => RespServer, onReady: () => void) {
     this.#server = server;
     this.#onReady = onReady;
@@ -41,33 +41,33 @@ export class ParkedJobs {
     return this.#ready.size > 0;
   }
 
-  get all(): readonly QueuedJob[] {
-    return [...new Set([...this.#byName.values()].flatMap((jobs) => [...jobs]))];
+  get all(): readonly QueuedTask[] {
+    return [...new Set([...this.#byName.values()].flatMap((tasks) => [...tasks]))];
   }
 
-  of(name: string): ReadonlySet<QueuedJob> | undefined {
+  of(name: string): ReadonlySet<QueuedTask> | undefined {
     return this.#byName.get(name);
   }
 
-  add(queued: QueuedJob, plan: WaitPlan): void {
+  add(queued: QueuedTask, plan: WaitPlan): void {
     queued.plan = plan;
     queued.isParked = true;
     for (const name of plan.keys.map(nameOf)) {
-      const jobs = this.#byName.get(name);
-      if (jobs) jobs.add(queued);
+      const tasks = this.#byName.get(name);
+      if (tasks) tasks.add(queued);
       else this.#byName.set(name, new Set([queued]));
     }
-    // A listener is called for every write of the node. So it exists only while a job waits.
+    // A listener is called for every write of the node. So it exists only while a task waits.
     this.#stopListening ??= this.#server().cache.listen((change) => this.#changed(change));
   }
 
-  delete(queued: QueuedJob): void {
+  delete(queued: QueuedTask): void {
     if (!queued.isParked) return;
     queued.isParked = false;
     for (const name of queued.plan!.keys.map(nameOf)) {
-      const jobs = this.#byName.get(name);
-      jobs?.delete(queued);
-      if (jobs?.size === 0) this.#byName.delete(name);
+      const tasks = this.#byName.get(name);
+      tasks?.delete(queued);
+      if (tasks?.size === 0) this.#byName.delete(name);
     }
     if (!this.isEmpty) return;
     this.#stopListening?.();
@@ -88,7 +88,7 @@ export class ParkedJobs {
   }
 
   #changed({ kind, key }: Change): void {
-    // A change without a key concerns a whole database, so every waiting job must look again.
+    // A change without a key concerns a whole database, so every waiting task must read again.
     if (kind !== 'expire') this.markReady(key.length === 0 ? this.#byName.keys() : [nameOf(key)]);
   }
 }

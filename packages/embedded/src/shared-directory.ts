@@ -34,7 +34,7 @@ const ownNames = /^(raft|lost\+found|bootstrapping|superseded|\.DS_Store|(lock|o
  * The folder of a node, which all processes of a host may use. The one that has its lock runs the node, and writes its address into
  * the file `owner`. (docs/design/embedded.md#one-node-for-each-host)
  */
-export class SharedFolder {
+export class SharedDirectory {
   readonly path: string;
   readonly isTemporary: boolean;
   /** Whether its data is never used after the machine has stopped. Valid after `lock`. */
@@ -47,13 +47,13 @@ export class SharedFolder {
   }
 
   /** Undefined if the data is in memory. Workers without a `dataDir` get a temporary one, so that a reload keeps their data. */
-  static async of({ dataDir, hasSiblings, listen }: ResolvedOptions): Promise<SharedFolder | undefined> {
+  static async of({ dataDir, hasSiblings, listen }: ResolvedOptions): Promise<SharedDirectory | undefined> {
     if (dataDir === undefined && !hasSiblings) return undefined;
     const path = dataDir === undefined ? await temporaryFolder(listen) : resolve(dataDir);
     await nodeFileSystem.makeDirectory(path).catch((error: Error) => {
       throw new Error(`${settingName('data-dir')} ${path} cannot be used: ${error.message}`, { cause: error });
     });
-    return new SharedFolder(path, dataDir === undefined);
+    return new SharedDirectory(path, dataDir === undefined);
   }
 
   /** Returns the function that releases the lock, or undefined if a running process has it. */

@@ -5,7 +5,7 @@ import { type LocalLog, Volume } from 'dcache/simulation';
 const directory = '/data';
 
 /** The log of an instance: on a disk that outlives its processes, or in memory. */
-export class Folder {
+export class DataDirectory {
   readonly raftId: number;
   readonly disk: SimulatedDisk | undefined;
 
@@ -15,8 +15,8 @@ export class Folder {
   }
 
   /** As a snapshot of the volume, also while its node runs. */
-  async copy(): Promise<Folder> {
-    const copy = new Folder(this.raftId, true);
+  async copy(): Promise<DataDirectory> {
+    const copy = new DataDirectory(this.raftId, true);
     const paths = this.disk!.list(directory).map((name) => `${directory}/${name}`);
     const contents = paths.map((path) => this.disk!.contents(path).slice());
     copy.disk!.makeDirectory(directory);

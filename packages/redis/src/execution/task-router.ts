@@ -1,13 +1,13 @@
 import type { Clock } from '@dcache/base';
 import { CommandType, DcacheError, type JobResult } from '@dcache/protocol/commands';
 import type { RespServer } from '../command/command.js';
-import type { Job } from '../command/job.js';
-import type { JobLink } from '../node/peers.js';
-import { GuestJobs } from './guest-jobs.js';
+import type { LeaderTask } from '../command/leader-task.js';
+import type { TaskLink } from '../node/peers.js';
+import { GuestTasks } from './guest-tasks.js';
 import { keyNamesOf } from './invoke.js';
-import { JobQueue, notRun } from './job-queue.js';
-import { commandOf } from './job-step.js';
-import { SentJobs } from './sent-jobs.js';
+import { SentTasks } from './sent-tasks.js';
+import { notRun, TaskQueue } from './task-queue.js';
+import { commandOf } from './task-step.js';
 
 /**
  * A blocking command that returns unserved after this time, in milliseconds, was parked at a leader. Its time limit for finding a leader
@@ -21,22 +21,22 @@ function hasRun(result: JobResult | DcacheError): boolean {
   );
 }
 
-/** Brings the jobs of this node to the leader, and runs those of all nodes if this node leads. */
-export class JobRouter {
+/** Brings the tasks of this node to the leader, and runs those of all nodes if this node leads. */
+export class TaskRouter {
   readonly #server: () => RespServer;
-  readonly #queue: JobQueue;
-  readonly #peers: { readonly link: JobLink; readonly sent: SentJobs } | undefined;
+  readonly #queue: TaskQueue;
+  readonly #peers: { readonly link: TaskLink; readonly sent: SentTasks } | undefined;
 
   /** `link` is undefined if there are no other nodes. */
-  constructor(server: () => RespServer, link: JobLink | undefined, clock: Clock) {
+  constructor(server: () => RespServer, link: TaskLink | undefined, clock: Clock) {
     this.#server = server;
-    const queue = new JobQueue(server);
+    const queue = new TaskQueue(server);
     this.#queue = queue;
     if (!link) return;
     const barrier = (): Promise<unknown> => server().cache.readStore({ level: 'linearizable' }, () => undefined);
     const fence = (): Promise<unknown> => server().cache.write({ type: CommandType.touch, keys: [] });
-    const sent = new SentJobs({ link, barrier, fence, clock });
-    const guests = new GuestJobs(link, (job) => queue.run(job));
+    const sent = new SentTasks({ link, barrier, fence, clock });
+    const guests = new GuestTasks(link, (task) => queue.run(task));
     link.onRequest = (...request) => guests.receive(...request);
     link.onLeave = (id) => guests.leave(id);
     link.onResults = (payload) => sent.receive(payload);
@@ -49,18 +49,18 @@ export class JobRouter {
     this.#peers = { link, sent };
   }
 
-  /** Resolves when the leader has run a step of the job, or has said what the first one needs. Rejects with a `DcacheError`. */
-  async run(job: Job): Promise<JobResult> {
+  /** Resolves when the leader has run a step of the task, or has said what the first one needs. Rejects with a `DcacheError`. */
+  async run(task: LeaderTask): Promise<JobResult> {
     const { cache, clock } = this.#server();
     let sinceMs = clock.monotonicMs();
     for (;;) {
       cache.check?.();
       const startMs = clock.monotonicMs();
-      const mayPark = job.stop?.isStopped === false;
+      const mayPark = task.stop?.isStopped === false;
       const leader = this.#peers?.link.leader ?? 'self';
       let result: JobResult | DcacheError = notRun;
-      if (leader === 'other') result = await this.#send(job);
-      else if (leader === 'self') result = await this.#queue.run(job);
+      if (leader === 'other') result = await this.#send(task);
+      else if (leader === 'self') result = await this.#queue.run(task);
       if (result instanceof DcacheError) throw result;
       // A result without a revision is from a receipt in the log. The leader may not have numbered its messages yet.
       if (result.outcomes.length > 0 && !result.revision) await this.#server().relay.stream?.committedDelivered();
@@ -70,13 +70,13 @@ export class JobRouter {
     }
   }
 
-  /** The leader does not know what a client tracks, so all keys that the job may read count as read. */
-  #send(job: Job): Promise<JobResult | DcacheError> {
-    for (const { commands, remember } of job.steps)
+  /** The leader does not know what a client tracks, so all keys that the task may read count as read. */
+  #send(task: LeaderTask): Promise<JobResult | DcacheError> {
+    for (const { commands, remember } of task.steps)
       for (const { args } of remember ? commands : []) {
         const command = commandOf(args, this.#server());
         if (command.kind === 'read' || command.runsScript) remember!(keyNamesOf(command, args));
       }
-    return this.#peers!.sent.run(job);
+    return this.#peers!.sent.run(task);
   }
 }

@@ -10,7 +10,7 @@ const leavingPing: Uint8Array = Uint8Array.of(1, 0, 0, 0, 0, 0, 0, 0);
  * the client opens before it receives the request are accepted. The first GOAWAY therefore names no last stream. The
  * second one does; it follows when the client has answered a PING.
  */
-export class Farewell {
+export class GracefulShutdown {
   readonly #sender: Pick<Sender<unknown>, 'goAway' | 'ping'>;
   #hasBegun = false;
   #isOver = false;

@@ -1,4 +1,4 @@
-/** Jobs and waiting commands on a cache whose replies the test can hold back. */
+/** Tasks and waiting commands on a cache whose replies the test can hold back. */
 
 import assert from 'node:assert/strict';
 import type { Socket } from 'node:net';

@@ -4,19 +4,19 @@ import { utf8 } from '@dcache/base';
 import { DcacheError, decodeJobRequest, type JobResult } from '@dcache/protocol/commands';
 import { HandClock, turn } from '@dcache/testing';
 import type { RespServer } from '../command/command.js';
-import { type Job, JobStop } from '../command/job.js';
+import { type LeaderTask, TaskStop } from '../command/leader-task.js';
 import { commands } from '../connection/table.js';
-import { GuestJobs, receiptsOf } from './guest-jobs.js';
-import { SentJobs } from './sent-jobs.js';
+import { GuestTasks, receiptsOf } from './guest-tasks.js';
+import { SentTasks } from './sent-tasks.js';
 
 const server = { commandNamed: (name: Uint8Array) => commands.named(name) } as RespServer;
 
-/** A follower and its leader. The test delivers the requests, and ends the jobs. */
+/** A follower and its leader. The test delivers the requests, and ends the tasks. */
 function make() {
   const clock = new HandClock();
   const state = { term: 3, hasBarrier: true, isCommitting: true, sendMs: 0 };
   const requests: Uint8Array[] = [];
-  const running: { readonly job: Job; readonly end: (result: JobResult | DcacheError) => void }[] = [];
+  const running: { readonly task: LeaderTask; readonly end: (result: JobResult | DcacheError) => void }[] = [];
   const link = {
     leader: 'self' as const,
     get term() {
@@ -26,8 +26,8 @@ function make() {
   };
   const barrier = async (): Promise<void> => assert.ok(state.hasBarrier);
   const fence = async (): Promise<void> => assert.ok(state.isCommitting);
-  const sent = new SentJobs({ link, barrier, fence, clock });
-  const guests = new GuestJobs(link, (job) => new Promise((end) => running.push({ job, end })));
+  const sent = new SentTasks({ link, barrier, fence, clock });
+  const guests = new GuestTasks(link, (task) => new Promise((end) => running.push({ task, end })));
   const answer = (payload: Uint8Array): Promise<void> | undefined =>
     payload.length < 1_000
       ? void sent.receive(payload)
@@ -35,8 +35,8 @@ function make() {
   const results: unknown[] = [];
   return {
     ...{ clock, state, requests, running, sent, guests, results },
-    /** Sends one job for each text, which has the names of its commands. */
-    send: async (texts: readonly string[], stop?: JobStop): Promise<void> => {
+    /** Sends one task for each text, which has the names of its commands. */
+    send: async (texts: readonly string[], stop?: TaskStop): Promise<void> => {
       for (const [at, text] of texts.entries()) {
         const steps = text
           .split(' ')
@@ -57,13 +57,13 @@ function make() {
       clock.pass(ms);
       await turn();
     },
-    /** The receipt of the leader for one job. */
+    /** The receipt of the leader for one task. */
     receipt: (at: number, outcomes: JobResult['outcomes'], bytes = 1): Uint8Array =>
       receiptsOf([{ queued: running[at]!, outcomes, bytes, hasEffect: true }], server)[0]!,
   };
 }
 
-test('after the failure of the leader, a job with a receipt has its result, and one without has not run', async () => {
+test('after the failure of the leader, a task with a receipt has its result, and one without has not run', async () => {
   const { state, sent, results, send, deliver, receipt } = make();
   await send(['incr', 'incr', 'incr', 'incr']);
   await deliver();
@@ -93,7 +93,7 @@ test('a receipt has neither reads nor large replies', async () => {
   ]);
 });
 
-test('a job is given back only when this node has applied an entry of the next leader', async () => {
+test('a task is given back only when this node has applied an entry of the next leader', async () => {
   const { clock, state, sent, results, send, pass } = make();
   await send(['incr']);
   state.term = 0;
@@ -107,7 +107,7 @@ test('a job is given back only when this node has applied an entry of the next l
   assert.deepEqual([results, clock.pendingTimers], [[[]], 0]);
 });
 
-test('the result of a job is unknown after a snapshot, and after a long time without a leader', async () => {
+test('the result of a task is unknown after a snapshot, and after a long time without a leader', async () => {
   for (const term of [4, 0]) {
     const { state, sent, results, send, pass } = make();
     await send(['incr']);
@@ -132,7 +132,7 @@ test('after a lost connection, the leader ends the request first, and does not r
   assert.deepEqual([results, running], [[[]], []]);
 });
 
-test('jobs for another term do not run', async () => {
+test('tasks for another term do not run', async () => {
   const { state, running, results, send, deliver } = make();
   await send(['incr']);
   state.term = 4;
@@ -140,19 +140,19 @@ test('jobs for another term do not run', async () => {
   assert.deepEqual([results, running], [[[]], []]);
 });
 
-test('the leader stops the jobs of a node whose connection has ended', async () => {
+test('the leader stops the tasks of a node whose connection has ended', async () => {
   const { running, guests, send, deliver } = make();
-  await send(['blpop'], new JobStop());
+  await send(['blpop'], new TaskStop());
   await deliver();
   guests.leave(3);
-  assert.equal(running[0]!.job.stop!.isStopped, false);
+  assert.equal(running[0]!.task.stop!.isStopped, false);
   guests.leave(2);
-  assert.equal(running[0]!.job.stop!.isStopped, true);
+  assert.equal(running[0]!.task.stop!.isStopped, true);
 });
 
 test('a timeout does not lose a large item that is on its way', async () => {
   const { state, running, sent, results, send, deliver, pass, receipt } = make();
-  const [stop, item] = [new JobStop(), new Uint8Array(100_000)];
+  const [stop, item] = [new TaskStop(), new Uint8Array(100_000)];
   state.sendMs = 200;
   await send(['blpop'], stop);
   await deliver();
@@ -167,10 +167,10 @@ test('a timeout does not lose a large item that is on its way', async () => {
   assert.deepEqual(results, [[item]]);
 });
 
-test('a job that its leader has given up is not given back while its entry can be applied', async () => {
+test('a task that its leader has given up is not given back while its entry can be applied', async () => {
   for (const ending of ['applied', 'not applied', 'never known']) {
     const { state, running, sent, results, send, deliver, pass, receipt } = make();
-    await send(['blpop'], new JobStop());
+    await send(['blpop'], new TaskStop());
     await deliver();
     state.isCommitting = false;
     running[0]!.end(new DcacheError('unknown-outcome', 'index 7 was not applied in time'));
