@@ -133,6 +133,11 @@ export class RaftReplicatedLog implements ReplicatedLog {
     else setImmediate(run);
   }
 
+  /** Whether this node leads, and `settled` has nothing to wait for. */
+  get isSettled(): boolean {
+    return this.#isSettled;
+  }
+
   settled(): Promise<void> | undefined {
     if (this.#isSettled || this.#leader !== this.id) return undefined;
     if (this.#settling) return this.#settling;

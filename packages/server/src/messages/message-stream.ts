@@ -22,7 +22,10 @@ const tickMs = 100;
 const handOverMs = 1_000;
 
 export interface MessageStreamOptions {
-  readonly log: Pick<RaftReplicatedLog, 'id' | 'isLeader' | 'leader' | 'leaderTerm' | 'settled' | 'status'>;
+  readonly log: Pick<
+    RaftReplicatedLog,
+    'id' | 'isLeader' | 'isSettled' | 'leader' | 'leaderTerm' | 'settled' | 'status'
+  >;
   readonly links: Pick<Peers, 'sendFrame' | 'sendInOrder'>;
   /** A follower that lags by more than about twice this size has a gap. */
   readonly backlogBytes: number;
@@ -127,7 +130,10 @@ export class MessageStream implements RespStream {
   /** Call it for each receipt in the log, while the entry with this index is applied. */
   applied(receipt: Uint8Array, index: number): void {
     if (!equalBytes(receipt, this.receipt)) return;
-    if (this.#options.log.leaderTerm === this.#sequencer?.term) this.#sequencer.checkCovered();
+    const { isSettled, leaderTerm } = this.#options.log;
+    // A busy log can refuse the barrier of `led`, and accept that of a script before `led` tries again.
+    if (isSettled && leaderTerm > this.#term) this.#lead(leaderTerm);
+    if (leaderTerm === this.#sequencer?.term) this.#sequencer.checkCovered();
     this.#publishingIndex = index;
     if (this.#sequencer) this.#wake();
   }
