@@ -75,8 +75,13 @@ for (const count of [1, 2, 3])
     for (let run = 1, rounds = 1e7, tookMs = 0; tookMs < 3_000; run++) {
       await client.set('expiring', 1, 'PX', 1_000);
       const startMs = performance.now();
-      const reply = await client.eval(script, 1, 'n', rounds).catch((error: Error) => error.message);
-      assert.equal(reply, run, `${reply} in place of ${run}\n${all.map(({ output }) => output).join('\n')}`);
+      // KEYS separates the scripts, so the second one can begin while a follower still waits for the renewal.
+      const replies = await Promise.all([
+        client.eval(script, 1, 'n', rounds),
+        client.keys('n'),
+        client.eval(script, 1, 'behind', 1),
+      ]).catch((error: Error) => error.message);
+      assert.deepEqual(replies, [run, ['n'], run], `${replies}\n${all.map(({ output }) => output).join('\n')}`);
       tookMs = performance.now() - startMs;
       rounds = Math.round(rounds * Math.min(10, 4_000 / tookMs));
     }

@@ -1,4 +1,4 @@
-import { TextSet } from '@dcache/base';
+import { assert, TextSet } from '@dcache/base';
 import {
   type Command,
   CommandType,
@@ -257,7 +257,10 @@ export class TaskBatch {
   }
 
   #take(batched: BatchedTask): void {
-    batched.queued.isTaken = true;
+    const { queued, outcomes } = batched;
+    assert(!queued.isTaken, 'a task has run twice in one attempt');
+    assert(outcomes.length <= queued.task.steps.length, 'a task has more outcomes than steps');
+    queued.isTaken = true;
     this.taken.push(batched);
   }
 

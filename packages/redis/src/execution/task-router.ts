@@ -54,7 +54,13 @@ export class TaskRouter {
     const { cache, clock } = this.#server();
     let sinceMs = clock.monotonicMs();
     for (;;) {
-      cache.check?.();
+      const admitted = cache.admit?.();
+      if (admitted) {
+        const heldMs = clock.monotonicMs();
+        await admitted;
+        // The time limit is for the search for a leader.
+        sinceMs += clock.monotonicMs() - heldMs;
+      }
       const startMs = clock.monotonicMs();
       const mayPark = task.stop?.isStopped === false;
       const leader = this.#peers?.link.leader ?? 'self';

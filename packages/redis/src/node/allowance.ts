@@ -177,7 +177,7 @@ export function withAllowances(cache: RespCache): RespCache {
     listen: (listener) => cache.listen(listener),
     listenToLibraries: (listener) => cache.listenToLibraries?.(listener),
     transact: (compute, clients) => cache.transact(compute, clients),
-    check: () => cache.check?.(),
+    admit: () => cache.admit?.(),
     ...(cache.announceBusy && { announceBusy: cache.announceBusy }),
     ...(cache.tasks && { tasks: cache.tasks }),
     get revision() {

@@ -1,14 +1,17 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HandClock } from '@dcache/testing';
-import { memberTags } from '../members/member-tags.js';
+import { memberTags, storeAccessTags } from '../members/member-tags.js';
 import { StoreAccess } from './store-access.js';
 import type { LeaseState } from './writer-lease.js';
 
 /** A leader and its follower. Each call of `leader.start` is one check. */
 function twoMembers() {
   const clock = new HandClock();
-  const tags = new Map<string, string | undefined>([[memberTags.raftId, '1']]);
+  let tags = new Map<string, string>();
+  const setStoreAccess = (access?: string): void => {
+    tags = new Map(Object.entries({ [memberTags.raftId]: '1', ...storeAccessTags(access) }));
+  };
   const lease = { state: 'valid' as LeaseState };
   const chain = { polls: 0 };
   const errors = new Map<string, Error>();
@@ -20,10 +23,9 @@ function twoMembers() {
         lease: term === undefined ? { state: 'valid' } : lease,
         node: { leaderTerm: () => term, cluster: () => 'c' },
         group: { log: { leader: () => 1, status: () => ({ confState: { voters: [1, 2] } }) } },
-        localNode: { membersOf: () => [{ tags }], setStoreAccess: (tag?: string) => tags.set(memberTags.store, tag) },
+        localNode: { membersOf: () => [{ tags }], setStoreAccess },
         tasks: { errors, repeat: (_name: string, _interval: unknown, run: () => void) => run() },
-        settings: { scriptTimeoutMs: 1_000 },
-        timing: { pollMs: 1_000, confirmMs: 4_000, leaseMs: 9_000, stepDownMs: 4_000 },
+        timing: { pollMs: 1_000, stepDownMs: 4_000 },
       } as never,
       () => false,
     );
@@ -41,9 +43,9 @@ test('a follower has the lease state of its leader, but waits only a limited tim
   for (const state of ['confirming', 'valid', 'expired', 'confirming'] as const) {
     lease.state = state;
     chain.polls++;
-    tagAfter(0);
+    assert.equal(tagAfter(0), state === 'valid' ? undefined : 'expired', 'the tag that version 0.6.0 reads');
     assert.equal(follower.leaseState, state);
-    clock.pass(13_999);
+    clock.pass(19_999);
     assert.equal(follower.leaseState, state);
   }
   clock.pass(1);

@@ -1,10 +1,13 @@
 import { isFull } from '@dcache/backup';
 import type { PoolMember } from '../members/bootstrap-vote.js';
-import { memberTags } from '../members/member-tags.js';
+import { memberTags, storeAccessIn } from '../members/member-tags.js';
 import type { BackupContext } from './backup-context.js';
 import type { LeaseState } from './writer-lease.js';
 
-type Context = Omit<BackupContext, 'hooks' | 'machine'>;
+type Context = Omit<BackupContext, 'settings' | 'hooks' | 'machine'>;
+
+/** A follower waits this long for the leader's next tag, which may never arrive. In milliseconds. */
+const maxConfirmingMs = 20_000;
 
 /**
  * Moves the leadership away from a node that alone has lost the object store. The members tell each other by gossip:
@@ -43,20 +46,18 @@ export class StoreAccess {
 
   /** The lease of the leader. Unless it is valid, a standby may have replaced this cluster without its knowledge. */
   get leaseState(): LeaseState {
-    const { node, lease, settings, timing, clock } = this.#context;
+    const { node, lease, clock } = this.#context;
     const tag = node.leaderTerm() === undefined ? this.#leaderTag : undefined;
     const nowMs = clock.monotonicMs();
     this.#confirmingSinceMs = tag === 'confirming' ? (this.#confirmingSinceMs ?? nowMs) : undefined;
     if (this.#confirmingSinceMs === undefined) return tag === 'expired' ? tag : lease.state;
-    // The next tag may never arrive. It may also wait for the leader's next script.
-    const limitMs = timing.confirmMs + timing.leaseMs + settings.scriptTimeoutMs;
-    return nowMs - this.#confirmingSinceMs < limitMs ? 'confirming' : 'expired';
+    return nowMs - this.#confirmingSinceMs < maxConfirmingMs ? 'confirming' : 'expired';
   }
 
   get #leaderTag(): string | undefined {
     const { group, localNode, node } = this.#context;
     const leader = localNode.membersOf(node.cluster()).find((member) => raftIdOf(member) === group.log.leader());
-    return leader?.tags.get(memberTags.store);
+    return leader && storeAccessIn(leader.tags);
   }
 
   async #lead(): Promise<void> {

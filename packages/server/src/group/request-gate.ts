@@ -155,7 +155,11 @@ export class RequestGate implements CommandHandler {
     return this.#target.read(key, options).then(this.#found, this.#failed);
   }
 
-  /** Waits while requests are held. Rejects if they are refused. */
+  /** Undefined if a request may begin now. Otherwise it waits while requests are held, and rejects if they are refused. */
+  admit(): Promise<void> | undefined {
+    return this.isAccepting ? undefined : this.#admission();
+  }
+
   async #admission(): Promise<void> {
     while (this.#held) await this.#held;
     this.check();

@@ -10,7 +10,7 @@ const allRanks = { by: 'rank', from: 0, to: -1 } as const;
 
 /**
  * Merges two consecutive changes of a list that add elements at the same end, or remove them there. Each write of the log reads and
- * stores its whole entry, and a queue does this for each task. Returns undefined for any other changes.
+ * stores its whole entry, and a queue does this for each job. Returns undefined for any other changes.
  */
 export function mergedAtEnd(first: Update, next: Update): ItemsUpdate | undefined {
   if (!isOfList(first) || !isOfList(next) || first.event !== next.event) return undefined;

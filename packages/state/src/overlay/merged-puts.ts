@@ -6,7 +6,7 @@ const maxBytes = 8_192;
 
 /**
  * Consecutive writes that put items into one collection, as one write. Each write of the log reads and stores its whole entry, and a
- * queue adds several events to one stream for each task.
+ * queue adds several events to one stream for each job.
  */
 export class MergedPuts {
   /** Contains the items that are added later, too. */
