@@ -31,6 +31,7 @@ export async function simulateSite(
   options: SiteRunOptions,
   story: (site: Site) => Promise<void>,
 ): Promise<DeploymentResult> {
+  await settle();
   const { seed, traceLines = 0 } = options;
   const [scheduler, trace] = [new Scheduler(new SeededRandom(seed)), new TraceLog(traceLines)];
   const site = new Site(scheduler, trace);

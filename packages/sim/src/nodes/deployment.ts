@@ -36,6 +36,7 @@ export async function simulateDeployment(options: {
   readonly seed: number;
   readonly traceLines?: number;
 }): Promise<DeploymentResult> {
+  await settle();
   const { seed, traceLines = 0 } = options;
   const scheduler = new Scheduler(new SeededRandom(seed));
   const trace = new TraceLog(traceLines);

@@ -46,6 +46,7 @@ const recoveryMs = 60_000;
 
 /** Errors inside the run are part of the result. The promise does not reject. */
 export async function simulateDriver(options: DriverRunOptions): Promise<DriverRunResult> {
+  await settle();
   const run = new DriverRun(options);
   const { trace } = run;
   let violation: RunResult['violation'];

@@ -10,6 +10,9 @@ setFlagsFromString('--max-inlined-bytecode-size-cumulative=100');
  *
  * A turn of the real event loop costs more than most steps of a simulation. So it is only awaited if `setImmediate` was
  * called. These calls are counted. The count may be too high, but never too low.
+ *
+ * Await it once before a run begins. In a callback of the event loop, `nextTick` runs before the promises, so the first
+ * step of a run would depend on its caller.
  */
 export async function settle(): Promise<void> {
   await new Promise<void>((resolve) => process.nextTick(resolve));
