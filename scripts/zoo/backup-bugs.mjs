@@ -159,7 +159,7 @@ export const backupBugs = [
     episode: 'deployment without UDP',
     story: 'a few lost packets keep a new instance from joining',
     file: 'server/dist/members/local-node.js',
-    edits: [['this.#tagSync.send();', ';']],
+    edits: [['void this.#tagSync.send();', ';']],
   },
   {
     name: 'drains-with-its-vote',

@@ -41,6 +41,15 @@ async function startCluster(t: TestContext, { isDurable = false, more = [] as re
   };
 }
 
+/** Two clusters that do not know each other. The younger one keeps trying `bridge`, the address of an instance that will know both. */
+async function startTwoClusters(t: TestContext, isDurable: boolean) {
+  const older = await startCluster(t, { isDurable });
+  const second = Math.floor(Date.now() / 1_000);
+  await eventually('the next second begins', () => Date.now() / 1_000 >= second + 1);
+  const bridge = await newAddress();
+  return { older, bridge, younger: await startCluster(t, { isDurable, more: [bridge] }) };
+}
+
 // The tests mostly wait, so some of them run at once.
 describe('deployments', { concurrency: 2 }, () => {
   test('instances without a handler leave at a signal, and still end by that signal', async (t) => {
@@ -81,7 +90,7 @@ describe('deployments', { concurrency: 2 }, () => {
       `process.on('SIGHUP', () => console.log('reloads'));`,
     );
     await one.ready();
-    void one.signal('SIGHUP');
+    one.send('SIGHUP');
     await eventually('the handler has run', () => one.output.includes('reloads'));
     assert.equal(await one.call('SET', 'key', '1'), 'OK');
   });
@@ -117,14 +126,10 @@ describe('deployments', { concurrency: 2 }, () => {
     const where = isDurable ? 'on disk' : 'in memory';
 
     test(`when two clusters ${where} meet, the younger one stops with an error`, async (t) => {
-      const older = await startCluster(t, { isDurable });
-      const second = Math.floor(Date.now() / 1_000);
-      await eventually('the next second begins', () => Date.now() / 1_000 >= second + 1);
-      const bridge = await newAddress();
-      const younger = await startCluster(t, { isDurable, more: [bridge] });
+      const { older, younger, bridge } = await startTwoClusters(t, isDurable);
       older.start(bridge, 0);
       for (const one of younger.all) {
-        assert.equal(await one.ended, 3);
+        assert.equal(await one.ended(), 3);
         assert.match(
           one.output,
           isDurable ? /^error superseded .* move \S+ away/m : /^error superseded .* is saved in/m,
@@ -133,8 +138,22 @@ describe('deployments', { concurrency: 2 }, () => {
       await older.servesAt(older.all[1]);
       if (!isDurable) return;
       const again = younger.start(younger.addresses[0]!);
-      assert.equal(await again.ended, 3);
+      assert.equal(await again.ended(), 3);
       assert.match(again.output, /^error superseded dataDir/m);
+    });
+
+    test(`a younger cluster ${where} stops although only one of its instances has seen the older one`, async (t) => {
+      const { older, younger, bridge } = await startTwoClusters(t, isDurable);
+      // The new instance joins the younger cluster, because the older one responds late.
+      for (const one of older.all) one.send('SIGSTOP');
+      const witness = older.start(bridge, 0);
+      assert.equal(await witness.call('GET', 'session'), younger.addresses[0]);
+      for (const one of older.all) one.send('SIGCONT');
+      for (const one of [witness, ...younger.all]) {
+        assert.equal(await one.ended(), 3);
+        assert.match(one.output, /^error superseded/m);
+      }
+      await older.servesAt(older.all[1]);
     });
 
     test(`after a majority ${where} is gone, one command lets the last instance continue`, async (t) => {

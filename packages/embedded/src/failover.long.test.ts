@@ -47,11 +47,11 @@ test('a voter that was replaced during a pause serves no command from its outdat
   const learner = start();
   await learner.ready();
   await client.ping();
-  void voter.signal('SIGSTOP');
+  voter.send('SIGSTOP');
   await eventually('the learner has failed over', () => learner.output.includes('serves again'));
   await learner.call('SET', 'n', '10');
   const replies = [client.get('n'), client.incr('n')].map((reply) => reply.then(String, () => 'refused'));
-  void voter.signal('SIGCONT');
+  voter.send('SIGCONT');
   assert.match((await Promise.all(replies)).join(), /^10,11$/);
 });
 
@@ -133,7 +133,7 @@ for (const count of [2, 3])
     const clients = [1, 2, 3].map(() => new Redis(url!, { maxRetriesPerRequest: null }).on('error', () => {}));
     t.after(() => clients.map((client) => client.disconnect()));
     await Promise.all(clients.map((client) => client.ping()));
-    void leader.signal('SIGSTOP');
+    leader.send('SIGSTOP');
     const replies = Promise.all([
       clients[0]!.publish('news', 'x'),
       clients[1]!.set('k', 'v'),
@@ -151,7 +151,7 @@ test('an instance that outlasts SIGTERM gives its vote away, so that its kill ca
     "setInterval(async () => console.log('servers', JSON.stringify((await redis.status()).servers)), 100);";
   const next = new Application(t, options, report);
   await next.ready();
-  void old.signal('SIGTERM');
+  old.send('SIGTERM');
   await eventually('the new instance leads', () => next.output.includes('the members change'));
   await eventually('it is the only voter', () => /the members change.*Nonvoter/s.test(next.output));
   await old.signal('SIGKILL');

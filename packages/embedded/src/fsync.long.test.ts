@@ -49,12 +49,12 @@ test(`with everysec, ${kills} kills under load lose no acknowledged write`, asyn
         await assert.rejects(async () => {
           for (;;) {
             writer.acknowledged = Number(await writer.write(client, writer.key));
-            if (--left === 0) void application.signal('SIGKILL');
+            if (--left === 0) application.send('SIGKILL');
           }
         }, /Connection is closed/);
       }),
     );
-    assert.equal(await application.ended, 'SIGKILL');
+    assert.equal(await application.ended(), 'SIGKILL');
   }
 });
 
@@ -105,7 +105,7 @@ test('a node whose folder is deleted names that cause, and does not blame other 
   await application.call('SET', 'key', 'v');
   rmSync(dataDir, { recursive: true });
   await assert.rejects(application.call('SET', 'key', 'w'));
-  await application.ended;
+  await application.ended();
   assert.match(application.output, /the directory was deleted/);
   assert.doesNotMatch(application.output, /voters/);
 });

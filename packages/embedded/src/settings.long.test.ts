@@ -112,6 +112,6 @@ test('readConsistency sets the level of reads, and an unknown level is refused',
   assert.equal(await second.call('GET', 'key'), 'later', 'a local read needs no majority');
 
   const refused = new Application(t, { readConsistency: 'strong' as 'local' });
-  assert.equal(await refused.ended, 3);
+  assert.equal(await refused.ended(), 3);
   assert.match(refused.output, /readConsistency is .?strong.*local, lease, linearizable/);
 });

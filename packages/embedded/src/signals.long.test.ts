@@ -25,7 +25,7 @@ describe('the end of a process', { concurrency: 3 }, () => {
     s3.fault = ({ method }) => {
       if (method !== 'PUT') return undefined;
       s3.fault = () => undefined;
-      for (const signal of ['SIGTERM', 'SIGHUP'] as const) void one.signal(signal);
+      for (const signal of ['SIGTERM', 'SIGHUP'] as const) one.send(signal);
       return 503;
     };
     assert.equal(await one.signal('SIGTERM'), 'SIGTERM');
@@ -34,7 +34,7 @@ describe('the end of a process', { concurrency: 3 }, () => {
 
   test('the node uploads at once if a listener of the signal never ends the process', async (t) => {
     const { s3, one, restored } = await withUnsavedWrite(t, "process.on('SIGTERM', () => {});");
-    void one.signal('SIGTERM');
+    one.send('SIGTERM');
     await eventually('it is uploaded', () => [...s3.objects.values()].some((bytes) => bytes.includes(value)));
     await one.signal('SIGKILL');
     assert.equal(await restored(), value);
@@ -45,7 +45,7 @@ describe('the end of a process', { concurrency: 3 }, () => {
     const { s3, one, options } = await withUnsavedWrite(t, code);
     const next = new Application(t, options, '', credentials);
     await next.ready();
-    void one.signal('SIGTERM');
+    one.send('SIGTERM');
     await eventually('the signal arrives', () => one.output.includes('has the signal'));
     await next.stop();
     await eventually('it resumes', () => one.output.includes('serves again'));

@@ -3,19 +3,20 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { embeddedModule, eventually } from '@dcache/testing';
+import { embeddedModule, until } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import type { EmbeddedOptions } from '#src/options.js';
 
 const entry = JSON.stringify(embeddedModule);
+/** Time limit for each wait, so that a hang fails with its cause instead of at the limit of the test. */
+const limitMs = 60_000;
 
 /** A process that embeds a node, and has no handler for signals unless `code` adds one. */
 export class Application {
-  /** Resolves with the signal that has ended the process, or else with its exit code. */
-  readonly ended: Promise<string | number>;
   /** Its output, with the log of its node and the code of each error. */
   output = '';
   readonly #child: ChildProcess;
+  #end: string | number | undefined;
 
   /** `moreOptions` is the source of options that are no JSON. `flags` are for Node.js. */
   constructor(t: TestContext, options: EmbeddedOptions, code = '', moreOptions = '', flags: readonly string[] = []) {
@@ -41,7 +42,7 @@ export class Application {
     });
     this.#child = child;
     for (const stream of [child.stdout!, child.stderr!]) stream.on('data', (text) => (this.output += text));
-    this.ended = new Promise((resolve) => child.once('close', (exitCode, signal) => resolve(signal ?? exitCode!)));
+    child.once('close', (exitCode, signal) => (this.#end = signal ?? exitCode!));
     t.after(async () => {
       await this.signal('SIGKILL');
       rmSync(env.TMPDIR, { recursive: true, force: true });
@@ -49,31 +50,45 @@ export class Application {
   }
 
   /** Resolves with `redis.url`. */
-  async ready(): Promise<string> {
-    const url = (): string | undefined => /^ready at (\S+)\n/m.exec(this.output)?.[1];
-    await eventually('an instance is ready', () => url() !== undefined).catch((error: Error) => {
-      throw new Error(`${error.message}; its output:\n${this.output.slice(-2_000)}`);
-    });
-    return url()!;
+  ready(): Promise<string> {
+    return this.#until('an instance is ready', () => /^ready at (\S+)\n/m.exec(this.output)?.[1]);
+  }
+
+  /** Resolves with the signal that has ended the process, or else with its exit code. */
+  ended(): Promise<string | number> {
+    return this.#until('an instance ends', () => this.#end);
   }
 
   /** Runs one command on a new connection. */
   async call(name: string, ...args: string[]): Promise<unknown> {
-    const client = new Redis(await this.ready(), { enableReadyCheck: false, maxRetriesPerRequest: 0 });
+    const options = { enableReadyCheck: false, maxRetriesPerRequest: 0, commandTimeout: limitMs };
+    const client = new Redis(await this.ready(), options);
     return client
       .on('error', () => {})
       .call(name, ...args)
       .finally(() => client.disconnect());
   }
 
-  signal(name: NodeJS.Signals): Promise<string | number> {
+  /** Sends a signal after which the process may keep running. */
+  send(name: NodeJS.Signals): void {
     this.#child.kill(name);
-    return this.ended;
+  }
+
+  /** Sends a signal, and waits for the end of the process. */
+  signal(name: NodeJS.Signals): Promise<string | number> {
+    this.send(name);
+    return this.ended();
   }
 
   /** Lets it call `redis.stop()`. */
   stop(): Promise<string | number> {
     this.#child.send('stop');
-    return this.ended;
+    return this.ended();
+  }
+
+  #until<Result extends string | number>(what: string, check: () => Result | undefined): Promise<Result> {
+    return until(what, check, limitMs).catch((error: Error) => {
+      throw new Error(`${error.message}; its output:\n${this.output.slice(-2_000)}`);
+    });
   }
 }

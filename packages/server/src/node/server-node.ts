@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import { uptime } from 'node:os';
-import { alignedClock, formatAddress, parseAddress, timeoutScale } from '@dcache/base';
+import { alignedClock, formatAddress, inTime, parseAddress, timeoutScale } from '@dcache/base';
 import type { Availability, RespApi } from '@dcache/redis';
 import { type AgentRpc, listenAddresses, startAgentRpc } from '@dcache/serf';
 import { renewedBy } from '@dcache/state';
@@ -26,6 +26,9 @@ import { portInTags, redisPorts } from '../settings/redis-ports.js';
 import { WatchService } from '../watch/watch-service.js';
 import { ClusterNode } from './cluster-node.js';
 import { takeDown } from './shutdown.js';
+
+/** How long a superseded node waits for members that do not respond, in milliseconds. */
+const shareMs = 2_000;
 
 /** What a node needs of its `Server`. */
 export interface NodeOwner {
@@ -254,7 +257,9 @@ export class ServerNode {
     const { settings, clock } = this.#nodeContext;
     const { requests, stateMachine } = this.member.group;
     requests.close();
-    await requests.drain(clock);
+    // This node may be the only one that knows both clusters. If it took that knowledge with it, both would keep serving.
+    const shared = inTime(clock, shareMs, this.member.localNode.shareMembers(), () => error).catch(() => {});
+    await Promise.all([requests.drain(clock), shared]);
     const hasData = settings.inMemory && stateMachine.keyCount > 0;
     this.#onFatal(hasData ? withSavedData(error, stateMachine.store, settings.dataDir) : error);
   }
