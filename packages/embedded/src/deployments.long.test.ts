@@ -122,6 +122,21 @@ describe('deployments', { concurrency: 2 }, () => {
     await servesAt(all[2]);
   });
 
+  // A node with a disk does not announce a leave, so its gossip ends at once.
+  test('a younger cluster stops although only one of its instances has seen the older one', async (t) => {
+    const { older, younger, bridge } = await startTwoClusters(t, true);
+    // The new instance joins the younger cluster, because the older one responds late.
+    for (const one of older.all) one.send('SIGSTOP');
+    const witness = older.start(bridge, 0);
+    assert.equal(await witness.call('GET', 'session'), younger.addresses[0]);
+    for (const one of older.all) one.send('SIGCONT');
+    for (const one of [witness, ...younger.all]) {
+      assert.equal(await one.ended(), 3);
+      assert.match(one.output, /^error superseded .* check that peers leads to/m);
+    }
+    await older.servesAt(older.all[1]);
+  });
+
   for (const isDurable of [false, true]) {
     const where = isDurable ? 'on disk' : 'in memory';
 
@@ -140,20 +155,6 @@ describe('deployments', { concurrency: 2 }, () => {
       const again = younger.start(younger.addresses[0]!);
       assert.equal(await again.ended(), 3);
       assert.match(again.output, /^error superseded dataDir/m);
-    });
-
-    test(`a younger cluster ${where} stops although only one of its instances has seen the older one`, async (t) => {
-      const { older, younger, bridge } = await startTwoClusters(t, isDurable);
-      // The new instance joins the younger cluster, because the older one responds late.
-      for (const one of older.all) one.send('SIGSTOP');
-      const witness = older.start(bridge, 0);
-      assert.equal(await witness.call('GET', 'session'), younger.addresses[0]);
-      for (const one of older.all) one.send('SIGCONT');
-      for (const one of [witness, ...younger.all]) {
-        assert.equal(await one.ended(), 3);
-        assert.match(one.output, /^error superseded/m);
-      }
-      await older.servesAt(older.all[1]);
     });
 
     test(`after a majority ${where} is gone, one command lets the last instance continue`, async (t) => {

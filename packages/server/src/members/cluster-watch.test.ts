@@ -5,6 +5,7 @@ import type { Member } from '@dcache/serf';
 import { HandClock } from '@dcache/testing';
 import type { BackupView } from './cluster-action.js';
 import { ClusterWatch, sayAgainMs } from './cluster-watch.js';
+import { datedClusterId } from './seniority.js';
 
 const own = 'bbbb';
 
@@ -15,6 +16,7 @@ function make(
     isWrittenTo?: () => boolean;
     isStandalone?: boolean;
     isNew?: boolean;
+    yields?: boolean;
     backup?: () => BackupView;
   } = {},
 ) {
@@ -31,6 +33,7 @@ function make(
     joins: true,
     isStandalone,
     isWrittenTo,
+    yields: parts.yields ?? false,
     backup: parts.backup,
     clock,
     adopt: async (cluster) => void adopted.push(cluster),
@@ -179,5 +182,17 @@ test('a leader with a backup reports another cluster only if that does not turn 
     last.cluster = writer;
     clock.pass(60_000);
     assert.match(said.join(), writer === own ? /several clusters .* another backup location/ : /^$/);
+  }
+});
+
+test('an embedded node that sees two clusters without a leader says which one will stop, if their age decides it', () => {
+  for (const [yields, cluster, advice] of [
+    [true, datedClusterId('cccc', 1_000), /the nodes of the younger one stop/],
+    [true, 'cccc', /started with .* twice/],
+    [false, datedClusterId('cccc', 1_000), /started with .* twice/],
+  ] as const) {
+    const { said, see } = make({ founds: false, yields });
+    see('g', cluster);
+    assert.match(said.join(), advice);
   }
 });

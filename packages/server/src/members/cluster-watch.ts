@@ -174,7 +174,7 @@ export class ClusterWatch {
       return;
     }
     const keeps = own !== undefined && !this.#hasSeenOwn && (isStandalone || (this.#hasFounded && isWrittenTo()));
-    this.#sayForeign([...new Set([...pool.keys(), ...(own === undefined ? [] : [own])])].sort().join(', '), keeps);
+    this.#sayForeign([...new Set([...pool.keys(), ...(own === undefined ? [] : [own])])].sort(), keeps);
     if (own === undefined || this.#hasSeenOwn) return;
     const [cluster, count] = foreign;
     const nodes = count === 1 ? 'one node' : `${count} nodes`;
@@ -250,15 +250,20 @@ export class ClusterWatch {
     );
   }
 
-  #sayForeign(seen: string, keeps: boolean): void {
+  #sayForeign(clusters: readonly string[], keeps: boolean): void {
+    const seen = clusters.join(', ');
     if (!this.#isDue(`clusters ${seen} ${keeps}`)) return;
-    const { log, logger } = this.#options;
+    const { log, logger, yields } = this.#options;
+    const advice =
+      yields && clusters.some((one) => clusters.some((other) => isOlder(one, other)))
+        ? 'the nodes of the younger one stop when they see a leader of the older one.'
+        : `was a node started with ${bootstrapName()} twice?`;
     const own = keeps
       ? ` This node is alone with cluster ${log.cluster} and keeps it, because ${this.#whyKept}: decide which of them is to stay, and stop the nodes of the other`
       : '';
     logger.error(
       { cluster: log.cluster, seen },
-      `the gossip pool holds several clusters that share no data: was a node started with ${bootstrapName()} twice?${own}`,
+      `the gossip pool holds several clusters that share no data: ${advice}${own}`,
     );
   }
 

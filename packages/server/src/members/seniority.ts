@@ -1,3 +1,4 @@
+import { settingName } from '@dcache/base';
 import type { PoolMember } from './bootstrap-vote.js';
 import { memberTags } from './member-tags.js';
 
@@ -42,7 +43,9 @@ export class SupersededError extends Error {
 
   constructor(own: string, senior: string) {
     super(
-      `this node stops, because its cluster ${own} has discovered the older cluster ${senior}; they share no data. The younger one was bootstrapped while it could not reach the older one`,
+      `this node stops, because its cluster ${own} has discovered the older cluster ${senior}; they share no data. ` +
+        'The younger one was bootstrapped while it could not reach the older one. Before you restart this instance, ' +
+        `check that ${settingName('join')} leads to a running node of the older cluster`,
     );
   }
 }

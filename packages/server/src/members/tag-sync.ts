@@ -13,17 +13,15 @@ const maxReceivers = 16;
 export class TagSync {
   readonly #serf: Pick<Serf, 'members' | 'localMember' | 'join'>;
   readonly #stopping = new AbortController();
-  /** The running exchanges, by address. */
-  readonly #exchanges = new Map<string, Promise<void>>();
-  /** The addresses that need another exchange, because the running one may have sent older tags. */
-  readonly #outdated = new Set<string>();
+  /** For each address with a running exchange, whether the tags have changed since its start. */
+  readonly #isOutdated = new Map<string, boolean>();
 
   constructor(serf: Pick<Serf, 'members' | 'localMember' | 'join'>) {
     this.#serf = serf;
     setMaxListeners(0, this.#stopping.signal);
   }
 
-  /** Resolves when each receiver has the present state, or could not be reached. Never rejects. */
+  /** Resolves when the exchanges that this call has started have ended. Never rejects. */
   async send(): Promise<void> {
     const own = this.#serf.localMember().name;
     const leads = ({ tags }: Member): number => Number(tags.get(memberTags.leads) === 'yes');
@@ -32,26 +30,23 @@ export class TagSync {
       .filter(({ name, status, tags }) => name !== own && status === 'alive' && tags.has(memberTags.raftId))
       .sort((a, b) => leads(b) - leads(a));
     const addresses = receivers.slice(0, maxReceivers).map(({ address, port }) => formatAddress(address, port));
-    await Promise.all(addresses.map((address) => this.#sendTo(address)));
+    await Promise.all(addresses.map((address) => this.#exchange(address)));
   }
 
   stop(): void {
     this.#stopping.abort();
   }
 
-  #sendTo(address: string): Promise<void> | undefined {
-    if (this.#stopping.signal.aborted) return undefined;
-    this.#outdated.add(address);
-    if (!this.#exchanges.has(address)) this.#exchanges.set(address, this.#exchange(address));
-    return this.#exchanges.get(address);
-  }
-
   async #exchange(address: string): Promise<void> {
     const { signal } = this.#stopping;
-    while (this.#outdated.delete(address) && !signal.aborted) {
+    const isRunning = this.#isOutdated.has(address);
+    this.#isOutdated.set(address, true);
+    if (isRunning) return;
+    while (this.#isOutdated.get(address) && !signal.aborted) {
+      this.#isOutdated.set(address, false);
       // Failure detection reports an unreachable member.
       await this.#serf.join([address], { signal }).catch(() => {});
     }
-    this.#exchanges.delete(address);
+    this.#isOutdated.delete(address);
   }
 }

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import { uptime } from 'node:os';
-import { alignedClock, formatAddress, inTime, parseAddress, timeoutScale } from '@dcache/base';
+import { alignedClock, formatAddress, parseAddress, timeoutScale } from '@dcache/base';
 import type { Availability, RespApi } from '@dcache/redis';
 import { type AgentRpc, listenAddresses, startAgentRpc } from '@dcache/serf';
 import { renewedBy } from '@dcache/state';
@@ -26,9 +26,6 @@ import { portInTags, redisPorts } from '../settings/redis-ports.js';
 import { WatchService } from '../watch/watch-service.js';
 import { ClusterNode } from './cluster-node.js';
 import { takeDown } from './shutdown.js';
-
-/** How long a superseded node waits for members that do not respond, in milliseconds. */
-const shareMs = 2_000;
 
 /** What a node needs of its `Server`. */
 export interface NodeOwner {
@@ -57,6 +54,8 @@ export class ServerNode {
   #serfRpc: AgentRpc | undefined;
   /** The part of the start that waits for other nodes. Never rejects. */
   #meeting: Promise<void> | undefined;
+  /** A superseded node tells the others what it has seen. Gossip runs until then. Never rejects. */
+  #sharingMembers: Promise<void> | undefined;
   /** An empty node follows this one under the same name. */
   #isReplaced = false;
 
@@ -194,9 +193,10 @@ export class ServerNode {
         await this.#meeting;
         if (!this.#isReplaced) await member.depart(this.leavesForGood);
       },
-      takeDown: () => {
+      takeDown: async () => {
         backup?.close();
         this.#readiness.stop();
+        if (this.#sharingMembers) await this.#sharingMembers;
         return takeDown({ localNode, group, apiServer: this.apiServer, security, serfRpc: this.#serfRpc, logger });
       },
     });
@@ -258,8 +258,8 @@ export class ServerNode {
     const { requests, stateMachine } = this.member.group;
     requests.close();
     // This node may be the only one that knows both clusters. If it took that knowledge with it, both would keep serving.
-    const shared = inTime(clock, shareMs, this.member.localNode.shareMembers(), () => error).catch(() => {});
-    await Promise.all([requests.drain(clock), shared]);
+    this.#sharingMembers = this.member.localNode.shareMembers();
+    await requests.drain(clock);
     const hasData = settings.inMemory && stateMachine.keyCount > 0;
     this.#onFatal(hasData ? withSavedData(error, stateMachine.store, settings.dataDir) : error);
   }
