@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { after, test } from 'node:test';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { SeededRandom } from '@dcache/base';
-import { createCache } from '../cache.js';
+import { type Cache, createCache } from '../cache.js';
 
 setFlagsFromString('--expose-gc');
 const collect = runInNewContext('gc') as () => void;
@@ -44,11 +44,16 @@ const values: Readonly<Record<string, () => unknown>> = {
   'texts with one wide character': () => `${++lastId} €`.padEnd(5_000),
 };
 
+// All caches stay until the end. V8's background compiler can hold a closed one for any time, and it would be freed during
+// the next measurement. `node --concurrent-recompilation-delay=300` shows that.
+const caches: Cache[] = [];
+after(() => Promise.all(caches.map((cache) => cache.close())));
+
 for (const [what, make] of Object.entries(values))
   test(`a cache full of ${what} takes the memory that the manual plans`, async (context) => {
     const maxBytes = 6_000_000;
     const cache = await createCache({ maxBytes });
-    context.after(() => cache.close());
+    caches.push(cache);
     const before = usedBytes();
     for (let i = 0; cache.stats().evictions === 0; i++) cache.set(`key:${i}`, make());
     const used = usedBytes() - before;
