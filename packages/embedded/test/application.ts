@@ -8,7 +8,7 @@ import { Redis } from 'ioredis';
 import type { EmbeddedOptions } from '#src/options.js';
 
 const entry = JSON.stringify(embeddedModule);
-/** Time limit for each wait, so that a hang fails with its cause instead of at the limit of the test. */
+/** Time limit for a command and for the end of the process, so that a hang fails long before the limit of the test. */
 const limitMs = 60_000;
 
 /** A process that embeds a node, and has no handler for signals unless `code` adds one. */
@@ -56,7 +56,7 @@ export class Application {
 
   /** Resolves with the signal that has ended the process, or else with its exit code. */
   ended(): Promise<string | number> {
-    return this.#until('an instance ends', () => this.#end);
+    return this.#until('an instance ends', () => this.#end, limitMs);
   }
 
   /** Runs one command on a new connection. */
@@ -86,8 +86,8 @@ export class Application {
     return this.ended();
   }
 
-  #until<Result extends string | number>(what: string, check: () => Result | undefined): Promise<Result> {
-    return until(what, check, limitMs).catch((error: Error) => {
+  #until<Result extends string | number>(what: string, check: () => Result | undefined, ms?: number): Promise<Result> {
+    return until(what, check, ms).catch((error: Error) => {
       throw new Error(`${error.message}; its output:\n${this.output.slice(-2_000)}`);
     });
   }
