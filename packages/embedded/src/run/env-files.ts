@@ -110,7 +110,7 @@ function expanded(name: string, { text, place, flag }: Assignment, known: NodeJS
   const value = name === 'DCACHE_SECRET' ? text.replace(/\S+/g, expandSecret) : expand(text);
   if (value !== text && flag === 'env-file' && identifying.includes(name))
     warn(
-      `${name} (${place}) has a placeholder, which is replaced; versions before 0.8.0 took it literally. ` +
+      `${name} (${place}) has a placeholder, which is replaced; versions before 0.7.0 took it literally. ` +
         `To keep the literal text, set ${name} in the environment. To confirm the change, use --dotenv`,
     );
   return value;

@@ -44,7 +44,7 @@ export interface NodeStatus {
   readonly entries: number;
   /** Logical size of all entries in bytes. */
   readonly liveBytes: number;
-  /** The limit for `liveBytes`. Missing before version 0.8.0. */
+  /** The limit for `liveBytes`. Missing before version 0.7.0. */
   readonly maxBytes?: number;
   /** Only over gRPC, and with a continuous backup. The lag is undefined if the node cannot tell. */
   readonly backup?: { readonly lagMs: number | undefined; readonly error: string | undefined };

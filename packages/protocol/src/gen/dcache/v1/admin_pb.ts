@@ -192,7 +192,7 @@ export type StatusResponse = Message<"dcache.v1.StatusResponse"> & {
   unencryptedPeers: string[];
 
   /**
-   * The limit for live_bytes. Missing before version 0.8.0.
+   * The limit for live_bytes. Missing before version 0.7.0.
    *
    * @generated from field: uint64 max_bytes = 21;
    */
