@@ -84,6 +84,11 @@ const owners = {
 /** Rules that the server and its store must contain only once: what they decide, a pattern that finds another copy, and the file that has the rule. */
 const single = [
   {
+    what: 'what a gossip tag means',
+    pattern: /^(?!\s*(\/?\*|\/\/)).*(\.tags\b|\btags\??\.\w|\btags [,}]|[{,] tags,|setTags\(\{)/,
+    home: 'packages/server/src/members/announcement.ts',
+  },
+  {
     what: 'whether an entry has expired',
     pattern: /expiresAtMs\b.{0,9} [!=]== 0 (&&|\|\|).*[<>]/,
     home: 'packages/store/src/has-expired.ts',

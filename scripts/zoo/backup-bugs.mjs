@@ -130,10 +130,11 @@ export const backupBugs = [
     ],
   },
   {
-    name: 'two-voters',
-    story: 'with discovery, the second instance votes, so that its crash stops the first',
-    file: 'server/dist/members/voters.js',
-    edits: [['candidates < 3', 'false']],
+    name: 'no-witness',
+    episode: 'one of two fails',
+    story: 'the backup does not vote, so that the crash of one of two instances stops the other',
+    file: 'server/dist/backup/node-backup.js',
+    edits: [['this.witness.start();', '']],
   },
   {
     name: 'impatient-newcomer',
@@ -166,14 +167,14 @@ export const backupBugs = [
     episode: 'killed while draining',
     story: 'the kill of an instance that was shutting down causes a failover',
     file: 'server/dist/members/local-node.js',
-    edits: [[' && !this.#declinesVote', '']],
+    edits: [['announced.declinesVote || ', '']],
   },
   {
     name: 'ignores-a-silent-learner',
     episode: 'isolated voter',
     story: 'an isolated voter serves beside the learner that has replaced it',
     file: 'server/dist/backup/writer-lease.js',
-    edits: [[', ...this.#contactMs.values()', '']],
+    edits: [[', this.#successors.contactMs', '']],
   },
   {
     name: 'lease-on-one-clock',
@@ -200,7 +201,7 @@ export const backupBugs = [
     name: 'half-waits-for-an-operator',
     episode: 'half of the voters killed',
     story: 'half of the voters with disks never continue',
-    file: 'server/dist/backup/failover-policy.js',
+    file: 'server/dist/backup/failover-rule.js',
     edits: [[" || logRank === 'complete'", '']],
   },
   {

@@ -40,7 +40,6 @@ export class AvailabilityMonitor {
   watchLease(): void {
     const { lease, tasks, timing, clock } = this.#context;
     if (tasks.signal.aborted) return;
-    lease.start();
     const stop = clock.every(timing.tickMs, () => {
       lease.tick();
       this.#update();

@@ -64,8 +64,9 @@ function availability(facts: Partial<FailoverFacts>, service: Partial<ServiceFac
   return availabilityOf({ ...learner, ...facts }, { ...usual, ...service }).kind;
 }
 
-test('the learner probes at once, and fails over after the longer of the two timeouts', () => {
-  assert.equal(action(), 'probe');
+test('the learner probes when no election can follow, and fails over after the longer of the two timeouts', () => {
+  assert.equal(action(unanswered(electionMs - 1)), 'continue');
+  assert.equal(action(unanswered(electionMs)), 'probe');
   assert.equal(action(unanswered(takeoverMs - 1)), 'probe');
   assert.equal(action(unanswered(takeoverMs)), 'fail-over');
   assert.equal(action(unanswered(takeoverMs), { last: { ...last, takeoverMs: 20_000 } }), 'probe');
@@ -80,9 +81,9 @@ test('disks wait for an operator with three voters, or without discovery', () =>
   }
 });
 
-test('a released backup needs no timeout, but the only voter first elects itself', () => {
+test('a released backup needs no timeout, but its members first wait for an election', () => {
   const released = { last: { ...last, isReleased: true } };
-  assert.equal(action(released), 'fail-over');
+  assert.equal(action(released, { nowMs: electionMs }), 'fail-over');
   assert.equal(action(released, { role: 'voter' }), 'continue');
   assert.equal(action(released, newcomer), 'promote');
   assert.equal(action(released, newcomer, { isRequested: true }), 'probe');
@@ -116,15 +117,15 @@ test('a standby never replaces a writer that cannot answer probes', () => {
 
 test('clients wait only while their node expects to serve again', () => {
   assert.equal(availability({}), 'electing');
-  assert.equal(availability(unanswered(graceMs)), 'failing-over');
-  assert.equal(availability(answered(graceMs)), 'normal');
+  assert.equal(availability(unanswered(electionMs + graceMs)), 'failing-over');
+  assert.equal(availability(answered(electionMs + graceMs)), 'normal');
   assert.equal(availability({ ...unanswered(takeoverMs), voters: 3 }), 'normal');
-  assert.equal(availability(unanswered(graceMs), { holdsClients: false }), 'normal');
-  assert.equal(availability(unanswered(graceMs), { isStoreFailing: true }), 'normal');
+  assert.equal(availability(unanswered(electionMs + graceMs), { holdsClients: false }), 'normal');
+  assert.equal(availability(unanswered(electionMs + graceMs), { isStoreFailing: true }), 'normal');
   assert.equal(availability(replaced), 'unavailable');
   assert.equal(availability({ ...replaced, ...unanswered(takeoverMs - 1) }), 'failing-over');
   assert.equal(availability({ state: { name: 'claiming', verdict: undefined } }, { wasReady: false }), 'failing-over');
-  assert.equal(availability(answered(graceMs), { lease: 'confirming' }), 'electing');
+  assert.equal(availability(answered(electionMs + graceMs), { lease: 'confirming' }), 'electing');
   assert.equal(availability({}, { lease: 'expired' }), 'failing-over');
   assert.equal(availability({}, { lease: 'expired', holdsClients: false }), 'unavailable');
   assert.equal(availability(replaced, { hasHandedOver: false }), 'failing-over');

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HandClock } from '@dcache/testing';
-import { memberTags, storeAccessTags } from '../members/member-tags.js';
+import { type Announcement, encodeTags } from '../members/announcement.js';
 import { StoreAccess } from './store-access.js';
 import type { LeaseState } from './writer-lease.js';
 
@@ -9,8 +9,8 @@ import type { LeaseState } from './writer-lease.js';
 function twoMembers() {
   const clock = new HandClock();
   let tags = new Map<string, string>();
-  const setStoreAccess = (access?: string): void => {
-    tags = new Map(Object.entries({ [memberTags.raftId]: '1', ...storeAccessTags(access) }));
+  const announce = (change: Partial<Announcement>): void => {
+    tags = new Map(Object.entries(encodeTags({ raftId: 1, ...change })));
   };
   const lease = { state: 'valid' as LeaseState };
   const chain = { polls: 0 };
@@ -23,7 +23,7 @@ function twoMembers() {
         lease: term === undefined ? { state: 'valid' } : lease,
         node: { leaderTerm: () => term, cluster: () => 'c' },
         group: { log: { leader: () => 1, status: () => ({ confState: { voters: [1, 2] } }) } },
-        localNode: { membersOf: () => [{ tags }], setStoreAccess },
+        localNode: { membersOf: () => [{ tags }], announce },
         tasks: { errors, repeat: (_name: string, _interval: unknown, run: () => void) => run() },
         timing: { pollMs: 1_000, stepDownMs: 4_000 },
       } as never,
@@ -33,7 +33,7 @@ function twoMembers() {
   const tagAfter = (ms: number): string | undefined => {
     clock.pass(ms);
     leader.start();
-    return tags.get(memberTags.store);
+    return tags.get('store');
   };
   return { clock, lease, chain, errors, tagAfter, follower: accessOf(undefined) };
 }

@@ -1,6 +1,5 @@
 import { isFull } from '@dcache/backup';
-import type { PoolMember } from '../members/bootstrap-vote.js';
-import { memberTags, storeAccessIn } from '../members/member-tags.js';
+import { announcementOf, type PoolMember } from '../members/announcement.js';
 import type { BackupContext } from './backup-context.js';
 import type { LeaseState } from './writer-lease.js';
 
@@ -57,7 +56,7 @@ export class StoreAccess {
   get #leaderTag(): string | undefined {
     const { group, localNode, node } = this.#context;
     const leader = localNode.membersOf(node.cluster()).find((member) => raftIdOf(member) === group.log.leader());
-    return leader && storeAccessIn(leader.tags);
+    return leader && announcementOf(leader).storeAccess;
   }
 
   async #lead(): Promise<void> {
@@ -74,12 +73,15 @@ export class StoreAccess {
     this.#polls = chain.polls;
     const isFailing = Math.max(this.#failedForMs, this.#unansweredForMs) >= timing.stepDownMs;
     const { state } = lease;
-    localNode.setStoreAccess(state !== 'valid' ? state : isFailing ? 'failing' : undefined);
+    localNode.announce({ storeAccess: state !== 'valid' ? state : isFailing ? 'failing' : undefined });
     if (!isFailing) return;
     const { voters } = group.log.status().confState;
-    const able = localNode.membersOf(node.cluster()).filter(({ tags }) => tags.get(memberTags.store) === 'reachable');
+    const able = localNode
+      .membersOf(node.cluster())
+      .filter((member) => announcementOf(member).storeAccess === 'reachable');
     const successor =
-      able.find((member) => voters.includes(raftIdOf(member))) ?? able.find(({ tags }) => !tags.has(memberTags.vote));
+      able.find((member) => voters.includes(raftIdOf(member))) ??
+      able.find((member) => !announcementOf(member).declinesVote);
     if (successor && (await group.departure.transferTo(raftIdOf(successor))))
       logger.warn({}, `this node cannot use ${chain.archive.url}, so it has made ${successor.name} the leader`);
   }
@@ -88,7 +90,7 @@ export class StoreAccess {
     const { group, localNode, chain, clock } = this.#context;
     const isAsked = group.requests.state === 'open' && (this.#leaderTag ?? 'reachable') !== 'reachable';
     const canLead = isAsked && (await this.#testAccess().catch(() => false));
-    localNode.setStoreAccess(canLead ? 'reachable' : undefined);
+    localNode.announce({ storeAccess: canLead ? 'reachable' : undefined });
     this.#checkedMs = clock.monotonicMs();
     this.#failedForMs = 0;
     this.#polls = chain.polls;
@@ -106,4 +108,4 @@ export class StoreAccess {
   }
 }
 
-const raftIdOf = ({ tags }: PoolMember): number => Number(tags.get(memberTags.raftId));
+const raftIdOf = (member: PoolMember): number => announcementOf(member).raftId ?? Number.NaN;

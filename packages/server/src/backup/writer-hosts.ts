@@ -1,7 +1,7 @@
 import type { DiskKind, Head, WriterHosts } from '@dcache/backup';
 import type { Group } from '../group/group.js';
+import { announcementOf } from '../members/announcement.js';
 import type { LocalNode } from '../members/local-node.js';
-import { memberTags } from '../members/member-tags.js';
 
 const durability = { none: 0, directory: 1, volume: 2 } as const;
 
@@ -27,10 +27,11 @@ export class HostFacts {
   checkNetwork(): void {
     const { serf } = this.#localNode;
     const { voters = [], learners = [] } = this.#group.status()?.confState ?? {};
-    for (const { tags, address } of serf.members()) {
-      const id = Number(tags.get(memberTags.raftId));
+    for (const member of serf.members()) {
+      const id = announcementOf(member).raftId ?? 0;
       // A command in the same container also joins on a platform without a network.
-      if (voters.includes(id) || learners.includes(id)) this.isNetworkProven ||= address !== serf.localMember().address;
+      if (voters.includes(id) || learners.includes(id))
+        this.isNetworkProven ||= member.address !== serf.localMember().address;
     }
   }
 
@@ -40,11 +41,8 @@ export class HostFacts {
     const { serf, discovery, diskKind, openLog } = this.#localNode;
     const { voters = [], learners = [] } = this.#group.status()?.confState ?? {};
     const disks: Record<string, DiskKind> = diskKind ? { [openLog.raftId]: diskKind } : {};
-    for (const { tags } of serf.members()) {
-      const id = Number(tags.get(memberTags.raftId));
-      const kind = tags.get(memberTags.disk);
-      if (voters.includes(id) && (kind === 'directory' || kind === 'volume')) disks[id] = kind;
-    }
+    for (const { raftId, disk } of serf.members().map(announcementOf))
+      if (raftId && disk && voters.includes(raftId)) disks[raftId] = disk;
     const hasOthers = voters.length + learners.length > 1;
     return { hasNetwork: discovery !== undefined && (this.isNetworkProven || hasOthers), disks };
   }
@@ -56,7 +54,7 @@ export class HostFacts {
   lacksVolumeOf({ cluster, hosts, isReleased }: Head): boolean {
     const own = durability[this.#localNode.diskKind ?? 'none'];
     const runs = (id: string): boolean =>
-      this.#localNode.membersOf(cluster).some(({ tags }) => tags.get(memberTags.raftId) === id);
+      this.#localNode.membersOf(cluster).some((member) => announcementOf(member).raftId === Number(id));
     return !isReleased && Object.entries(hosts?.disks ?? {}).some(([id, kind]) => durability[kind] > own && !runs(id));
   }
 }

@@ -29,7 +29,7 @@ test('a founder writes its first entries before it adds a node that waits, which
       openLog: { storage: new MemoryStorage(), raftId: 1, cluster: 'c' },
       serf: { members: () => [{ name: 'old', status: 'alive', tags } as unknown as Member] },
       identity: () => identity.copy(),
-      setQuorumLost: nothing,
+      announce: nothing,
     },
     makeStateMachine: (onStamp) => new CacheStateMachine({ maxBytes: 1_048_576 }, onStamp),
     connect: () => links as unknown as Links,

@@ -34,7 +34,7 @@ export function peersOf(
     members: tokens && {
       otherMembers: () => (group.isMember ? group.log.others() : undefined),
       isRequiredElsewhere: () => localNode.hasFounded || localNode.seesProofsRequired,
-      onRequired: () => localNode.announceProofsRequired(),
+      onRequired: () => localNode.announce({ requiresProofs: true }),
     },
     guard,
     clock,

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
-import { BootstrapVote, type PoolMember } from './bootstrap-vote.js';
+import { encodeTags, type PoolMember } from './announcement.js';
+import { BootstrapVote } from './bootstrap-vote.js';
 import { countNodes } from './expected-nodes.js';
 
 /** Nodes whose gossip arrives only when the test says so. */
@@ -19,7 +20,10 @@ class Pool {
   }
 
   hear(at: number, of: number): void {
-    const tags = { raft_id: '1', ...(this.founders.includes(of) ? { cluster: `c${of}` } : this.#votes[of]!.tags) };
+    const tags = {
+      raft_id: '1',
+      ...(this.founders.includes(of) ? { cluster: `c${of}` } : encodeTags(this.#votes[of]!.announcement)),
+    };
     if (at !== of) this.#views[at]!.set(of, { name: `n${of}`, status: 'alive', tags: new Map(Object.entries(tags)) });
   }
 

@@ -1,12 +1,5 @@
 import { settingName } from '@dcache/base';
-import { memberTags } from './member-tags.js';
-
-/** A member of the gossip pool, as far as the vote needs it. */
-export interface PoolMember {
-  readonly name: string;
-  readonly status: string;
-  readonly tags: ReadonlyMap<string, string>;
-}
+import { type Announcement, announcementOf, type PoolMember } from './announcement.js';
 
 /** A node asks the others for the permission to found the cluster. `id` is new for each attempt. */
 interface Claim {
@@ -34,11 +27,10 @@ export class BootstrapVote {
     this.#newId = newId;
   }
 
-  /** The tags that this node must announce until it belongs to a cluster. */
-  get tags(): Record<string, string> {
-    const expect = { [memberTags.expect]: String(this.#expect) };
-    if (!this.#backed) return expect;
-    return { ...expect, [this.#backed.name === this.#name ? memberTags.claim : memberTags.backs]: this.#backed.id };
+  /** What this node must announce until it belongs to a cluster. */
+  get announcement(): Partial<Announcement> {
+    const { name, id } = this.#backed ?? {};
+    return { expect: this.#expect, ...(name === this.#name ? { claim: id } : { backs: id }) };
   }
 
   /** What the last step has waited for. */
@@ -53,10 +45,10 @@ export class BootstrapVote {
   step(others: readonly PoolMember[], listed: number): boolean {
     // Also a member that has failed, because it may serve behind a partition.
     const founder = others.find(
-      ({ status, tags }) => status !== 'left' && (tags.has(memberTags.cluster) || tags.has(memberTags.founder)),
+      (member) => member.status !== 'left' && (announcementOf(member).cluster || announcementOf(member).founder),
     );
-    const alive = others.filter(({ status, tags }) => status === 'alive' && tags.has(memberTags.raftId));
-    const equals = alive.filter(({ tags }) => tags.has(memberTags.expect));
+    const alive = others.filter((member) => member.status === 'alive' && announcementOf(member).raftId);
+    const equals = alive.filter((member) => announcementOf(member).expect);
     const [lower] = equals.filter(({ name }) => name < this.#name).sort((a, b) => (a.name < b.name ? -1 : 1));
     const obstacle = founder
       ? `${founder.name} has a cluster, or is about to found one`
@@ -68,20 +60,20 @@ export class BootstrapVote {
       return false;
     }
     if (obstacle !== undefined) {
-      const id = founder ? undefined : lower?.tags.get(memberTags.claim);
+      const id = founder ? undefined : lower && announcementOf(lower).claim;
       this.#backed = id === undefined ? undefined : { name: lower!.name, id };
       this.#obstacle = obstacle;
       return false;
     }
     const own = backed?.name === this.#name ? backed : { name: this.#name, id: this.#newId() };
     this.#backed = own;
-    const missing = equals.filter(({ tags }) => tags.get(memberTags.backs) !== own.id);
+    const missing = equals.filter((member) => announcementOf(member).backs !== own.id);
     this.#obstacle = `no consent yet from ${missing.map(({ name }) => name).join(', ')}`;
     return missing.length === 0;
   }
 
   #tooFew(equals: readonly PoolMember[], met: number, listed: number): string | undefined {
-    const expect = Math.max(this.#expect, ...equals.map(({ tags }) => Number(tags.get(memberTags.expect)) || 0));
+    const expect = Math.max(this.#expect, ...equals.map((member) => announcementOf(member).expect ?? 0));
     if (equals.length + 1 < expect)
       return `${equals.length + 1} of the ${expect} nodes of ${settingName('bootstrap-expect')} were discovered`;
     // Of two groups that cannot reach each other, only one can have the majority.
@@ -95,5 +87,6 @@ export class BootstrapVote {
 function isUpheld({ name, id }: Claim, others: readonly PoolMember[]): boolean {
   const claimant = others.find((member) => member.name === name);
   if (claimant === undefined || claimant.status === 'left') return false;
-  return claimant.tags.get(memberTags.claim) === id || claimant.tags.has(memberTags.cluster);
+  const { claim, cluster } = announcementOf(claimant);
+  return claim === id || cluster !== undefined;
 }

@@ -1,5 +1,4 @@
-import type { PoolMember } from './bootstrap-vote.js';
-import { memberTags } from './member-tags.js';
+import { announcementOf, type PoolMember } from './announcement.js';
 import { seniorOf } from './seniority.js';
 
 /*
@@ -112,7 +111,7 @@ function ofStandby({ others, isStandalone }: ClusterView, backup: BackupView): C
   if (backup.isDiscovering && backup.isUnreachable) return { kind: 'request-handover' };
   // Only a leader can add this node.
   const leads = (member: PoolMember): boolean =>
-    clusterOf(member) === last?.cluster && member.tags.get(memberTags.leads) === 'yes';
+    clusterOf(member) === last?.cluster && announcementOf(member).leads === true;
   if (last && !isStandalone && joinable(others, last).some(leads)) return { kind: 'join', cluster: last.cluster };
   return { kind: 'probe' };
 }
@@ -137,7 +136,7 @@ export function isVacant({ last, isRequested }: Pick<BackupView, 'last' | 'isReq
 }
 
 function joinable(others: readonly PoolMember[], last: LastRecord | undefined): PoolMember[] {
-  return others.filter((one) => clusterOf(one) && !one.tags.has(memberTags.standalone) && !isRetired(one, last));
+  return others.filter((one) => clusterOf(one) && !announcementOf(one).isStandalone && !isRetired(one, last));
 }
 
-const clusterOf = ({ tags }: PoolMember): string | undefined => tags.get(memberTags.cluster);
+const clusterOf = (member: PoolMember): string | undefined => announcementOf(member).cluster;

@@ -2,8 +2,8 @@ import { type Clock, type Logger, settingAdvice, settingName } from '@dcache/bas
 import type { ConflictReport, Member, Serf } from '@dcache/serf';
 import type { LocalLog } from '../log/local-log.js';
 import { bootstrapName } from '../settings/names.js';
+import { announcementOf } from './announcement.js';
 import { type BackupView, type ClusterAction, decideAction, isRetired } from './cluster-action.js';
-import { memberTags } from './member-tags.js';
 import { isOlder, SupersededError } from './seniority.js';
 
 export interface ClusterWatchOptions {
@@ -87,9 +87,10 @@ export class ClusterWatch {
    * if it is standalone or has data to lose, and the other node belongs to another cluster. This is logged at once, and
    * every five minutes while both are in the pool.
    */
-  keepsName({ name, other, tags }: Pick<ConflictReport, 'name' | 'other' | 'tags'>): boolean {
+  keepsName(conflict: Pick<ConflictReport, 'name' | 'other' | 'tags'>): boolean {
     const { log, isStandalone, isWrittenTo, clock, logger } = this.#options;
-    const theirs = tags.get(memberTags.cluster);
+    const { name, other } = conflict;
+    const theirs = announcementOf(conflict).cluster;
     if (log.cluster === undefined || theirs === log.cluster || !(isStandalone || isWrittenTo())) return false;
     const nowMs = clock.monotonicMs();
     // A node without a cluster has only just started. The vote of the pool decides.
@@ -225,8 +226,8 @@ export class ClusterWatch {
   /** Whether a member of the cluster has founded it since it started, and would add this node. */
   #isFresh(cluster: string): boolean {
     return this.#others()
-      .filter((member) => !runsStandalone(member))
-      .some(({ tags }) => tags.get(memberTags.cluster) === cluster && tags.get(memberTags.founder) === 'founded');
+      .map(announcementOf)
+      .some((other) => !other.isStandalone && other.cluster === cluster && other.founder === 'founded');
   }
 
   #end(error: Error): void {
@@ -236,9 +237,8 @@ export class ClusterWatch {
   }
 
   #isLed(cluster: string): boolean {
-    const leads = ({ status, tags }: Member): boolean =>
-      status === 'alive' && tags.get(memberTags.cluster) === cluster && tags.get(memberTags.leads) === 'yes';
-    return this.#options.serf.members().some(leads);
+    const alive = this.#options.serf.members().filter(({ status }) => status === 'alive');
+    return alive.map(announcementOf).some((member) => member.cluster === cluster && member.leads);
   }
 
   #sayYounger(seen: string): void {
@@ -271,11 +271,12 @@ export class ClusterWatch {
   #sayStandalone(own: string | undefined, others: readonly Member[]): void {
     const { isStandalone, logger } = this.#options;
     for (const member of others) {
-      const { name, tags } = member;
-      if (isStandalone && tags.has(memberTags.raftId) && !tags.has(memberTags.cluster)) {
+      const { name } = member;
+      const other = announcementOf(member);
+      if (isStandalone && other.raftId && !other.cluster) {
         if (this.#isDue(`refused ${name}`))
           logger.warn({ name }, `${name} is not added: this node runs with --standalone`);
-      } else if (own === undefined && runsStandalone(member) && this.#isDue(`standalone ${name}`))
+      } else if (own === undefined && other.isStandalone && this.#isDue(`standalone ${name}`))
         logger.error(
           { name },
           `${name} runs with --standalone and does not add this node: start ${name} with ${bootstrapName()} ` +
@@ -297,15 +298,10 @@ export class ClusterWatch {
   }
 }
 
-function runsStandalone({ tags }: Member): boolean {
-  return tags.has(memberTags.standalone);
-}
-
 /** The number of members of each cluster. */
 function clustersOf(members: readonly Member[]): Map<string, number> {
   const counts = new Map<string, number>();
-  for (const { tags } of members) {
-    const cluster = tags.get(memberTags.cluster);
+  for (const { cluster } of members.map(announcementOf)) {
     if (cluster) counts.set(cluster, (counts.get(cluster) ?? 0) + 1);
   }
   return counts;

@@ -1,6 +1,6 @@
 import { formatAddress } from '@dcache/base';
 import type { Seeker, Serf } from '@dcache/serf';
-import { memberTags } from './member-tags.js';
+import { announcementOf } from './announcement.js';
 
 /** One live address leads to the whole gossip pool, so a record needs only a few. */
 const maxAddresses = 8;
@@ -31,7 +31,7 @@ export class Discovery {
     const others = this.#serf
       .members()
       .filter(({ name, status }) => name !== self.name && status === 'alive')
-      .filter(({ tags }) => tags.get(memberTags.cluster) === cluster)
+      .filter((member) => announcementOf(member).cluster === cluster)
       .map(({ address, port }) => formatAddress(address, port));
     return [this.ownAddress, ...others.sort()].slice(0, maxAddresses);
   }

@@ -1,6 +1,7 @@
 import { type Address, type Clock, formatAddress, inTime, type Logger, pause } from '@dcache/base';
 import { lookUp, type Serf } from '@dcache/serf';
-import type { BootstrapVote, PoolMember } from './bootstrap-vote.js';
+import type { PoolMember } from './announcement.js';
+import type { BootstrapVote } from './bootstrap-vote.js';
 
 /** A node with `--bootstrap-expect` that belongs to no cluster yet. */
 export interface ExpectingNode {
@@ -52,13 +53,13 @@ export async function isChosenToFound(node: ExpectingNode): Promise<boolean> {
   try {
     for (; !node.isSettled(); await pause(clock, stepMs)) {
       if (listed === undefined) continue;
-      const before = JSON.stringify(vote.tags);
+      const before = JSON.stringify(vote.announcement);
       const others = serf.members().filter((member) => member.name !== name && node.counts(member));
       const isChosen = vote.step(others, listed);
       const silent = isChosen ? unmet(node, endpoints).filter((endpoint) => !responsive.has(endpoint)) : [];
       chosenMs = isChosen ? (chosenMs ?? clock.monotonicMs()) : undefined;
       if (chosenMs !== undefined && (silent.length === 0 || clock.monotonicMs() > chosenMs + maxSilentMs)) return true;
-      if (JSON.stringify(vote.tags) !== before) node.announce();
+      if (JSON.stringify(vote.announcement) !== before) node.announce();
       if (clock.monotonicMs() < sayAtMs) continue;
       sayAtMs = clock.monotonicMs() + sayAgainMs;
       const obstacle = isChosen ? `no response from ${silent.join(', ')}, which may have one` : vote.obstacle;

@@ -1,6 +1,6 @@
 import { type Clock, type Logger, pause, timeoutScale } from '@dcache/base';
 import type { Serf } from '@dcache/serf';
-import { memberTags } from './member-tags.js';
+import { announcementOf } from './announcement.js';
 
 /** A node that may found the cluster, and what it can learn from the gossip pool. */
 export interface FoundingNode {
@@ -97,10 +97,9 @@ async function findsOthers(node: FoundingNode): Promise<boolean> {
  */
 function founderBefore(node: FoundingNode): string | undefined {
   const founders = others(node);
-  const decided = founders.find((member) => member.tags.get(memberTags.founder) === 'founds');
-  return (
-    decided ?? founders.find((member) => member.tags.get(memberTags.founder) === 'asks' && member.name < node.name)
-  )?.name;
+  const decided = founders.find((member) => announcementOf(member).founder === 'founds');
+  return (decided ?? founders.find((member) => announcementOf(member).founder === 'asks' && member.name < node.name))
+    ?.name;
 }
 
 function others({ serf, name }: FoundingNode): ReturnType<Serf['members']> {

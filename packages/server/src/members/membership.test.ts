@@ -7,7 +7,6 @@ import type { Member } from '@dcache/serf';
 import { Directory, readIdentity, writeIdentity } from '@dcache/state';
 import { HandClock, turn } from '@dcache/testing';
 import type { ReplicatedLog } from '../log/replicated-log.js';
-import { memberTags } from './member-tags.js';
 import { Membership } from './membership.js';
 
 const member = (
@@ -21,10 +20,10 @@ const member = (
     name,
     status,
     tags: new Map([
-      [memberTags.voters, '5'],
-      [memberTags.raftId, String(raftId)],
-      [memberTags.cluster, cluster],
-      [memberTags.rpcAddr, `${name}:9200`],
+      ['voters', '5'],
+      ['raft_id', String(raftId)],
+      ['cluster', cluster],
+      ['rpc_addr', `${name}:9200`],
       ...Object.entries(tags),
     ]),
   }) as unknown as Member;
@@ -224,10 +223,10 @@ test('a claim that a member has a new address has no effect, because the member 
   }
   clock.pass(1_000);
   assert.deepEqual(soughtAt, [], 'who lives where it did is not dialled again');
-  (told[1]!.tags as Map<string, string>).set(memberTags.rpcAddr, 'evil:1');
+  Object.assign(told[1]!, { tags: new Map(told[1]!.tags).set('rpc_addr', 'evil:1') });
   clock.pass(200);
   assert.deepEqual([soughtAt, said(log)], [['2 evil:1'], []]);
-  (told[1]!.tags as Map<string, string>).set(memberTags.rpcAddr, 'n2:9201');
+  Object.assign(told[1]!, { tags: new Map(told[1]!.tags).set('rpc_addr', 'n2:9201') });
   clock.pass(200);
   assert.deepEqual(said(log), ['update 2']);
 });
@@ -412,7 +411,7 @@ test('a member that gossip does not know at all is removed after the grace time'
 test('gossip members that are not dcache nodes are ignored', () => {
   const stranger = { name: 'web', status: 'alive', tags: new Map([['role', 'web']]) } as unknown as Member;
   const odd = (tag: string): Member =>
-    ({ name: `odd${tag}`, status: 'alive', tags: new Map([[memberTags.raftId, tag]]) }) as unknown as Member;
+    ({ name: `odd${tag}`, status: 'alive', tags: new Map([['raft_id', tag]]) }) as unknown as Member;
   const { log, clock, membership } = make([stranger, odd('x'), odd('-1'), odd('0'), odd('1.5'), odd('9e99')]);
   clock.pass(1_000);
   assert.deepEqual(membership.gossip(), []);

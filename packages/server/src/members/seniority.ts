@@ -1,6 +1,5 @@
 import { settingName } from '@dcache/base';
-import type { PoolMember } from './bootstrap-vote.js';
-import { memberTags } from './member-tags.js';
+import { announcementOf, type PoolMember } from './announcement.js';
 
 /*
  * Which of two embedded clusters goes on when they meet. The id of such a cluster contains the time of its start, so every member
@@ -26,15 +25,14 @@ export function isOlder(cluster: string, than: string): boolean {
  * Servers without a backup do not tell whether they lead, so two of them count as a cluster that serves.
  */
 export function seniorOf(own: string, alive: readonly PoolMember[]): string | undefined {
-  const clusterOf = ({ tags }: PoolMember): string => tags.get(memberTags.cluster) ?? own;
-  const older = alive.filter((member) => isOlder(clusterOf(member), own));
-  const serves = (cluster: string): boolean => {
-    const tags = older.filter((member) => clusterOf(member) === cluster).map((member) => member.tags);
-    if (tags.some((one) => one.get(memberTags.leads) === 'yes')) return true;
-    const mayLead = tags.some((one) => !one.has(memberTags.leads));
-    return mayLead && tags.length > 1 && !tags.some((one) => one.has(memberTags.quorum));
+  const older = alive.map(announcementOf).filter(({ cluster = own }) => isOlder(cluster, own));
+  const serves = (cluster: string | undefined): boolean => {
+    const members = older.filter((member) => member.cluster === cluster);
+    if (members.some(({ leads }) => leads)) return true;
+    const mayLead = members.some(({ leads }) => leads === undefined);
+    return mayLead && members.length > 1 && !members.some(({ hasLostQuorum }) => hasLostQuorum);
   };
-  return older.map(clusterOf).find(serves);
+  return older.map(({ cluster }) => cluster).find(serves);
 }
 
 /** The node has stopped, because its cluster has met an older one. */

@@ -15,12 +15,12 @@ const pollIntervalMs = 250;
 export async function waitUntilSpared(
   { settings, clock, logger }: BaseContext,
   group: { readonly isMember: boolean; readonly membership: Pick<Membership, 'standing'> },
-  localNode: Pick<LocalNode, 'announceStop'>,
+  localNode: Pick<LocalNode, 'announce'>,
   signal: AbortSignal,
 ): Promise<void> {
   const { id, inMemory, stopWaitMs } = settings;
   if (inMemory || stopWaitMs === 0 || signal.aborted || !group.isMember) return;
-  localNode.announceStop();
+  localNode.announce({ isStopping: true });
   // A follower may have no connection to another one yet. The first check dials it.
   isVoteNeeded(group.membership.standing);
   await pause(clock, pollIntervalMs, signal);

@@ -1,7 +1,7 @@
 import { setMaxListeners } from 'node:events';
 import { formatAddress } from '@dcache/base';
 import type { Member, Serf } from '@dcache/serf';
-import { memberTags } from './member-tags.js';
+import { announcementOf } from './announcement.js';
 
 /** Further members learn of a change by gossip alone. */
 const maxReceivers = 16;
@@ -24,10 +24,10 @@ export class TagSync {
   /** Resolves when the exchanges that this call has started have ended. Never rejects. */
   async send(): Promise<void> {
     const own = this.#serf.localMember().name;
-    const leads = ({ tags }: Member): number => Number(tags.get(memberTags.leads) === 'yes');
+    const leads = (member: Member): number => (announcementOf(member).leads ? 1 : 0);
     const receivers = this.#serf
       .members()
-      .filter(({ name, status, tags }) => name !== own && status === 'alive' && tags.has(memberTags.raftId))
+      .filter((member) => member.name !== own && member.status === 'alive' && announcementOf(member).raftId)
       .sort((a, b) => leads(b) - leads(a));
     const addresses = receivers.slice(0, maxReceivers).map(({ address, port }) => formatAddress(address, port));
     await Promise.all(addresses.map((address) => this.#exchange(address)));

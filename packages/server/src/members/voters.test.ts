@@ -169,24 +169,15 @@ test('a silent voter loses its vote at once if the others survive more failures 
   assert.equal(soon({ voters: 'a a a a a!', learners: 'a' }), undefined, 'it may only restart');
 });
 
-test('with discovery on all members, two have one voter, and three have three', () => {
-  const change = (options: Options, without = 0, unconnected = 0): string | undefined => {
+test('with discovery, the second member votes, too, and keeps its vote', () => {
+  const change = (options: Options): string | undefined => {
     const view = viewOf(options);
-    const gossip = view.gossip.map((member) => ({ ...member, usesDiscovery: member.raftId !== without }));
-    const next = nextChange({
-      ...view,
-      gossip,
-      proved: new Set(gossip.filter(({ raftId }) => raftId !== unconnected)),
-    });
+    const gossip = view.gossip.map((member) => ({ ...member, usesDiscovery: true }));
+    const next = nextChange({ ...view, gossip, proved: new Set(gossip) });
     return next && `${next.type} ${next.id}`;
   };
-  assert.equal(change({ voters: 'a', learners: 'a' }), undefined);
-  assert.equal(change({ voters: 'a', learners: 'a' }, 2), 'promote 2');
-  assert.equal(change({ voters: 'a', learners: 'a', isLeaving: true }), 'promote 2');
-  assert.equal(change({ voters: 'a', learners: 'a a' }), 'promote 2');
-  assert.equal(change({ voters: 'a', learners: 'a a' }, 0, 2), undefined);
+  assert.equal(change({ voters: 'a', learners: 'a' }), 'promote 2');
+  assert.equal(change({ voters: 'a a' }), undefined);
   assert.equal(change({ voters: 'a a', learners: 'a' }), 'promote 3');
   assert.equal(change({ voters: 'a a a' }), undefined);
-  assert.equal(change({ voters: 'a a a!' }), 'demote 3');
-  assert.equal(change({ voters: 'a a' }), 'demote 2');
 });

@@ -22,7 +22,7 @@ import { waitUntilSpared } from '../members/stop-wait.js';
 import { readinessOf, reportOf } from '../observe/group-report.js';
 import { ReadinessReporter } from '../observe/readiness-reporter.js';
 import type { ResolvedOptions } from '../settings/options.js';
-import { portInTags, redisPorts } from '../settings/redis-ports.js';
+import { redisPorts } from '../settings/redis-ports.js';
 import { WatchService } from '../watch/watch-service.js';
 import { ClusterNode } from './cluster-node.js';
 import { takeDown } from './shutdown.js';
@@ -152,7 +152,7 @@ export class ServerNode {
       near,
       time,
       isAlive: (name) => group.membership.gossip().some((one) => one.name === name && one.status === 'alive'),
-      portOf: (name, role) => portInTags(localNode.serf.members().find((one) => one.name === name)?.tags, role),
+      portOf: (name, role) => localNode.portOf(name, role),
       refusesPlainClients: context.refusesPlainClients,
       hidesAddresses: context.hidesAddresses,
       loadsOnDemand: context.loadsOnDemand,

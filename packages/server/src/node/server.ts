@@ -88,11 +88,11 @@ export class Server implements CommandHandler {
   /** As `hurryBackup`. The node also gives its vote to another member for that time, so that a kill causes no failover. */
   expectKill(): void {
     this.hurryBackup();
-    this.#node.member.localNode.declineVote(true);
+    this.#node.member.localNode.announce({ declinesVote: true });
     this.#cancelDecline?.();
     this.#cancelDecline = this.#nodeContext.clock.after(hurryMs, () => {
       this.#cancelDecline = undefined;
-      this.#node.member.localNode.declineVote(false);
+      this.#node.member.localNode.announce({ declinesVote: false });
     });
   }
 
@@ -216,7 +216,7 @@ export class Server implements CommandHandler {
     if (this.#isStopping) return;
     this.#node = this.#newNode({ ...this.#nodeContext, settings: kept }, restart);
     this.#node.member.backup?.hurry(this.#hurriedUntilMs);
-    this.#node.member.localNode.declineVote(this.#cancelDecline !== undefined);
+    this.#node.member.localNode.announce({ declinesVote: this.#cancelDecline !== undefined });
     await this.#node.lifecycle.start();
     this.#shown = this.#node;
   }

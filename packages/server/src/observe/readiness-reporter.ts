@@ -2,8 +2,8 @@ import { type Clock, type Logger, parseAddress, settingName } from '@dcache/base
 import type { Member, Serf } from '@dcache/serf';
 import type { Group } from '../group/group.js';
 import type { LocalLog } from '../log/local-log.js';
+import { announcementOf } from '../members/announcement.js';
 import type { Joiner } from '../members/joiner.js';
-import { memberTags } from '../members/member-tags.js';
 import type { QuorumWatch } from '../members/quorum-watch.js';
 import { bootstrapName } from '../settings/names.js';
 import type { ResolvedOptions } from '../settings/options.js';
@@ -125,8 +125,8 @@ export class ReadinessReporter {
 
   /** Members that announce that the cluster has lost its majority for good. */
   #survivors(cluster: string): string[] {
-    const isSurvivor = ({ status, tags }: Member): boolean =>
-      status === 'alive' && tags.get(memberTags.cluster) === cluster && tags.get(memberTags.quorum) === 'lost';
+    const isSurvivor = (member: Member): boolean =>
+      member.status === 'alive' && announcementOf(member).cluster === cluster && announcementOf(member).hasLostQuorum;
     return this.#others()
       .filter(isSurvivor)
       .slice(0, maxNamed)
@@ -157,7 +157,7 @@ export class ReadinessReporter {
     const others = this.#others().filter(({ status }) => status === 'alive');
     if (others.length === 0)
       return joiner.addresses.length > 0 ? '' : `; give ${bootstrapName()} or ${settingName('join')}`;
-    const clusters = new Set(others.map(({ tags }) => tags.get(memberTags.cluster)).filter((one) => one));
+    const clusters = new Set(others.map((member) => announcementOf(member).cluster).filter((one) => one));
     if (clusters.size === 0 && !this.#options.settings.bootstrapExpect)
       return `, and none of them has a cluster: start one of them with ${bootstrapName()}`;
     return clusters.size > 1 ? `, which belong to several clusters: ${[...clusters].sort().join(', ')}` : '';

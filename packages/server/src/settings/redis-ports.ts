@@ -1,4 +1,4 @@
-/** The ports that answer as one kind of Redis: the role, the option and the flag of each. Gossip has a tag with the name of the flag. */
+/** The ports that answer as one kind of Redis: the role, the option and the flag of each. */
 export const redisPorts = [
   { role: 'standalone', option: 'redisPort', flag: 'redis-port' },
   { role: 'cluster', option: 'redisClusterPort', flag: 'redis-cluster-port' },
@@ -16,13 +16,4 @@ export function servesRedis(options: {
   readonly redisClusterPort?: number;
 }): boolean {
   return Boolean(options.resp) || options.redisPort !== undefined || options.redisClusterPort !== undefined;
-}
-
-export function tagsOfPorts(ports: RedisPorts): Record<string, string> {
-  return Object.fromEntries(redisPorts.flatMap(({ role, flag }) => (ports[role] ? [[flag, String(ports[role])]] : [])));
-}
-
-/** Undefined if the node with these tags has no port of this role. */
-export function portInTags(tags: ReadonlyMap<string, string> | undefined, role: RedisRole): number | undefined {
-  return Number(tags?.get(redisPorts.find((one) => one.role === role)!.flag)) || undefined;
 }

@@ -126,7 +126,7 @@ export class CacheNode {
         openLog: { storage, raftId: id, cluster: clusterId },
         serf: { members: parts.gossip },
         identity: () => identity.copy(),
-        setQuorumLost: () => {},
+        announce: () => {},
       },
       makeStateMachine: parts.machine,
       connect: (to) => linksOf(to, parts),

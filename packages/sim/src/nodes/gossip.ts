@@ -1,5 +1,5 @@
 import type { NodeId } from '@dcache/raft';
-import { type GossipMember, memberTags } from 'dcache/simulation';
+import type { GossipMember } from 'dcache/simulation';
 import type { Scheduler } from '../scheduler.js';
 import { addressOf, clusterId, voterLimit, zoneOf } from './cache-node.js';
 import type { Member } from './member.js';
@@ -68,11 +68,11 @@ function describe(
   cluster: string,
 ): GossipMember {
   const tags = new Map([
-    [memberTags.raftId, String(id)],
-    [memberTags.cluster, cluster],
-    [memberTags.rpcAddr, addressOf(id)],
-    [memberTags.voters, String(voterLimit)],
-    [memberTags.zone, zoneOf(id)],
+    ['raft_id', String(id)],
+    ['cluster', cluster],
+    ['rpc_addr', addressOf(id)],
+    ['voters', String(voterLimit)],
+    ['zone', zoneOf(id)],
   ]);
   return { name, address: '10.0.0.1', port: 7946, tags, status, ...versions };
 }

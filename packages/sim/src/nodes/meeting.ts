@@ -1,5 +1,5 @@
 import { silentLogger } from '@dcache/base';
-import { ClusterWatch, datedClusterId, type GossipMember, memberTags } from 'dcache/simulation';
+import { ClusterWatch, datedClusterId, type GossipMember } from 'dcache/simulation';
 import { Violation } from '../violation.js';
 import type { Fleet } from './fleet.js';
 import type { Member } from './member.js';
@@ -52,7 +52,7 @@ function announced({ cluster }: Fleet, id: string): GossipMember[] {
   const leads = (name: string) => (member: Member) => member.name === name && member.node?.group.log.isLeader;
   return cluster.gossip.members().map((one) => {
     const isLeader = [...cluster.members.values()].some(leads(one.name));
-    const tags = new Map([...one.tags, [memberTags.cluster, id], [memberTags.leads, isLeader ? 'yes' : 'no']]);
+    const tags = new Map([...one.tags, ['cluster', id], ['leads', isLeader ? 'yes' : 'no']]);
     return { ...one, name: `${id} ${one.name}`, tags };
   });
 }

@@ -1,0 +1,162 @@
+import type { DiskKind } from '@dcache/backup';
+
+/** `backup/store-access.ts` explains these states. */
+export type StoreAccessState = 'failing' | 'confirming' | 'expired' | 'reachable';
+
+/**
+ * What a node tells the others in its Serf tags. Only this file knows the names and the texts of the tags. Any program
+ * may be in the gossip pool, so a missing or malformed tag gives undefined or false.
+ */
+export interface Announcement {
+  /** `host:port` for clients and other nodes. */
+  readonly rpcAddr: string | undefined;
+  /** Undefined if the member is no dcache node. */
+  readonly raftId: number | undefined;
+  /** The value of `--voters`. */
+  readonly voterLimit: number | undefined;
+  /** The options of the stored settings, in the order of `settingNames`. An option that is not given is empty. */
+  readonly options: readonly string[] | undefined;
+  /** The default memory limit that fits a small host. */
+  readonly defaultMib: number | undefined;
+  /** The data for which a small volume has space. */
+  readonly diskMib: number | undefined;
+  readonly redisPort: number | undefined;
+  readonly redisClusterPort: number | undefined;
+  readonly sentinelPort: number | undefined;
+  /** Only with a backup, on a node whose log outlasts its process. */
+  readonly disk: DiskKind | undefined;
+  /** With `--voter=false`, or after SIGTERM. */
+  readonly declinesVote: boolean;
+  readonly isStandalone: boolean;
+  readonly usesDiscovery: boolean;
+  /** Whether the backup votes for one of two voters. Version 0.7.0 gives no vote to a second member with discovery. */
+  readonly hasWitness: boolean;
+  readonly zone: string | undefined;
+  readonly acceptsPeersOnGossipPort: boolean;
+  readonly cluster: string | undefined;
+  /** This and the next two exist until a node with `--bootstrap-expect` has a cluster: see `bootstrap-vote.ts`. */
+  readonly expect: number | undefined;
+  readonly claim: string | undefined;
+  readonly backs: string | undefined;
+  /** Only in the run in which a node bootstraps: it searches for another cluster, has found none, or has finished. */
+  readonly founder: 'asks' | 'founds' | 'founded' | undefined;
+  readonly storeAccess: StoreAccessState | undefined;
+  /** The Raft ids of members that may be failing over: see `backup/possible-successors.ts`. */
+  readonly missing: readonly number[] | undefined;
+  /** On a remaining member of a cluster whose majority has restarted without its data. */
+  readonly hasLostQuorum: boolean;
+  /** Undefined on a server without a backup. */
+  readonly leads: boolean | undefined;
+  /** During `--stop-wait`. */
+  readonly isStopping: boolean;
+  /** The value of `--max-bytes` on a node with `--apply-max-bytes`. */
+  readonly forcedMaxBytes: number | undefined;
+  /** Whether the node accepts only nodes with a token of the cluster. */
+  readonly requiresProofs: boolean;
+}
+
+type Tags = ReadonlyMap<string, string>;
+
+/** A member of the gossip pool. */
+export interface PoolMember {
+  readonly name: string;
+  readonly status: string;
+  readonly tags: Tags;
+}
+
+interface Codec<Value> {
+  encode(value: NonNullable<Value>): Record<string, string>;
+  decode(tags: Tags): Value;
+}
+
+function tag<Value>(
+  name: string,
+  parse: (text: string) => Value | undefined,
+  format: (value: Value) => string = String,
+): Codec<Value | undefined> {
+  return {
+    encode: (value) => ({ [name]: format(value) }),
+    decode: (tags) => (tags.get(name) ? parse(tags.get(name)!) : undefined),
+  };
+}
+
+const text = (name: string): Codec<string | undefined> => tag(name, (value) => value);
+const number = (name: string): Codec<number | undefined> => tag(name, (value) => (+value >= 0 ? +value : undefined));
+const positiveInteger = (name: string): Codec<number | undefined> =>
+  tag(name, (value) => (Number.isSafeInteger(+value) && +value > 0 ? +value : undefined));
+
+function choice<const Value extends string>(name: string, ...choices: Value[]): Codec<Value | undefined> {
+  return tag(name, (value) => choices.find((one) => one === value));
+}
+
+function flag(name: string, value: string): Codec<boolean> {
+  return { encode: (isSet) => (isSet ? { [name]: value } : {}), decode: (tags) => tags.get(name) === value };
+}
+
+const store = choice('store', 'failing', 'expired', 'reachable');
+
+// These names and texts are the protocol. All tags of a node must fit into 512 bytes.
+const codecs: { readonly [Field in keyof Announcement]: Codec<Announcement[Field]> } = {
+  rpcAddr: text('rpc_addr'),
+  raftId: positiveInteger('raft_id'),
+  voterLimit: positiveInteger('voters'),
+  options: tag<readonly string[]>('options', (value) => value.split(',')),
+  defaultMib: number('default_mib'),
+  diskMib: number('disk_mib'),
+  redisPort: positiveInteger('redis-port'),
+  redisClusterPort: positiveInteger('redis-cluster-port'),
+  sentinelPort: positiveInteger('sentinel-port'),
+  disk: choice('disk', 'directory', 'volume'),
+  declinesVote: flag('vote', 'no'),
+  isStandalone: flag('standalone', 'yes'),
+  usesDiscovery: flag('discovery', 'backup'),
+  hasWitness: flag('witness', 'yes'),
+  zone: text('zone'),
+  acceptsPeersOnGossipPort: flag('peers', 'gossip'),
+  cluster: text('cluster'),
+  expect: positiveInteger('expect'),
+  claim: text('claim'),
+  backs: text('backs'),
+  founder: choice('founder', 'asks', 'founds', 'founded'),
+  // Version 0.6.0 does not know `confirming`, and must refuse requests then. So that state is `expired` with a second tag.
+  storeAccess: {
+    encode: (state) => (state === 'confirming' ? { ...store.encode('expired'), confirms: 'yes' } : store.encode(state)),
+    decode: (tags) => (tags.has('confirms') ? 'confirming' : store.decode(tags)),
+  },
+  missing: tag<readonly number[]>(
+    'missing',
+    (value) => value.split(',').map((id) => Number.parseInt(id, 36) || 0),
+    (ids) => ids.map((id) => id.toString(36)).join(),
+  ),
+  hasLostQuorum: flag('quorum', 'lost'),
+  leads: tag(
+    'leads',
+    (value) => value === 'yes',
+    (leads) => (leads ? 'yes' : 'no'),
+  ),
+  isStopping: flag('stops', 'yes'),
+  forcedMaxBytes: number('max_bytes'),
+  requiresProofs: flag('proof', 'required'),
+};
+const fields = Object.entries(codecs) as [keyof Announcement, Codec<unknown>][];
+
+export function encodeTags(announcement: Partial<Announcement>): Record<string, string> {
+  const tags: Record<string, string> = {};
+  for (const [field, codec] of fields) {
+    const value = announcement[field];
+    if (value !== undefined) Object.assign(tags, codec.encode(value));
+  }
+  return tags;
+}
+
+/** Serf replaces the map of a member when a tag changes. */
+const decoded = new WeakMap<Tags, Announcement>();
+
+export function announcementOf({ tags }: { readonly tags: Tags }): Announcement {
+  const known = decoded.get(tags);
+  if (known) return known;
+  const entries = fields.map(([field, codec]) => [field, codec.decode(tags)]);
+  const announcement: Announcement = Object.fromEntries(entries);
+  decoded.set(tags, announcement);
+  return announcement;
+}
