@@ -55,7 +55,7 @@ export { renderPlayer } from './player-page.js';
 export { type Mutation, mutations } from './raft/mutation.js';
 export { type RunOptions, type RunResult, type RunSummary, simulate } from './raft/run.js';
 export { Recording } from './recording.js';
-export type { NodeVersion } from './scripted/cluster.js';
 export { simulateHolderCrash } from './scripted/holder-crash.js';
 export { simulateLatency } from './scripted/latency.js';
+export type { NodeVersion } from './scripted/released-node.js';
 export { type Check, Violation } from './violation.js';

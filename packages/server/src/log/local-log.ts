@@ -48,7 +48,8 @@ export class LocalLog implements RespDisk {
   readonly #hasSyncs: boolean;
   #cluster: string | undefined;
 
-  private constructor(storage: LogStorage, raftId: number, disk?: DiskStorage, dataDir = '', hasSyncs = false) {
+  /** Without `dataDir`, the node keeps no files beside its log. */
+  constructor(storage: LogStorage, raftId: number, disk?: DiskStorage, dataDir = '', hasSyncs = false) {
     this.#hasSyncs = hasSyncs;
     this.dataDir = dataDir;
     this.storage = storage;

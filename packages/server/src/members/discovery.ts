@@ -1,6 +1,7 @@
 import { formatAddress } from '@dcache/base';
-import type { Seeker, Serf } from '@dcache/serf';
+import type { Seeker } from '@dcache/serf';
 import { announcementOf } from './announcement.js';
+import type { Gossip } from './gossip.js';
 
 /** One live address leads to the whole gossip pool, so a record needs only a few. */
 const maxAddresses = 8;
@@ -13,10 +14,10 @@ const retries = { tryMs: 2_000, firstWaitMs: 250, lastWaitMs: 1_000 };
 export class Discovery {
   /** The latest error of the present search. */
   fault: string | undefined;
-  readonly #serf: Pick<Serf, 'seek' | 'members' | 'localMember'>;
+  readonly #serf: Pick<Gossip, 'seek' | 'members' | 'localMember'>;
   #search: { readonly key: string; readonly seeker: Pick<Seeker, 'stop'> } | undefined;
 
-  constructor(serf: Pick<Serf, 'seek' | 'members' | 'localMember'>) {
+  constructor(serf: Pick<Gossip, 'seek' | 'members' | 'localMember'>) {
     this.#serf = serf;
   }
 

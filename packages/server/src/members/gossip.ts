@@ -1,13 +1,24 @@
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import { type Clock, formatAddress, type Logger } from '@dcache/base';
-import { type ConflictReport, lan, Serf } from '@dcache/serf';
+import { type ConflictReport, lan, type Seeker, type SeekOptions, Serf, type SerfStats } from '@dcache/serf';
 import { peerPreface } from '../peers/handshake.js';
 import type { Security } from '../security/security.js';
 import type { ResolvedOptions } from '../settings/options.js';
 
 /** The first byte of a TLS connection. */
 const tlsByte = 0x16;
+
+/** The part of `Serf` that a node uses. */
+export interface Gossip
+  extends Pick<
+    Serf,
+    'address' | 'localMember' | 'member' | 'members' | 'setTags' | 'start' | 'join' | 'leave' | 'stop'
+  > {
+  seek(addresses: readonly string[], options?: SeekOptions): Pick<Seeker, 'start' | 'stop'>;
+  on(event: `member-${'join' | 'update' | 'leave' | 'failed'}` | 'shutdown', listener: () => void): unknown;
+  stats(): SerfStats | undefined;
+}
 
 export interface GossipContext {
   readonly security: Security;

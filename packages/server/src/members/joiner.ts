@@ -1,5 +1,6 @@
 import { type Address, type Clock, formatAddress, type Logger, settingName } from '@dcache/base';
-import type { Seeker, Serf } from '@dcache/serf';
+import type { Seeker } from '@dcache/serf';
+import type { Gossip } from './gossip.js';
 
 /** Pause before the second attempt, which doubles up to the second value. A founder relies on it (`meetMs`). */
 const firstWaitMs = 500;
@@ -22,7 +23,7 @@ const isSelf = 'this is the address of this node itself';
  * may have founded another cluster, and no other part would notice.
  */
 export class Joiner {
-  readonly #serf: Pick<Serf, 'seek'>;
+  readonly #serf: Pick<Gossip, 'seek'>;
   readonly #addresses: readonly string[];
   readonly #clock: Clock;
   readonly #logger: Logger;
@@ -41,7 +42,7 @@ export class Joiner {
   /** Callbacks that wait for a response. */
   readonly #waiting = new Set<() => void>();
 
-  constructor(serf: Pick<Serf, 'seek'>, addresses: readonly Address[], clock: Clock, logger: Logger) {
+  constructor(serf: Pick<Gossip, 'seek'>, addresses: readonly Address[], clock: Clock, logger: Logger) {
     this.#serf = serf;
     this.#addresses = [...new Set(addresses.map((address) => formatAddress(address.host, address.port)))];
     this.#clock = clock;

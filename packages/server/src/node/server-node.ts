@@ -2,11 +2,10 @@ import type { Socket } from 'node:net';
 import { uptime } from 'node:os';
 import { alignedClock, formatAddress, parseAddress, timeoutScale } from '@dcache/base';
 import type { Availability, RespApi } from '@dcache/redis';
-import { type AgentRpc, listenAddresses, startAgentRpc } from '@dcache/serf';
+import { type AgentRpc, listenAddresses, Serf, startAgentRpc } from '@dcache/serf';
 import { renewedBy } from '@dcache/state';
 import { StoreSharing } from '@dcache/store';
 import { Admin } from '../admin/admin.js';
-import { withRescue, withSavedData } from '../admin/rescue.js';
 import { ApiServer } from '../api/api-server.js';
 import { ApplicationLink } from '../api/application-link.js';
 import type { WaitingClients } from '../api/waiting-clients.js';
@@ -14,7 +13,6 @@ import type { Restart } from '../backup/failover-state.js';
 import type { NodeContext } from '../context/node-context.js';
 import { type ServerContext, throwFatal } from '../context/server-context.js';
 import type { Group } from '../group/group.js';
-import { peersOf } from '../group/peer-links.js';
 import { NodeDiagnostics } from '../lifecycle/diagnostics.js';
 import { Lifecycle } from '../lifecycle/lifecycle.js';
 import { SupersededError } from '../members/seniority.js';
@@ -25,10 +23,12 @@ import type { ResolvedOptions } from '../settings/options.js';
 import { redisPorts } from '../settings/redis-ports.js';
 import { WatchService } from '../watch/watch-service.js';
 import { ClusterNode } from './cluster-node.js';
+import type { Platform } from './platform.js';
 import { takeDown } from './shutdown.js';
 
-/** What a node needs of its `Server`. */
+/** What a node needs of its `Supervisor`. */
 export interface NodeOwner {
+  readonly platform: Platform;
   /** Undefined for the first node of a server. */
   readonly restart: Restart | undefined;
   readonly onRestart: (restart: Restart) => void;
@@ -44,10 +44,12 @@ export class ServerNode {
   readonly member: ClusterNode;
   readonly diagnostics: NodeDiagnostics;
   readonly apiServer: ApiServer;
+  readonly watches: WatchService;
   readonly lifecycle: Lifecycle;
   /** The node was asked to leave, so it leaves the cluster even if its log is on disk. */
   leavesForGood = false;
   readonly #nodeContext: NodeContext;
+  readonly #platform: Platform;
   readonly #readiness: ReadinessReporter;
   readonly #isCaughtUp: () => boolean;
   readonly #onFatal: (error: Error) => void;
@@ -63,7 +65,9 @@ export class ServerNode {
     const { clock: rawClock = alignedClock, onFatal = throwFatal, onLeft = () => {}, application } = context;
     this.#nodeContext = nodeContext;
     this.#onFatal = onFatal;
-    const { settings, guard, clock, logger, metrics, security } = nodeContext;
+    const { platform } = owner;
+    this.#platform = platform;
+    const { settings, clock, logger, metrics, security } = nodeContext;
     const sharing = new StoreSharing();
     const hasThreads = settings.ioThreads > 0;
     let respApi: RespApi | undefined;
@@ -83,7 +87,8 @@ export class ServerNode {
       // Raft handles its exceptions itself, and stops the node.
       raft: { clock: rawClock, electionTicks: 10 * timeoutScale },
       uptimeMs: context.clock ? undefined : () => 1_000 * uptime(),
-      connect: (to, from) => peersOf(to, from, security, { guard, clock, logger }),
+      connect: (to, from) => platform.connect(to, from, nodeContext),
+      platform,
       observeRead: (isHit) => metrics.observeRead(isHit),
       hooks: {
         ...context.backup,
@@ -138,6 +143,7 @@ export class ServerNode {
       hasLeader: canServe,
       onCutOff: group.changes.interrupt,
     });
+    this.watches = watches;
     const { links, requests, relay, near, time } = group;
     this.apiServer = new ApiServer({
       ...nodeContext,
@@ -167,6 +173,7 @@ export class ServerNode {
         if (application) new ApplicationLink({ ...nodeContext, port: application, sharing, group, resp });
         if (backup) onAvailability(backup.availability);
       },
+      ...(platform.makePort && { makePort: platform.makePort }),
       ...(hasThreads && {
         makePort: async (port, apis) => {
           const { IoThreads } = await import('../io/io-threads.js');
@@ -249,7 +256,8 @@ export class ServerNode {
   #fail(error: Error): void {
     const { inMemory, dataDir } = this.#nodeContext.settings;
     if (error instanceof SupersededError) void this.#yield(error);
-    else this.#onFatal(inMemory ? withRescue(error, this.member.group.stateMachine.store, dataDir) : error);
+    else
+      this.#onFatal(inMemory ? this.#platform.withRescue(error, this.member.group.stateMachine.store, dataDir) : error);
   }
 
   /** Takes no more requests, and saves the result of the earlier ones. */
@@ -261,7 +269,7 @@ export class ServerNode {
     this.#sharingMembers = this.member.localNode.shareMembers();
     await requests.drain(clock);
     const hasData = settings.inMemory && stateMachine.keyCount > 0;
-    this.#onFatal(hasData ? withSavedData(error, stateMachine.store, settings.dataDir) : error);
+    this.#onFatal(hasData ? this.#platform.withSavedData(error, stateMachine.store, settings.dataDir) : error);
   }
 
   /** Binds both ports. Returns the address at which other nodes reach the RPC port. */
@@ -273,7 +281,7 @@ export class ServerNode {
     this.lifecycle.checkStarting();
     await serf.start();
     this.#nodeContext.security.start();
-    if (serfRpc) {
+    if (serfRpc && serf instanceof Serf) {
       const bind = formatAddress(serfRpc.host, serfRpc.port);
       this.#serfRpc = await startAgentRpc(serf, { bind, ...(authKey === undefined ? {} : { authKey }) });
     }

@@ -3,9 +3,9 @@ import { type Command, CommandType, encodeLogEntry, type Reply, type SetCommand 
 import { DiskStorage, type NodeId, RaftNode, SimulatedDisk, type StateMachine } from '@dcache/raft';
 import type { StoreOptions } from '@dcache/store';
 import { CacheStateMachine } from 'dcache';
-import type { Connections } from '../nodes/connections.js';
-import { VirtualProcess } from '../nodes/process.js';
-import { slowFileSystem } from '../nodes/slow-disk.js';
+import type { Connections } from '../platform/connections.js';
+import { VirtualProcess } from '../platform/process.js';
+import { slowFileSystem } from '../platform/slow-disk.js';
 import type { Scheduler } from '../scheduler.js';
 import { Violation } from '../violation.js';
 

@@ -8,7 +8,7 @@ import { SeededRandom } from '@dcache/base';
 import { type Command, CommandType, type TransactionWrite, UpdateType } from '@dcache/protocol';
 import type { NodeId } from '@dcache/raft';
 import type { EvictionPolicy } from '@dcache/store';
-import { Connections } from '../nodes/connections.js';
+import { Connections } from '../platform/connections.js';
 import { Scheduler } from '../scheduler.js';
 import { TraceLog } from '../trace.js';
 import { Violation } from '../violation.js';

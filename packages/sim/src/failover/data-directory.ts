@@ -1,6 +1,7 @@
-import { type Clock, SeededRandom } from '@dcache/base';
+import { SeededRandom } from '@dcache/base';
 import { DiskStorage, MemoryStorage, SimulatedDisk } from '@dcache/raft';
-import { type LocalLog, Volume } from 'dcache/simulation';
+import { LocalLog, Volume } from 'dcache/simulation';
+import type { VirtualProcess } from '../platform/process.js';
 
 const directory = '/data';
 
@@ -25,34 +26,17 @@ export class DataDirectory {
     return copy;
   }
 
-  /** `onCluster` is called when the log has stored the id of its cluster. */
-  async open(clock: Clock, fsync: 'always' | 'everysec', onCluster: () => void): Promise<LocalLog> {
+  async open({ clock }: VirtualProcess, fsync: 'always' | 'everysec'): Promise<LocalLog> {
     const { raftId } = this;
     const options = { directory, nodeId: raftId, segmentBytes: 65_536, clock, fsync, random: new SeededRandom(raftId) };
     const disk = this.disk && (await DiskStorage.open({ ...options, fileSystem: this.disk.mount() }));
-    const storage = disk ?? new MemoryStorage();
+    const log = new LocalLog(disk ?? new MemoryStorage(), raftId, disk, '', disk !== undefined);
     const device = this.disk;
-    const isSmall = disk && device && Number.isFinite(device.capacityBytes);
-    const volume = isSmall
-      ? new Volume(disk, options.segmentBytes, async () => Math.max(0, device.capacityBytes - device.usedBytes))
-      : undefined;
-    if (volume) await volume.measure();
-    const log = {
-      volume,
-      storage,
-      raftId,
-      dataDir: '',
-      isDurable: disk !== undefined,
-      cluster: disk?.clusterId,
-      get hasHistory() {
-        return storage.lastIndex() > 0;
-      },
-      adopt: async (cluster: string) => {
-        await disk?.adoptCluster(cluster);
-        log.cluster = cluster;
-        onCluster();
-      },
-    };
-    return log as unknown as LocalLog;
+    if (disk && device && Number.isFinite(device.capacityBytes))
+      log.volume = new Volume(disk, options.segmentBytes, async () =>
+        Math.max(0, device.capacityBytes - device.usedBytes),
+      );
+    await log.volume?.measure();
+    return log;
   }
 }

@@ -1,6 +1,6 @@
 import { SeededRandom } from '@dcache/base';
 import type { DeploymentResult } from '../nodes/deployment.js';
-import { settle } from '../nodes/turn.js';
+import { settle } from '../platform/turn.js';
 import { Scheduler } from '../scheduler.js';
 import { TraceLog } from '../trace.js';
 import { Violation } from '../violation.js';

@@ -1,22 +1,25 @@
 import { utf8 } from '@dcache/base';
 import { CommandType } from '@dcache/protocol';
 import { BackupError } from 'dcache/simulation';
-import { Connections } from '../nodes/connections.js';
+import { Bucket } from '../platform/bucket.js';
+import { Connections } from '../platform/connections.js';
+import type { PoolAgent } from '../platform/pool.js';
+import { Pool } from '../platform/pool.js';
 import type { Scheduler } from '../scheduler.js';
 import type { TraceLog } from '../trace.js';
 import { type Check, Violation } from '../violation.js';
-import { Bucket } from './bucket.js';
 import { DataDirectory } from './data-directory.js';
 import { Instance, type InstanceOptions, type World } from './instance.js';
 import { Ledger } from './ledger.js';
 
-/** Interval of gossip and of the writes to each instance, in milliseconds. */
+/** Interval of the writes to each instance, in milliseconds. */
 const roundMs = 250;
 
 /** The instances of one application, their network, their backup and their clients. */
 export class Site implements World {
   readonly scheduler: Scheduler;
   readonly bucket: Bucket;
+  readonly pool: Pool;
   readonly ledger: Ledger;
   readonly isDurable: boolean;
   /** Whether the instances have `listen` and `peers`. */
@@ -29,7 +32,6 @@ export class Site implements World {
   violation: Violation | undefined;
   /** No client writes. */
   isIdle = false;
-  hasUdp = true;
   readonly #trace: TraceLog;
   readonly #connections = new Map<string, Connections>();
   readonly #aliases = new Map<string, string>();
@@ -40,6 +42,7 @@ export class Site implements World {
     this.scheduler = scheduler;
     this.#trace = trace;
     this.bucket = new Bucket(scheduler);
+    this.pool = new Pool(scheduler, { detectionMs: 3_000, reaches: (from, to) => this.#gossips(from, to) });
     this.isDurable = scheduler.chance(0.4);
     this.hasPeers = scheduler.chance(0.65);
     this.usesDiscovery = this.hasPeers && scheduler.chance(0.55);
@@ -89,7 +92,7 @@ export class Site implements World {
     return ++this.#lastId;
   }
 
-  /** The ids of clusters and snapshots are random, and decide nothing with a backup. The trace numbers them, so that it repeats. */
+  /** The ids of snapshots are random, and decide nothing. The trace numbers them, so that it repeats. */
   note(text: string): void {
     const alias = (id: string): string => {
       if (!this.#aliases.has(id)) this.#aliases.set(id, `#${this.#aliases.size + 1}`);
@@ -152,22 +155,17 @@ export class Site implements World {
   #round(): void {
     const { scheduler } = this;
     scheduler.after(roundMs, () => this.#round());
-    const awake = this.instances.filter(({ process }) => process && !process.isPaused);
     for (const one of this.instances) {
       if (!one.process || one.reach !== 'good' || one.recordMs > 0) one.troubledMs = scheduler.nowMs;
       if (one.node && !this.isIdle) scheduler.after(scheduler.between(0, roundMs), () => void this.write(one));
-      if (!awake.includes(one) || !one.agent) continue;
-      const heard = awake.filter((other) => other !== one && this.#gossips(one, other) && scheduler.chance(0.8));
-      const agents = heard.flatMap(({ agent }) => agent ?? []);
-      one.agent.hear(agents, scheduler.nowMs, this.hasUdp);
+      one.poll();
     }
   }
 
-  /** With `peers`, all addresses are known. With discovery, one of the two must have learned the other's. */
-  #gossips(one: Instance, other: Instance): boolean {
-    if (!one.agent || !other.agent) return false;
-    if (one.side !== other.side && !one.gossipsAcross && !other.gossipsAcross) return false;
-    return !this.usesDiscovery || one.agent.contacts(other.agent) || other.agent.contacts(one.agent);
+  #gossips(from: PoolAgent, to: PoolAgent): boolean {
+    const [one, other] = [from, to].map((agent) => this.instances.find(({ process }) => process === agent.process));
+    if (!one || !other || one.isAlone || from.process.isPaused) return false;
+    return one.side === other.side || one.gossipsAcross || other.gossipsAcross;
   }
 
   /** Writes a new key. Never rejects. */

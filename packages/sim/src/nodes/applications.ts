@@ -1,10 +1,11 @@
 import { ReadLevel } from '@dcache/protocol';
+import { ask } from '../platform/ask.js';
+import { VirtualProcess } from '../platform/process.js';
+import type { SimulatedNode } from '../platform/simulated-node.js';
 import type { Scheduler } from '../scheduler.js';
-import { ask, type CacheNode } from './cache-node.js';
 import { type CallWorld, ClientCalls } from './calls.js';
 import type { ChangeLog } from './change-log.js';
 import { NearClient, type NearWorld, seldomKeys } from './near-client.js';
-import { VirtualProcess } from './process.js';
 import { newAccounts } from './requests.js';
 import { Watcher } from './watcher.js';
 
@@ -85,7 +86,7 @@ export class Applications {
   }
 
   /** Whether all copies were compared with a node at the same position. Throws a `Violation` if one differs. */
-  isLevel(nodes: readonly CacheNode[]): boolean {
+  isLevel(nodes: readonly SimulatedNode[]): boolean {
     for (const watcher of this.#watchers) {
       const node = nodes.find(({ group }) => group.stateMachine.appliedIndex === watcher.position?.index);
       if (node === undefined) continue;

@@ -1,8 +1,9 @@
 import { AttemptError, type ServerLink, type Servers, stopped, toFailure } from '@dcache/client/simulation';
 import type { GrpcMethod } from '@dcache/protocol';
-import { addressOf, type CacheNode, type NodeCalls } from './cache-node.js';
+import type { VirtualProcess } from '../platform/process.js';
+import type { NodeCalls, SimulatedNode } from '../platform/simulated-node.js';
+import { addressOf } from './layout.js';
 import type { Member } from './member.js';
-import type { VirtualProcess } from './process.js';
 import { delayMs, type ServiceError, Streams, type StreamWorld } from './streams.js';
 
 export interface CallWorld extends StreamWorld {
@@ -71,7 +72,7 @@ export class ClientCalls implements Servers {
   }
 
   /** Calls `run` with one node after the other until it succeeds. Only for operations that can be repeated. */
-  async ask<Result>(pick: () => Member, run: (node: CacheNode) => Promise<Result>): Promise<Result> {
+  async ask<Result>(pick: () => Member, run: (node: SimulatedNode) => Promise<Result>): Promise<Result> {
     for (let attempt = 1; ; attempt++) {
       try {
         return await this.#attempt(pick(), run);
@@ -102,7 +103,7 @@ export class ClientCalls implements Servers {
     return this.#world.scheduler.nowMs < this.#offlineUntilMs;
   }
 
-  #attempt<Result>(member: Member, run: (node: CacheNode) => Promise<Result>): Promise<Result> {
+  #attempt<Result>(member: Member, run: (node: SimulatedNode) => Promise<Result>): Promise<Result> {
     const { process, node } = member;
     return new Promise((resolve, reject) => {
       const lost = (): void => this.#after(() => reject(new Error('the connection was lost')));

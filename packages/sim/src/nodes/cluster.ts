@@ -1,13 +1,16 @@
 import type { NodeId, RaftErrorCode, RaftStatus } from '@dcache/raft';
 import type { Change } from 'dcache/simulation';
+import { Connections } from '../platform/connections.js';
+import { Pool } from '../platform/pool.js';
+import { VirtualProcess } from '../platform/process.js';
+import type { SimulatedNode } from '../platform/simulated-node.js';
 import type { NodeView } from '../recording.js';
 import type { Scheduler } from '../scheduler.js';
 import type { TraceLog } from '../trace.js';
 import { Violation } from '../violation.js';
-import { type CacheNode, voterLimit, zoneOf } from './cache-node.js';
+import { startBareAgent } from './bare-agent.js';
 import { ChangeLog } from './change-log.js';
-import { Connections } from './connections.js';
-import { Gossip } from './gossip.js';
+import { voterLimit, zoneOf } from './layout.js';
 import type { LeaseReaders } from './lease-readers.js';
 import { Member } from './member.js';
 import { MembersCheck } from './members-check.js';
@@ -31,8 +34,11 @@ export interface DriverSettings {
   readonly maxPending?: number;
   /** Whether transfers between accounts are Lua scripts. */
   readonly usesScripts?: boolean;
-  /** As in `CacheNodeOptions`, like the next field. */
+  /** Whether the nodes stop when they meet an older cluster. */
+  readonly isEmbedded?: boolean;
+  /** Whether keyspace notifications are on. */
   readonly notifies?: boolean;
+  /** Whether reads without a level, such as those of Redis commands, have the level `lease`. */
   readonly readsAtLease?: boolean;
   /** Whether a node in memory that has ended is started again under its name. */
   readonly reusesNames?: boolean;
@@ -48,7 +54,7 @@ export class DriverCluster {
   readonly settings: DriverSettings;
   readonly connections: Connections;
   readonly members: Map<NodeId, Member> = new Map();
-  readonly gossip: Gossip;
+  readonly gossip: Pool;
   /** Nodes that cannot return: stopped nodes without a disk, and those with a damaged log. */
   readonly dead: Set<NodeId> = new Set();
   readonly log: ChangeLog;
@@ -61,9 +67,11 @@ export class DriverCluster {
   maxSyncMs = 1;
   /** Clients do not write before this time. */
   quietUntilMs = 0;
+  /** Whether this cluster is about to meet an older one. */
+  mayBeSuperseded = false;
   readonly #membersCheck: MembersCheck;
   /** Called when a node starts to serve clients. */
-  onStarted: (node: CacheNode) => void = () => {};
+  onStarted: (node: SimulatedNode) => void = () => {};
   /** Called when a node becomes leader. */
   onElected: () => void = () => {};
   /** Called when the first node has removed all entries, because the cluster begins again. */
@@ -76,16 +84,20 @@ export class DriverCluster {
   /** Hash of the state at each index. */
   readonly #states = new Map<number, string>();
   #violation: Violation | undefined;
-  #lastId = 0;
+  readonly #service: string;
+  #lastId: number;
   #lastTerm = 0;
 
-  constructor(scheduler: Scheduler, settings: DriverSettings, trace: TraceLog) {
+  /** With `neighbour`, it is a second cluster in the same network. */
+  constructor(scheduler: Scheduler, settings: DriverSettings, trace: TraceLog, neighbour?: DriverCluster) {
     this.scheduler = scheduler;
     this.settings = settings;
     this.#trace = trace;
     this.log = new ChangeLog(() => scheduler.nowMs);
     this.connections = new Connections(scheduler, (text) => this.note(text));
-    this.gossip = new Gossip(scheduler, this.members);
+    this.gossip = neighbour?.gossip ?? new Pool(scheduler, { detectionMs: 1_500 });
+    this.#service = neighbour ? 'second' : 'first';
+    this.#lastId = neighbour ? 500 : 0;
     this.#membersCheck = new MembersCheck(this.members, this.connections);
     const hasStopped = ({ id, node }: Member): boolean => node?.group.leaveNotices.known.has(id) ?? true;
     this.renewals = new Renewals(this.members, hasStopped);
@@ -150,8 +162,11 @@ export class DriverCluster {
           : { maxPendingProposals: settings.maxPending, maxPendingReads: settings.maxPending },
       watchBytes: settings.watchBytes,
       cacheChanged: (id, change) => this.#check(() => this.#changed(id, change)),
-      gossip: () => this.gossip.members(),
-      clocksOf: (id) => this.members.get(id)?.node?.clocks(),
+      pool: this.gossip,
+      service: this.#service,
+      isEmbedded: settings.isEmbedded ?? false,
+      superseded: (younger) => this.watch(this.#superseded(younger)),
+      clocksOf: (id) => this.members.get(id)?.node?.group.identity().time,
       note: (text) => this.note(text),
       started: (node) => this.onStarted(node),
       counted: (what) => this.count(what),
@@ -201,6 +216,20 @@ export class DriverCluster {
     this.note(`node ${id} begins again, empty`);
     this.log.renewed(change.revision);
     this.onRenewed();
+  }
+
+  /** Adds a node of another cluster to the gossip pool, for this time. */
+  admitStranger(durationMs: number): void {
+    const process = new VirtualProcess(this.scheduler, 1, 0);
+    startBareAgent({ pool: this.gossip, process, name: 'stranger', service: this.#service }, 1_000, 'another');
+    this.scheduler.after(durationMs, () => process.end());
+  }
+
+  async #superseded(member: Member): Promise<void> {
+    if (!this.mayBeSuperseded) throw new Violation('two-clusters', `node ${member.id} of the older cluster stops`);
+    member.isLeaving = true;
+    await member.node?.supervisor.stop();
+    this.#giveUp(member);
   }
 
   /** Marks a node that cannot return. */

@@ -1,13 +1,13 @@
 import { SeededRandom } from '@dcache/base';
+import { settle } from '../platform/turn.js';
 import type { RunResult } from '../raft/run.js';
 import { Scheduler } from '../scheduler.js';
 import { TraceLog } from '../trace.js';
 import { Violation } from '../violation.js';
-import { voterLimit } from './cache-node.js';
 import { Fleet } from './fleet.js';
+import { voterLimit } from './layout.js';
 import { meet } from './meeting.js';
 import type { Member } from './member.js';
-import { settle } from './turn.js';
 
 /*
  * Generates the life of an application with an embedded cluster, and checks what docs/embedded.md promises: no acknowledged write is
@@ -189,7 +189,9 @@ class Deployment {
 
   /** New instances bootstrap a cluster behind a partition, which heals. */
   async #split(): Promise<boolean> {
-    const younger = new Fleet(this.#scheduler, this.#isDurable, this.#trace);
+    // The clocks of the instances differ, and must agree on which cluster is older.
+    await this.fleet.sleep(3_000);
+    const younger = new Fleet(this.#scheduler, this.#isDurable, this.#trace, this.fleet);
     this.fleets.push(younger);
     const started = Array.from({ length: 1 + this.#scheduler.below(4) }, () => younger.start());
     younger.write();

@@ -1,6 +1,6 @@
+import { ask } from '../platform/ask.js';
 import type { Scheduler } from '../scheduler.js';
 import { Violation } from '../violation.js';
-import { ask } from './cache-node.js';
 import type { Member } from './member.js';
 
 /** Minimum and maximum time to live. Some values live long enough to outlast a time without running nodes. */

@@ -1,8 +1,8 @@
 import type { NodeId } from '@dcache/raft';
 import { goodNetwork } from '../network.js';
+import { goodVotes } from '../platform/connections.js';
 import type { Scheduler } from '../scheduler.js';
 import type { DriverCluster } from './cluster.js';
-import { goodVotes } from './connections.js';
 import { Losses, type LossFault } from './losses.js';
 import type { Member } from './member.js';
 import type { DriverOperator } from './operator.js';
@@ -244,10 +244,10 @@ export class DriverFaults {
         );
         return true;
       case 'slander':
-        this.#cluster.gossip.slander(member.id, scheduler.between(500, 10_000));
+        this.#cluster.gossip.slander(member.name, scheduler.between(500, 10_000));
         return true;
       case 'stranger':
-        this.#cluster.gossip.admitStranger(scheduler.between(500, 10_000));
+        this.#cluster.admitStranger(scheduler.between(500, 10_000));
         return true;
       case 'blackout':
         return this.#blackOut();

@@ -1,8 +1,7 @@
-import { readinessOf } from 'dcache/simulation';
+import { ask } from '../platform/ask.js';
 import type { Scheduler } from '../scheduler.js';
 import type { TraceLog } from '../trace.js';
 import { Violation } from '../violation.js';
-import { ask, type CacheNode } from './cache-node.js';
 import { DriverCluster } from './cluster.js';
 import type { Member } from './member.js';
 
@@ -16,15 +15,19 @@ export class Fleet {
   readonly acknowledged: string[] = [];
   lastWriteMs = 0;
   readonly #scheduler: Scheduler;
-  readonly #readiness = new WeakMap<CacheNode, () => boolean>();
   #writes = 0;
 
-  constructor(scheduler: Scheduler, isDurable: boolean, trace: TraceLog) {
+  constructor(scheduler: Scheduler, isDurable: boolean, trace: TraceLog, neighbour?: Fleet) {
     this.#scheduler = scheduler;
     // The defaults of the server, so that no step of a deployment can wait for the removal of a dead member.
     const removeFailedAfterMs = isDurable ? 600_000 : 30_000;
     const settings = { size: 0, usesLease: true, wrongClock: 0, watchBytes: 1_024, mutation: undefined };
-    this.cluster = new DriverCluster(scheduler, { ...settings, isDurable, removeFailedAfterMs }, trace);
+    this.cluster = new DriverCluster(
+      scheduler,
+      { ...settings, isDurable, isEmbedded: true, removeFailedAfterMs },
+      trace,
+      neighbour?.cluster,
+    );
   }
 
   /** The instances that run and were not told to stop. */
@@ -35,16 +38,13 @@ export class Fleet {
   /** Starts an instance with a new name and address. The first one bootstraps the cluster. */
   start(): Member {
     const member = this.cluster.add();
-    member.start(member.id === 1);
+    member.start(this.cluster.members.size === 1);
     return member;
   }
 
   /** Whether `embedRedis` would resolve. */
   isReady({ node, isLeaving }: Member): boolean {
-    if (node === undefined || isLeaving) return false;
-    const isReady = this.#readiness.get(node) ?? readinessOf(node.group, () => true, node.clock);
-    this.#readiness.set(node, isReady);
-    return isReady();
+    return !isLeaving && node?.isReady === true;
   }
 
   /** An instance with a disk can be started again with `restart`. */
@@ -60,20 +60,14 @@ export class Fleet {
 
   /** Ends an instance as `Server.leave` does, after its clients have had `drainMs`. Resolves with whether it is still a member. */
   async stop(member: Member, drainMs: number): Promise<boolean> {
-    const { group } = member.node!;
     const { isDurable } = this.cluster.settings;
     member.isLeaving = true;
     this.cluster.note(`node ${member.id} is told to stop`);
     await this.sleep(drainMs);
-    await group.departure.transferLeadership();
-    const result = await group.leave();
-    this.cluster.note(`node ${member.id} has left: ${result}`);
+    const result = await member.stop();
     this.cluster.count(`departure ${result}`);
-    // Gossip takes half a second to leave.
-    await Promise.all([this.sleep(500), result === 'unheard' && !isDurable && group.leaveNotices.deliver()]);
     const stays = isDurable && result !== 'left';
-    if (stays) member.kill();
-    else member.leave();
+    if (!stays) member.leave();
     return stays;
   }
 

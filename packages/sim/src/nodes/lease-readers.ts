@@ -1,7 +1,7 @@
 import { type Change, LeaseView } from 'dcache/simulation';
+import type { SimulatedNode } from '../platform/simulated-node.js';
 import type { Scheduler } from '../scheduler.js';
 import { Violation } from '../violation.js';
-import type { CacheNode } from './cache-node.js';
 import type { Member } from './member.js';
 
 export interface LeaseWorld {
@@ -24,7 +24,7 @@ export class LeaseReaders {
   readonly #world: LeaseWorld;
   /** The index of the last write of each key, on any node. The most recent key is last. */
   readonly #written = new Map<string, number>();
-  readonly #views = new WeakMap<CacheNode, LeaseView>();
+  readonly #views = new WeakMap<SimulatedNode, LeaseView>();
 
   constructor(world: LeaseWorld) {
     this.#world = world;

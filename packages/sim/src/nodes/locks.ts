@@ -1,6 +1,6 @@
 import type { Change } from 'dcache/simulation';
+import { ask } from '../platform/ask.js';
 import { Violation } from '../violation.js';
-import { ask } from './cache-node.js';
 import type { ExpiryWorld } from './expiry.js';
 import type { Member } from './member.js';
 

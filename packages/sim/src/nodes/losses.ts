@@ -63,9 +63,9 @@ export class Losses {
     const { scheduler, gossip } = this.#cluster;
     const victims = this.#majority();
     const durationMs = scheduler.between(2_000, 8_000);
-    for (const { id, process } of victims) {
+    for (const { name, process } of victims) {
       process?.pause(durationMs);
-      gossip.slander(id, durationMs);
+      gossip.slander(name, durationMs);
     }
     return victims.length > 0;
   }

@@ -1,50 +1,48 @@
 import { type Command, decodeLogEntry, encodeLogEntry, type Reply } from '@dcache/protocol';
 import type { SnapshotMetadata } from '@dcache/raft';
-import { CacheStateMachine, type StampListener } from 'dcache/simulation';
+import type { CacheStateMachine } from 'dcache/simulation';
 import { Violation } from '../violation.js';
 import type { DriverMutation } from './mutation.js';
 
-const maxBytes = 16 * 1_048_576;
 /** Different states remain different, so only some of them are compared. */
 const comparedEvery = 32;
 
 export interface ObservedMachineOptions {
-  readonly seed: number;
   readonly mutation: DriverMutation | undefined;
-  readonly onStamp: StampListener;
   /** Called with the state after an entry or a snapshot. */
   readonly applied: (index: number, stateHash: string) => void;
   readonly fail: (violation: Violation) => void;
 }
 
-/** The server's state machine, which reports its state after each entry. Can have a known bug. */
-export class ObservedMachine extends CacheStateMachine {
-  readonly #parts: ObservedMachineOptions;
+/** Extends the server's state machine, so that it reports its state. It can have a known bug. */
+export function observedMachine(
+  Machine: typeof CacheStateMachine,
+  { mutation, applied, fail }: ObservedMachineOptions,
+): typeof CacheStateMachine {
+  return class extends Machine {
+    constructor(...[options, ...listeners]: ConstructorParameters<typeof CacheStateMachine>) {
+      super({ ...options, segmentBytes: 65_536 }, ...listeners);
+    }
 
-  constructor(parts: ObservedMachineOptions) {
-    super({ maxBytes, seed: parts.seed, segmentBytes: 65_536 }, parts.onStamp);
-    this.#parts = parts;
-  }
+    override apply(entry: {
+      readonly data: Uint8Array;
+      readonly index: number;
+      readonly term: number;
+    }): readonly Reply[] {
+      const { stampMs } = decodeLogEntry(entry.data);
+      if (stampMs < this.stampMs)
+        fail(new Violation('log-time', `entry ${entry.index} is of ${stampMs}, and one before it of ${this.stampMs}`));
+      const data = mutation === undefined ? entry.data : mutated(entry.data, mutation);
+      const replies = super.apply({ ...entry, data });
+      if (entry.index % comparedEvery === 0) applied(entry.index, this.stateHash());
+      return replies;
+    }
 
-  override apply(entry: {
-    readonly data: Uint8Array;
-    readonly index: number;
-    readonly term: number;
-  }): readonly Reply[] {
-    const { mutation, applied, fail } = this.#parts;
-    const { stampMs } = decodeLogEntry(entry.data);
-    if (stampMs < this.stampMs)
-      fail(new Violation('log-time', `entry ${entry.index} is of ${stampMs}, and one before it of ${this.stampMs}`));
-    const data = mutation === undefined ? entry.data : mutated(entry.data, mutation);
-    const replies = super.apply({ ...entry, data });
-    if (entry.index % comparedEvery === 0) applied(entry.index, this.stateHash());
-    return replies;
-  }
-
-  override async restore(chunks: AsyncIterable<Uint8Array>, metadata?: SnapshotMetadata): Promise<void> {
-    await super.restore(chunks, metadata);
-    if (metadata !== undefined) this.#parts.applied(metadata.index, this.stateHash());
-  }
+    override async restore(chunks: AsyncIterable<Uint8Array>, metadata?: SnapshotMetadata): Promise<void> {
+      await super.restore(chunks, metadata);
+      if (metadata !== undefined) applied(metadata.index, this.stateHash());
+    }
+  };
 }
 
 /** Changes the entry as a state machine with the bug would see it. */

@@ -1,4 +1,5 @@
 import { type Clock, SeededRandom } from '@dcache/base';
+import { ReadLevel } from '@dcache/protocol';
 import {
   type ConfState,
   DiskStorage,
@@ -14,16 +15,18 @@ import {
   SimulatedDisk,
   type Transport,
 } from '@dcache/raft';
-import type { Change, GossipMember, PeerTime } from 'dcache/simulation';
+import { type Change, LocalLog, type PeerTime, SupersededError } from 'dcache/simulation';
+import type { Connections } from '../platform/connections.js';
+import type { Pool } from '../platform/pool.js';
+import { VirtualProcess } from '../platform/process.js';
+import { SimulatedNode } from '../platform/simulated-node.js';
+import { slowFileSystem } from '../platform/slow-disk.js';
 import type { Scheduler } from '../scheduler.js';
 import { Violation } from '../violation.js';
-import { CacheNode } from './cache-node.js';
-import type { Connections } from './connections.js';
-import { ObservedMachine } from './machine.js';
-import type { DriverMutation } from './mutation.js';
-import { VirtualProcess } from './process.js';
+import { clusterId, hostOf, voterLimit, zoneOf } from './layout.js';
+import { observedMachine } from './machine.js';
+import { type DriverMutation, publishAgain } from './mutation.js';
 import { Promises } from './promises.js';
-import { slowFileSystem } from './slow-disk.js';
 
 const tickMs = 50;
 const electionTicks = 10;
@@ -46,11 +49,16 @@ export interface MemberWorld {
   readonly watchBytes: number;
   /** Called for each applied change of the cache. */
   cacheChanged(id: NodeId, change: Change): void;
-  gossip(): readonly GossipMember[];
+  readonly pool: Pool;
+  /** As in `AgentOptions`. */
+  readonly service: string;
+  readonly isEmbedded: boolean;
+  /** Called when a node has met an older cluster. */
+  superseded(member: Member): void;
   clocksOf(id: NodeId): PeerTime | undefined;
   note(text: string): void;
   /** Called when a node starts to serve clients. */
-  started(node: CacheNode): void;
+  started(node: SimulatedNode): void;
   /** Called for each event that is counted. */
   counted(what: string): void;
   /** Called when Raft has refused a proposal with this code. */
@@ -87,14 +95,13 @@ export class Member {
   readonly #disk: SimulatedDisk;
   readonly #promises: Promises;
   #process: VirtualProcess | undefined;
-  #node: CacheNode | undefined;
+  #node: SimulatedNode | undefined;
   /** Number of syncs that will fail. */
   #failures = 0;
   /** No sync completes before this time. */
   #hangsUntilMs = 0;
   /** The log file with a flipped bit. */
   #damagedFile: string | undefined;
-  #downSinceMs = 0;
   #hasLeft = false;
   #receive: (from: NodeId, messages: readonly Message[]) => void = () => {};
   /** The last part of its lease that it has lent to near caches. */
@@ -114,7 +121,7 @@ export class Member {
   }
 
   /** Undefined while no process runs or it is still starting. */
-  get node(): CacheNode | undefined {
+  get node(): SimulatedNode | undefined {
     return this.#node;
   }
 
@@ -124,11 +131,6 @@ export class Member {
 
   get isUp(): boolean {
     return this.#process !== undefined;
-  }
-
-  /** The time at which its last process ended. */
-  get downSinceMs(): number {
-    return this.#downSinceMs;
   }
 
   /** Whether it was asked to leave. It cannot return then. */
@@ -142,13 +144,13 @@ export class Member {
     return lent !== undefined && lent.term < term && lent.process.uptimeMs() < lent.untilMs;
   }
 
-  /** Starts a process with the data on the disk. */
-  start(isFounder: boolean): void {
+  /** Starts a process with the data on the disk. By default, it finds all nodes of its service. */
+  start(isFounder: boolean, join: readonly string[] | undefined = isFounder ? [] : undefined): void {
     const { scheduler, clockRate, note, fail } = this.#world;
     const process = new VirtualProcess(scheduler, clockRate(), this.#wallAheadMs + this.#world.wallErrorMs());
     this.#process = process;
     note(`start ${this.id}`);
-    this.#open(process, isFounder).catch((error: unknown) => {
+    this.#open(process, isFounder, join).catch((error: unknown) => {
       if (error instanceof Violation) fail(error);
       else if (!process.isEnded && !this.#mayEnd(error as Error))
         fail(new Violation('exception', `node ${this.id} does not start: ${(error as Error).stack}`));
@@ -225,6 +227,23 @@ export class Member {
     this.#end();
   }
 
+  /** Calls `Server.leave`, and ends the process. Returns how the departure has ended. */
+  async stop(): Promise<string> {
+    const process = this.#process!;
+    const { group, supervisor } = this.#node!;
+    const leave = group.leave.bind(group);
+    let how = 'ended';
+    group.leave = async () => (how = await leave());
+    this.isLeaving = true;
+    await new Promise<void>((resolve, reject) => {
+      process.onEnd(resolve);
+      process.post(() => void supervisor.leave().then(resolve, reject));
+    });
+    this.#world.note(`node ${this.id} has left: ${how}`);
+    if (!process.isEnded) this.kill();
+    return how;
+  }
+
   /** Ends its process permanently. */
   leave(): void {
     this.#hasLeft = true;
@@ -236,17 +255,16 @@ export class Member {
     const process = this.#process;
     this.#process = undefined;
     this.#node = undefined;
-    this.#downSinceMs = this.#world.scheduler.nowMs;
     process.end();
   }
 
-  async #open(process: VirtualProcess, isFounder: boolean): Promise<void> {
+  async #open(process: VirtualProcess, isFounder: boolean, join: readonly string[] | undefined): Promise<void> {
     const { scheduler, isDurable, mutation, connections, syncMs, note, fail } = this.#world;
     const random = new SeededRandom(scheduler.below(2 ** 31));
     const { clock } = process;
     const isLying = mutation === 'sync-does-nothing';
     const takesMs = (): number => Math.max(syncMs(), this.#hangsUntilMs - scheduler.nowMs);
-    const storage = isDurable
+    const disk = isDurable
       ? await DiskStorage.open({
           directory,
           nodeId: this.id,
@@ -256,32 +274,41 @@ export class Member {
           clock,
           random,
         })
-      : new MemoryStorage();
+      : undefined;
+    const storage = disk ?? new MemoryStorage();
     if (isDurable) this.#promises.started(storage);
-    const node = await CacheNode.start({
-      id: this.id,
+    const { pool, service, isEmbedded, watchBytes, removeFailedAfterMs = 4_000 } = this.#world;
+    const node = new SimulatedNode({
       name: this.name,
-      isInMemory: !isDurable,
-      removeFailedAfterMs: this.#world.removeFailedAfterMs,
-      notifies: this.#world.notifies,
-      readsAtLease: this.#world.readsAtLease,
+      host: hostOf(this.id),
+      pool,
+      service,
       process,
-      storage,
-      connections,
-      isFounder,
-      machine: (onStamp) =>
-        new ObservedMachine({
-          seed: random.below(2 ** 31),
+      settings: {
+        bootstrap: isFounder,
+        ...(join && { join }),
+        inMemory: !isDurable,
+        maxBytes: 16 * 1_048_576,
+        voters: voterLimit,
+        zone: zoneOf(this.id),
+        removeFailedAfterMs,
+        notifyKeyspaceEvents: this.#world.notifies ? 'Kg' : '',
+        readConsistency: this.#world.readsAtLease ? ReadLevel.lease : ReadLevel.linearizable,
+      },
+      sizes: { watchBytes, trailingEntries: 15 },
+      context: { yieldsToOlderCluster: isEmbedded },
+      clusterId: isEmbedded ? undefined : clusterId,
+      openLog: async () => new LocalLog(storage, this.id, disk, '', isDurable),
+      connections: () => connections,
+      extendMachine: (Machine) =>
+        observedMachine(Machine, {
           mutation,
-          onStamp,
-          applied: (index, stateHash) => this.#world.applied(this.id, index, stateHash),
-          fail: (violation) => this.#world.fail(violation),
+          applied: (index, hash) => this.#world.applied(this.id, index, hash),
+          fail,
         }),
       watch: (transport) => this.#watched(transport, storage, clock),
       raft: {
         ...this.#world.limits,
-        random,
-        defer: (run) => process.defer(run),
         tickMs,
         electionTicks,
         snapshotEntries: 40,
@@ -290,13 +317,10 @@ export class Member {
         snapshotTimeoutMs: 10_000,
         maxPromotionLag: 10,
       },
-      watchBytes: this.#world.watchBytes,
-      changed: (change) => this.#world.cacheChanged(this.id, change),
-      publishesAgain: mutation === 'publish-again',
-      gossip: () => this.#world.gossip(),
       clocksOf: (id) => this.#world.clocksOf(id),
       onFatal: (error) => {
-        if (process.isEnded) return;
+        if (error instanceof Violation) return fail(error);
+        if (error instanceof SupersededError) return this.#world.superseded(this);
         // Without a disk, there is no memory for a second copy of the state. A node that has lost its state must be
         // replaced.
         if (!isDurable && error.message.startsWith('the state was lost half-way')) this.#world.lost(this);
@@ -304,7 +328,10 @@ export class Member {
           fail(new Violation('exception', `node ${this.id} has ended: ${error.message} (${String(error.cause)})`));
       },
     });
+    node.group.changes.listen((change) => this.#world.cacheChanged(this.id, change));
+    await node.supervisor.start();
     if (process.isEnded) return;
+    if (mutation === 'publish-again') publishAgain(node.group);
     this.#node = node;
     const raft = node.group.log.node;
     const propose = raft.propose.bind(raft);

@@ -1,6 +1,6 @@
 import type { ConfState, NodeId } from '@dcache/raft';
+import type { Connections } from '../platform/connections.js';
 import { Violation } from '../violation.js';
-import type { Connections } from './connections.js';
 import type { Member } from './member.js';
 
 /** A member that could respond for this time must have done so, however slow its clock is, and must not be removed. */

@@ -1,8 +1,8 @@
 import { encodeRespReply } from '@dcache/protocol';
+import { ClientSocket } from '../platform/client-socket.js';
+import type { Connections } from '../platform/connections.js';
+import type { SimulatedNode } from '../platform/simulated-node.js';
 import { Violation } from '../violation.js';
-import type { CacheNode } from './cache-node.js';
-import { ClientSocket } from './client-socket.js';
-import type { Connections } from './connections.js';
 import type { Member } from './member.js';
 import type { PipelineWorld } from './pipelines.js';
 
@@ -23,7 +23,7 @@ interface Message {
 
 /** One connection, from its SUBSCRIBE until its UNSUBSCRIBE or its end. */
 interface Subscription {
-  readonly node: CacheNode;
+  readonly node: SimulatedNode;
   readonly openedMs: number;
   /** When it got the reply to SUBSCRIBE, and when it sent UNSUBSCRIBE. Infinite until then. */
   subscribedMs: number;
@@ -46,7 +46,7 @@ export class Messages {
   /** By id. */
   readonly #messages: Message[] = [];
   readonly #all: Subscription[] = [];
-  readonly #current = new WeakMap<CacheNode, Subscription>();
+  readonly #current = new WeakMap<SimulatedNode, Subscription>();
   readonly #termSinceMs = new Map<number, number>();
   delivered = 0;
 

@@ -1,3 +1,5 @@
+import type { Group } from 'dcache/simulation';
+
 /** Known bugs of a node, to prove that the checks detect them. */
 export const driverMutations = [
   /** The disk reports a completed write that it has not done. */
@@ -20,3 +22,18 @@ export const driverMutations = [
   'publish-again',
 ] as const;
 export type DriverMutation = (typeof driverMutations)[number];
+
+export function publishAgain(group: Group): void {
+  const { listener } = group.messages;
+  const { deliver } = listener;
+  const linkUp = group.linkUp.bind(group);
+  let lastBatch: Uint8Array | undefined;
+  listener.deliver = (body, counts) => {
+    if (body.length > 0) lastBatch = body;
+    deliver(body, counts);
+  };
+  group.linkUp = (id, time) => {
+    linkUp(id, time);
+    if (lastBatch) deliver(lastBatch, undefined);
+  };
+}

@@ -3,11 +3,11 @@ import { CommandType, type EntryView, ReadLevel, ReplyType } from '@dcache/proto
 import { withIdempotency } from 'dcache/simulation';
 import type { CacheAction } from '../checker/cache-model.js';
 import type { HistoryRecorder } from '../history.js';
+import type { VirtualProcess } from '../platform/process.js';
 import type { Scheduler } from '../scheduler.js';
 import { Violation } from '../violation.js';
 import type { ClientCalls } from './calls.js';
 import type { ChangeLog } from './change-log.js';
-import type { VirtualProcess } from './process.js';
 import { registers, textOf } from './requests.js';
 
 /**

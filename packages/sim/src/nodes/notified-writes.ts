@@ -1,5 +1,5 @@
+import { ClientSocket } from '../platform/client-socket.js';
 import { Violation } from '../violation.js';
-import { ClientSocket } from './client-socket.js';
 import type { PipelineWorld } from './pipelines.js';
 
 const encode = (...lines: string[]): Uint8Array => Buffer.from(`${lines.join('\r\n')}\r\n`);

@@ -1,5 +1,5 @@
-import { voterLimit } from './cache-node.js';
 import type { DriverCluster } from './cluster.js';
+import { voterLimit } from './layout.js';
 import type { Member } from './member.js';
 
 /**
@@ -67,42 +67,24 @@ export class DriverOperator {
     await this.dismissAll([...staying, ...staying].slice(first, first + count));
   }
 
-  /** Stops the node like SIGTERM does. It never returns. */
+  /** Stops the node like SIGTERM does. */
   async #dismiss(member: Member): Promise<void> {
     const { process, node } = member;
-    const { scheduler, settings } = this.#cluster;
     if (process === undefined || node === undefined) return;
     this.#cluster.count('departure');
     this.#cluster.note(`node ${member.id} is asked to leave`);
-    member.isLeaving = true;
-    node.sendAway();
-    // Of many nodes on disk, those that no leader has removed stay, because no majority may be left otherwise.
-    const mayStay = settings.isDurable && this.#isLarge;
-    const how = await new Promise<string>((resolve) => {
-      process.onEnd(() => resolve('ended'));
-      process.post(() => void (mayStay ? node.group.departure : node.group).leave().then(resolve));
-    });
-    this.#cluster.note(`node ${member.id} has left: ${how}`);
+    // If many voters stop behind a partition, no other node can distinguish this from the partition itself.
+    const { settings, connections, scheduler } = this.#cluster;
+    const keepConnected = (): void => {
+      if (process.isEnded) return;
+      connections.heal();
+      scheduler.after(250, keepConnected);
+    };
+    if (this.#isLarge && !settings.isDurable) keepConnected();
+    const how = await member.stop();
     if (how === 'unheard') this.#cluster.count('departure unheard');
-    // Its process takes some time to end.
-    do await this.#sleep(scheduler.between(100, 2_000));
-    while (this.#isFarewellCutOff(member));
-    if (!mayStay || how === 'left') member.leave();
-  }
-
-  /**
-   * If many voters stop behind a partition, no other node can distinguish this from the partition itself. So they keep
-   * running until the partition ends.
-   */
-  #isFarewellCutOff({ id, isUp }: Member): boolean {
-    const { settings, connections } = this.#cluster;
-    if (settings.isDurable || !this.#isLarge || !isUp || [...connections.cuts].length === 0) return false;
-    return !this.#cluster.staying().some(({ isLeaving, node }) => !isLeaving && node?.group.leaveNotices.known.has(id));
-  }
-
-  #sleep(ms: number): Promise<void> {
-    return new Promise((resolve) => {
-      this.#cluster.scheduler.after(ms, resolve);
-    });
+    // Of many nodes on disk, those that no leader has removed return, because no majority may be left otherwise.
+    if (settings.isDurable && this.#isLarge && how !== 'left') this.#cluster.restart(member);
+    else member.leave();
   }
 }

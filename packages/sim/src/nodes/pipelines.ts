@@ -3,9 +3,9 @@
  * `npm run sim -- --driver --pipelines --seeds 200`.
  */
 import { Callers, Line } from '../checker/pipeline-callers.js';
+import { ask } from '../platform/ask.js';
+import { ClientSocket } from '../platform/client-socket.js';
 import { Violation } from '../violation.js';
-import { ask } from './cache-node.js';
-import { ClientSocket } from './client-socket.js';
 import type { ExpiryWorld } from './expiry.js';
 import type { Member } from './member.js';
 import { registers } from './requests.js';

@@ -4,10 +4,11 @@
  */
 import { encodeRespReply, RespPush, type RespReply } from '@dcache/protocol';
 import { announcements } from '../checker/announcements.js';
+import { ask } from '../platform/ask.js';
+import { ClientSocket } from '../platform/client-socket.js';
+import type { Connections } from '../platform/connections.js';
+import type { SimulatedNode } from '../platform/simulated-node.js';
 import { Violation } from '../violation.js';
-import { ask, type CacheNode } from './cache-node.js';
-import { ClientSocket } from './client-socket.js';
-import type { Connections } from './connections.js';
 import type { Member } from './member.js';
 import { observeWrite } from './notified-writes.js';
 import type { PipelineWorld } from './pipelines.js';
@@ -38,7 +39,7 @@ interface Publisher {
   readonly known: readonly number[];
   readonly sinceMs: number;
   readonly renewals: number;
-  readonly audience: Map<CacheNode, Subscriber>;
+  readonly audience: Map<SimulatedNode, Subscriber>;
 }
 
 interface Subscriber {
@@ -50,6 +51,7 @@ export class Publishers {
   readonly #world: PipelineWorld;
   readonly #connections: Connections;
   readonly #publishers = new Map<string, Publisher>();
+  readonly #subscribed = new WeakSet<SimulatedNode>();
   readonly #notifies: boolean;
   #count = 0;
 
@@ -60,7 +62,7 @@ export class Publishers {
   }
 
   /** Called when a node has started. */
-  async join(node: CacheNode): Promise<void> {
+  async join(node: SimulatedNode): Promise<void> {
     node.group.changes.listen(({ key }) => {
       const one = this.#publishers.get(textOf(key));
       // A client can read at the end of this turn. A snapshot has no key.
@@ -70,16 +72,15 @@ export class Publishers {
     await this.#subscribe(node);
   }
 
-  async #subscribe(node: CacheNode): Promise<void> {
+  async #subscribe(node: SimulatedNode): Promise<void> {
     const disconnected = (): void => {
       for (const { audience } of this.#publishers.values()) audience.delete(node);
-      this.#world.watch(this.#subscribe(node));
+      this.#subscribed.delete(node);
+      if (!node.supervisor.node.lifecycle.isLeaving)
+        node.clock.after(10, () => this.#world.watch(this.#subscribe(node)));
     };
-    await ask(
-      node.connect((reply) => this.#heard(node, reply), disconnected),
-      'subscribe',
-      channel,
-    );
+    this.#subscribed.add(node);
+    await ask(node.connect({ hear: (reply) => this.#heard(node, reply), end: disconnected }), 'subscribe', channel);
   }
 
   /** Connects a publisher to any node. */
@@ -89,7 +90,7 @@ export class Publishers {
     const [own, leader] = [scheduler.pick(members()), this.#world.leader()];
     if (!own.node || own.process!.isPaused || !leader) return;
     const senders = [own, leader] as const;
-    const running = members().filter(({ node }) => node !== undefined);
+    const running = members().filter(({ node }) => node && this.#subscribed.has(node));
     // A learner gets its log from a nearby voter, which can be faster than the messages of the leader.
     // So can the log of a new leader, until a node has caught up with its stream.
     const isKnown = ({ id, node }: Member): boolean =>
@@ -133,7 +134,7 @@ export class Publishers {
   }
 
   /** The node of a subscriber has applied the earlier writes, and its reads see them. */
-  #heard(node: CacheNode, reply: RespReply): void {
+  #heard(node: SimulatedNode, reply: RespReply): void {
     const [word, , message] = reply instanceof RespPush ? reply.items : [];
     if (word !== 'message') return;
     const [key, text] = textOf(message as Uint8Array).split(' ');
@@ -162,7 +163,7 @@ export class Publishers {
   }
 
   /** A node that shows a write has delivered the earlier messages, if both have come from the leader on one connection. */
-  #written(publisher: Publisher, node: CacheNode): void {
+  #written(publisher: Publisher, node: SimulatedNode): void {
     const subscriber = publisher.audience.get(node);
     if (subscriber?.member.node !== node || !this.#isSteady(publisher, subscriber.member)) return;
     const value = valueOn(node, publisher);
@@ -184,7 +185,7 @@ export class Publishers {
     return known.includes(member.id) && member.process!.awakeMs > neededMs && senders.every(isSteady);
   }
 
-  #fail({ key, renewals, senders }: Publisher, node: CacheNode, what: string): void {
+  #fail({ key, renewals, senders }: Publisher, node: SimulatedNode, what: string): void {
     // A cluster that begins again loses the earlier writes.
     if (this.#world.renewals() !== renewals) return;
     const message = `node ${senders[0].id} writes and publishes ${key}; a subscriber on node ${node.id} ${what}`;
@@ -196,5 +197,5 @@ const bytesOf = (word: string): Uint8Array => Buffer.from(word);
 const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
 const numberOf = (value: Uint8Array | undefined): number => Number(value ? textOf(value) : 0);
 const termOf = ({ node }: Member): number | undefined => node?.group.log.status().term;
-const valueOn = ({ group }: CacheNode, { key }: Publisher): number =>
+const valueOn = ({ group }: SimulatedNode, { key }: Publisher): number =>
   numberOf(group.stateMachine.read(bytesOf(key))?.value);

@@ -11,8 +11,9 @@ import {
 } from '@dcache/protocol';
 import { withIdempotency } from 'dcache/simulation';
 import type { CacheAction, CacheStep } from '../checker/cache-model.js';
+import { ask, askTogether } from '../platform/ask.js';
+import type { SimulatedNode } from '../platform/simulated-node.js';
 import type { Scheduler } from '../scheduler.js';
-import { ask, askTogether, type CacheNode } from './cache-node.js';
 
 /** A request of a client to any node. */
 export interface Request {
@@ -24,7 +25,7 @@ export interface Request {
   /** Whether it can be repeated after an unknown outcome, because it is applied only once. */
   readonly isRepeatable: boolean;
   /** Resolves with the result. */
-  send(node: CacheNode): Promise<CacheAction>;
+  send(node: SimulatedNode): Promise<CacheAction>;
 }
 
 export const registers = ['a', 'b', 'c'] as const;
@@ -57,7 +58,7 @@ export interface RequestWorld {
   /** Whether transfers are Lua scripts, which need much more CPU time. */
   readonly usesScripts: boolean;
   /** For a mutation: whether reads on this node need no barrier. */
-  readonly skipsBarrier: (node: CacheNode) => boolean;
+  readonly skipsBarrier: (node: SimulatedNode) => boolean;
 }
 
 /** For each key, the value and revision of a client's last read. */
@@ -271,7 +272,7 @@ function move({ scheduler, accounts, usesScripts }: RequestWorld): Request {
   const to = scheduler.pick(keys.filter((other) => other !== key));
   const amount = 1 + scheduler.below(9);
   const step = { f: 'move', key, to, amount } as const;
-  const send = async (node: CacheNode): Promise<CacheAction> => {
+  const send = async (node: SimulatedNode): Promise<CacheAction> => {
     const client = node.connect();
     if (usesScripts)
       return [{ ...step, moved: Number(await ask(client, 'eval', moveScript, '2', key, to, String(amount))) === 1 }];

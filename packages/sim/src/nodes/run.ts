@@ -7,13 +7,14 @@ import type { CacheAction } from '../checker/cache-model.js';
 import { type CacheFault, judgeCache } from '../checker/judge-cache.js';
 import { SearchLimitError } from '../checker/search.js';
 import { HistoryRecorder } from '../history.js';
+import type { SimulatedNode } from '../platform/simulated-node.js';
+import { settle } from '../platform/turn.js';
 import type { RunResult } from '../raft/run.js';
 import type { Recording } from '../recording.js';
 import { Scheduler } from '../scheduler.js';
 import { TraceLog } from '../trace.js';
 import { Violation } from '../violation.js';
 import { Applications } from './applications.js';
-import type { CacheNode } from './cache-node.js';
 import { DriverClient } from './clients.js';
 import { DriverCluster, type DriverSettings } from './cluster.js';
 import { Expiry, type ExpiryWorld } from './expiry.js';
@@ -26,7 +27,6 @@ import type { DriverRunOptions, DriverRunResult } from './options.js';
 import { Pipelines, type PipelineWorld } from './pipelines.js';
 import { Publishers } from './publishers.js';
 import { counter, deposit, newAccounts, type RequestWorld, read, registers, write } from './requests.js';
-import { settle } from './turn.js';
 
 /** A run has at least 500 operations per minute. */
 const msPerOperation = 120;
@@ -375,7 +375,7 @@ class DriverRun {
     await this.#await(this.scheduler.nowMs + 2 * recoveryMs, 'the voters to be spread over the zones', isSpread);
     await this.#await(deadline, 'every promise to be settled', () => this.#waiting === 0);
     await this.#reachAll(deadline);
-    const nodes = (): CacheNode[] => this.#cluster.staying().flatMap(({ node }) => node ?? []);
+    const nodes = (): SimulatedNode[] => this.#cluster.staying().flatMap(({ node }) => node ?? []);
     await this.#await(deadline, 'every watch to be level', () => this.#applications.isLevel(nodes()));
     await this.#await(
       this.scheduler.nowMs + recoveryMs,

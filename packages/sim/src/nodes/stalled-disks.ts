@@ -1,6 +1,6 @@
 import { RespError, toDcacheError } from '@dcache/protocol';
+import { ask } from '../platform/ask.js';
 import { Violation } from '../violation.js';
-import { ask } from './cache-node.js';
 import type { DriverCluster } from './cluster.js';
 import type { Member } from './member.js';
 import { textOf } from './requests.js';

@@ -2,10 +2,10 @@ import { EventEmitter } from 'node:events';
 import type { toFailure } from '@dcache/client/simulation';
 import type { GrpcMethod } from '@dcache/protocol';
 import type { NetworkQuality } from '../network.js';
+import type { VirtualProcess } from '../platform/process.js';
+import type { NodeCalls } from '../platform/simulated-node.js';
 import type { Scheduler } from '../scheduler.js';
-import type { NodeCalls } from './cache-node.js';
 import type { Member } from './member.js';
-import type { VirtualProcess } from './process.js';
 
 export interface StreamWorld {
   readonly scheduler: Scheduler;

@@ -1,10 +1,10 @@
 import { ClientError, type Servers, watchNews } from '@dcache/client/simulation';
 import type { WatchedNews, WatchFilter } from '@dcache/protocol';
 import { isBefore, type Position, parsePosition } from 'dcache/simulation';
+import type { VirtualProcess } from '../platform/process.js';
 import { Violation } from '../violation.js';
-import { clusterId } from './cache-node.js';
 import { type ChangeLog, type KnownChange, show } from './change-log.js';
-import type { VirtualProcess } from './process.js';
+import { clusterId } from './layout.js';
 
 /** Reads the revisions of keys as of one moment after the call. 0 for a missing key. */
 export type ReadRevisions = (keys: readonly string[]) => Promise<readonly number[]>;

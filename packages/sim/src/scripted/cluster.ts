@@ -1,23 +1,18 @@
 import { SeededRandom } from '@dcache/base';
+import { ReadLevel } from '@dcache/protocol';
 import { DiskStorage, MemoryStorage, type Message, type NodeId, SimulatedDisk } from '@dcache/raft';
-import { CacheStateMachine, LeaseView } from 'dcache/simulation';
-import { CacheNode } from '../nodes/cache-node.js';
-import { Connections } from '../nodes/connections.js';
-import { Gossip } from '../nodes/gossip.js';
-import { VirtualProcess } from '../nodes/process.js';
-import { slowFileSystem } from '../nodes/slow-disk.js';
-import { settle } from '../nodes/turn.js';
+import { LeaseView, LocalLog } from 'dcache/simulation';
+import { clusterId, hostOf } from '../nodes/layout.js';
+import { Connections } from '../platform/connections.js';
+import { Pool } from '../platform/pool.js';
+import { VirtualProcess } from '../platform/process.js';
+import type { SimulatedNodeOptions } from '../platform/simulated-node.js';
+import { SimulatedNode } from '../platform/simulated-node.js';
+import { slowFileSystem } from '../platform/slow-disk.js';
+import { settle } from '../platform/turn.js';
 import { Scheduler } from '../scheduler.js';
+import { type NodeVersion, type ScriptedNode, startReleased } from './released-node.js';
 
-/** The classes from which a node is built. They can be those of another release. */
-export interface NodeVersion {
-  readonly CacheNode: typeof CacheNode;
-  readonly CacheStateMachine: typeof CacheStateMachine;
-  readonly DiskStorage: typeof DiskStorage;
-  readonly LeaseView: typeof LeaseView;
-}
-
-const thisVersion: NodeVersion = { CacheNode, CacheStateMachine, DiskStorage, LeaseView };
 const timeLimitMs = 120_000;
 
 export interface ScriptedOptions {
@@ -39,7 +34,7 @@ export class ScriptedCluster {
   readonly scheduler: Scheduler = new Scheduler(new SeededRandom(1));
   readonly connections: Connections = new Connections(this.scheduler, () => {});
   readonly members: readonly [ScriptedMember, ScriptedMember, ScriptedMember];
-  readonly gossip: Gossip;
+  readonly pool: Pool = new Pool(this.scheduler, { detectionMs: 1_500 });
   readonly options: ScriptedOptions;
   /** The number of syncs of all nodes. */
   syncs = 0;
@@ -54,7 +49,6 @@ export class ScriptedCluster {
       duplication: 0,
     };
     this.members = [new ScriptedMember(1, this), new ScriptedMember(2, this), new ScriptedMember(3, this)];
-    this.gossip = new Gossip(this.scheduler, new Map(this.members.map((member) => [member.id, member])));
   }
 
   /** Bootstraps the cluster, and advances the time until `script` has ended. */
@@ -79,20 +73,18 @@ export class ScriptedCluster {
     for (const member of this.members) await member.start(this.options.versions?.[member.id], member.id === 1);
     const { log } = this.members[0].node.group;
     while (log.status().confState.voters.length < this.members.length) await this.sleep(100);
-    await this.sleep(100);
+    // The nodes become ready.
+    await this.sleep(1_000);
   }
 }
 
 export class ScriptedMember {
   readonly id: NodeId;
   readonly name: string;
-  readonly isUp = true;
-  readonly hasLeft = false;
-  readonly downSinceMs = 0;
   /** The duration of the syncs that begin from now on. */
   syncMs: number;
   process!: VirtualProcess;
-  node!: CacheNode;
+  node!: ScriptedNode;
   readonly #cluster: ScriptedCluster;
   readonly #disk: SimulatedDisk;
   #find!: (key: Uint8Array) => unknown;
@@ -105,9 +97,9 @@ export class ScriptedMember {
     this.#disk = new SimulatedDisk({ random: new SeededRandom(id) });
   }
 
-  async start(version: NodeVersion = thisVersion, isFounder = false): Promise<void> {
+  async start(version?: NodeVersion, isFounder = false): Promise<void> {
     const { id, name } = this;
-    const { scheduler, connections, gossip, options } = this.#cluster;
+    const { scheduler, connections, pool, options } = this.#cluster;
     const { jitter = 0, rewrite = (message) => message } = options;
     const process = new VirtualProcess(scheduler, 1, 0);
     const { clock } = process;
@@ -117,32 +109,36 @@ export class ScriptedMember {
       return this.syncMs * scheduler.between(1 - jitter, 1 + jitter);
     };
     const fileSystem = slowFileSystem(this.#disk.mount(), scheduler, process, onSync, false);
-    const disk = { directory: 'log', nodeId: id, segmentBytes: 2 ** 18, fileSystem, clock, random };
+    const files = { directory: 'log', nodeId: id, segmentBytes: 2 ** 18, fileSystem, clock, random };
     const isInMemory = options.syncMs === 0;
     this.process = process;
-    this.node = await version.CacheNode.start({
-      id,
+    const disk = isInMemory ? undefined : await (version?.DiskStorage ?? DiskStorage).open(files);
+    const storage = disk ?? new MemoryStorage();
+    const nodeOptions: SimulatedNodeOptions = {
       name,
-      isInMemory,
-      isFounder,
+      host: hostOf(id),
+      service: 'all',
+      pool,
       process,
-      connections,
-      readsAtLease: options.readsAtLease,
-      storage: isInMemory ? new MemoryStorage() : await version.DiskStorage.open(disk),
-      machine: (onStamp) => new version.CacheStateMachine({ maxBytes: 2 ** 24, eviction: 'none' }, onStamp),
+      clusterId,
+      settings: {
+        ...(isFounder && { bootstrap: true, join: [] }),
+        inMemory: isInMemory,
+        maxBytes: 2 ** 24,
+        eviction: 'none',
+        readConsistency: options.readsAtLease ? ReadLevel.lease : ReadLevel.linearizable,
+      },
+      openLog: async () => new LocalLog(storage, id, disk, '', !isInMemory),
+      connections: () => connections,
       watch: (transport) => ({ ...transport, send: (to, messages) => transport.send(to, messages.map(rewrite)) }),
-      raft: { random, defer: (run) => process.defer(run) },
-      gossip: () => gossip.members(),
-      clocksOf: () => undefined,
       onFatal: (error) => {
         if (!process.isEnded) throw error;
       },
-      watchBytes: 1_024,
-      changed: () => {},
-      publishesAgain: false,
-    });
+    };
+    this.node = version ? await startReleased(version, nodeOptions, id, storage) : new SimulatedNode(nodeOptions);
+    if (this.node instanceof SimulatedNode) await this.node.supervisor.start();
     const { leaseTable, log } = this.node.group;
-    this.#find = new version.LeaseView(leaseTable.memory, clock, () => log.renewLease()).guard(
+    this.#find = new (version?.LeaseView ?? LeaseView)(leaseTable.memory, clock, () => log.renewLease()).guard(
       () => undefined,
       () => 0,
     );

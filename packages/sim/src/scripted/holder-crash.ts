@@ -1,6 +1,7 @@
 import { assert } from '@dcache/base';
-import { ask } from '../nodes/cache-node.js';
-import { type NodeVersion, ScriptedCluster, type ScriptedOptions } from './cluster.js';
+import { ask } from '../platform/ask.js';
+import { ScriptedCluster, type ScriptedOptions } from './cluster.js';
+import type { NodeVersion } from './released-node.js';
 
 export interface HolderCrashOptions extends Pick<ScriptedOptions, 'versions' | 'rewrite'> {
   /** The version with which the holder, node 3, restarts. Default: this one. */

@@ -1,5 +1,5 @@
 import { ReplyReader } from 'dcache/simulation';
-import { ClientSocket } from '../nodes/client-socket.js';
+import { ClientSocket } from '../platform/client-socket.js';
 import type { Scheduler } from '../scheduler.js';
 import { ScriptedCluster, type ScriptedMember, type ScriptedOptions } from './cluster.js';
 

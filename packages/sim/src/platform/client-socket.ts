@@ -1,8 +1,13 @@
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import type { Scheduler } from '../scheduler.js';
-import type { Member } from './member.js';
 import type { VirtualProcess } from './process.js';
+import type { SimulatedNode } from './simulated-node.js';
+
+export interface SocketTarget {
+  readonly node: Pick<SimulatedNode, 'accept'> | undefined;
+  readonly process: VirtualProcess | undefined;
+}
 
 /** The connection of a Redis client to a running node. Bytes arrive without a delay, unless the process of the node is paused. */
 export class ClientSocket {
@@ -11,10 +16,10 @@ export class ClientSocket {
   readonly #forget: () => void;
   #isClosed = false;
 
-  /** `onChange` is called after `receive`, and when the process has ended. */
+  /** `onChange` is called after `receive`, and when the connection is lost. */
   constructor(
     scheduler: Scheduler,
-    { node, process }: Pick<Member, 'node' | 'process'>,
+    { node, process }: SocketTarget,
     receive: (chunk: Uint8Array) => void,
     onChange: () => void,
   ) {
@@ -28,12 +33,16 @@ export class ClientSocket {
         onChange();
       },
     });
-    this.#forget = this.#process.onEnd(() => scheduler.after(0, () => this.#isClosed || onChange()));
+    // Like the libraries, the client closes its side when the node does. So no timeout of the socket is reached.
+    Object.assign(this.#socket, { remoteAddress: '127.0.0.1', remotePort: 1, setTimeout: () => this.#socket });
+    const onLost = (): void => void scheduler.after(0, () => this.#isClosed || onChange());
+    this.#socket.once('finish', () => this.#socket.destroy()).once('close', () => this.#isClosed || onLost());
+    this.#forget = this.#process.onEnd(onLost);
     this.#process.post(() => node!.accept(this.#socket as Socket));
   }
 
   get isLost(): boolean {
-    return this.#process.isEnded;
+    return this.#process.isEnded || this.#socket.destroyed;
   }
 
   /** Calls `listener` when the node ends the connection. */

@@ -1,6 +1,6 @@
 import { BackupError, type Content, type ObjectStorage } from 'dcache/simulation';
-import type { VirtualProcess } from '../nodes/process.js';
 import type { Scheduler } from '../scheduler.js';
+import type { VirtualProcess } from './process.js';
 
 /** How the storage treats one instance. `lossy` loses some requests and some answers. `stalls` holds the next write for 15 s. */
 export type Reach = 'good' | 'slow' | 'lossy' | 'stalls' | 'down';

@@ -1,0 +1,48 @@
+import type { ObjectStorage } from '@dcache/backup';
+import type { CacheStateMachine } from '@dcache/state';
+import { withRescue, withSavedData } from '../admin/rescue.js';
+import type { ApiServerOptions } from '../api/api-server.js';
+import { setLogAside } from '../backup/replaced-log.js';
+import type { NodeContext } from '../context/node-context.js';
+import type { Group } from '../group/group.js';
+import type { GroupOptions, Links } from '../group/group-options.js';
+import { freeUnused } from '../group/memory-return.js';
+import { peersOf } from '../group/peer-links.js';
+import { newClusterId } from '../log/cluster-id.js';
+import { LocalLog } from '../log/local-log.js';
+import { makeGossip } from '../members/gossip.js';
+import type { LocalNode, LocalPlatform } from '../members/local-node.js';
+
+/** The sockets, files and process of a node. The simulation replaces these, and runs all other code as users do. */
+export interface Platform extends LocalPlatform {
+  connect(group: Group, localNode: LocalNode, context: NodeContext): Links;
+  readonly setLogAside: typeof setLogAside;
+  readonly withRescue: typeof withRescue;
+  readonly withSavedData: typeof withSavedData;
+  readonly freeUnused: typeof freeUnused;
+  /** Keeps the process running until the returned function is called. */
+  keepAlive(): () => void;
+  /** Default: a TCP port. */
+  readonly makePort?: ApiServerOptions['makePort'];
+  /** Default: the object store at the URL of the backup. */
+  readonly storage?: ObjectStorage | undefined;
+  /** Replaces the sizes and the scheduling of the replica. */
+  readonly tuning?: Pick<GroupOptions<Group>, 'raft' | 'uptimeMs' | 'deferWork' | 'watchSegmentBytes'>;
+  /** Returns a subclass that observes the state machine. */
+  readonly extendMachine?: ((Machine: typeof CacheStateMachine) => typeof CacheStateMachine) | undefined;
+}
+
+export const systemPlatform: Platform = {
+  makeGossip,
+  openLog: (options) => LocalLog.open(options),
+  newClusterId,
+  connect: (group, localNode, context) => peersOf(group, localNode, context.security, context),
+  setLogAside,
+  withRescue,
+  withSavedData,
+  freeUnused,
+  keepAlive() {
+    const timer = setInterval(() => {}, 60_000);
+    return () => clearInterval(timer);
+  },
+};

@@ -1,0 +1,158 @@
+import type { Socket } from 'node:net';
+import { pause } from '@dcache/base';
+import { WaitingClients } from '../api/waiting-clients.js';
+import type { Restart } from '../backup/failover-state.js';
+import type { NodeContext } from '../context/node-context.js';
+import { type ServerContext, throwFatal } from '../context/server-context.js';
+import { maxOutageMs } from './outage.js';
+import type { Platform } from './platform.js';
+import { ServerNode } from './server-node.js';
+
+/** Interval of the check whether a former standby is ready, in milliseconds. */
+const readyMs = 20;
+/** Longer than hosts wait between SIGTERM and SIGKILL, in milliseconds. It ends, because an application may go on after a signal. */
+const hurryMs = 600_000;
+
+/**
+ * Starts and stops the `ServerNode` of a process. When a standby is promoted or joins its successor, it replaces that
+ * node by an empty one on the same ports (docs/design/failover.md). `Server` documents the public methods.
+ */
+export class Supervisor {
+  readonly #nodeContext: NodeContext;
+  readonly #context: ServerContext;
+  readonly #platform: Platform;
+  readonly #waitingClients: WaitingClients;
+  #node: ServerNode;
+  /** Gives addresses and diagnostics. It is the replaced node until the new one has started, which has none before. */
+  #shown: ServerNode;
+  /** Resolves when the present node has started or failed. Undefined from then on. */
+  #starting: Promise<unknown> | undefined;
+  #hurriedUntilMs = Number.NEGATIVE_INFINITY;
+  /** Set while the node declines its vote. */
+  #cancelDecline: (() => void) | undefined;
+  #isStopping = false;
+  #stopped: Promise<void> | undefined;
+
+  constructor(nodeContext: NodeContext, context: ServerContext, platform: Platform) {
+    this.#nodeContext = nodeContext;
+    this.#context = context;
+    this.#platform = platform;
+    this.#waitingClients = new WaitingClients(nodeContext.clock, maxOutageMs(nodeContext.settings));
+    this.#node = this.#newNode(nodeContext, undefined);
+    this.#shown = this.#node;
+  }
+
+  get node(): ServerNode {
+    return this.#node;
+  }
+
+  get shown(): ServerNode {
+    return this.#shown;
+  }
+
+  start(): Promise<void> {
+    return this.#track(this.#node.lifecycle.start());
+  }
+
+  hurryBackup(): void {
+    this.#hurriedUntilMs = this.#nodeContext.clock.monotonicMs() + hurryMs;
+    this.#node.member.backup?.hurry(this.#hurriedUntilMs);
+  }
+
+  expectKill(): void {
+    this.hurryBackup();
+    this.#node.member.localNode.announce({ declinesVote: true });
+    this.#cancelDecline?.();
+    this.#cancelDecline = this.#nodeContext.clock.after(hurryMs, () => {
+      this.#cancelDecline = undefined;
+      this.#node.member.localNode.announce({ declinesVote: false });
+    });
+  }
+
+  prepareStop(): void {
+    this.#isStopping = true;
+    this.#node.member.backup?.prepareStop();
+  }
+
+  drain(): Promise<void> {
+    this.prepareStop();
+    return this.#node.lifecycle.drain();
+  }
+
+  stop(): Promise<void> {
+    this.prepareStop();
+    this.#waitingClients.close();
+    this.#cancelDecline?.();
+    this.#stopped ??= Promise.all([this.#node.lifecycle.stop(), this.#starting]).then(() => {});
+    return this.#stopped;
+  }
+
+  leave(): Promise<void> {
+    this.#node.leavesForGood = true;
+    return this.stop();
+  }
+
+  acceptRedisClient(socket: Socket, withHttp = false): void {
+    if (this.#starting) void this.#starting.then(() => this.acceptRedisClient(socket, withHttp));
+    else if (!socket.destroyed) this.#node.apiServer.acceptRedisClient(socket, withHttp);
+  }
+
+  #newNode(nodeContext: NodeContext, restart: Restart | undefined): ServerNode {
+    const { onFatal = throwFatal } = this.#context;
+    const onRestart = (next: Restart): void => {
+      // No port is open between two nodes, and nothing else may keep the process alive.
+      const release = this.#platform.keepAlive();
+      this.#track(this.#replaceNode(next))
+        .finally(release)
+        .then(() => this.#reportResumed(this.#node, next))
+        .catch((error: Error) => this.#isStopping || onFatal(error));
+    };
+    return new ServerNode(nodeContext, this.#context, {
+      platform: this.#platform,
+      restart,
+      onRestart,
+      waitingClients: this.#waitingClients,
+      leave: () => this.leave(),
+    });
+  }
+
+  async #replaceNode(restart: Restart): Promise<void> {
+    const { settings, clock, logger } = this.#nodeContext;
+    await this.#starting;
+    const old = this.#node;
+    const kept = old.keptSettings(settings);
+    await old.lifecycle.stop();
+    if (this.#isStopping) return;
+    if (!settings.inMemory && old.member.localNode.openLog.cluster !== undefined) {
+      const folder = await this.#platform.setLogAside(settings.dataDir, restart.isSaved, clock.wallMs());
+      logger[restart.isSaved ? 'info' : 'warn']({}, `the data of the replaced cluster is now in ${folder}`);
+    }
+    if (this.#isStopping) return;
+    this.#node = this.#newNode({ ...this.#nodeContext, settings: kept }, restart);
+    this.#node.member.backup?.hurry(this.#hurriedUntilMs);
+    this.#node.member.localNode.announce({ declinesVote: this.#cancelDecline !== undefined });
+    await this.#node.lifecycle.start();
+    this.#shown = this.#node;
+  }
+
+  async #reportResumed({ diagnostics, lifecycle, member }: ServerNode, restart: Restart): Promise<void> {
+    const { clock, logger } = this.#nodeContext;
+    // The store of the replaced node is outside the heap, so V8 sees no reason to free it before the next one grows.
+    this.#platform.freeUnused();
+    while (!diagnostics.isReady && !lifecycle.isLeaving) await pause(clock, readyMs);
+    if (lifecycle.isLeaving) return;
+    // Again, because requests and timers of the replaced node may have referred to it.
+    this.#platform.freeUnused();
+    if (restart.isNewProcess) return;
+    logger.warn({}, `this node serves again, in cluster ${member.localNode.openLog.cluster}`);
+    this.#context.backup?.onResumed?.();
+  }
+
+  #track(start: Promise<void>): Promise<void> {
+    const starting = Promise.allSettled([start]).then(() => {
+      if (this.#starting === starting) this.#starting = undefined;
+    });
+    this.#starting = starting;
+    return start;
+  }
+}

@@ -1,0 +1,75 @@
+import { silentLogger } from '@dcache/base';
+import type { NodeId, Transport, TransportHandler } from '@dcache/raft';
+import { featureLevel, type Group, handlePeerFrame, type Links, type PeerTime } from 'dcache/simulation';
+import type { Connections } from './connections.js';
+import type { VirtualProcess } from './process.js';
+
+export interface LinkOptions {
+  readonly process: VirtualProcess;
+  /** The connections between the nodes of this node's cluster. Called once it has one. */
+  readonly connections: () => Connections;
+  /** Wraps the transport, to observe or change its messages. */
+  readonly watch?: (transport: Transport) => Transport;
+  /** The clocks that another node sends when it connects. */
+  readonly clocksOf?: (id: NodeId) => PeerTime | undefined;
+}
+
+/**
+ * Stands for `Peers`. Only nodes of the same cluster connect, and a node may start Raft before it has a cluster. So call
+ * `attach` whenever it may have adopted one.
+ */
+export function linksOf(group: Group, options: LinkOptions): Links & { attach(): void } {
+  const { process, watch = (transport) => transport, clocksOf } = options;
+  const met = new Set<NodeId>();
+  let handler: TransportHandler | undefined;
+  let open: { readonly id: NodeId; readonly connections: Connections; readonly transport: Transport } | undefined;
+
+  const sendFrame: Links['sendFrame'] = (to, kind, payload) =>
+    open?.connections.sendFrame(open.id, to, kind, payload) ?? 'no-link';
+
+  const attach = (): void => {
+    if (open || !handler || process.isEnded) return;
+    const { id, cluster } = group.identity();
+    if (cluster === undefined) return;
+    const connections = options.connections();
+    const transport = connections.transport(id, process, (from, kind, payload) => {
+      const reply = (answer: number, bytes: Uint8Array): boolean => sendFrame(from, answer, bytes) === 'sent';
+      handlePeerFrame(group, from, kind, payload, reply, silentLogger);
+    });
+    open = { id, connections, transport };
+    transport.start({
+      ...handler,
+      onConnect: (peer) => {
+        met.add(peer);
+        group.linkUp(peer, clocksOf?.(peer));
+        handler?.onConnect(peer);
+      },
+      onUnreachable: (peer) => {
+        group.linkDown(peer);
+        handler?.onUnreachable(peer);
+      },
+    });
+  };
+
+  return {
+    ...watch({
+      start: (given) => {
+        handler = given;
+        attach();
+      },
+      send: (to, messages) => open?.transport.send(to, messages),
+      sendSnapshotPiece: (to, piece) => open?.transport.sendSnapshotPiece(to, piece) ?? false,
+      sendSnapshotAck: (to, ack) => open?.transport.sendSnapshotAck(to, ack) ?? false,
+      stop: async () => {
+        handler = undefined;
+        await open?.transport.stop();
+      },
+    }),
+    attach,
+    sendFrame,
+    sendInOrder: sendFrame,
+    ensureConnected: (peer) => open?.connections.isOpen(open.id, peer) ?? false,
+    featureOf: (peer) => (met.has(peer) ? featureLevel : undefined),
+    accept: () => {},
+  };
+}
