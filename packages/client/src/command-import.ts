@@ -83,8 +83,9 @@ export function addExportCommand(
 
 function addCopyOptions(command: Command, side: Side): Command {
   const target = side === 'source' ? 'the cluster' : 'the target';
+  const scope = side === 'source' ? '' : ', but only in databases that the source uses';
   return command
-    .option('--replace', `delete all keys and functions of ${target} first; otherwise it must be empty`)
+    .option('--replace', `delete all keys and functions of ${target} first${scope}; otherwise it must be empty`)
     .addOption(new Option('--merge', `keep the keys of ${target}, unless the source has the same`).conflicts('replace'))
     .option(`--${side}-ca-file <file>`, `trust these certificate authorities for the ${side} (PEM)`)
     .option(`--${side}-cert-file <file>`, `the client certificate for the ${side} (PEM)`)

@@ -8,6 +8,8 @@
  *
  * Read next: `command/command.ts`, `types/hashes.ts`, `connection/connection.ts` and `execution/step-queue.ts`.
  */
+
+export { slotCount, slotOf } from '@dcache/protocol/commands';
 export { percentiles } from './admin/latency.js';
 export {
   type Arguments,
@@ -44,5 +46,4 @@ export { textOf, word } from './syntax/arguments.js';
 export { type Argument, parseSyntax } from './syntax/command-syntax.js';
 export { keysIn, withKeys } from './syntax/key-places.js';
 export { checkSize } from './syntax/sizes.js';
-export { slotCount, slotOf } from './syntax/slot.js';
 export { Stream } from './types/stream-data.js';

@@ -4,15 +4,15 @@ import { eventually } from '@dcache/testing';
 import type { Redis } from 'ioredis';
 import { clientBin } from '../support/harness.js';
 
-/** A running `dcache-client import`. */
+/** A running `dcache-client import` or `export`. */
 export class Importer {
   readonly #child;
   readonly #ended: Promise<number | null>;
   stdout = '';
   stderr = '';
 
-  constructor(args: readonly string[], env: Record<string, string> = {}) {
-    this.#child = spawn(process.execPath, [clientBin, 'import', ...args], { env: { ...process.env, ...env } });
+  constructor(args: readonly string[], env: Record<string, string> = {}, command = 'import') {
+    this.#child = spawn(process.execPath, [clientBin, command, ...args], { env: { ...process.env, ...env } });
     for (const name of ['stdout', 'stderr'] as const)
       this.#child[name].setEncoding('utf8').on('data', (text: string) => {
         this[name] += text;

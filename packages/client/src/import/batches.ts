@@ -26,7 +26,7 @@ type Batch = { readonly owner: Outgoing; readonly write: Write }[];
 const batchCommands = 1_000;
 const batchBytes = 524_288;
 
-/** Sends the writes of keys in transactions. One is under way while the next is collected, so a repeated one keeps the order. */
+/** Sends the writes of keys in batches. One is under way while the next is collected, so a repeated one keeps the order. */
 export class Batches {
   readonly #target: Target;
   readonly #report: Report;
@@ -49,7 +49,7 @@ export class Batches {
     if (this.#open.length >= batchCommands || this.#openBytes >= batchBytes) this.#close();
   }
 
-  /** Waits until the last full transaction is under way. */
+  /** Waits until the last full batch is under way. */
   async advance(): Promise<void> {
     for (const batch of this.#full.splice(0)) {
       await this.#sending;

@@ -1,6 +1,6 @@
 import { type KeyHead, PayloadError, ServerError, type ServerReply, visitDump } from '@dcache/protocol';
 import { Digest } from './digest.js';
-import { readLarge } from './large-values.js';
+import { type LargeValue, readLarge } from './large-values.js';
 import { amount, lossText, type Report } from './report.js';
 import type { Target } from './target.js';
 import { librariesIn } from './wire.js';
@@ -18,7 +18,7 @@ export interface Expected extends KeyHead {
   readonly digest: Digest;
 }
 
-export function newDigest(target: Target): Digest {
+export function newDigest(target: Pick<Target, 'nowMs'>): Digest {
   return new Digest(target.nowMs + fieldHorizonMs);
 }
 
@@ -33,7 +33,7 @@ export async function differences(target: Target, keys: readonly Expected[]): Pr
     const replies = await target.read(some[0]!.database, commands);
     for (const [at, one] of some.entries()) {
       const reply = replies[2 * at]!;
-      const found = reply === 1 ? await readLarge(target, one, one.digest) : digestOf(reply, one.digest);
+      const found = reply === 1 ? await digestOfLarge(target, one) : digestOf(reply, one.digest);
       faults.push(differenceOf(one, found, Number(replies[2 * at + 1]), target));
     }
   }
@@ -47,12 +47,12 @@ export async function compareLibraries(
   report: Report,
 ): Promise<void> {
   if (expected.size === 0) return;
-  const found = librariesIn(await target.call(['FUNCTION', 'LIST', 'WITHCODE']));
-  for (const [name, code] of expected)
-    if (Buffer.compare(code, found.get(name) ?? new Uint8Array()) !== 0)
-      report.problems.add(
-        `the library ${name} ${found.has(name) ? 'differs' : 'is missing'} in ${target.direction.product}`,
-      );
+  for (const found of (await target.askShards(['FUNCTION', 'LIST', 'WITHCODE'])).map(librariesIn))
+    for (const [name, code] of expected)
+      if (Buffer.compare(code, found.get(name) ?? new Uint8Array()) !== 0)
+        report.problems.add(
+          `the library ${name} ${found.has(name) ? 'differs' : 'is missing'} in ${target.direction.product}`,
+        );
 }
 
 /** Whether a key stays unless it is deleted. */
@@ -83,6 +83,25 @@ function* requestsOf(keys: readonly Expected[]): Generator<readonly Expected[]> 
       bytes += keys[end]!.digest.bytes;
     yield keys.slice(start, end);
   }
+}
+
+async function digestOfLarge(target: Target, { database, key, digest: like }: Expected): Promise<Digest | Error> {
+  const { type, items, bytes, hasTimedFields, horizonMs } = like;
+  const send: LargeValue['send'] = async (args) => (await target.read(database, [args]))[0]!;
+  const digest = new Digest(horizonMs);
+  for await (const part of readLarge({
+    key,
+    type: type!,
+    items,
+    bytes,
+    hasTimedFields,
+    send,
+    nowMs: () => target.nowMs,
+  })) {
+    if ('fault' in part) return new Error(part.fault);
+    digest.add(part);
+  }
+  return digest;
 }
 
 function digestOf(dump: ServerReply, like: Digest): Digest | Error | ServerError {

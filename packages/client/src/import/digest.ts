@@ -36,6 +36,11 @@ export class Digest {
     return this.items === 0 ? '' : `${this.type} ${this.items} ${this.#sumHigh} ${this.#sumLow}`;
   }
 
+  /** 32 of its bits. */
+  get checksum(): number {
+    return this.#sumHigh;
+  }
+
   add(part: ValuePart): void {
     if ('value' in part) this.#addItem(0, [part.value]);
     else if ('items' in part) for (const one of part.items) this.addItem(part.collection, one);

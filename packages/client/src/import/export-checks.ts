@@ -1,28 +1,120 @@
-import { ServerError } from '@dcache/protocol';
+import { CollectionType } from '@dcache/base';
+import { type ValuePart, visitDump } from '@dcache/protocol';
+import type { ExportAction } from '../command-import.js';
 import { ClientError } from '../errors.js';
-import type { Report } from './report.js';
+import { formatBytes } from '../format.js';
+import { PagedValue } from './paged-value.js';
+import type { RedisTarget } from './redis-target.js';
+import { amount, notEmptyText, type Report } from './report.js';
 import type { Source } from './source.js';
-import type { Target } from './target.js';
-import { keyCounts, listOf } from './wire.js';
+import { readLibraries } from './source-extras.js';
+import { type Ability, missingAbilities } from './target-probe.js';
+import { keyCounts, sumOf } from './wire.js';
 
-/** Finds what would stop the export, before anything is written or deleted. Rejects with a `ClientError`. */
-export async function checkExport(source: Source, target: Target, mustBeEmpty: boolean, report: Report): Promise<void> {
+export interface ExportCheck extends Pick<ExportAction, 'existing'> {
+  readonly source: Source;
+  readonly target: RedisTarget;
+  /** The database in the URL of the target. */
+  readonly database: number | undefined;
+  readonly report: Report;
+  readonly signal: AbortSignal;
+}
+
+const abilityOf: Readonly<Record<CollectionType, Ability>> = {
+  [CollectionType.list]: 'lists',
+  [CollectionType.set]: 'sets',
+  [CollectionType.sortedSet]: 'sorted sets',
+  [CollectionType.hash]: 'hashes',
+  [CollectionType.stream]: 'streams',
+};
+/** Redis may store a text up to this length as a smaller integer. */
+const maxIntegerDigits = 20;
+
+/** Fits the target to the source, and finds what would stop the export before anything is deleted. Rejects with a `ClientError`. */
+export async function prepareExport(check: ExportCheck): Promise<void> {
+  const { source, target, existing, report } = check;
   if (!source.info.has('dcache_version'))
     throw new ClientError('bad-argument', `${source.primaries[0]} is no node of dcache; --addr names the source`);
-  // A read fails for a database that the target lacks.
-  for (const database of keyCounts(source.info).keys()) await target.read(database, []);
-  const [libraries, dump] = await target.read(0, [
-    ['FUNCTION', 'LIST'],
-    ['DUMP', 'dcache-export'],
-  ]);
-  if (dump instanceof ServerError)
-    throw new ClientError('unsupported', `the comparison needs DUMP, which the target refuses: ${dump.message}`);
-  if (mustBeEmpty && listOf(libraries).length > 0)
+  target.isMerging = existing === 'merge';
+  for (const database of keyCounts(source.info).keys()) {
+    target.databases.add(database);
+    const keys = await target.sizeOf(database);
+    if (keys > 0 && existing === 'refuse')
+      throw new ClientError('precondition-failed', notEmptyText(report.direction, keys));
+    if (keys > 0 && existing === 'replace' && database !== (check.database ?? database))
+      throw new ClientError(
+        'precondition-failed',
+        `the URL names database 0, but --replace would also delete ${amount(keys, 'key')} in database ${database}; to confirm that, remove /0`,
+      );
+  }
+  const hasLibraries = await target.hasLibraries();
+  if (hasLibraries && existing === 'refuse')
     throw new ClientError(
       'precondition-failed',
       'the target has functions: --replace deletes them, and --merge keeps them',
     );
+
+  const missing = await missingAbilities(target, (await readLibraries(source)).libraries.size > 0);
+  if (missing.has('keys'))
+    throw new ClientError(
+      missing.get('keys')!.startsWith('NOPERM') ? 'forbidden' : 'unsupported',
+      `the target refuses a command that the export needs: ${missing.get('keys')}; nothing was changed`,
+    );
+  target.canRestore = !missing.has('stream payloads');
+  target.canSetCounters = !missing.has('stream counters');
+  if (existing === 'replace' && (hasLibraries || (await target.size()) > 0)) await checkReplacement(check, missing);
+
+  for (const database of await target.otherDatabases())
+    report.notes.add(`the target keeps its keys in database ${database}, in which the source had none`);
   const policy = (await target.info()).get('maxmemory_policy') ?? 'noeviction';
   if (policy !== 'noeviction' && source.info.get('maxmemory_policy') === 'noeviction')
     report.notes.add(`the target evicts keys (${policy}), unlike the source; queues and sessions need noeviction`);
+}
+
+/** Reads all of the source, because the data of the target must not give way to a copy that cannot be complete. */
+async function checkReplacement(check: ExportCheck, missing: ReadonlyMap<Ability, string>): Promise<void> {
+  const { source, target, signal } = check;
+  const advice = 'nothing was deleted. To export what fits, empty the target yourself, or use --merge';
+  const need = (ability: Ability): void => {
+    if (missing.has(ability))
+      throw new ClientError(
+        'unsupported',
+        `the source has ${ability}, which the target refuses: ${missing.get(ability)}; ${advice}`,
+      );
+  };
+  need('functions');
+  const maxBytes = Number((await target.info()).get('maxmemory'));
+  let minBytes = 0;
+  const visit = (part: ValuePart): void => {
+    for (const ability of abilitiesFor(part)) need(ability);
+    minBytes += sumOf(contentOf(part).map(({ length }) => (length > maxIntegerDigits ? length : 0)));
+    if (maxBytes > 0 && minBytes > maxBytes)
+      throw new ClientError('full', `the data exceeds the target's maxmemory of ${formatBytes(maxBytes)}; ${advice}`);
+  };
+  const address = source.primaries[0]!;
+  for (const database of target.databases)
+    for await (const page of source.pages(address, database))
+      for await (const keys of source.read(address, database, page))
+        for (const { key, payload } of keys) {
+          signal.throwIfAborted();
+          minBytes += key.length;
+          if (payload instanceof Uint8Array) visitDump(payload, visit);
+          else if (payload instanceof PagedValue) for await (const part of payload.parts()) visit(part);
+        }
+}
+
+function abilitiesFor(part: ValuePart): Ability[] {
+  if ('end' in part) return part.end.groups.length > 0 ? ['streams', 'consumer groups'] : ['streams'];
+  if (!('items' in part)) return [];
+  const hasTimes = part.collection === CollectionType.hash && part.items.some(({ score }) => score !== 0);
+  return hasTimes ? ['hashes', 'expiring fields'] : [abilityOf[part.collection]];
+}
+
+/** The texts that Redis must store. It can share the names of fields. */
+function contentOf(part: ValuePart): Uint8Array[] {
+  if ('value' in part) return [part.value];
+  if ('entries' in part) return part.entries.flatMap(({ fields }) => fields.filter((_, at) => at % 2 === 1));
+  if (!('items' in part)) return [];
+  const hasValues = part.collection === CollectionType.hash || part.collection === CollectionType.list;
+  return part.items.map(({ member, value }) => (hasValues ? value : member));
 }

@@ -24,7 +24,8 @@ import { Batches, type Outgoing, type Write } from './batches.js';
 import type { CopiedKeys } from './copied-keys.js';
 import { MemoryEstimate } from './memory-estimate.js';
 import type { KeyName, Report } from './report.js';
-import { type SourceKey, visitShifted } from './source-key.js';
+import { visitShifted } from './shifted-times.js';
+import type { SourceKey } from './source-key.js';
 import type { Target } from './target.js';
 import { deletedPending, entryWrite, itemWrites, streamEndWrites } from './value-writes.js';
 import { textOf } from './wire.js';
@@ -50,6 +51,7 @@ interface Current extends Outgoing {
   /** The number of items or entries that were written. */
   written: number;
   firstId: StreamId | undefined;
+  topId: StreamId | undefined;
   /** The items that are not written yet, and their size. */
   items: Item[];
   entries: DumpedEntry[];
@@ -94,6 +96,7 @@ export class KeyWriter implements FileVisitor {
       type: undefined,
       written: 0,
       firstId: undefined,
+      topId: undefined,
       items: [],
       entries: [],
       nodes: [],
@@ -140,6 +143,18 @@ export class KeyWriter implements FileVisitor {
     this.end();
     if (this.#current.isCounted && payload[0] === FileMark.keyMetadata)
       this.#report.partial.add(head, 'what modules have attached to it is left out');
+    return this.#current.isCounted;
+  }
+
+  /** As `restore`, for a collection that arrives in pages. */
+  async writePages(head: KeyHead, parts: AsyncIterable<ValuePart>): Promise<boolean> {
+    this.begin(head);
+    this.#current.needsCommands = true;
+    for await (const part of parts) {
+      this.add(part);
+      await this.advance();
+    }
+    this.end();
     return this.#current.isCounted;
   }
 
@@ -236,6 +251,7 @@ export class KeyWriter implements FileVisitor {
       if (!this.#fits(bytes)) return;
       current.memory.addEntry(bytes + entry.fields.length);
       current.entries.push(entry);
+      current.topId = entry.id;
       if (this.#report.direction.verb === 'export')
         current.needsCommands ||= entry.fields.some(({ length }) => ambiguousSizes.includes(length));
       current.heldBytes += bytes + itemBytes;
@@ -269,7 +285,12 @@ export class KeyWriter implements FileVisitor {
       return;
     }
     this.#writeEntries();
-    for (const write of streamEndWrites(key, end, current.written)) this.#write([write]);
+    const canSetCounters = this.#target?.canSetCounters ?? true;
+    for (const write of streamEndWrites(key, end, current, canSetCounters)) this.#write([write]);
+    if (!canSetCounters)
+      this.#report.notes.add(
+        'the target cannot set the counters of streams, so entries-added and lag in XINFO may differ',
+      );
     if (end.groups.some(({ consumers }) => consumers.length > 0))
       this.#report.notes.add('in large streams, consumers count as just seen');
     if (this.#batches) return;

@@ -2,12 +2,14 @@ import { PayloadError, ServerError } from '@dcache/protocol';
 import { compareLibraries, differences, type Expected, isLasting, newDigest, toleranceMs } from './compare.js';
 import { CopiedKeys } from './copied-keys.js';
 import type { KeyWriter } from './key-writer.js';
+import { PagedValue } from './paged-value.js';
 import { amount, type Report } from './report.js';
+import { visitShifted } from './shifted-times.js';
 import type { Source } from './source.js';
 import { readLibraries } from './source-extras.js';
-import { type SourceKey, visitShifted } from './source-key.js';
+import type { SourceKey } from './source-key.js';
 import type { Target } from './target.js';
-import { keyCounts, pagesOf, sumOf } from './wire.js';
+import { keyCounts, sumOf } from './wire.js';
 
 export interface MirrorOptions {
   readonly writer: KeyWriter;
@@ -146,7 +148,7 @@ export class Mirror {
 
   /** Reports the keys that only the cluster has. */
   async reportOwnKeys(): Promise<void> {
-    for await (const { database, page } of this.#targetPages())
+    for await (const { database, page } of this.#options.target!.pages())
       for (const key of page)
         if (!this.#copied.has({ database, key }) && !this.#options.target!.isFence({ database, key }))
           this.#options.report.different.add(
@@ -189,6 +191,9 @@ export class Mirror {
 
   async #copy(keys: readonly SourceKey[], expiryToleranceMs: number): Promise<void> {
     const { writer, report } = this.#options;
+    for (const one of keys)
+      if (one.payload instanceof PagedValue && (this.#copied.has(one) || this.#changes !== undefined))
+        await one.payload.measure();
     if (this.#changes !== undefined) {
       const changed = keys.filter((one) =>
         one.payload
@@ -209,11 +214,21 @@ export class Mirror {
         const wasCopied = this.#copied.has(one);
         if (!this.#copied.note(one, checksumOf(one), one.expiresAtMs, expiryToleranceMs)) continue;
         report.skipped.delete(one);
-        if (!writer.restore(one, payload) && wasCopied) writer.delete({ database, key });
+        const isWritten =
+          payload instanceof PagedValue ? await this.#copyPages(one, payload) : writer.restore(one, payload);
+        if (!isWritten && wasCopied) writer.delete({ database, key });
         this.writes++;
       }
     }
     await writer.advance();
+  }
+
+  /** Notes the checksum of what was written. Until then it notes a wrong one, because the source may fail between two pages. */
+  async #copyPages(one: SourceKey, value: PagedValue): Promise<boolean> {
+    this.#copied.note(one, ~value.checksum, one.expiresAtMs, 0);
+    const isWritten = await this.#options.writer.writePages(one, value.parts());
+    this.#copied.note(one, value.checksum, one.expiresAtMs, 0);
+    return isWritten;
   }
 
   async #compare(source: Source, address: string, keys: readonly SourceKey[]): Promise<void> {
@@ -243,30 +258,25 @@ export class Mirror {
 
   /** The names of keys that a pass has not seen are known only to the cluster. */
   async #deleteGone(source: Source): Promise<void> {
-    for await (const { database, page } of this.#targetPages()) {
+    for await (const { database, page } of this.#options.target!.pages()) {
       const unseen = page.filter((key) => this.#copied.isUnseen({ database, key }));
       for await (const keys of source.read(source.primaries[0]!, database, unseen)) await this.#copy(keys, 0);
       await this.#options.writer.flush();
     }
     this.#copied.removeUnseen();
   }
-
-  async *#targetPages(): AsyncGenerator<{ readonly database: number; readonly page: readonly Uint8Array[] }> {
-    const target = this.#options.target!;
-    for (const database of keyCounts(await target.info()).keys())
-      for await (const page of pagesOf((args) => target.call(args, database))) yield { database, page };
-  }
 }
 
 /** A payload ends with its checksum. */
 function checksumOf({ payload, shiftMs }: SourceKey): number {
+  if (payload instanceof PagedValue) return payload.checksum;
   return payload instanceof Uint8Array
     ? payload.subarray(-4).reduce((word, byte) => (word << 8) | byte, 0) ^ shiftMs
     : 0;
 }
 
 function expectedOf({ database, key, expiresAtMs, payload, shiftMs }: SourceKey, target: Target): Expected {
-  const digest = newDigest(target);
+  const digest = payload instanceof PagedValue ? payload.digest! : newDigest(target);
   try {
     if (payload instanceof Uint8Array) visitShifted(payload, shiftMs, (part) => digest.add(part));
   } catch (error) {

@@ -64,6 +64,9 @@ export function amount(count: number, noun: string, plural = `${noun}s`): string
 export const lossText = ({ target }: Direction): string =>
   `${target} has lost keys meanwhile: it has restarted without its data, or they were flushed or evicted`;
 
+export const notEmptyText = ({ target }: Direction, keys: number): string =>
+  `${target} has ${amount(keys, 'key')}: --replace deletes them first, and --merge keeps those that the source does not have`;
+
 /** The result of an import or an export. */
 export class Report {
   readonly direction: Direction;

@@ -7,18 +7,20 @@ import type { TlsOptions } from '../tls.js';
 import { Clocks } from './clocks.js';
 import { directions } from './direction.js';
 import { Display } from './display.js';
-import { checkExport } from './export-checks.js';
+import { prepareExport } from './export-checks.js';
 import { Follower } from './follow.js';
 import { importFiles } from './from-files.js';
 import { KeyWriter } from './key-writer.js';
 import { Mirror } from './mirror.js';
-import { amount, Report } from './report.js';
+import { NodeTarget } from './node-target.js';
+import { RedisTarget } from './redis-target.js';
+import { amount, notEmptyText, Report } from './report.js';
 import { Source } from './source.js';
 import { leftOut } from './source-extras.js';
 import { hasNeverSynchronized, linkFault } from './source-replica.js';
 import type { SourceUrl } from './source-url.js';
 import { narrowUsers } from './source-users.js';
-import { Target } from './target.js';
+import type { Target } from './target.js';
 import { clusterTlsFlags, urlTlsFlags } from './tls-advice.js';
 import type { Access, Info } from './wire.js';
 
@@ -41,11 +43,13 @@ interface CopySettings extends ClusterSettings {
 interface Endpoint {
   readonly addresses: readonly string[];
   readonly access: Access;
+  /** The database that its URL names. */
+  readonly database?: number | undefined;
 }
 
 interface CopyPlan extends Omit<ImportAction, 'kind' | 'url' | 'urlTls'> {
   /** Undefined for files. */
-  readonly source: (Endpoint & Partial<Pick<SourceUrl, 'database'>>) | undefined;
+  readonly source: Endpoint | undefined;
   readonly target: Endpoint;
 }
 
@@ -85,7 +89,7 @@ function planOf(action: ImportAction | ExportAction, settings: CopySettings): Co
   const { url } = action;
   return {
     ...action,
-    source: url && { ...endpointOf(url, 'source', settings), database: url.database },
+    source: url && endpointOf(url, 'source', settings),
     target: cluster,
   };
 }
@@ -96,7 +100,7 @@ export function clusterAccess({ token, tls, timeoutMs }: ClusterSettings): Acces
 }
 
 function endpointOf(
-  { address, user, password }: SourceUrl,
+  { address, user, password, database }: SourceUrl,
   side: 'source' | 'target',
   { urlTls, timeoutMs }: CopySettings,
 ): Endpoint {
@@ -106,6 +110,7 @@ function endpointOf(
   const passwordAdvice = `give the password as in redis://user:password@host, or in ${variable}`;
   return {
     addresses: [address],
+    database,
     access: { tls: urlTls, tlsFlags: urlTlsFlags(side), timeoutMs, credentials, passwordAdvice },
   };
 }
@@ -124,8 +129,10 @@ async function openTarget(
   report: Report,
   display: Display,
 ): Promise<Target | undefined> {
+  const tell = (text: string): void => display.tell(text);
+  if (report.direction.verb === 'export') return RedisTarget.open(addresses[0]!, access, tell);
   try {
-    return await Target.open(report.direction, addresses, access, (text) => display.tell(text));
+    return await NodeTarget.open(addresses, access, tell);
   } catch (error) {
     if (!isDryRun || !(error instanceof ClientError) || error.code !== 'unavailable') throw error;
     report.notes.add(`no node serves Redis clients at ${addresses.join()}, so the default limits are assumed`);
@@ -157,7 +164,7 @@ class Copy {
     const before = await this.#target?.info();
     const keys = (await this.#target?.size()) ?? 0;
     if (keys > 0 && existing === 'refuse') {
-      const message = `${this.#report.direction.target} has ${amount(keys, 'key')}: --replace deletes them first, and --merge keeps those that the source does not have`;
+      const message = notEmptyText(this.#report.direction, keys);
       if (!isDryRun) throw new ClientError('precondition-failed', message);
       this.#report.notes.add(message);
     }
@@ -185,7 +192,8 @@ class Copy {
     const reconnect = (known: readonly string[]): Promise<Source> =>
       Source.open([...new Set([...addresses, ...known])], { access, clocks, signal });
     using source = await reconnect([]);
-    if (report.direction.verb === 'export') await checkExport(source, target!, existing === 'refuse', report);
+    if (target instanceof RedisTarget)
+      await prepareExport({ source, target, existing, report, signal, database: this.#action.target.database });
     else if (source.info.has('dcache_version') && existing === 'replace')
       throw new ClientError(
         'bad-argument',

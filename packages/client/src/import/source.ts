@@ -2,8 +2,10 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { type RequestArguments, ServerError, type ServerReply } from '@dcache/protocol';
 import { ClientError } from '../errors.js';
 import type { Clocks } from './clocks.js';
+import { PagedValue } from './paged-value.js';
+import { shifted } from './shifted-times.js';
 import { addressOf, primariesIn, unreadKeys } from './source-cluster.js';
-import { type SourceKey, shifted } from './source-key.js';
+import type { SourceKey } from './source-key.js';
 import { type Access, type Info, infoOf, keyCounts, LostError, pagesOf, refusal, Wire } from './wire.js';
 
 export interface SourceOptions {
@@ -23,6 +25,8 @@ export interface Counters {
 /** One request reads so many keys that its reply has about this size. */
 const replyBytes = 4 * 1_048_576;
 const maxRequestKeys = 1_000;
+/** A node of dcache returns a larger collection in pages. */
+const pagedBytes = 2 * 1_048_576;
 const maxRedirections = 5;
 /** How often two nodes that disagree about the primaries are asked, and the pause in between. */
 const agreementAttempts = 60;
@@ -141,6 +145,7 @@ export class Source {
 
   /** Reads keys, in portions of bounded size. They need not be on this server. */
   async *read(address: string, database: number, keys: readonly Uint8Array[]): AsyncGenerator<SourceKey[]> {
+    if (this.info.has('dcache_version')) return yield* this.#readBySize(address, database, keys);
     for (let at = 0; at < keys.length; ) {
       const some = keys.slice(at, at + this.#requestKeys);
       at += some.length;
@@ -215,6 +220,44 @@ export class Source {
     );
     if (slots instanceof ServerError) throw refusal(address, 'CLUSTER SLOTS', slots);
     return primariesIn(slots!, nodes!, address);
+  }
+
+  /** A node of dcache may have a small host, and tells sizes at no cost. */
+  async *#readBySize(address: string, database: number, keys: readonly Uint8Array[]): AsyncGenerator<SourceKey[]> {
+    for (let at = 0; at < keys.length; at += maxRequestKeys) {
+      const some = keys.slice(at, at + maxRequestKeys);
+      const sizes = await this.send(
+        address,
+        database,
+        some.map((key) => ['MEMORY', 'USAGE', key]),
+      );
+      const portion: Uint8Array[] = [];
+      let portionBytes = 0;
+      for (const [index, key] of some.entries()) {
+        const bytes = Number(sizes[index]) || 0;
+        const paged = bytes > pagedBytes && (await this.#openPaged(address, database, key, bytes));
+        if (paged) {
+          yield [paged];
+          continue;
+        }
+        portion.push(key);
+        portionBytes += bytes;
+        if (portionBytes < pagedBytes) continue;
+        portionBytes = 0;
+        yield await this.#read(address, database, portion.splice(0), false, 0);
+      }
+      if (portion.length > 0) yield await this.#read(address, database, portion, false, 0);
+    }
+  }
+
+  async #openPaged(address: string, database: number, key: Uint8Array, bytes: number): Promise<SourceKey | undefined> {
+    const { clocks } = this.#options;
+    const shiftMs = clocks.shiftOf(address) ?? 0;
+    const send = async (args: RequestArguments): Promise<ServerReply> =>
+      (await this.send(address, database, [args]))[0]!;
+    const expiresAtMs = this.#expiryOf(await send(['PEXPIRETIME', key]), shiftMs);
+    const payload = await PagedValue.open({ key, bytes, send, nowMs: () => clocks.nowMs }, shiftMs);
+    return payload && { database, key, shiftMs, expiresAtMs, payload };
   }
 
   async #read(

@@ -1,5 +1,5 @@
 import { CollectionType, type Item } from '@dcache/base';
-import { type DumpedEntry, idText, type StreamEnd } from '@dcache/protocol';
+import { type DumpedEntry, idText, type StreamEnd, type StreamId } from '@dcache/protocol';
 import type { Write } from './batches.js';
 
 /*
@@ -34,15 +34,22 @@ export function entryWrite(key: Uint8Array, { id, fields }: DumpedEntry): Write 
 /** `XCLAIM` cannot create them. */
 export const deletedPending = 'entries that were deleted from the stream are no longer pending';
 
-/** The groups and counters of a stream that has `length` entries. */
-export function* streamEndWrites(key: Uint8Array, { about, groups }: StreamEnd, length: number): Generator<Write> {
-  // Creates a stream without entries.
-  if (length === 0) yield { args: ['XADD', key, 'MAXLEN', '0', '0-1', '', ''], repeated: /equal or smaller/ };
-  yield { args: ['XLEN', key], expects: length };
-  const counters = ['ENTRIESADDED', String(about.added), 'MAXDELETEDID', idText(about.highestDeletedId)];
-  yield { args: ['XSETID', key, idText(about.lastId), ...counters] };
+/** The groups and counters of a stream that has `written` entries, up to `topId`. */
+export function* streamEndWrites(
+  key: Uint8Array,
+  { about, groups }: StreamEnd,
+  { written, topId }: { readonly written: number; readonly topId: StreamId | undefined },
+  canSetCounters: boolean,
+): Generator<Write> {
+  if (canSetCounters) {
+    // Creates a stream without entries.
+    if (written === 0) yield { args: ['XADD', key, 'MAXLEN', '0', '0-1', '', ''], repeated: /equal or smaller/ };
+    const counters = ['ENTRIESADDED', String(about.added), 'MAXDELETEDID', idText(about.highestDeletedId)];
+    yield { args: ['XSETID', key, idText(about.lastId), ...counters] };
+  } else if (about.lastId !== topId) yield* lastIdWrites(key, about.lastId);
+  yield { args: ['XLEN', key], expects: written };
   for (const { name, lastId, read, consumers, pending } of groups) {
-    const position = [idText(lastId), 'ENTRIESREAD', String(read ?? -1)];
+    const position = [idText(lastId), ...(canSetCounters ? ['ENTRIESREAD', String(read ?? -1)] : [])];
     yield { args: ['XGROUP', 'CREATE', key, name, ...position], repeated: /^BUSYGROUP/ };
     for (const consumer of consumers) yield { args: ['XGROUP', 'CREATECONSUMER', key, name, consumer.name] };
     for (const { id, consumer, deliveredMs, deliveries } of pending) {
@@ -51,4 +58,17 @@ export function* streamEndWrites(key: Uint8Array, { about, groups }: StreamEnd, 
       yield { args, lossIfEmpty: deletedPending };
     }
   }
+}
+
+/** Without `XSETID`: a stream keeps the id of a deleted entry as its last one, and outlives the group that has created it. */
+function lastIdWrites(key: Uint8Array, id: StreamId): Write[] {
+  if (id === 0n)
+    return [
+      { args: ['XGROUP', 'CREATE', key, 'dcache-export', '0', 'MKSTREAM'], repeated: /^BUSYGROUP/ },
+      { args: ['XGROUP', 'DESTROY', key, 'dcache-export'] },
+    ];
+  return [
+    { args: ['XADD', key, idText(id), '-', '-'], repeated: /equal or smaller/ },
+    { args: ['XDEL', key, idText(id)] },
+  ];
 }

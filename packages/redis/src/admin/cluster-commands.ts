@@ -1,11 +1,10 @@
-import { ok, RespError, RespMap, type RespReply, RespVerbatim } from '@dcache/protocol/commands';
+import { ok, RespError, RespMap, type RespReply, RespVerbatim, slotCount, slotOf } from '@dcache/protocol/commands';
 import type { Arguments, RespCommand } from '../command/command.js';
 import { define } from '../command/define.js';
 import { cutOffError } from '../shared/isolation-monitor.js';
 import { checkRole } from '../shared/roles.js';
 import { type Place, places, runIdOf } from '../shared/topology.js';
 import { word } from '../syntax/arguments.js';
-import { slotCount, slotOf } from '../syntax/slot.js';
 import { type Asker, roleOf } from './replication.js';
 
 const lastSlot = slotCount - 1;

@@ -1,0 +1,219 @@
+import { randomUUID } from 'node:crypto';
+import { maxLimits, type RequestArguments, ServerError, type ServerReply } from '@dcache/protocol';
+import { ClientError } from '../errors.js';
+import { directions } from './direction.js';
+import { isInClusterMode, Shards } from './shards.js';
+import { Target, type TargetPage, type TargetWrite } from './target.js';
+import { type Access, type Info, infoOf, keyCounts, LostError, listOf, pagesOf, refusal, sumOf } from './wire.js';
+
+/** So many random keys reach every shard of a large cluster. */
+const sampledKeys = 1_000;
+
+/**
+ * The Redis that receives an export. Each command has one key, and there are no transactions, so any sharding works. Other
+ * applications may use the databases that the export does not write. (docs/design/commands.md#import-and-export)
+ */
+export class RedisTarget extends Target {
+  readonly #shards: Shards;
+  /** The `run_id` of each primary. */
+  #runs: readonly (string | undefined)[] = [];
+  #isConnected = false;
+  #isReleased = false;
+  losses = 0;
+  /** The databases that the export writes. */
+  readonly databases: Set<number> = new Set();
+  /** Whether a database with keys may be added to them later. */
+  isMerging = false;
+
+  /** Rejects with a `ClientError` unless this kind of server can receive an export. */
+  static async open(address: string, access: Access, tell: (text: string) => void): Promise<RedisTarget> {
+    const target = new RedisTarget(new Shards(address, access), tell);
+    try {
+      await target.#connect((info) => checkKind(address, info));
+      return target;
+    } catch (error) {
+      target[Symbol.dispose]();
+      if (!(error instanceof LostError)) throw error;
+      throw new ClientError('unavailable', `${error.message}; ${target.direction.addressAdvice}`);
+    }
+  }
+
+  private constructor(shards: Shards, tell: (text: string) => void) {
+    super(directions.export, tell);
+    this.#shards = shards;
+    // Managed services hide CONFIG. A value that they refuse is listed in the report.
+    this.limits = { ...maxLimits, maxValueBytes: Number.MAX_SAFE_INTEGER };
+  }
+
+  async write(writes: readonly TargetWrite[]): Promise<ServerReply[]> {
+    if (writes[0]?.args[0] === 'FUNCTION') {
+      const replies = await this.askShards(writes[0].args);
+      return [replies.find((reply) => reply instanceof ServerError) ?? replies[0]!];
+    }
+    const replies = new Map<number, Iterator<ServerReply>>();
+    for (const database of new Set(writes.map((write) => write.database))) {
+      await this.#claim(database);
+      const commands = writes.filter((write) => write.database === database).map(({ args }) => args);
+      const received = await this.#repeat(async () => checkPrimary(await this.#shards.route(database, commands)));
+      replies.set(database, received.values());
+    }
+    return writes.map(({ database }) => replies.get(database)!.next().value);
+  }
+
+  read(database: number, commands: readonly RequestArguments[]): Promise<ServerReply[]> {
+    return this.#repeat(() => this.#shards.route(database, commands));
+  }
+
+  askShards(args: RequestArguments, database = 0): Promise<ServerReply[]> {
+    return this.#repeat(() => this.#askShards(args, database));
+  }
+
+  /** Functions belong to no database, so they stay if another application has keys here. */
+  async clear(): Promise<void> {
+    for (const database of this.databases)
+      if ((await this.sizeOf(database)) > 0) await this.#call(['FLUSHDB'], database);
+    // The keys are gone, so a refusal must not end the export. A library that conflicts is reported later.
+    if ((await this.otherDatabases()).length === 0) await this.askShards(['FUNCTION', 'FLUSH']);
+  }
+
+  /** That of the first shard, with the memory and the evictions of all. */
+  async info(): Promise<Info> {
+    const infos = await this.#infos();
+    const total = (name: string): [string, string] => [
+      name,
+      String(sumOf(infos.map((info) => Number(info.get(name))))),
+    ];
+    return new Map([...infos[0]!, ...['maxmemory', 'used_memory', 'evicted_keys'].map(total)]);
+  }
+
+  async *pages(): AsyncGenerator<TargetPage> {
+    for (const database of this.databases)
+      for (const address of this.#shards.primaries) {
+        const scan = async (args: RequestArguments): Promise<ServerReply> => {
+          // The shard has failed over, which counts as a loss.
+          if (!this.#shards.primaries.includes(address)) return ['0', []];
+          return accepted(args, await this.#shards.send(address, database, [args]))[0]!;
+        };
+        for await (const page of pagesOf((args) => this.#repeat(() => scan(args)))) yield { database, page };
+      }
+  }
+
+  async size(kind: 'all' | 'lasting' = 'all'): Promise<number> {
+    let keys = 0;
+    for (const database of this.databases) keys += await this.sizeOf(database);
+    // Read second, so that a key which expires in between does not look like the loss of a lasting one.
+    for (const info of kind === 'lasting' ? await this.#infos() : [])
+      for (const database of this.databases) keys -= keyCounts(info, 'expires').get(database) || 0;
+    return keys;
+  }
+
+  /** It uses `DBSIZE`, because the `INFO` of a proxy may name no databases. */
+  async sizeOf(database: number): Promise<number> {
+    return sumOf((await this.#call(['DBSIZE'], database)).map(Number));
+  }
+
+  /** The databases that have keys, and that the export does not write. */
+  async otherDatabases(): Promise<number[]> {
+    const counts = (await this.#infos()).flatMap((info) => [...keyCounts(info)]);
+    return [...new Map(counts.filter(([database, keys]) => keys > 0 && !this.databases.has(database))).keys()];
+  }
+
+  async hasLibraries(): Promise<boolean> {
+    return (await this.askShards(['FUNCTION', 'LIST'])).some((reply) => listOf(reply).length > 0);
+  }
+
+  /** An unused key for each shard. Rejects if the target redirects to shards that it has not named. */
+  async probeKeys(): Promise<Uint8Array[]> {
+    const keys = Array.from({ length: sampledKeys }, () => Buffer.from(`dcache-export-${randomUUID()}`));
+    await this.read(
+      0,
+      keys.slice(0, 32).map((key) => ['EXISTS', key]),
+    );
+    return [...new Map(keys.map((key) => [this.#shards.ownerOf(key), key])).values()];
+  }
+
+  check(): Promise<void> {
+    return this.#repeat(() => this.#connect());
+  }
+
+  async release(): Promise<void> {
+    this.#isReleased = true;
+    // A batch that is still under way must not open a connection after the end.
+    await this.repeat(async () => {});
+  }
+
+  [Symbol.dispose](): void {
+    this.#isConnected = false;
+    this.#shards.close();
+  }
+
+  /** With `--follow`, the source can begin to use a database after the checks of the start. */
+  async #claim(database: number): Promise<void> {
+    if (!this.databases.has(database) && !this.isMerging && (await this.sizeOf(database)) > 0)
+      throw new ClientError(
+        'precondition-failed',
+        `the export is incomplete: the source now uses database ${database}, in which the target has keys; repeat it with --replace or --merge`,
+      );
+    this.databases.add(database);
+  }
+
+  #repeat<Result>(attempt: () => Promise<Result>): Promise<Result> {
+    return this.repeat(async () => {
+      if (this.#isReleased) throw new ClientError('aborted', 'the export has ended');
+      if (!this.#isConnected) await this.#connect();
+      return attempt();
+    });
+  }
+
+  /** A primary that has restarted or was replaced may have lost acknowledged writes. */
+  async #connect(check?: (info: Info) => void): Promise<void> {
+    const shards = this.#shards;
+    await shards.discover(check);
+    const runs = (await this.#askShards(['INFO', 'server'], 0)).map((reply) => infoOf(reply).get('run_id'));
+    if (this.#runs.some((run) => !runs.includes(run))) this.losses++;
+    this.#runs = runs;
+    await this.readClock(await shards.wireTo(shards.primaries[0]!));
+    this.#isConnected = true;
+  }
+
+  async #askShards(args: RequestArguments, database: number): Promise<ServerReply[]> {
+    const replies: ServerReply[] = [];
+    for (const address of this.#shards.primaries) replies.push(...(await this.#shards.send(address, database, [args])));
+    return replies;
+  }
+
+  async #call(args: RequestArguments, database = 0): Promise<ServerReply[]> {
+    return accepted(args, await this.askShards(args, database));
+  }
+
+  async #infos(): Promise<Info[]> {
+    return (await this.#call(['INFO'])).map(infoOf);
+  }
+}
+
+function accepted([name]: RequestArguments, replies: ServerReply[]): ServerReply[] {
+  for (const reply of replies) if (reply instanceof ServerError) throw refusal('the target', String(name), reply);
+  return replies;
+}
+
+/** After a failover, a new connection to the same endpoint reaches the new primary. */
+function checkPrimary(replies: ServerReply[]): ServerReply[] {
+  for (const reply of replies)
+    if (reply instanceof ServerError && reply.message.startsWith('READONLY ')) throw new LostError(reply.message);
+  return replies;
+}
+
+function checkKind(address: string, info: Info): void {
+  const mode = info.get('redis_mode') ?? info.get('server_mode');
+  const version = info.get('redis_version') ?? '';
+  const refuse = (fault: string): never => {
+    throw new ClientError('bad-argument', `${address} ${fault}; nothing was written`);
+  };
+  if (info.has('dcache_version'))
+    refuse('is a node of dcache, and might be the source; import copies between clusters');
+  if (mode === 'sentinel' || (info.get('role') === 'slave' && !isInClusterMode(info)))
+    refuse('is a Sentinel or a replica; give its primary');
+  // Other products report the version that they imitate, so the probe judges them.
+  if (Number.parseInt(version, 10) < 7 && !info.has('dragonfly_version') && !info.has('upstash_version'))
+    refuse(`runs Redis ${version}; export needs Redis 7.0 or later, or Valkey`);
+}

@@ -1,0 +1,184 @@
+import { isIP } from 'node:net';
+import { type RequestArguments, ServerError, type ServerReply, slotCount, slotOf } from '@dcache/protocol';
+import { splitAddress } from '../address.js';
+import { ClientError } from '../errors.js';
+import { addressOf, primariesIn } from './source-cluster.js';
+import { type Access, type Info, infoOf, LostError, listOf, textOf, Wire } from './wire.js';
+
+const maxRedirections = 5;
+
+interface Connection {
+  readonly wire: Wire;
+  database: number;
+  /** The filter of `CLIENT KILL` that matches only this connection. */
+  readonly identity: readonly string[] | undefined;
+  /** Whether it has sent a pipeline whose replies are missing. */
+  isBusy: boolean;
+}
+
+/** The commands for one key, as positions in a pipeline, and where they go next. */
+interface Route {
+  readonly positions: number[];
+  readonly address: string;
+  readonly isAsking: boolean;
+}
+
+/**
+ * The connections to the target of an export: to one endpoint, or to each primary of a Redis Cluster. Methods reject with a
+ * `LostError` if one fails. Calls must not overlap.
+ */
+export class Shards {
+  readonly #seed: string;
+  readonly #access: Access;
+  readonly #connections = new Map<string, Connection>();
+  /** The address for each slot. Empty unless the target is in cluster mode. */
+  #owners: string[] = [];
+  primaries: readonly string[] = [];
+
+  constructor(seed: string, access: Access) {
+    this.#seed = seed;
+    this.#access = access;
+  }
+
+  /** Learns the primaries from the first known server that responds. `check` sees its `INFO` first. */
+  async discover(check?: (info: Info) => void): Promise<void> {
+    const known = [...new Set([this.#seed, ...this.primaries])];
+    for (const address of known)
+      try {
+        const wire = await this.wireTo(address);
+        const info = infoOf(await wire.call('INFO'));
+        check?.(info);
+        return await this.#readSlots(wire, info);
+      } catch (error) {
+        if (!(error instanceof LostError) || address === known.at(-1)) throw error;
+      }
+  }
+
+  ownerOf(key: Uint8Array): string {
+    return this.#owners[slotOf(key)] ?? this.#seed;
+  }
+
+  async wireTo(address: string): Promise<Wire> {
+    return (await this.#connect(address)).wire;
+  }
+
+  /** Sends a pipeline to one server. Errors are among the replies. */
+  async send(address: string, database: number, commands: readonly RequestArguments[]): Promise<ServerReply[]> {
+    const connection = await this.#connect(address);
+    // Not in the pipeline: if it fails, the commands would change another database.
+    if (connection.database !== database) {
+      const [reply] = await connection.wire.send([['SELECT', String(database)]]);
+      if (reply instanceof ServerError)
+        throw new ClientError(
+          'unsupported',
+          `${address} refuses SELECT ${database}: ${reply.message}; move these keys of the source to database 0 with MOVE or SWAPDB`,
+        );
+    }
+    connection.database = database;
+    connection.isBusy = true;
+    const replies = await connection.wire.send(commands);
+    connection.isBusy = false;
+    return replies;
+  }
+
+  /** Sends commands with one key each. After a redirection, it repeats all commands of that key, which keeps their order. */
+  async route(database: number, commands: readonly RequestArguments[]): Promise<ServerReply[]> {
+    const byKey = new Map<string, Route>();
+    for (const [position, args] of commands.entries()) {
+      const key = args[args[0] === 'XGROUP' || args[0] === 'XINFO' ? 2 : 1] as Uint8Array;
+      const name = textOf(key);
+      if (!byKey.has(name)) byKey.set(name, { positions: [], address: this.ownerOf(key), isAsking: false });
+      byKey.get(name)!.positions.push(position);
+    }
+    const replies = new Array<ServerReply>(commands.length);
+    let routes = [...byKey.values()];
+    for (let round = 0; routes.length > 0; round++) {
+      if (round > maxRedirections) throw new LostError('the servers of the target disagree about their slots');
+      for (const address of new Set(routes.map((route) => route.address))) {
+        // A position of -1 stands for ASKING.
+        const positions = routes
+          .filter((route) => route.address === address)
+          .flatMap((route) => (route.isAsking ? route.positions.flatMap((at) => [-1, at]) : route.positions));
+        const received = await this.send(
+          address,
+          database,
+          positions.map((at) => commands[at] ?? ['ASKING']),
+        );
+        for (const [index, at] of positions.entries()) if (at >= 0) replies[at] = received[index]!;
+      }
+      routes = routes.flatMap((route) => this.#redirected(route, replies) ?? []);
+    }
+    return replies;
+  }
+
+  close(): void {
+    for (const { wire } of this.#connections.values()) wire.close();
+  }
+
+  #redirected({ positions, address: from }: Route, replies: readonly ServerReply[]): Route | undefined {
+    for (const at of positions) {
+      const reply = replies[at];
+      const match = reply instanceof ServerError && /^(MOVED|ASK) (\d+) (.*):(\d+)$/.exec(reply.message);
+      if (!match) continue;
+      if (this.#owners.length === 0)
+        throw new ClientError('unsupported', `${from} is one of several shards; allow CLUSTER SLOTS for this user`);
+      const [, kind, slot, host, port] = match;
+      const address = addressOf(host!, port!, from);
+      if (kind === 'MOVED') this.#owners[Number(slot)] = address;
+      return { positions, address, isAsking: kind === 'ASK' };
+    }
+    return undefined;
+  }
+
+  async #readSlots(wire: Wire, info: Info): Promise<void> {
+    const { address } = wire;
+    const questions = isInClusterMode(info) ? ['SLOTS', 'NODES'] : [];
+    const [slots, nodes] = await wire.send(questions.map((name) => ['CLUSTER', name]));
+    // A proxy can report cluster mode, and still take all keys.
+    if (!Array.isArray(slots)) {
+      this.primaries = [this.#seed];
+      return;
+    }
+    const owners = new Array<string>(slotCount).fill('');
+    for (const [first, last, primary] of slots.map(listOf)) {
+      const [host, port] = listOf(primary);
+      owners.fill(addressOf(textOf(host ?? ''), textOf(port), address), Number(first), Number(last) + 1);
+    }
+    if (owners.includes(''))
+      throw new LostError(`no server in the cluster of ${address} has the slot ${owners.indexOf('')}`);
+    const primaries = primariesIn(slots, nodes!, address);
+    // Behind a tunnel, the address that the only primary announces is unreachable.
+    const isAlone = primaries.length === 1 && info.get('role') !== 'slave';
+    this.#owners = isAlone ? owners.fill(address) : owners;
+    this.primaries = isAlone ? [address] : primaries;
+  }
+
+  async #connect(address: string): Promise<Connection> {
+    const last = this.#connections.get(address);
+    if (last && !last.wire.failure) return last;
+    const wire = await Wire.open(address, this.#accessTo(address));
+    try {
+      // A pipeline that was given up must not overwrite later writes.
+      if (last?.isBusy && last.identity) await wire.send([['CLIENT', 'KILL', ...last.identity]]);
+      const [, id, from] = /^id=(\d+) addr=(\S+)/.exec(textOf((await wire.send([['CLIENT', 'INFO']]))[0])) ?? [];
+      const connection = { wire, database: 0, identity: id ? ['ID', id, 'ADDR', from!] : undefined, isBusy: false };
+      this.#connections.set(address, connection);
+      return connection;
+    } catch (error) {
+      wire.close();
+      throw error;
+    }
+  }
+
+  /** Managed clusters announce IP addresses, but their certificate has only the name of the endpoint. */
+  #accessTo(address: string): Access {
+    const { tls } = this.#access;
+    const { host } = splitAddress(this.#seed);
+    if (!tls || tls.serverName || isIP(host) || !isIP(splitAddress(address).host)) return this.#access;
+    return { ...this.#access, tls: { ...tls, serverName: host } };
+  }
+}
+
+export function isInClusterMode(info: Info): boolean {
+  return info.get('cluster_enabled') === '1' || (info.get('redis_mode') ?? info.get('server_mode')) === 'cluster';
+}

@@ -1,0 +1,64 @@
+import { randomUUID } from 'node:crypto';
+import { type RequestArguments, ServerError, type ServerReply, sealed, streamTypes } from '@dcache/protocol';
+import type { RedisTarget } from './redis-target.js';
+
+/** The commands that write and compare each kind of data. `KEY` is an unused key, and `SOON` a time. */
+const probes = {
+  keys: ['SET KEY v PXAT SOON', 'PEXPIREAT KEY SOON', 'PEXPIRETIME KEY', 'PTTL KEY', 'EXISTS KEY', 'DUMP KEY'],
+  lists: ['RPUSH KEY v', 'LTRIM KEY 0 0', 'LRANGE KEY 0 0'],
+  sets: ['SADD KEY v', 'SSCAN KEY 0'],
+  'sorted sets': ['ZADD KEY 1 v', 'ZSCAN KEY 0'],
+  hashes: ['HSET KEY f v', 'HSCAN KEY 0'],
+  'expiring fields': ['HPEXPIREAT KEY SOON FIELDS 1 f', 'HPEXPIRETIME KEY FIELDS 1 f'],
+  streams: ['XADD KEY 1-1 f v', 'XLEN KEY', 'XRANGE KEY - +', 'XINFO STREAM KEY', 'XDEL KEY 1-1'],
+  'consumer groups': [
+    'XGROUP CREATE KEY g 0 MKSTREAM',
+    'XGROUP CREATECONSUMER KEY g c',
+    'XCLAIM KEY g c 0 1-1 TIME 1 RETRYCOUNT 1 FORCE JUSTID',
+    'XPENDING KEY g - + 1',
+  ],
+  'stream counters': [
+    'XADD KEY 1-1 f v',
+    'XSETID KEY 3-1 ENTRIESADDED 2 MAXDELETEDID 3-1',
+    'XGROUP CREATE KEY g 1-1 ENTRIESREAD 1',
+  ],
+  'stream payloads': ['RESTORE KEY 0 STREAM REPLACE'],
+} as const;
+
+export type Ability = keyof typeof probes | 'functions';
+
+/** A full target knows and allows the command, and `--replace` makes room. The other errors follow from that one. */
+const ofFullTarget = /^(OOM|NOGROUP) |no such key|requires the key to exist/;
+/** If the target refuses `DEL`, the key expires after this time. */
+const probeTtlMs = 60_000;
+
+/** Tries the commands of an export on each shard. Returns what the target cannot do, with its errors. */
+export async function missingAbilities(target: RedisTarget, needsFunctions: boolean): Promise<Map<Ability, string>> {
+  const missing = new Map<Ability, string>();
+  const note = (ability: Ability, replies: readonly ServerReply[]): void => {
+    for (const reply of replies)
+      if (reply instanceof ServerError && !ofFullTarget.test(reply.message) && !missing.has(ability))
+        missing.set(ability, reply.message.replace(/, with args.*/s, ''));
+  };
+  const [database = 0] = target.databases;
+  // No entries, no groups, and 0 in all ids and counters.
+  const emptyStream = sealed([Uint8Array.of(streamTypes.current), new Uint8Array(10)]);
+  for (const key of await target.probeKeys()) {
+    const words: Record<string, string | Uint8Array> = {
+      KEY: key,
+      SOON: String(target.nowMs + probeTtlMs),
+      STREAM: emptyStream,
+    };
+    const parse = (line: string): RequestArguments => line.split(' ').map((word) => words[word] ?? word);
+    for (const [ability, lines] of Object.entries(probes))
+      if (!missing.has('keys')) note(ability as Ability, await target.read(database, [...lines, 'DEL KEY'].map(parse)));
+  }
+  note('keys', await target.askShards(['SCAN', '0'], database));
+  if (needsFunctions) {
+    const name = `dcache_export_${randomUUID().replaceAll('-', '')}`;
+    const code = `#!lua name=${name}\nredis.register_function('${name}', function() end)`;
+    note('functions', await target.askShards(['FUNCTION', 'LOAD', code]));
+    await target.askShards(['FUNCTION', 'DELETE', name]);
+  }
+  return missing;
+}
