@@ -102,7 +102,7 @@ Two flags work without a command: --get-servers prints the servers, and --key K 
 Long flags also work with one dash, such as -addr. A time without a unit is in milliseconds.
 
 Without --addr, and without a server at its default, the client uses the embedded node of this machine that has the
-same DCACHE_SECRET, DCACHE_BACKUP, DCACHE_DATA_DIR or working directory.
+same DCACHE_SECRET, DCACHE_BACKUP, DCACHE_DATA_DIR or working directory. For a write, the secret alone is not enough.
 
 Environment variables. Flags have priority:
   DCACHE_CLIENT_ADDR  same as --addr; the client does not read DCACHE_ADDR, which is for servers
@@ -330,17 +330,32 @@ interface BenchReads {
 }
 
 /** Puts `--` before a Redis command, because its arguments can look like flags, as `-1` and `-inf` do. */
-function withLiteralRedisCommand(args: readonly string[], { options }: Command): readonly string[] {
+function withLiteralRedisCommand(args: readonly string[], program: Command): readonly string[] {
+  const { options } = program;
   let isRedis = false;
   for (let index = 0; index < args.length && args[index] !== '--'; index++) {
     const arg = args[index]!;
     if (options.some(({ long, required }) => required && (long === arg || long === `-${arg}`))) index++;
     else if (arg.startsWith('-')) continue;
-    else if (isRedis) return args.toSpliced(index, 0, '--');
-    else if (arg === 'redis') isRedis = true;
+    else if (isRedis) {
+      refuseFlags(args.slice(index), program);
+      return args.toSpliced(index, 0, '--');
+    } else if (arg === 'redis') isRedis = true;
     else break;
   }
   return args;
+}
+
+/** In `redis DEL key --db 1`, the flag may as well be a key. */
+function refuseFlags(words: readonly string[], program: Command): void {
+  const flags = ['--help', '-h', ...program.options.map(({ long }) => long)];
+  const flag = words
+    .map((word) => word.split('=')[0])
+    .find((name) => flags.includes(name) || flags.includes(`-${name}`));
+  if (flag)
+    program.error(
+      `error: ${flag} follows the Redis command, so nothing was sent; move it before ${words[0]}, or write redis -- ${words[0]} … if it is an argument`,
+    );
 }
 
 /** Accepts long flags with one dash. Arguments after `--` are not changed. */

@@ -8,7 +8,7 @@ import { explain } from './cli/advice.js';
 import { EndSignals } from './cli/end-signals.js';
 import { reportError } from './cli/error-report.js';
 import { FileError, isOfDisk } from './cli/file-error.js';
-import { localBackup, withLocalNode } from './cli/local-node.js';
+import { type Destination, localBackup, withLocalNode } from './cli/local-node.js';
 import { run } from './cli/run.js';
 import { runRedis } from './cli/run-redis.js';
 import { Client } from './client.js';
@@ -47,12 +47,12 @@ export async function main(args: readonly string[]): Promise<number> {
     await checkEncoding(args);
     const { connection: given, action } = parseCommandLine(args, version);
     ({ isJson, timeoutMs } = given);
-    const connection = needsNode(action) ? await withLocalNode(given, action.kind === 'ui' ? 'ui' : 'clients') : given;
+    const connection: Destination = needsNode(action) ? await withLocalNode(given, action) : given;
     const { signal } = endings;
     const { database = 0 } = connection;
     speaksRedis = database !== 0 || ['redis', 'import', 'export'].includes(action.kind);
     if (action.kind === 'redis' || database !== 0)
-      return await runRedis(action, database, clusterSettings(connection, signal));
+      return await runRedis(action, database, clusterSettings(connection, signal), connection.doubt);
     // The signal is the usual end of a copy that follows its source.
     if (action.kind === 'import' || action.kind === 'export') {
       const side = action.kind === 'import' ? 'source' : 'target';
@@ -66,7 +66,7 @@ export async function main(args: readonly string[]): Promise<number> {
       isJson: connection.isJson,
       signal,
       progress: process.stderr,
-      localBackup: () => localBackup(given),
+      localBackup: () => localBackup(given, action),
     });
     return endings.by?.exitCode ?? code;
   } catch (error) {

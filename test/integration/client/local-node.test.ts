@@ -1,9 +1,9 @@
 /** `dcache-client` and Prometheus beside embedded nodes that have no data directory and no fixed port. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, relative } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { silentLogger } from '@dcache/base';
@@ -20,15 +20,16 @@ function application(t: TestContext) {
     rmSync(cwd, { recursive: true });
   });
   return {
+    cwd,
     secret,
     backup: pathToFileURL(join(cwd, 'backup')).href,
     async start(options: EmbeddedOptions): Promise<EmbeddedRedis> {
       nodes.push(await embedRedis({ secret, drainMs: 0, logger: silentLogger, ...options }));
       return nodes.at(-1)!;
     },
-    async client(line: string, env = {}): Promise<string> {
+    async client(line: string, env = {}, directory = cwd): Promise<string> {
       const { code, stdout, stderr } = await run(process.execPath, [clientBin, '--timeout=60s', ...line.split(' ')], {
-        cwd,
+        cwd: directory,
         env: { DCACHE_SECRET: secret, ...env },
       });
       return `${code} ${stdout}${stderr}`;
@@ -56,12 +57,14 @@ test('the client finds the node of its secret, and never guesses between two', a
 test('the client sends Redis commands, in any database', async (t) => {
   const { start, client } = application(t);
   await start({});
-  assert.equal(await client('--db 2 redis ZADD a[1] -inf --json -1 ä'), '0 2\n');
+  assert.equal(await client('--db 2 redis -- ZADD a[1] -inf --json -1 ä', {}, '.'), '0 2\n');
+  for (const flag of ['--db 1', '-db 1', '--addr=other:1', '--json', '--help'])
+    assert.match(await client(`--db 2 redis DEL a[1] ${flag}`, {}, '.'), /^2 .* follows the Redis command/);
   assert.equal(await client('redis --json --db 2 ZRANGE a[1] 0 -1'), '0 ["--json","ä"]\n');
   assert.equal(await client('scan a[ --db 2'), '0 a[1]\n');
   assert.match(await client('--db 2 get missing'), /^3 /);
   assert.match(await client('--db 2 redis GET a[1]'), /^1 dcache-client: WRONGTYPE/);
-  assert.match(await client('--db 2 delete-prefix a'), /^2 .*--db does not apply/);
+  assert.match(await client('--db 2 delete-prefix a', {}, '.'), /^2 .*--db does not apply/s);
 });
 
 test('the metrics token reads only the metrics, which count each kind of refused write', async (t) => {
@@ -98,4 +101,36 @@ test('the client ignores a node with other data than its variables name', async 
   await start({ backup });
   for (const env of [{ DCACHE_BACKUP: `${backup}-staging` }, { DCACHE_DATA_DIR: 'staging' }])
     assert.match(await client('ui', env), /^5 .*ignores the embedded node at --addr/);
+});
+
+test('a write needs proof that the node belongs to this application, and a bulk command names it', async (t) => {
+  const { start, client, backup, cwd } = application(t);
+  const dataDir = join(cwd, 'data');
+  await start({ backup, dataDir });
+  symlinkSync(dataDir, join(cwd, 'link'));
+  for (const env of [{ DCACHE_BACKUP: backup }, { DCACHE_DATA_DIR: 'link' }])
+    assert.match(await client('set k v', env), /^0 /);
+  const doubt = /^1 .*may belong to another application.*--data-dir/;
+  for (const line of ['delete k', 'redis DEL k', 'redis CONFIG SET maxmemory 1mb', 'backup-restore --replace'])
+    assert.match(await client(line), doubt);
+  assert.match(await client('delete k', { DCACHE_DATA_DIR: dataDir, DCACHE_BACKUP: `${backup}-staging` }), doubt);
+  // This path leads to the data only from the working directory of the node.
+  const staging = join(cwd, 'staging', process.cwd());
+  mkdirSync(staging, { recursive: true });
+  assert.match(await client('delete k', { DCACHE_DATA_DIR: relative('.', dataDir) }, staging), doubt);
+  cpSync(join(dataDir, 'owner'), join(cwd, 'copy/owner'));
+  assert.match(await client('--data-dir copy delete k'), /^5 .*no embedded node is running/);
+  assert.equal(await client('redis GET k'), '0 v\n');
+  assert.match(
+    await client('delete-prefix k', { DCACHE_BACKUP: backup }),
+    /^0 .*delete-prefix uses 127.*data in .*backup to/s,
+  );
+});
+
+test('DCACHE_DATA_DIR leads to a node that has registered in another container', async (t) => {
+  const { start, client, cwd } = application(t);
+  await start({ dataDir: join(cwd, 'data') });
+  const registry = join(tmpdir(), `dcache-nodes-${process.getuid?.() ?? 'user'}`);
+  for (const name of readdirSync(registry)) if (name.startsWith(`${process.pid}-`)) rmSync(join(registry, name));
+  assert.equal(await client('redis SET k v', { DCACHE_DATA_DIR: 'data' }), '0 OK\n');
 });

@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { realpath } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
 import { connect } from 'node:net';
 import { resolve } from 'node:path';
 import { askAt, isInOtherContainer, type Owner, ownerOf } from '@dcache/base/data-directory';
@@ -7,13 +7,33 @@ import { hasSecret, type LocalNodeEntry, registeredNodes } from '@dcache/base/lo
 import { readSecretFile } from '@dcache/base/text-file';
 import type { NodeStatus } from '@dcache/protocol';
 import { splitAddress } from '../address.js';
-import type { Connection } from '../command-line.js';
+import type { Action, Connection } from '../command-line.js';
 import { ClientError } from '../errors.js';
 import { parseSourceUrl } from '../import/source-url.js';
+import { effectOf } from './effects.js';
+import { evidenceFor, isSameDirectory, type Shell } from './node-evidence.js';
 import { hint } from './output.js';
 
+export interface Destination extends Connection {
+  /** Where an embedded node has its data, for messages. */
+  readonly description?: string;
+  /** Set if the node may belong to another application. It is the error for a write. */
+  readonly doubt?: ClientError | undefined;
+}
+
 /** Returns the connection to the embedded node that the flags or the environment mean, or else `given`. (docs/design/embedded.md#local-access) */
-export async function withLocalNode(given: Connection, purpose: 'clients' | 'ui'): Promise<Connection> {
+export async function withLocalNode(given: Connection, action: Action): Promise<Destination> {
+  const effect = effectOf(action);
+  const destination = await destinationOf(given, action.kind === 'ui' ? 'ui' : 'clients', effect === 'bulk');
+  const { addresses, description, doubt } = destination;
+  if (doubt && (effect === 'write' || effect === 'bulk')) throw doubt;
+  const isImplicit = given.isDefaultAddress || process.env['DCACHE_CLIENT_ADDR'] === addresses.join();
+  if (effect === 'bulk' && isImplicit && !given.isJson)
+    hint(`${action.kind} uses ${addresses.join()}${description ? ` (${description})` : ''}`);
+  return destination;
+}
+
+async function destinationOf(given: Connection, purpose: 'clients' | 'ui', isBulk: boolean): Promise<Destination> {
   const { dataDir, isDefaultAddress } = given;
   const at = (address: string, secret = secretOfShell()): Connection => ({
     ...given,
@@ -24,18 +44,33 @@ export async function withLocalNode(given: Connection, purpose: 'clients' | 'ui'
   const enclosing = process.env['DCACHE_RUN_NODE'];
   if (maySearch && enclosing && purpose === 'clients') {
     const { address, password } = parseSourceUrl(enclosing);
-    return at(address, password || undefined);
+    return { ...at(address, password || undefined), description: 'the node of dcache run' };
   }
   const candidates = maySearch || purpose === 'ui' ? await matchingNodes(given) : [];
   // Scripts rely on the default address, so a server there has priority.
   if (candidates.length > 0 && purpose === 'clients' && (await isOpen(given.addresses[0]!))) {
+    const shell = shellOf(given);
+    if (isBulk && (shell.dataDir || shell.backup) && !doubtOf(candidates[0]!, given))
+      throw new ClientError(
+        'bad-argument',
+        `a server listens at the default address, but the variables name an embedded node; choose --addr ${given.addresses[0]} or --addr ${candidates[0]!.address}`,
+      );
     hint(`uses ${given.addresses[0]}; the embedded node of this machine is at --addr ${candidates[0]!.address}`);
     return given;
   }
   const node = dataDir === undefined ? chosenNode(candidates) : await nodeIn(dataDir);
   if (node && purpose === 'ui' && isInOtherContainer(node))
-    throw new ClientError('unavailable', `another container hosts the node of ${dataDir}; run ui in that container`);
-  if (node) return at(purpose === 'ui' ? await askAt(node.questions!, 'ui') : node.address);
+    throw new ClientError(
+      'unavailable',
+      `another container hosts the node of ${node.dataDir}; run ui in that container`,
+    );
+  if (node && purpose === 'ui') return at(await askAt(node.questions, 'ui'));
+  if (node)
+    return {
+      ...at(node.address),
+      description: describe(node),
+      doubt: dataDir === undefined ? doubtOf(node, given) : undefined,
+    };
   if (purpose === 'ui')
     throw new ClientError(
       'unavailable',
@@ -49,10 +84,35 @@ export async function withLocalNode(given: Connection, purpose: 'clients' | 'ui'
 }
 
 /** The backup location of the application in whose environment this command runs. Throws a `TypeError` without one. */
-export async function localBackup(given: Connection): Promise<string> {
-  const url = process.env['DCACHE_BACKUP'] || chosenNode(await matchingNodes(given))?.backup;
-  if (url) return url;
+export async function localBackup(given: Connection, action: Action): Promise<string> {
+  const { backup } = shellOf(given);
+  if (backup) return backup;
+  const node = chosenNode(await matchingNodes(given));
+  const isDoubtful = node && given.isDefaultAddress && effectOf(action) !== 'read' && doubtOf(node, given);
+  if (node?.backup && !isDoubtful) return node.backup;
   throw new TypeError('the command lacks the backup location; it takes a URL as its argument, or in DCACHE_BACKUP');
+}
+
+function shellOf({ token, dataDir = process.env['DCACHE_DATA_DIR'] }: Connection): Shell {
+  return { dataDir, backup: process.env['DCACHE_BACKUP'], secret: token ?? secretOfShell() };
+}
+
+function doubtOf(node: LocalNodeEntry, given: Connection): ClientError | undefined {
+  if (evidenceFor(node, shellOf(given)) === 'proven') return undefined;
+  return new ClientError(
+    'bad-argument',
+    `the embedded node that was found (${describe(node)}) may belong to another application, so nothing was changed; ` +
+      `if it is the right one, give ${node.dataDir ? `--data-dir ${node.dataDir}` : `--addr ${node.address}`}`,
+  );
+}
+
+function describe({ pid, cwd, dataDir, backup }: LocalNodeEntry): string {
+  const facts = [
+    cwd && `process ${pid} in ${cwd}`,
+    dataDir && `data in ${dataDir}`,
+    backup && `backup to ${backup.split('?')[0]}`,
+  ];
+  return facts.filter(Boolean).join(', ');
 }
 
 /** The first secret, because there are several during a rotation. */
@@ -69,14 +129,13 @@ type RunningNode = LocalNodeEntry & { readonly status: NodeStatus };
 
 /** The running nodes that fit this shell best. A node that shares nothing with it belongs to another application. */
 async function matchingNodes(given: Connection): Promise<RunningNode[]> {
-  const { token: secret = secretOfShell(), dataDir = process.env['DCACHE_DATA_DIR'] } = given;
-  const cwd = await realpath('.').catch(() => undefined);
-  const backup = process.env['DCACHE_BACKUP'];
+  const shell = shellOf(given);
+  const { secret, dataDir, backup } = shell;
   const criteria: ((node: LocalNodeEntry) => boolean)[] = [
-    (node) => !!dataDir && node.dataDir === resolve(dataDir),
+    (node) => isSameDirectory(node.dataDir, dataDir),
     (node) => hasSecret(node, secret),
     (node) => !!backup && node.backup === backup,
-    (node) => node.cwd === cwd,
+    (node) => isSameDirectory(node.cwd, '.'),
   ];
   const related = (await registeredNodes(secret)).filter((node) =>
     given.isDefaultAddress ? criteria.some((fits) => fits(node)) : given.addresses.includes(node.address),
@@ -84,8 +143,10 @@ async function matchingNodes(given: Connection): Promise<RunningNode[]> {
   const asked = await Promise.all(related.map(async (node) => ({ ...node, status: await statusOf(node) })));
   let nodes = asked.filter((node): node is RunningNode => node.status !== undefined);
   if (given.isDefaultAddress) {
+    // The registry lacks a node that another container hosts.
+    if (dataDir && !nodes.some(criteria[0]!)) nodes = nodes.concat(await nodeIn(dataDir).catch(() => []));
     const [first] = nodes;
-    nodes = nodes.filter((node) => !hasOtherData(node, dataDir, backup));
+    nodes = nodes.filter((node) => evidenceFor(node, shell) !== 'other');
     if (first && nodes.length === 0 && !given.isJson)
       hint(
         `ignores the embedded node at --addr ${first.address}, which has another ${dataDir ? 'data directory' : 'backup location'}`,
@@ -93,12 +154,6 @@ async function matchingNodes(given: Connection): Promise<RunningNode[]> {
   }
   for (const fits of criteria) if (nodes.some(fits)) nodes = nodes.filter(fits);
   return nodes;
-}
-
-/** Staging and production can share a working directory or a secret, so the location of the data decides. */
-function hasOtherData(node: LocalNodeEntry, dataDir: string | undefined, backup: string | undefined): boolean {
-  if (dataDir) return node.dataDir !== resolve(dataDir) && node.dataDir !== resolve(node.cwd ?? '', dataDir);
-  return !!backup && !!node.backup && node.backup !== backup;
 }
 
 function chosenNode(nodes: readonly RunningNode[]): RunningNode | undefined {
@@ -113,18 +168,37 @@ function chosenNode(nodes: readonly RunningNode[]): RunningNode | undefined {
   return ready.find(({ status }) => status.role === 'leader') ?? ready[0] ?? nodes[0];
 }
 
-async function nodeIn(directory: string): Promise<Owner> {
+async function nodeIn(directory: string): Promise<RunningNode> {
   const owner = await ownerOf(directory);
   if (owner && (!owner.options || !owner.questions))
     throw new ClientError(
       'unsupported',
       `the node in ${directory} is older than 0.6.0; give it a port, and use --addr`,
     );
-  if (owner && (await statusOf(owner))) return owner;
+  const status = owner && !(await isCopy(directory, owner)) && (await statusOf(owner));
+  if (status)
+    return {
+      ...owner,
+      questions: owner.questions!,
+      status,
+      dataDir: resolve(directory),
+      cwd: '',
+      backup: undefined,
+      proofs: [],
+    };
   throw new ClientError(
     'unavailable',
     `no embedded node is running in ${directory}; start the application, and run this command as the same user`,
   );
+}
+
+/** The copy of a data directory names the node of the original. */
+async function isCopy(directory: string, owner: Owner): Promise<boolean> {
+  if (isInOtherContainer(owner)) return false;
+  const original = (await registeredNodes(secretOfShell())).find(
+    ({ questions }) => questions.key === owner.questions!.key,
+  )?.dataDir;
+  return !!original && existsSync(original) && !isSameDirectory(original, directory);
 }
 
 /** Always ask first: after a crash, another program may have the port, and must not receive the secret. */

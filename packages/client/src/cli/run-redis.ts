@@ -6,6 +6,7 @@ import { ClientError } from '../errors.js';
 import { formatValue } from '../format.js';
 import { type ClusterSettings, clusterAccess } from '../import/run-import.js';
 import { LostError, pagesOf, Wire } from '../import/wire.js';
+import { onlyReads } from './effects.js';
 import { reportError } from './error-report.js';
 import { json } from './output.js';
 import { printEntry } from './run.js';
@@ -16,8 +17,13 @@ const streaming = /^([ps]?subscribe|monitor)$/i;
 /** These commands have their own time limit, so --timeout does not apply. */
 const blocking = /^(b[lrz]m?pop\w*|blmove|xread(group)?|wait(aof)?)$/i;
 
-/** Runs `redis`, and the commands that take `--db`, because gRPC reaches only database 0. */
-export async function runRedis(action: Action, database: number, settings: ClusterSettings): Promise<ExitCode> {
+/** Runs `redis`, and the commands that take `--db`, because gRPC reaches only database 0. With `doubt`, a write rejects with it. */
+export async function runRedis(
+  action: Action,
+  database: number,
+  settings: ClusterSettings,
+  doubt?: ClientError,
+): Promise<ExitCode> {
   if (action.kind !== 'redis' && ((action.kind !== 'get' && action.kind !== 'scan') || action.level))
     throw new TypeError(
       `--db does not apply here; it takes get or scan without --consistency, or redis, as in --db ${database} redis DEL key`,
@@ -26,6 +32,7 @@ export async function runRedis(action: Action, database: number, settings: Clust
   const close = (): void => wire.close();
   settings.signal.addEventListener('abort', close);
   try {
+    if (doubt && action.kind === 'redis' && !(await onlyReads(wire, action.words))) throw doubt;
     if (database !== 0) await wire.call('SELECT', String(database));
     if (action.kind === 'redis') return await send(wire, action.words, settings);
     if (action.kind === 'scan') return await printKeys(keysOf(wire, action.prefix), action, settings);

@@ -1,0 +1,47 @@
+import type { Action } from '../command-line.js';
+import { listOf, textOf, type Wire } from '../import/wire.js';
+
+/** `bulk` changes or copies many keys. With `unknown`, only the node can tell: see `onlyReads`. */
+export type Effect = 'read' | 'write' | 'bulk' | 'unknown';
+
+const effects: Readonly<Record<Action['kind'], Effect>> = {
+  get: 'read',
+  scan: 'read',
+  watch: 'read',
+  servers: 'read',
+  status: 'read',
+  ui: 'read',
+  completion: 'read',
+  'snapshot-save': 'read',
+  'backup-list': 'read',
+  'backup-check': 'read',
+  set: 'write',
+  delete: 'write',
+  increment: 'write',
+  touch: 'write',
+  'transfer-leadership': 'write',
+  leave: 'write',
+  bench: 'bulk',
+  'delete-prefix': 'bulk',
+  'snapshot-restore': 'bulk',
+  'backup-restore': 'bulk',
+  import: 'bulk',
+  export: 'bulk',
+  redis: 'unknown',
+};
+
+/** These commands read no key, so they lack the flag `readonly`. */
+const reports =
+  /^(ping|echo|info|time|role|lastsave|command|monitor|pubsub|xinfo|object|[ps]?subscribe|(config|slowlog|client|function|memory|latency|cluster) (get|len|list|info|stats|usage|latest|nodes))( |$)/i;
+
+export function effectOf(action: Action): Effect {
+  if (action.kind === 'import' && action.isDryRun) return 'read';
+  if (action.kind === 'redis' && /^(flushall|flushdb|swapdb)$/i.test(action.words[0]!)) return 'bulk';
+  return effects[action.kind];
+}
+
+export async function onlyReads(wire: Wire, words: readonly string[]): Promise<boolean> {
+  if (reports.test(words.join(' '))) return true;
+  const [description] = listOf(await wire.call('COMMAND', 'INFO', words[0]!));
+  return listOf(listOf(description)[2]).map(textOf).includes('readonly');
+}

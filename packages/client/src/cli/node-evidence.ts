@@ -1,0 +1,37 @@
+import { existsSync, statSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { hasSecret, type LocalNodeEntry } from '@dcache/base/local-nodes';
+
+/** What the environment of the command tells about its application. */
+export interface Shell {
+  readonly dataDir: string | undefined;
+  readonly backup: string | undefined;
+  readonly secret: string | undefined;
+}
+
+/**
+ * Whether a node belongs to the application of the shell. Staging and production can share a secret, a working directory or a
+ * relative path, so the location of the data decides. Only a shell that names no location is judged by its working directory.
+ */
+export function evidenceFor(node: LocalNodeEntry, { dataDir, backup, secret }: Shell): 'proven' | 'possible' | 'other' {
+  const hasOtherBackup = !!backup && !!node.backup && node.backup !== backup;
+  if (isSameDirectory(node.dataDir, dataDir)) return hasOtherBackup ? 'possible' : 'proven';
+  if (hasOtherBackup) return 'other';
+  // A shell in a container has the variables of the application, but may have another working directory.
+  if (dataDir && (existsSync(dataDir) || node.dataDir !== resolve(node.cwd ?? '', dataDir))) return 'other';
+  if (dataDir || backup) return backup && node.backup === backup ? 'proven' : 'possible';
+  return isSameDirectory(node.cwd, '.') && (secret === undefined || hasSecret(node, secret)) ? 'proven' : 'possible';
+}
+
+/** It sees through links and mounts. False if one of them is missing. */
+export function isSameDirectory(first: string | undefined, second: string | undefined): boolean {
+  if (!first || !second) return false;
+  if (resolve(first) === resolve(second)) return true;
+  try {
+    const one = statSync(first, { bigint: true });
+    const other = statSync(second, { bigint: true });
+    return one.ino !== 0n && one.ino === other.ino && one.dev === other.dev;
+  } catch {
+    return false;
+  }
+}
