@@ -156,8 +156,8 @@ test('large collections leave in pages, and their changes follow', { skip: noRed
       .hset('hash', at, text)
       .xadd('stream', `${at}-1`, 'f', text);
   }
-  writes.expire('set', 1_000).xgroup('CREATE', 'stream', 'g', 0);
-  await writes.xreadgroup('GROUP', 'g', 'c', 'COUNT', 200, 'STREAMS', 'stream', '>').exec();
+  writes.expire('set', 1_000).xgroup('CREATE', 'stream', 'group', 0);
+  await writes.xreadgroup('GROUP', 'group', 'c', 'COUNT', 200, 'STREAMS', 'stream', '>').exec();
   const link = await Link.to(cluster.nodes[1]!.rpcPort);
   t.after(() => link.close());
   let requests = '';
@@ -168,7 +168,7 @@ test('large collections leave in pages, and their changes follow', { skip: noRed
   const exporter = new Importer(['--addr', link.address, url, '--follow'], {}, 'export');
   t.after(() => exporter.signal('SIGKILL'));
   await exporter.says(/all keys are copied/);
-  await source.pipeline().lpop('list').hset('hash', 1, 'new').xack('stream', 'g', '7-1').exec();
+  await source.pipeline().lpop('list').hset('hash', 1, 'new').xack('stream', 'group', '7-1').exec();
   assert.match((await exporter.end('SIGINT')).text, /compared 5 keys: both sides are equal/);
   assert.doesNotMatch(requests, /DUMP\r\n\$\d\r\n/);
   assert.deepEqual(await contentOf(target), await contentOf(source));

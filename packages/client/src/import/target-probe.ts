@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { type RequestArguments, ServerError, type ServerReply, sealed, streamTypes } from '@dcache/protocol';
 import type { RedisTarget } from './redis-target.js';
 
-/** The commands that write and compare each kind of data. `KEY` is an unused key, and `SOON` a time. */
+/** The commands that write and compare each kind of data. `KEY`, `SOON` and `PAYLOAD` are replaced. */
 const probes = {
   keys: ['SET KEY v PXAT SOON', 'PEXPIREAT KEY SOON', 'PEXPIRETIME KEY', 'PTTL KEY', 'EXISTS KEY', 'DUMP KEY'],
   lists: ['RPUSH KEY v', 'LTRIM KEY 0 0', 'LRANGE KEY 0 0'],
@@ -16,13 +16,14 @@ const probes = {
     'XGROUP CREATECONSUMER KEY g c',
     'XCLAIM KEY g c 0 1-1 TIME 1 RETRYCOUNT 1 FORCE JUSTID',
     'XPENDING KEY g - + 1',
+    'XINFO CONSUMERS KEY g',
   ],
   'stream counters': [
     'XADD KEY 1-1 f v',
     'XSETID KEY 3-1 ENTRIESADDED 2 MAXDELETEDID 3-1',
     'XGROUP CREATE KEY g 1-1 ENTRIESREAD 1',
   ],
-  'stream payloads': ['RESTORE KEY 0 STREAM REPLACE'],
+  'stream payloads': ['RESTORE KEY 0 PAYLOAD REPLACE'],
 } as const;
 
 export type Ability = keyof typeof probes | 'functions';
@@ -47,7 +48,7 @@ export async function missingAbilities(target: RedisTarget, needsFunctions: bool
     const words: Record<string, string | Uint8Array> = {
       KEY: key,
       SOON: String(target.nowMs + probeTtlMs),
-      STREAM: emptyStream,
+      PAYLOAD: emptyStream,
     };
     const parse = (line: string): RequestArguments => line.split(' ').map((word) => words[word] ?? word);
     for (const [ability, lines] of Object.entries(probes))
