@@ -1,7 +1,13 @@
-import { type Archive, type Checkpoint, type Head, padded } from './archive.js';
+import { type Archive, type Checkpoint, type Head, padded, partName } from './archive.js';
 import { type BackupError, isDamage, UnknownKeyError } from './errors.js';
 
 const concurrentDeletes = 8;
+const dayMs = 86_400_000;
+/** One run reads at most so many records for their times. */
+const maxSamples = 12;
+
+/** The time at which a record was written. */
+type Moment = Pick<Checkpoint, 'sequence' | 'timeMs'>;
 
 export interface Retention {
   readonly retentionMs: number;
@@ -10,6 +16,8 @@ export interface Retention {
   readonly ranMs: number;
   /** The clock is trusted then: room for new writes is worth more than old states. */
   readonly isFull?: boolean;
+  /** The ids of the snapshots that were found damaged. `prune` adds to them, and does not read them again. */
+  readonly damaged?: Set<string>;
   /** Called for a snapshot that cannot be read, so that an earlier one stays. */
   readonly onDamage?: (error: BackupError, isLatest: boolean) => void;
 }
@@ -20,17 +28,20 @@ export interface Retention {
  */
 export async function prune(archive: Archive, head: Head, retention: Retention): Promise<number> {
   const checkpoints = await archive.checkpoints();
-  const ages = agesOf(checkpoints, retention);
+  const moments = await momentsOf(archive, checkpoints, head, retention);
   for (let at = checkpoints.length - 1; at >= 0; at--) {
-    if (ages[at]! < retention.retentionMs || checkpoints[at]!.sequence > head.sequence) continue;
+    const checkpoint = checkpoints[at]!;
+    if (checkpoint.sequence > head.sequence || retention.damaged?.has(checkpoint.id)) continue;
+    if (ageOf(checkpoint, moments, retention).provenMs < retention.retentionMs) continue;
     try {
-      // No snapshot precedes the first one, so only leftovers go. That is not worth a download at each run.
-      if (at > 0) await readSnapshot(archive, checkpoints[at]!);
+      // No snapshot precedes the first one, so only leftovers go.
+      if (at > 0) await checkSnapshot(archive, checkpoints, at);
       return await deleteBefore(archive, checkpoints, at);
     } catch (error) {
       // Its key was removed. It is deleted when a later snapshot has reached the age.
       if (error instanceof UnknownKeyError) continue;
       if (!isDamage(error)) throw error;
+      retention.damaged?.add(checkpoint.id);
       retention.onDamage?.(error, at === checkpoints.length - 1);
     }
   }
@@ -38,24 +49,58 @@ export async function prune(archive: Archive, head: Head, retention: Retention):
 }
 
 /**
- * The age of each snapshot, without the longest gap between two of them that the caller has not seen pass. An instance whose clock is a
- * month ahead looks like a month of downtime. If that gap counted, the instance would delete the whole history at its start.
+ * The proven age omits the longest gap between two moments that the caller has not seen pass. An instance whose clock is a month
+ * ahead looks like a month of downtime. If that gap counted, the instance would delete the whole history at its start.
  */
-function agesOf(checkpoints: readonly Checkpoint[], { nowMs, ranMs, isFull }: Retention): number[] {
-  const ages: number[] = [];
-  let [laterMs, sumMs, longestMs] = [nowMs, 0, 0];
-  for (const { timeMs } of checkpoints.toReversed()) {
+function ageOf({ sequence }: Moment, moments: readonly Moment[], { nowMs, ranMs, isFull }: Retention) {
+  let laterMs = nowMs;
+  let sumMs = 0;
+  let longest = { gapMs: 0, after: moments.length };
+  for (let at = moments.length - 1; at >= 0 && moments[at]!.sequence >= sequence; at--) {
+    const { timeMs } = moments[at]!;
     sumMs += Math.max(0, laterMs - timeMs);
-    longestMs = Math.max(longestMs, (laterMs > nowMs ? laterMs : Math.min(laterMs, nowMs - ranMs)) - timeMs);
-    ages.push(isFull ? sumMs : sumMs - longestMs);
+    const gapMs = (laterMs > nowMs ? laterMs : Math.min(laterMs, nowMs - ranMs)) - timeMs;
+    if (gapMs > longest.gapMs) longest = { gapMs, after: at };
     laterMs = timeMs;
   }
-  return ages.reverse();
+  return { provenMs: isFull ? sumMs : sumMs - longest.gapMs, gapAfter: longest.after };
 }
 
-async function readSnapshot(archive: Archive, { name }: Checkpoint): Promise<void> {
-  const { snapshot } = (await archive.read<Head>(name)).header;
-  for (const part of snapshot!.parts.keys()) await archive.part(snapshot!, part);
+/** Snapshots can be weeks apart. While a gap delays a deletion, the records in it show that earlier processes have seen it pass. */
+async function momentsOf(
+  archive: Archive,
+  checkpoints: readonly Checkpoint[],
+  head: Head,
+  retention: Retention,
+): Promise<Moment[]> {
+  const { nowMs, retentionMs } = retention;
+  const moments: Moment[] = [...checkpoints, head].sort((a, b) => a.sequence - b.sequence);
+  const due = checkpoints.slice(1).findLast(({ timeMs }) => nowMs - timeMs >= retentionMs);
+  for (let left = maxSamples; due && left > 0; left--) {
+    const { provenMs, gapAfter } = ageOf(due, moments, retention);
+    const [from, to] = moments.slice(gapAfter);
+    if (provenMs >= retentionMs || !from || !to || to.sequence - from.sequence < 2) break;
+    // So short a delay is not worth a download.
+    if (to.timeMs - from.timeMs < retentionMs / 8) break;
+    const middle = await archive.record(Math.floor((from.sequence + to.sequence) / 2)).catch(() => undefined);
+    if (!middle) break;
+    moments.splice(gapAfter + 1, 0, middle.header);
+  }
+  return moments;
+}
+
+/** It downloads a snapshot that will be the only one, and one of each day. Of any other, the parts must exist. */
+async function checkSnapshot(archive: Archive, checkpoints: readonly Checkpoint[], at: number): Promise<void> {
+  const snapshot = (await archive.read<Head>(checkpoints[at]!.name)).header.snapshot!;
+  const dayOf = (index: number): number => Math.floor(checkpoints[index]!.timeMs / dayMs);
+  const listed = new Set<string>();
+  if (at < checkpoints.length - 1 && dayOf(at) === dayOf(0))
+    for await (const file of archive.storage.list('parts', snapshot.id)) {
+      if (!file.startsWith(snapshot.id)) break;
+      listed.add(`parts/${file}`);
+    }
+  for (const part of snapshot.parts.keys())
+    if (!listed.has(partName(snapshot.id, part))) await archive.part(snapshot, part);
 }
 
 async function deleteBefore(archive: Archive, checkpoints: readonly Checkpoint[], at: number): Promise<number> {

@@ -20,6 +20,7 @@ export class Maintenance {
   readonly #startedMs: number;
   #prunedMs = Number.NEGATIVE_INFINITY;
   #pages = 1;
+  readonly #damaged = new Set<string>();
 
   constructor(context: Context) {
     this.#context = context;
@@ -56,6 +57,7 @@ export class Maintenance {
       nowMs: node.nowMs(),
       ranMs: this.#prunedMs - this.#startedMs,
       isFull: [...tasks.errors.values()].some(isFull),
+      damaged: this.#damaged,
       onDamage: ({ message }, isLatest) => {
         logger.warn({}, `${message}; an earlier snapshot stays`);
         if (isLatest) this.#repair('its last snapshot');
