@@ -1,0 +1,44 @@
+import { statSync } from 'node:fs';
+import { type Logger, settingName } from '@dcache/base';
+import type { ResolvedOptions } from '../settings/options.js';
+import { formatMib } from './fill-warning.js';
+
+type Options = Pick<ResolvedOptions, 'backup' | 'dataDir'>;
+
+/** A backup grows with each write, even if the data does not. This warns while one on the node's own volume still has room. */
+export class BackupWarning {
+  readonly #options: Options;
+  readonly #logger: Logger;
+  /** The most space since the last warning. */
+  #mostBytes = 0;
+  #wasScarce = false;
+
+  constructor(options: Options, logger: Logger) {
+    this.#options = options;
+    this.#logger = logger;
+  }
+
+  /** Warns when the space first limits the node, and each time that other files have taken half of it. */
+  check(usableBytes: number, isScarce: boolean): void {
+    this.#mostBytes = Math.max(this.#mostBytes, usableBytes);
+    if (usableBytes >= this.#mostBytes / 2 && (!isScarce || this.#wasScarce)) return;
+    this.#mostBytes = usableBytes;
+    this.#wasScarce ||= isScarce;
+    if (!sharesVolume(this.#options)) return;
+    this.#logger.warn(
+      {},
+      `the backup ${this.#options.backup} is on the volume of the data directory, where ${formatMib(usableBytes)} are left for the data. ` +
+        'It keeps every write for the retention, so it can fill the volume, and then writes fail; ' +
+        `move it to another volume or to s3://, or shorten ${settingName('backup-retention')}`,
+    );
+  }
+}
+
+function sharesVolume({ backup = '', dataDir }: Options): boolean {
+  try {
+    return /^file:/i.test(backup) && statSync(new URL(backup)).dev === statSync(dataDir).dev;
+  } catch {
+    // The uploads report a backup that cannot be reached.
+    return false;
+  }
+}
