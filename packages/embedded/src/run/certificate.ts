@@ -5,10 +5,11 @@ import {
   loopbackNames,
   newProgram,
   type Setting,
+  variableName,
 } from 'dcache/embedding/command-line';
 import { tlsOptionsOf } from '../tls-options.js';
 import { secretsOf } from './command-line.js';
-import { loadFiles } from './env-files.js';
+import { expandSettings } from './env-files.js';
 import { flags as runFlags } from './flags.js';
 import { say } from './output.js';
 
@@ -49,7 +50,9 @@ function rootsFor(args: readonly string[]): string {
   );
   addFlags(program, flags, () => 'Options:');
   const given = flagValues(program.parse(args, { from: 'user' }), flags);
-  const environment = { ...process.env, ...loadFiles(given, process.env, say) };
+  // The node may run elsewhere, so a secret of the environment is taken as it is.
+  const hasFiles = ['dotenv', 'env-file'].some((flag) => given.has(flag) || process.env[variableName(flag)]);
+  const environment = { ...process.env, ...(hasFiles && expandSettings(given, process.env, say).loaded) };
   const secretFile = given.get('secret-file')?.toString() ?? environment['DCACHE_SECRET_FILE'];
   const secrets = secretsOf(environment['DCACHE_SECRET'], secretFile, say).filter(Boolean);
   if (secrets.length === 0)

@@ -8,10 +8,9 @@ import {
   parseSetting,
   readEnvironment,
   unitWarnings,
-  withoutPlaceholders,
 } from 'dcache/embedding/command-line';
 import type { EmbeddedOptions } from '../options.js';
-import { loadFiles, variablesInDotenv } from './env-files.js';
+import { expandSettings, variablesInDotenv } from './env-files.js';
 import { overriddenVariables, parseVariables, usualVariables } from './environment.js';
 import { flags, nodeFlags } from './flags.js';
 
@@ -59,7 +58,7 @@ export function parseRunLine(args: readonly string[], inherited: NodeJS.ProcessE
   const given = flagValues(program, flags);
   const warnings: string[] = [];
   const warn = (text: string): void => void warnings.push(text);
-  const loaded = loadFiles(given, inherited, warn);
+  const { loaded, direct } = expandSettings(given, inherited, warn);
   const environment = { ...inherited, ...loaded };
   // An empty variable counts as not set.
   const { DCACHE_SECRET: secret, ...others } = Object.fromEntries(
@@ -67,6 +66,7 @@ export function parseRunLine(args: readonly string[], inherited: NodeJS.ProcessE
   );
   const variables = readEnvironment(others, 'the environment', { name: 'dcache run', settings: flags });
   const values = new Map([...variables.values, ...given]);
+  for (const [name, value] of direct) if (values.has(name)) values.set(name, value);
   const written = flags
     .filter(({ name }) => values.has(name) && name !== 'env')
     .map((setting) => {
@@ -79,13 +79,7 @@ export function parseRunLine(args: readonly string[], inherited: NodeJS.ProcessE
         place: given.has(name) ? `--${name}` : variables.placeOf(name),
       } as const;
     });
-  // The values of files are expanded already.
-  const expanded = withoutPlaceholders(
-    written.filter(({ place }) => !Object.hasOwn(loaded, place)),
-    environment,
-  );
-  for (const value of expanded.effective) values.set(value.setting.name, value.written!);
-  warnings.push(...expanded.warnings, ...unitWarnings(written));
+  warnings.push(...unitWarnings(written));
   const options: Record<string, unknown> = { secret: secretsOf(secret, values.get('secret-file')?.toString(), warn) };
   for (const flag of nodeFlags) {
     try {

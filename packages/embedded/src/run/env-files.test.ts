@@ -1,3 +1,4 @@
+// biome-ignore-all lint/suspicious/noTemplateCurlyInString: dotenv files name variables in this way.
 import assert from 'node:assert/strict';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { homedir, tmpdir } from 'node:os';
@@ -66,4 +67,41 @@ test('a bare number that was probably meant in seconds causes a warning', () => 
     parse('--dotenv', 'DCACHE_BACKUP_RETENTION=7 days\nDCACHE_DRAIN=0\nDCACHE_BACKUP_INTERVAL=2000').warnings,
     '',
   );
+});
+
+test('variables can name others, and a placeholder that remains becomes no new path or secret', () => {
+  const text =
+    'VOLUME=/volume\nSTORAGE=${VOLUME:?}/shop\nDCACHE_DATA_DIR=$STORAGE/redis\nDCACHE_SECRET=${A:?set it first}';
+  const line = parse('--dotenv', text, { A: secret });
+  assert.deepEqual([line.dataDir, line.secret, line.warnings], ['/volume/shop/redis', [secret], '']);
+  assert.deepEqual(parse('--dotenv', 'DCACHE_SECRET=$A', { A: secret }).secret, [secret]);
+  for (const name of ['DCACHE_DATA_DIR', 'DCACHE_BACKUP', 'DCACHE_SECRET', 'DCACHE_METRICS_TOKEN'])
+    for (const value of ['${UNSET}/x', '${UNSET:?}', '${UNSET', '${UNSET/a/b}']) {
+      assert.throws(() => parse('--dotenv', `${name}=${value}`), /line 1.*cannot be replaced/);
+      assert.throws(() => parse('--dotenv', '', { [name]: value }), /cannot be replaced/);
+    }
+});
+
+test('a directory and a secret that version 0.7.0 has used keep their placeholders, with a warning', () => {
+  const dataDir = join(directory, '${VOLUME}', 'shop');
+  mkdirSync(dataDir, { recursive: true });
+  const text = `STORAGE=\${VOLUME}/shop\nDCACHE_DATA_DIR=${directory}/\${STORAGE}\nDCACHE_SECRET=\${SECRET_OF_THE_SHOP:?}`;
+  const environment = { VOLUME: 'volume', SECRET_OF_THE_SHOP: secret };
+  writeFileSync(join(dataDir, 'dcache.json'), '{"format":1,"name":"a"}');
+  for (const line of [parse('--dotenv', text, environment), parse('--dotenv', text)]) {
+    assert.deepEqual([line.dataDir, line.secret], [dataDir, ['${SECRET_OF_THE_SHOP:?}']]);
+    assert.match(line.warnings, /line 2.*this path exists.*\n.*line 3/);
+  }
+  writeFileSync(join(dataDir, 'dcache.json'), '{"format":1,"name":"a","placeholders":"compose"}');
+  assert.deepEqual(parse('--dotenv', text, environment).secret, [secret]);
+  assert.throws(() => parse('--dotenv', text), /line 3/);
+});
+
+test('a random secret keeps its dollar signs', () => {
+  for (const random of [`${secret}$$`, `${secret}$A`, `${secret}\${%`]) {
+    const line = parse('--dotenv', `DCACHE_SECRET=${random}`, { A: 'a' });
+    assert.deepEqual(line.secret, [random]);
+    assert.match(line.warnings, /line 1/);
+  }
+  assert.equal(parse('--dotenv', `DCACHE_SECRET='${secret}$A'`).warnings, '');
 });

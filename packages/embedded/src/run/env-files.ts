@@ -3,6 +3,7 @@ import { statSync } from 'node:fs';
 import { tokenMistake } from '@dcache/base';
 import { readTextFile } from '@dcache/base/text-file';
 import {
+  type Effective,
   invisibleCharacterIn,
   parseDotenv,
   type Setting,
@@ -19,20 +20,25 @@ interface Assignment {
   /** The file and the line. */
   readonly place: string;
   readonly flag: FileFlag;
+  readonly isQuoted: boolean;
 }
 
 /** Earlier versions replaced no placeholder of `--env-file`. For these variables, a deployment can depend on that. */
 const identifying = ['DCACHE_SECRET', 'DCACHE_DATA_DIR', 'DCACHE_BACKUP'];
 
-/**
- * The variables of the files that the environment lacks, or has empty: all of `--env-file`, and the `DCACHE_`
- * variables of `--dotenv`. Later files win. Throws a `TypeError`.
- */
-export function loadFiles(
+export interface Expanded {
+  /** The variables of the files that the environment lacks, or has empty: all of `--env-file`, and the `DCACHE_` variables of `--dotenv`. */
+  readonly loaded: Record<string, string>;
+  /** The settings of flags and of the environment. */
+  readonly direct: ReadonlyMap<string, string | readonly string[]>;
+}
+
+/** Loads the files, of which later ones win, and checks the placeholders of all sources together. Throws a `TypeError`. */
+export function expandSettings(
   given: ReadonlyMap<string, string | readonly string[]>,
   environment: NodeJS.ProcessEnv,
   warn: Warn,
-): Record<string, string> {
+): Expanded {
   const all = (['env-file', 'dotenv'] as const)
     .flatMap((flag) =>
       [given.get(flag) ?? (environment[variableName(flag)] || [])]
@@ -40,11 +46,26 @@ export function loadFiles(
         .flatMap((file) => assignmentsIn(file, flag, warn)),
     )
     .filter(([name]) => !environment[name]);
-  const known = { ...environment, ...Object.fromEntries(all.map(([name, { text }]) => [name, text])) };
-  const loaded = new Map(all.filter(([name, { flag }]) => flag === 'env-file' || isOwn(name)));
-  return Object.fromEntries(
-    Array.from(loaded, ([name, found]) => [name, isOwn(name) ? expanded(name, found, known, warn) : found.text]),
-  );
+  const assignments = new Map(all.filter(([name, { flag }]) => flag === 'env-file' || isOwn(name)));
+  const file = Object.fromEntries(all.map(([name, { text }]) => [name, text]));
+  const overridden = new Set([...given.keys()].map(variableName));
+  const own = [...assignments].filter(([name]) => isOwn(name) && !overridden.has(name));
+  const ofFiles = own.flatMap(([name, found]) => valuesOf(name, found));
+  const { effective, warnings } = withoutPlaceholders([...ofFiles, ...directValues(given, environment)], {
+    environment: Object.fromEntries(Object.entries(environment).filter(([name]) => !Object.hasOwn(file, name))),
+    file,
+    quoted: new Set(all.flatMap(([name, { isQuoted }]) => (isQuoted ? name : []))),
+  });
+  for (const warning of warnings) warn(warning);
+  const loaded = Object.fromEntries(Array.from(assignments, ([name, { text }]) => [name, text]));
+  for (const [name, found] of own) {
+    loaded[name] = effective.flatMap(({ setting, written }) => (setting.name === name ? written : [])).join(' ');
+    checkLoaded(name, found, loaded[name], warn);
+  }
+  return {
+    loaded,
+    direct: new Map(effective.slice(ofFiles.length).map(({ setting, written }) => [setting.name, written!])),
+  };
 }
 
 /** The `DCACHE_` variables that `./.env` sets. */
@@ -61,7 +82,7 @@ export function variablesInDotenv(): string[] {
 const isOwn = (name: string): boolean => /^DCACHE_/i.test(name);
 
 function assignmentsIn(file: string, flag: FileFlag, warn: Warn): [name: string, assignment: Assignment][] {
-  const { variables, lines } = parseDotenv(readTextFile(file, `--${flag} ${file}`));
+  const { variables, lines, quoted } = parseDotenv(readTextFile(file, `--${flag} ${file}`));
   const places = new Map<string | undefined, string>();
   // `--env-file` has always accepted such files.
   const refuse = (message: string): void => {
@@ -80,38 +101,65 @@ function assignmentsIn(file: string, flag: FileFlag, warn: Warn): [name: string,
       warn(`${place}: # begins a comment there; if it belongs to the value, add quotes`);
     places.set(name, place);
   }
-  return Object.entries(variables).map(([name, text]) => [name, { text, flag, place: places.get(name) ?? file }]);
+  return Object.entries(variables).map(([name, text]) => [
+    name,
+    { text, flag, isQuoted: quoted.has(name), place: places.get(name) ?? file },
+  ]);
 }
 
-function expanded(name: string, { text, place, flag }: Assignment, known: NodeJS.ProcessEnv, warn: Warn): string {
-  // Those without a flag are the secret and the keys of the object store.
-  const setting: Setting = {
-    ...(flags.find((row) => variableName(row.name) === name) ?? {
-      kind: 'text',
-      description: '',
-      group: 'security',
-      isSecret: true,
-    }),
-    name,
-  };
-  const expand = (written: string): string => {
-    const { effective, warnings } = withoutPlaceholders([{ setting, written, source: 'file', place }], known);
-    for (const warning of warnings) warn(warning);
-    return effective[0]!.written as string;
-  };
-  const expandSecret = (word: string): string => {
-    // A random secret can contain anything.
-    const isLiteral = flag === 'env-file' && word.includes('${') && !/^(\$\{\w+(:-[^}]*)?\})+$/.test(word);
-    const secret = isLiteral ? word : expand(word);
-    const mistake = isLiteral ? 'contains a placeholder, which --dotenv replaces' : secret && tokenMistake(secret);
+/** The variables without a flag are the secret and the keys of the object store. */
+function settingOf(name: string): Setting {
+  const row = flags.find((one) => variableName(one.name) === name);
+  return { ...(row ?? { kind: 'text', description: '', group: 'security', isSecret: true }), name };
+}
+
+/** Each of several secrets is a value of its own. */
+function valuesOf(name: string, { text, place, flag }: Assignment): Effective[] {
+  const setting = settingOf(name);
+  if (name !== 'DCACHE_SECRET') return [{ setting, written: text, source: 'file', place }];
+  return (text.match(/(?:\$\{\w+:?\?[^${}]*\}|\S)+/g) ?? []).map((written) => {
+    // `--env-file` has never replaced a placeholder that is only a part of the secret.
+    const isLiteral = flag === 'env-file' && written.includes('${') && !/^(\$\{([^{}]|\{[^{}]*\})*\})+$/.test(written);
+    return isLiteral
+      ? {
+          setting,
+          written,
+          source: 'environment',
+          place: `${place}, which only --dotenv reads as a configuration file`,
+        }
+      : { setting, written, source: 'file', place };
+  });
+}
+
+function directValues(given: Expanded['direct'], environment: NodeJS.ProcessEnv): Effective[] {
+  const values = flags.flatMap((setting): Effective | [] => {
+    const { name } = setting;
+    const variable = variableName(name);
+    if (name === 'env') return [];
+    if (given.has(name)) return { setting, written: given.get(name), source: 'flag', place: `--${name}` };
+    return environment[variable]
+      ? { setting, written: environment[variable], source: 'environment', place: variable }
+      : [];
+  });
+  const secrets = environment['DCACHE_SECRET']?.match(/\S+/g);
+  if (secrets && !values.some(({ setting }) => setting.name === 'secret-file'))
+    values.push({
+      setting: settingOf('DCACHE_SECRET'),
+      written: secrets,
+      source: 'environment',
+      place: 'the environment',
+    });
+  return values;
+}
+
+function checkLoaded(name: string, { text, place, flag }: Assignment, value: string, warn: Warn): void {
+  for (const secret of name === 'DCACHE_SECRET' ? (value.match(/\S+/g) ?? []) : []) {
+    const mistake = !secret.includes('${') && tokenMistake(secret);
     if (mistake) warn(`${name} (${place}) is used as it is written, but ${mistake}`);
-    return secret;
-  };
-  const value = name === 'DCACHE_SECRET' ? text.replace(/\S+/g, expandSecret) : expand(text);
-  if (value !== text && flag === 'env-file' && identifying.includes(name))
+  }
+  if (value !== text.trim().replace(/\s+/g, ' ') && value !== text && flag === 'env-file' && identifying.includes(name))
     warn(
       `${name} (${place}) has a placeholder, which is replaced; versions before 0.7.0 took it literally. ` +
         `To keep the literal text, set ${name} in the environment. To confirm the change, use --dotenv`,
     );
-  return value;
 }

@@ -3,6 +3,7 @@
 export { deriveRoot, loopbackNames } from '../security/derived-certificate.js';
 export { addFlags, flagValues, newProgram, normalizeArguments } from '../settings/command-line.js';
 export { parseDotenv } from '../settings/dotenv.js';
+export type { Effective } from '../settings/effective.js';
 export { readEnvironment, variableName } from '../settings/environment.js';
 export { invisibleCharacterIn } from '../settings/invisible-characters.js';
 export type { ServerOptions } from '../settings/options.js';

@@ -157,7 +157,8 @@ async function claimForName(fileSystem: FileSystem, dataDir: string, name: strin
   const bytes = await readSmallFile(fileSystem, dataDir, nameFile);
   if (bytes === undefined || bytes.every((byte) => byte === 0)) {
     if (bytes !== undefined) logger.warn({ path }, `${path} is empty, and is written again for node ${name}`);
-    await replaceFile(fileSystem, dataDir, nameFile, utf8(`${JSON.stringify({ format: nameFormat, name })}\n`));
+    const content = JSON.stringify({ format: nameFormat, name, placeholders: 'compose' });
+    await replaceFile(fileSystem, dataDir, nameFile, utf8(`${content}\n`));
     return;
   }
   const { format, name: found } = parseNameFile(fromUtf8(bytes));

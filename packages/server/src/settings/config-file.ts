@@ -61,6 +61,8 @@ export interface FileValues extends SourceValues {
   readonly warnings: readonly string[];
   /** All variables of a dotenv file, also those of other programs. */
   readonly variables: Readonly<Record<string, string>>;
+  /** As in `Dotenv`. */
+  readonly quoted: ReadonlySet<string> | undefined;
 }
 
 /** The extension that names the format. `.env.production` is a dotenv file. */
@@ -115,7 +117,8 @@ async function valuesOf(text: string, format: string, path: string): Promise<Fil
     keys
       .filter((key) => !hasPrefix(key) && settingOf(key))
       .map((key) => `--conf ${path} also has settings of other programs, so ${key} has no effect; ${where}`);
-  const file = { source: 'file', placeOf: () => path, variables } as const;
+  const quoted = format === '.env' ? (await import('./dotenv.js')).parseDotenv(text).quoted : undefined;
+  const file = { source: 'file', placeOf: () => path, variables, quoted } as const;
   if (format === '.env' && isShared(keys)) {
     const { values, warnings } = readEnvironment(variables, `--conf ${path}`);
     const hints = keys.some(hasPrefix)

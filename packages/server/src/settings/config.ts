@@ -30,8 +30,9 @@ export async function loadConfiguration(
   const file = conf === undefined ? undefined : await readConfigFile(conf);
   if (file) sources.push(file);
   const { effective, warnings: literal } = withoutPlaceholders(resolveSettings(sources), {
-    ...file?.variables,
-    ...environment,
+    environment,
+    file: file?.variables,
+    quoted: file?.quoted,
   });
   const all = [
     ...warnings,

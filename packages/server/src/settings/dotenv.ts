@@ -12,6 +12,8 @@ export interface DotenvLine {
 export interface Dotenv {
   readonly variables: Record<string, string>;
   readonly lines: readonly DotenvLine[];
+  /** The variables whose values are in single quotes. */
+  readonly quoted: ReadonlySet<string>;
 }
 
 /** The library skips invalid lines and reports no positions, so this adds the lines for checks and messages. */
@@ -27,5 +29,6 @@ export function parseDotenv(content: string): Dotenv {
     if (name && Object.hasOwn(variables, name) && variables[name]!.includes('\n')) quote = opened;
     return { text, name, hasPrefix: /^[^\w#]*(?:export\s+)?DCACHE_/i.test(text) };
   });
-  return { variables, lines };
+  const quoted = lines.flatMap(({ text, name }) => (name && /^[^=:]*[=:]\s*'/.test(text) ? name : []));
+  return { variables, lines, quoted: new Set(quoted) };
 }

@@ -65,9 +65,12 @@ export function readEnvironment(
     const meant = program.settings.find((one) => bare(variableName(one.name)) === bare(variable));
     if (meant)
       throw new TypeError(`${where} has the unknown variable ${variable}; there is ${variableName(meant.name)}`);
-    warnings.push(
-      `the variable ${variable} is not a setting of ${program.name} and has no effect; ${program.name} --help lists the flags`,
-    );
+    if (variable === 'DCACHE_BACKUP_KEY_FILE')
+      warnings.push(`${variable} does not encrypt the backup; give the key itself in DCACHE_BACKUP_KEY`);
+    else
+      warnings.push(
+        `the variable ${variable} is not a setting of ${program.name} and has no effect; ${program.name} --help lists the flags`,
+      );
   }
   return { source: 'environment', values, placeOf: (name) => places.get(name) ?? variableName(name), warnings };
 }

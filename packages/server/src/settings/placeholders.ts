@@ -2,67 +2,166 @@ import { existsSync } from 'node:fs';
 import { homedir, hostname } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import type { Effective } from './effective.js';
+import { variableName } from './environment.js';
+import { formerInterpolation, interpolate, type Variables } from './interpolation.js';
+import { readNameFile } from './stored-name.js';
 
-const placeholder = /\$\{(\w{1,200})(?::-([^${}]{0,1000}))?\}/g;
+/** These take any text of `minPasswordLength`, so a placeholder can have worked as their value. */
+const passwords = ['DCACHE_SECRET', 'DCACHE_METRICS_TOKEN', 'DCACHE_SERF_RPC_AUTH'];
+const minPasswordLength = 16;
+/** A random secret can contain `${`, but hardly one of these forms. */
+const placeholderInSecret = /^\$\{|\$\{(\w+(\}|:?[-?+])|[A-Z_]{3})/;
+
+/** What may depend on a value as earlier versions have read it. */
+interface Deployment {
+  /** `earlier`: version 0.7.0 or before has created its data directory. `unknown`: it has a backup or other members. */
+  readonly age: 'new' | 'earlier' | 'unknown';
+  readonly nodeName?: unknown;
+}
+
+/** The expansion of one value. */
+interface Expansion {
+  readonly value: Effective;
+  /** The environment variable of its setting. */
+  readonly variable: string;
+  readonly variables: Variables;
+  readonly deployment: Deployment;
+  readonly warn: (text: string) => void;
+  readonly refusal: (text: string) => TypeError;
+}
 
 /**
- * Replaces `${NAME}` and `${NAME:-default}` in the values of a file, and `~/` at the beginning of any path. No shell does this there.
- * Returns a warning for each placeholder that stays. A path that exists as it is written stays, too, because it may have the data of
- * this node.
+ * Replaces the placeholders in the values of a file, and `~/` at the beginning of any path. No shell does this there. A path, a
+ * node name or a password that is in use keeps its earlier meaning, with a warning.
  *
- * Throws a `TypeError` if a forgotten variable would turn a setting off, or would make its own name a secret.
+ * Throws a `TypeError` if a placeholder would become a new path or secret, or if a forgotten variable would turn a setting off.
  */
 export function withoutPlaceholders(
   effective: readonly Effective[],
-  variables: NodeJS.ProcessEnv,
+  given: Variables,
 ): { readonly effective: readonly Effective[]; readonly warnings: readonly string[] } {
-  const warnings: string[] = [];
   // Shells set HOSTNAME without exporting it.
-  const known = new Map(Object.entries({ HOSTNAME: hostname(), ...variables }));
-  const expand = (text: string, { setting, source, place }: Effective): string => {
-    const label = setting.name.startsWith('DCACHE_') ? setting.name : `--${setting.name}`;
-    const warn = (why: string): string => {
-      warnings.push(`${label} (${place}) is taken as it is written: ${why}`);
-      return text;
+  const variables = { ...given, file: { HOSTNAME: hostname(), ...given.file } };
+  const expand = (value: Effective, deployment: Deployment, warnings: string[]): Effective => {
+    const { setting, written, source, place } = value;
+    if (written === undefined || source === 'default') return value;
+    const variable = variableOf(value);
+    const label = `${setting.name === variable ? variable : `--${setting.name}`} (${place})`;
+    const expansion: Expansion = {
+      value,
+      variable,
+      variables,
+      deployment,
+      warn: (text) => warnings.push(`${label} ${text}`),
+      refusal: (text) => new TypeError(`${label} ${text}`),
     };
-    const isPath = setting.placeholder === 'file' || setting.placeholder === 'directory';
-    const names = [...text.matchAll(placeholder)].flatMap(([, name, byDefault]) =>
-      byDefault === undefined ? name! : [],
-    );
-    const missing = names.find((name) => known.get(name) === undefined);
-    if (source !== 'file' && text.search(placeholder) >= 0) return warn('only configuration files can name variables');
-    const isOnlyVariables = names.length > 0 && text.replace(/\$\{\w+\}/g, '') === '';
-    const isBlank = isOnlyVariables && names.every((name) => !known.get(name)?.trim());
-    if (isBlank && (missing === undefined || setting.isSecret))
-      throw new TypeError(
-        `${label} (${place}) is a variable without a value; set the variable, or write \${NAME:-} if the setting may be empty`,
-      );
-    if (missing !== undefined)
-      return warn(`${setting.isSecret ? 'a variable in it' : `the variable ${missing}`} is not set`);
-    if (!setting.isSecret && /\$[A-Z_]{2}/.test(text))
-      return warn('write a variable with braces, in a configuration file');
-    let expanded = text.replace(placeholder, (_, name: string, byDefault = '') => known.get(name) || byDefault);
-    if (setting.isSecret && /^\$\{\w+\}$/.test(expanded))
-      throw new TypeError(`${label} (${place}) names a variable whose value is a placeholder too; set that variable`);
-    if (isPath) expanded = expanded.replace(/^~(?=$|[/\\])/, () => homedir());
-    return expanded !== text && (isPath ? existsSync(text) : isExistingUrl(text))
-      ? warn(`this path exists; move it to ${expanded}`)
-      : expanded;
+    const replace = (text: string): string => (setting.isSecret ? expandSecret : expandText)(text, expansion);
+    return { ...value, written: typeof written === 'string' ? replace(written) : written.map(replace) };
   };
-  const expanded = effective.map((one) => {
-    const { written } = one;
-    if (written === undefined || one.source === 'default') return one;
-    return {
-      ...one,
-      written: typeof written === 'string' ? expand(written, one) : written.map((part) => expand(part, one)),
-    };
+  const deployment = deploymentOf((name) => {
+    const value = effective.findLast((one) => variableOf(one) === variableName(name));
+    return String((value && expand(value, { age: 'unknown' }, []).written) ?? '');
   });
-  return { effective: expanded, warnings };
+  const warnings: string[] = [];
+  return { effective: effective.map((value) => expand(value, deployment, warnings)), warnings };
 }
 
-function isExistingUrl(text: string): boolean {
+function variableOf({ setting: { name } }: Effective): string {
+  return /^DCACHE_/i.test(name) ? name : variableName(name);
+}
+
+function deploymentOf(read: (setting: string) => string): Deployment {
+  const dataDir = read('data-dir');
+  const { name: nodeName, placeholders } = dataDir ? readNameFile(dataDir) : {};
+  if (nodeName !== undefined && placeholders === undefined) return { age: 'earlier', nodeName };
+  const backup = read('backup');
+  const hasBackup = /^file:/i.test(backup) ? exists(backup) : backup !== '';
+  return { age: hasBackup || ['join', 'peers', 'listen', 'engine'].some(read) ? 'unknown' : 'new', nodeName };
+}
+
+function expandText(written: string, expansion: Expansion): string {
+  const { value, variable, variables, deployment, warn, refusal } = expansion;
+  const { placeholder } = value.setting;
+  const isPath = placeholder === 'file' || placeholder === 'directory';
+  const isLocation = isPath || placeholder === 'url';
+  const isQuoted = variables.quoted?.has(variable) === true;
+  const withHome = (path: string): string => (isPath ? path.replace(/^~(?=$|[/\\])/, () => homedir()) : path);
+  const { text, former, missing } = readings(written, expansion, isQuoted);
+  const result = withHome(text);
+  const fault = missing[0] ? `the variable ${missing[0].name} is not set` : text.includes('${') && faultOf(value);
+
+  const used = [written, withHome(former)].find((one) =>
+    isLocation ? exists(one) : variable === 'DCACHE_ID' && one === deployment.nodeName,
+  );
+  if (used !== undefined && (used !== result || fault)) {
+    warn(
+      `stays ${used}: ${isLocation ? 'this path exists' : 'the data directory has this name'}; ${fault || (isLocation ? `move it to ${result}` : 'remove the setting')}`,
+    );
+    return used;
+  }
+  if (fault && (isLocation || missing.some(({ isRequired }) => isRequired)))
+    throw refusal(`has a placeholder that cannot be replaced: ${fault}`);
+  if (fault) warn(`is taken as it is written: ${fault}`);
+  else if (value.source !== 'file' && /\$[A-Z_]{2}/.test(written)) warn(`is taken as it is written: ${faultOf(value)}`);
+  else if (isQuoted && text !== written)
+    warn('has a placeholder in single quotes, which is replaced, unlike in Compose; use double quotes');
+  return fault ? written : result;
+}
+
+/** No message contains a part of the secret. A random secret can contain `$`, so a variable within a secret needs braces. */
+function expandSecret(written: string, expansion: Expansion): string {
+  const { value, variable, variables, deployment, warn, refusal } = expansion;
+  const { text, former, missing } = readings(written, expansion, true);
+  const isOfFile = value.source === 'file';
+  if (isOfFile && /^(\$\{\w+\})+$/.test(text)) throw refusal(withoutValue);
+  const mayBeInUse =
+    passwords.includes(variable) && former.length >= minPasswordLength && !/\s|^\$\{\w+\}$/.test(former);
+  const isEarlier = mayBeInUse && deployment.age === 'earlier';
+  if (isEarlier && former !== text) {
+    warn(
+      `keeps a placeholder as its text, as in the version that has created the data directory, so others may guess it; rotate it to a plain \${NAME}`,
+    );
+    return former;
+  }
+  if (text.includes('${')) {
+    const fault = missing.length > 0 ? 'a variable in it is not set' : faultOf(value);
+    const isRequired = !isEarlier && missing.some((one) => one.isRequired);
+    if (isRequired || (deployment.age === 'new' && placeholderInSecret.test(text)))
+      throw refusal(`has a placeholder that cannot be replaced: ${fault}`);
+    warn(`is taken as it is written: ${fault}`);
+    return former;
+  }
+  if (mayBeInUse && former !== text && deployment.age === 'unknown')
+    warn(
+      `has a placeholder that version 0.7.0 took literally; to join such instances, set ${variable} to that text in the environment. A plain \${NAME} causes no warning`,
+    );
+  if (isOfFile && /\$[$a-z_]/i.test(written) && text === former && !variables.quoted?.has(variable))
+    warn(`keeps each $ without braces, unlike in Compose; write a variable as \${NAME}`);
+  return text;
+}
+
+const withoutValue = `is a variable without a value; set the variable, or write \${NAME:-} if the setting may be empty`;
+
+/** A value as this version reads it, and as 0.7.0 did. */
+function readings(written: string, { value, variable, variables, refusal }: Expansion, needsBraces: boolean) {
+  if (value.source !== 'file') return { text: written, former: written, missing: [] };
+  // A whole value of this form is no random secret.
+  const template = variables.quoted?.has(variable) ? written : written.replace(/^\$([A-Z_][A-Z\d_]*)$/, '$${$1?}');
+  const { [variable]: _, ...file } = variables.file ?? {};
+  const { text, missing } = interpolate(needsBraces ? template : written, { ...variables, file }, needsBraces);
+  if (text.trim() === '' && /^(\$\{\w+\??\}|\$\w+)+$/.test(written)) throw refusal(withoutValue);
+  return { text, missing, former: formerInterpolation(written, variables, value.setting.isSecret === true) };
+}
+
+function faultOf({ source }: Effective): string {
+  return source === 'file'
+    ? 'check its syntax, and the values of its variables'
+    : 'only configuration files can name variables';
+}
+
+function exists(location: string): boolean {
   try {
-    return existsSync(fileURLToPath(text));
+    return existsSync(/^file:/i.test(location) ? fileURLToPath(location) : location);
   } catch {
     return false;
   }

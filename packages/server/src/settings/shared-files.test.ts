@@ -62,9 +62,13 @@ test('variables in a file and the home folder in a path are replaced, and what s
   assert.deepEqual(await read('a.yaml', text, { SEED: 'seed' }), [values, '']);
   assert.deepEqual(await read('.env', 'APP=shop\nDCACHE_ID=${APP}-1\n'), [{ id: 'shop-1' }, '']);
   assert.match((await read('a.yaml', text))[1], /^--join .* as it is written: the variable SEED is not set$/);
-  assert.match((await read('a.yaml', 'id: $HOSTNAME'))[1], /with braces/);
+  assert.deepEqual(await read('a.yaml', 'id: $HOSTNAME'), [{ id: hostname() }, '']);
+  writeFileSync(join(folder, 'dcache.json'), '{"format":1,"name":"$HOSTNAME"}');
+  assert.equal((await read('a.yaml', 'id: $HOSTNAME', {}, '--data-dir', folder))[0]['id'], '$HOSTNAME');
   assert.match((await read('a.yaml', '', { DCACHE_ID: '${HOSTNAME}' }))[1], /only configuration files/);
-  assert.doesNotMatch((await read('a.yaml', 'encrypt: a${secret}'))[1], /secret/);
+  assert.doesNotMatch((await read('a.yaml', 'encrypt: a${secret}', {}, '--data-dir', folder))[1], /secret/);
+  const refused = read('a.yaml', 'encrypt: a${secret}', {}, '--data-dir', join(folder, 'new'));
+  await assert.rejects(refused, /cannot be replaced: a variable in it is not set$/);
 });
 
 test('a folder that is called ~ keeps its data', async (t) => {

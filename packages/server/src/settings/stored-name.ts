@@ -4,21 +4,32 @@ import { join } from 'node:path';
 /** The file of a data directory that names its node. */
 export const nameFile = 'dcache.json';
 
+export interface NameFile {
+  readonly format?: unknown;
+  readonly name?: unknown;
+  /** Missing if version 0.7.0 or before has created the directory, whose passwords may contain placeholders as text. */
+  readonly placeholders?: unknown;
+}
+
 /** The name of the node to which the directory belongs. Undefined if it has none yet. */
 export function storedName(dataDir: string): string | undefined {
+  const { name } = readNameFile(dataDir);
+  return typeof name === 'string' ? name : undefined;
+}
+
+export function readNameFile(dataDir: string): NameFile {
   try {
-    const { name } = parseNameFile(readFileSync(join(dataDir, nameFile), 'utf8'));
-    return typeof name === 'string' ? name : undefined;
+    return parseNameFile(readFileSync(join(dataDir, nameFile), 'utf8'));
   } catch {
     // Opening the log reports a directory that cannot be read.
-    return undefined;
+    return {};
   }
 }
 
 /** The content of the file, whatever it is. Empty if it cannot be parsed. */
-export function parseNameFile(text: string): { readonly format?: unknown; readonly name?: unknown } {
+export function parseNameFile(text: string): NameFile {
   try {
-    return Object(JSON.parse(text.trim())) as { format?: unknown; name?: unknown };
+    return Object(JSON.parse(text.trim())) as NameFile;
   } catch {
     return {};
   }

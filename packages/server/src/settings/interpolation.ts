@@ -1,0 +1,93 @@
+/**
+ * The interpolation of Docker Compose: `$NAME`, `${NAME}`, `$$`, and the operators `-`, `?` and `+`, each with an optional colon
+ * and a nested argument. Unlike in Compose, an unset variable stays in the text, so that the caller can refuse it.
+ */
+
+/** These limits end cycles, and variables that multiply each other. */
+const maxSteps = 1_000;
+const maxLength = 65_536;
+
+export interface Variables {
+  /** Its values are final, and have priority. */
+  readonly environment: Readonly<Record<string, string | undefined>>;
+  /** The variables of dotenv files, which can name others. */
+  readonly file?: Readonly<Record<string, string>> | undefined;
+  /** The names in `file` whose values are in single quotes. */
+  readonly quoted?: ReadonlySet<string> | undefined;
+}
+
+export interface Interpolated {
+  readonly text: string;
+  /** The variables that lack a value. A required one has the operator `?`. */
+  readonly missing: readonly { readonly name: string; readonly isRequired: boolean }[];
+}
+
+/** With `needsBraces`, `$$` and `$NAME` are ordinary text. */
+export function interpolate(template: string, variables: Variables, needsBraces: boolean): Interpolated {
+  const environment = new Map(Object.entries(variables.environment));
+  const file = new Map(Object.entries(variables.file ?? {}));
+  const missing: Interpolated['missing'][number][] = [];
+  let steps = 0;
+
+  /** `parents` are the variables of the file whose values are being expanded. */
+  function expand(text: string, parents: readonly string[], isBraced: boolean): string {
+    const start = /\$(?:\$|([a-z_]\w*)|\{(\w+)(?:\}|(:?)([-?+])))/iy;
+    let result = '';
+    let at = 0;
+    while (at < text.length && steps < maxSteps && result.length < maxLength) {
+      start.lastIndex = at;
+      const [head, bare, name = bare, colon, operator] =
+        (!isBraced || text[at + 1] === '{' ? start.exec(text) : null) ?? [];
+      if (head === undefined || name === undefined) {
+        result += text[at];
+        at += head?.length ?? 1;
+        continue;
+      }
+      const end = operator ? endOfBraces(text, at + head.length) : at + head.length;
+      if (end === undefined) break;
+      steps++;
+      const found = lookUp(name, parents);
+      const argument = (): string => expand(text.slice(at + head.length, end - 1), parents, isBraced);
+      const value = choose(colon && found === '' ? undefined : found, operator, argument);
+      if (value === undefined) missing.push({ name, isRequired: operator === '?' });
+      result += value ?? text.slice(at, end);
+      at = end;
+    }
+    return result + text.slice(at);
+  }
+
+  function lookUp(name: string, parents: readonly string[]): string | undefined {
+    const text = parents.includes(name) ? undefined : file.get(name);
+    return (
+      environment.get(name) ??
+      (text && expand(text, [...parents, name], needsBraces || variables.quoted?.has(name) === true))
+    );
+  }
+
+  return { text: expand(template, [], needsBraces), missing };
+}
+
+function choose(value: string | undefined, operator: string | undefined, argument: () => string): string | undefined {
+  if (operator === '+') return value === undefined ? '' : argument();
+  return operator === '-' ? (value ?? argument()) : value;
+}
+
+/** The position after the brace that closes an open placeholder. */
+function endOfBraces(text: string, from: number): number | undefined {
+  for (let at = from, depth = 1; at < text.length; at++) {
+    if (text[at] === '{') depth++;
+    if (text[at] === '}' && --depth === 0) return at + 1;
+  }
+  return undefined;
+}
+
+/** What version 0.7.0 made of a template. Data and clients can depend on it. */
+export function formerInterpolation(template: string, { environment, file }: Variables, isSecret: boolean): string {
+  const known = new Map(Object.entries({ ...file, ...environment }));
+  const placeholder = /\$\{(\w{1,200})(?::-([^${}]{0,1000}))?\}/g;
+  const isUnset = [...template.matchAll(placeholder)].some(
+    ([, name, byDefault]) => (known.get(name!) ?? byDefault) === undefined,
+  );
+  if (isUnset || (!isSecret && /\$[A-Z_]{2}/.test(template))) return template;
+  return template.replace(placeholder, (_, name: string, byDefault = '') => known.get(name) || byDefault);
+}
