@@ -2,13 +2,17 @@ import { hkdfSync } from 'node:crypto';
 
 export const keyIdBytes = 8;
 
+/** Gossip has little room, so it names a few keys by the beginning of their ids. */
+const maxLabels = 5;
+const labelOf = (key: BackupKey | undefined): string => key?.id.slice(0, 6) ?? 'none';
+
 export interface BackupKey {
   /** Public, and in hexadecimal. Each object names its key by it. */
   readonly id: string;
   readonly bytes: Uint8Array;
 }
 
-/** The keys of a backup: the first one writes, and all of them read. The word `none` stands for plain objects. */
+/** The keys of a backup: all of them read, and the first one writes once all instances have it. The word `none` stands for plain objects. */
 export class BackupKeys {
   /** Undefined if new objects are plain. */
   readonly writing: BackupKey | undefined;
@@ -37,15 +41,22 @@ export class BackupKeys {
     this.readsPlain = this.#keys.includes(undefined);
   }
 
-  find(id: string): BackupKey | undefined {
+  /** Public names of the keys, the first key first. Undefined if there is only `none`. */
+  get labels(): string[] | undefined {
+    return this.#keys.some(Boolean) ? this.#keys.slice(0, maxLabels).map(labelOf) : undefined;
+  }
+
+  find(id: string | undefined): BackupKey | undefined {
     return this.#keys.find((key) => key?.id === id);
   }
 
   /** Explains how to read an object whose key is missing. Without an id, the object is plain. */
   adviceFor(id: string | undefined): string {
-    if (id === undefined) return `is not encrypted; to read it, add the word none to ${this.#option}, after the key`;
+    if (id === undefined)
+      return `is not encrypted; to read it, add the word none to ${this.#option}, before the key. To encrypt, put the key first once all instances have it`;
     const ids = this.#keys.flatMap((key) => key?.id ?? []);
     const present = ids.length === 0 ? 'no key' : `only ${ids.join(', ')}`;
-    return `is encrypted with the key that has the id ${id}; add that key to ${this.#option}, which has ${present}`;
+    const order = ids.length === 0 ? '' : ', which must be the first key to stay in use';
+    return `is encrypted with the key that has the id ${id}${order}; add that key to ${this.#option}, which has ${present}`;
   }
 }

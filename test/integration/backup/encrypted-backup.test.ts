@@ -77,13 +77,47 @@ test('encryption is enabled, rotated and disabled, and the latest state then nee
   assert.doesNotMatch(pruning.log, /fails/);
 });
 
-test('a writer enters standby for a successor whose key it lacks', async (t) => {
+test('a successor keeps the key while a standby lacks the new one, so its deployment can fail', async (t) => {
   const site = await Site.open(t);
   const old = await site.start('old', { backupKey: oldKey });
   await old.redis.set('k', 'v');
   const next = await site.start('next', { backupKey: [newKey, oldKey] });
   await eventually('the old node is a standby', () => old.isHandedOver);
-  assert.equal(await next.redis.get('k'), 'v');
+  await eventually('the successor warns', () => /keeps the key .* a standby may lack/.test(next.log));
+  await next.redis.append('k', 'w');
+  await next.stop();
+  assert.equal((await client(oldKey, 'backup-check', site.s3.url('p'))).code, 0);
+});
+
+test('a standby that has the new key does not delay it', async (t) => {
+  const site = await Site.open(t);
+  await site.start('old', { backupKey: [oldKey, newKey] });
+  await site.start('next', { backupKey: [newKey, oldKey] });
+  await eventually('a snapshot has the new key', () => site.count('snapshots') === 2);
+  assert.equal((await client(newKey, 'backup-check', site.s3.url('p'))).code, 0);
+});
+
+test('a leader begins to encrypt when the last member without the key has left', async (t) => {
+  const site = await Site.open(t);
+  const old = await site.start('old', { bootstrap: true });
+  const options = { join: [old.addr], backupKey: [newKey, 'none'] };
+  const nodes = await Promise.all(['a', 'b'].map((id) => site.start(id, options)));
+  await old.transferLeadership();
+  await eventually('the leader warns', () => nodes.some(({ log }) => /stays unencrypted, because node old/.test(log)));
+  assert.equal((await client('', 'backup-check', site.s3.url('p'))).code, 0);
+  await old.stop();
+  await eventually(
+    'the state needs only the key',
+    async () => (await client(newKey, 'backup-check', site.s3.url('p'))).code === 0,
+  );
+});
+
+test('backup-restore keeps the key of the backup that it continues', async (t) => {
+  const site = await Site.open(t);
+  const url = site.s3.url('p');
+  await (await site.start('node', { backupKey: oldKey })).stop();
+  assert.equal((await client(`${newKey} ${oldKey}`, 'backup-restore', url, '--to', url, '--replace')).code, 0);
+  await site.start('next', { backupKey: oldKey });
 });
 
 test('a cut, forged or renamed object is damage', async (t) => {

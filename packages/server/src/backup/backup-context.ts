@@ -5,6 +5,7 @@ import type { BufferingMachine } from './buffering-machine.js';
 import type { Chain } from './chain.js';
 import type { Changes } from './changes.js';
 import type { BackupHooks } from './hooks.js';
+import type { KeyChange } from './key-change.js';
 import type { Tasks } from './tasks.js';
 import type { Timing } from './timing.js';
 import type { Uploader, UploadingNode } from './uploader.js';
@@ -23,6 +24,7 @@ export interface BackupContext extends BaseContext {
   readonly uploader: Uploader;
   readonly lease: WriterLease;
   readonly hosts: HostFacts;
+  readonly keyChange: KeyChange;
   readonly tasks: Tasks;
   readonly changes: Changes;
 }

@@ -10,6 +10,7 @@ import {
   isFull,
   prune,
   Replay,
+  rewindPrefix,
   skippedRevisions,
 } from '@dcache/backup';
 import { settingName } from '@dcache/base';
@@ -20,7 +21,7 @@ import { hasNetwork } from './writer-hosts.js';
 
 type Context = Pick<
   BackupContext,
-  'machine' | 'hosts' | 'node' | 'chain' | 'lease' | 'hooks' | 'settings' | 'timing' | 'clock' | 'logger'
+  'machine' | 'hosts' | 'keyChange' | 'node' | 'chain' | 'lease' | 'hooks' | 'settings' | 'timing' | 'clock' | 'logger'
 >;
 
 /** Interval of the progress in the log, in milliseconds. */
@@ -100,6 +101,7 @@ export async function startFromBackup(context: Context, cluster: string, verdict
   machine.continueAfter(own.position.revision);
   machine.buffer.restart(own.position);
   if (hasWaited && head.isReleased) lease.expectProbe();
+  if (hasWaited || !head.isReleased || head.cluster.startsWith(rewindPrefix)) context.keyChange.expectStandby();
   const restored = `restored the state of ${formatTime(head.timeMs)} from ${url}`;
   const fields = { entries: machine.keyCount, writer: head.cluster };
   if (head.isReleased) logger.info(fields, restored);
@@ -142,7 +144,10 @@ async function firstRecord(
   };
   if (head && !setsTimeBack) return first;
   const view = machine.snapshot();
-  return { ...first, snapshot: await chain.archive.upload(view.chunks(), first.timeMs).finally(() => view.close()) };
+  return {
+    ...first,
+    snapshot: await chain.archive.upload(view.chunks(), first.timeMs, head).finally(() => view.close()),
+  };
 }
 
 /**

@@ -10,6 +10,8 @@ export interface Upload {
   readonly isForced?: boolean;
   /** Also uploads a snapshot, in the background. */
   readonly isCheckpoint?: boolean;
+  /** As in `Addition`. */
+  readonly changesKey?: boolean;
   /** No leader will follow, so even a follower may upload a snapshot in place of missing entries. */
   readonly isFailover?: boolean;
 }

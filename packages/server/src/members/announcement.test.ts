@@ -25,6 +25,7 @@ const golden: readonly [Partial<Announcement>, Record<string, string>][] = [
   [{ declinesVote: true }, { vote: 'no' }],
   [{ isStandalone: true }, { standalone: 'yes' }],
   [{ usesDiscovery: true }, { discovery: 'backup' }],
+  [{ backupKeys: ['0a1b2c', 'none'] }, { keys: '0a1b2c,none' }],
   [{ hasWitness: true }, { witness: 'yes' }],
   [{ acceptsPeersOnGossipPort: true }, { peers: 'gossip' }],
   [

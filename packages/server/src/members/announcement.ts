@@ -31,6 +31,8 @@ export interface Announcement {
   readonly usesDiscovery: boolean;
   /** Whether the backup votes for one of two voters. Version 0.7.0 gives no vote to a second member with discovery. */
   readonly hasWitness: boolean;
+  /** The `BackupKeys.labels` of a node that has a key. */
+  readonly backupKeys: readonly string[] | undefined;
   readonly zone: string | undefined;
   readonly acceptsPeersOnGossipPort: boolean;
   readonly cluster: string | undefined;
@@ -111,6 +113,7 @@ const codecs: { readonly [Field in keyof Announcement]: Codec<Announcement[Field
   isStandalone: flag('standalone', 'yes'),
   usesDiscovery: flag('discovery', 'backup'),
   hasWitness: flag('witness', 'yes'),
+  backupKeys: tag<readonly string[]>('keys', (value) => value.split(',')),
   zone: text('zone'),
   acceptsPeersOnGossipPort: flag('peers', 'gossip'),
   cluster: text('cluster'),
