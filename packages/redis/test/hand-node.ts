@@ -156,7 +156,12 @@ export class HandNode {
   }
 
   /** Connects a client. `replies` returns what it has received, in one line. */
-  connect(): { readonly socket: Duplex; send(...lines: readonly string[]): Promise<void>; replies(): string } {
+  connect(): {
+    readonly socket: Duplex;
+    readonly connection: RespConnection;
+    send(...lines: readonly string[]): Promise<void>;
+    replies(): string;
+  } {
     let received = '';
     const write = (chunk: Buffer, _: unknown, done: () => void): void => {
       received += chunk.toString();
@@ -164,12 +169,12 @@ export class HandNode {
     };
     const socket = new Duplex({ read: ignore, write });
     Object.assign(socket, { setTimeout: ignore, destroySoon: () => socket.destroy() });
-    new RespConnection(socket as Socket, 1, this.server);
+    const connection = new RespConnection(socket as Socket, 1, this.server);
     const send = (...lines: readonly string[]): Promise<void> => {
       socket.push(`${lines.join('\r\n')}\r\n`);
       return turn(5);
     };
-    return { socket, send, replies: () => lineOf(received) };
+    return { socket, connection, send, replies: () => lineOf(received) };
   }
 
   #append(command: Command, receiver: WriteReceiver): void {

@@ -47,6 +47,8 @@ export class ClientState {
   hasChangedSubscriptions = false;
   /** `CLIENT NO-TOUCH`: its reads count neither for eviction nor in the metrics. */
   isNoTouch = false;
+  /** The connection stands for one HTTP request, which ends with its node. */
+  isHttpRequest = false;
   /** `CLIENT REPLY`. */
   replies: 'on' | 'off' | 'skip' | 'skip-next' = 'on';
 

@@ -1,6 +1,7 @@
 import {
   manyItems,
   noReply,
+  ok,
   queued,
   RespError,
   type RespReply,
@@ -17,6 +18,7 @@ import type { ConnectionMemory } from './connection-memory.js';
 import { dispatch, mayFollow } from './dispatch.js';
 import type { FailedPipeline } from './failed-pipeline.js';
 import { KeyPrefixes, stepKeys } from './key-prefixes.js';
+import { waitsForService } from './outage-rules.js';
 import type { ReplyQueue, Slot } from './reply-queue.js';
 import { isPaused, isRefusedAtStart, nextReplies } from './run-rules.js';
 import { commands } from './table.js';
@@ -46,7 +48,7 @@ export interface StarterHost {
  * Starts the parsed commands of one connection: each gets the place of its reply, and runs at once or becomes a step.
  *
  * A command has these effects beside its own. A fast path must repeat each one, or leave the command to this class while it applies.
- * - Here: the wait for an election, `CLIENT PAUSE`, `CLIENT REPLY`, planned faults, and the last command in `CLIENT LIST`.
+ * - Here: the wait for an election or failover, `CLIENT PAUSE`, `CLIENT REPLY`, planned faults, and the last command in `CLIENT LIST`.
  * - In `dispatch`: the check of rights, `MONITOR`, and the frequencies of keys.
  * - In `runRead`: tracking, and hits and misses.
  * - At its end: the metrics and the slow log. They count it once, however often it was tried, and without its wait for data.
@@ -111,7 +113,7 @@ export class CommandStarter {
     const command = asked && hasArity(asked.arity, args) ? asked : undefined;
     if (this.#host.steps.first && !mayFollow(command, client)) return false;
     if (command && this.#host.isDropped(command)) return true;
-    if (server.isolation.availability.kind === 'electing' && command && needsCluster(command)) {
+    if (waitsForService(client) && command && needsCluster(command)) {
       server.isolation.hold(this.#host.schedule);
       return false;
     }
@@ -199,6 +201,7 @@ export class CommandStarter {
     // Adding a command to a transaction takes less time than reading the clock.
     if (command && !(reply instanceof RespError))
       accounting.done(command, args, startMs, undefined, reply === queued ? startMs : undefined);
+    if (command?.name === 'multi' && reply === ok) slot.opensTransaction = true;
     slot.reply = reply;
     slot.isDone = true;
     return slot;

@@ -3,8 +3,8 @@ import { endWith, hostLimits, SocketWriter } from '@dcache/base';
 import { RespReplyWriter } from '@dcache/protocol/commands';
 import type { RespServer } from '../command/command.js';
 import type { ConnectionMemory } from './connection-memory.js';
-import { closesInsteadOf } from './outage-rules.js';
-import { ReplyQueue } from './reply-queue.js';
+import { isPassingError } from './outage-rules.js';
+import { ReplyQueue, type Slot } from './reply-queue.js';
 
 /** The server reads no further commands while a client has this many bytes of unread replies. */
 const maxUnreadBytes = 1_048_576;
@@ -22,9 +22,15 @@ export class ConnectionOutput {
   readonly #server: RespServer;
   readonly #memory: ConnectionMemory;
 
-  constructor(socket: Socket, server: RespServer, memory: ConnectionMemory) {
-    this.replies = new ReplyQueue(this.writer, (error) => {
-      if (closesInsteadOf(error, server)) return false;
+  /** `mayResend` tells whether the client can safely repeat these commands on a new connection. */
+  constructor(
+    socket: Socket,
+    server: RespServer,
+    memory: ConnectionMemory,
+    mayResend: (unanswered: readonly Slot[]) => boolean,
+  ) {
+    this.replies = new ReplyQueue(this.writer, (error, unanswered) => {
+      if (isPassingError(error, server) && mayResend(unanswered())) return false;
       server.accounting.repliedError(error);
       return true;
     });

@@ -1,5 +1,7 @@
 import {
   noReply,
+  ok,
+  queued,
   RespError,
   RespPush,
   RespReplies,
@@ -17,9 +19,14 @@ export interface Slot {
   isSilent: boolean;
   /** The size of a message that waits for the replies before it. */
   readonly pushedBytes?: number;
+  /** Set for the reply to MULTI. */
+  opensTransaction?: boolean;
   /** Set if the reply is large. */
   room?: ReplyRoom | undefined;
 }
+
+/** `unanswered` returns the place of this error and all later ones. */
+type OnError = (error: RespError, unanswered: () => readonly Slot[]) => boolean;
 
 /** The expected size of the first reply, in bytes. */
 const firstReplyBytes = 131_072;
@@ -27,7 +34,7 @@ const firstReplyBytes = 131_072;
 /** The replies of one connection that wait for a reply before them. They are written in the order of the commands. */
 export class ReplyQueue {
   readonly #writer: RespReplyWriter;
-  readonly #onError: (error: RespError) => boolean;
+  readonly #onError: OnError;
   readonly #slots: Slot[] = [];
   /** The messages that wait for replies before them, in bytes. */
   pushedBytes = 0;
@@ -37,9 +44,14 @@ export class ReplyQueue {
   lastBytes = 0;
   /** No further reply is written. */
   isAbandoned = false;
+  /**
+   * The number of replies to MULTI and its queued commands that wait for the next reply. They share its write to the
+   * socket, or are abandoned with it: ioredis does not repeat a transaction that was partly answered.
+   */
+  withheld = 0;
 
   /** Calls `onError` before each error is written. If that returns false, the queue is abandoned. */
-  constructor(writer: RespReplyWriter, onError: (error: RespError) => boolean) {
+  constructor(writer: RespReplyWriter, onError: OnError) {
     this.#writer = writer;
     this.#onError = onError;
   }
@@ -86,6 +98,7 @@ export class ReplyQueue {
    */
   push(message: RespReply): void {
     if (this.#slots.length === 0) {
+      this.releaseWithheld();
       this.#writer.write(message);
       return;
     }
@@ -98,23 +111,37 @@ export class ReplyQueue {
   write(): void {
     let count = 0;
     while (count < this.#slots.length && this.#slots[count]!.isDone) {
-      const { reply, isSilent, room, pushedBytes = 0 } = this.#slots[count++]!;
+      const { reply, isSilent, room, opensTransaction, pushedBytes = 0 } = this.#slots[count++]!;
       this.pushedBytes -= pushedBytes;
       room?.release();
       if (this.isAbandoned || (isSilent && !isMessage(reply)) || reply === noReply) continue;
-      if (reply instanceof RespError && !this.#onError(reply)) {
-        this.isAbandoned = true;
-        continue;
+      if (opensTransaction ? this.withheld === 0 : this.withheld > 0 && reply === queued) this.withheld++;
+      else if (reply instanceof RespError && !this.#admitsError(reply, count - 1)) this.isAbandoned = true;
+      else {
+        this.releaseWithheld();
+        this.#encode(reply);
       }
-      const before = this.#writer.length;
-      this.#writer.write(reply);
-      const bytes = this.#writer.length - before;
-      this.replyBytes = Math.max(bytes, this.replyBytes - (this.replyBytes >> 3));
-      this.lastBytes = bytes;
     }
     // Unlike a new length of 0, `pop` keeps the memory of the array.
     if (count === this.#slots.length) while (count-- > 0) this.#slots.pop();
     else if (count > 0) this.#slots.splice(0, count);
+  }
+
+  releaseWithheld(): void {
+    for (let at = 0; at < this.withheld; at++) this.#encode(at === 0 ? ok : queued);
+    this.withheld = 0;
+  }
+
+  #admitsError(error: RespError, at: number): boolean {
+    return this.#onError(error, () => this.#slots.slice(at));
+  }
+
+  #encode(reply: RespReply): void {
+    const before = this.#writer.length;
+    this.#writer.write(reply);
+    const bytes = this.#writer.length - before;
+    this.replyBytes = Math.max(bytes, this.replyBytes - (this.replyBytes >> 3));
+    this.lastBytes = bytes;
   }
 }
 

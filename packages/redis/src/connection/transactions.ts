@@ -57,14 +57,6 @@ export function isShared({ transaction, server }: RespClient): boolean {
   return transaction.queue.every(({ command, args }) => command.kind !== 'session' || isForLeader(command, args));
 }
 
-/**
- * Whether this number of unsent bytes is that of `+OK` and `+QUEUED` for a transaction. Its client has sent EXEC without waiting for
- * them, so they can share a write to the socket with the result.
- */
-export function isOnlyQueued(step: Step | undefined, bytes: number): boolean {
-  return step?.members !== undefined && bytes <= smallBytes && bytes === 5 + 9 * step.members.length;
-}
-
 /** Ends the transaction of a client, and returns its step. */
 export function transactionStep(command: RespCommand, owner: StepOwner): Step {
   const { client } = owner;

@@ -1,3 +1,4 @@
+import { DcacheError } from '@dcache/protocol/commands';
 import type { Step } from './step.js';
 
 /** Runs consecutive steps of the kind `message` with one round trip to the leader. Never rejects. */
@@ -9,7 +10,12 @@ export function publishTogether(steps: readonly Step[]): Promise<void> {
       for (let at = 0; at < steps.length; at++) steps[at]!.end(counts[at]);
     },
     (error: unknown) => {
-      for (const step of steps) step.fail(error);
+      // Libraries do not await a PUBLISH, so an error would end the application of an embedded node. A message arrives at
+      // most once, so it is reported as having no known receiver.
+      const isUnconfirmed = server.outage && error instanceof DcacheError && error.code === 'unknown-outcome';
+      for (const step of steps)
+        if (isUnconfirmed) step.end(0);
+        else step.fail(error);
     },
   );
 }

@@ -16,15 +16,11 @@ export interface RespBackup {
 export type Availability =
   /** With `electing`, commands wait at their admission, because a leader is expected in a moment. */
   | { readonly kind: 'normal' | 'electing'; readonly reason?: undefined }
-  /**
-   * Commands fail. With `failing-over`, all clients are disconnected, so that they reconnect and queue their commands.
-   */
+  /** Commands fail. With `failing-over`, they first wait for a limited time: see `RespServer.holdsCommands`. */
   | { readonly kind: 'failing-over' | 'unavailable'; readonly reason: string };
 
 /** The outages of an embedded node, whose clients have no other node to go to. */
 export interface RespOutage {
   /** Whether the node has lost or changed its leader lately, and expects to serve again. */
   readonly isPassing: boolean;
-  /** Whether the connection to the last leader has ended, so that no pending command will get its reply. */
-  readonly isLeaderGone: boolean;
 }

@@ -29,7 +29,7 @@ export class IsolationMonitor {
     this.#canServe = canServe ?? (() => true);
     const poll = (): void => {
       this.#failedChecks = this.#canServe() ? 0 : this.#failedChecks + 1;
-      if (this.isOn) dismiss();
+      this.#apply();
     };
     this.stop = canServe ? clock.every(pollIntervalMs, poll) : () => {};
   }
@@ -45,12 +45,16 @@ export class IsolationMonitor {
 
   set availability(availability: Availability) {
     this.#availability = availability;
+    this.#apply();
+  }
+
+  #apply(): void {
     if (this.isOn) this.#dismiss();
     for (const retry of this.#held) retry();
     this.#held.clear();
   }
 
-  /** Calls `retry` once, when the availability changes. */
+  /** Calls `retry` once, when the availability changes or at the next check. */
   hold(retry: () => void): void {
     this.#held.add(retry);
   }

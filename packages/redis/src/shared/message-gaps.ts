@@ -7,7 +7,7 @@ import type { Subscriber, Subscriptions } from './subscriptions.js';
 export type Missed = 'messages' | 'notifications';
 
 interface GapContext {
-  readonly clients: ReadonlyMap<number, Subscriber>;
+  readonly clients: ReadonlyMap<number, Subscriber & { dismiss(): void }>;
   readonly subscriptions: Subscriptions;
   readonly metrics: Metrics;
   readonly logger: Logger;
@@ -21,7 +21,7 @@ export function disconnectAfterGap({ clients, subscriptions, metrics, logger }: 
   if (affected.length === 0) return;
   for (const client of affected) {
     subscriptions.deleteAll(client);
-    client.end();
+    client.dismiss();
   }
   metrics.disconnectedSubscribers.gap += affected.length;
   logger.warn(

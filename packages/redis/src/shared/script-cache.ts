@@ -87,6 +87,14 @@ export class ScriptCache<Script extends Cached> {
     return true;
   }
 
+  /** Takes all scripts from another cache. */
+  takeFrom(other: ScriptCache<Script>): void {
+    if (other === this) return;
+    for (const [owner, { scripts }] of other.#shares)
+      for (const script of scripts.keys()) this.keep(this.get(script.sha) ?? script, owner);
+    other.clear();
+  }
+
   clear(): void {
     for (const map of [this.#digests, this.#texts, this.#lengths, this.#shares]) map.clear();
   }

@@ -14,6 +14,9 @@ export function failureOf(thrown: unknown): RespError {
 /** The reply to a command that has failed only because its cluster does not serve. No script can produce it. */
 export class OutageError extends RespError {}
 
+/** The command may have run. */
+export class UnknownOutcomeError extends OutageError {}
+
 const outages: ReadonlySet<ErrorCode> = new Set([
   'no-leader',
   'not-leader',
@@ -29,9 +32,10 @@ export function toError(thrown: unknown): RespError {
   const error = toDcacheError(thrown);
   // A command that runs in slices has an unknown outcome whatever has stopped it.
   const { code } = error.cause instanceof DcacheError ? error.cause : error;
-  const Reply =
-    outages.has(error.code) && outages.has(code) && !(error.cause instanceof RespError) ? OutageError : RespError;
-  return new Reply(`${errorTable[error.code].resp} ${error.message}`);
+  const message = `${errorTable[error.code].resp} ${error.message}`;
+  if (!outages.has(error.code) || !outages.has(code) || error.cause instanceof RespError) return new RespError(message);
+  const mayHaveRun = error.code === 'unknown-outcome' || error.code === 'session-expired';
+  return mayHaveRun ? new UnknownOutcomeError(message) : new OutageError(message);
 }
 
 /** With these errors, a write has failed because of the cluster, and not because of its arguments or the data. */

@@ -6,14 +6,17 @@ const maxWaiting = 1_024;
 
 /**
  * New Redis connections during a failover. Nothing is read from them, so their clients stay in the handshake and queue
- * their commands, as when Redis is unreachable. It outlives a node that is replaced.
+ * their commands, as when Redis is unreachable. It outlives a node that is replaced, and keeps that node's
+ * connections for the next one.
  */
 export class WaitingClients {
   readonly #clock: Pick<Clock, 'after'>;
   readonly #limitMs: number;
-  readonly #sockets = new Set<Socket>();
+  /** Each with its listener for errors and for its end. */
+  readonly #sockets = new Map<Socket, () => void>();
   #serve: (socket: Socket) => void = (socket) => void socket.destroy();
   #state: 'open' | 'holding' | 'timed-out' = 'open';
+  #isClosed = false;
   #cancelLimit: (() => void) | undefined;
 
   /** After `limitMs` of one failover, the connections are served, and their commands fail. */
@@ -25,12 +28,27 @@ export class WaitingClients {
   /** Sets the function by which the present node takes a connection. */
   serveWith(serve: (socket: Socket) => void): void {
     this.#serve = serve;
+    if (this.#state === 'timed-out') this.#flush();
+  }
+
+  get isHolding(): boolean {
+    return this.#state === 'holding';
+  }
+
+  get sockets(): Iterable<Socket> {
+    return this.#sockets.keys();
   }
 
   readonly accept = (socket: Socket): void => {
     if (this.#state !== 'holding' || this.#sockets.size >= maxWaiting) return this.#serve(socket);
-    this.#sockets.add(socket.pause());
-    socket.on('error', () => socket.destroy()).once('close', () => this.#sockets.delete(socket));
+    this.keep(socket);
+  };
+
+  /** Holds a connection until a node serves. */
+  readonly keep = (socket: Socket): void => {
+    const drop = (): void => void this.#sockets.delete(socket.destroy());
+    this.#sockets.set(socket.pause().on('error', drop).on('close', drop), drop);
+    if (this.#isClosed) drop();
   };
 
   hold(): void {
@@ -49,12 +67,14 @@ export class WaitingClients {
   }
 
   close(): void {
-    for (const socket of this.#sockets) socket.destroy();
+    this.#isClosed = true;
+    for (const socket of this.#sockets.keys()) socket.destroy();
     this.release();
   }
 
   #flush(): void {
-    for (const socket of this.#sockets) if (!socket.destroyed) this.#serve(socket);
+    for (const [socket, drop] of this.#sockets)
+      if (!socket.destroyed) this.#serve(socket.off('error', drop).off('close', drop));
     this.#sockets.clear();
   }
 }

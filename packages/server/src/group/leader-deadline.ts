@@ -12,10 +12,17 @@ const speakFirstMs = 2;
 /** Interval between attempts if the known leader refuses a request and there is no new leader yet, in milliseconds. */
 const retryMs = 20;
 
+/** Interval of the check whether a request still waits through an outage, in milliseconds. */
+const outageMs = 250;
+
+/** Overrides the time limit of this node for requests without a deadline. Returns undefined if that limit applies. */
+export type KeepsWaiting = () => boolean | undefined;
+
 /** The time until which a request may wait for a leader, and whether the client has set it. */
 export interface WaitLimit {
   readonly untilMs: number;
   readonly isClients: boolean;
+  readonly hasDeadline: boolean;
 }
 
 /** Makes requests wait for a leader, within the limits of the client and of this node. */
@@ -24,9 +31,11 @@ export class LeaderDeadline {
   readonly #clock: Clock;
   readonly #timeoutMs: number;
   readonly #leaderWait: LeaderWait;
+  readonly #keepsWaiting: KeepsWaiting | undefined;
 
   /** `timeoutMs` is the maximum time for which a request waits. */
-  constructor(log: ReplicatedLog, clock: Clock, timeoutMs: number) {
+  constructor(log: ReplicatedLog, clock: Clock, timeoutMs: number, keepsWaiting?: KeepsWaiting) {
+    this.#keepsWaiting = keepsWaiting;
     this.#log = log;
     this.#clock = clock;
     this.#timeoutMs = timeoutMs;
@@ -39,14 +48,18 @@ export class LeaderDeadline {
     sinceMs: number = this.#clock.monotonicMs(),
   ): WaitLimit {
     const ownMs = sinceMs + this.#timeoutMs;
-    return { untilMs: Math.min(ownMs, deadlineMs - speakFirstMs), isClients: deadlineMs < ownMs };
+    return {
+      untilMs: Math.min(ownMs, deadlineMs - speakFirstMs),
+      isClients: deadlineMs < ownMs,
+      hasDeadline: Number.isFinite(deadlineMs),
+    };
   }
 
   /**
    * Resolves at the next change of leader, or after a short time if a leader is known. Rejects when the limit has
    * passed.
    */
-  async next({ untilMs, isClients }: WaitLimit): Promise<void> {
+  async next({ untilMs, isClients, hasDeadline }: WaitLimit): Promise<void> {
     const nowMs = this.#clock.monotonicMs();
     const noLeader = (): DcacheError =>
       isClients
@@ -55,7 +68,10 @@ export class LeaderDeadline {
             'no leader took the request within the time that its client gave it; nothing was done',
           )
         : new DcacheError('no-leader', `no leader took the request within ${this.#timeoutMs} ms; nothing was done`);
-    if (untilMs <= nowMs) throw noLeader();
+    const keepsWaiting = hasDeadline ? undefined : this.#keepsWaiting?.();
+    if (keepsWaiting)
+      return void (await this.#leaderWait.next(nowMs + (this.#log.leader() === 0 ? outageMs : retryMs)));
+    if (untilMs <= nowMs || (keepsWaiting === false && this.#log.leader() === 0)) throw noLeader();
     if (this.#log.leader() !== 0) await this.#leaderWait.next(Math.min(nowMs + retryMs, untilMs));
     else if (!(await this.#leaderWait.next(untilMs))) throw noLeader();
   }

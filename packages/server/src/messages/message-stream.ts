@@ -30,6 +30,8 @@ export interface MessageStreamOptions {
   /** A follower that lags by more than about twice this size has a gap. */
   readonly backlogBytes: number;
   readonly requestTimeoutMs: number;
+  /** Whether requests wait beyond that time. */
+  readonly keepsWaiting?: () => boolean | undefined;
   readonly clock: Clock;
 }
 
@@ -328,7 +330,7 @@ export class MessageStream implements RespStream {
   #tick(): void {
     this.#cancelTick = undefined;
     const nowMs = this.#options.clock.monotonicMs();
-    if (this.#pending && nowMs >= this.#pending.untilMs) this.#giveUp('unsent');
+    if (this.#pending && nowMs >= this.#pending.untilMs && !this.#options.keepsWaiting?.()) this.#giveUp('unsent');
     const sentAt = this.#pending?.sentAt;
     // A leader ignores the first request of a node if its backlog no longer has the position of that request.
     const mayBeIgnored = sentAt && this.#numberedTerm !== this.#term && !this.#backlog.continues(sentAt);

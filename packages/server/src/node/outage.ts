@@ -39,12 +39,6 @@ export class Outage implements RespOutage {
     return this.#clock.monotonicMs() - this.#changedMs < limitMs;
   }
 
-  get isLeaderGone(): boolean {
-    const group = this.#group;
-    if (this.#lastLeader === 0 || this.#lastLeader === group.log.id) return false;
-    return !group.links.ensureConnected(this.#lastLeader, group.nameOf(this.#lastLeader) ?? '');
-  }
-
   /** Call it each second, and when the leader, a connection or the availability changes. */
   update(): void {
     const leader = this.#group.log.leader();

@@ -102,6 +102,7 @@ export class ServerNode {
       restart: owner.restart,
       onRestart: (restart) => {
         this.#isReplaced = true;
+        if (member.outage) respApi?.keepConnections(owner.waitingClients.keep);
         owner.onRestart(restart);
       },
     });
@@ -204,7 +205,9 @@ export class ServerNode {
         backup?.close();
         this.#readiness.stop();
         if (this.#sharingMembers) await this.#sharingMembers;
-        return takeDown({ localNode, group, apiServer: this.apiServer, security, serfRpc: this.#serfRpc, logger });
+        await takeDown({ localNode, group, apiServer: this.apiServer, security, serfRpc: this.#serfRpc, logger });
+        // A connection that moves to the next node refers to its port, and so to this node.
+        if (this.#isReplaced && member.outage) group.stateMachine.store.clear();
       },
     });
   }

@@ -1,0 +1,45 @@
+import type { Socket } from 'node:net';
+import { ConditionType, type RespRequestReader } from '@dcache/protocol/commands';
+import { nameOf } from '@dcache/state';
+import type { Arguments, RespClient } from '../command/command.js';
+import type { TransactionGuard } from './transaction-guard.js';
+
+/*
+ * A failover replaces an embedded node by an empty one in the same process. Its connections move there, so that programs
+ * notice only the wait. Nothing here may refer to the old node, whose memory is needed for the next one.
+ */
+
+/** The input that has not run yet, and the reason to keep the connection. */
+export interface PendingInput {
+  readonly reader: RespRequestReader;
+  readonly next: Arguments | undefined;
+  readonly guard: TransactionGuard;
+}
+
+/** No key has this revision. The next node may have another timeline, so every watched key counts as changed. */
+const changed = { type: ConditionType.revision, revision: Number.MAX_SAFE_INTEGER };
+
+const moved = new WeakMap<Socket, (client: RespClient) => PendingInput>();
+
+export function saveConnection(socket: Socket, old: RespClient, input: PendingInput): void {
+  const { name, libraryName, libraryVersion, database, isNoTouch, replies, transaction } = old;
+  const { access, authorization, watched } = old;
+  const { version } = old.writer;
+  const scripts = old.server.scripts.cache;
+  moved.set(socket, (client) => {
+    Object.assign(client, { name, libraryName, libraryVersion, database, isNoTouch, replies, transaction });
+    client.writer.version = version;
+    client.grant(access, authorization);
+    for (const { key } of watched.values()) client.watched.set(nameOf(key), { key, condition: changed });
+    // ioredis sends a script once for each connection, and does not repeat it after NOSCRIPT in a pipeline.
+    client.server.scripts.cache.takeFrom(scripts);
+    return input;
+  });
+}
+
+/** Gives `client` the state that this socket had on the last node. Returns undefined for a new connection. */
+export function restoreConnection(socket: Socket, client: RespClient): PendingInput | undefined {
+  const restore = moved.get(socket);
+  moved.delete(socket);
+  return restore?.(client);
+}

@@ -1,0 +1,119 @@
+import assert from 'node:assert/strict';
+import { createHash } from 'node:crypto';
+import type { Socket } from 'node:net';
+import { test } from 'node:test';
+import { DcacheError, type ErrorCode } from '@dcache/protocol/commands';
+import { turn } from '@dcache/testing';
+import { HandNode } from '#test/hand-node.js';
+import type { Availability } from '../node/backup.js';
+import { toError } from '../syntax/errors.js';
+import { RespConnection } from './connection.js';
+import { isPassingError } from './outage-rules.js';
+
+const failingOver = { kind: 'failing-over', reason: 'it fails over' } as const;
+
+function embeddedNode(): HandNode {
+  const node = new HandNode();
+  Object.assign(node.server, { outage: { isPassing: true }, holdsCommands: () => true });
+  return node;
+}
+
+/** Sends each batch after the replies to the one before. The first write fails. */
+async function afterFailure(code: ErrorCode, ...batches: string[][]): Promise<string> {
+  const node = embeddedNode();
+  const { socket, send, replies } = node.connect();
+  for (const batch of batches) await send(...batch);
+  await node.fail(new DcacheError(code, 'the leader is gone'));
+  await turn(10);
+  return `${replies()}${socket.writableEnded ? ' closed' : ''}`.trim();
+}
+
+test('only an outage that passes is hidden from the application, and no intended refusal', () => {
+  const codes = ['no-leader', 'not-ready', 'stopping', 'disk-full', 'busy', 'too-large'] as const;
+  const hidden = (kind: Availability['kind'], outage: object | undefined): string[] =>
+    codes.filter((code) =>
+      isPassingError(toError(new DcacheError(code, 'why')), { outage, isolation: { availability: { kind } } } as never),
+    );
+  assert.ok(hidden('normal', { isPassing: true }).includes('no-leader'));
+  assert.ok(!hidden('normal', { isPassing: true }).includes('not-ready'));
+  for (const kind of ['electing', 'failing-over'] as const) {
+    assert.deepEqual(hidden(kind, { isPassing: true }), ['no-leader', 'not-ready', 'stopping']);
+    assert.deepEqual([hidden(kind, { isPassing: false }), hidden(kind, undefined)], [[], []]);
+  }
+  assert.deepEqual(hidden('unavailable', { isPassing: true }), []);
+});
+
+test('a client is made to repeat a write only if it has certainly not run', async () => {
+  assert.equal(await afterFailure('no-leader', ['INCR a', 'INCR b']), 'closed');
+  assert.equal(await afterFailure('unknown-outcome', ['INCR a']), '-UNKNOWN');
+  assert.equal(await afterFailure('unknown-outcome', ['MULTI', 'INCR a', 'EXEC']), '+OK +QUEUED -UNKNOWN');
+  assert.equal(await afterFailure('unknown-outcome', ['INCR a', 'GET a', 'INCR b']), '-UNKNOWN -UNKNOWN -UNKNOWN');
+});
+
+test('a transaction that is to be repeated gets no partial reply', async () => {
+  assert.equal(await afterFailure('no-leader', ['MULTI', 'INCR a', 'EXEC']), 'closed');
+  assert.equal(await afterFailure('no-leader', ['PING', 'MULTI', 'INCR a', 'EXEC']), '+PONG closed');
+});
+
+test('a client that relies on WATCH or MULTI gets the error and keeps its connection', async () => {
+  assert.equal(await afterFailure('no-leader', ['WATCH a'], ['INCR b']), '+OK -CLUSTERDOWN');
+  assert.equal(
+    await afterFailure('no-leader', ['WATCH a'], ['MULTI', 'INCR a', 'EXEC']),
+    '+OK +OK +QUEUED -CLUSTERDOWN',
+  );
+  assert.equal(await afterFailure('no-leader', ['WATCH a', 'MULTI', 'INCR a', 'EXEC']), '+OK +OK +QUEUED -CLUSTERDOWN');
+  assert.equal(await afterFailure('no-leader', ['MULTI'], ['INCR a', 'EXEC']), '+OK +QUEUED -CLUSTERDOWN');
+  assert.equal(await afterFailure('no-leader', ['WATCH a'], ['UNWATCH'], ['INCR a']), '+OK +OK closed');
+});
+
+test('a dismissed client may finish its transaction, but a forgotten WATCH does not keep it forever', async () => {
+  const node = embeddedNode();
+  const [active, forgetful] = [node.connect(), node.connect()];
+  for (const { send, connection } of [active, forgetful]) {
+    await send('WATCH a');
+    connection.client.dismiss();
+    connection.endIfStalled();
+  }
+  await active.send('MULTI', 'INCR a', 'EXEC');
+  await node.commit();
+  assert.deepEqual([active.replies(), active.socket.writableEnded], ['+OK +OK +QUEUED *1 :1', true]);
+  assert.equal(forgetful.socket.writableEnded, false);
+  forgetful.connection.endIfStalled();
+  await turn();
+  assert.equal(forgetful.socket.writableEnded, true);
+});
+
+/** Returns the replies of the next node. `during` arrives in the failover. */
+async function acrossNodes(before: string[], during: string[]): Promise<string> {
+  const [old, next] = [embeddedNode(), embeddedNode()];
+  const { socket, connection, send, replies } = old.connect();
+  await send(...before);
+  await old.commitAll();
+  const answered = replies();
+  old.server.isolation.availability = failingOver;
+  await send(...during);
+  assert.equal(replies(), answered);
+  await new Promise<void>((resolve) => connection.move(resolve));
+  assert.equal(socket.listenerCount('data'), 0);
+  new RespConnection(socket as Socket, 1, next.server);
+  await turn(5);
+  await next.commitAll();
+  assert.equal(socket.writableEnded, false);
+  return replies().slice(answered.length).trim();
+}
+
+test('a connection moves to the next node with its state and its waiting commands', async () => {
+  const state = ['HELLO 3', 'SELECT 2', 'CLIENT SETNAME web'];
+  assert.equal(await acrossNodes(state, ['INCR a', 'CLIENT GETNAME', 'SELECT 0', 'GET a']), ':1 web +OK _');
+  assert.equal(await acrossNodes(['MULTI', 'INCR a'], ['INCR a', 'EXEC']), '+QUEUED *2 :1 :2');
+  assert.equal(await acrossNodes(['PING'], ['MULTI', 'INCR a', 'EXEC']), '+OK +QUEUED *1 :1');
+});
+
+test('on the next node, a watched key counts as changed', async () => {
+  assert.equal(await acrossNodes(['WATCH a'], ['MULTI', 'INCR a', 'EXEC', 'GET a']), '+OK +QUEUED *-1 $-1');
+});
+
+test('the next node knows the scripts of a connection that has moved', async () => {
+  const sha = createHash('sha1').update('return(1)').digest('hex');
+  assert.equal(await acrossNodes(['SCRIPT LOAD return(1)'], [`SCRIPT EXISTS ${sha}`]), '*1 :1');
+});

@@ -1,0 +1,32 @@
+import type { RespClient } from '../command/command.js';
+import type { ReplyQueue } from './reply-queue.js';
+
+/** A dismissed client has between one and two periods of the check for stalled commands to finish its transaction. */
+const maxChecks = 2;
+
+/**
+ * Keeps a connection open while its client relies on a WATCH or MULTI. ioredis restores neither on a new connection, and
+ * reports no error: the transaction would overwrite the write of another client, or run as single commands.
+ */
+export class TransactionGuard {
+  /** Stays true until the client has the reply to its EXEC. */
+  isOn = false;
+  /** The connection is to end as soon as that is safe. */
+  isDismissed = false;
+  #checks = 0;
+
+  /** Call it before commands are admitted, and after replies were sent. */
+  update({ watched, transaction }: RespClient, replies: ReplyQueue): void {
+    const isAnswered = replies.length === 0 && replies.withheld === 0;
+    this.isOn = watched.size > 0 || (isAnswered ? transaction !== undefined : this.isOn);
+  }
+
+  /** Call it periodically while the node serves. A forgotten WATCH must not hide lost messages from a subscriber forever. */
+  check(): void {
+    if (this.isDismissed) this.#checks++;
+  }
+
+  get mustEnd(): boolean {
+    return this.isDismissed && (!this.isOn || this.#checks >= maxChecks);
+  }
+}
