@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { announcedAddress, defaultRoutes, type InterfaceAddress } from './announced-address.js';
+import { announcedAddress, defaultRoutes, type InterfaceAddress, otherAddresses } from './announced-address.js';
 
 const at = (address: string, routeMetric?: number): InterfaceAddress => ({
   address,
@@ -35,4 +35,13 @@ test('only default routes are read from the tables of Linux', () => {
     `fd${any.slice(2)} 40 ${any} 00 ${any} 00000100 00000001 00000000 00000001     eth3`,
   ];
   assert.deepEqual(Object.fromEntries(defaultRoutes(table.join('\n'))), { eth1: 100, eth2: 1_024 });
+});
+
+test('only a stable address of another network may replace the announced one', () => {
+  const on = (name: string, ...addresses: string[]) => addresses.map((address) => ({ ...at(address), name }));
+  const all = [
+    ...on('eth0', '172.18.0.2', '172.18.0.100', 'fd12::2', '2001:db8::2', 'fe80::2'),
+    ...on('eth1', '10.0.1.2', '169.254.7.2'),
+  ];
+  assert.deepEqual(otherAddresses('172.18.0.2', all), ['fd12::2', '10.0.1.2']);
 });

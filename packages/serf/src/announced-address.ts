@@ -4,6 +4,8 @@ import { networkInterfaces } from 'node:os';
 type Family = 'IPv4' | 'IPv6';
 
 export interface InterfaceAddress {
+  /** The name of its interface. */
+  readonly name?: string;
   readonly address: string;
   readonly family: Family;
   /** The metric of the default route through its interface. Undefined without such a route. */
@@ -11,7 +13,7 @@ export interface InterfaceAddress {
 }
 
 /**
- * The address that a node announces if it listens on all interfaces. Undefined if the machine has only a loopback.
+ * The address that a node first announces if it listens on all interfaces. Undefined if the machine has only a loopback.
  * `preferred` is the family of a socket that cannot accept both.
  *
  * A link-local address is the last resort, because platforms use it for their metadata and do not route it. Among the
@@ -33,12 +35,30 @@ export function announcedAddress(
   return usable.sort((a, b) => ranks.map((rank) => Number(rank(a)) - Number(rank(b))).find(Boolean) ?? 0)[0]?.address;
 }
 
+/**
+ * The addresses that may replace the announced one, when a connection to another host has used them. The default route is
+ * only a guess: in Docker Swarm, it leads to a bridge on which containers cannot reach each other.
+ *
+ * A second address of the same interface and family may be a floating one, and a public IPv6 address may be temporary.
+ */
+export function otherAddresses(
+  announced: string,
+  addresses: readonly InterfaceAddress[] = interfaceAddresses(),
+): string[] {
+  const own = addresses.find(({ address }) => address === announced);
+  const isStable = ({ address, family }: InterfaceAddress): boolean =>
+    family === 'IPv4' ? !address.startsWith('169.254.') : /^f[cd]..:/i.test(address);
+  return addresses
+    .filter((one) => isStable(one) && (one.name !== own?.name || one.family !== own?.family))
+    .map(({ address }) => address);
+}
+
 function interfaceAddresses(): InterfaceAddress[] {
   const routes = { IPv4: defaultRoutes(routeTable('route')), IPv6: defaultRoutes(routeTable('ipv6_route')) };
   return Object.entries(networkInterfaces()).flatMap(([name, addresses = []]) =>
     addresses
       .filter(({ internal }) => !internal)
-      .map(({ address, family }) => ({ address, family, routeMetric: routes[family].get(name) })),
+      .map(({ address, family }) => ({ name, address, family, routeMetric: routes[family].get(name) })),
   );
 }
 

@@ -1,4 +1,5 @@
 import type { Clock, Logger } from '@dcache/base';
+import type { AddressChoice, ConnectionEnds } from './address-choice.js';
 import type { SerfEvent, StreamPing } from './core/effects.js';
 import type { Endpoint, PushPullState, SwimMessage } from './core/message.js';
 import type { SerfCore } from './core/serf.js';
@@ -15,6 +16,8 @@ export interface DriverSetup extends PacketOptions {
   readonly core: SerfCore;
   readonly codec: CachingCodec;
   readonly transport: Transport;
+  /** Undefined if the address of this member was given. */
+  readonly addressChoice: AddressChoice | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly compress: boolean;
@@ -110,14 +113,14 @@ export class Driver {
   }
 
   /** Answers a message on a stream. Throws a `WireError`, whose message is sent to the peer. */
-  onStream(message: StreamMessage): Uint8Array | undefined {
+  onStream(message: StreamMessage, ends: ConnectionEnds): Uint8Array | undefined {
     if (this.#stopped) return undefined;
     this.counters.streamsIn++;
     const { core } = this.#setup;
     switch (message.type) {
       case 'push-pull': {
         // The response contains the state before the merge, as in memberlist.
-        const reply = encodePushPull(core.localState(message.state.join));
+        const reply = this.#stateFor(ends, message.state.join);
         this.#merge(message.state, false);
         return reply;
       }
@@ -145,14 +148,33 @@ export class Driver {
   /** Exchanges the complete state with a member. Rejects with a `SerfError`. */
   async pushPull(to: Endpoint, join: boolean, options: PushPullOptions = {}): Promise<void> {
     const { ignoreOldEvents = false, signal, onAnswer } = options;
-    const { core, transport, streamTimeoutMs } = this.#setup;
+    const { transport, streamTimeoutMs, addressChoice = { pendingExchanges: 0 } } = this.#setup;
     this.counters.streamsOut++;
-    const answer = await transport.exchange(to, encodePushPull(core.localState(join)), 2 * streamTimeoutMs, signal);
+    let isSent = false;
+    const request = (ends: ConnectionEnds): Uint8Array => {
+      const state = this.#stateFor(ends, join);
+      isSent = true;
+      addressChoice.pendingExchanges++;
+      return state;
+    };
+    const answer = await transport.exchange(to, request, 2 * streamTimeoutMs, signal).finally(() => {
+      if (isSent) addressChoice.pendingExchanges--;
+    });
     if (answer.type !== 'push-pull')
       throw new SerfError('protocol', `${describe(to)} answered a push/pull with ${answer.type}`);
     if (this.#stopped) throw new SerfError('not-running', 'the node has stopped');
     this.counters.pushPulls++;
     this.#merge(answer.state, ignoreOldEvents, onAnswer);
+  }
+
+  #stateFor(ends: ConnectionEnds, join: boolean): Uint8Array {
+    const { core, addressChoice, logger } = this.#setup;
+    const addr = this.#stopped ? undefined : addressChoice?.choose(ends);
+    if (addr) {
+      this.run((_, nowMs) => core.setAddress(nowMs, addr));
+      logger.info({ address: describe(core.endpoint) }, 'announces the address by which another host is connected');
+    }
+    return encodePushPull(core.localState(join));
   }
 
   #merge(state: PushPullState, ignoreOldEvents: boolean, onAnswer?: () => void): void {

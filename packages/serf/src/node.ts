@@ -156,6 +156,14 @@ export class Serf extends EventEmitter<SerfEvents> {
     return describe(this.#used().endpoint);
   }
 
+  /** Further `ip:port` of a member that has guessed its address and is alone. It announces the one that a first contact uses. */
+  get otherAddresses(): readonly string[] {
+    const { addressChoice, endpoint } = this.#used();
+    return (addressChoice?.candidates ?? []).map(
+      (host) => `${host.includes(':') ? `[${host}]` : host}:${endpoint.port}`,
+    );
+  }
+
   /** Replaces this member's tags. Resolves when they have been gossiped, or after `broadcastTimeoutMs`. */
   async setTags(tags: Readonly<Record<string, string>> | ReadonlyMap<string, string>): Promise<void> {
     const { driver, core } = this.#use();

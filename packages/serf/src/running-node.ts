@@ -1,3 +1,4 @@
+import { AddressChoice } from './address-choice.js';
 import type { SerfEvent } from './core/effects.js';
 import type { Endpoint, Tags } from './core/message.js';
 import { SerfCore } from './core/serf.js';
@@ -22,6 +23,7 @@ export interface RunningNode {
   readonly snapshot: Snapshot | undefined;
   /** The address at which other members reach this one. */
   readonly endpoint: Endpoint;
+  readonly addressChoice: AddressChoice | undefined;
 }
 
 export interface NodeSetup {
@@ -63,14 +65,16 @@ export async function assemble({ options, codec, tags, onEvent, query }: NodeSet
     streamTimeoutMs,
     guest,
     onPacket: (from, bytes) => driver?.onPacket(from, bytes),
-    onStream: (message) => driver?.onStream(message),
+    onStream: (message, socket) => driver?.onStream(message, socket),
     onFault: (where, error) => driver?.onFault(where, error),
   });
   const overheadBytes = (keyring === undefined ? 0 : encryptionOverheadBytes) + encodeLabel(label).length;
   try {
     // One address for both protocols, because a name such as localhost may have several.
     const port = await transport.bind(await listenAddresses(bind.host), bind.port ?? 0);
-    const endpoint = await announcedEndpoint(options, port);
+    const given = await givenEndpoint(options, port);
+    const isGuessed = isUnspecified(given.addr);
+    const endpoint = isGuessed ? { ...given, addr: interfaceAddress(given.addr) } : given;
     const core = new SerfCore({
       name,
       endpoint,
@@ -83,11 +87,24 @@ export async function assemble({ options, codec, tags, onEvent, query }: NodeSet
       packetOverheadBytes: () => overheadBytes,
       nowMs: clock.monotonicMs(),
     });
-    driver = new Driver({ keyring, label, compress, core, codec, transport, clock, logger, streamTimeoutMs, onEvent });
+    const addressChoice = isGuessed ? new AddressChoice(core, given.addr.length > 4) : undefined;
+    driver = new Driver({
+      addressChoice,
+      keyring,
+      label,
+      compress,
+      core,
+      codec,
+      transport,
+      clock,
+      logger,
+      streamTimeoutMs,
+      onEvent,
+    });
     const memberCount = (): number => core.roster.count('alive');
     const keys = new KeyManager({ keyring, file: keyringFile, query, memberCount });
     if (snapshot !== undefined) core.restore(snapshot.clocks);
-    return { core, driver, transport, keys, snapshot, endpoint };
+    return { core, driver, transport, keys, snapshot, addressChoice, endpoint: core.endpoint };
   } catch (error) {
     await transport.close();
     await snapshot?.close();
@@ -95,11 +112,11 @@ export async function assemble({ options, codec, tags, onEvent, query }: NodeSet
   }
 }
 
-async function announcedEndpoint({ bind, advertise }: ResolvedOptions, port: number): Promise<Endpoint> {
+async function givenEndpoint({ bind, advertise }: ResolvedOptions, port: number): Promise<Endpoint> {
   const from = advertise ?? bind;
   const [first] = await resolveEndpoints(`${bracketed(from.host)}:${advertise?.port || port}`, port);
   if (first === undefined) throw new SerfError('address', `${from.host} has no address`);
-  return isUnspecified(first.addr) ? { addr: interfaceAddress(first.addr), port: first.port } : first;
+  return first;
 }
 
 function bracketed(host: string): string {

@@ -19,7 +19,7 @@ export interface TransportSetup extends PacketOptions {
   readonly clock: Clock;
   readonly onPacket: (from: Endpoint, bytes: Uint8Array) => void;
   /** Answers a message on a stream. Returns the encoded response, or undefined for none. */
-  readonly onStream: (message: StreamMessage) => Uint8Array | undefined;
+  readonly onStream: (message: StreamMessage, socket: Socket) => Uint8Array | undefined;
   readonly onFault: (where: 'packet' | 'stream', error: Error) => void;
 }
 
@@ -86,7 +86,12 @@ export class Transport {
   }
 
   /** Sends a message over a new stream and returns the response. Rejects with a `SerfError`. */
-  exchange(to: Endpoint, message: Uint8Array, timeoutMs: number, signal?: AbortSignal): Promise<StreamMessage> {
+  exchange(
+    to: Endpoint,
+    message: Uint8Array | ((connected: Socket) => Uint8Array),
+    timeoutMs: number,
+    signal?: AbortSignal,
+  ): Promise<StreamMessage> {
     return new Promise((resolve, reject) => {
       const where = describe(to);
       const socket = createConnection({ host: formatAddress(to.addr), port: to.port, noDelay: true });
@@ -106,7 +111,9 @@ export class Transport {
       const onAbort = (): void => fail(signal!.reason as Error);
       if (signal?.aborted) return onAbort();
       signal?.addEventListener('abort', onAbort, { once: true });
-      socket.on('connect', () => socket.write(encodeStream(message, this.#setup, 'request')));
+      socket.on('connect', () =>
+        socket.write(encodeStream(typeof message === 'function' ? message(socket) : message, this.#setup, 'request')),
+      );
       // Node's message may already end with the address.
       socket.on('error', (cause) =>
         fail(new SerfError('refused', `${where}: ${cause.message.replace(` ${where}`, '')}`, { cause })),
@@ -208,7 +215,7 @@ export class Transport {
         const message = reader.push(chunk);
         if (message === undefined) return;
         socket.removeAllListeners('data');
-        const reply = onStream(message);
+        const reply = onStream(message, socket);
         if (reply === undefined) socket.end();
         else socket.end(encodeStream(reply, this.#setup, this.#setup.answerPart));
       } catch (error) {

@@ -223,6 +223,13 @@ export class SerfCore {
     if (!hasPeers) done();
   }
 
+  /** Only while no other member is alive: they would take the new address for a conflict of names. */
+  setAddress(nowMs: number, addr: Uint8Array): void {
+    if (this.#leaving.hasStarted) return;
+    this.#swim.self.addr = addr;
+    this.setTags(nowMs, this.#tags, () => {});
+  }
+
   userEvent(nowMs: number, name: string, payload: Uint8Array, coalesce: boolean): void {
     this.#enter(nowMs);
     this.#events.send(name, payload, coalesce);
@@ -282,6 +289,11 @@ export class SerfCore {
 
   get self(): Member {
     return this.#roster.get(this.#setup.name)!;
+  }
+
+  /** The object stays the same when `setAddress` changes it. */
+  get endpoint(): Endpoint {
+    return this.#swim.self;
   }
 
   get roster(): Roster {

@@ -81,12 +81,13 @@ export class LivenessProbe {
 
   /** Reads the last probe before this node overwrites it. Returns the address for its own, once gossip runs. */
   async #meetProbers(): Promise<string | undefined> {
-    const { chain, localNode } = this.#context;
+    const { chain, localNode, timing } = this.#context;
     if (!localNode.discovery || localNode.rpcAddr === '') return undefined;
-    const { ownAddress } = localNode.discovery;
+    const own = [localNode.discovery.ownAddress, ...localNode.discovery.otherAddresses];
     const sender = await chain.archive.senderOf('standby');
-    if (sender !== undefined && sender !== ownAddress && !this.otherProbers.includes(sender))
+    if (sender !== undefined && !own.includes(sender) && !this.otherProbers.includes(sender))
       this.otherProbers = [sender, ...this.otherProbers].slice(0, maxProbers);
-    return ownAddress;
+    // A host with several addresses offers each for two probes.
+    return own[Math.floor(this.result.probedMs / (2 * timing.signalMs)) % own.length];
   }
 }

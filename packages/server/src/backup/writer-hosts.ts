@@ -44,7 +44,12 @@ export class HostFacts {
     for (const { raftId, disk } of serf.members().map(announcementOf))
       if (raftId && disk && voters.includes(raftId)) disks[raftId] = disk;
     const hasOthers = voters.length + learners.length > 1;
-    return { hasNetwork: discovery !== undefined && (this.isNetworkProven || hasOthers), disks };
+    const otherAddresses = discovery?.otherAddresses ?? [];
+    return {
+      hasNetwork: discovery !== undefined && (this.isNetworkProven || hasOthers),
+      disks,
+      ...(otherAddresses.length > 0 && { otherAddresses }),
+    };
   }
 
   /**

@@ -14,16 +14,21 @@ const retries = { tryMs: 2_000, firstWaitMs: 250, lastWaitMs: 1_000 };
 export class Discovery {
   /** The latest error of the present search. */
   fault: string | undefined;
-  readonly #serf: Pick<Gossip, 'seek' | 'members' | 'localMember'>;
+  readonly #serf: Pick<Gossip, 'seek' | 'members' | 'localMember' | 'otherAddresses'>;
   #search: { readonly key: string; readonly seeker: Pick<Seeker, 'stop'> } | undefined;
 
-  constructor(serf: Pick<Gossip, 'seek' | 'members' | 'localMember'>) {
+  constructor(serf: Pick<Gossip, 'seek' | 'members' | 'localMember' | 'otherAddresses'>) {
     this.#serf = serf;
   }
 
   get ownAddress(): string {
     const { address, port } = this.#serf.localMember();
     return formatAddress(address, port);
+  }
+
+  /** For the case that `ownAddress` is a wrong guess. Empty once another node has reached this one. */
+  get otherAddresses(): readonly string[] {
+    return this.#serf.otherAddresses?.slice(0, maxAddresses) ?? [];
   }
 
   /** The addresses for the next record of this cluster, beginning with that of this node. */

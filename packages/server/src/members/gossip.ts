@@ -18,6 +18,7 @@ export interface Gossip
   seek(addresses: readonly string[], options?: SeekOptions): Pick<Seeker, 'start' | 'stop'>;
   on(event: `member-${'join' | 'update' | 'leave' | 'failed'}` | 'shutdown', listener: () => void): unknown;
   stats(): SerfStats | undefined;
+  readonly otherAddresses?: readonly string[];
 }
 
 export interface GossipContext {

@@ -289,8 +289,10 @@ export class ServerNode {
       this.#serfRpc = await startAgentRpc(serf, { bind, ...(authKey === undefined ? {} : { authKey }) });
     }
     this.apiServer.announce();
-    // Gossip has chosen one of the addresses of this machine.
-    return this.apiServer.addressOf(port, serf.localMember().address);
+    // Gossip has chosen one of the addresses of this machine, and may correct it at its first contact.
+    const rpcAddr = (): string => this.apiServer.addressOf(port, serf.localMember().address);
+    serf.on('member-update', () => this.member.localNode.changeAddress(rpcAddr()));
+    return rpcAddr();
   }
 }
 
