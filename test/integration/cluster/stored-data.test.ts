@@ -8,10 +8,12 @@ import { pathToFileURL } from 'node:url';
 import { createCache } from 'bcache';
 import { Cluster, clientBin, Node, run } from '../support/harness.js';
 import { released } from '../support/released.js';
-import { repliesTo, unpackStored } from '../support/stored-data.js';
+import { repliesTo, storedBackupKey, unpackStored } from '../support/stored-data.js';
 
 /** The releases before 0.4.0. */
 const withoutBackup = released.slice(-5);
+/** The releases before 0.7.0. */
+const withoutEncryption = released.slice(-8);
 
 for (const commit of released)
   test(`this version opens all data that ${commit.slice(0, 8)} has stored`, async (t) => {
@@ -64,6 +66,13 @@ for (const commit of released)
     const backup = join(directory, 'backup');
     assert.equal(existsSync(backup), !withoutBackup.includes(commit));
     if (existsSync(backup)) await check(await start('--backup', pathToFileURL(backup).href));
+    const encrypted = [
+      '--backup',
+      pathToFileURL(join(directory, 'encrypted-backup')).href,
+      '--backup-key',
+      storedBackupKey,
+    ];
+    if (!withoutEncryption.includes(commit)) await check(await start(...encrypted));
 
     if (commit === released.at(-1)) return;
     await using cache = await createCache();

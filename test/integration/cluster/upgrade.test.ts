@@ -270,7 +270,7 @@ for (const place of ['log', 'snapshot'])
       return replies;
     };
     try {
-      node.bin = (await builtRelease(released[4])).server;
+      node.bin = (await builtRelease(released.at(-4))).server;
       node.start('--standalone');
       await new Cluster([node]).formed(1);
       await send(
@@ -375,7 +375,7 @@ test('version 0.5.0 is refused with the way to upgrade it', {
   const [first] = cluster.nodes as [Node];
   const old = await Node.create('old');
   try {
-    old.bin = (await builtRelease(released[1])).server;
+    old.bin = (await builtRelease(released.at(-7))).server;
     old.start('--join', first.serfAddress);
     await eventually('it is refused', () =>
       /old runs a version before 0\.6\.0; upgrade every node to 0\.6\.0 first/.test(first.output),
@@ -439,9 +439,10 @@ test('instances of the released version with discovery are replaced one by one u
   };
   const { server } = await builtRelease();
   const instances = [await start(server), await start(server)];
-  for (let left = instances.length; left > 0; left--) {
-    instances.push(await start(dcacheBin));
-    const { child, client, stopWriting } = instances.shift()!;
+  // The first new instance is rolled back.
+  for (const bin of [dcacheBin, server, dcacheBin, dcacheBin]) {
+    instances.push(await start(bin));
+    const { child, client, stopWriting } = instances.splice(bin === server ? 1 : 0, 1)[0]!;
     await stopWriting();
     client.disconnect();
     child.kill('SIGTERM');

@@ -39,3 +39,6 @@ export async function repliesTo(port: number, commands: readonly (readonly strin
   wire.close();
   return replies;
 }
+
+/** The key of the directory `encrypted-backup`. */
+export const storedBackupKey: string = Buffer.alloc(32, 'stored data').toString('base64');

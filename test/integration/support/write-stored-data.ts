@@ -6,13 +6,13 @@
  * Each release gets all commands below, and stores what it knows. Add the data types of a new release here first.
  */
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { Cluster, http, Node, run } from './harness.js';
 import { buildReleased } from './released.js';
-import { packStored, repliesTo } from './stored-data.js';
+import { packStored, repliesTo, storedBackupKey } from './stored-data.js';
 
 const many = (item: (at: number) => string): string => Array.from({ length: 600 }, (_, at) => item(at)).join(' ');
 /** The year 2100, in seconds. */
@@ -52,6 +52,21 @@ const wordsOf = (line: string, prefix: string): string[] =>
     .replaceAll('@', prefix)
     .split(' ')
     .map((word) => word.replace('~', ' '));
+
+/** A copy of the data directory uploads its state to an empty location. */
+async function writeEncryptedBackup(server: string, directory: string, work: string): Promise<void> {
+  cpSync(join(directory, 'data'), join(work, 'copy'), { recursive: true });
+  const backup = ['--backup', pathToFileURL(join(directory, 'encrypted-backup')).href, '--backup-key', storedBackupKey];
+  const node = await Node.create('node1', ['--in-memory=false', '--data-dir', join(work, 'copy'), ...backup]);
+  node.bin = server;
+  try {
+    await new Cluster([node.start()]).formed(1);
+    await node.set('filler', 'in a record');
+    assert.equal(await node.stop(), 0, node.output);
+  } finally {
+    await node.kill();
+  }
+}
 
 async function write(commit: string, work: string): Promise<void> {
   const { server, client } = await buildReleased(work, commit);
@@ -106,6 +121,7 @@ async function write(commit: string, work: string): Promise<void> {
     ]);
     assert.equal(saved.code, 0, saved.stderr);
     assert.equal(await node.stop(), 0, node.output);
+    if (help.includes('--backup-key')) await writeEncryptedBackup(server, directory, work);
     const { createCache } = await import(pathToFileURL(join(server, '../../../bcache/dist/index.js')).href);
     const cache = await createCache();
     cache.set('row', { id: 1, at: new Date(0), tags: new Set(['a']), names: new Map([[1, 'a']]) });
