@@ -34,6 +34,7 @@ const files = {
   'platform.mjs': textOf('test/programs/platform/platform.mjs'),
   'long-scenarios.mjs': textOf('test/programs/platform/long-scenarios.mjs'),
   'application.mjs': textOf('test/programs/platform/application.mjs'),
+  'network.mjs': `export { Network } from ${JSON.stringify(new URL('../../test/dist/chaos/network.js', import.meta.url))};`,
   'late-dns.cjs': textOf('test/programs/late-dns.cjs'),
   'script.mjs': `import { embedRedis } from 'dcache/embedded';
     import { connect } from 'node:net';
@@ -48,8 +49,13 @@ const files = {
 };
 const folder = installPacked('embedded', files, packages);
 if (isInstallOnly) process.exit();
+const ownNetwork = ['--user', '--map-root-user', '--net'];
+const checkCommand = (args) =>
+  args.includes('--hosts')
+    ? ['unshare', [...ownNetwork, process.execPath, 'check.mjs', ...args]]
+    : [process.execPath, ['check.mjs', ...args]];
 if (process.argv[2] === '--platform') {
-  const { status } = spawnSync(process.execPath, ['check.mjs', ...process.argv.slice(3)], {
+  const { status } = spawnSync(...checkCommand(process.argv.slice(3)), {
     cwd: folder,
     stdio: 'inherit',
   });
@@ -58,6 +64,9 @@ if (process.argv[2] === '--platform') {
 const platformRuns = process.argv.includes('--quick')
   ? [['deployment', 'new-killed']]
   : [[], ['--disks', '--client', 'redis'], ['--disks', '--megabytes', '200', 'deployment', 'old-killed']];
+if (spawnSync('unshare', [...ownNetwork, 'ip', 'link', 'add', 'hub', 'type', 'bridge']).status === 0)
+  platformRuns.push(['--hosts', 'partition']);
+else console.log('the scenario partition needs network namespaces, and does not run');
 
 // Otherwise the tests would report to the test that runs this script.
 delete process.env.NODE_TEST_CONTEXT;
@@ -78,7 +87,7 @@ try {
   }
   for (const test of ['fake-timers', 'accelerate', 'delayed-job', 'aging', 'tutorial', 'production', 'application'])
     console.log(run(process.execPath, ['--test', '--test-timeout=300000', `${test}.test.mjs`], folder));
-  for (const args of platformRuns) console.log(run(process.execPath, ['check.mjs', '--untimed', ...args], folder));
+  for (const args of platformRuns) console.log(run(...checkCommand(['--untimed', ...args]), folder));
 } catch (error) {
   console.error(error.message);
   process.exit(1);

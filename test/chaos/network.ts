@@ -1,7 +1,7 @@
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { readlinkSync } from 'node:fs';
 import { promisify } from 'node:util';
-import { until } from '@dcache/testing';
+import { eventually, until } from '@dcache/testing';
 
 const run = promisify(execFile);
 /** No machine has this MAC address, so that packets to it are lost silently. */
@@ -46,6 +46,19 @@ export class Network {
     await this.#at(host, 'address', 'add', `${host.address}/24`, 'dev', 'eth0');
     await this.#at(host, 'link', 'set', 'eth0', 'up');
     return host;
+  }
+
+  /** Gives a host a default route through a second network on which it reaches no other host, as Docker Swarm does. */
+  async addGateway(host: Host): Promise<void> {
+    await this.#at(host, 'link', 'add', 'eth1', 'type', 'veth', 'peer', 'name', 'gateway');
+    await this.#at(host, 'address', 'add', `${host.address.replace('10.9.', '172.18.')}/16`, 'dev', 'eth1');
+    for (const name of ['gateway', 'eth1']) await this.#at(host, 'link', 'set', name, 'up');
+    await this.#at(host, 'route', 'add', 'default', 'via', '172.18.0.254');
+    // Node.js lists only interfaces that are running, which the kernel reports a moment later.
+    const [program, ...args] = host.enter;
+    await eventually('the gateway runs', async () =>
+      /state UP/.test((await run(program!, [...args, 'ip', 'link', 'show', 'eth1'])).stdout),
+    );
   }
 
   /** Drops all packets from `from` to `to`. */

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { after, type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { clientBin, eventually, freePort } from '@dcache/testing';
@@ -15,37 +15,73 @@ after(() => rmSync(root, { recursive: true, force: true }));
 const newDirectory = (): string => mkdtempSync(join(root, 'd'));
 const newBackup = (): string => pathToFileURL(newDirectory()).href;
 
-test('two instances that start together find each other, and commands wait when the only voter is killed', async (t) => {
-  const options = { backup: newBackup(), discovery: 'backup', secret: 's'.repeat(16), advertise: '127.0.0.1' } as const;
-  const code = "redis.on('data-lost', () => console.log('event data-lost'));";
-  const directories = [newDirectory(), newDirectory()];
-  const both = directories.map((dataDir) => new Application(t, { ...options, dataDir }, code));
-  await Promise.all(both.map((one) => one.call('INCR', 'n')));
-  const voter = both.find(({ output }) => output.includes('bootstrapped cluster'))!;
-  const learner = both.find((one) => one !== voter)!;
-  const client = new Redis(await learner.ready()).on('error', () => {});
+const discovered = () =>
+  ({ backup: newBackup(), discovery: 'backup', secret: 's'.repeat(16), advertise: '127.0.0.1' }) as const;
+const reportsLoss = "redis.on('data-lost', () => console.log('event data-lost'));";
+
+/** A client that fails if its connection is closed. */
+async function connectOnce(t: TestContext, application: Application): Promise<Redis> {
+  const client = new Redis(await application.ready(), { retryStrategy: () => null });
   t.after(() => client.disconnect());
-  assert.equal(await client.get('n'), '2');
-  const disconnected = new Promise((resolve) => client.once('close', resolve));
+  return client;
+}
+
+/** A second instance that has given its vote away, so that it can only fail over by restoring the backup. */
+async function startLearner(
+  t: TestContext,
+  options: ConstructorParameters<typeof Application>[1],
+): Promise<Application> {
+  const report = 'setInterval(async () => console.log(JSON.stringify((await redis.status()).servers)), 100)';
+  const learner = new Application(t, options, `${reportsLoss} process.on('SIGTERM', () => ${report});`);
+  await learner.ready();
+  learner.send('SIGTERM');
+  await eventually('it is a learner', () => learner.output.includes('Nonvoter'));
+  return learner;
+}
+
+for (const role of ['leader', 'follower'])
+  test(`two instances that start together find each other, and one serves on when the ${role} is killed`, async (t) => {
+    const options = discovered();
+    const both = [1, 2].map(() => new Application(t, { ...options, dataDir: newDirectory() }, reportsLoss));
+    await Promise.all(both.map((one) => one.call('INCR', 'n')));
+    const killed = both.find(({ output }) => output.includes('bootstrapped cluster') === (role === 'leader'))!;
+    const survivor = both.find((one) => one !== killed)!;
+    const client = await connectOnce(t, survivor);
+    await client.watch('n');
+    await killed.signal('SIGKILL');
+    assert.deepEqual(await client.multi().incr('n').exec(), [[null, 3]]);
+    assert.doesNotMatch(killed.output + survivor.output, /requests a handover|fails over|data-lost/);
+  });
+
+test('when the only voter is killed, commands wait on their connections, and a watched transaction fails', async (t) => {
+  const options = { ...discovered(), backupTakeoverMs: 3_000 };
+  const voter = new Application(t, { ...options, dataDir: newDirectory() });
+  await voter.call('SET', 'n', '2');
+  const dataDir = newDirectory();
+  const streamPort = await freePort();
+  const learner = await startLearner(t, { ...options, dataDir, streamPort });
+  const client = await connectOnce(t, learner);
+  // A worker on another machine uses the port that is closed and opened again.
+  const watcher = client.duplicate({ port: streamPort });
+  t.after(() => watcher.disconnect());
+  await watcher.watch('n');
   await voter.signal('SIGKILL');
-  await disconnected;
-  // The second connection has no ready check and no retries.
-  assert.deepEqual(await Promise.all([client.incr('n'), learner.call('EXISTS', 'n')]), [3, 1]);
+  await eventually('the learner probes', () => existsSync(new URL(`${options.backup}/standby`)));
+  // The last connection has no ready check and no retries.
+  const replies = [client.multi().incr('n').exec(), watcher.multi().set('n', 0).exec(), learner.call('EXISTS', 'n')];
+  assert.deepEqual(await Promise.all(replies), [[[null, 3]], null, 1]);
   await eventually('the application is told', () => learner.output.includes('event data-lost'));
-  assert.doesNotMatch(voter.output + learner.output, /requests a handover/);
-  const replaced = readdirSync(directories[both.indexOf(learner)]!).filter((name) => name.startsWith('replaced'));
+  const replaced = readdirSync(dataDir).filter((name) => name.startsWith('replaced'));
   assert.deepEqual(replaced, ['replaced'], 'the backup has all of the old log');
 });
 
 test('a voter that was replaced during a pause serves no command from its outdated data', async (t) => {
-  const options = { backup: newBackup(), discovery: 'backup', secret: 's'.repeat(16), advertise: '127.0.0.1' } as const;
-  const start = (): Application => new Application(t, { ...options, backupTakeoverMs: 3_000 });
-  const voter = start();
+  const options = { ...discovered(), backupTakeoverMs: 3_000 };
+  const voter = new Application(t, options);
   const client = new Redis(await voter.ready()).on('error', () => {});
   t.after(() => client.disconnect());
   await client.set('n', '1');
-  const learner = start();
-  await learner.ready();
+  const learner = await startLearner(t, options);
   await client.ping();
   voter.send('SIGSTOP');
   await eventually('the learner has failed over', () => learner.output.includes('serves again'));
@@ -120,9 +156,6 @@ test('a promotion frees the previous store, also in the thread of an accelerated
   await command.stop();
   await eventually('the old store is freed', () => old.output.includes('store freed'));
 });
-
-const discovered = () =>
-  ({ backup: newBackup(), discovery: 'backup', secret: 's'.repeat(16), advertise: '127.0.0.1' }) as const;
 
 for (const count of [2, 3])
   test(`commands in flight get no error when the leader of ${count} instances is killed`, async (t) => {

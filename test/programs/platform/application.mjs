@@ -8,7 +8,7 @@ import { Queue, Worker } from 'bullmq';
 import { Redis } from 'ioredis';
 import { Server } from 'socket.io';
 
-const { port, ledger, client, bootMs, exitCode } = JSON.parse(process.argv[2]);
+const { address, port, ledger, client, bootMs, exitCode } = JSON.parse(process.argv[2]);
 const url = process.env.REDIS_URL;
 const ignore = () => {};
 
@@ -64,5 +64,5 @@ createServer({ keepAliveTimeout: 600_000 }, (request, response) => {
     (value) => response.end(JSON.stringify(value)),
     (error) => response.writeHead(500).end(error.message || error.constructor.name),
   );
-}).listen(port, '127.0.0.1');
+}).listen(port, address);
 process.on('SIGTERM', () => worker.close().finally(() => process.exit()));

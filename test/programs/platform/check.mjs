@@ -3,6 +3,7 @@
 //   npm run interop:platform -- [--disks] [--client ioredis|redis|redis6] [--megabytes 200] [--handover] [SCENARIO...]
 //
 // --handover runs without discovery. --untimed boots at once and checks no duration, for a busy machine.
+// --hosts gives each instance a network namespace with the two networks of Docker Swarm. Partitions need it.
 // The scenarios `chaos` and `deployments` take --rounds, and `chaos` also --seed.
 
 import assert from 'node:assert/strict';
@@ -68,6 +69,7 @@ const { values, positionals } = parseArgs({
   options: {
     disks: { type: 'boolean' },
     handover: { type: 'boolean' },
+    hosts: { type: 'boolean' },
     untimed: { type: 'boolean' },
     client: { type: 'string', default: 'ioredis' },
     megabytes: { type: 'string', default: '0' },
@@ -76,6 +78,7 @@ const { values, positionals } = parseArgs({
   },
 });
 
+const network = values.hosts ? await (await import('./network.mjs')).Network.create() : undefined;
 const all = { ...scenarios, ...longScenarios };
 
 async function play(name, platform) {
@@ -91,14 +94,9 @@ async function play(name, platform) {
   );
   assert.equal(ended, 0, 'an application has ended');
   assert.equal(doubleLocks, 0, 'a lock had two holders');
-  // node-redis resends nothing, and version 6 gives a queued command up after 5 s.
-  const failoverErrors = values.client === 'ioredis' ? 0 : 80;
-  const limits = {
-    'old-killed': { errors: failoverErrors, waitMs: 15_000 },
-    chaos: { errors: failoverErrors * values.rounds, waitMs: 40_000 },
-  }[name] ?? { errors: 0, waitMs: 2_000 };
-  assert.ok(errors.length <= limits.errors, [...new Set(errors)].join('\n'));
-  assert.ok(values.untimed || longestMs <= limits.waitMs, 'a request has waited too long');
+  const waitMs = { 'crash-loop': 1_000, chaos: 40_000, partition: 20_000 }[name] ?? 2_000;
+  assert.equal(errors.length, 0, [...new Set(errors)].join('\n'));
+  assert.ok(values.untimed || longestMs <= waitMs, 'a request has waited too long');
   assert.ok(lost === 0 && keys >= 1_000 * Number(values.megabytes), 'acknowledged writes are lost');
   // The jobs of a killed worker run again on Redis too.
   assert.ok(twice === 0 || name.endsWith('killed') || name === 'chaos', 'jobs have run twice');
@@ -107,7 +105,7 @@ async function play(name, platform) {
 
 for (const name of positionals.length > 0 ? positionals : Object.keys(scenarios)) {
   assert.ok(name in all, `the scenarios are ${Object.keys(all).join(', ')}`);
-  const platform = new Platform({ ...values, bootMs: values.untimed ? 0 : 4_000 });
+  const platform = new Platform({ ...values, network, bootMs: values.untimed ? 0 : 4_000 });
   const abort = () => platform.close().finally(() => process.exit(2));
   process.once('SIGTERM', abort).once('SIGINT', abort);
   await play(name, platform).catch((error) => {
@@ -117,3 +115,4 @@ for (const name of positionals.length > 0 ? positionals : Object.keys(scenarios)
   await platform.close();
   process.off('SIGTERM', abort).off('SIGINT', abort);
 }
+network?.close();

@@ -4,21 +4,22 @@ import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
 
-/** Scales between one and five instances, and stops, kills and pauses them. The seed repeats the faults, but not their timing. */
-async function chaos(platform, first, { seed, rounds }) {
+/** Scales between one and five instances, and stops, kills, pauses and partitions them. The seed repeats the faults, but not their timing. */
+async function chaos(platform, first, { seed, rounds, hosts }) {
   let draws = 0;
   const below = (limit) => createHash('sha256').update(`${seed} ${draws++}`).digest().readUInt32BE() % limit;
   const running = [first];
   for (let round = 0; round < Number(rounds); round++) {
     const faults = [
       ...(running.length < 5 ? ['start', 'start'] : []),
-      ...(running.length > 1 ? ['stop', 'kill', 'pause'] : []),
+      ...(running.length > 1 ? ['stop', 'kill', 'pause', ...(hosts ? ['partition'] : [])] : []),
     ];
     const fault = faults[below(faults.length)];
     // The oldest instance usually leads.
     const at = below(2) * below(running.length);
     platform.log.push(`${new Date().toISOString()} fault: ${fault} at ${at} of ${running.length}\n`);
     if (fault === 'start') running.push(await platform.start());
+    else if (fault === 'partition') await platform.partition(running[at], [3_000, 16_000][below(2)]);
     else if (fault === 'pause') {
       running[at].signal('SIGSTOP');
       await sleep([3_000, 16_000][below(2)]);
@@ -59,4 +60,10 @@ async function deployments(platform, first, { rounds, untimed }) {
   return () => assert.equal(platform.log.slice(logged).filter(counts).length, 0, 'the instances have logged warnings');
 }
 
-export const longScenarios = { chaos, deployments };
+/** Two instances that both get requests lose each other for longer than the request timeout. */
+async function partition(platform, first) {
+  await platform.route(first, await platform.start());
+  await platform.partition(first, 7_000);
+}
+
+export const longScenarios = { chaos, deployments, partition };

@@ -27,15 +27,19 @@ class Instance {
   #child;
   #port;
 
-  constructor(args, port, log) {
+  constructor(args, host, port, log) {
+    const [program, ...rest] = [...host.enter, process.execPath, ...args];
+    this.host = host;
     this.#port = port;
-    this.#child = spawn(process.execPath, args, { env, detached: true, stdio: ['ignore', 'ignore', 'pipe'] });
+    this.#child = spawn(program, rest, { env, detached: true, stdio: ['ignore', 'ignore', 'pipe'] });
     createInterface(this.#child.stderr).on('line', (line) => log.push(`${new Date().toISOString()} ${port} ${line}\n`));
     this.exitCode = once(this.#child, 'exit').then(([code]) => code);
   }
 
   async get(path) {
-    const response = await fetch(`http://127.0.0.1:${this.#port}/${path}`, { signal: AbortSignal.timeout(60_000) });
+    const response = await fetch(`http://${this.host.address}:${this.#port}/${path}`, {
+      signal: AbortSignal.timeout(60_000),
+    });
     if (!response.ok) throw new Error(await response.text());
     return response.json();
   }
@@ -91,14 +95,16 @@ export class Platform {
 
   /** With `exitCode`, the application exits at the end of its boot. Instances with the same `volume` reuse a disk. */
   async start({ exitCode, volume = this.#instances.length } = {}) {
-    const { disks, handover, client, bootMs } = this.#options;
+    const { disks, handover, client, bootMs, network } = this.#options;
+    const host = (await network?.addHost()) ?? { address: '127.0.0.1', enter: [] };
+    await network?.addGateway(host);
     const port = await freePort();
     const flags = ['--backup', pathToFileURL(join(this.#directory, 'backup')).href];
-    if (!handover) flags.push('--discovery', 'backup', '--listen', '127.0.0.1:0');
+    if (!handover) flags.push('--discovery', 'backup', ...(network ? [] : ['--listen', '127.0.0.1:0']));
     if (disks) flags.push('--data-dir', join(this.#directory, `data-${volume}`));
-    const settings = JSON.stringify({ port, ledger: this.#ledger, client, bootMs, exitCode });
+    const settings = JSON.stringify({ address: host.address, port, ledger: this.#ledger, client, bootMs, exitCode });
     const command = [process.execPath, 'application.mjs', settings];
-    this.#instances.push(new Instance([bin, 'run', '--quiet', ...flags, '--', ...command], port, this.log));
+    this.#instances.push(new Instance([bin, 'run', '--quiet', ...flags, '--', ...command], host, port, this.log));
     this.#instances.at(-1).mayEnd = exitCode !== undefined;
     return this.#instances.at(-1);
   }
@@ -111,6 +117,16 @@ export class Platform {
     await Promise.all(earlier.flatMap(({ pending }) => [...pending]));
     this.#traffic ??= setInterval(() => this.#visit(), 100);
     await this.served(10);
+  }
+
+  /** Drops all packets between this instance and the others for a time. Requests and the backup still reach it. */
+  async partition({ host }, ms) {
+    const { network } = this.#options;
+    if (!network) throw new Error('a partition needs --hosts');
+    const hosts = this.#instances.map((instance) => instance.host);
+    for (const other of hosts) await Promise.all([network.cut(host, other), network.cut(other, host)]);
+    await sleep(ms);
+    await network.heal(hosts);
   }
 
   /** Resolves when a request succeeds that is sent after this many others. */

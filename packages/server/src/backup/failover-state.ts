@@ -4,7 +4,7 @@ import { assert } from '@dcache/base';
  * The states of a node with a backup, and their transitions. docs/design/failover.md has the diagram.
  *
  * No transition leaves `retired`: the server replaces such a node by an empty one. So a Raft log and a state machine
- * belong to one cluster for their whole life, and no client connection sees two timelines.
+ * belong to one cluster for their whole life.
  */
 export type FailoverState =
   /** Has not read the backup yet, so it must not choose a cluster. */

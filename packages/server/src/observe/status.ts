@@ -26,6 +26,8 @@ export function isReady(
   if (raft === undefined || isStopping || !raft.isReadable || raft.leader === undefined) return false;
   const mayLag = wasReady ? lagEntries : 0;
   if (raft.appliedIndex + mayLag < raft.commitIndex) return false;
-  const { voters, learners } = raft.confState;
+  const { voters, learners, votersOutgoing } = raft.confState;
+  // Until the end of a joint configuration, the backup cannot vote in place of this node.
+  if (!wasReady && votersOutgoing.length > 0) return false;
   return voters.includes(raft.id) || (learners.includes(raft.id) && (wasReady || !isNeededAsVoter()));
 }
