@@ -4,7 +4,7 @@ import { turn } from '@dcache/testing';
 import { readinessOf } from './group-report.js';
 
 test('a follower that has applied all that it has is ready only after a read has succeeded in time', async () => {
-  const confState = { voters: [1], learners: [2] };
+  const confState = { voters: [1], learners: [2], votersOutgoing: [] };
   const gossip = [{ raftId: 1, status: 'alive' }];
   let nowMs = 0;
   const log = { isLeader: false, readBarrier: (): Promise<unknown> => Promise.reject(new Error('timeout')) };
