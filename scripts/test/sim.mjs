@@ -13,6 +13,8 @@
 //   --deployments   generate deployments of an application with an embedded cluster: starts, stops, signals and kills
 //   --capacity      generate changes of options during deployments, and small volumes
 //   --backups       generate histories of an application with a backup: failed deployments, pauses, copied folders, a slow storage
+//   --episode NAME  with --backups: play only this episode
+//   --case A=B,C=D  with --backups: fix these choices, such as `size=2,fault=kill`
 //   --stalls        with --driver: disks hang for longer than each timeout, and the leader stays
 //   --html FILE     write a page that plays the run of a single seed
 import { mkdirSync, writeFileSync } from 'node:fs';
@@ -24,6 +26,7 @@ const {
   applicationEvents,
   countedEvents,
   driverMutations,
+  episodes,
   lossFaults,
   mutations,
   pipelineRuns,
@@ -42,7 +45,7 @@ const {
 });
 
 const usage =
-  'usage: npm run sim -- [--seeds N] [--from S|random] [--trace DIR] [--print] [--driver [--size N] [--losses restarts|exodus] [--pipelines] [--stalls]] [--deployments] [--backups] [--capacity] [--mutation NAME] [--html FILE]\n' +
+  'usage: npm run sim -- [--seeds N] [--from S|random] [--trace DIR] [--print] [--driver [--size N] [--losses restarts|exodus] [--pipelines] [--stalls]] [--deployments] [--backups [--episode NAME] [--case A=B,C=D]] [--capacity] [--mutation NAME] [--html FILE]\n' +
   `mutations: ${mutations.join(', ')}; with --driver: ${driverMutations.join(', ')}`;
 
 const lossKinds = { restarts: lossFaults, exodus: ['exodus'] };
@@ -63,6 +66,8 @@ function readOptions() {
       capacity: { type: 'boolean', default: false },
       backups: { type: 'boolean', default: false },
       stalls: { type: 'boolean', default: false },
+      episode: { type: 'string' },
+      case: { type: 'string' },
       html: { type: 'string' },
     },
   });
@@ -84,6 +89,10 @@ function readOptions() {
   for (const flag of ['deployments', 'backups', 'capacity'])
     if (values[flag] && (values.driver || values.mutation || values.html))
       throw new TypeError(`--${flag} excludes --driver, --mutation and --html`);
+  if ((values.episode ?? values.case) !== undefined && !values.backups)
+    throw new TypeError('--episode and --case need --backups');
+  if (values.episode !== undefined && !Object.hasOwn(episodes, values.episode))
+    throw new TypeError(`--episode takes one of ${Object.keys(episodes).join(', ')}; got ${values.episode}`);
   const known = values.driver ? driverMutations : mutations;
   if (values.mutation !== undefined && !known.includes(values.mutation))
     throw new TypeError(`--mutation takes one of ${known.join(', ')}, got ${values.mutation}`);
@@ -102,7 +111,10 @@ const { seeds, from, mutation, driver, size, losses, pipelines, stalls, deployme
 const ofPipelines = pipelines ? pipelineRuns : {};
 const ofLosses = losses === undefined ? {} : { isDurable: false, faults: lossKinds[losses] };
 const runDriver = (given) => simulateDriver({ ...given, ...ofLosses, ...ofPipelines, ...(stalls && stallRuns) });
-const story = (capacity && simulateCapacity) || (backups && simulateFailover) || (deployments && simulateDeployment);
+const choices = Object.fromEntries(options.case?.split(',').map((choice) => choice.split('=')) ?? []);
+const runFailover = (given) => simulateFailover({ ...given, episode: options.episode, case: choices });
+const ofStory = ['episode', 'case'].map((flag) => (options[flag] ? ` --${flag} '${options[flag]}'` : '')).join('');
+const story = (capacity && simulateCapacity) || (backups && runFailover) || (deployments && simulateDeployment);
 const run = story || (driver ? runDriver : simulate);
 const totals = { operations: 0, elections: 0, committed: 0, crashes: 0, changes: 0, delivered: 0, dropped: 0 };
 /** How often each fault and each event happened. */
@@ -137,7 +149,7 @@ for (let seed = from; seed < from + seeds; seed++) {
   writeFileSync(file, `${again.trace.join('\n')}\n`);
   console.error(`seed ${seed} breaks ${check} at ${atMs.toFixed(3)} ms: ${message}`);
   console.error(
-    `  replay: npm run sim -- --from ${seed} --seeds 1${driver ? ' --driver' : ''}${deployments ? ' --deployments' : ''}${backups ? ' --backups' : ''}${capacity ? ' --capacity' : ''}${size ? ` --size ${size}` : ''}${losses ? ` --losses ${losses}` : ''}${pipelines ? ' --pipelines' : ''}${stalls ? ' --stalls' : ''}${mutation ? ` --mutation ${mutation}` : ''}; trace: ${file}\n`,
+    `  replay: npm run sim -- --from ${seed} --seeds 1${driver ? ' --driver' : ''}${deployments ? ' --deployments' : ''}${backups ? ' --backups' : ''}${ofStory}${capacity ? ' --capacity' : ''}${size ? ` --size ${size}` : ''}${losses ? ` --losses ${losses}` : ''}${pipelines ? ' --pipelines' : ''}${stalls ? ' --stalls' : ''}${mutation ? ` --mutation ${mutation}` : ''}; trace: ${file}\n`,
   );
 }
 const seconds = (performance.now() - started) / 1000;

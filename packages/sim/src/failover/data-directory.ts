@@ -2,6 +2,8 @@ import { SeededRandom } from '@dcache/base';
 import { DiskStorage, MemoryStorage, SimulatedDisk } from '@dcache/raft';
 import { LocalLog, Volume } from 'dcache/simulation';
 import type { VirtualProcess } from '../platform/process.js';
+import { slowFileSystem } from '../platform/slow-disk.js';
+import type { Scheduler } from '../scheduler.js';
 
 const directory = '/data';
 
@@ -9,6 +11,11 @@ const directory = '/data';
 export class DataDirectory {
   readonly raftId: number;
   readonly disk: SimulatedDisk | undefined;
+  maxSyncMs = 2;
+  /** No sync ends before this time. */
+  hangsUntilMs = 0;
+  /** The content of the `SuccessorsFile`. */
+  successors = '';
 
   constructor(raftId: number, isDurable: boolean) {
     this.raftId = raftId;
@@ -26,10 +33,13 @@ export class DataDirectory {
     return copy;
   }
 
-  async open({ clock }: VirtualProcess, fsync: 'always' | 'everysec'): Promise<LocalLog> {
+  async open(scheduler: Scheduler, process: VirtualProcess, fsync: 'always' | 'everysec'): Promise<LocalLog> {
     const { raftId } = this;
+    const { clock } = process;
+    const syncMs = (): number => Math.max(scheduler.between(0.1, this.maxSyncMs), this.hangsUntilMs - scheduler.nowMs);
+    const fileSystem = this.disk && slowFileSystem(this.disk.mount(), scheduler, process, syncMs, false);
     const options = { directory, nodeId: raftId, segmentBytes: 65_536, clock, fsync, random: new SeededRandom(raftId) };
-    const disk = this.disk && (await DiskStorage.open({ ...options, fileSystem: this.disk.mount() }));
+    const disk = fileSystem && (await DiskStorage.open({ ...options, fileSystem }));
     const log = new LocalLog(disk ?? new MemoryStorage(), raftId, disk, '', disk !== undefined);
     const device = this.disk;
     if (disk && device && Number.isFinite(device.capacityBytes))

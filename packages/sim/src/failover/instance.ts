@@ -1,30 +1,32 @@
+import { ReadLevel } from '@dcache/protocol';
+import type { Message } from '@dcache/raft';
 import type { ClusterNode } from 'dcache/simulation';
 import type { Bucket, BucketUser, Reach } from '../platform/bucket.js';
 import type { Connections } from '../platform/connections.js';
 import type { Pool } from '../platform/pool.js';
 import { VirtualProcess } from '../platform/process.js';
 import { SimulatedNode } from '../platform/simulated-node.js';
-import type { Scheduler } from '../scheduler.js';
+import { Application, type ApplicationWorld } from './application.js';
 import { DataDirectory } from './data-directory.js';
 
 export const takeoverMs = 4_000;
 
 /** What all instances of a run share. */
-export interface World {
-  readonly scheduler: Scheduler;
+export interface World extends ApplicationWorld {
   readonly bucket: Bucket;
   readonly pool: Pool;
   readonly isDurable: boolean;
   readonly usesDiscovery: boolean;
   readonly maxAgeMs: number;
-  newId(): number;
+  readonly readsAtLease: boolean;
+  /** Returns the Raft message that is sent instead, if any. */
+  readonly rewrite: ((message: Message, sender: Instance) => Message | undefined) | undefined;
   /** The connections between the nodes of the instance's history. */
   connectionsOf(instance: Instance): Connections;
-  note(text: string): void;
-  count(event: string): void;
   /** The application has learned that writes may be lost. */
   toldOfLoss(): void;
-  written(instance: Instance, name: string): void;
+  written(instance: Pick<Instance, 'id' | 'history'>, name: string): void;
+  mayBeStale(instance: Instance): boolean;
   founded(instance: Instance): void;
   crashed(instance: Instance, error: Error): void;
 }
@@ -48,7 +50,7 @@ export interface InstanceOptions {
   readonly expect?: number;
   readonly wallAheadMs?: number;
   readonly folder?: DataDirectory;
-  /** The options that become stored settings. */
+  /** The options that become stored settings. With them, the story writes all data, and no `Application` runs. */
   readonly settings?: StoredSettings;
 }
 
@@ -61,12 +63,17 @@ export class Instance implements BucketUser {
   side: number;
   reach: Reach = 'good';
   recordMs = 0;
+  answersHeldUntilMs = 0;
+  /** When the last write that it has acknowledged was sent. */
+  servedMs = 0;
   folder: DataDirectory;
   /** A change takes effect at the next start. */
   settings: StoredSettings | undefined;
   /** Undefined while no process runs. */
   process: VirtualProcess | undefined;
   server: SimulatedNode | undefined;
+  /** Starts when the node is ready. */
+  application: Application | undefined;
   isStopping = false;
   /** The last time at which it was down, or without a good storage. */
   troubledMs = 0;
@@ -99,7 +106,11 @@ export class Instance implements BucketUser {
 
   /** Names its cluster. A copy of a folder has the same cluster id, but a history of its own. */
   get history(): string | undefined {
-    const cluster = this.node?.localNode.log?.cluster;
+    return this.#historyOf(this.node);
+  }
+
+  #historyOf(node: ClusterNode | undefined): string | undefined {
+    const cluster = node?.localNode.log?.cluster;
     return cluster && (this.isAlone ? `${cluster} on ${this.id}` : cluster);
   }
 
@@ -135,7 +146,18 @@ export class Instance implements BucketUser {
     this.#world.note(`${this.id} ends`);
     this.process.end();
     this.folder.disk?.endProcess();
-    this.process = this.server = undefined;
+    this.process = this.server = this.application = undefined;
+  }
+
+  cutPower(): void {
+    this.folder.disk?.crash();
+    this.kill();
+  }
+
+  /** Causes an election, unless no other member is left. */
+  hearOfLaterTerm(): void {
+    const other = this.node?.group.status() && this.node.group.log.others()[0];
+    if (other) this.server!.hearOfLaterTerm(other);
   }
 
   /** Call it periodically. Reports how a new node has entered its cluster. */
@@ -143,6 +165,13 @@ export class Instance implements BucketUser {
     const { node } = this;
     if (!node || node === this.#entered || !this.isReady) return;
     this.#entered = node;
+    const host = {
+      id: this.id,
+      node: this.server!,
+      process: this.process!,
+      mayBeStale: () => this.#world.mayBeStale(this),
+    };
+    if (!this.settings) this.application ??= new Application(this.#world, host);
     if (node.localNode.hasFounded) this.#world.founded(this);
     else if (node.localNode.discovery) this.#world.count('discovered');
   }
@@ -154,7 +183,7 @@ export class Instance implements BucketUser {
     const emptyFolder = (): void => {
       this.folder = new DataDirectory(world.newId(), this.#isDurable);
     };
-    return new SimulatedNode({
+    const server: SimulatedNode = new SimulatedNode({
       name: `n${this.id}`,
       host: this.host,
       service: hasPeers ? 'peers' : undefined,
@@ -163,6 +192,7 @@ export class Instance implements BucketUser {
       settings: {
         inMemory: !this.#isDurable,
         watchBytes: 262_144,
+        readConsistency: this.isAlone || world.readsAtLease ? ReadLevel.lease : ReadLevel.linearizable,
         ...(hasPeers ? { bootstrapExpect: this.#options.expect ?? 1 } : { bootstrap: true }),
         backup: 'sim://backup',
         backupIntervalMs: 1_500,
@@ -187,13 +217,29 @@ export class Instance implements BucketUser {
       },
       openLog: () => {
         if (!this.#isDurable && !process.isEnded) emptyFolder();
-        return this.folder.open(process, this.isAlone ? 'everysec' : 'always');
+        return this.folder.open(world.scheduler, process, this.isAlone ? 'everysec' : 'always');
       },
       setLogAside: emptyFolder,
-      storage: world.bucket.connect(this, process, (object) => world.written(this, object)),
+      successorsFile: {
+        read: async () => this.folder.successors,
+        replace: async (text) => {
+          this.folder.successors = text;
+        },
+      },
+      watch: (transport) => ({
+        ...transport,
+        send: (to, messages) => {
+          const { rewrite } = world;
+          transport.send(to, rewrite ? messages.flatMap((message) => rewrite(message, this) ?? []) : messages);
+        },
+      }),
+      storage: world.bucket.connect(this, process, (object) =>
+        world.written({ id: this.id, history: this.#historyOf(server.member) }, object),
+      ),
       connections: () => world.connectionsOf(this),
       onLog: (message) => world.note(`${this.id}: ${message}`),
       onFatal: (error) => world.crashed(this, error),
     });
+    return server;
   }
 }

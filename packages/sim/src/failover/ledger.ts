@@ -38,7 +38,7 @@ export class Ledger {
     this.#site = site;
   }
 
-  written({ history }: Instance, name: string): void {
+  written({ history }: Pick<Instance, 'history'>, name: string): void {
     if (name.startsWith('parts/')) this.#earlier.push(this.#site.bucket.frozen());
     if (!name.startsWith('log/') || history === this.writer) return;
     this.#replacedMs.set(this.writer, this.#site.scheduler.nowMs);

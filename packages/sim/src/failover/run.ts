@@ -4,37 +4,66 @@ import { settle } from '../platform/turn.js';
 import { Scheduler } from '../scheduler.js';
 import { TraceLog } from '../trace.js';
 import { Violation } from '../violation.js';
+import { type Case, type Choice, Choices } from './choices.js';
 import { withDiscovery } from './discovery-episodes.js';
-import { type Loss, ordinary, special, storm } from './episodes.js';
+import { type Episode, type Loss, ordinary, special, storm } from './episodes.js';
 import { type Instance, takeoverMs } from './instance.js';
+import { leaseEpisodes } from './lease-episodes.js';
+import { oneFault } from './one-fault.js';
+import { Period } from './period.js';
 import { Site } from './site.js';
+import { voteEpisodes } from './vote-episodes.js';
 
 /** After the last fault, a cluster serves within this time, in milliseconds. */
 const servesMs = 10_000 + 4 * takeoverMs;
 
+/** These begin with one new instance that has a network, so random histories do not contain them. */
+const staged: Readonly<Record<string, Episode>> = { 'one fault': oneFault, ...leaseEpisodes, ...voteEpisodes };
+export const episodes: Readonly<Record<string, Episode>> = {
+  ...ordinary,
+  ...special,
+  ...withDiscovery,
+  ...staged,
+  storm,
+};
+
+export interface FailoverOptions extends SiteRunOptions {
+  /** Plays only this episode, if the site allows it. Default: three random ones. */
+  readonly episode?: string | undefined;
+}
+
+export interface SiteResult extends DeploymentResult {
+  /** The choices that the seed has made. */
+  readonly choices: readonly Choice[];
+}
+
 /**
- * Generates the history of an application with a backup, and checks the three promises of docs/design/failover.md: somebody serves, only one history goes
- * on, and no write is lost silently. Sockets, gossip, disks and the storage are simulated. The promise does not reject.
- * With `episode`, it plays only that episode, if the site of the seed allows it.
+ * Generates the history of an application with a backup, and checks the promises of docs/design/failover.md: somebody
+ * serves, only one history goes on, no write is lost silently, and no command runs twice. The promise does not reject.
  */
-export function simulateFailover(options: SiteRunOptions & { readonly episode?: string }): Promise<DeploymentResult> {
-  return simulateSite(options, (site) => live(site, options.episode));
+export function simulateFailover(options: FailoverOptions): Promise<SiteResult> {
+  const { episode = '' } = options;
+  const given = {
+    ...(episode in withDiscovery && { network: 'discovery' }),
+    ...(episode in staged && { network: 'discovery', maxAgeMs: '0', expect: '1' }),
+    ...options.case,
+  };
+  return simulateSite({ ...options, case: given }, (site) => live(site, options.episode));
 }
 
 export interface SiteRunOptions {
   readonly seed: number;
+  readonly case?: Case | undefined;
   readonly traceLines?: number;
 }
 
 /** Runs a story on a new site, until its end or the first violation. */
-export async function simulateSite(
-  options: SiteRunOptions,
-  story: (site: Site) => Promise<void>,
-): Promise<DeploymentResult> {
+export async function simulateSite(options: SiteRunOptions, story: (site: Site) => Promise<void>): Promise<SiteResult> {
   await settle();
   const { seed, traceLines = 0 } = options;
   const [scheduler, trace] = [new Scheduler(new SeededRandom(seed)), new TraceLog(traceLines)];
-  const site = new Site(scheduler, trace);
+  const choices = new Choices(scheduler, options.case ?? {});
+  const site = new Site(scheduler, trace, choices);
   const fail = (error: Error): void =>
     error instanceof Violation ? site.fail(error.check, error.message) : site.fail('exception', String(error.stack));
   let isOver = false;
@@ -49,6 +78,7 @@ export async function simulateSite(
   for (const instance of site.instances) instance.process?.end();
   return {
     ...{ seed, digest: trace.digest(), trace: trace.lines() },
+    choices: choices.made.filter(({ name }) => options.case?.[name] === undefined),
     violation: found && { check: found.check, message: found.message, atMs: scheduler.nowMs },
     summary: { counts, operations: ledger.operations, simulatedSeconds: scheduler.nowMs / 1_000 },
   };
@@ -56,8 +86,7 @@ export async function simulateSite(
 
 async function live(site: Site, only: string | undefined): Promise<void> {
   const { scheduler } = site;
-  if (only !== undefined && only in withDiscovery && !site.usesDiscovery) return;
-  const expect = site.hasPeers ? scheduler.pick([1, 2, 2, 3, 3]) : 1;
+  const expect = site.hasPeers ? site.choose('expect', [1, 2, 2, 3, 3]) : 1;
   for (let left = expect; left > 0; left--) site.start({ expect });
   await recover(site, 'nothing', false);
   if (only !== undefined) return void (await play(site, only));
@@ -73,10 +102,12 @@ async function live(site: Site, only: string | undefined): Promise<void> {
 /** Returns false if the episode is not possible at this site. */
 async function play(site: Site, name: string): Promise<boolean> {
   site.note(`episode: ${name}`);
-  const loss = await (ordinary[name] ?? special[name] ?? withDiscovery[name] ?? storm)(site);
+  const { period } = site;
+  const loss = await episodes[name]!(site);
   if (loss === undefined) return false;
   site.count(name);
   await recover(site, loss, name === 'storm');
+  if (period.missedMessage && loss === 'nothing') throw new Violation('messages', period.missedMessage);
   return true;
 }
 
@@ -85,8 +116,10 @@ async function recover(site: Site, loss: Loss, wasStorm: boolean): Promise<void>
   const { scheduler, ledger } = site;
   site.move(site.instances, 0);
   site.isIdle = false;
+  site.rewrite = undefined;
   for (const one of site.instances) {
     [one.reach, one.recordMs] = ['good', 0];
+    if (one.folder.disk) one.folder.disk.capacityBytes = Number.POSITIVE_INFINITY;
     one.process?.resume();
   }
   await site.until('all stops end', servesMs, () => !site.instances.some((one) => one.process && one.isStopping));
@@ -114,6 +147,12 @@ async function recover(site: Site, loss: Loss, wasStorm: boolean): Promise<void>
     return scheduler.nowMs - sinceMs > 1.25 * takeoverMs;
   });
   if (loss === 'nothing' && ledger.isLossTold) throw new Violation('lost-writes', 'a loss is reported without a crash');
+  const works = ({ application }: Instance): boolean =>
+    !application || Math.min(application.waitingSinceMs, application.heardMs) > healedMs;
+  await site.until('all applications have their replies, and get messages', servesMs, () => site.serving.every(works));
+  const { period } = site;
+  site.period = new Period(scheduler, site.newId());
+  await period.judge(scheduler.pick(site.serving).server!, loss === 'tail' && ledger.isLossTold);
   await ledger.checkData(scheduler.pick(site.serving), loss === 'tail');
   ledger.leased = undefined;
 }

@@ -1,5 +1,6 @@
 import { utf8 } from '@dcache/base';
 import { CommandType } from '@dcache/protocol';
+import { RaftError } from '@dcache/raft';
 import { BackupError } from 'dcache/simulation';
 import { Bucket } from '../platform/bucket.js';
 import { Connections } from '../platform/connections.js';
@@ -8,9 +9,12 @@ import { Pool } from '../platform/pool.js';
 import type { Scheduler } from '../scheduler.js';
 import type { TraceLog } from '../trace.js';
 import { type Check, Violation } from '../violation.js';
+import type { Choices } from './choices.js';
 import { DataDirectory } from './data-directory.js';
 import { Instance, type InstanceOptions, type World } from './instance.js';
+import { Leaders } from './leaders.js';
 import { Ledger } from './ledger.js';
+import { Period } from './period.js';
 
 /** Interval of the writes to each instance, in milliseconds. */
 const roundMs = 250;
@@ -27,26 +31,36 @@ export class Site implements World {
   /** Whether they have discovery in place of `peers`. */
   readonly usesDiscovery: boolean;
   readonly maxAgeMs: number;
+  readonly readsAtLease: boolean;
+  readonly choose: Choices['choose'];
+  readonly published: Map<string, number[]> = new Map();
+  period: Period;
+  rewrite: World['rewrite'];
   readonly instances: Instance[] = [];
   readonly counts: Map<string, number> = new Map();
   violation: Violation | undefined;
   /** No client writes. */
   isIdle = false;
   readonly #trace: TraceLog;
+  readonly #leaders = new Leaders((check, message) => this.fail(check, message));
   readonly #connections = new Map<string, Connections>();
   readonly #aliases = new Map<string, string>();
   #lastId = 0;
   #writes = 0;
 
-  constructor(scheduler: Scheduler, trace: TraceLog) {
+  constructor(scheduler: Scheduler, trace: TraceLog, choices: Choices) {
     this.scheduler = scheduler;
     this.#trace = trace;
     this.bucket = new Bucket(scheduler);
     this.pool = new Pool(scheduler, { detectionMs: 3_000, reaches: (from, to) => this.#gossips(from, to) });
-    this.isDurable = scheduler.chance(0.4);
-    this.hasPeers = scheduler.chance(0.65);
-    this.usesDiscovery = this.hasPeers && scheduler.chance(0.55);
-    this.maxAgeMs = scheduler.chance(0.25) ? 3_000 : 0;
+    this.choose = choices.choose.bind(choices);
+    this.isDurable = this.choose('disk', [false, true]);
+    const network = this.choose('network', ['none', 'peers', 'discovery']);
+    this.hasPeers = network !== 'none';
+    this.usesDiscovery = network === 'discovery';
+    this.maxAgeMs = this.choose('maxAgeMs', [0, 0, 0, 3_000]);
+    this.readsAtLease = this.choose('readsAtLease', [false, true]);
+    this.period = new Period(scheduler, 0);
     this.ledger = new Ledger(this);
     this.note(`${this.isDurable ? 'on disk' : 'in memory'}, ${this.hasPeers ? 'with' : 'without'} peers`);
     if (this.usesDiscovery) this.note('with discovery');
@@ -114,9 +128,13 @@ export class Site implements World {
     this.ledger.isLossTold = true;
   }
 
-  written(instance: Instance, name: string): void {
+  written(instance: Pick<Instance, 'id' | 'history'>, name: string): void {
     if (name.startsWith('log/')) this.note(`${instance.id} adds ${name}`);
     this.ledger.written(instance, name);
+  }
+
+  mayBeStale({ history }: Instance): boolean {
+    return history !== this.ledger.writer && history !== this.ledger.leased;
   }
 
   founded({ id, node, process }: Instance): void {
@@ -124,18 +142,25 @@ export class Site implements World {
     if (aheadMs > 61_000) this.fail('log-time', `${id} has inherited a time that is ${aheadMs} ms ahead of its clock`);
   }
 
-  /** Only the storage may prevent a start. The host then tries again. */
+  /** Only the object store or a full disk may prevent a start. The host then tries again. */
   crashed(instance: Instance, error: Error): void {
-    const code = error instanceof BackupError && error.code;
+    const code = (error instanceof BackupError || error instanceof RaftError) && error.code;
     // A simulated disk has no origin file, so it is refused after 16 later writers. The operator moves it away.
     if (code === 'foreign' && this.instances.length > 17) instance.folder = new DataDirectory(this.newId(), true);
-    else if (code !== 'storage') this.fail('exception', `${instance.id} has ended: ${error.stack}`);
+    else if (code !== 'disk-full' && !(error instanceof BackupError && code === 'storage'))
+      this.fail('exception', `${instance.id} has ended: ${error.stack}`);
     instance.kill();
     this.scheduler.after(1_000, () => instance.process ?? instance.start());
   }
 
   sleep(ms: number): Promise<void> {
     return new Promise((resolve) => this.scheduler.after(ms, resolve));
+  }
+
+  /** Resolves while many requests are under way. */
+  rush(): Promise<void> {
+    for (const { application } of this.instances) application?.rush(12);
+    return this.sleep(8);
   }
 
   /** Returns false if it is not true in time. */
@@ -148,7 +173,10 @@ export class Site implements World {
   /** Throws a `Violation` if it is not true in time. */
   async until(what: string, withinMs: number, isTrue: () => boolean): Promise<void> {
     if (await this.waitFor(withinMs, isTrue)) return;
-    const states = this.running.map(({ id, node }) => `${id} ${node?.localNode.log && node.localNode.action().kind}`);
+    const states = this.running.map(
+      ({ id, node, application }) =>
+        `${id} ${node?.localNode.log && node.localNode.action().kind} (${application?.describe()})`,
+    );
     throw new Violation('liveness', `waited ${withinMs} ms until ${what}; the actions: ${states.join(', ')}`);
   }
 
@@ -159,6 +187,7 @@ export class Site implements World {
       if (!one.process || one.reach !== 'good' || one.recordMs > 0) one.troubledMs = scheduler.nowMs;
       if (one.node && !this.isIdle) scheduler.after(scheduler.between(0, roundMs), () => void this.write(one));
       one.poll();
+      this.#leaders.observe(one);
     }
   }
 
@@ -169,14 +198,18 @@ export class Site implements World {
   }
 
   /** Writes a new key. Never rejects. */
-  async write(instance: Instance): Promise<void> {
+  async write(instance: Instance, bytes = 1): Promise<void> {
     const { node, process, history } = instance;
     if (node?.group.requests.state !== 'open' || !history || process!.isPaused) return;
     const write = { key: `key ${++this.#writes}`, history, sentMs: this.scheduler.nowMs };
     await node.group.requests
-      .write({ type: CommandType.set, key: utf8(write.key), value: utf8('1'), ttlMs: 0, flags: 0 })
+      .write({ type: CommandType.set, key: utf8(write.key), value: new Uint8Array(bytes), ttlMs: 0, flags: 0 })
       .then(
-        () => this.ledger.acknowledge(write),
+        () => {
+          instance.servedMs = Math.max(instance.servedMs, write.sentMs);
+          this.#leaders.observe(instance);
+          this.ledger.acknowledge(write);
+        },
         () => {},
       );
   }

@@ -3,11 +3,11 @@ import type { GrpcMethod } from '@dcache/protocol';
 import type { VirtualProcess } from '../platform/process.js';
 import type { NodeCalls, SimulatedNode } from '../platform/simulated-node.js';
 import { addressOf } from './layout.js';
-import type { Member } from './member.js';
+import type { CallTarget } from './streams.js';
 import { delayMs, type ServiceError, Streams, type StreamWorld } from './streams.js';
 
 export interface CallWorld extends StreamWorld {
-  members(): readonly Member[];
+  members(): readonly CallTarget[];
   counted(what: string): void;
 }
 
@@ -72,7 +72,7 @@ export class ClientCalls implements Servers {
   }
 
   /** Calls `run` with one node after the other until it succeeds. Only for operations that can be repeated. */
-  async ask<Result>(pick: () => Member, run: (node: SimulatedNode) => Promise<Result>): Promise<Result> {
+  async ask<Result>(pick: () => CallTarget, run: (node: SimulatedNode) => Promise<Result>): Promise<Result> {
     for (let attempt = 1; ; attempt++) {
       try {
         return await this.#attempt(pick(), run);
@@ -84,7 +84,7 @@ export class ClientCalls implements Servers {
   }
 
   /** Any running node. */
-  any(): Member {
+  any(): CallTarget {
     return this.#pick();
   }
 
@@ -103,7 +103,7 @@ export class ClientCalls implements Servers {
     return this.#world.scheduler.nowMs < this.#offlineUntilMs;
   }
 
-  #attempt<Result>(member: Member, run: (node: SimulatedNode) => Promise<Result>): Promise<Result> {
+  #attempt<Result>(member: CallTarget, run: (node: SimulatedNode) => Promise<Result>): Promise<Result> {
     const { process, node } = member;
     return new Promise((resolve, reject) => {
       const lost = (): void => this.#after(() => reject(new Error('the connection was lost')));
@@ -120,7 +120,7 @@ export class ClientCalls implements Servers {
     });
   }
 
-  #linkTo(member: Member): ServerLink {
+  #linkTo(member: CallTarget): ServerLink {
     const address = addressOf(member.id);
     const failed = (error: ServiceError, signal: AbortSignal | undefined): AttemptError =>
       signal?.aborted || this.isClosed
@@ -180,13 +180,13 @@ export class ClientCalls implements Servers {
     };
   }
 
-  #pick(): Member {
+  #pick(): CallTarget {
     const { scheduler, members } = this.#world;
     const up = members().filter(({ node }) => node !== undefined);
     return scheduler.pick(up.length > 0 ? up : members());
   }
 
-  #leader(): Member {
+  #leader(): CallTarget {
     const told = this.#pick();
     const leader = told.node?.group.log.leader();
     return this.#world.members().find(({ id }) => id === leader) ?? told;

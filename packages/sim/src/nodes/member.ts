@@ -5,9 +5,6 @@ import {
   DiskStorage,
   type LogStorage,
   MemoryStorage,
-  type Message,
-  MessageType,
-  makeMessage,
   type NodeId,
   RaftError,
   type RaftErrorCode,
@@ -103,7 +100,6 @@ export class Member {
   /** The log file with a flipped bit. */
   #damagedFile: string | undefined;
   #hasLeft = false;
-  #receive: (from: NodeId, messages: readonly Message[]) => void = () => {};
   /** The last part of its lease that it has lent to near caches. */
   #lent: { readonly process: VirtualProcess; readonly term: number; readonly untilMs: number } | undefined;
   /** Whether it was asked to leave and is still running. */
@@ -171,13 +167,6 @@ export class Member {
   /** Syncs that begin from now on no longer hang. */
   repairDisk(): void {
     this.#hangsUntilMs = 0;
-  }
-
-  /** Gives the node a later term without a leader, as an election does that it begins and nobody else hears of. */
-  hearOfLaterTerm(from: NodeId): void {
-    const term = (this.#node?.group.log.status().term ?? 0) + 1;
-    const refusal = makeMessage(MessageType.preVoteResponse, this.id, { from, term, reject: true });
-    if (this.#node) this.#process?.post(() => this.#receive(from, [refusal]));
   }
 
   /** Flips a bit in the log. The node must continue to work, or end with an error that names the file. (Pitfall 6) */
@@ -370,7 +359,6 @@ export class Member {
     return {
       ...transport,
       start: (handler) => {
-        this.#receive = (from, messages) => handler.onMessages(from, messages);
         return transport.start({
           ...handler,
           onMessages: (from, messages) => {

@@ -103,7 +103,7 @@ export class StagedFaults {
     if (!usurper?.node || rest.length !== 1 || !this.#begin(2 * quietMs)) return false;
     this.#cluster.quietUntilMs = scheduler.nowMs + quietMs;
     this.#later(300, () => connections.partition([usurper.id], [leader.id, rest[0]!.id]));
-    this.#later(400, () => usurper.hearOfLaterTerm(rest[0]!.id));
+    this.#later(400, () => usurper.node?.hearOfLaterTerm(rest[0]!.id));
     const backMs = scheduler.between(1_000, 2_500);
     const readers = scheduler.chance(0.5) ? this.#cluster.leaseReaders : undefined;
     // The third node has a read lease, and is cut off when the usurper returns. So it does not learn of the election.

@@ -3,9 +3,15 @@ import type { toFailure } from '@dcache/client/simulation';
 import type { GrpcMethod } from '@dcache/protocol';
 import type { NetworkQuality } from '../network.js';
 import type { VirtualProcess } from '../platform/process.js';
-import type { NodeCalls } from '../platform/simulated-node.js';
+import type { NodeCalls, SimulatedNode } from '../platform/simulated-node.js';
 import type { Scheduler } from '../scheduler.js';
-import type { Member } from './member.js';
+
+export interface CallTarget {
+  /** Its Raft id. */
+  readonly id: number;
+  readonly node: SimulatedNode | undefined;
+  readonly process: VirtualProcess | undefined;
+}
 
 export interface StreamWorld {
   readonly scheduler: Scheduler;
@@ -48,7 +54,7 @@ export class Streams {
 
   /** Opens a stream. Returns a function that sends messages. */
   open<Request, Response>(
-    { process, node, id }: Member,
+    { process, node, id }: CallTarget,
     name: 'watch' | 'near',
     method: GrpcMethod<Request, Response>,
     request: Request | undefined,

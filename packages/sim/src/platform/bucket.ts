@@ -9,6 +9,8 @@ export interface BucketUser {
   reach: Reach;
   /** Additional time for each record that it writes, as for many megabytes. In milliseconds. */
   recordMs: number;
+  /** No answer arrives before this time. */
+  answersHeldUntilMs: number;
 }
 
 type Objects = Map<string, Uint8Array>;
@@ -17,6 +19,8 @@ type Send = <Result>(run: () => Result, written?: string) => Promise<Result>;
 /** Object storage in memory. A request takes effect at one moment between its sending and its answer, also if its sender has died. */
 export class Bucket {
   readonly objects: Objects = new Map();
+  /** Additional time for each request, in milliseconds. */
+  latencyMs = 0;
   readonly #scheduler: Scheduler;
 
   constructor(scheduler: Scheduler) {
@@ -35,9 +39,10 @@ export class Bucket {
       new Promise((resolve, reject) => {
         if (process.isEnded) return;
         const { reach } = user;
-        const wayMs = (): number => scheduler.between(1, reach === 'slow' ? 700 : 20);
+        const wayMs = (): number => this.latencyMs / 2 + scheduler.between(1, reach === 'slow' ? 700 : 20);
         const isLost = (): boolean => reach === 'down' || (reach === 'lossy' && scheduler.chance(0.1));
-        const answer = (give: () => void): void => void scheduler.after(wayMs(), () => process.post(give));
+        const answer = (give: () => void): void =>
+          void scheduler.after(Math.max(wayMs(), user.answersHeldUntilMs - scheduler.nowMs), () => process.post(give));
         const fail = (): void => reject(new BackupError('storage', 'the storage gives no answer'));
         const isRecord = written?.startsWith('log/');
         const stalls = reach === 'stalls' && isRecord;

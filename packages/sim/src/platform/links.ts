@@ -1,5 +1,5 @@
 import { silentLogger } from '@dcache/base';
-import type { NodeId, Transport, TransportHandler } from '@dcache/raft';
+import type { Message, NodeId, Transport, TransportHandler } from '@dcache/raft';
 import { featureLevel, type Group, handlePeerFrame, type Links, type PeerTime } from 'dcache/simulation';
 import type { Connections } from './connections.js';
 import type { VirtualProcess } from './process.js';
@@ -18,7 +18,10 @@ export interface LinkOptions {
  * Stands for `Peers`. Only nodes of the same cluster connect, and a node may start Raft before it has a cluster. So call
  * `attach` whenever it may have adopted one.
  */
-export function linksOf(group: Group, options: LinkOptions): Links & { attach(): void } {
+export function linksOf(
+  group: Group,
+  options: LinkOptions,
+): Links & { attach(): void; receive(message: Message): void } {
   const { process, watch = (transport) => transport, clocksOf } = options;
   const met = new Set<NodeId>();
   let handler: TransportHandler | undefined;
@@ -66,6 +69,7 @@ export function linksOf(group: Group, options: LinkOptions): Links & { attach():
       },
     }),
     attach,
+    receive: (message) => handler?.onMessages(message.from, [message]),
     sendFrame,
     sendInOrder: sendFrame,
     ensureConnected: (peer) => open?.connections.isOpen(open.id, peer) ?? false,

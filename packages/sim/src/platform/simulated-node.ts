@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import { type Clock, type Logger, SeededRandom, silentLogger } from '@dcache/base';
 import { defaultLimits, type Reply, type RespReply, RespReplyWriter } from '@dcache/protocol';
-import type { NodeId, RaftNodeOptions } from '@dcache/raft';
+import { type Message, MessageType, makeMessage, type NodeId, type RaftNodeOptions } from '@dcache/raft';
 import {
   type ClusterNode,
   type Group,
@@ -25,7 +25,7 @@ export const rpcPort = 9_200;
 export interface SimulatedNodeOptions
   extends AgentOptions,
     LinkOptions,
-    Pick<Platform, 'openLog' | 'storage' | 'extendMachine'> {
+    Pick<Platform, 'openLog' | 'storage' | 'successorsFile' | 'extendMachine'> {
   readonly settings: ServerOptions;
   /** These may be smaller than their options allow, so that short runs reach them. */
   readonly sizes?: { readonly watchBytes: number; readonly trailingEntries: number };
@@ -53,6 +53,7 @@ export class SimulatedNode {
   readonly clock: Clock;
   readonly #options: SimulatedNodeOptions;
   #resp: RespApi | undefined;
+  #receive: (message: Message) => void = () => {};
   #lastClientId = 0;
   #slowUntilMs = 0;
 
@@ -118,6 +119,13 @@ export class SimulatedNode {
     this.#slowUntilMs = untilMs;
   }
 
+  /** Gives the node a later term without a leader, as an election does that it begins and nobody else hears of. */
+  hearOfLaterTerm(from: NodeId): void {
+    const term = this.group.log.status().term + 1;
+    const refusal = makeMessage(MessageType.preVoteResponse, this.id, { from, term, reject: true });
+    this.#options.process.post(() => this.#receive(refusal));
+  }
+
   /** Serves a connection of a Redis client. */
   accept(socket: Socket): void {
     this.supervisor.acceptRedisClient(socket);
@@ -149,7 +157,7 @@ export class SimulatedNode {
 
   #platform(): Platform {
     const options = this.#options;
-    const { process, openLog, storage, extendMachine } = options;
+    const { process, openLog, storage, successorsFile, extendMachine } = options;
     const { clock, uptimeMs } = process;
     const random = new SeededRandom(options.pool.scheduler.below(2 ** 31));
     const defer = (run: () => void): void => process.defer(run);
@@ -161,6 +169,7 @@ export class SimulatedNode {
     return {
       openLog,
       storage,
+      successorsFile,
       extendMachine,
       // Small segments, so that the old changes of watches are removed in small steps.
       tuning: { raft: { clock, random, defer, ...options.raft }, uptimeMs, deferWork, watchSegmentBytes: 512 },
@@ -168,6 +177,7 @@ export class SimulatedNode {
       makeGossip: () => new PoolAgent(options),
       connect: (group, localNode) => {
         const links = linksOf(group, options);
+        this.#receive = links.receive;
         localNode.onGossip(links.attach);
         return links;
       },

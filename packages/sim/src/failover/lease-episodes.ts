@@ -1,0 +1,71 @@
+import { Violation } from '../violation.js';
+import type { Episode } from './episodes.js';
+import { takeoverMs } from './instance.js';
+import { expectUndisturbed, follow } from './one-fault.js';
+import { isolate, leaderOf, scaleTo, seamless, withoutVote } from './steps.js';
+
+/** Episodes in which only the writer's lease keeps two clusters from serving, or in which it must not disturb one. */
+export const leaseEpisodes: Readonly<Record<string, Episode>> = {
+  async 'isolated voter'(site) {
+    const { ledger, scheduler } = site;
+    const sequel = site.choose('sequel', site.isDurable ? ['none', 'election', 'restart'] : ['none', 'election']);
+    const all = await scaleTo(site, 2);
+    const voter = leaderOf(site);
+    await withoutVote(site, all.find((one) => one !== voter)!);
+    await site.sleep(2 * takeoverMs);
+    ledger.leased = ledger.writer;
+    await site.rush();
+    isolate(site, [voter]);
+    await site.until('the learner takes over', 4 * takeoverMs, () => ledger.writer !== ledger.leased);
+    if (sequel !== 'none') await follow(site, sequel, [voter]);
+    await site.sleep(scheduler.between(2, 3) * takeoverMs);
+    return 'tail';
+  },
+  async 'isolated majority'(site) {
+    const { ledger, scheduler } = site;
+    const outsideLeads = site.choose('outside', ['leader', 'follower']) === 'leader';
+    const sequel = site.choose('sequel', ['none', 'election', 'restart']);
+    const all = await scaleTo(site, 3);
+    const outside = all.find((one) => (one === leaderOf(site)) === outsideLeads);
+    const majority = all.filter((one) => one !== outside);
+    await site.sleep(takeoverMs);
+    ledger.leased = ledger.writer;
+    await site.rush();
+    isolate(site, majority);
+    await site.sleep(scheduler.between(1, 4) * takeoverMs);
+    if (sequel !== 'none') await follow(site, sequel, majority);
+    await site.sleep(3 * takeoverMs);
+    return site.isDurable ? 'nothing' : 'tail';
+  },
+  'outage long after a crash': seamless(async (site) => {
+    const all = await scaleTo(site, site.choose('size', [2, 3]));
+    site.scheduler.pick(all).kill();
+    await site.sleep(5 * takeoverMs);
+    for (const one of site.running) one.reach = 'down';
+    await follow(site, 'election', site.running);
+    await site.sleep(2 * takeoverMs);
+  }),
+  'lease that is confirmed': seamless(async (site) => {
+    const all = await scaleTo(site, site.choose('size', [2, 3]));
+    const leader = leaderOf(site);
+    // As in a script that outlasts the lease. The followers expect the pause, and the object store is slow after it.
+    site.bucket.latencyMs = 400;
+    leader.node!.group.log.announceBusy();
+    await site.rush();
+    leader.process!.pause(takeoverMs);
+    await site.sleep(2 * takeoverMs);
+    expectUndisturbed(all);
+  }),
+  'slow store': seamless(async (site) => {
+    const all = await scaleTo(site, 2);
+    site.bucket.latencyMs = 100;
+    for (let left = 20; left > 0; left--) {
+      const instance = site.scheduler.pick(all);
+      const sentMs = site.scheduler.nowMs;
+      await site.write(instance);
+      if (instance.servedMs < sentMs || site.scheduler.nowMs - sentMs >= site.bucket.latencyMs)
+        throw new Violation('disturbed', `a write at ${instance.id} has waited for the object store`);
+      await site.sleep(site.scheduler.between(0, 500));
+    }
+  }),
+};

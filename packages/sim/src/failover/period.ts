@@ -1,0 +1,41 @@
+import type { CacheAction } from '../checker/cache-model.js';
+import { judgeCache } from '../checker/judge-cache.js';
+import { HistoryRecorder } from '../history.js';
+import { textOf } from '../nodes/requests.js';
+import { ask } from '../platform/ask.js';
+import type { SimulatedNode } from '../platform/simulated-node.js';
+import type { Scheduler } from '../scheduler.js';
+import { Violation } from '../violation.js';
+
+/**
+ * What the applications see during one episode. Each period has its own keys, so that a reported loss of writes excuses
+ * only the history of its own period.
+ */
+export class Period {
+  readonly history: HistoryRecorder<CacheAction>;
+  /** Each element of `jobs` is pushed once. Only transactions under WATCH change `balance`. */
+  readonly keys: Readonly<Record<'counter' | 'balance' | 'lock' | 'jobs', string>>;
+  /** Describes a confirmed message that a connected subscriber has missed. */
+  missedMessage: string | undefined;
+
+  constructor(scheduler: Scheduler, id: number) {
+    this.history = new HistoryRecorder(() => scheduler.nowMs);
+    this.keys = { counter: `counter${id}`, balance: `balance${id}`, lock: `lock${id}`, jobs: `jobs${id}` };
+  }
+
+  /** Reads the final state from `node`. Throws a `Violation`. */
+  async judge(node: SimulatedNode, mayHaveLost: boolean): Promise<void> {
+    const { history } = this;
+    const { jobs, ...strings } = this.keys;
+    const pushed = ((await ask(node.connect(), 'lrange', jobs, '0', '-1')) as Uint8Array[]).map((job) => textOf(job));
+    const repeated = pushed.find((job, at) => pushed.indexOf(job) !== at);
+    if (repeated) throw new Violation('repeated-command', `the job ${repeated} was pushed twice`);
+    if (mayHaveLost) return;
+    for (const key of Object.values(strings)) {
+      const read = history.invoke('last', key, [{ f: 'get', key }]);
+      history.ok(read, [{ f: 'get', key, value: textOf(await ask(node.connect(), 'get', key)) }]);
+    }
+    const fault = judgeCache(history.operations(), (key) => Object.values(this.keys).includes(key));
+    if (fault) throw new Violation('linearizability', fault.message);
+  }
+}
