@@ -45,6 +45,7 @@ const needsOwnProcess =
 const computing = [
   'raft/disk/crash-states.long.test.ts',
   'serf/test/simulation/pool.long.test.ts',
+  'sim/bcache/deployment.long.test.ts',
   'sim/bcache/story.long.test.ts',
   'sim/capacity/run.long.test.ts',
   'sim/cache/run.long.test.ts',

@@ -15,6 +15,11 @@ export interface Bus {
   broadcast(bytes: Uint8Array): void;
   /** Sends to one member. Does nothing if it is not connected. */
   send(to: string, bytes: Uint8Array): void;
+  /**
+   * For a transport on which a starting node may not know of the others: looks for such nodes now, and reports
+   * `searching` meanwhile. If this method exists, a closing cache calls it, and stays until a member has its data.
+   */
+  search?(): void;
   /** Sends the queued messages for at most `timeoutMs`, then leaves the cluster and frees everything. */
   stop(timeoutMs: number): Promise<void>;
   stats(): BusStats;
@@ -67,7 +72,7 @@ export interface BusHandlers {
   connected(peer: string): void;
   /** No other node can send its state: none answered at the start, or all have gone. The search continues. */
   alone(): void;
-  /** True while the first search may still find members. Until then, the node does not conclude that all nodes are new. */
+  /** True while a search may still find members. Until then, the node does not conclude that all nodes are new. */
   searching?(isSearching: boolean): void;
   member(type: 'member-join' | 'member-leave' | 'member-failed', member: BusMember): void;
   /** `peer` is the member that the error concerns. */

@@ -127,7 +127,7 @@ export class Cache<V = unknown> extends Namespace<V> {
   }
 
   /**
-   * Sends queued writes, leaves the cluster and frees all memory, within `timeout`. Default 5 s.
+   * Passes its data on, leaves the cluster and frees all memory, within `timeout`. Default 5 s.
    *
    * From the call on, reads and writes throw `closed`. The signal of a running filler is aborted. Its callers get
    * `closed`, or an expired value within its grace. `stats`, `members`, `ready`, `on` and `off` still work. Further

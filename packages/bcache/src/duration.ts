@@ -27,8 +27,26 @@ function toMs(duration: Duration, option: string): number {
   return ms;
 }
 
+/** Called with a number of milliseconds that was probably meant in seconds, the unit of the Go library. */
+export type OnSeconds = (option: string, ms: number) => void;
+
+/** Whether a number is usual in seconds and unusual in milliseconds: 30, 300 or 86400, but not 250 or 60000. */
+export function looksLikeSeconds(duration: Duration): duration is number {
+  if (typeof duration !== 'number' || !Number.isInteger(duration) || duration <= 0) return false;
+  if (duration < 100) return true;
+  if (duration < 7_200) return duration % 60 === 0 && duration % 500 !== 0;
+  if (duration % 86_400 === 0) return duration % 60_000 !== 0;
+  return duration % 3_600 === 0 && duration % 1_000 !== 0;
+}
+
+/** A duration from a library whose unit is known. It causes no warning. */
+export function exactMs(ms: number): Duration {
+  return looksLikeSeconds(ms) ? `${ms}ms` : ms;
+}
+
 /** Converts a time to live. It can be negative, or Infinity for no expiry. */
-export function toTtlMs(duration: Duration, option: string): number {
+export function toTtlMs(duration: Duration, option: string, onSeconds: OnSeconds): number {
+  if (looksLikeSeconds(duration)) onSeconds(option, duration);
   const ms = toMs(duration, option);
   return ms > longestMs ? Number.POSITIVE_INFINITY : ms;
 }

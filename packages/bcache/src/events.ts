@@ -72,8 +72,9 @@ interface Happening {
  * change is complete, so that they can use the cache. Only `onFault` receives the errors of listeners.
  */
 export class Events extends EventEmitter<CacheEvents> {
-  /** Whether reads must check for events: there are listeners for reads, or recorded events. */
+  /** Whether reads must check for events: there are listeners for reads or recorded events, or the cache is closed. */
   watchesReads = false;
+  #isClosed = false;
   #waiting: Happening[] = [];
   #isTelling = false;
   /** The number of events that listeners may still cause. */
@@ -91,9 +92,15 @@ export class Events extends EventEmitter<CacheEvents> {
     own.on('removeListener', () => this.#updateWatchesReads());
   }
 
+  /** Ends the events about keys, because their listeners can no longer use the cache. */
+  close(): void {
+    this.#isClosed = true;
+    this.watchesReads = true;
+  }
+
   /** Records an event during a change. */
   note<E extends keyof CacheEvents>(type: E, event: CacheEvents[E][0]): void {
-    if (this.listenerCount(type) === 0) return;
+    if (this.listenerCount(type) === 0 || (this.#isClosed && 'namespace' in event)) return;
     if (this.#isTelling && this.#mayCause-- <= 0) return;
     this.#waiting.push({ type, event });
     this.watchesReads = true;
@@ -134,6 +141,7 @@ export class Events extends EventEmitter<CacheEvents> {
   }
 
   #updateWatchesReads(): void {
-    this.watchesReads = this.#waiting.length > 0 || this.listenerCount('hit') + this.listenerCount('miss') > 0;
+    this.watchesReads =
+      this.#isClosed || this.#waiting.length > 0 || this.listenerCount('hit') + this.listenerCount('miss') > 0;
   }
 }

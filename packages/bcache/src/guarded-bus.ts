@@ -32,6 +32,7 @@ export function guardBus(bus: Bus, onFault: (error: Error) => void): Bus {
     members: () => callForeign(() => bus.members(), report) ?? [],
     broadcast: (bytes) => callForeign(() => bus.broadcast(bytes), report),
     send: (to, bytes) => callForeign(() => bus.send(to, bytes), report),
+    ...(bus.search && { search: () => callForeign(() => bus.search?.(), report) }),
     stats: () => callForeign(() => bus.stats(), report) ?? noStats,
     stop: async (timeoutMs) => {
       try {

@@ -166,7 +166,7 @@ export class MemoryNamespace<V> {
       throw new ArgumentError(
         `touch does not accept a counter, because its time starts with the first change; '${redactKey(key)}' is one`,
       );
-    const ttlMs = ttl === undefined ? this.#defaults.ttlMs : toTtlMs(ttl, 'ttl');
+    const ttlMs = ttl === undefined ? this.#defaults.ttlMs : toTtlMs(ttl, 'ttl', this.#defaults.onSeconds);
     return this.#change((replica) =>
       ttlMs <= 0 ? replica.delete(this.#space, key) : replica.touch(this.#space, key, ttlMs),
     );
@@ -258,7 +258,7 @@ export class MemoryNamespace<V> {
   ): FillDefaults {
     if (options === undefined) return this.#defaults;
     if (typeof options === 'object') return resolveFill(options, this.#defaults, known, of);
-    return { ...this.#defaults, ttlMs: toTtlMs(options, 'ttl') };
+    return { ...this.#defaults, ttlMs: toTtlMs(options, 'ttl', this.#defaults.onSeconds) };
   }
 
   /** Without strict mode, an assignment to a frozen object is ignored, so the value is stored as it was. */
@@ -268,6 +268,8 @@ export class MemoryNamespace<V> {
   }
 
   #tellRead(key: string, isHit: boolean): void {
+    // A closing cache still holds its values for other nodes.
+    this.checkOpen();
     this.#events.tell(isHit ? 'hit' : 'miss', { namespace: this.name, key });
   }
 
@@ -275,7 +277,7 @@ export class MemoryNamespace<V> {
   #find(key: string): number {
     if (typeof key !== 'string') throw noKey(key);
     const slot = this.#entries.findFresh(this.#space, key);
-    if (slot >= 0) return slot;
+    if (slot >= 0 && !this.#events.watchesReads) return slot;
     const { isFreed } = this.#space;
     this.checkOpen();
     return isFreed ? this.#entries.findFresh(this.#space, key) : slot;

@@ -53,9 +53,8 @@ test('tags count towards maxBytes', async () => {
   for (let i = 0; i < 100; i++) cache.set(`k${i}`, i, { tags });
   assert.equal(cache.stats().keys, 9);
   assert.ok(cache.stats().bytes <= 10_000);
-  // A single value stays.
   cache.set('k', 1, { tags: Array.from({ length: 20 }, (_, index) => `${index}`.padEnd(1_000)) });
-  assert.deepEqual([...cache.keys()], ['k']);
+  assert.deepEqual([cache.has('k'), cache.stats().keys], [false, 9]);
   await cache.close();
 });
 

@@ -145,12 +145,12 @@ test('stats contain the figures of each namespace, and the event evict contains 
   cache.on('evict', ({ namespace, key, reason }) => evicted.push(`${namespace}/${key} ${reason}`));
   const users = cache.namespace<string>('users');
   cache.set('a', 'x');
-  users.set('1', 'x', '1s').set('2', 'x').set('3', 'x');
+  users.set('1', 'x', '1s').set('2', 'x'.repeat(100)).set('3', 'x');
   users.get('1');
   users.get('none');
   cache.get('none');
   clock.pass(2_000);
-  users.set('4', 'x'.repeat(290));
+  users.set('4', 'x'.repeat(200));
   await users.close();
   assert.deepEqual(evicted.sort(), ['/a maxKeys', 'users/2 maxBytes', 'users/3 close', 'users/4 close']);
   const { keys, hits, misses, evictions, expirations, namespaces } = cache.stats();

@@ -125,6 +125,12 @@ export class Network {
     this.#host.options.logger.warn({ peer, address }, message);
   }
 
+  /** Looks for nodes that do not know of this node. False if the transport has no such nodes. */
+  search(): boolean {
+    this.#bus?.search?.();
+    return this.#bus?.search !== undefined;
+  }
+
   async stop(timeoutMs: number): Promise<void> {
     this.#contacts.close();
     await this.#bus?.stop(timeoutMs);

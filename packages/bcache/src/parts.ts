@@ -2,7 +2,7 @@ import { redactKey, show } from '@dcache/base';
 import { minProtocol, waitProtocol } from './bus.js';
 import { CacheError } from './errors.js';
 import { FillLeases } from './fill/fill-leases.js';
-import { decodeLease } from './fill/lease.js';
+import { decodeLease, storedMark } from './fill/lease.js';
 import { Loader } from './fill/loader.js';
 import type { Expired } from './fill/retries.js';
 import type { Host } from './host.js';
@@ -12,7 +12,7 @@ import { decodeWait, encodeWait } from './locks/wait-message.js';
 import { Waits } from './locks/waits.js';
 import { Replica } from './replica.js';
 import { Tier } from './tier/tier.js';
-import { storedMark } from './tier/write-alone.js';
+import { afterThisCall } from './turn.js';
 import { Coordinator } from './update/coordinator.js';
 import { decodeUpdate } from './update/message.js';
 import { Updates } from './update/updates.js';
@@ -61,6 +61,11 @@ export class Parts {
       onUnreadable: (namespace, key, cause) => {
         const message = `the codec of this node cannot decode the value of ${show(redactKey(key))} from another node, which may run other code. The key has no value here`;
         reporter.report(new CacheError('unreadable', message, { cause }), { namespace, key });
+      },
+      onTooLarge: (namespace, key, bytes) => {
+        const message = `the value of ${show(redactKey(key))} takes ${bytes} bytes of memory and would empty the cache, so this node does not keep it. Raise maxBytes of the cache or its namespace, or store a smaller value`;
+        // Listeners must not run during the write.
+        afterThisCall(() => reporter.report(new CacheError('too-large', message), { namespace, key }));
       },
       onEvict: tier && ((space, key, record) => tier.evicting(space, key, record)),
       onMark: (change) => {

@@ -27,6 +27,7 @@ const warnedCodes: ReadonlySet<unknown> = new Set<CacheErrorCode>([
   'join-failed',
   'duplicate-id',
   'not-cloneable',
+  'too-large',
   'writes-lost',
   'unreadable',
 ]);
@@ -87,22 +88,22 @@ export class Reporter {
     if (this.#warned.has(code)) return;
     this.#warned.add(code);
     const message = `set(${show(redactKey(key))}) got the frozen object that the cache has returned. Changes to it have no effect: store a copy such as { ...value }, or use the option copy: 'clone'. To extend only the TTL, use touch`;
-    this.#advise(code, message);
+    advise(this.#options.logger, code, message);
   }
 
   /** Other machines can reach this node, and it has no key for its gossip. */
   unprotected(address: string, hasTls: boolean): void {
     const risk = hasTls ? 'add and remove members' : 'read and change all values';
-    this.#advise(
+    advise(
+      this.#options.logger,
       'no-keyring',
       `the cache listens on ${address} without a key, so any host that reaches this address can ${risk}. Give all nodes the option keyring; \`openssl rand -base64 32\` generates a key`,
     );
   }
 
-  #advise(code: string, message: string): void {
-    const { logger } = this.#options;
-    if (logger === silentLogger) warn(code, message);
-    else logger.warn({ code }, message);
+  notHandedOver(limitMs: number): void {
+    const message = `the peers did not confirm within ${Math.round(limitMs)} ms that they have the data of this closing node. If they are slow or the cache is large, give close a longer timeout`;
+    advise(this.#options.logger, 'handover-incomplete', message);
   }
 
   close(): void {
@@ -135,6 +136,12 @@ export class Reporter {
     this.#warned.add(code);
     warn(code, error.message + details);
   }
+}
+
+/** Logs a warning. Without a logger, it is a warning of the process. */
+export function advise(logger: Logger, code: string, message: string): void {
+  if (logger === silentLogger) warn(code, message);
+  else logger.warn({ code }, message);
 }
 
 function warn(code: string, message: string): void {

@@ -26,6 +26,8 @@ export interface DriverSetup extends PacketOptions {
 }
 
 interface PushPullOptions {
+  readonly timeoutMs?: number | undefined;
+  readonly onConnect?: (() => void) | undefined;
   /** Default false. */
   readonly ignoreOldEvents?: boolean;
   readonly signal?: AbortSignal | undefined;
@@ -147,17 +149,18 @@ export class Driver {
 
   /** Exchanges the complete state with a member. Rejects with a `SerfError`. */
   async pushPull(to: Endpoint, join: boolean, options: PushPullOptions = {}): Promise<void> {
-    const { ignoreOldEvents = false, signal, onAnswer } = options;
+    const { ignoreOldEvents = false, signal, onAnswer, onConnect, timeoutMs } = options;
     const { transport, streamTimeoutMs, addressChoice = { pendingExchanges: 0 } } = this.#setup;
     this.counters.streamsOut++;
     let isSent = false;
     const request = (ends: ConnectionEnds): Uint8Array => {
       const state = this.#stateFor(ends, join);
       isSent = true;
+      onConnect?.();
       addressChoice.pendingExchanges++;
       return state;
     };
-    const answer = await transport.exchange(to, request, 2 * streamTimeoutMs, signal).finally(() => {
+    const answer = await transport.exchange(to, request, timeoutMs ?? 2 * streamTimeoutMs, signal).finally(() => {
       if (isSent) addressChoice.pendingExchanges--;
     });
     if (answer.type !== 'push-pull')

@@ -8,6 +8,10 @@ export interface JoinOptions {
   readonly signal?: AbortSignal;
   /** Also deliver user events that were sent before the join, if members still remember them. Default false. */
   readonly replay?: boolean;
+  /** Time limit for each exchange. Default: twice `streamTimeoutMs`. */
+  readonly timeoutMs?: number | undefined;
+  /** Called when a node has accepted the connection. Default: no call. */
+  readonly onConnect?: () => void;
 }
 
 /**
@@ -18,7 +22,7 @@ export interface JoinOptions {
 export async function joinAddress(
   address: string,
   { driver, endpoint }: Pick<RunningNode, 'driver' | 'endpoint'>,
-  { signal, replay = false }: JoinOptions,
+  { signal, replay = false, timeoutMs, onConnect }: JoinOptions,
   onAnswer: () => void,
 ): Promise<string | undefined> {
   const faults: string[] = [];
@@ -28,7 +32,7 @@ export async function joinAddress(
     for (const target of await untilAborted(resolveEndpoints(address, endpoint.port), signal)) {
       if (sameEndpoint(target, endpoint)) faults.push('this is the address of the member itself');
       else
-        await driver.pushPull(target, true, { ignoreOldEvents: !replay, signal, onAnswer }).then(
+        await driver.pushPull(target, true, { ignoreOldEvents: !replay, signal, onAnswer, timeoutMs, onConnect }).then(
           () => {
             isReached = true;
           },

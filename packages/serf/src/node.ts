@@ -123,8 +123,8 @@ export class Serf extends EventEmitter<SerfEvents> {
       clock,
       random,
       resolve: async (address) => (await resolveEndpoints(address, endpoint.port)).map(describe),
-      join: async (target, signal) => {
-        const { reached, faults } = await this.#join([target], { signal });
+      join: async (target, signal, onConnect) => {
+        const { reached, faults } = await this.#join([target], { signal, onConnect, timeoutMs: options.slowMs });
         if (reached === 0) throw new Error(faults.join('; '));
         if (core.roster.withStatus('alive').some(({ name }) => name !== core.self.name)) return 'other';
         if (target !== this.#namesake) return 'self';

@@ -6,6 +6,8 @@ export interface SeekOptions {
   readonly again?: boolean;
   /** Time limit for one attempt. Default 2000 ms. */
   readonly tryMs?: number;
+  /** Time limit for an attempt whose connection was accepted, or during which this process stalled. Default: `tryMs`. */
+  readonly slowMs?: number;
   /** Time before the second attempt. Each interval is randomly shortened by up to half. Default 1000 ms. */
   readonly firstWaitMs?: number;
   /** The interval doubles up to this maximum. Default 15 000 ms. */
@@ -36,7 +38,7 @@ export interface SeekerOptions extends SeekOptions {
    * Exchanges the members with the node at an endpoint. Resolves with `'self'` if this member knows no other one
    * afterwards: then the endpoint leads to itself. Rejects if no node answers.
    */
-  readonly join: (endpoint: string, signal: AbortSignal) => Promise<unknown>;
+  readonly join: (endpoint: string, signal: AbortSignal, onConnect: () => void) => Promise<unknown>;
   readonly isSelf: (endpoint: string) => boolean;
   /** Whether another live member is at this endpoint. */
   readonly isMember: (endpoint: string) => boolean;
@@ -64,6 +66,7 @@ const defaults = {
   again: true,
   repeatMs: Number.POSITIVE_INFINITY,
   tryMs: 2_000,
+  slowMs: 0,
   firstWaitMs: 1_000,
   lastWaitMs: 15_000,
 } as const;
@@ -126,16 +129,15 @@ export class Seeker {
   /** Returns undefined if the address was reached, otherwise the error. */
   async #try(place: Place): Promise<string | undefined> {
     place.state = 'trying';
-    const { clock, tryMs, isSelf, isMember, onFault } = this.#options;
+    const { isSelf, isMember, onFault } = this.#options;
     const abort = new AbortController();
-    const cancelTimeout = clock.after(tryMs, () =>
-      abort.abort(new Error(`${place.address} did not answer within ${tryMs} ms`)),
-    );
+    const connected = new Set<string>();
+    const cancelTimeout = this.#limit(place, abort, connected);
     place.cancel = () => {
       cancelTimeout();
       abort.abort(new Error('the search was stopped'));
     };
-    const fault = await this.#reach(place, abort.signal);
+    const fault = await this.#reach(place, abort.signal, connected);
     cancelTimeout();
     if (this.#isStopped) return fault;
     if (fault === undefined) {
@@ -155,6 +157,21 @@ export class Seeker {
     if (place.told !== fault) onFault(place.address, fault);
     place.told = fault;
     return fault;
+  }
+
+  /** Aborts an attempt at its time limit. `connected` has the endpoints that owe a reply. Returns a function that cancels. */
+  #limit({ address }: Place, abort: AbortController, connected: ReadonlySet<string>): () => void {
+    const { clock, tryMs, slowMs } = this.#options;
+    const wait = (totalMs: number): (() => void) => {
+      const lateMs = clock.monotonicMs() + tryMs * 1.1;
+      return clock.after(tryMs, () => {
+        const isSlow = connected.size > 0 || clock.monotonicMs() > lateMs;
+        if (isSlow && totalMs < slowMs) cancel = wait(totalMs + tryMs);
+        else abort.abort(new Error(`${address} did not answer within ${totalMs} ms`));
+      });
+    };
+    let cancel = wait(tryMs);
+    return () => cancel();
   }
 
   /**
@@ -182,7 +199,7 @@ export class Seeker {
     place.waitMs = waitMs * 2;
   }
 
-  async #reach(place: Place, signal: AbortSignal): Promise<string | undefined> {
+  async #reach(place: Place, signal: AbortSignal, connected: Set<string>): Promise<string | undefined> {
     const { resolve, join, isSelf, isMember, onFound, repeatMs } = this.#options;
     try {
       // Resolve the name again, because it may have another address now.
@@ -193,10 +210,13 @@ export class Seeker {
           let found: 'self' | 'other' = isSelf(endpoint) ? 'self' : 'other';
           if (found === 'other' && !isMember(endpoint)) {
             try {
-              const answer = await untilAborted(join(endpoint, signal), signal);
+              const joining = join(endpoint, signal, () => connected.add(endpoint));
+              const answer = await untilAborted(joining, signal);
               if (answer === 'self' && repeatMs !== Number.POSITIVE_INFINITY) found = 'self';
             } catch (error) {
               return (error as Error).message;
+            } finally {
+              connected.delete(endpoint);
             }
             if (found === 'other') this.#onJoined();
           }

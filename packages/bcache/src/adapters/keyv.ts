@@ -1,5 +1,6 @@
 import { EventEmitter } from 'node:events';
 import { ArgumentError, show } from '@dcache/base';
+import { exactMs } from '../duration.js';
 import type { Namespace } from '../namespace.js';
 
 /** The type of a value that a store returns to Keyv. */
@@ -57,7 +58,7 @@ export class KeyvBcache extends EventEmitter {
 
   /** `ttl` is in milliseconds. Without it, the value never expires. */
   async set(key: string, value: unknown, ttl?: number): Promise<boolean> {
-    this.#cache.set(this.#keyOf(key), value, ttl === undefined ? {} : { ttl });
+    this.#cache.set(this.#keyOf(key), value, ttl === undefined ? {} : { ttl: exactMs(ttl) });
     return true;
   }
 

@@ -1,4 +1,5 @@
 import { createRequire } from 'node:module';
+import { exactMs } from '../duration.js';
 import { type NextCacheSource, openNextCache } from './next-cache.js';
 import { NextTags } from './next-tags.js';
 import { toNextMs } from './next-time.js';
@@ -104,7 +105,7 @@ export function nextIsrCacheHandler(
       const { cacheControl } = context;
       const kept = { lastModified: Date.now(), value, tags, ...(cacheControl === undefined ? {} : { cacheControl }) };
       const expire = cacheControl?.expire;
-      entries.set(cacheKey, kept, expire === undefined ? {} : { ttl: expire * 1000 });
+      entries.set(cacheKey, kept, expire === undefined ? {} : { ttl: exactMs(expire * 1000) });
     }
 
     async revalidateTag(tags: string | string[], durations?: { expire?: number }): Promise<void> {

@@ -1,3 +1,4 @@
+import { exactMs } from '../duration.js';
 import type { Namespace } from '../namespace.js';
 import { type NextCacheSource, openNextCache } from './next-cache.js';
 import { NextTags } from './next-tags.js';
@@ -99,7 +100,7 @@ async function keep(entries: Namespace<Kept>, cacheKey: string, pendingEntry: Pr
   try {
     const { value, ...rest } = await pendingEntry;
     const bytes = new Uint8Array(await new Response(value).arrayBuffer());
-    const ttl = Math.min(rest.expire, longestSeconds) * 1000;
+    const ttl = exactMs(Math.min(rest.expire, longestSeconds) * 1000);
     entries.set(cacheKey, { ...rest, timestamp: toWallMs(rest.timestamp), tags: [...rest.tags], bytes }, { ttl });
   } catch {
     // Next.js renders the entry again when it is needed.

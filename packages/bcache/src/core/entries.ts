@@ -97,7 +97,23 @@ export class Entries {
       space.budget.count++;
       space.budget.bytes += this.slots.sizes[slot]!;
     }
-    this.#evictExcess(space.budget, held.at(-1) ?? -1);
+    const { budget } = space;
+    for (const slot of held)
+      if (budget.freeBytes < 0 && !budget.mayEvictFor(this.slots.sizes[slot]!)) this.evict(slot, 'maxBytes');
+    this.#evictExcess(budget, space.index.slots().at(-1) ?? -1);
+  }
+
+  /** Whether an entry of this size can be stored without emptying its budget. */
+  admits(space: Space, key: string, bytes: number): boolean {
+    const budget = space.budget ?? this.#shared;
+    if (budget.mayEvictFor(bytes)) return true;
+    const slot = space.index.find(key);
+    return bytes <= budget.freeBytes + (slot < 0 ? 0 : this.slots.sizes[slot]!);
+  }
+
+  /** Whether the limits of the cache are reached. */
+  get isFull(): boolean {
+    return this.#shared.isFull;
   }
 
   /** An entry no longer counts towards its budget. */

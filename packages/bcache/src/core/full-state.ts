@@ -4,9 +4,11 @@
 
 import type { Change } from './change.js';
 import { holds } from './contents.js';
-import { MessageType, type PositionEntry } from './message.js';
-import { becomeReady } from './readiness.js';
+import { MessageType, type PositionEntry, statusEntry, statusOf } from './message.js';
+import { covers } from './positions.js';
+import { advanceReadiness, becomeReady } from './readiness.js';
 import { receiveRecord } from './receive-updates.js';
+import { isClearlyMore, refillMs } from './refill.js';
 import { askAllPositions, flush } from './send.js';
 import type { ReplicatorState } from './state.js';
 import { StateDonor, type StatePart, type StateReceiver } from './state-transfer.js';
@@ -31,6 +33,7 @@ export function receiveStateRequest(state: ReplicatorState, from: string, id: nu
   const entries: PositionEntry[] = [];
   for (const { origin, seen, dot } of state.positions.all()) entries.push({ origin, seen, dot, reach: 0 });
   for (const [origin, { seen, dot }] of state.positions.last()) entries.push({ origin, seen, dot, reach: isGoneMark });
+  entries.push(statusEntry(state.status));
   state.donors.push(new StateDonor(id, from, state.store, state.monotonicMs));
   state.send(from, { type: MessageType.stateBegin, id, entries });
 }
@@ -76,12 +79,15 @@ type StateChunk = Extract<StatePart, { readonly type: typeof MessageType.stateCh
 
 function takeChunk(state: ReplicatorState, receiver: StateReceiver, { id, body }: StateChunk): void {
   const { store, time } = state;
+  const restores = isRestoring(state, receiver);
   receiver.read(
     body,
     (change) => {
-      if (isNews(state, change)) receiveRecord(state, change);
+      if (restores || isNews(state, change)) receiveRecord(state, change);
     },
     (tombstone) => {
+      receiver.hasHashedTombstones = true;
+      if (receiver.isRefill) return;
       time.observe(tombstone[1]);
       store.deletions.hashedTombstones.addFromPeer(tombstone);
     },
@@ -97,8 +103,25 @@ function isNews({ positions, store }: ReplicatorState, change: Change): boolean 
   return !positions.hasSeen(change.origin, change.dot) || holds(store, change);
 }
 
+/** Whether a transfer also restores records that this node counts as seen. */
+function isRestoring({ refill }: ReplicatorState, receiver: StateReceiver): boolean {
+  return receiver.isRefill && refill !== undefined && covers(receiver.positions, refill.positions);
+}
+
+/** Version 0.7.0 sends no status, but each of its evictions leaves a hashed tombstone. */
+function isPartial(receiver: StateReceiver): boolean {
+  return statusOf(receiver.positions)?.isPartial ?? receiver.hasHashedTombstones;
+}
+
+function finishRefill(state: ReplicatorState, receiver: StateReceiver): void {
+  const refill = state.refill!;
+  refill.taken.add(receiver.from);
+  refill.hasGained = isClearlyMore(state.store.entries.size, receiver.keysBefore);
+  if (isRestoring(state, receiver) && !isPartial(receiver)) state.refill = undefined;
+}
+
 /** This node now has all that the sender had when it began. */
-function finish(state: ReplicatorState, receiver: StateReceiver): void {
+function adopt(state: ReplicatorState, receiver: StateReceiver): void {
   const { positions, own } = state;
   receiver.end(state.store);
   for (const { origin, seen, dot, reach } of receiver.positions) {
@@ -106,6 +129,22 @@ function finish(state: ReplicatorState, receiver: StateReceiver): void {
     if (reach === isGoneMark) positions.raiseLast(origin, seen, dot);
     else positions.raise(origin, seen, dot);
   }
+  if (!isPartial(receiver) && state.refill === undefined) return;
+  state.refill = {
+    positions: [
+      ...(state.refill?.positions ?? []).filter((entry) => !covers(receiver.positions, [entry])),
+      ...receiver.positions,
+    ],
+    // A later state has skipped the records that the earlier state counted as seen.
+    taken: new Set(state.refill === undefined ? [receiver.from] : []),
+    hasGained: true,
+    endMs: state.monotonicMs + refillMs,
+  };
+}
+
+function finish(state: ReplicatorState, receiver: StateReceiver): void {
+  if (receiver.isRefill) finishRefill(state, receiver);
+  else adopt(state, receiver);
   state.receiver = undefined;
   state.emit({ type: 'sync-end', peer: receiver.from, records: receiver.records, ok: true });
   state.isStale = false;
@@ -125,6 +164,9 @@ export function tickStates(state: ReplicatorState): void {
   const { monotonicMs: nowMs } = state;
   if (state.receiver !== undefined && nowMs - state.receiver.heardAtMs > silenceMs) abortState(state);
   state.donors = state.donors.filter((donor) => nowMs - donor.heardAtMs <= silenceMs * 2);
+  if (state.refill === undefined || state.receiver !== undefined) return;
+  if (nowMs > state.refill.endMs) state.refill = undefined;
+  advanceReadiness(state);
 }
 
 function receiverOf({ receiver }: ReplicatorState, from: string, id: number): StateReceiver | undefined {

@@ -6,11 +6,10 @@
 import { type Change, ChangeKind, noTags, prefixOf } from './change.js';
 import { isCounter } from './counter.js';
 import { floorOf } from './deletions.js';
-import { type RemoveReason, sizeOf, UnreadableValue } from './entry.js';
+import { sizeOf, UnreadableValue } from './entry.js';
 import { tombstoneTag } from './hashed-tombstones.js';
 import type { Space } from './space.js';
 import type { LocalStore } from './store.js';
-import { rankOf } from './version.js';
 
 /**
  * Merges a record into a store. True if the record was news.
@@ -42,7 +41,7 @@ function mergeSet(store: LocalStore, space: Space, change: Change): boolean {
   const { key, stamp, origin, dot, graceMs, tags } = change;
   const slot = space.index.find(key);
   if (!store.spaces.hasRoom(space)) {
-    if (!isCounter(tags)) outdate(store, space, change, 'expire');
+    if (!isCounter(tags)) store.outdate(space, change.key, change, 'expire');
     return true;
   }
   if (isCounter(tags) || (slot >= 0 && store.counters.has(slot))) {
@@ -51,23 +50,22 @@ function mergeSet(store: LocalStore, space: Space, change: Change): boolean {
     if (merged !== 'replace') return merged === 'merged';
   } else if (!store.wins(space, key, change, tags)) {
     // If only a tag, prefix or namespace was deleted since, values that are older than this one are outdated too.
-    if (store.isNewest(space, key, change)) outdate(store, space, change, 'delete');
+    if (store.isNewest(space, key, change)) store.outdate(space, change.key, change, 'delete');
     else store.late++;
     return false;
   }
   const { codec, now } = store.options;
   const deadlineMs = store.deadlineOf(change);
   const isUseless =
-    deadlineMs + graceMs <= now() ||
-    !store.fits(key, change.value) ||
-    store.counters.hides(space, key, stamp, () => codec.decode(change.value).value);
+    deadlineMs + graceMs <= now() || store.counters.hides(space, key, stamp, () => codec.decode(change.value).value);
   if (isUseless || space.mode === 'invalidate') {
     // The value is not kept, but it is newer than the present one.
-    outdate(store, space, change, isUseless ? 'expire' : 'delete');
+    store.outdate(space, change.key, change, isUseless ? 'expire' : 'delete');
     return true;
   }
   const { value, cloneOnGet } = codec.decode(change.value);
   const bytes = sizeOf(key, codec.measure(change.value), tags);
+  if (!store.admit(space, key, change, bytes)) return true;
   const put = { stamp, origin, dot, graceMs, tags, fillMs: 0, bytes, deadlineMs, value, cloneOnGet };
   store.put(space, key, put, change);
   return true;
@@ -76,7 +74,7 @@ function mergeSet(store: LocalStore, space: Space, change: Change): boolean {
 /** The value counts as missing on this node. It replaces an older one nevertheless. */
 function mergeUnreadable(store: LocalStore, space: Space, change: Change, error: UnreadableValue): boolean {
   if (!store.wins(space, change.key, change, change.tags)) return false;
-  outdate(store, space, change, 'delete');
+  store.outdate(space, change.key, change, 'delete');
   store.options.onUnreadable?.(space.name, change.key, error);
   return true;
 }
@@ -123,11 +121,4 @@ function cutCounter(store: LocalStore, space: Space, slot: number, deletion: Cha
   if (counters.cut(space, slot, floorOf(deletion))) return false;
   if (isOlder) deletions.hashedTombstones.add(tombstoneTag(space.name, key), stamp, rank);
   return true;
-}
-
-/** Removes the value of a key and remembers the version of a record that replaces it without being kept. */
-function outdate(store: LocalStore, space: Space, { key, stamp, origin }: Change, reason: RemoveReason): void {
-  const slot = space.index.find(key);
-  if (slot >= 0) store.entries.remove(slot, reason);
-  store.deletions.hashedTombstones.add(tombstoneTag(space.name, key), stamp, rankOf(origin));
 }

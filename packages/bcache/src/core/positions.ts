@@ -38,6 +38,14 @@ export function nodeOf(origin: string): string {
   return origin.slice(0, origin.lastIndexOf('/'));
 }
 
+type NamedPosition = LastPosition & { readonly origin: string };
+
+/** Whether a node with these positions has seen all updates that `wanted` counts. */
+export function covers(positions: readonly NamedPosition[], wanted: readonly NamedPosition[]): boolean {
+  const dots = new Map(positions.map(({ origin, dot }) => [origin, dot]));
+  return wanted.every(({ origin, seen, dot }) => seen === 0 || (dots.get(origin) ?? 0) >= dot);
+}
+
 /**
  * The positions of all origins. An origin that is gone leaves the table after a while. Its last position remains in a
  * bounded list, because another node may have seen more of it, or less.
@@ -80,7 +88,7 @@ export class Positions {
    * Whether another node has seen more updates than this one of an origin that is gone. The argument is the last
    * position at that node.
    */
-  hasMissed({ origin, seen, dot }: { origin: string } & LastPosition): boolean {
+  hasMissed({ origin, seen, dot }: NamedPosition): boolean {
     return seen > this.seen(origin) && dot > this.#droppedDot;
   }
 

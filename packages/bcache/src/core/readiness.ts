@@ -4,12 +4,14 @@
 // for the answer of a, and takes its state.
 
 import { Readiness } from './message.js';
+import { awaitsRefill } from './refill.js';
 import { askAllPositions, requestState } from './send.js';
 import type { ReplicatorState } from './state.js';
 
 /** Takes the next step of a node that is not ready. Call it when the peers, their reports or the search have changed. */
 export function advanceReadiness(state: ReplicatorState): void {
   const { peers, peerReports } = state;
+  if (state.isReady) announce(state);
   if (state.isReady || peers.length === 0) return;
   const hadNoSource = state.hasNoSource;
   state.hasNoSource = !state.isSearching && peers.every((peer) => peerReports.get(peer)?.isSource === false);
@@ -25,8 +27,12 @@ export function advanceReadiness(state: ReplicatorState): void {
 
 /** This node has what its peers have. */
 export function becomeReady(state: ReplicatorState): void {
-  if (state.isReady) return;
   state.isReady = true;
-  state.peerReports.clear();
+  announce(state);
+}
+
+function announce(state: ReplicatorState): void {
+  if (state.isAnnounced || state.receiver?.isRefill === true || awaitsRefill(state)) return;
+  state.isAnnounced = true;
   state.emit({ type: 'ready' });
 }

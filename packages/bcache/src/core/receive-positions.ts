@@ -2,9 +2,10 @@
 // asks a for 8 and 9, although c is gone.
 
 import { clockErrorMs } from './cluster-time.js';
-import { type Message, type MessageType, type PositionEntry, Readiness } from './message.js';
+import { type Message, type MessageType, type PositionEntry, Readiness, statusOf } from './message.js';
 import { nodeOf } from './positions.js';
 import { advanceReadiness } from './readiness.js';
+import { mayRefillFrom } from './refill.js';
 import { pull, requestState, sendPositions } from './send.js';
 import type { ReplicatorState } from './state.js';
 
@@ -23,15 +24,16 @@ export function receivePositions(state: ReplicatorState, from: string, message: 
   if (own !== undefined && nodeOf(own) === from) state.peerOrigins.set(from, own);
   let needsState = state.isStale;
   for (const entry of entries) if (compare(state, from, entry)) needsState = true;
+  const readiness = entries[0]?.readiness ?? Readiness.ready;
+  const isSource = readiness === Readiness.ready && !isNewPeer;
+  state.peerReports.set(from, { readiness, hasData: !isNewPeer, isSource, entries, status: statusOf(entries) });
   if (!state.isReady) {
-    const readiness = entries[0]?.readiness ?? Readiness.ready;
-    const isSource = readiness === Readiness.ready && !isNewPeer;
-    state.peerReports.set(from, { readiness, hasData: !isNewPeer, isSource });
     // A new node takes a full state even if the logs contain all updates of the living nodes: they have none of those
     // that are gone.
     needsState = isSource && state.peers.includes(from);
   }
   if (needsState) requestState(state, from);
+  else if (mayRefillFrom(state, from, entries)) requestState(state, from, true);
   advanceReadiness(state);
   if (wantsAnswer) sendPositions(state, from, false, nowMs);
   else if (echoMs > 0 && isPeerBehind(state, entries)) sendPositions(state, from, false, 0);

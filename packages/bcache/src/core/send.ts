@@ -2,8 +2,9 @@
 // b how many updates it has seen of each node. b answers with its own numbers.
 
 import { type Change, unwrapForwarded, wrapForwarded } from './change.js';
-import { MessageType, type PositionEntry } from './message.js';
+import { MessageType, type PositionEntry, Readiness, statusEntry } from './message.js';
 import type { Position } from './positions.js';
+import { isClearlyMore, offersKeys } from './refill.js';
 import type { ReplicatorState } from './state.js';
 import { StateReceiver } from './state-transfer.js';
 
@@ -51,8 +52,11 @@ export function sendPositions(state: ReplicatorState, to: string, wantsAnswer: b
     entries.push({ origin, seen, dot, reach: log.reach(origin, seen) });
   // Before the first update, the dot shows that this node has issued stamps.
   const dot = state.own.seen === 0 ? time.last : state.own.dot;
-  entries[0] = { ...entries[0]!, dot, readiness: state.readiness };
-  entries.push(...someLastPositions(state));
+  // A closing peer must stay for the refill.
+  const readiness =
+    offersKeys(state, to) && state.peerReports.get(to)?.status?.isClosing ? Readiness.waiting : state.readiness;
+  entries[0] = { ...entries[0]!, dot, readiness };
+  entries.push(...someLastPositions(state), statusEntry(state.status));
   state.send(to, { type: MessageType.positions, wantsAnswer, nowMs: time.nowMs, echoMs, entries });
 }
 
@@ -101,11 +105,26 @@ function lowestOf(numbers: Iterable<number>): number {
 }
 
 /** Asks a peer for its full state, unless this node is already taking one. */
-export function requestState(state: ReplicatorState, peer: string): void {
-  if (state.receiver !== undefined) return;
+export function requestState(state: ReplicatorState, peer: string, isRefill = false): void {
+  if (state.receiver !== undefined || (!isRefill && putsOff(state, peer))) return;
   const id = state.nextRequest++;
-  state.receiver = new StateReceiver(id, peer, state.monotonicMs);
+  state.receiver = new StateReceiver(id, peer, state.monotonicMs, isRefill);
   state.stats.states++;
   state.emit({ type: 'sync-start', peer });
   state.send(peer, { type: MessageType.stateRequest, id, isStale: state.isStale });
+}
+
+/** How long a node looks for missing updates elsewhere before it takes the state of a smaller peer. */
+const putOffMs = 5_000;
+
+/** A full state removes the values that its sender has evicted, so that of a smaller peer is the last resort. */
+function putsOff(state: ReplicatorState, peer: string): boolean {
+  const status = state.peerReports.get(peer)?.status;
+  const isSmaller = status?.isPartial === true && isClearlyMore(state.store.entries.size, status.keys);
+  if (!isSmaller || !state.isReady || state.peers.length < 2) return false;
+  if (state.monotonicMs - state.putOffAtMs > putOffMs * 12) {
+    state.putOffAtMs = state.monotonicMs;
+    askAllPositions(state);
+  }
+  return state.monotonicMs - state.putOffAtMs < putOffMs;
 }

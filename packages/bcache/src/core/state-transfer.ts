@@ -100,6 +100,11 @@ export class StateReceiver {
   positions: readonly PositionEntry[] = [];
   heardAtMs: number;
   records = 0;
+  /** The records only add to an earlier state (`refill.ts`). */
+  readonly isRefill: boolean;
+  hasHashedTombstones = false;
+  /** Number of keys of this node when the state began. */
+  keysBefore = 0;
   readonly #origins: string[] = [];
   /** Keys that this node held at the beginning and that the sender has not named so far. */
   readonly #unnamed = new Map<string, readonly [space: string, key: string]>();
@@ -107,7 +112,8 @@ export class StateReceiver {
   #next = 0;
   readonly #early = new Map<number, StatePart>();
 
-  constructor(id: number, from: string, nowMs: number) {
+  constructor(id: number, from: string, nowMs: number, isRefill = false) {
+    this.isRefill = isRefill;
     this.id = id;
     this.from = from;
     this.heardAtMs = nowMs;
@@ -127,6 +133,8 @@ export class StateReceiver {
 
   begin(store: LocalStore, positions: readonly PositionEntry[]): void {
     this.positions = positions;
+    this.keysBefore = store.entries.size;
+    if (this.isRefill) return;
     for (const name of replicatedKeys(store)) this.#unnamed.set(fullKey(...name), name);
   }
 

@@ -5,7 +5,7 @@ import type { Random } from '@dcache/base';
 import { ClusterTime } from './cluster-time.js';
 import type { Effects, ReplicatorEvent, ReplicatorStats } from './effects.js';
 import { UpdateLog } from './log.js';
-import { encodeMessage, type Message, Readiness } from './message.js';
+import { encodeMessage, type Message, type PositionEntry, Readiness, type Status } from './message.js';
 import { Outbox } from './outbox.js';
 import { type Position, Positions } from './positions.js';
 import type { StateDonor, StateReceiver } from './state-transfer.js';
@@ -28,10 +28,24 @@ export interface ReplicatorOptions {
 
 /** What the last positions of a peer have shown. */
 export interface PeerReport {
+  readonly entries: readonly PositionEntry[];
+  readonly status: Status | undefined;
   readonly readiness: number;
   readonly hasData: boolean;
   /** It is ready and has data, so its state makes a new node ready. */
   readonly isSource: boolean;
+}
+
+/** What a node remembers after it has taken a partial state. */
+export interface Refill {
+  /** The positions of that state. A peer that is behind them may hold values that were deleted or overwritten. */
+  readonly positions: readonly PositionEntry[];
+  /** Peers whose records this node has merged. */
+  readonly taken: Set<string>;
+  /** Whether the last transfer added keys. If not, peers of the same size are not worth a transfer. */
+  hasGained: boolean;
+  /** Monotonic time at which the node stops waiting for further peers. */
+  readonly endMs: number;
 }
 
 export class ReplicatorState {
@@ -75,7 +89,13 @@ export class ReplicatorState {
   isReady = false;
   /** The transport has not yet tried all addresses, so `peers` may lack the nodes that have the data. */
   isSearching = false;
-  /** Empty once this node is ready. */
+  /** The event `ready` was emitted. It follows `isReady` when no refill is awaited. */
+  isAnnounced = false;
+  refill: Refill | undefined;
+  /** Monotonic time since which this node has put off the state of a smaller peer. */
+  putOffAtMs: number = Number.NEGATIVE_INFINITY;
+  /** The positions of this node when it began to close. */
+  handover: readonly PositionEntry[] | undefined;
   readonly peerReports: Map<string, PeerReport> = new Map();
   /** All peers have reported, and none is a source. */
   hasNoSource = false;
@@ -110,6 +130,11 @@ export class ReplicatorState {
   get readiness(): number {
     if (this.isReady) return this.receiver === undefined ? Readiness.ready : Readiness.waiting;
     return this.hasNoSource ? Readiness.withoutSource : Readiness.waiting;
+  }
+
+  get status(): Status {
+    const isPartial = this.store.hasDropped || this.refill !== undefined;
+    return { keys: this.store.entries.size, isPartial, isClosing: this.handover !== undefined };
   }
 
   randomPeer(): string | undefined {

@@ -15,7 +15,7 @@ import { KeyIndex } from './key-index.js';
 import { maxSlots } from './slots.js';
 import type { Space } from './space.js';
 import { Spaces } from './spaces.js';
-import { compareVersions, type Version } from './version.js';
+import { compareVersions, rankOf, type Version } from './version.js';
 
 export interface StoreOptions extends Limits, Pick<EntriesOptions, 'createPolicy' | 'codec' | 'now'> {
   readonly deletionDelayMs: number;
@@ -31,6 +31,8 @@ export interface StoreOptions extends Limits, Pick<EntriesOptions, 'createPolicy
   readonly onMark?: ((change: Change) => void) | undefined;
   /** Called if the application cannot read the value of another node. */
   readonly onUnreadable?: ((space: string, key: string, error: Error) => void) | undefined;
+  /** Called if a value of this size was not kept. */
+  readonly onTooLarge?: ((space: string, key: string, bytes: number) => void) | undefined;
   /** Called before a value is evicted. `record` returns it. */
   readonly onEvict?: ((space: string, key: string, record: () => Change) => void) | undefined;
   /** Called after a value was removed. `cause` says why it was evicted. */
@@ -55,6 +57,8 @@ export class LocalStore {
   readonly options: StoreOptions;
   /** Number of records that were older than what this node had. */
   late = 0;
+  /** Whether a replicated value was ever evicted or too large. Other nodes may still hold it. */
+  hasDropped = false;
 
   constructor(options: StoreOptions) {
     const { maxKeys, codec, now, clusterOffset, onEvict, onRemove } = options;
@@ -73,6 +77,7 @@ export class LocalStore {
       renew: (slot) => this.counters.renew(slot),
       onRemove: (removal) => {
         if (removal.reason === 'evict') onEvict?.(removal.space.name, removal.key, () => this.recordAt(removal.slot));
+        if (removal.reason === 'evict' && removal.space.mode === 'replicate') this.hasDropped = true;
         if (removal.keepsVersion) this.#keepVersion(removal);
         onRemove?.(removal.space.name, removal.key, removal.reason, removal.cause);
       },
@@ -162,7 +167,23 @@ export class LocalStore {
     return version.stamp === held ? compareVersions(version, this.entries.versionAt(slot)) > 0 : version.stamp > held;
   }
 
-  /** Stores a value. The caller has checked that its version wins. */
+  /** Whether a value of this size is kept. If not, it is reported, and still replaces the older value of its key. */
+  admit(space: Space, key: string, version: Version, bytes: number): boolean {
+    if (this.entries.admits(space, key, bytes)) return true;
+    this.outdate(space, key, version, 'delete');
+    this.hasDropped = true;
+    this.options.onTooLarge?.(space.name, key, bytes);
+    return false;
+  }
+
+  /** Removes the value of a key and remembers the version of a record that replaces it without being kept. */
+  outdate(space: Space, key: string, { stamp, origin }: Version, reason: RemoveReason): void {
+    const slot = space.index.find(key);
+    if (slot >= 0) this.entries.remove(slot, reason);
+    this.deletions.hashedTombstones.add(tombstoneTag(space.name, key), stamp, rankOf(origin));
+  }
+
+  /** Stores a value. The caller has checked that its version wins, and has called `admit` unless it is a counter. */
   put(space: Space, key: string, put: Put, change?: Change): void {
     if (space.tombstones.size > 0) space.tombstones.delete(key);
     this.entries.put(space, key, put);
@@ -187,7 +208,7 @@ export class LocalStore {
     const bytes = sizeOf(key, this.options.codec.measure(change.value), tags);
     const version = { stamp, origin, dot };
     const deadlineMs = this.deadlineOf(change);
-    if (this.fits(key, change.value) && this.spaces.hasRoom(space))
+    if (this.spaces.hasRoom(space) && this.admit(space, key, version, bytes))
       this.entries.put(space, key, { ...version, ...stored, graceMs, tags, fillMs: 0, bytes, deadlineMs });
     return stored;
   }
@@ -218,7 +239,7 @@ export class LocalStore {
     return Math.min(this.options.maxBytes, maxValueBytes);
   }
 
-  /** Whether a value can be stored at all. */
+  /** Whether a write accepts a value. `admit` decides whether this node keeps it. */
   fits(key: string, value: Uint8Array): boolean {
     return value.length + key.length <= this.maxEntryBytes;
   }

@@ -25,7 +25,7 @@ export class FillCall<V> {
         return undefined;
       },
       setTtl: (ttl: Duration) => {
-        this.#ttlMs = toTtlMs(ttl, 'setTtl');
+        this.#ttlMs = toTtlMs(ttl, 'setTtl', options.onSeconds);
       },
       setTags: (tags: readonly string[]) => {
         this.tags = checkTags(tags);

@@ -5,6 +5,9 @@ import { decodeFields, encodeFields, type Field, type Formats, record, span, tex
 /** First byte of a lease message. Those of the replicator are below 32. Append only. */
 export const LeaseType = { ask: 32, grant: 33, done: 34, release: 35 } as const;
 
+/** Begins the names of leases for writes to the store. They are no namespaces. */
+export const storedMark = '\0stored:';
+
 /** How a fill ended. Append only. */
 export const LeaseOutcome = { stored: 0, failed: 1, empty: 2, timeout: 3 } as const;
 export type LeaseOutcome = (typeof LeaseOutcome)[keyof typeof LeaseOutcome];

@@ -1,6 +1,6 @@
 import { ArgumentError, type Known, show } from '@dcache/base';
 import { checkKnown, checkWellFormed } from '../argument.js';
-import { type Duration, toSpanMs, toTimerMs, toTtlMs } from '../duration.js';
+import { type Duration, type OnSeconds, toSpanMs, toTimerMs, toTtlMs } from '../duration.js';
 import { ownText } from '../value/own-text.js';
 
 /** Options for storing a value. */
@@ -61,6 +61,7 @@ export type Filler<V> = (key: string, context: FillContext<V>) => V | undefined 
 export type SureFiller<V> = (key: string, context: FillContext<V>) => V | Promise<V>;
 
 export interface FillDefaults {
+  readonly onSeconds: OnSeconds;
   readonly ttlMs: number;
   readonly graceMs: number;
   readonly jitterMs: number;
@@ -73,7 +74,7 @@ export interface FillDefaults {
   readonly tags: readonly string[];
 }
 
-export const noDefaults: FillDefaults = {
+export const noDefaults: Omit<FillDefaults, 'onSeconds'> = {
   ttlMs: Number.POSITIVE_INFINITY,
   graceMs: 0,
   jitterMs: 0,
@@ -111,13 +112,15 @@ export function resolveFill(
   checkKnown(options, known, of);
   const { ttl, grace, jitter, timeout, hardTimeout, negativeTtl, refreshAhead, tags, signal } = options;
   if (signal !== undefined) checkSignal(signal);
+  const { onSeconds } = defaults;
   return {
-    ttlMs: ttl === undefined ? defaults.ttlMs : toTtlMs(ttl, 'ttl'),
+    onSeconds,
+    ttlMs: ttl === undefined ? defaults.ttlMs : toTtlMs(ttl, 'ttl', onSeconds),
     graceMs: grace === undefined ? defaults.graceMs : toSpanMs(grace, 'grace'),
     jitterMs: jitter === undefined ? defaults.jitterMs : toSpanMs(jitter, 'jitter'),
     timeoutMs: timeout === undefined ? defaults.timeoutMs : toTimerMs(timeout, 'timeout', 0, true),
     hardTimeoutMs: hardTimeout === undefined ? defaults.hardTimeoutMs : toTimerMs(hardTimeout, 'hardTimeout', 1, true),
-    negativeTtlMs: negativeTtl === undefined ? defaults.negativeTtlMs : toTtlMs(negativeTtl, 'negativeTtl'),
+    negativeTtlMs: negativeTtl === undefined ? defaults.negativeTtlMs : toTtlMs(negativeTtl, 'negativeTtl', onSeconds),
     refreshAhead: refreshAhead === undefined ? defaults.refreshAhead : factorOf(refreshAhead),
     tags: tags === undefined ? defaults.tags : checkTags(tags),
   };

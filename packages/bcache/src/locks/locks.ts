@@ -21,6 +21,8 @@ export interface LocksOptions<C extends Claim> {
   readonly grant: (claim: C) => void;
   /** Called if a claim has the lock for longer than it may. Default: the next one gets it. */
   readonly onExpired?: (claim: C) => void;
+  /** Called when a claim has had the lock for three quarters of its time. */
+  readonly onSlow?: (claim: C) => void;
 }
 
 /** The claims for one key, in the order of their arrival. The first one has the lock. */
@@ -83,6 +85,11 @@ export class Locks<C extends Claim> {
     return this.#queues.get(fullKey(space, key))?.claims.values().next().value;
   }
 
+  /** The claims that wait for the lock, in order. */
+  waiting(space: string, key: string): C[] {
+    return [...(this.#queues.get(fullKey(space, key))?.claims.values() ?? [])].slice(1);
+  }
+
   isHeldBy(space: string, key: string, peer: string, id: number): boolean {
     const holder = this.holder(space, key);
     return holder?.peer === peer && holder.id === id;
@@ -128,7 +135,7 @@ export class Locks<C extends Claim> {
   }
 
   #grant(name: string, queue: Queue<C>, claim: C): void {
-    const { node, clock, watch, grant, onExpired } = this.#options;
+    const { node, clock, watch, grant, onExpired, onSlow } = this.#options;
     const { peer, leaseMs } = claim;
     const remove = (): void => this.#remove(name, idOf(peer, claim.id));
     const timers: (() => void)[] = [];
@@ -137,6 +144,7 @@ export class Locks<C extends Claim> {
     // This node always releases its own locks.
     else if (peer !== node) time(remove);
     if (peer !== node) timers.push(watch.watch(peer, patienceMs(leaseMs), remove));
+    if (onSlow !== undefined) timers.push(clock.after(Math.min(leaseMs * 0.75, longestMs), () => onSlow(claim)));
     queue.cancel = () => {
       for (const cancel of timers) cancel();
     };

@@ -2,6 +2,7 @@ import { type Clock, type Logger, pause, type Random } from '@dcache/base';
 import { lan, listenAddresses, type Member, type Seeker, Serf } from '@dcache/serf';
 import { type Bus, type BusHandlers, type BusMember, type BusStats, busProtocol, minProtocol } from '../bus.js';
 import { CacheError } from '../errors.js';
+import { withTimeout } from '../wait.js';
 import { endpointOf, readHostPort } from './endpoint.js';
 import { frame } from './frame.js';
 import type { Identity } from './handshake.js';
@@ -9,6 +10,7 @@ import { joinFault } from './join-fault.js';
 import { Link } from './link.js';
 import { Listener } from './listener.js';
 import type { ResolvedNetwork } from './options.js';
+import { FormerMembers, searchOnce, slowMs } from './search.js';
 import { startFault } from './start-fault.js';
 
 export interface GossipBusOptions extends ResolvedNetwork {
@@ -27,6 +29,9 @@ const restartMs = 10_000;
 /** Interval of the search behind an address that stands for several nodes. */
 const repeatMs = 30_000;
 
+/** How long `start` waits for the first reply. */
+const startMs = 2_100;
+
 /** Tags that a member announces: the port of its streams, its incarnation, and the version of its messages. */
 const portTag = 'bcache_port';
 const incarnationTag = 'bcache_inc';
@@ -43,6 +48,10 @@ export class GossipBus implements Bus {
   readonly #links = new Map<string, { link: Link; place: string; member: BusMember }>();
   #isStopped = false;
   #seeker: Seeker | undefined;
+  readonly #former: FormerMembers;
+  #hasHadPeers = false;
+  /** Number of running searches. */
+  #searches = 0;
   #overflows = 0;
   #bytesSent = 0;
   readonly #reported = new Map<string, string>();
@@ -52,6 +61,7 @@ export class GossipBus implements Bus {
   constructor(options: GossipBusOptions) {
     this.#options = options;
     this.#clock = options.clock;
+    this.#former = new FormerMembers(options.clock);
     this.#listener = new Listener({
       own: this.#own,
       tls: options.tls,
@@ -144,6 +154,34 @@ export class GossipBus implements Bus {
     this.#links.get(to)?.link.send(bytes);
   }
 
+  search(): void {
+    if (this.#hasHadPeers) this.#searchAt([...this.#options.peers, ...this.#former.addresses]);
+  }
+
+  #searchAt(addresses: readonly string[]): void {
+    const isMissing = (address: string): boolean =>
+      !this.#isStopped &&
+      this.#former.addresses.includes(address) &&
+      !this.members().some((member) => member.address === address);
+    const end = this.#beginSearch();
+    // It rejects if gossip has stopped.
+    searchOnce(this.#running!, this.#clock, addresses, isMissing).then(end, end);
+  }
+
+  /** The returned function ends the search. */
+  #beginSearch(): () => void {
+    this.#searches++;
+    this.#handlers.searching?.(true);
+    return () => {
+      if (--this.#searches === 0 && !this.#isStopped) this.#handlers.searching?.(false);
+      this.#checkAlone();
+    };
+  }
+
+  #checkAlone(): void {
+    if (this.#links.size === 0 && this.#searches === 0 && !this.#isStopped) this.#handlers.alone();
+  }
+
   async stop(timeoutMs: number): Promise<void> {
     if (this.#isStopped) return;
     this.#seeker?.stop();
@@ -229,6 +267,7 @@ export class GossipBus implements Bus {
       protocol,
       startedMs: startedMsOf(member.tags.get(incarnationTag)),
     };
+    this.#hasHadPeers = true;
     this.#links.set(member.name, { link, place, member: described });
     this.#handlers.peers([...this.#links.keys()]);
     if (held === undefined) this.#handlers.member('member-join', described);
@@ -245,10 +284,13 @@ export class GossipBus implements Bus {
   #gone(type: 'member-leave' | 'member-failed', { name }: Member): void {
     const held = this.#links.get(name);
     if (held === undefined) return;
+    this.#former.add(held.member.address);
+    // Gossip cannot tell a paused process from a dead one.
+    if (type === 'member-failed') this.#searchAt([held.member.address]);
     this.#unlink(name);
     this.#handlers.member(type, held.member);
     // This node may have been waiting for the state of the member that has gone.
-    if (this.#links.size === 0 && !this.#isStopped) this.#handlers.alone();
+    this.#checkAlone();
   }
 
   #unlink(name: string): void {
@@ -268,9 +310,15 @@ export class GossipBus implements Bus {
     const { peers, logger } = this.#options;
     const own = new Set<string>();
     const faults = new Map<string, string>();
+    const end = this.#beginSearch();
     this.#seeker = serf.seek(peers, {
       repeatMs,
-      onAllTried: () => this.#handlers.searching?.(false),
+      slowMs,
+      onAllTried: () => {
+        if (this.#links.size === 0 && faults.size > 0)
+          this.#report('join', new CacheError('join-failed', joinFault(faults)));
+        end();
+      },
       onFound: (address, found) => {
         if (found === 'self' && !own.has(address))
           logger.info({ address }, 'a peer address leads to this node itself; the search continues');
@@ -282,10 +330,12 @@ export class GossipBus implements Bus {
         logger.info({ address, fault }, 'a peer did not answer; the node tries again');
       },
     });
-    await this.#seeker.start();
-    if (this.#isStopped || this.#links.size > 0) return;
-    if (faults.size > 0) this.#report('join', new CacheError('join-failed', joinFault(faults)));
-    this.#handlers.alone();
+    if ((await withTimeout(this.#clock, startMs, this.#seeker.start())) !== undefined || this.#links.size > 0) return;
+    const silent = peers.filter((address) => !own.has(address));
+    const reasons = new Map(
+      silent.map((address) => [address, faults.get(address) ?? `${address} did not answer within ${startMs} ms`]),
+    );
+    this.#report('join', new CacheError('join-failed', joinFault(reasons)));
   }
 
   /** Reports an error once, and not after each attempt. */

@@ -1,9 +1,6 @@
 import type { Change } from '../core/change.js';
 import type { FillLeases } from '../fill/fill-leases.js';
-import { LeaseOutcome, LeaseWait } from '../fill/lease.js';
-
-/** Begins the names of leases for writes to the store. They are no namespaces. */
-export const storedMark = '\0stored:';
+import { LeaseOutcome, LeaseWait, storedMark } from '../fill/lease.js';
 
 /**
  * Runs `write` while no other node writes the key to the store, as long as the nodes can agree on this. It uses a lease

@@ -63,11 +63,10 @@ test("with copy: 'share', all readers get the same frozen copy, also of dates", 
   assert.notEqual(first[0]!.at, value[0]!.at);
 });
 
-test('a value is accepted if its encoding fits maxBytes, even if its memory does not', async () => {
+test('set does not throw for a value whose encoding fits maxBytes, but keeps it only if its memory fits', async () => {
   const cache = await createCache({ maxBytes: 1_000 });
   const value = Array.from({ length: 400 }, () => []);
   cache.set('key', value);
-  assert.deepEqual(cache.get('key'), value);
-  assert.ok(cache.stats().bytes > 1_000);
+  assert.deepEqual([cache.get('key'), cache.stats().bytes], [undefined, 0]);
   await cache.close();
 });

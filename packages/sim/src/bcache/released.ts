@@ -1,13 +1,9 @@
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
-import type { Replica } from 'bcache';
-import { build } from 'esbuild';
+import { type Bcache, importBundle } from './bundle.js';
 
-/** Version 0.6.0. Its nodes and those of this version form one cluster during an upgrade. */
-const commit = 'c53f8faa';
+/** Version 0.7.0. Its nodes and those of this version form one cluster during an upgrade. */
+const commit = '72644e64';
 
 const git = (...args: string[]): Buffer =>
   execFileSync('git', args, { maxBuffer: 2 ** 28, stdio: ['ignore', 'pipe', 'ignore'] });
@@ -22,25 +18,20 @@ export function hasReleased(): boolean {
   }
 }
 
-/** The class `Replica` of the released version, built from the history of this repository. */
-export async function releasedReplica(): Promise<typeof Replica> {
-  const folder = mkdtempSync(join(tmpdir(), 'bcache-released-'));
-  try {
-    const archive = git('archive', commit, 'packages/base/src', 'packages/bcache/src');
-    execFileSync('tar', ['-x', '-C', folder], { input: archive });
-    const outfile = join(folder, 'replica.mjs');
-    await build({
-      entryPoints: [join(folder, 'packages/bcache/src/replica.ts')],
-      alias: { '@dcache/base': join(folder, 'packages/base/src/index.ts') },
-      outfile,
-      bundle: true,
-      platform: 'node',
-      format: 'esm',
-      logLevel: 'error',
-    });
-    const released = (await import(pathToFileURL(outfile).href)) as { readonly Replica: typeof Replica };
-    return released.Replica;
-  } finally {
-    rmSync(folder, { recursive: true, force: true });
-  }
+/** The released version, built from the history of this repository. */
+export function releasedBcache(): Promise<Bcache> {
+  return importBundle((directory) => {
+    const archive = git('archive', commit, 'packages/base/src', 'packages/serf/src', 'packages/bcache/src');
+    execFileSync('tar', ['-x', '-C', directory], { input: archive });
+    const entryOf = (name: string): string => join(directory, 'packages', name, 'src/index.ts');
+    return {
+      entryPoints: [entryOf('bcache')],
+      alias: {
+        '@dcache/base/data-directory': join(directory, 'packages/base/src/data-directory.ts'),
+        '@dcache/base': entryOf('base'),
+        '@dcache/serf': entryOf('serf'),
+      },
+      nodePaths: ['node_modules'],
+    };
+  });
 }

@@ -2,7 +2,7 @@
 // With `--upgrade`, some nodes run the released version, as during an upgrade.
 // Prints the faults of each seed that fails, and the totals. Exits with 1 if a seed failed.
 import { parseArgs } from 'node:util';
-import { releasedReplica } from './released.js';
+import { releasedBcache } from './released.js';
 import { type Outcome, runStory, upgrade } from './story.js';
 
 const { values } = parseArgs({
@@ -13,7 +13,7 @@ const { values } = parseArgs({
     upgrade: { type: 'boolean', default: false },
   },
 });
-const options = { nodes: Number(values.nodes), ...(values.upgrade ? upgrade(await releasedReplica()) : {}) };
+const options = { nodes: Number(values.nodes), ...(values.upgrade ? upgrade((await releasedBcache()).Replica) : {}) };
 const from = Number(values.from);
 const count = Number(values.seeds);
 const totals = { keys: 0, writes: 0, messages: 0, pulls: 0, states: 0 };

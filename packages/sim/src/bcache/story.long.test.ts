@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seedCount } from '@dcache/testing';
-import { hasReleased, releasedReplica } from './released.js';
+import { hasReleased, releasedBcache } from './released.js';
 import { runStory, upgrade } from './story.js';
 
 // `node packages/sim/dist/bcache/run.js --seeds 1000 --nodes 4` runs more seeds; `--upgrade` runs both versions.
@@ -18,7 +18,7 @@ for (const [nodes, seeds] of [
 test('nodes of this version and of the released one hold the same data during an upgrade', {
   skip: !hasReleased() && 'the released version is not in the history of this clone: run git fetch --unshallow',
 }, async () => {
-  const options = { nodes: 4, ...upgrade(await releasedReplica()) };
+  const options = { nodes: 4, ...upgrade((await releasedBcache()).Replica) };
   for (let seed = 0; seed < seedCount(24); seed++) assert.deepEqual(runStory(seed, options).faults, [], `seed ${seed}`);
 });
 

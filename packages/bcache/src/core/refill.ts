@@ -1,0 +1,37 @@
+// The state of a peer lacks what that peer has evicted, although its positions count those updates as seen.
+//
+// Example: a has 1,000 keys, and b has room for 100. c joins and takes the state of b, which says that it is partial.
+// So c also merges the records of a. Such a refill removes nothing and changes no position.
+
+import { type PositionEntry, Readiness } from './message.js';
+import { covers } from './positions.js';
+import type { ReplicatorState } from './state.js';
+
+export const refillMs = 100_000;
+
+/** Whether a number of keys exceeds another by more than concurrent writes and expirations explain. */
+export function isClearlyMore(keys: number, otherKeys: number): boolean {
+  return keys > otherKeys * 1.01;
+}
+
+/** Whether the report of a peer suggests that it has keys that this node lacks and has room for. */
+export function offersKeys({ refill, peerReports, store }: ReplicatorState, peer: string): boolean {
+  const report = peerReports.get(peer);
+  if (refill === undefined || refill.taken.has(peer) || report?.hasData !== true || store.entries.isFull) return false;
+  const { status, readiness } = report;
+  if (status !== undefined && isClearlyMore(status.keys, store.entries.size)) return true;
+  return readiness === Readiness.ready && (status?.isPartial !== true || refill.hasGained);
+}
+
+/** Whether to merge the records of a peer now. `entries` are its positions, which name only some departed origins. */
+export function mayRefillFrom(state: ReplicatorState, peer: string, entries: readonly PositionEntry[]): boolean {
+  if (!offersKeys(state, peer)) return false;
+  const living = state.refill!.positions.filter(({ reach }) => reach === 0);
+  return covers(entries, living);
+}
+
+/** Whether a peer offers more keys, or has not answered yet. */
+export function awaitsRefill(state: ReplicatorState): boolean {
+  if (state.refill === undefined || state.store.entries.isFull) return false;
+  return state.isSearching || state.peers.some((peer) => !state.peerReports.has(peer) || offersKeys(state, peer));
+}

@@ -1,0 +1,59 @@
+import { type Clock, pause } from '@dcache/base';
+import type { Serf } from '@dcache/serf';
+
+/** How long a node waits for a peer that has accepted the connection: its process exists, but is busy or paused. */
+export const slowMs = 60_000;
+/** How long a former member may take to accept a connection, and to become a member after its reply. */
+const returnMs = 1_000;
+const pollMs = 20;
+
+/** A deployment restarts a node within this time. Later, its address may belong to another application. */
+const rememberMs = 3_600_000;
+const maxAddresses = 64;
+
+/** The addresses of members that have left or failed. A restarted node may listen there without knowing any peer. */
+export class FormerMembers {
+  readonly #clock: Clock;
+  readonly #goneAtMs = new Map<string, number>();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  add(address: string): void {
+    this.#goneAtMs.delete(address);
+    this.#goneAtMs.set(address, this.#clock.monotonicMs());
+    if (this.#goneAtMs.size > maxAddresses) this.#goneAtMs.delete(this.#goneAtMs.keys().next().value!);
+  }
+
+  get addresses(): string[] {
+    const sinceMs = this.#clock.monotonicMs() - rememberMs;
+    return [...this.#goneAtMs].flatMap(([address, atMs]) => (atMs > sinceMs ? [address] : []));
+  }
+}
+
+/**
+ * Tries each address once. A node that gossip has declared gone must refute this before it is a member again, so the
+ * search also waits briefly while an address that has replied `isMissing`.
+ */
+export async function searchOnce(
+  serf: Serf,
+  clock: Clock,
+  addresses: readonly string[],
+  isMissing: (address: string) => boolean,
+): Promise<void> {
+  const found: string[] = [];
+  await new Promise<void>((resolve) => {
+    const seeker = serf.seek(addresses, {
+      tryMs: returnMs,
+      slowMs,
+      onFound: (address, who) => void (who === 'other' && found.push(address)),
+      onAllTried: () => {
+        seeker.stop();
+        resolve();
+      },
+    });
+    void seeker.start();
+  });
+  for (let ms = 0; ms < returnMs && found.some(isMissing); ms += pollMs) await pause(clock, pollMs);
+}

@@ -1,0 +1,59 @@
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { test } from 'node:test';
+import { fileURLToPath } from 'node:url';
+import { seedCount } from '@dcache/testing';
+import { createCache } from 'bcache';
+import type { PluginBuild } from 'esbuild';
+import { Deployment } from '#test/bcache-deployment.js';
+import { type Bcache, importBundle } from './bundle.js';
+import { hasReleased, releasedBcache } from './released.js';
+
+for (const [story, seeds, name] of [
+  ['restart', 150, 'a rolling restart loses no key, with any lists of peers, slow nodes and unequal limits'],
+  ['grow', 50, 'a new node is ready with all keys that fit it, whichever peer answers first'],
+  ['fill', 3, 'with failing fillers, 20 nodes have a value or their own error after three fills'],
+] as const)
+  test(name, async () => {
+    for (let seed = 0; seed < seedCount(seeds); seed++)
+      assert.deepEqual(await new Deployment(seed, createCache)[story](), [], `seed ${seed}`);
+  });
+
+test('a pool of the released version upgrades node by node without losing a key', {
+  skip: !hasReleased() && 'the released version is not in the history of this clone: run git fetch --unshallow',
+}, async () => {
+  const released = await releasedBcache();
+  for (let seed = 0; seed < seedCount(15); seed++)
+    assert.deepEqual(await new Deployment(seed, createCache).restart(released.createCache), [], `seed ${seed}`);
+});
+
+/** This version, with a piece of its code replaced. */
+async function planted(right: string, wrong: string): Promise<Bcache> {
+  let places = 0;
+  const setup = (build: PluginBuild): void =>
+    build.onLoad({ filter: /bcache.dist.*\.js$/ }, ({ path }) => {
+      const parts = readFileSync(path, 'utf8').split(right);
+      places += parts.length - 1;
+      return { contents: parts.join(wrong) };
+    });
+  const entryPoints = [fileURLToPath(import.meta.resolve('bcache'))];
+  const variant = await importBundle(() => ({ entryPoints, plugins: [{ name: 'plant', setup }] }));
+  assert.equal(places, 1, right);
+  return variant;
+}
+
+for (const [bug, story, right, wrong] of [
+  ['a closing node leaves at once', 'restart', '!replicator.isHandedOver', 'false'],
+  ['a closing node takes a slow node as absent', 'restart', '!state.isSearching && staying', 'staying'],
+  ['a closing node relies on a small peer', 'restart', 'report?.status?.isPartial === false', 'true'],
+  ['a partial state counts as complete', 'grow', 'this.store.hasDropped ||', ''],
+  ['a new node does not wait for slow peers', 'grow', '!state.peerReports.has(peer) ||', ''],
+  ['the lease passes through all nodes', 'fill', 'if (claim.hasSeenFailure)', 'if (false)'],
+  ['one failure lets all nodes fill', 'fill', 'if (claim.hasSeenFailure)', 'if (true)'],
+] as const)
+  test(`the simulation finds a planted bug: ${bug}`, async () => {
+    const variant = await planted(right, wrong);
+    for (let seed = 0; seed < 200; seed++)
+      if ((await new Deployment(seed, variant.createCache)[story]()).length > 0) return;
+    assert.fail('no seed has found it');
+  });
