@@ -2,14 +2,14 @@
 // requests. Example: b joins and asks a for its state. A value that b gets meanwhile from c stays, if it is newer than
 // that in the state. `send.ts` requests the state, and `state-transfer.ts` has its format.
 
-import type { Change } from './change.js';
+import { type Change, ChangeKind } from './change.js';
 import { holds } from './contents.js';
 import { MessageType, type PositionEntry, statusEntry, statusOf } from './message.js';
 import { covers } from './positions.js';
 import { advanceReadiness, becomeReady } from './readiness.js';
 import { receiveRecord } from './receive-updates.js';
 import { isClearlyMore, refillMs } from './refill.js';
-import { askAllPositions, flush } from './send.js';
+import { askAllPositions, flush, sendPositions } from './send.js';
 import type { ReplicatorState } from './state.js';
 import { StateDonor, type StatePart, type StateReceiver } from './state-transfer.js';
 
@@ -48,6 +48,8 @@ export function sendChunks(state: ReplicatorState): void {
     const body = donor.chunk();
     if (body !== undefined) state.send(to, { type: MessageType.stateChunk, id, index: donor.index++, body });
     else {
+      // The first eviction can have happened since the state began.
+      if (state.store.hasDropped) sendPositions(state, to, false, 0);
       state.send(to, { type: MessageType.stateEnd, id, index: donor.index });
       state.donors.splice(state.donors.indexOf(donor), 1);
     }
@@ -83,7 +85,8 @@ function takeChunk(state: ReplicatorState, receiver: StateReceiver, { id, body }
   receiver.read(
     body,
     (change) => {
-      if (restores || isNews(state, change)) receiveRecord(state, change);
+      if (receiver.isRefill ? restores && change.kind === ChangeKind.set : isNews(state, change))
+        receiveRecord(state, change);
     },
     (tombstone) => {
       receiver.hasHashedTombstones = true;
@@ -103,13 +106,14 @@ function isNews({ positions, store }: ReplicatorState, change: Change): boolean 
   return !positions.hasSeen(change.origin, change.dot) || holds(store, change);
 }
 
-/** Whether a transfer also restores records that this node counts as seen. */
+/** Whether a transfer restores values that this node counts as seen. */
 function isRestoring({ refill }: ReplicatorState, receiver: StateReceiver): boolean {
   return receiver.isRefill && refill !== undefined && covers(receiver.positions, refill.positions);
 }
 
 /** Version 0.7.0 sends no status, but each of its evictions leaves a hashed tombstone. */
-function isPartial(receiver: StateReceiver): boolean {
+function isPartial({ peerReports }: ReplicatorState, receiver: StateReceiver): boolean {
+  if (peerReports.get(receiver.from)?.status?.isPartial === true) return true;
   return statusOf(receiver.positions)?.isPartial ?? receiver.hasHashedTombstones;
 }
 
@@ -117,7 +121,7 @@ function finishRefill(state: ReplicatorState, receiver: StateReceiver): void {
   const refill = state.refill!;
   refill.taken.add(receiver.from);
   refill.hasGained = isClearlyMore(state.store.entries.size, receiver.keysBefore);
-  if (isRestoring(state, receiver) && !isPartial(receiver)) state.refill = undefined;
+  if (isRestoring(state, receiver) && !isPartial(state, receiver)) state.refill = undefined;
 }
 
 /** This node now has all that the sender had when it began. */
@@ -129,7 +133,7 @@ function adopt(state: ReplicatorState, receiver: StateReceiver): void {
     if (reach === isGoneMark) positions.raiseLast(origin, seen, dot);
     else positions.raise(origin, seen, dot);
   }
-  if (!isPartial(receiver) && state.refill === undefined) return;
+  if (!isPartial(state, receiver) && state.refill === undefined) return;
   state.refill = {
     positions: [
       ...(state.refill?.positions ?? []).filter((entry) => !covers(receiver.positions, [entry])),

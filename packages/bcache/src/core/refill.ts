@@ -30,6 +30,13 @@ export function mayRefillFrom(state: ReplicatorState, peer: string, entries: rea
   return covers(entries, living);
 }
 
+/** Whether a peer may take keys with it if it leaves now. A peer that is still starting has none of its own. */
+export function mayNeed(state: ReplicatorState, peer: string): boolean {
+  const report = state.peerReports.get(peer);
+  if (report === undefined) return state.refill !== undefined;
+  return offersKeys(state, peer) && (report.isSource || report.status?.isClosing === true);
+}
+
 /** Whether a peer offers more keys, or has not answered yet. */
 export function awaitsRefill(state: ReplicatorState): boolean {
   if (state.refill === undefined || state.store.entries.isFull) return false;

@@ -4,7 +4,7 @@
 import { type Change, unwrapForwarded, wrapForwarded } from './change.js';
 import { MessageType, type PositionEntry, Readiness, statusEntry } from './message.js';
 import type { Position } from './positions.js';
-import { isClearlyMore, offersKeys } from './refill.js';
+import { isClearlyMore, mayNeed } from './refill.js';
 import type { ReplicatorState } from './state.js';
 import { StateReceiver } from './state-transfer.js';
 
@@ -53,8 +53,7 @@ export function sendPositions(state: ReplicatorState, to: string, wantsAnswer: b
   // Before the first update, the dot shows that this node has issued stamps.
   const dot = state.own.seen === 0 ? time.last : state.own.dot;
   // A closing peer must stay for the refill.
-  const readiness =
-    offersKeys(state, to) && state.peerReports.get(to)?.status?.isClosing ? Readiness.waiting : state.readiness;
+  const readiness = mayNeed(state, to) ? Readiness.waiting : state.readiness;
   entries[0] = { ...entries[0]!, dot, readiness };
   entries.push(...someLastPositions(state), statusEntry(state.status));
   state.send(to, { type: MessageType.positions, wantsAnswer, nowMs: time.nowMs, echoMs, entries });

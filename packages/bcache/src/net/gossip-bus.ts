@@ -32,6 +32,9 @@ const repeatMs = 30_000;
 /** How long `start` waits for the first reply. */
 const startMs = 2_100;
 
+/** How long `stop` waits for a search, which introduces restarted nodes to the members that stay. */
+const introduceMs = 250;
+
 /** Tags that a member announces: the port of its streams, its incarnation, and the version of its messages. */
 const portTag = 'bcache_port';
 const incarnationTag = 'bcache_inc';
@@ -52,6 +55,7 @@ export class GossipBus implements Bus {
   #hasHadPeers = false;
   /** Number of running searches. */
   #searches = 0;
+  #lastSearch: Promise<void> = Promise.resolve();
   #overflows = 0;
   #bytesSent = 0;
   readonly #reported = new Map<string, string>();
@@ -165,7 +169,7 @@ export class GossipBus implements Bus {
       !this.members().some((member) => member.address === address);
     const end = this.#beginSearch();
     // It rejects if gossip has stopped.
-    searchOnce(this.#running!, this.#clock, addresses, isMissing).then(end, end);
+    this.#lastSearch = searchOnce(this.#running!, this.#clock, addresses, isMissing).then(end, end);
   }
 
   /** The returned function ends the search. */
@@ -187,6 +191,8 @@ export class GossipBus implements Bus {
     this.#seeker?.stop();
     const endAtMs = this.#clock.monotonicMs() + timeoutMs;
     const leftMs = (): number => Math.max(0, endAtMs - this.#clock.monotonicMs());
+    if (this.#hasHadPeers && this.#searches > 0)
+      await withTimeout(this.#clock, Math.min(introduceMs, leftMs() / 2), this.#lastSearch);
     while (leftMs() > 0 && [...this.#links.values()].some(({ link }) => link.queuedBytes > 0))
       await pause(this.#clock, Math.min(5, leftMs()));
     this.#isStopped = true;

@@ -19,6 +19,11 @@ for (const [story, seeds, name] of [
       assert.deepEqual(await new Deployment(seed, createCache)[story](), [], `seed ${seed}`);
   });
 
+test('no key is lost if a sender begins to evict during its transfer, or a slow node closes before it was heard', async () => {
+  for (const seed of [423, 882, 1330])
+    assert.deepEqual(await new Deployment(seed, createCache).restart(), [], `seed ${seed}`);
+});
+
 test('a pool of the released version upgrades node by node without losing a key', {
   skip: !hasReleased() && 'the released version is not in the history of this clone: run git fetch --unshallow',
 }, async () => {
