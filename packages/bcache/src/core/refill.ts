@@ -19,7 +19,7 @@ export function offersKeys({ refill, peerReports, store }: ReplicatorState, peer
   const report = peerReports.get(peer);
   if (refill === undefined || refill.taken.has(peer) || report?.hasData !== true || store.entries.isFull) return false;
   const { status, readiness } = report;
-  if (status !== undefined && isClearlyMore(status.keys, store.entries.size)) return true;
+  if (status !== undefined && status.keys > store.entries.size) return true;
   return readiness === Readiness.ready && (status?.isPartial !== true || refill.hasGained);
 }
 

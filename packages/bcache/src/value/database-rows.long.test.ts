@@ -5,14 +5,15 @@ import { test } from 'node:test';
 
 const root = new URL('../../../../', import.meta.url);
 const manual = readFileSync(new URL('docs/bcache/reference.md', root), 'utf8');
-const recipe = /## Database rows[\s\S]*?```js\n([\s\S]*?)```/.exec(manual)![1]!.replace('dcache/bcache', 'bcache');
+const library = JSON.stringify(new URL('../index.js', import.meta.url));
+const recipe = /## Database rows[\s\S]*?```js\n([\s\S]*?)```/.exec(manual)![1]!.replace("'dcache/bcache'", library);
 
 /** Runs checks after the recipe. The columns of pg come from its parsers, by the OID of their type. */
 function run(checks: string): void {
   const input = `${recipe}
     import assert from 'node:assert/strict';
     import * as bson from 'bson';
-    import { MemoryHub } from 'bcache';
+    import { MemoryHub } from ${library};
     const column = (oid, text) => pg.types.getTypeParser(oid)(text);
     const instances = {
       price: new Decimal('12345678901234567890.123456789'),

@@ -20,7 +20,7 @@ for (const [story, seeds, name] of [
   });
 
 test('no key is lost if a sender begins to evict during its transfer, or a slow node closes before it was heard', async () => {
-  for (const seed of [423, 882, 1330])
+  for (const seed of [423, 882, 1330, 3975])
     assert.deepEqual(await new Deployment(seed, createCache).restart(), [], `seed ${seed}`);
 });
 
