@@ -66,6 +66,15 @@ test('a snapshot brings its functions to a cluster that has stored settings, and
     assert.equal(await one.call('FCALL', 'one', '0'), 1);
     assert.match(String(await one.call('MEMORY', 'STATS')), /keys\.count,0,/);
   });
+
+  await t.test('but no key gives way to a snapshot that exceeds the memory limit', async () => {
+    await one.call('CONFIG', 'SET', 'maxmemory', '8mb');
+    await one.call('SETRANGE', 'large', '2000000', 'x');
+    await client('snapshot-save');
+    await one.call('CONFIG', 'SET', 'maxmemory', '1mb');
+    await assert.rejects(client('snapshot-restore', '--replace'), /nothing was deleted/);
+    assert.equal(await one.call('DBSIZE'), 1);
+  });
 });
 
 test('a snapshot adds its libraries to others, and counts one whose name is taken as left out', async (t) => {

@@ -213,6 +213,19 @@ describe('an import', { skip: noRedis }, () => {
     assert.match(await ends(start(t, engine.file), 7), /has evicted \d+ keys/);
   });
 
+  test('deletes nothing for a copy that cannot fit, or beyond the database of its URL', async (t) => {
+    const { engine, theirs } = await source(t);
+    await theirs.eval("for at = 1, 100 do redis.call('SET', at, string.rep('x', 20000)) end", 0);
+    await Promise.all([theirs.save(), ours.set('own', 'v')]);
+    assert.match(await ends(start(t, `${engine.url}/3`, '--replace'), 4), /also delete 1 key in database 0/);
+    const [, policy] = (await ours.config('GET', 'maxmemory-policy')) as string[];
+    t.after(() => ours.config('SET', 'maxmemory-policy', policy!));
+    await ours.config('SET', 'maxmemory', '1mb', 'maxmemory-policy', 'noeviction');
+    for (const from of [engine.url, engine.file])
+      assert.match(await ends(start(t, from, '--replace'), 1), /needs about 1.9 MiB/);
+    assert.deepEqual(await ours.keys('*'), ['own']);
+  });
+
   const forbidden = (...names: string[]): string[] => names.flatMap((name) => ['--rename-command', name, '']);
   for (const [way, flags, told] of [
     ['as a replica', ['--repl-diskless-sync', 'no'], /^(?!.*following with)/s],

@@ -39,7 +39,7 @@ test('incomplete files of killed processes are removed, but no others', async ()
   for (const name of names) await writeFile(`${target}.part-${name}`, 'half');
   await writeFile(join(folder, `another.part-${hostname()}-${pid}`), 'half');
   const yesterday = Date.now() / 1_000 - 25 * 3_600;
-  await utimes(`${target}.part-elsewhere-1`, yesterday, yesterday);
+  for (const name of ['elsewhere-1', '17']) await utimes(`${target}.part-${name}`, yesterday, yesterday);
   await replaceFile(target, say('whole'));
   const left = ['backup', `backup.part-${hostname()}-${process.ppid}`, 'backup.part-elsewhere-2', 'backup.part-17'];
   assert.deepEqual((await readdir(folder)).sort(), [...left, `another.part-${hostname()}-${pid}`].sort());

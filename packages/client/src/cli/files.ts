@@ -103,6 +103,8 @@ async function removeAbandoned(target: string): Promise<void> {
     if (!name.startsWith(start)) continue;
     const path = join(folder, name);
     const [, host, pid] = /^(.*)-(\d+)$/.exec(name.slice(start.length)) ?? [];
+    // Such as the pieces that `split` has made of a snapshot.
+    if (pid === undefined) continue;
     const isOurs = host === hostname();
     if (isOurs ? !isRunning(Number(pid)) : await isOld(path)) await rm(path, { force: true });
   }

@@ -4,6 +4,7 @@ import { compareLibraries, confirmTarget } from './compare.js';
 import { CopiedKeys } from './copied-keys.js';
 import type { Display } from './display.js';
 import { FileComparison } from './file-comparison.js';
+import { checkImportReplacement } from './import-checks.js';
 import { KeyWriter } from './key-writer.js';
 import { type FileConsumer, readFile } from './read-file.js';
 import { amount, Report } from './report.js';
@@ -44,10 +45,12 @@ export async function importFiles({
       '--replace checks the data before it deletes anything, so it needs a file instead of a pipe',
     );
   // A damaged file changes nothing.
-  if (target)
-    for (const file of regular)
-      await read(file, new KeyWriter(new Report(report.direction, true), undefined, false), 'checked');
-  if (existing === 'replace') await target?.clear();
+  const plan = new Report(report.direction, true);
+  if (target) for (const file of regular) await read(file, new KeyWriter(plan, undefined, false), 'checked');
+  if (target && existing === 'replace') {
+    await checkImportReplacement(target, undefined, async () => plan.neededBytes);
+    await target.clear();
+  }
 
   const comparison = target && new FileComparison(target, report);
   if (files.length > 1) writer.earlier = new CopiedKeys();

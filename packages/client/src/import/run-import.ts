@@ -7,13 +7,14 @@ import type { TlsOptions } from '../tls.js';
 import { Clocks } from './clocks.js';
 import { directions } from './direction.js';
 import { Display } from './display.js';
-import { prepareExport } from './export-checks.js';
+import { prepareExport } from './export/export-checks.js';
+import { RedisTarget } from './export/redis-target.js';
 import { Follower } from './follow.js';
 import { importFiles } from './from-files.js';
+import { checkImportReplacement } from './import-checks.js';
 import { KeyWriter } from './key-writer.js';
 import { Mirror } from './mirror.js';
 import { NodeTarget } from './node-target.js';
-import { RedisTarget } from './redis-target.js';
 import { amount, notEmptyText, Report } from './report.js';
 import { Source } from './source.js';
 import { leftOut } from './source-extras.js';
@@ -211,18 +212,31 @@ class Copy {
     }
     const mirror = new Mirror({ writer, report, target, database });
     if (isDryRun || !target) return await this.#plan(source, mirror);
+    if (existing === 'replace' && target instanceof NodeTarget)
+      await checkImportReplacement(target, database, () => this.#estimate(source, database));
     if (existing === 'replace') await target.clear();
     const parts = { mirror, target, clocks, report, display, reconnect, signal };
     await new Follower({ ...parts, isFollowing, maySync, isMerging: existing === 'merge' }).run(source);
     [report.keys, report.expired] = [report.compared!, 0];
   }
 
-  async #plan(source: Source, mirror: Mirror): Promise<void> {
+  async #estimate(source: Source, database: number | undefined): Promise<number> {
+    const report = new Report(this.#report.direction, true);
+    const target = this.#target;
+    await this.#readAll(source, new Mirror({ writer: new KeyWriter(report, target, false), report, target, database }));
+    return report.neededBytes;
+  }
+
+  #readAll(source: Source, mirror: Mirror): Promise<void> {
     const between = (read: number, total: number): void => {
       this.#settings.signal.throwIfAborted();
       this.#display.progress(`read ${amount(read, 'key')}`, read / total);
     };
-    await mirror.pass(source, { between });
+    return mirror.pass(source, { between });
+  }
+
+  async #plan(source: Source, mirror: Mirror): Promise<void> {
+    await this.#readAll(source, mirror);
     for (const text of await leftOut(source)) this.#report.problems.add(text);
     const users = await narrowUsers(source);
     if (users) this.#report.notes.add(users);

@@ -147,6 +147,13 @@ export class Admin implements AdminHandler {
             'precondition-failed',
             `the cluster holds ${entries} ${entries === 1 ? 'entry' : 'entries'}; restore into an empty one, or ask for them to be replaced`,
           );
+        // Small keys take far more memory than space in the file. The margin admits the snapshot of a full store.
+        const { liveBytes } = saved.stats();
+        if (entries > 0 && stateMachine.eviction === 'none' && liveBytes > 1.1 * maxBytes)
+          throw new DcacheError(
+            'too-large',
+            `the snapshot needs ${liveBytes} bytes, and the memory limit is ${maxBytes}; nothing was deleted, and CONFIG SET maxmemory raises the limit`,
+          );
         const restore = new SnapshotRestore({
           write: (command) => router.write(command),
           clock: this.#context.clock,

@@ -1,15 +1,15 @@
 import { CollectionType } from '@dcache/base';
 import { type ValuePart, visitDump } from '@dcache/protocol';
-import type { ExportAction } from '../command-import.js';
-import { ClientError } from '../errors.js';
-import { formatBytes } from '../format.js';
-import { PagedValue } from './paged-value.js';
+import type { ExportAction } from '../../command-import.js';
+import { ClientError } from '../../errors.js';
+import { formatBytes } from '../../format.js';
+import { PagedValue } from '../paged-value.js';
+import { amount, notEmptyText, type Report } from '../report.js';
+import type { Source } from '../source.js';
+import { readLibraries } from '../source-extras.js';
+import { keyCounts, sumOf } from '../wire.js';
 import type { RedisTarget } from './redis-target.js';
-import { amount, notEmptyText, type Report } from './report.js';
-import type { Source } from './source.js';
-import { readLibraries } from './source-extras.js';
 import { type Ability, missingAbilities } from './target-probe.js';
-import { keyCounts, sumOf } from './wire.js';
 
 export interface ExportCheck extends Pick<ExportAction, 'existing'> {
   readonly source: Source;
