@@ -1,9 +1,9 @@
 // Changes modules while Node.js loads them.
 
 import { commandBugs } from './command-bugs.mjs';
-import { syncBugs } from './sync-bugs.mjs';
+import { testBugs } from './test-bugs.mjs';
 
-const bug = [...commandBugs, ...syncBugs].find(({ name }) => name === process.env.ZOO_BUG);
+const bug = [...commandBugs, ...testBugs].find(({ name }) => name === process.env.ZOO_BUG);
 
 export async function load(url, context, next) {
   const loaded = await next(url, context);

@@ -1,11 +1,19 @@
 // Searches for one bug in a process of its own, which the bug may block or end:
-// `search.mjs FILE core|driver|long|pipelines|stalls|calm|elections|usurpers|rebels|flickers|backups|leaves FROM COUNT [EPISODE]`
+// `search.mjs FILE core|driver|long|pipelines|stalls|calm|elections|usurpers|rebels|flickers|backups|deployments|settings|leaves FROM COUNT STORY`
+// STORY is JSON, with the episode and the case for `backups`.
 import { pathToFileURL } from 'node:url';
 
-const [file, simulation, from, count, episode] = process.argv.slice(2);
-const { pipelineRuns, simulate, simulateDriver, simulateFailover, simulateLeaves, stallRuns } = await import(
-  pathToFileURL(file).href
-);
+const [file, simulation, from, count, story] = process.argv.slice(2);
+const {
+  pipelineRuns,
+  simulate,
+  simulateDeployment,
+  simulateDriver,
+  simulateFailover,
+  simulateFilledStore,
+  simulateLeaves,
+  stallRuns,
+} = await import(pathToFileURL(file).href);
 /** Shorter than a normal run, with more faults. */
 const short = { durationMs: 15_000, faultEveryMs: 1_000 };
 /** Three nodes with right clocks, which elect leaders in unusual ways. */
@@ -28,7 +36,7 @@ const runs = {
   usurpers,
   rebels,
   flickers,
-  backups: episode ? { episode } : {},
+  backups: JSON.parse(story),
 };
 
 /** Resolves when the parent process has received the message. */
@@ -36,7 +44,14 @@ const tell = (message) => new Promise((resolve) => process.send(message, resolve
 
 for (let seed = Number(from); seed < Number(from) + Number(count); seed++) {
   await tell({ seed });
-  const run = { core: simulate, backups: simulateFailover, leaves: simulateLeaves }[simulation] ?? simulateDriver;
+  const run =
+    {
+      core: simulate,
+      backups: simulateFailover,
+      deployments: simulateDeployment,
+      settings: simulateFilledStore,
+      leaves: simulateLeaves,
+    }[simulation] ?? simulateDriver;
   const { violation } = await run({ ...runs[simulation], seed });
   if (violation === undefined) continue;
   await tell({ seed, check: violation.check, message: violation.message });

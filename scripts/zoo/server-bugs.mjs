@@ -307,6 +307,20 @@ export const serverBugs = [
     edits: [['this.#publishingIndex = index;', '']],
   },
   {
+    name: 'stops-without-a-word',
+    story: 'the only node that has seen two clusters stops before it tells them, and both keep serving',
+    file: 'server/dist/node/server-node.js',
+    simulation: 'deployments',
+    edits: [['this.member.localNode.shareMembers()', 'undefined']],
+  },
+  {
+    name: 'limit-meets-the-old-policy',
+    story: 'a lower limit applies before the policy that evicts nothing',
+    file: 'server/dist/capacity/stored-options.js',
+    simulation: 'settings',
+    edits: [['limits.maxBytes > this.#maxBytes', 'limits.maxBytes < this.#maxBytes']],
+  },
+  {
     name: 'believes-gossip',
     story: 'a member that gossip reports as failed is removed although it responds',
     file: 'server/dist/members/reconcile.js',

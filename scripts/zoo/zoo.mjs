@@ -21,14 +21,24 @@ import { backupBugs } from './backup-bugs.mjs';
 import { changeBugs } from './change-bugs.mjs';
 import { commandBugs } from './command-bugs.mjs';
 import { huntWithCommands } from './command-search.mjs';
+import { failoverBugs } from './failover-bugs.mjs';
 import { raftBugs } from './raft-bugs.mjs';
 import { serfBugs } from './serf-bugs.mjs';
 import { serverBugs } from './server-bugs.mjs';
-import { huntWithTrace, syncBugs } from './sync-bugs.mjs';
+import { huntWithTest, testBugs } from './test-bugs.mjs';
 
 const packages = join(dirname(fileURLToPath(import.meta.url)), '../..', 'packages');
 const entry = join(packages, 'sim', 'dist', 'index.js');
-const bugs = [...raftBugs, ...serfBugs, ...serverBugs, ...backupBugs, ...changeBugs, ...commandBugs, ...syncBugs];
+const bugs = [
+  ...raftBugs,
+  ...serfBugs,
+  ...serverBugs,
+  ...backupBugs,
+  ...failoverBugs,
+  ...changeBugs,
+  ...commandBugs,
+  ...testBugs,
+];
 /** These bugs are found within a few seeds. */
 const quick = new Set([
   ...['commits-past-what-it-was-sent', 'votes-for-any-log', 'votes-twice', 'counts-old-terms'],
@@ -102,9 +112,10 @@ async function bundle(outfile, { file, edits, also } = {}) {
 }
 
 /** Runs seeds from `from` on. Resolves with the first failure, or undefined. */
-function search(file, { simulation, episode = '' }, from, seeds) {
+function search(file, { simulation, episode, case: choices }, from, seeds) {
+  const story = JSON.stringify({ episode, case: choices });
   return new Promise((resolve) => {
-    const child = fork(join(packages, '..', 'scripts', 'zoo', 'search.mjs'), [file, simulation, from, seeds, episode], {
+    const child = fork(join(packages, '..', 'scripts', 'zoo', 'search.mjs'), [file, simulation, from, seeds, story], {
       execArgv: ['--max-old-space-size=1024'],
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
     });
@@ -152,7 +163,7 @@ function misfits() {
 }
 
 async function hunt(bug, { seeds }, folder) {
-  if (syncBugs.includes(bug)) return huntWithTrace(bug);
+  if (testBugs.includes(bug)) return huntWithTest(bug);
   if (commandBugs.includes(bug)) return huntWithCommands(bug, seeds);
   const file = join(folder, `${bug.name}.mjs`);
   await bundle(file, bug);
@@ -160,6 +171,8 @@ async function hunt(bug, { seeds }, folder) {
     const found = await search(file, bug, from, seeds - from + 1);
     if (found === undefined) return undefined;
     from = found.seed + 1;
+    // Some bugs must be found by a certain check.
+    if (found.check !== (bug.check ?? found.check)) continue;
     // A failure counts only if it happens again in a new process. Otherwise the simulation did not cause it.
     const isAgain = (await search(file, bug, found.seed, 1)) !== undefined;
     if (!isAgain) console.error(`${bug.name}: seed ${found.seed} failed only once: ${found.message}`);

@@ -20,6 +20,7 @@
  * nodes; then `history.ts`, `checker/search.ts`, `checker/explain.ts`.
  */
 export { RandomWrites } from './cache/random-writes.js';
+export { simulateFilledStore } from './capacity/filled-store.js';
 export { simulateCapacity } from './capacity/run.js';
 export { announcements } from './checker/announcements.js';
 export type { CacheAction, CacheStep } from './checker/cache-model.js';

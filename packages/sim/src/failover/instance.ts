@@ -33,7 +33,7 @@ export interface World extends ApplicationWorld {
 
 export interface StoredSettings {
   readonly maxBytes?: number;
-  readonly eviction?: 'sieve' | 'fifo';
+  readonly eviction?: 'sieve' | 'fifo' | 'none';
 }
 
 export interface InstanceOptions {

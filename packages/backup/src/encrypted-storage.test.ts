@@ -1,0 +1,27 @@
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { pathToFileURL } from 'node:url';
+import { encrypted } from './encrypted-storage.js';
+import { BackupKeys } from './keys.js';
+import { openStorage } from './open-storage.js';
+
+test('equal contents have different ciphertexts, so no two objects share a key and a nonce', async (t) => {
+  const directory = mkdtempSync(join(tmpdir(), 'dcache-encrypted-'));
+  t.after(() => rmSync(directory, { recursive: true }));
+  const plain = openStorage(pathToFileURL(directory).href);
+  const keys = new BackupKeys([Buffer.alloc(32, 7).toString('base64')]);
+  const storage = encrypted(plain, keys, keys.writing);
+  const content = Buffer.alloc(256);
+  const names = ['log/1', 'log/1', 'log/2', 'parts/1', 'snapshots/1'];
+  const ciphertexts = new Set<string>();
+  for (const name of names) {
+    await storage.put(name, { chunks: [content] });
+    assert.deepEqual(Buffer.from((await storage.get(name))!), content);
+    // Without the header and the tag, which can differ although the key stream is the same.
+    ciphertexts.add(Buffer.from((await plain.get(name))!).toString('hex', 100, 200));
+  }
+  assert.equal(ciphertexts.size, names.length);
+});

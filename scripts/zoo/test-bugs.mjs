@@ -1,0 +1,42 @@
+// Bugs in code that the simulation replaces or does not reach. Each names the test that must find it.
+import { spawnSync } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
+import { syncBugs } from './sync-bugs.mjs';
+
+const unitBugs = [
+  {
+    name: 'constant-salt',
+    story: 'all encrypted objects share one key and nonce',
+    file: 'backup/dist/encrypted-storage.js',
+    edits: [['randomBytes(saltBytes)', 'Buffer.alloc(saltBytes)']],
+  },
+  {
+    name: 'trusts-any-entry',
+    story: "the client sends its secret to the address in another user's entry",
+    file: 'base/dist/files/local-nodes.js',
+    edits: [['(isOwn || hasSecret(entry, secret))', 'true']],
+  },
+  {
+    name: 'swaps-the-kinds-of-disks',
+    story: 'a one-off container outranks a volume',
+    file: 'server/dist/members/disk-kind.js',
+    edits: [["'directory' : 'volume'", "'volume' : 'directory'"]],
+  },
+  {
+    name: 'closes-at-a-refusal',
+    story: 'an intended refusal closes the connection',
+    file: 'redis/dist/connection/outage-rules.js',
+    edits: [["return kind !== 'normal' ||", 'return true ||']],
+  },
+].map((bug) => ({ ...bug, test: bug.file.replace(/js$/, 'test.js') }));
+
+export const testBugs = [...syncBugs, ...unitBugs];
+
+/** Returns a finding if an assertion of the test fails with the bug, and the test passes without it. */
+export function huntWithTest(bug) {
+  const test = fileURLToPath(new URL(`../../packages/${bug.test}`, import.meta.url));
+  const run = (env) => spawnSync(process.execPath, [test], { env: { ...process.env, ...env }, encoding: 'utf8' });
+  const { stdout } = run({ ZOO_BUG: bug.name, NODE_OPTIONS: `--import=${new URL('plant.mjs', import.meta.url)}` });
+  if (!stdout.includes('ERR_ASSERTION') || run({}).status !== 0) return undefined;
+  return { seed: 1, check: 'test', message: `${bug.test} fails` };
+}
