@@ -78,7 +78,12 @@ async function bundle(outfile, { file, edits, also } = {}) {
   const left = new Set(changes);
   const plant = {
     name: 'plant',
-    setup({ onLoad }) {
+    setup({ onLoad, onResolve }) {
+      // A bundle has no package.json, and a simulated node never loads these parts.
+      onLoad({ filter: /server\/dist\/version\.js$/ }, () => ({ contents: "export const version = '0.0.0';" }));
+      onResolve({ filter: /\/(grpc|http|rest-api|io-threads)\.js$|^prom-client$/ }, ({ kind }) =>
+        kind === 'dynamic-import' ? { external: true } : undefined,
+      );
       onLoad({ filter: /dist\/.*\.js$/ }, ({ path }) => {
         if (!paths.has(path)) return undefined;
         let contents = readFileSync(path, 'utf8');
@@ -177,7 +182,8 @@ async function hunt(bug, { seeds }, folder) {
     const isAgain = (await search(file, bug, found.seed, 1)) !== undefined;
     if (!isAgain) console.error(`${bug.name}: seed ${found.seed} failed only once: ${found.message}`);
     const isBadAnyway = isAgain && (await search(join(folder, 'none.mjs'), bug, found.seed, 1)) !== undefined;
-    if (isBadAnyway) console.error(`seed ${found.seed} of the ${bug.simulation} simulation fails without any bug`);
+    if (isBadAnyway)
+      console.error(`seed ${found.seed} of the ${bug.simulation} simulation fails without any bug: ${found.message}`);
     if (isAgain && !isBadAnyway) return found;
     process.exitCode = 1;
   }
