@@ -12,6 +12,7 @@ export interface FullDiskPolicyOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly electionTimeoutMs: number;
+  readonly hasWitness?: boolean;
   readonly core: () => RawNode;
   /** Starts a leadership transfer to this voter. The core cancels it after an election timeout. */
   readonly transfer: (to: NodeId) => void;
@@ -28,6 +29,8 @@ export interface FullDiskPolicyOptions {
  */
 const firstPause = 2;
 const longestPause = 8;
+/** Writes wait this many election timeouts for the vote of a witness, which may be unreachable. */
+const witnessWait = 8;
 
 /**
  * How suitable a voter is as the next leader. `none`: its disk is full or unknown, or it was silent for an election
@@ -49,6 +52,7 @@ function prospectsOf({ hasRoom, isSilent, matchIndex }: PeerStatus, { lastIndex 
  *   which doubles each time. A voter that has become more suitable is tried again at once.
  * - No quorum has space: writes could not be committed, so it refuses them. It stays leader, because no other node
  *   could accept writes either.
+ * - One of two voters is full, and there is a witness: the other one leads, and is about to continue alone.
  *
  * Leadership cannot alternate between full disks: it only moves to a node with space, and that node can write at least
  * one more segment.
@@ -70,6 +74,7 @@ export class FullDiskPolicy {
   /** Number of pauses since this leader's disk became full. */
   #pauses = 0;
   #pausedUntilMs: number | undefined;
+  #awaitsWitnessSinceMs: number | undefined;
 
   constructor(options: FullDiskPolicyOptions) {
     this.#options = options;
@@ -112,6 +117,13 @@ export class FullDiskPolicy {
 
   #judge(core: RawNode): 'open' | 'moving' | 'closed' {
     const { room } = core;
+    const { hasWitness, clock, electionTimeoutMs } = this.#options;
+    if (room === 'lost' && hasWitness && core.partner !== undefined) {
+      if (this.#isFull) return this.#offerLeadership(core) ? 'moving' : 'closed';
+      this.#awaitsWitnessSinceMs ??= clock.monotonicMs();
+      return clock.monotonicMs() - this.#awaitsWitnessSinceMs < witnessWait * electionTimeoutMs ? 'moving' : 'closed';
+    }
+    this.#awaitsWitnessSinceMs = undefined;
     if (room === 'lost') return 'closed';
     if (!this.#isFull) return 'open';
     // The next heartbeat responses will tell. After an election timeout, silent voters count as full.

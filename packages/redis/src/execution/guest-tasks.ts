@@ -90,6 +90,8 @@ export class GuestTasks {
   }
 }
 
+/** The receipt of a task keeps the replies to its reads up to this size of all its replies. */
+const maxReadReceiptBytes = 8_192;
 const lostRead = new DcacheError('busy', 'the leader that ran this read has failed; send it again');
 const lostReply = new DcacheError('unknown-outcome', 'the command has run, but its reply was lost with the leader');
 
@@ -103,7 +105,7 @@ interface Done {
 
 /**
  * The receipts for the tasks of other nodes in one transaction. They enlarge the log of every node, and are needed only after a failure.
- * So an error stands in for the reply to a read, which can be repeated, and for a large reply.
+ * So an error stands in for a large reply, and sooner for that of a read, which can be repeated.
  */
 export function receiptsOf(all: readonly Done[], server: RespServer): readonly Uint8Array[] {
   const requests = new Map<NonNullable<LeaderTask['guest']>['request'], Results[number][]>();
@@ -112,7 +114,8 @@ export function receiptsOf(all: readonly Done[], server: RespServer): readonly U
     if (!guest || !hasEffect) continue;
     const kept = outcomes.map((outcome, at) => {
       const { kind, commands } = steps[at]!;
-      if (kind === 'single' && server.commandNamed(commands[0]!.args[0]!)?.kind === 'read') return lostRead;
+      const isRead = kind === 'single' && server.commandNamed(commands[0]!.args[0]!)?.kind === 'read';
+      if (isRead && bytes > maxReadReceiptBytes) return lostRead;
       return bytes > freeBytes && typeof outcome === 'object' ? lostReply : outcome;
     });
     const results = requests.get(guest.request) ?? [];

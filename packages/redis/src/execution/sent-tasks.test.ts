@@ -78,18 +78,20 @@ test('after the failure of the leader, a task with a receipt has its result, and
   assert.deepEqual(results, [[7], [], [8], []]);
 });
 
-test('a receipt has neither reads nor large replies', async () => {
+test('a receipt has small reads, but no large replies', async () => {
   const { state, sent, results, send, deliver, receipt } = make();
-  await send(['get incr', 'eval incr']);
+  await send(['get incr', 'eval incr', 'strlen incr']);
   await deliver();
-  sent.confirm(receipt(0, [utf8('value'), 1]));
+  sent.confirm(receipt(0, [new Uint8Array(10_000), 1], 10_000));
   sent.confirm(receipt(1, [new Uint8Array(100_000), 2], 100_000));
+  sent.confirm(receipt(2, [5, 3]));
   state.term = 4;
   sent.broken();
   await turn();
   assert.deepEqual(results, [
     ['busy', 1],
     ['unknown-outcome', 2],
+    [5, 3],
   ]);
 });
 

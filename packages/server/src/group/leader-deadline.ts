@@ -71,7 +71,7 @@ export class LeaderDeadline {
     const keepsWaiting = hasDeadline ? undefined : this.#keepsWaiting?.();
     if (keepsWaiting)
       return void (await this.#leaderWait.next(nowMs + (this.#log.leader() === 0 ? outageMs : retryMs)));
-    if (untilMs <= nowMs || (keepsWaiting === false && this.#log.leader() === 0)) throw noLeader();
+    if (untilMs <= nowMs || keepsWaiting === false) throw noLeader();
     if (this.#log.leader() !== 0) await this.#leaderWait.next(Math.min(nowMs + retryMs, untilMs));
     else if (!(await this.#leaderWait.next(untilMs))) throw noLeader();
   }

@@ -6,6 +6,8 @@ export interface Collected {
   readonly term: number;
   /** The number of voters and learners, including the leader. */
   readonly members: number;
+  /** Whether the leader is the only voter. Of two members, it has then continued without its partner. */
+  readonly isOnlyVoter?: boolean;
   /** The index of the last log entry of an earlier term whose script or transaction has published. */
   readonly publishingIndex: number;
   /** At most one for each member, including the leader. */
@@ -20,12 +22,13 @@ export interface Collected {
  * report of the previous leader. The messages of a script are numbered after its entry is committed, so a leader that
  * fails in between takes them with it; the log shows that.
  */
-export function continuationOf({ term, members, publishingIndex, reports }: Collected): Slice | undefined {
+export function continuationOf({ term, members, isOnlyVoter, publishingIndex, reports }: Collected): Slice | undefined {
   const complete = reports.filter(({ standing }) => standing !== Standing.incomplete);
   const hasPreviousLeader = reports.some(
     ({ standing, slice }) => standing === Standing.sequencer && endOf(slice).term === term - 1,
   );
-  if (!hasPreviousLeader && complete.length < Math.max(2, members - 1)) return undefined;
+  const needed = members === 2 && isOnlyVoter ? 1 : Math.max(2, members - 1);
+  if (!hasPreviousLeader && complete.length < needed) return undefined;
   const latest = reports.map(({ slice }) => slice).reduce((a, b) => (isLater(endOf(b), endOf(a)) ? b : a));
   return endOf(latest).coveredIndex >= publishingIndex ? latest : undefined;
 }

@@ -5,6 +5,8 @@ import { type Ack, FrameType, type Report, type Request, Standing, type StreamFr
 
 /** A new leader waits this many ticks for the backlogs. Then it begins a new stream, which disconnects all subscribers. */
 const maxCollectingTicks = 20;
+/** The only voter has usually just given its partner up. */
+const maxSoleVoterTicks = 5;
 const noBytes = new Uint8Array();
 
 /** The other members, as far as the stream is concerned. */
@@ -161,14 +163,20 @@ export class Sequencer {
   #tryToOpen({ own, reports, publishingIndex, waiting, ticks }: Collecting): void {
     const { term } = this;
     const { backlog, backlogBytes, hasLostVoters, members, send, adopt, onOpen } = this.#host;
-    const { followers } = members();
+    const { followers, hasOtherVoter } = members();
+    const maxTicks = hasOtherVoter ? maxCollectingTicks : maxSoleVoterTicks;
     const all = [own, ...reports.values()];
-    const collected = { term, members: Math.max(followers.length + 1, all.length), publishingIndex, reports: all };
+    const collected = {
+      term,
+      members: Math.max(followers.length + 1, all.length),
+      isOnlyVoter: !hasOtherVoter,
+      publishingIndex,
+      reports: all,
+    };
     const continuation = hasLostVoters ? undefined : continuationOf(collected);
     const mayReportMore = (report: Report | undefined): boolean =>
       !report || (report.standing === Standing.sequencer && endOf(report.slice).coveredIndex < publishingIndex);
-    const isWorthWaiting =
-      !hasLostVoters && ticks < maxCollectingTicks && followers.some((id) => mayReportMore(reports.get(id)));
+    const isWorthWaiting = !hasLostVoters && ticks < maxTicks && followers.some((id) => mayReportMore(reports.get(id)));
     if (!continuation && isWorthWaiting) return;
     adopt(continuation ?? this.#newStream(publishingIndex));
     const fanOut = new FanOut({ term, backlog, windowBytes: backlogBytes, send });
