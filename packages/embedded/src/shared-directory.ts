@@ -1,9 +1,8 @@
-import { createHash, randomBytes } from 'node:crypto';
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
-import { lstat, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { lstat, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { connect } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { parseAddress, settingName } from '@dcache/base';
 import {
@@ -15,11 +14,11 @@ import {
   readOwnerFile,
   shareWithContainers,
 } from '@dcache/base/data-directory';
-import { isRunning } from '@dcache/base/local-nodes';
 import { nodeFileSystem, RaftError } from '@dcache/raft';
 import { storedName } from 'dcache/embedding/worker';
 import { limitToThisBoot } from './boot-mark.js';
 import type { ResolvedOptions } from './resolved-options.js';
+import { workerDirectory } from './worker-directory.js';
 
 /** Remembers the port for clients. It is not JSON, because nodemon restarts an application when such a file changes. */
 const portFile = 'dcache.port';
@@ -49,7 +48,7 @@ export class SharedDirectory {
   /** Undefined if the data is in memory. Workers without a `dataDir` get a temporary one, so that a reload keeps their data. */
   static async of({ dataDir, hasSiblings, listen }: ResolvedOptions): Promise<SharedDirectory | undefined> {
     if (dataDir === undefined && !hasSiblings) return undefined;
-    const path = dataDir === undefined ? await temporaryFolder(listen) : resolve(dataDir);
+    const path = dataDir === undefined ? await workerDirectory(listen) : resolve(dataDir);
     await nodeFileSystem.makeDirectory(path).catch((error: Error) => {
       throw new Error(`${settingName('data-dir')} ${path} cannot be used: ${error.message}`, { cause: error });
     });
@@ -134,26 +133,6 @@ export class SharedDirectory {
     const names = await readdir(this.path).catch(() => undefined);
     if (names?.every((name) => ownNames.test(name))) await this.#create('.gitignore', '*\n').catch(() => {});
   }
-}
-
-/** A folder for the workers of one primary process and application. Removes those whose primary has ended. */
-async function temporaryFolder(listen: string | undefined): Promise<string> {
-  const uid = process.getuid?.();
-  const parent = join(tmpdir(), `dcache-workers-${uid ?? 'user'}`);
-  await mkdir(parent, { recursive: true, mode: 0o700 });
-  const found = await lstat(parent);
-  if (!found.isDirectory() || (uid !== undefined && found.uid !== uid))
-    throw new Error(
-      `${parent} belongs to another user, so the workers cannot keep their data there; give a ` +
-        `${settingName('data-dir')}`,
-    );
-  for (const name of await readdir(parent))
-    if (!isRunning(Number.parseInt(name, 10)))
-      // Another worker may remove it at the same time.
-      await rm(join(parent, name), { recursive: true, force: true }).catch(() => {});
-  // One daemon of PM2 runs several applications.
-  const application = JSON.stringify([process.cwd(), process.env['pm_id'] && process.env['name'], listen]);
-  return join(parent, `${process.ppid}-${createHash('sha256').update(application).digest('hex').slice(0, 16)}`);
 }
 
 async function isReachable(address: string): Promise<boolean> {

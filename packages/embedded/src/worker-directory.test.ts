@@ -1,0 +1,29 @@
+import assert from 'node:assert/strict';
+import { cpSync, existsSync, mkdtempSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { nodeFileSystem } from '@dcache/raft';
+import { workerDirectory } from './worker-directory.js';
+
+test('a process id that is unknown here does not remove the data of workers in another container', async (t) => {
+  const parent = mkdtempSync(join(tmpdir(), 'dcache-'));
+  const { env } = process;
+  const former = tmpdir();
+  env['TMPDIR'] = parent;
+  t.after(() => {
+    env['TMPDIR'] = former;
+    rmSync(parent, { recursive: true });
+  });
+  const own = await workerDirectory(undefined);
+  const pathOf = (name: string): string => join(own, `../${2 ** 30}-${name}`);
+  const names = ['ended', 'abandoned', 'reloading', 'serving'];
+  for (const name of names) cpSync(own, pathOf(name), { recursive: true });
+  for (const name of names.slice(1)) writeFileSync(join(pathOf(name), 'dcache.namespace'), 'pid:[1]');
+  const release = await nodeFileSystem.lock(pathOf('serving'));
+  for (const name of ['abandoned', 'serving']) utimesSync(pathOf(name), 0, 0);
+  await workerDirectory(undefined);
+  const kept = names.filter((name) => existsSync(pathOf(name)));
+  await release();
+  assert.deepEqual(kept, ['reloading', 'serving']);
+});

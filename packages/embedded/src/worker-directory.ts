@@ -1,0 +1,45 @@
+import { createHash } from 'node:crypto';
+import { lstat, mkdir, readdir, readFile, readlink, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { settingName } from '@dcache/base';
+import { isRunning } from '@dcache/base/local-nodes';
+import { nodeFileSystem } from '@dcache/raft';
+
+/** Names the PID namespace of the primary. Containers can share a temporary directory without seeing each other's processes. */
+const namespaceFile = 'dcache.namespace';
+/** No node has the lock during a reload. So a directory of another or unknown namespace stays for this time after its last change. */
+const abandonedMs = 3_600_000;
+
+/** A directory for the workers of one primary process and application. Removes those whose primary has ended. */
+export async function workerDirectory(listen: string | undefined): Promise<string> {
+  const uid = process.getuid?.();
+  const parent = join(tmpdir(), `dcache-workers-${uid ?? 'user'}`);
+  await mkdir(parent, { recursive: true, mode: 0o700 });
+  const found = await lstat(parent);
+  if (!found.isDirectory() || (uid !== undefined && found.uid !== uid))
+    throw new Error(
+      `${parent} belongs to another user, so the workers cannot keep their data there; give a ` +
+        `${settingName('data-dir')}`,
+    );
+  const namespace = await readlink('/proc/self/ns/pid').catch(() => '');
+  for (const name of await readdir(parent))
+    if (!isRunning(Number.parseInt(name, 10))) await removeUnused(join(parent, name), namespace).catch(() => {});
+  // One daemon of PM2 runs several applications.
+  const application = JSON.stringify([process.cwd(), process.env['pm_id'] && process.env['name'], listen]);
+  const path = join(parent, `${process.ppid}-${createHash('sha256').update(application).digest('hex').slice(0, 16)}`);
+  // The caller reports a directory that cannot be written.
+  await mkdir(path, { recursive: true, mode: 0o700 })
+    .then(() => writeFile(join(path, namespaceFile), namespace, { mode: 0o600 }))
+    .catch(() => {});
+  return path;
+}
+
+/** Rejects if a node has the lock, or if another worker removes the directory at the same time. */
+async function removeUnused(path: string, ownNamespace: string): Promise<void> {
+  const namespace = await readFile(join(path, namespaceFile), 'utf8').catch(() => undefined);
+  if (namespace !== ownNamespace && Date.now() - (await lstat(path)).mtimeMs < abandonedMs) return;
+  const release = await nodeFileSystem.lock(path);
+  await release();
+  await rm(path, { recursive: true, force: true });
+}
