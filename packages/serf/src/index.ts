@@ -23,7 +23,7 @@
 
 export { announcedAddress } from './announced-address.js';
 export type { ConflictReport } from './conflict.js';
-export { lan, local, type Timing, wan } from './core/config.js';
+export { lan, local, maxMetaBytes, type Timing, wan } from './core/config.js';
 export type { MessageCodec } from './core/context.js';
 export { estimateRttSeconds } from './core/coordinate.js';
 export type { Effects, PushPull, Send, SerfEvent, StreamPing, UserEvent } from './core/effects.js';
@@ -40,5 +40,5 @@ export type { IncomingQuery, QueryAck, QueryAnswer, QueryHandle, QueryOptions } 
 export { type AgentRpc, type AgentRpcOptions, startAgentRpc } from './rpc/server.js';
 export type { Seeker, SeekOptions } from './seeker.js';
 export type { SerfStats } from './stats.js';
-export { CachingCodec } from './wire/codec.js';
+export { CachingCodec, encodeTags } from './wire/codec.js';
 export { Keyring } from './wire/keyring.js';

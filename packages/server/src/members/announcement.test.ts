@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Announcement, announcementOf, encodeTags } from './announcement.js';
+import { encodeTags as encodeMeta } from '@dcache/serf';
+import { type Announcement, announcementOf, encodeTags, fittedTags } from './announcement.js';
 
 const decode = (tags: Record<string, string>): Announcement => announcementOf({ tags: new Map(Object.entries(tags)) });
 
@@ -56,4 +57,37 @@ test('malformed and unknown tags mean the same as none', () => {
   const odd = { raft_id: '1.5', voters: '-1', disk: 'tape', disk_mib: 'much', cluster: '', vote: 'yes', role: 'web' };
   assert.deepEqual(decode(odd), decode({}));
   assert.deepEqual(encodeTags(decode({})), {});
+});
+
+test('the tags of a fault fit into gossip beside the longest settings', () => {
+  const id = 2 ** 52 - 1;
+  const longest: Announcement = {
+    ...Object.assign({}, ...golden.map(([fields]) => fields)),
+    raftId: id,
+    options: ['volatile', String(2 ** 40), 'KEg$lshzxetdmn', '60000'],
+    diskMib: 999_999,
+    redisPort: 65_535,
+    redisClusterPort: 65_535,
+    sentinelPort: 65_535,
+    disk: 'directory',
+    backupKeys: Array(5).fill('0a1b2c'),
+    zone: 'z'.repeat(64),
+    cluster: 'c'.repeat(16),
+    founder: 'founded',
+    missing: [id, id, id],
+    // A member of a cluster has none of these.
+    expect: undefined,
+    claim: undefined,
+    backs: undefined,
+    isStandalone: false,
+  };
+  for (let length = 1; length <= 180; length++) {
+    const { tags, omitted } = fittedTags({ ...longest, rpcAddr: `${'h'.repeat(length)}:65535` });
+    assert.ok(encodeMeta(new Map(Object.entries(tags))).length <= 512, `a host name of ${length} bytes`);
+    const { missing, storeAccess, hasWitness, backupKeys } = decode(tags);
+    assert.deepEqual([missing, storeAccess, hasWitness], [[0], 'confirming', true]);
+    assert.equal(omitted.includes('keys'), backupKeys === undefined);
+  }
+  const usual = { ...longest, zone: undefined, rpcAddr: '10.0.0.1:9200' };
+  assert.deepEqual(fittedTags(usual), { tags: encodeTags(usual), omitted: [] });
 });

@@ -1,4 +1,5 @@
 import type { DiskKind } from '@dcache/backup';
+import { encodeTags as encodeMeta, maxMetaBytes } from '@dcache/serf';
 
 /** `backup/store-access.ts` explains these states. */
 export type StoreAccessState = 'failing' | 'confirming' | 'expired' | 'reachable';
@@ -97,7 +98,7 @@ function flag(name: string, value: string): Codec<boolean> {
 
 const store = choice('store', 'failing', 'expired', 'reachable');
 
-// These names and texts are the protocol. All tags of a node must fit into 512 bytes.
+// These names and texts are the protocol.
 const codecs: { readonly [Field in keyof Announcement]: Codec<Announcement[Field]> } = {
   rpcAddr: text('rpc_addr'),
   raftId: positiveInteger('raft_id'),
@@ -150,6 +151,23 @@ export function encodeTags(announcement: Partial<Announcement>): Record<string, 
     if (value !== undefined) Object.assign(tags, codec.encode(value));
   }
   return tags;
+}
+
+/** Without these, the cluster keeps its backup key and its settings, and places voters without regard to the zone. */
+const dispensable = ['backupKeys', 'options', 'defaultMib', 'forcedMaxBytes', 'zone'] as const;
+
+/** Serf refuses tags above its limit. A fault adds tags that must arrive, so others give way. `omitted` has their names. */
+export function fittedTags(announcement: Partial<Announcement>): { tags: Record<string, string>; omitted: string[] } {
+  const rest = { ...announcement };
+  const fits = (): boolean => encodeMeta(new Map(Object.entries(encodeTags(rest)))).length <= maxMetaBytes;
+  // The id 0 stands for any member.
+  if (rest.missing && !fits()) rest.missing = [0];
+  for (const field of dispensable) {
+    if (fits()) break;
+    rest[field] = undefined;
+  }
+  const tags = encodeTags(rest);
+  return { tags, omitted: Object.keys(encodeTags(announcement)).filter((name) => !(name in tags)) };
 }
 
 /** Serf replaces the map of a member when a tag changes. */
