@@ -64,3 +64,19 @@ test('a refresh that is too large ends the grace of the older value', async () =
     await cache.close();
   }
 });
+
+test('a set that throws too-large removes the older value on all nodes', async (context) => {
+  const caches = await pair({ maxBytes });
+  context.after(() => closeAll(caches));
+  caches[0].set('k', 'old');
+  await until('it has arrived', () => caches[1].has('k'));
+  assert.throws(() => caches[0].set('k', 'x'.repeat(maxBytes * 2)), { code: 'too-large' });
+  await until('it has gone', () => caches.every((cache) => !cache.has('k')));
+});
+
+test('a large value can take the room of the value that it replaces', async () => {
+  const { cache } = await local({ maxBytes });
+  for (const letter of 'ab') cache.set('k', letter.repeat(maxBytes * 0.95));
+  assert.equal(String(cache.get('k'))[0], 'b');
+  await cache.close();
+});

@@ -92,7 +92,7 @@ export class MemoryNamespace<V> {
 
   /**
    * Stores a value on this node at once, and on all others soon. A `ttl` of 0 or less deletes the key. Throws a
-   * `CacheError` `not-cloneable` or `too-large`, or an `ArgumentError`; then nothing has changed.
+   * `CacheError` `too-large`, which also deletes the outdated value. `not-cloneable` and an `ArgumentError` change nothing.
    */
   set(key: string, value: V, options?: SetOptions | Duration): this {
     this.check(key);
@@ -100,10 +100,15 @@ export class MemoryNamespace<V> {
       throw new ArgumentError(`the value of '${redactKey(key)}' is undefined, which means a miss; null is a value`);
     const write = this.#writeOptions(options);
     if (typeof value === 'object' && !Object.isExtensible(value)) this.#checkChanged(key, value);
-    this.#change((replica) => {
-      if (write.ttlMs <= 0) replica.delete(this.#space, key);
-      else replica.set(this.#space, key, value, write);
-    });
+    try {
+      this.#change((replica) => {
+        if (write.ttlMs <= 0) replica.delete(this.#space, key);
+        else replica.set(this.#space, key, value, write);
+      });
+    } catch (error) {
+      if (error instanceof CacheError && error.code === 'too-large') this.delete(key);
+      throw error;
+    }
     return this;
   }
 

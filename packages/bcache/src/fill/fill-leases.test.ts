@@ -4,7 +4,7 @@ import { HandClock, turn } from '@dcache/testing';
 import { ownerOf } from '../locks/owner.js';
 import { PeerWatch } from '../locks/peer-watch.js';
 import { FillLeases, type LeaseResponse } from './fill-leases.js';
-import { decodeLease, LeaseOutcome, LeaseWait } from './lease.js';
+import { decodeLease, LeaseOutcome, LeaseWait, storedMark } from './lease.js';
 
 /** Several desks. The test controls their messages and their time. */
 class Coordinators {
@@ -67,11 +67,11 @@ class Coordinators {
   }
 
   /** Requests a lease, and records the answer. */
-  ask(node: string, leaseMs = 30_000): { answer: LeaseResponse | undefined } {
+  ask(node: string, leaseMs = 30_000, space = ''): { answer: LeaseResponse | undefined } {
     const noted: { answer: LeaseResponse | undefined } = { answer: undefined };
     this.desks
       .get(node)!
-      .ask('', 'k', leaseMs, LeaseWait.yes)
+      .ask(space, 'k', leaseMs, LeaseWait.yes)
       .then((answer) => {
         noted.answer = answer;
       });
@@ -238,4 +238,16 @@ test('a lease that is granted to a late copy of a request does not block the oth
   desks.deliver();
   await turn();
   assert.equal(two.answer, 'granted');
+});
+
+test('a write to the store keeps waiting for a slow holder, unlike a fill', async () => {
+  for (const space of ['', storedMark]) {
+    const desks = new Coordinators(names);
+    desks.ask(first, 10_000, space);
+    desks.deliver();
+    const next = desks.ask(second, 10_000, space);
+    desks.pass(9_000);
+    await turn();
+    assert.equal(next.answer, space === '' ? 'alone' : undefined);
+  }
 });
