@@ -137,7 +137,10 @@ export const failoverBugs = [
     check: 'repeated-command',
     file: 'redis/dist/connection/outage-rules.js',
     edits: [[' && !(reply instanceof UnknownOutcomeError)', '']],
-    also: { file: 'server/dist/node/cluster-node.js', edits: [['outage: options.hooks.holdsClients', 'outage: false']] },
+    also: {
+      file: 'server/dist/node/cluster-node.js',
+      edits: [['outage: options.hooks.holdsClients', 'outage: false']],
+    },
   },
   {
     name: 'closes-under-a-watch',

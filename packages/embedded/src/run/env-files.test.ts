@@ -105,3 +105,20 @@ test('a random secret keeps its dollar signs', () => {
   }
   assert.equal(parse('--dotenv', `DCACHE_SECRET='${secret}$A'`).warnings, '');
 });
+
+test('a backslash before a placeholder causes a warning, because Compose takes it for an escape', () => {
+  const line = parse('--dotenv', 'DCACHE_DATA_DIR="/data\\${A}"', { A: 'a' });
+  assert.equal(line.dataDir, '/data\\a');
+  assert.match(line.warnings, /no escape/);
+});
+
+test('a node whose data only its peers have does not guess how they read the secret', () => {
+  const environment = { SECRET_OF_THE_SHOP: secret, DCACHE_PEERS: '127.0.0.1:7946' };
+  for (const literal of ['${SECRET_OF_THE_SHOP:?}', '$SECRET_OF_THE_SHOP']) {
+    const read = (more = {}) => parse('--dotenv', `DCACHE_SECRET=${literal}`, { ...environment, ...more });
+    assert.throws(read, /took literally/);
+    assert.deepEqual(read({ DCACHE_SECRET: literal }).secret, [literal]);
+    assert.match(read({ DCACHE_BACKUP: 's3://bucket/shop' }).warnings, /took literally/);
+  }
+  assert.deepEqual(parse('--dotenv', 'DCACHE_SECRET=${SECRET_OF_THE_SHOP}', environment).secret, [secret]);
+});

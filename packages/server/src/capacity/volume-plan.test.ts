@@ -55,3 +55,8 @@ test('in a cluster, the space of a majority counts', () => {
   assert.equal(planVolume({ ...store, voterBytes: [unlimited, mib, unlimited] }).gateBytes, unlimited);
   assert.equal(planVolume({ ...store, voterBytes: [unlimited, 35 * mib, mib] }).gateBytes, 35 * mib);
 });
+
+test('repeated shortages do not shrink a cache below its floor', () => {
+  const plan = planVolume({ ...cache, usableBytes: 60 * mib, freeBytes: 20 * mib, floorBytes: 19 * mib });
+  assert.deepEqual([plan.ceilingBytes, plan.gateBytes], [undefined, 20 * mib]);
+});

@@ -17,6 +17,8 @@ interface Deployment {
   /** `earlier`: version 0.7.0 or before has created its data directory. `unknown`: it has a backup or other members. */
   readonly age: 'new' | 'earlier' | 'unknown';
   readonly nodeName?: unknown;
+  /** Only its peers have the data, so a rolling update to another secret would lose it. */
+  readonly dependsOnPeers?: boolean;
 }
 
 /** The expansion of one value. */
@@ -76,7 +78,11 @@ function deploymentOf(read: (setting: string) => string): Deployment {
   if (nodeName !== undefined && placeholders === undefined) return { age: 'earlier', nodeName };
   const backup = read('backup');
   const hasBackup = /^file:/i.test(backup) ? exists(backup) : backup !== '';
-  return { age: hasBackup || ['join', 'peers', 'listen', 'engine'].some(read) ? 'unknown' : 'new', nodeName };
+  return {
+    age: hasBackup || ['join', 'peers', 'listen', 'engine'].some(read) ? 'unknown' : 'new',
+    nodeName,
+    dependsOnPeers: !dataDir && !hasBackup && read('peers') !== '',
+  };
 }
 
 function expandText(written: string, expansion: Expansion): string {
@@ -105,6 +111,8 @@ function expandText(written: string, expansion: Expansion): string {
   else if (value.source !== 'file' && /\$[A-Z_]{2}/.test(written)) warn(`is taken as it is written: ${faultOf(value)}`);
   else if (isQuoted && text !== written)
     warn('has a placeholder in single quotes, which is replaced, unlike in Compose; use double quotes');
+  else if (text !== written && written.includes('\\$'))
+    warn('has a backslash before $, which is no escape here; write $$ for a dollar sign, or / between directories');
   return fault ? written : result;
 }
 
@@ -131,10 +139,11 @@ function expandSecret(written: string, expansion: Expansion): string {
     warn(`is taken as it is written: ${fault}`);
     return former;
   }
-  if (mayBeInUse && former !== text && deployment.age === 'unknown')
-    warn(
-      `has a placeholder that version 0.7.0 took literally; to join such instances, set ${variable} to that text in the environment. A plain \${NAME} causes no warning`,
-    );
+  if (mayBeInUse && former !== text && deployment.age === 'unknown') {
+    const doubt = `has a placeholder that version 0.7.0 took literally; to join such instances, set ${variable} to that text in the environment. Otherwise write a plain \${NAME}`;
+    if (deployment.dependsOnPeers && variable === 'DCACHE_SECRET') throw refusal(doubt);
+    warn(doubt);
+  }
   if (isOfFile && /\$[$a-z_]/i.test(written) && text === former && !variables.quoted?.has(variable))
     warn(`keeps each $ without braces, unlike in Compose; write a variable as \${NAME}`);
   return text;
