@@ -8,13 +8,8 @@ import { workerDirectory } from './worker-directory.js';
 
 test('a process id that is unknown here does not remove the data of workers in another container', async (t) => {
   const parent = mkdtempSync(join(tmpdir(), 'dcache-'));
-  const { env } = process;
-  const former = tmpdir();
-  env['TMPDIR'] = parent;
-  t.after(() => {
-    env['TMPDIR'] = former;
-    rmSync(parent, { recursive: true });
-  });
+  process.env['TMPDIR'] = parent;
+  t.after(() => rmSync(parent, { recursive: true }));
   const own = await workerDirectory(undefined);
   const pathOf = (name: string): string => join(own, `../${2 ** 30}-${name}`);
   const names = ['ended', 'abandoned', 'reloading', 'serving'];

@@ -82,12 +82,12 @@ test('the tags of a fault fit into gossip beside the longest settings', () => {
     isStandalone: false,
   };
   for (let length = 1; length <= 180; length++) {
-    const { tags, omitted } = fittedTags({ ...longest, rpcAddr: `${'h'.repeat(length)}:65535` });
+    const { fitted: tags, omitted } = fittedTags({ ...longest, rpcAddr: `${'h'.repeat(length)}:65535` });
     assert.ok(encodeMeta(new Map(Object.entries(tags))).length <= 512, `a host name of ${length} bytes`);
     const { missing, storeAccess, hasWitness, backupKeys } = decode(tags);
     assert.deepEqual([missing, storeAccess, hasWitness], [[0], 'confirming', true]);
     assert.equal(omitted.includes('keys'), backupKeys === undefined);
   }
   const usual = { ...longest, zone: undefined, rpcAddr: '10.0.0.1:9200' };
-  assert.deepEqual(fittedTags(usual), { tags: encodeTags(usual), omitted: [] });
+  assert.deepEqual(fittedTags(usual), { fitted: encodeTags(usual), omitted: [] });
 });

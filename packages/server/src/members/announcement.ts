@@ -157,7 +157,7 @@ export function encodeTags(announcement: Partial<Announcement>): Record<string, 
 const dispensable = ['backupKeys', 'options', 'defaultMib', 'forcedMaxBytes', 'zone'] as const;
 
 /** Serf refuses tags above its limit. A fault adds tags that must arrive, so others give way. `omitted` has their names. */
-export function fittedTags(announcement: Partial<Announcement>): { tags: Record<string, string>; omitted: string[] } {
+export function fittedTags(announcement: Partial<Announcement>): { fitted: Record<string, string>; omitted: string[] } {
   const rest = { ...announcement };
   const fits = (): boolean => encodeMeta(new Map(Object.entries(encodeTags(rest)))).length <= maxMetaBytes;
   // The id 0 stands for any member.
@@ -166,8 +166,8 @@ export function fittedTags(announcement: Partial<Announcement>): { tags: Record<
     if (fits()) break;
     rest[field] = undefined;
   }
-  const tags = encodeTags(rest);
-  return { tags, omitted: Object.keys(encodeTags(announcement)).filter((name) => !(name in tags)) };
+  const fitted = encodeTags(rest);
+  return { fitted, omitted: Object.keys(encodeTags(announcement)).filter((name) => !(name in fitted)) };
 }
 
 /** Serf replaces the map of a member when a tag changes. */
