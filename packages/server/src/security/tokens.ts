@@ -97,7 +97,16 @@ export class Tokens {
 }
 
 function tokenOf(authorization: string | undefined): string | undefined {
-  return /^Bearer +(\S+) *$/i.exec(authorization ?? '')?.[1];
+  return /^Bearer +(\S+) *$/i.exec(authorization ?? '')?.[1] ?? basicPasswordOf(authorization);
+}
+
+/**
+ * The password of Basic credentials, with any user name (RFC 7617). Build tools send them unasked. No reply may ask for them,
+ * because a browser would store them, and add them to the requests of foreign pages.
+ */
+export function basicPasswordOf(authorization: string | undefined): string | undefined {
+  const encoded = /^Basic +([A-Za-z0-9+/]+=*) *$/i.exec(authorization ?? '')?.[1];
+  return encoded && /^[^:]*:(.+)$/s.exec(Buffer.from(encoded, 'base64').toString())?.[1];
 }
 
 function allows(known: Access | undefined, access: Access): boolean {

@@ -5,6 +5,7 @@ import { keyCountOf } from '@dcache/state';
 import type { Authorize } from '../api/access.js';
 import type { ClientApis } from '../api/client-apis.js';
 import type { ServerStatus } from '../observe/status.js';
+import { basicPasswordOf } from '../security/tokens.js';
 import { type CommandFault, CommandFaults } from './command-faults.js';
 import { DataFile } from './data-file.js';
 import { LocalRelay } from './local-relay.js';
@@ -229,7 +230,8 @@ export async function startRedis(options: RedisOptions = {}): Promise<TestRedis>
   const faults = new CommandFaults(clock);
   const relays = new Set<LocalRelay>();
   const authorize: Authorize = (authorization) => {
-    if (authorization !== `Bearer ${password}`) throw new DcacheError('unauthenticated', 'the password is wrong');
+    if (authorization !== `Bearer ${password}` && basicPasswordOf(authorization) !== password)
+      throw new DcacheError('unauthenticated', 'the password is wrong');
   };
   const statusOf = (at: number): ServerStatus => {
     const entries = keyCountOf(cache.store);

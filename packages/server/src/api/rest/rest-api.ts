@@ -13,6 +13,7 @@ import {
   readCommands,
   TransactionFormat,
 } from '@dcache/redis';
+import { basicPasswordOf } from '../../security/tokens.js';
 import type { Authorize } from '../access.js';
 import type { ClientResources } from '../client-resources.js';
 import type { HttpExchange } from '../http/exchange.js';
@@ -112,7 +113,8 @@ export class RestApi {
   }
 
   *#preparations({ authorization, database, kind }: RestRequest): Iterable<Words> {
-    if (this.#options.authorize) yield ['AUTH', authorization!.trim().split(' ').at(-1)!];
+    if (this.#options.authorize)
+      yield ['AUTH', basicPasswordOf(authorization) ?? authorization!.trim().split(' ').at(-1)!];
     if (database !== undefined) yield ['SELECT', database];
     if (kind === 'multi-exec') yield ['MULTI'];
   }
