@@ -12,7 +12,7 @@ if (!existsSync(folder)) {
   console.error(`no traces at ${folder}; name their folder as the argument or in CONFORMANCE_DIR`);
   process.exit(2);
 }
-const policies = ['lru', 'sieve', 's3fifo', 'w-tinylfu'];
+const policies = ['lru', 's3fifo', 'w-tinylfu'];
 const runs = [
   { trace: 'arc-oltp.gz', entries: 1000, anchors: { LRU: 32.8, ARC: 39.1, 'W-TinyLFU': 35.3 } },
   { trace: 'lirs-gli.gz', entries: 500, anchors: { LRU: 1.0, 'W-TinyLFU': 33.1 } },

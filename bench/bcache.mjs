@@ -64,7 +64,7 @@ async function benchGet() {
   const map = new Map();
   const cache = await createCache({ maxKeys: count, ttl });
   const policies = await Promise.all(
-    ['sieve', 's3fifo', 'w-tinylfu'].map((eviction) => createCache({ maxKeys: count, ttl, eviction })),
+    ['s3fifo', 'w-tinylfu'].map((eviction) => createCache({ maxKeys: count, ttl, eviction })),
   );
   names.forEach((key, i) => {
     lru.set(key, value(i));
@@ -80,7 +80,7 @@ async function benchGet() {
     `get, ${count} keys with a ttl in random order: bcache ${ours.toFixed(0)} ns, lru-cache ${theirs.toFixed(0)} ns, ` +
       `Map ${bare.toFixed(0)} ns; ${ratio.toFixed(2)} x lru-cache; ${verdict(ratio >= 1.3, 'at least 1.3 x')}`,
   );
-  console.log(`  with sieve, s3fifo, w-tinylfu: ${others.map((ns) => `${ns.toFixed(0)} ns`).join(', ')}`);
+  console.log(`  with s3fifo, w-tinylfu: ${others.map((ns) => `${ns.toFixed(0)} ns`).join(', ')}`);
 }
 
 async function benchFill() {

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
+import { cacheWorkloads, exactLru, hitPercent } from '@dcache/testing';
 import { type NearEntry, NearStore, nameOf } from './near-store.js';
 
 const entry = (bytes = 300, expiresAtMs = Number.POSITIVE_INFINITY): NearEntry => ({
@@ -55,4 +56,21 @@ test('a key has the same name as text and as bytes, and different keys have diff
   const names = others.map(nameOf);
   assert.equal(new Set(names).size, names.length);
   assert.ok(names.every((name) => !name.isWellFormed()));
+});
+
+test('the hit ratio is at most 4 points below exact LRU when keys are abandoned', () => {
+  const nameFor = (key: number): string => `${key}`.padStart(10);
+  for (const [workload, requests] of Object.entries(cacheWorkloads(500))) {
+    const store = new NearStore(500 * 720);
+    const get = (key: number): boolean => store.answer(nameFor(key)) !== undefined;
+    const set = (key: number): void =>
+      store.put(nameFor(key), {
+        value: new Uint8Array(),
+        revision: 1,
+        expiresAtMs: Number.POSITIVE_INFINITY,
+        isUsed: false,
+      });
+    const ours = hitPercent({ get, set }, requests);
+    assert.ok(ours >= hitPercent(exactLru(store.size), requests) - 4, `${workload}: ${ours}%`);
+  }
 });

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
+import { cacheWorkloads, exactLru, hitPercent } from '@dcache/testing';
 import fc from 'fast-check';
 import { createCache } from '../cache.js';
 import { evictionNames } from './policies.js';
@@ -81,6 +82,19 @@ test('with maxBytes alone, a scan evicts the popular entries of lru, but not tho
   }
   for (const name of ['sieve', 's3fifo', 'w-tinylfu'])
     assert.ok(ratios[name]! > ratios['lru']! + 0.1, JSON.stringify(ratios));
+});
+
+test('sieve and s3fifo are at most 4 points below exact LRU when keys are abandoned', async () => {
+  for (const [name, requests] of Object.entries(cacheWorkloads(500)))
+    for (const eviction of ['sieve', 's3fifo'] as const) {
+      const cache = await createCache<number>({ eviction, maxKeys: 500, random: new SeededRandom(1) });
+      const ours = hitPercent(
+        { get: (key) => cache.get(`${key}`) === 1, set: (key) => cache.set(`${key}`, 1) },
+        requests,
+      );
+      await cache.close();
+      assert.ok(ours >= hitPercent(exactLru(500), requests) - 4, `${eviction}, ${name}: ${ours}%`);
+    }
 });
 
 test('lru evicts exactly the least recently used entry', async () => {

@@ -2,10 +2,9 @@ import type { Policy } from '../core/policy.js';
 import type { Slots } from '../core/slots.js';
 import { LruPolicy } from './lru.js';
 import { S3FifoPolicy } from './s3fifo.js';
-import { SievePolicy } from './sieve.js';
 import { TinyLfuPolicy } from './tinylfu.js';
 
-/** The values of the option `eviction`. */
+/** The values of the option `eviction`. `sieve` is another name for `s3fifo`. */
 export type EvictionName = 'lru' | 'sieve' | 's3fifo' | 'w-tinylfu';
 export const evictionNames: readonly EvictionName[] = ['lru', 'sieve', 's3fifo', 'w-tinylfu'];
 
@@ -15,7 +14,6 @@ export function createPolicy(name: EvictionName, slots: Slots, capacity: number)
     case 'lru':
       return new LruPolicy(slots);
     case 'sieve':
-      return new SievePolicy(slots);
     case 's3fifo':
       return new S3FifoPolicy(slots);
     case 'w-tinylfu':

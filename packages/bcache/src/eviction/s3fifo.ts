@@ -4,13 +4,14 @@ import { SlotList } from './list.js';
 
 const frequencyMask = 3;
 const mainBit = 4;
-const smallShare = 0.1;
+const smallShare = 0.25;
 
 /**
  * S3-FIFO: new entries go into a small queue, and those that are read there into the main queue. The hashes of evicted
  * keys of the small queue are remembered. If such a key returns soon, it goes into the main queue at once.
  *
- * (Yang, Zhang, Qiu, Yue, Rashmi: FIFO queues are all you need for cache eviction, SOSP 2023, §4; small queue 10 %)
+ * (Yang, Zhang, Qiu, Yue, Rashmi: FIFO queues are all you need for cache eviction, SOSP 2023, §4. Its small queue of 10 % and its
+ * two reads for a promotion lose sessions, so here they are 25 % and one read.)
  */
 export class S3FifoPolicy implements Policy {
   readonly #slots: Slots;
@@ -52,7 +53,7 @@ export class S3FifoPolicy implements Policy {
       if (isMainSpent || this.#small.length > smallTarget) {
         const slot = this.#small.head;
         if (slot === written) this.#small.moveToTail(slot);
-        else if ((marks[slot]! & frequencyMask) <= 1) {
+        else if ((marks[slot]! & frequencyMask) === 0) {
           this.#remember(this.#slots.hashes[slot]!, entries - smallTarget);
           return slot;
         } else {

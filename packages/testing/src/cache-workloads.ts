@@ -1,0 +1,65 @@
+/** Workloads for a full cache. Most of them abandon their keys, which recorded traces rarely do. */
+import { SeededRandom } from '@dcache/base';
+
+/** `fetch` writes the key after a miss. `get` does not, as with a session. */
+export type CacheRequest = readonly [kind: 'set' | 'get' | 'fetch', key: number];
+
+export interface MeasuredCache {
+  set(key: number): void;
+  /** Reads the key, and returns whether it was found. */
+  get(key: number): boolean;
+}
+
+/** The requests of each workload for a cache of `capacity` keys, which they fill at least `turnovers` times. */
+export function cacheWorkloads(capacity: number, turnovers: number = 20): Record<string, CacheRequest[]> {
+  const random = new SeededRandom(1);
+  const length = turnovers * capacity;
+  const zipf = (count: number): number => Math.floor(count ** random.next()) - 1;
+  const times = <T>(count: number, make: (i: number) => T): T[] => Array.from({ length: count }, (_, i) => make(i));
+  const steps = (step: (i: number) => CacheRequest[]): CacheRequest[] => times(length, step).flat();
+  /** A login, and reads of earlier sessions. `ages` are shares of the capacity. Every third visitor never returns. */
+  const login = (i: number, ages: number[]): CacheRequest[] => {
+    const visitors = ages.map((age) => i - Math.ceil(age * capacity)).filter((key) => key > 0 && key % 3 !== 0);
+    return [['set', i], ...visitors.map((key) => ['get', key] as const)];
+  };
+  const fetch = (key: number): CacheRequest => ['fetch', key];
+  const age = (): number => 0.01 - 0.1 * Math.log(1 - random.next());
+  return {
+    sessions: steps((i) => login(i, times(3, age))),
+    'sessions beside pages': steps((i) => [...login(i, [0.01, 0.15]), fetch(length + zipf(length))]),
+    'reads at 1 and 70%': steps((i) => login(i, [0.01, 0.7])),
+    'reads at 15 and 20%': steps((i) => login(i, [0.15, 0.2])),
+    'latest keys': steps((i) => [['set', i], ...times(5, () => fetch(i - zipf(i + 1)))]),
+    'new key prefixes': steps((i) =>
+      times(5, () => fetch(5 * capacity * Math.floor(i / (2.5 * capacity)) + zipf(5 * capacity))),
+    ),
+    'pages and a crawler': steps((i) => [fetch(i), fetch(length + zipf(length))]),
+  };
+}
+
+/** The hits among the reads of the second half, in percent. */
+export function hitPercent(cache: MeasuredCache, requests: readonly CacheRequest[]): number {
+  let reads = 0;
+  let hits = 0;
+  for (const [at, [kind, key]] of requests.entries()) {
+    const isHit = kind !== 'set' && cache.get(key);
+    if (!isHit && kind !== 'get') cache.set(key);
+    if (kind === 'set' || at < requests.length / 2) continue;
+    reads++;
+    if (isHit) hits++;
+  }
+  return (100 * hits) / reads;
+}
+
+/** The reference for hit ratios. */
+export function exactLru(capacity: number): MeasuredCache {
+  const keys = new Set<number>();
+  const oldest = keys.values();
+  return {
+    get: (key) => keys.delete(key) && keys.add(key).has(key),
+    set(key) {
+      keys.delete(key);
+      if (keys.add(key).size > capacity) keys.delete(oldest.next().value!);
+    },
+  };
+}
