@@ -14,6 +14,11 @@ export interface StateMachine<Reply> {
    */
   readonly sizeBytes?: number;
   /**
+   * A counter of the applied bytes that were merely copied, such as large values. A restart replays them about as fast as it loads a
+   * snapshot, so more of them may lie between two snapshots.
+   */
+  readonly bulkBytes?: number;
+  /**
    * Applies one committed entry. The proposal resolves with the result, if it was made on this node. `data` can be
    * kept, but is a view of a larger buffer: copy small parts that you keep for long. Return quickly; the node yields
    * only between entries.

@@ -5,8 +5,14 @@ import { CatchUp } from './catch-up.js';
 const entryBytes = 10_000;
 const budgetEntries = 1_000;
 
-function transferring(): CatchUp {
-  const catchUp = new CatchUp({ budgetBytes: () => budgetEntries * entryBytes, silenceMs: 3_000, timeoutMs: 30_000 });
+function transferring(warnings: string[] = []): CatchUp {
+  const logger = { warn: (_: unknown, message: string) => void warnings.push(message) };
+  const catchUp = new CatchUp({
+    budgetBytes: () => budgetEntries * entryBytes,
+    silenceMs: 3_000,
+    timeoutMs: 30_000,
+    logger,
+  });
   catchUp.onTransfer(2, 0, 0);
   return catchUp;
 }
@@ -37,10 +43,21 @@ test('a silent follower does not slow writers, and loses its entries at twice th
   assert.ok(catchUp.isIdle);
 });
 
-test('a follower that soon needs another snapshot does not slow writers again', () => {
+test('a follower slows writers for three snapshots within ten minutes, but not for a fourth', () => {
   const catchUp = transferring();
-  catchUp.onTransferEnd(2, true, 0);
-  catchUp.onTransfer(2, 0, 60_000);
-  catchUp.onApplied(900, 900 * entryBytes, 60_000);
-  assert.equal(catchUp.isThrottled(60_000), false);
+  const throttles = [1, 2, 3, 20].map((minute) => {
+    const nowMs = minute * 60_000;
+    catchUp.onTransferEnd(2, true, nowMs);
+    catchUp.onTransfer(2, 0, nowMs);
+    catchUp.onApplied(900, 900 * entryBytes, nowMs);
+    return catchUp.isThrottled(nowMs);
+  });
+  assert.deepEqual(throttles, [true, true, false, true]);
+});
+
+test('a warning names the reason why a follower has lost its entries', () => {
+  const warnings: string[] = [];
+  for (const nowMs of [1_000, 4_000]) transferring(warnings).onApplied(2_001, 2_001 * entryBytes, nowMs);
+  assert.match(warnings[0]!, /clients write faster than it receives/);
+  assert.match(warnings[1]!, /stopped acknowledging/);
 });

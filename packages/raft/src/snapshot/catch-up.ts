@@ -1,3 +1,4 @@
+import type { Logger } from '@dcache/base';
 import type { NodeId } from '../core/message.js';
 
 export interface CatchUpOptions {
@@ -7,6 +8,7 @@ export interface CatchUpOptions {
   readonly silenceMs: number;
   /** A follower that was silent for this long loses its entries, in milliseconds. */
   readonly timeoutMs: number;
+  readonly logger: Pick<Logger, 'warn'>;
 }
 
 interface Follower {
@@ -22,7 +24,8 @@ interface Follower {
 
 /** During a transfer, writers get the rate at which the rest of the budget would last for this long. */
 const horizonMs = 10_000;
-/** A follower that needs another snapshot within this time is too slow for the cluster, and must not set its pace. */
+/** A follower that has installed this many snapshots within `repeatMs` is too slow for the cluster, and must not set its pace. */
+const maxThrottledSnapshots = 3;
 const repeatMs = 600_000;
 /** The precision with which the backlog of a follower is known. */
 const markBytes = 16_384;
@@ -37,8 +40,8 @@ const markBytes = 16_384;
 export class CatchUp {
   readonly #options: CatchUpOptions;
   readonly #followers = new Map<NodeId, Follower>();
-  /** When each follower has last installed a snapshot. */
-  readonly #installedMs = new Map<NodeId, number>();
+  /** The snapshots that followers have installed recently. */
+  #installed: { readonly id: NodeId; readonly atMs: number }[] = [];
   /** The size of the entries that were applied while there was a follower, and its value at some indexes. */
   #totalBytes = 0;
   #marks: { readonly index: number; readonly bytes: number }[] = [];
@@ -70,8 +73,8 @@ export class CatchUp {
 
   /** A transfer of the state at the last applied entry begins. */
   onTransfer(id: NodeId, index: number, nowMs: number): void {
-    for (const [other, atMs] of this.#installedMs) if (nowMs - atMs > repeatMs) this.#installedMs.delete(other);
-    const slowsWriters = !this.#installedMs.has(id);
+    this.#installed = this.#installed.filter(({ atMs }) => nowMs - atMs <= repeatMs);
+    const slowsWriters = this.#installed.filter((one) => one.id === id).length < maxThrottledSnapshots;
     this.#followers.set(id, { index, atBytes: this.#totalBytes, heardMs: nowMs, creditBytes: undefined, slowsWriters });
     this.#pausedUntilMs = nowMs;
   }
@@ -84,7 +87,7 @@ export class CatchUp {
 
   onTransferEnd(id: NodeId, isInstalled: boolean, nowMs: number): void {
     const follower = this.#followers.get(id);
-    if (isInstalled) this.#installedMs.set(id, nowMs);
+    if (isInstalled) this.#installed.push({ id, atMs: nowMs });
     const hasBacklog = follower !== undefined && follower.atBytes < this.#totalBytes;
     if (isInstalled && hasBacklog) follower.creditBytes = this.#totalBytes + this.#options.budgetBytes() / 8;
     else this.#followers.delete(id);
@@ -98,7 +101,7 @@ export class CatchUp {
     const budgetBytes = this.#options.budgetBytes();
     for (const [id, { atBytes, creditBytes }] of this.#followers) {
       const leftBytes = budgetBytes - (this.#totalBytes - atBytes);
-      if (leftBytes < -budgetBytes) this.#followers.delete(id);
+      if (leftBytes < -budgetBytes) this.#giveUp(id, nowMs);
       else if (creditBytes === undefined && leftBytes < budgetBytes / 2)
         this.#pausedUntilMs = Math.max(this.#pausedUntilMs, nowMs) + (horizonMs * bytes) / Math.max(1, leftBytes);
     }
@@ -120,9 +123,23 @@ export class CatchUp {
       }
       const isClose = this.#totalBytes - follower.atBytes <= markBytes + budgetBytes() / 64;
       const hasCaughtUp = isClose && matchIndex === follower.index;
-      if (matchIndex === undefined || hasCaughtUp || nowMs - follower.heardMs > timeoutMs) this.#followers.delete(id);
+      if (matchIndex === undefined || hasCaughtUp) this.#followers.delete(id);
+      else if (nowMs - follower.heardMs > timeoutMs) this.#giveUp(id, nowMs);
     }
     const { keptAfter } = this;
     this.#marks = this.#marks.filter(({ index }) => index > keptAfter);
+  }
+
+  #giveUp(id: NodeId, nowMs: number): void {
+    const { heardMs, atBytes } = this.#followers.get(id)!;
+    this.#followers.delete(id);
+    const reason =
+      nowMs - heardMs > this.#options.silenceMs
+        ? 'it has stopped acknowledging data; check that node and its network'
+        : 'clients write faster than it receives; reduce large writes until it is ready, or give it more bandwidth';
+    this.#options.logger.warn(
+      { to: id, backlogBytes: this.#totalBytes - atBytes },
+      `a member does not catch up and may need another snapshot, because ${reason}`,
+    );
   }
 }
