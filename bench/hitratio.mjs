@@ -10,10 +10,11 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { gunzipSync } from 'node:zlib';
+import { exactLru } from '@dcache/testing';
 import { ENTRY_OVERHEAD_BYTES, Store } from '../packages/store/dist/index.js';
 
 const shares = [0.01, 0.05, 0.2];
-const policies = ['sieve', 's3fifo', 'fifo'];
+const policies = ['s3fifo', 'volatile', 'fifo'];
 
 /** The keys of a trace as numbers from 0, in the order of their first appearance. */
 function load(file) {
@@ -35,7 +36,7 @@ function hitsOfStore(eviction, trace, places) {
   let revision = 0;
   for (const number of trace) {
     new DataView(key.buffer).setUint32(0, number);
-    if (store.getInto(key, value) < 0) store.set(key, value, { revision: ++revision });
+    if (store.getInto(key, value) < 0) store.set(key, value, { revision: ++revision, expiresAtMs: 1 });
     else {
       hits++;
       store.touch(key);
@@ -45,14 +46,8 @@ function hitsOfStore(eviction, trace, places) {
 }
 
 function hitsOfLru(trace, places) {
-  const cache = new Map();
-  let hits = 0;
-  for (const number of trace) {
-    if (cache.delete(number)) hits++;
-    else if (cache.size === places) cache.delete(cache.keys().next().value);
-    cache.set(number, true);
-  }
-  return hits;
+  const cache = exactLru(places);
+  return trace.filter((number) => cache.get(number) || cache.set(number)).length;
 }
 
 /**
@@ -111,6 +106,7 @@ const columns = [...policies, 'lru', 'optimum'];
 const line = (cells) => console.log(cells.map((cell, i) => (i === 0 ? cell.padEnd(18) : cell.padStart(9))).join(''));
 line(['hit ratio, %', 'places', ...columns]);
 const sums = columns.map(() => 0);
+const worst = columns.map(() => 1);
 let rows = 0;
 for (const file of readdirSync(folder)
   .filter((name) => name.endsWith('.gz'))
@@ -121,6 +117,7 @@ for (const file of readdirSync(folder)
     const hits = policies.map((policy) => hitsOfStore(policy, trace, places));
     hits.push(hitsOfLru(trace, places), hitsOfOptimum(trace, places));
     hits.forEach((count, i) => {
+      worst[i] = Math.min(worst[i], (count - hits[policies.length]) / trace.length);
       sums[i] += count / trace.length;
     });
     rows++;
@@ -129,3 +126,4 @@ for (const file of readdirSync(folder)
   }
 }
 line(['mean', '', ...sums.map((sum) => ((sum / rows) * 100).toFixed(2))]);
+line(['worst against LRU', '', ...worst.map((difference) => (difference * 100).toFixed(2))]);

@@ -33,6 +33,7 @@ const benchmarks = {
   'bcache-hitratio': 'Which hit ratios do the eviction policies of bcache reach?',
   store: 'How fast and how large is the store, beside Map and lru-cache?',
   hitratio: 'Which hit ratios do the eviction policies of the store reach?',
+  'full-cache': 'Which hit ratios do full servers reach, beside the LRU and LFU of Redis?',
   raft: 'How many durable writes does Raft alone commit?',
   snapshot: 'How long does a snapshot block the event loop?',
 };

@@ -65,7 +65,7 @@ export interface EmbeddedOptions {
   /** Memory limit of all keys, in bytes or as text such as `'64mb'`. Only a new cluster uses it. Default 1 GiB, or less in a small container. */
   readonly maxBytes?: number | string | undefined;
   /** What happens at `maxBytes`. Default `'none'`: writes that need memory fail with `OOM`, and no key is evicted. */
-  readonly eviction?: 'none' | 'volatile' | 'sieve' | undefined;
+  readonly eviction?: 'none' | 'volatile' | 's3fifo' | 'sieve' | undefined;
   /**
    * The consistency of reads through a socket. Default `'linearizable'`. `'lease'` saves their round trip to another instance, but relies
    * on clocks of similar speed. `'local'` can return stale values.

@@ -22,8 +22,10 @@ export const timeProbeLevel = 9;
 const sealLevel = 9;
 /** Feature level of nodes that take part in the leader's stream of pub/sub messages. It is that of version 0.6.0. */
 export const messageStreamLevel = 10;
+/** Feature level from which the store evicts by version 2 of its policies. It is that of version 0.8.0. */
+export const evictionLevel = 11;
 /** The highest feature level that this version knows. */
-export const latestLevel: number = 10;
+export const latestLevel: number = 11;
 
 /** The feature level for a key that a command writes. `first` is that of a key of database 0. */
 function levelOfKey(key: Uint8Array, first: number): number {

@@ -241,3 +241,10 @@ test('a read returns a value without the media type that is stored before it', a
   }
   assert.equal(healed.inner.stateHash(), machine.inner.stateHash());
 });
+
+test('only large values count as bulk bytes, so a log of small ones stays short', () => {
+  const machine = new Machine();
+  machine.apply(set('small', 'x'.repeat(2_000)), set('large', 'x'.repeat(50_000)));
+  machine.apply(set('small', 'x'.repeat(2_000)));
+  assert.equal(machine.inner.bulkBytes, 50_000);
+});

@@ -66,6 +66,8 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
   onSeal: (isSealed: boolean) => void = () => {};
   /** The number of log entries with a write that did not fit. Local, not replicated. */
   refusals = 0;
+  /** See `StateMachine.bulkBytes`. Local, not replicated. */
+  bulkBytes = 0;
   #sessions = new SessionTable();
   #idempotency = new IdempotencyTable();
   #onReceipt: (content: Uint8Array | undefined) => void = () => {};
@@ -200,6 +202,8 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     const replies = new Array<Reply>(commands.length);
     for (let i = 0; i < commands.length; i++) replies[i] = this.#applyOne(commands[i]!);
     if (replies.some(isFull)) this.refusals++;
+    // A short command, such as APPEND, can write a large value.
+    this.bulkBytes += Math.min(data.length, this.#content.room.takeBulkBytes());
     return replies;
   }
 
@@ -280,7 +284,7 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     reader.end();
     restorer.finish();
     const content = this.#content;
-    content.level = level;
+    content.setLevel(level);
     content.revision = revision;
     content.stampMs = stampMs;
     content.eviction = eviction;
@@ -332,7 +336,7 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
         this.#idempotency = new IdempotencyTable();
         return content.apply(command);
       case CommandType.raise:
-        content.level = Math.max(content.level, command.level);
+        content.setLevel(Math.max(content.level, command.level));
         return ok(content.revision);
       case CommandType.seal:
         this.onSeal(command.isSealed);

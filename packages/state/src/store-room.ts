@@ -25,6 +25,11 @@ import { refused } from './refused.js';
  */
 export const workBudget = 2_000;
 
+/** From this size, applying a value takes little more than copying it. */
+const bulkValueBytes = 4_096;
+/** The same for an item of a collection. It is higher, so that the payloads of ordinary jobs do not count. */
+const bulkItemBytes = 16_384;
+
 /** The parts of `CacheContent` that decide whether a write fits. */
 interface RoomHost {
   readonly store: Store;
@@ -42,9 +47,17 @@ export class StoreRoom implements Room {
   readonly #host: RoomHost;
   /** `isFilledByLibraries` at the start of the log entry. It saves each write a search. */
   wasFilled = false;
+  #bulkBytes = 0;
 
   constructor(host: RoomHost) {
     this.#host = host;
+  }
+
+  /** The size of the large values and items that were written since the last call. */
+  takeBulkBytes(): number {
+    const bytes = this.#bulkBytes;
+    this.#bulkBytes = 0;
+    return bytes;
   }
 
   put(key: Uint8Array, written: Written, revision: number): SetResult {
@@ -59,12 +72,15 @@ export class StoreRoom implements Room {
     const { store } = this.#host;
     const { large, expiresAtMs, flags } = written;
     if (large instanceof PatchedValue) return store.patch(key, large.at, large.bytes, revision);
-    return store.set(key, written.value, { revision, expiresAtMs, flags });
+    const { value } = written;
+    if (value.length >= bulkValueBytes) this.#bulkBytes += value.length;
+    return store.set(key, value, { revision, expiresAtMs, flags });
   }
 
   forItems(key: Uint8Array, { collection, operation }: ItemsUpdate, timed?: readonly Uint8Array[]): Reply | undefined {
     const { store, stampMs } = this.#host;
     const added = addedBy(store, key, operation);
+    for (const { value } of added) if (value.length >= bulkItemBytes) this.#bulkBytes += value.length;
     const target = operation.type === ItemsOperationType.transfer ? operation.to : key;
     if (timesFields(operation)) timed ??= finish(timedFields(store.get(key)?.collection, operation, stampMs));
     const timesBytes = timed ? store.growthOfTimes(key, timed) : 0;

@@ -7,13 +7,14 @@ import type { StoredCollection } from './collection/stored-collection.js';
 import { Compactor } from './compactor.js';
 import { Bit, Entries, type Queue } from './entries.js';
 import { Epochs } from './epochs.js';
-import { createEviction, type Eviction } from './eviction.js';
+import type { Eviction } from './eviction.js';
+import { createEviction } from './eviction-versions.js';
 import { ExpiryTree } from './expiry-tree.js';
 import { Ghosts } from './ghosts.js';
 import { hasExpired } from './has-expired.js';
 import { ContentHash } from './large/content-hash.js';
 import { overwrite, placeRecord } from './large/overwrite.js';
-import { ENTRY_OVERHEAD_BYTES, type Local, type Settings } from './options.js';
+import { ENTRY_OVERHEAD_BYTES, type EvictionVersion, type Local, type Settings } from './options.js';
 import { equalAt, patchedBytes, RecordView, recordBytes, WHOLE, writeRecord } from './record.js';
 import { SegmentPool } from './segment-pool.js';
 import { SharedIndex } from './shared-index.js';
@@ -55,6 +56,7 @@ export class Engine {
   readonly fieldExpiry: ExpiryTree;
   readonly ghosts: Ghosts;
   eviction: Eviction;
+  evictionVersion: EvictionVersion = 2;
   readonly sample: TouchSample = new TouchSample();
   /** The index for other threads. */
   readonly index: SharedIndex | undefined;
@@ -90,7 +92,7 @@ export class Engine {
     this.expiry = new ExpiryTree(this.epochs, (a, b) => this.#isBefore(a, b));
     this.fieldExpiry = new ExpiryTree(this.epochs, (a, b) => this.#isBefore(a, b));
     this.ghosts = new Ghosts(local.seed, ghostsFrom);
-    this.eviction = createEviction(settings.eviction, this);
+    this.eviction = createEviction(settings.eviction, this.evictionVersion, this);
     this.compactor = new Compactor(this.arena, this.entries, this.table, local.hash, this.record, this.index);
   }
 

@@ -5,9 +5,9 @@ import { readSnapshot } from '#test/read-snapshot.js';
 import { ENTRY_OVERHEAD_BYTES, type EvictionPolicy } from './options.js';
 import { Store } from './store.js';
 
-/** A store with space for `count` entries, with one-letter keys and empty values. */
+/** A store of eviction version 1 with space for `count` entries, with one-letter keys and empty values. */
 function storeOf(eviction: EvictionPolicy, count: number): { put: (keys: string) => void; store: Store } {
-  const store = new Store({ eviction, maxBytes: count * (1 + ENTRY_OVERHEAD_BYTES) });
+  const store = new Store({ eviction, evictionVersion: 1, maxBytes: count * (1 + ENTRY_OVERHEAD_BYTES) });
   let revision = 0;
   const put = (keys: string): void => {
     for (const key of keys) store.set(utf8(key), new Uint8Array(), { revision: ++revision });

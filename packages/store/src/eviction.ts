@@ -1,13 +1,12 @@
 import { Bit, type Entries, Queue } from './entries.js';
 import type { ExpiryTree } from './expiry-tree.js';
-import type { EvictionPolicy } from './options.js';
 
 /**
  * Maximum number of accessed entries that a write skips before it evicts the next one. In the papers, a write can visit
  * the whole queue if all entries were accessed. 4,096 steps take less than a millisecond, and the limit is rarely
  * reached.
  */
-const MAX_STEPS = 4096;
+export const MAX_STEPS = 4096;
 
 /** Number of entries that one eviction takes from the second queue of an earlier policy. */
 const ADOPTED = 64;
@@ -16,15 +15,11 @@ const ADOPTED = 64;
 export interface EvictionHost {
   readonly entries: Entries;
   readonly maxBytes: number;
+  readonly liveBytes: number;
+  readonly expiringBytes: number;
   readonly expiry: Pick<ExpiryTree, 'first'>;
   /** Logical bytes of an entry. */
   sizeOf(id: number): number;
-}
-
-/** `earlier` is the policy that the store had until now. Its entries stay in their queues, so a change takes constant time. */
-export function createEviction(policy: EvictionPolicy, host: EvictionHost, earlier?: Eviction): Eviction {
-  const Policy = { sieve: Sieve, volatile: Volatile, s3fifo: S3Fifo, fifo: Fifo, none: Fifo }[policy];
-  return new Policy(host, earlier?.smallBytes ?? 0);
 }
 
 /**
@@ -34,6 +29,8 @@ export function createEviction(policy: EvictionPolicy, host: EvictionHost, earli
 export abstract class Eviction {
   /** Maximum number of accesses that an entry counts. */
   abstract readonly maxTouches: number;
+  /** Whether new keys start in the small queue, and those that are evicted from it are remembered. */
+  readonly hasGhosts: boolean = false;
   /** The next entry that SIEVE checks, or 0 for the oldest. Replicated state. */
   hand = 0;
   /** Logical bytes of the entries in the small queue. */
@@ -47,6 +44,11 @@ export abstract class Eviction {
 
   /** Returns the entry to evict. There must be one that the policy may evict. May move others and reset their access counts. */
   abstract victim(): number;
+
+  /** Whether another access would change when the entry is evicted. Only such reads are worth a place in the log. */
+  needsTouch(id: number): boolean {
+    return this.host.entries.touches(id) < this.maxTouches;
+  }
 
   /** Must be called before an entry is removed. */
   leaving(id: number, bytes: number): void {
@@ -62,7 +64,7 @@ export abstract class Eviction {
   /** Must be called when an entry has got or lost its expiry time. */
   retimed(_id: number): void {}
 
-  /** Makes an entry the newest one of the other queue. */
+  /** Makes an entry the newest one of a queue. */
   protected move(id: number, queue: Queue): void {
     const bytes = this.host.sizeOf(id);
     this.leaving(id, bytes);
@@ -79,7 +81,7 @@ export abstract class Eviction {
 }
 
 /** Evicts the oldest entry. Also used for `none`, which evicts nothing. */
-class Fifo extends Eviction {
+export class Fifo extends Eviction {
   readonly maxTouches = 0;
 
   victim(): number {
@@ -89,46 +91,56 @@ class Fifo extends Eviction {
 }
 
 /**
- * Zhang, Yang, Yue, Vigfusson, Rashmi: SIEVE is Simpler than LRU, NSDI 2024, algorithm 1. A hand moves from old to new
- * entries. It resets the access bit of each entry that has one, and evicts the first entry without it. The next search
- * starts after this entry. Entries never move.
+ * Yang, Zhang, Qiu, Yue, Rashmi: FIFO Queues are All You Need for Cache Eviction, SOSP 2023, algorithm 1. A new entry
+ * starts in the small queue. If it is accessed there, it moves to the main queue. Otherwise it is evicted, and the engine
+ * remembers its key (`Ghosts`). An entry with a remembered key starts in the main queue. In the main queue, each access
+ * keeps an entry for another round.
+ *
+ * The small queue has a quarter of the memory, and one access promotes. The paper's tenth and two accesses lose sessions,
+ * which nobody writes again after a miss (docs/design/store.md#eviction).
  */
-class Sieve extends Eviction {
-  readonly maxTouches = 1;
+export class S3Fifo extends Eviction {
+  readonly maxTouches = 3;
+  override readonly hasGhosts = true;
 
   victim(): number {
-    this.adopt();
-    const { entries } = this.host;
-    let id = this.hand === 0 ? entries.oldest[Queue.main] : this.hand;
-    for (let step = 0; step < MAX_STEPS && entries.touches(id) !== 0; step++) {
-      entries.setTouches(id, 0);
-      const newer = entries.newer(id);
-      id = newer === 0 ? entries.oldest[Queue.main] : newer;
+    const { entries, maxBytes } = this.host;
+    for (let step = 0; ; step++) {
+      const isSmall = entries.counts[Queue.main] === 0 || this.smallBytes * 4 > maxBytes;
+      const id = entries.oldest[isSmall ? Queue.small : Queue.main];
+      const touches = entries.touches(id);
+      if (touches === 0 || step === MAX_STEPS) return id;
+      this.move(id, Queue.main);
+      entries.setTouches(id, isSmall ? 0 : touches - 1);
     }
-    this.hand = id;
-    return id;
+  }
+
+  override needsTouch(id: number): boolean {
+    const { entries } = this.host;
+    return entries.touches(id) < (entries.queue(id) === Queue.small ? 1 : this.maxTouches);
   }
 }
 
 /**
- * SIEVE among the entries that have an expiry time. The others are in the small queue, so the hand does not visit them, however many
- * there are. After a change of the policy, the hand moves them there when it meets them. If it finds no victim within its steps, the
- * entry that expires next is evicted.
+ * CLOCK among the entries that have an expiry time: each access keeps an entry for another round of the main queue. The other
+ * entries are in the small queue, so they cost no steps. After a change of the policy, both queues have both kinds, and evictions
+ * sort them. If there is no victim within the steps, the entry that expires next is evicted.
  */
-class Volatile extends Eviction {
-  readonly maxTouches = 1;
+export class VolatileClock extends Eviction {
+  readonly maxTouches: number = 3;
 
   victim(): number {
-    const { entries, expiry } = this.host;
+    const { entries, expiry, liveBytes, expiringBytes } = this.host;
     for (let step = 0; step <= MAX_STEPS; step++) {
-      const id = this.hand === 0 ? entries.oldest[Queue.main] : this.hand;
-      if (id === 0) break;
-      this.hand = id;
+      const hasExpiringInSmall = liveBytes - this.smallBytes < expiringBytes;
+      const isSmall = entries.counts[Queue.main] === 0 || (hasExpiringInSmall && step < MAX_STEPS / 2);
+      const id = entries.oldest[isSmall ? Queue.small : Queue.main];
+      const touches = entries.touches(id);
       if ((entries.bits(id) & Bit.expires) === 0) this.move(id, Queue.small);
-      else if (entries.touches(id) === 0 || step === MAX_STEPS) return id;
+      else if (touches === 0 || step === MAX_STEPS) return id;
       else {
-        entries.setTouches(id, 0);
-        this.hand = entries.newer(id);
+        this.move(id, Queue.main);
+        entries.setTouches(id, touches - 1);
       }
     }
     return expiry.first;
@@ -138,35 +150,5 @@ class Volatile extends Eviction {
     const { entries } = this.host;
     const queue = (entries.bits(id) & Bit.expires) === 0 ? Queue.small : Queue.main;
     if (entries.queue(id) !== queue) this.move(id, queue);
-  }
-}
-
-/**
- * Yang, Zhang, Qiu, Yue, Rashmi: FIFO Queues are All You Need for Cache Eviction, SOSP 2023, algorithm 1. A new entry
- * starts in the small queue, which has a tenth of the memory. If it was accessed twice there, it moves to the main
- * queue. Otherwise it is evicted, and the engine remembers its key (`Ghosts`). An entry with a remembered key starts in
- * the main queue. In the main queue, each access keeps an entry for another round.
- */
-class S3Fifo extends Eviction {
-  readonly maxTouches = 3;
-
-  victim(): number {
-    const { entries, maxBytes } = this.host;
-    let step = 0;
-    if (entries.counts[Queue.main] === 0 || this.smallBytes * 10 >= maxBytes) {
-      for (let id = entries.oldest[Queue.small]; id !== 0; id = entries.oldest[Queue.small]) {
-        if (entries.touches(id) < 2 || step++ >= MAX_STEPS) return id;
-        this.move(id, Queue.main);
-        entries.setTouches(id, 0);
-      }
-    }
-    for (;;) {
-      const id = entries.oldest[Queue.main];
-      const touches = entries.touches(id);
-      if (touches === 0 || step++ >= MAX_STEPS) return id;
-      entries.setTouches(id, touches - 1);
-      entries.unlink(id);
-      entries.push(id, Queue.main);
-    }
   }
 }

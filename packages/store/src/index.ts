@@ -26,6 +26,7 @@ export {
   canBeFull,
   ENTRY_OVERHEAD_BYTES,
   type EvictionPolicy,
+  type EvictionVersion,
   evictionPolicies,
   type GroupOf,
   isEvictionPolicy,

@@ -1,9 +1,9 @@
 import { collectionTypeOf } from '@dcache/base';
 import type { Engine } from './engine.js';
 import { Queue } from './entries.js';
-import { createEviction } from './eviction.js';
+import { createEviction } from './eviction-versions.js';
 import { hasExpired } from './has-expired.js';
-import { canBeFull, ENTRY_OVERHEAD_BYTES, type EvictionPolicy } from './options.js';
+import { canBeFull, ENTRY_OVERHEAD_BYTES, type EvictionPolicy, type EvictionVersion } from './options.js';
 import { patchedBytes, WHOLE } from './record.js';
 import type { SetResult } from './types.js';
 
@@ -94,7 +94,15 @@ export function keptSizeOf(engine: Engine, id: number): number {
 export function setEviction(engine: Engine, policy: EvictionPolicy): void {
   if (policy === engine.settings.eviction) return;
   engine.settings.eviction = policy;
-  engine.eviction = createEviction(policy, engine, engine.eviction);
+  engine.eviction = createEviction(policy, engine.evictionVersion, engine, engine.eviction);
+}
+
+/** See `Store.setEvictionVersion`. It keeps the hand, because a restored engine gets its version after its state. */
+export function setEvictionVersion(engine: Engine, version: EvictionVersion): void {
+  const earlier = engine.eviction;
+  engine.evictionVersion = version;
+  engine.eviction = createEviction(engine.settings.eviction, version, engine, earlier);
+  engine.eviction.hand = earlier.hand;
 }
 
 /** See `Store.advance`. */
@@ -137,7 +145,7 @@ function evict(engine: Engine, id: number = engine.eviction.victim()): void {
   if (isLost) engine.lostCollections++;
   engine.onGone?.('evicted', key, engine.entries.revision(id), isLost);
   const hash = engine.hashOf(id);
-  if (engine.settings.eviction === 's3fifo' && engine.entries.queue(id) === Queue.small) {
+  if (engine.eviction.hasGhosts && engine.entries.queue(id) === Queue.small) {
     // One call with a resizable buffer would make the hash slower for all others.
     const isCopied = engine.arena.isOwn(engine.entries.segment(id));
     const view = isCopied ? new DataView(key.slice().buffer) : engine.arena.views[engine.entries.segment(id)]!;
@@ -155,7 +163,7 @@ function evict(engine: Engine, id: number = engine.eviction.victim()): void {
 /** The queue for a new entry. */
 export function queueFor(engine: Engine, key: Uint8Array, expiresAtMs: number): Queue {
   if (engine.settings.eviction === 'volatile') return expiresAtMs === 0 ? Queue.small : Queue.main;
-  if (engine.settings.eviction !== 's3fifo') return Queue.main;
+  if (!engine.eviction.hasGhosts) return Queue.main;
   const view = new DataView(key.buffer, key.byteOffset, key.length);
   return engine.ghosts.take(view, 0, key.length) ? Queue.main : Queue.small;
 }
@@ -165,5 +173,5 @@ export function noteReads(engine: Engine, hashes: Uint32Array): void {
   if (engine.eviction.maxTouches === 0) return;
   for (const hash of hashes)
     for (let id = engine.table.first(hash); id !== 0; id = engine.table.next())
-      if (engine.entries.touches(id) < engine.eviction.maxTouches) engine.sample.note(id);
+      if (engine.eviction.needsTouch(id)) engine.sample.note(id);
 }

@@ -6,10 +6,16 @@ import fc from 'fast-check';
 import { Model } from '#test/model.js';
 import { applyToModel, applyToStore, type Operation, randomOperation, valueFlags } from '#test/operation.js';
 import { readSnapshot } from '#test/read-snapshot.js';
-import type { EvictionPolicy } from './options.js';
+import type { EvictionVersion } from './options.js';
 import { Store } from './store.js';
 
-const policies: readonly EvictionPolicy[] = ['sieve', 's3fifo', 'fifo', 'none'];
+const policies = [
+  ['sieve', 1],
+  ['s3fifo', 1],
+  ['fifo', 2],
+  ['none', 2],
+  ['s3fifo', 2],
+] as const;
 
 /** Compares everything that users can observe of the store with the model. */
 function assertSame(store: Store, model: Model): void {
@@ -45,8 +51,8 @@ function assertSame(store: Store, model: Model): void {
   );
 }
 
-function restored(store: Store): Store {
-  const copy = new Store({ segmentBytes: 8192 });
+function restored(store: Store, evictionVersion: EvictionVersion): Store {
+  const copy = new Store({ segmentBytes: 8192, evictionVersion });
   const restorer = copy.restore();
   for (const chunk of store.snapshot().chunks()) restorer.write(chunk);
   restorer.finish();
@@ -79,12 +85,12 @@ const operation: fc.Arbitrary<Operation> = fc.oneof(
   },
 );
 
-for (const policy of policies) {
-  test(`${policy}: the store equals the model after any short sequence of operations`, () => {
+for (const [seed, [policy, evictionVersion]] of policies.entries()) {
+  test(`${policy}, version ${evictionVersion}: the store equals the model after any short sequence of operations`, () => {
     fc.assert(
       fc.property(fc.array(operation, { maxLength: 120 }), fc.nat({ max: 5000 }), (operations, maxBytes) => {
-        const store = new Store({ eviction: policy, maxBytes, segmentBytes: 4096 });
-        const model = new Model(policy, maxBytes);
+        const store = new Store({ eviction: policy, evictionVersion, maxBytes, segmentBytes: 4096 });
+        const model = new Model(policy, maxBytes, evictionVersion);
         operations.forEach((each, at) => {
           assert.equal(applyToStore(store, each, at + 1), applyToModel(model, each, at + 1));
         });
@@ -94,11 +100,11 @@ for (const policy of policies) {
     );
   });
 
-  test(`${policy}: the store equals the model after 20,000 random operations with expiry, limits, compaction and restores`, () => {
-    const random = new SeededRandom(policies.indexOf(policy) + 7);
+  test(`${policy}, version ${evictionVersion}: the store equals the model after 20,000 random operations with expiry, limits, compaction and restores`, () => {
+    const random = new SeededRandom(seed + 7);
     const maxBytes = 60_000;
-    let store = new Store({ eviction: policy, maxBytes, segmentBytes: 4096, seed: 5 });
-    const model = new Model(policy, maxBytes);
+    let store = new Store({ eviction: policy, evictionVersion, maxBytes, segmentBytes: 4096, seed: 5 });
+    const model = new Model(policy, maxBytes, evictionVersion);
     for (let at = 1; at <= 20_000; at++) {
       const each = randomOperation(random, 500, maxBytes);
       assert.equal(
@@ -108,7 +114,7 @@ for (const policy of policies) {
       );
       if (at % 500 === 0) assertSame(store, model);
       if (at % 4001 === 0) {
-        const copy = restored(store);
+        const copy = restored(store, evictionVersion);
         assertSame(copy, Object.assign(Object.create(Model.prototype), model, { evictions: 0, expirations: 0 }));
         store = copy;
         model.evictions = 0;

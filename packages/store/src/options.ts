@@ -4,13 +4,16 @@ import type { StoreSharing } from './sharing.js';
 
 /**
  * Which entries are evicted when the store is full.
- * - `sieve`: one queue with one bit per entry; a moving hand skips entries that were accessed (Zhang et al., NSDI 2024).
  * - `s3fifo`: a small queue in front of the main one, and a list of evicted keys (Yang et al., SOSP 2023).
+ * - `sieve`: another name for `s3fifo`.
  * - `fifo`: the oldest entries.
- * - `volatile`: as `sieve`, but only entries with an expiry time. Without them, as `none`.
+ * - `volatile`: only entries with an expiry time, by CLOCK. Without them, as `none`.
  * - `none`: no entries. A write that does not fit is refused with `'full'`.
  */
 export type EvictionPolicy = 'sieve' | 's3fifo' | 'fifo' | 'volatile' | 'none';
+
+/** The algorithms behind the policies. Version 1, with SIEVE for `sieve` and `volatile`, replays the operations of releases up to 0.7.0. */
+export type EvictionVersion = 1 | 2;
 
 export const evictionPolicies: readonly EvictionPolicy[] = ['sieve', 's3fifo', 'fifo', 'volatile', 'none'];
 
@@ -31,6 +34,8 @@ export interface StoreOptions {
   readonly maxBytes?: number;
   /** Replicated state, like `maxBytes`. Default `'sieve'`. */
   readonly eviction?: EvictionPolicy;
+  /** Must be equal on all replicas. Snapshots do not contain it. Default 2. */
+  readonly evictionVersion?: EvictionVersion;
   /** Maximum size of a key, 0 to 65,536 bytes. Must be equal on all replicas. Default 65,536. */
   readonly maxKeyBytes?: number;
   /** Maximum size of a value, 0 to 2^31-1 bytes. Must be equal on all replicas. Default 512 MiB. */

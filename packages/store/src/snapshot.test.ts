@@ -226,7 +226,7 @@ test('a snapshot replaces the limits, the policy and the log time of the store',
 });
 
 test('version 1 of the format has these bytes', () => {
-  const store = new Store({ eviction: 'sieve', maxBytes: 500, maxKeyBytes: 10, maxValueBytes: 20 });
+  const store = new Store({ evictionVersion: 1, eviction: 'sieve', maxBytes: 500, maxKeyBytes: 10, maxValueBytes: 20 });
   store.advance(3);
   store.set(utf8('k'), utf8('v'), { revision: 300, expiresAtMs: 9, flags: 1 });
   store.touch(utf8('k'));

@@ -22,6 +22,7 @@ const MAX_STEPS = 4096;
  */
 export class Model {
   readonly eviction: EvictionPolicy;
+  readonly version: 1 | 2;
   maxBytes: number;
   maxKeyBytes: number = 65_536;
   maxValueBytes: number = 512 * 2 ** 20;
@@ -38,8 +39,9 @@ export class Model {
   /** The next key that SIEVE checks. Undefined for the oldest. */
   hand: string | undefined;
 
-  constructor(eviction: EvictionPolicy, maxBytes: number) {
-    this.eviction = eviction;
+  constructor(eviction: EvictionPolicy, maxBytes: number, version: 1 | 2 = 2) {
+    this.eviction = eviction === 'sieve' && version === 2 ? 's3fifo' : eviction;
+    this.version = version;
     this.maxBytes = maxBytes;
   }
 
@@ -191,10 +193,12 @@ export class Model {
   /** SOSP 2023, algorithm 1. */
   private evictS3Fifo(): void {
     let steps = 0;
+    const isFirst = this.version === 1;
+    const isAboveQuarter = (): boolean => this.main.length === 0 || this.liveBytes(this.small) * 4 > this.maxBytes;
     if (this.main.length === 0 || this.liveBytes(this.small) * 10 >= this.maxBytes) {
-      while (this.small.length > 0) {
+      while (isFirst ? this.small.length > 0 : isAboveQuarter()) {
         const entry = this.entries.get(this.small[0]!)!;
-        if (entry.touches < 2 || steps++ >= MAX_STEPS) {
+        if (entry.touches < (isFirst ? 2 : 1) || steps++ >= MAX_STEPS) {
           this.remove(entry.key);
           this.ghosts.push(entry.key);
           while (this.ghosts.length > Math.floor(this.entries.size * 0.9)) this.ghosts.shift();

@@ -5,6 +5,7 @@ import { Client } from '@dcache/client';
 import { eventually } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { Cluster, ofCluster } from '../support/harness.js';
+import { Sessions } from '../support/sessions.js';
 
 const value = 'x'.repeat(50_000);
 
@@ -53,7 +54,7 @@ test(
 );
 
 for (const protocol of ['resp', 'http', 'grpc'])
-  test(`a value may have 8 MiB, and the log has the first refusal of ${protocol}`, ofCluster, async (t) => {
+  test(`a value may have 32 MiB, and the log has the first refusal of ${protocol}`, ofCluster, async (t) => {
     const cluster = await Cluster.start(1, ['--grpc', '--resp']);
     const node = cluster.nodes[0]!;
     const redis = new Redis({ port: node.rpcPort });
@@ -68,8 +69,23 @@ for (const protocol of ['resp', 'http', 'grpc'])
       if (protocol !== 'http') return protocol === 'resp' ? redis.set('k', body) : client.set('k', body);
       assert.ok((await fetch(`http://127.0.0.1:${node.rpcPort}/k`, { method: 'PUT', body })).ok);
     };
-    await set(8 * 2 ** 20);
-    for (const mebibytes of [17, 9]) await assert.rejects(set(mebibytes * 2 ** 20));
+    await set(32 * 2 ** 20);
+    for (const mebibytes of [65, 33]) await assert.rejects(set(mebibytes * 2 ** 20));
     await eventually('the node has warned', async () => node.output.includes('refused a value'));
     assert.equal(node.output.match(/refused a value above --max-value-bytes/g)?.length, 1);
   });
+
+test('a full cluster keeps its active sessions through the kill of its leader', ofCluster, async (t) => {
+  const cluster = await Cluster.start(3, Sessions.flags);
+  t.after(() => cluster.destroy());
+  const leader = await cluster.leader();
+  const follower = cluster.nodes.find((node) => node !== leader)!;
+  const sessions = new Sessions();
+  await sessions.run(follower, 30);
+  const before = await sessions.run(follower, 10);
+  await leader.kill();
+  await cluster.leader();
+  const after = await sessions.run(follower, 10);
+  assert.ok(before >= 97 && after >= 97, `${before}% before, ${after}% after`);
+  await cluster.converged();
+});

@@ -20,6 +20,7 @@ import { Load } from '../support/load.js';
 import { RedisLoad } from '../support/redis-load.js';
 import { buildReleased, type Released, released, whyNotReleased } from '../support/released.js';
 import { RespWire } from '../support/resp-wire.js';
+import { Sessions } from '../support/sessions.js';
 
 const addressOf = (node: Node): string => `127.0.0.1:${node.rpcPort}`;
 const folder = mkdtempSync(join(tmpdir(), 'dcache-upgrade-'));
@@ -144,6 +145,64 @@ test('a cluster of the released version can be upgraded node by node under load,
   }
 });
 
+test('a full cluster of the released version regains its hit ratio when its last member is upgraded', {
+  skip: whyNotReleased(),
+}, async (t) => {
+  const old = await builtRelease();
+  const cluster = new Cluster([]);
+  t.after(() => cluster.destroy());
+  for (const name of ['full1', 'full2', 'full3']) {
+    const node = await Node.create(name, [
+      ...Sessions.flags,
+      '--grpc',
+      '--in-memory=false',
+      '--data-dir',
+      join(folder, name),
+    ]);
+    node.bin = old.server;
+    cluster.nodes.push(
+      cluster.nodes[0] ? node.start('--join', cluster.nodes[0].serfAddress) : node.start('--bootstrap'),
+    );
+  }
+  await cluster.formed(3);
+  const [first, second, third] = cluster.nodes as [Node, Node, Node];
+  const sessions = new Sessions();
+  const replace = async (node: Node, bin: string): Promise<void> => {
+    await node.stop();
+    node.bin = bin;
+    node.start();
+    await cluster.formed(3);
+    await sessions.run(node, 2);
+    await cluster.converged();
+  };
+  await sessions.run(first, 40);
+  await replace(first, dcacheBin);
+  await replace(second, dcacheBin);
+  await eventually('the new version leads', async () => {
+    await run(process.execPath, [clientBin, '--addr', addressOf(second), 'transfer-leadership', second.name]);
+    return (await second.status()).role === 'leader';
+  });
+  // A node can still go back.
+  await replace(first, old.server);
+  await replace(first, dcacheBin);
+  const collapsed = await sessions.run(first, 10);
+  assert.ok(collapsed < 50, `${collapsed}%`);
+  await replace(third, dcacheBin);
+  await eventually('the hit ratio recovers', async () => (await sessions.run(first, 10)) >= 97);
+  await cluster.converged();
+
+  // From now on, the way back is a snapshot file.
+  const file = join(folder, 'full.dcache');
+  await run(process.execPath, [clientBin, '--addr', addressOf(first), 'snapshot-save', file]);
+  const earlier = await Node.create('earlier', ['--grpc', '--resp']);
+  t.after(() => earlier.kill());
+  earlier.bin = old.server;
+  await new Cluster([earlier.start('--bootstrap')]).formed(1);
+  const restored = await run(process.execPath, [old.client, '--addr', addressOf(earlier), 'snapshot-restore', file]);
+  assert.equal(restored.code, 0, restored.stderr);
+  assert.equal(await sessions.run(earlier, 1), 100);
+});
+
 test('the released version opens a data directory that this version has created', {
   skip: whyNotReleased(),
 }, async (t) => {
@@ -187,7 +246,7 @@ test('a log has the same replies, changes and states as in the released version'
   const old: { CacheStateMachine: typeof CacheStateMachine } = await import(
     String(pathToFileURL(join(server, '../../dist/index.js')))
   );
-  for (const [seed, eviction] of (['sieve', 's3fifo', 'fifo', 'none', 'none'] as const).entries()) {
+  for (const [seed, eviction] of (['sieve', 's3fifo', 'fifo', 'none', 'none', 'volatile'] as const).entries()) {
     const random = new RandomWrites(seed);
     const replicas = [CacheStateMachine, old.CacheStateMachine].map((Machine) => {
       const machine = new Machine({ maxBytes: seed === 4 ? 15_000 : 50_000, eviction });

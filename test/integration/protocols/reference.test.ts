@@ -70,6 +70,6 @@ test('gRPC Set, Get and GetServers work on every node, and a missing key gets NO
     assert.equal(await client.get('never written'), undefined);
     assert.equal((await client.servers()).length, 3);
     await assert.rejects(client.set('', 'x'), { code: 'bad-argument', message: /the key is empty/ });
-    await assert.rejects(client.set('large', Buffer.alloc(8_388_609)), { message: /at most 8388608 are allowed/ });
+    await assert.rejects(client.set('large', Buffer.alloc(33_554_433)), { message: /at most 33554432 are allowed/ });
   }
 });

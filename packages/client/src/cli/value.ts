@@ -36,7 +36,7 @@ export async function readValue(
         if (bytes > maxValueBytes)
           throw new ClientError(
             'too-large',
-            `the value in ${name} has more than ${maxValueBytes} bytes; no server takes more, by default 8388608 (--max-value-bytes)`,
+            `the value in ${name} has more than ${maxValueBytes} bytes; no server takes more (--max-value-bytes)`,
           );
         parts.push(part);
       }

@@ -37,6 +37,9 @@ export function skippingMachine(
     applyMembership: (change, confState) => machine.applyMembership(change, confState),
     snapshot: () => machine.snapshot(),
     restore: (chunks, metadata) => machine.restore(chunks, metadata),
+    get bulkBytes() {
+      return machine.bulkBytes;
+    },
     get sizeBytes() {
       return machine.sizeBytes;
     },

@@ -127,3 +127,13 @@ test('a batch has limits for keys and bytes, and every read key is included at s
   assert.ok(touchBatchBytes > 40_000);
   assert.equal(long.batches[0]!.length, 2, 'the second passes the bound, and ends the batch');
 });
+
+test('a batch grows with the evictions since the last one', () => {
+  const { clock, store, batches } = slowFeed();
+  store.setMaxBytes(1_000 * 45);
+  const keys = Array.from({ length: 2_000 }, (_, i) => utf8(`${1_000 + i}`));
+  for (const key of keys) store.set(key, utf8('v'), { revision: 1 });
+  for (const key of keys) store.get(key);
+  clock.pass(touchIntervalMs);
+  assert.equal(batches[0]!.length, 1_000);
+});

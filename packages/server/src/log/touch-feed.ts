@@ -3,8 +3,10 @@ import { type Command, CommandType } from '@dcache/protocol/commands';
 
 /** Interval at which reads are written to the log, in milliseconds. */
 export const touchIntervalMs = 100;
-/** Maximum number of keys in one batch. */
+/** Maximum number of keys in one batch while nothing is evicted. */
 export const touchBatchKeys = 256;
+/** Each eviction since the last batch allows this many more, because a read must reach the log before its key is evicted. */
+const keysPerEviction = 4;
 /** A batch ends when its keys reach this size. The last key may exceed it. */
 export const touchBatchBytes = 65_536;
 
@@ -12,7 +14,7 @@ export const touchBatchBytes = 65_536;
  * The methods of the store that the feed needs. They are looked up each time, because a snapshot can replace the store.
  */
 export interface TouchSource {
-  readonly store: { takeTouched(limit: number): Uint8Array[] };
+  readonly store: { takeTouched(limit: number): Uint8Array[]; stats(): { readonly evictions: number } };
 }
 
 /**
@@ -30,6 +32,7 @@ export class TouchFeed {
   readonly #write: (command: Command) => Promise<unknown>;
   readonly #cancel: () => void;
   #isUnderWay = false;
+  #evictions = 0;
 
   constructor(source: TouchSource, write: (command: Command) => Promise<unknown>, clock: Pick<Clock, 'every'>) {
     this.#source = source;
@@ -55,7 +58,10 @@ export class TouchFeed {
   #take(): Uint8Array[] {
     const keys: Uint8Array[] = [];
     let bytes = 0;
-    while (keys.length < touchBatchKeys && bytes < touchBatchBytes) {
+    const { evictions } = this.#source.store.stats();
+    const maxKeys = touchBatchKeys + keysPerEviction * Math.max(0, evictions - this.#evictions);
+    this.#evictions = evictions;
+    while (keys.length < maxKeys && bytes < touchBatchBytes) {
       const [key] = this.#source.store.takeTouched(1);
       if (!key) break;
       keys.push(key);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { hostname } from 'node:os';
 import { test } from 'node:test';
-import { parseAddress } from '@dcache/base';
+import { hostLimits, parseAddress } from '@dcache/base';
 import { checkOptionNames } from './effective.js';
 import { resolveOptions, type ServerOptions } from './options.js';
 import { parseBytes, parseDurationOption } from './values.js';
@@ -21,7 +21,7 @@ test('missing options have the defaults of the reference', () => {
   assert.match(options.dataDir, /dcache$/);
   assert.deepEqual(options.join, []);
   assert.equal(options.readConsistency, 'linearizable');
-  assert.equal(options.maxValueBytes, 8 * 1_048_576);
+  assert.equal(options.maxValueBytes, hostLimits().request.serverValueBytes);
   assert.equal(options.removeFailedAfterMs, 30_000);
   assert.equal(options.clientMemory, 536_870_912);
   assert.equal(options.httpIdleTimeoutMs, 620_000);

@@ -52,7 +52,7 @@ export interface ServerOptions {
   readonly rpcPort?: number;
   /** Consistency level of reads without one. Default linearizable. */
   readonly readConsistency?: ReadLevel;
-  /** Maximum size of a value, in bytes. Default 8 MiB. */
+  /** Maximum size of a value, in bytes. Default 32 MiB, and down to 8 MiB on a host with less than 1 GiB. */
   readonly maxValueBytes?: number;
   /** Limit for the size of all entries, in bytes. Only used by the node that founds the cluster. Default 1 GiB. */
   readonly maxBytes?: number;
@@ -252,6 +252,7 @@ export function resolveOptions(options: ServerOptions): ResolvedOptions {
     join: filled.join.map((text) => address('join', text)),
     advertise: advertised(options.advertise),
     maxBytes: options.maxBytes ?? hostLimits().defaultDataBytes,
+    maxValueBytes: options.maxValueBytes ?? hostLimits().request.serverValueBytes,
     clientMemory: options.clientMemory ?? hostLimits().queues.clientBytes,
     watchBytes: options.watchBytes ?? hostLimits().buffers.watchBytes,
     asked: {

@@ -176,5 +176,5 @@ export class SoloCache implements RespCache, RequestTarget {
 
 /** The seed is fixed, so that a scan can continue after a restart with a data file. */
 function newMachine(bounds: Bounds): CacheStateMachine {
-  return new CacheStateMachine({ ...bounds, seed: 0 });
+  return new CacheStateMachine({ ...bounds, seed: 0, evictionVersion: 2 });
 }

@@ -1,0 +1,67 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { utf8 } from '@dcache/base';
+import { type Command, CommandType, encodeLogEntry, evictionLevel } from '@dcache/protocol/commands';
+import { CacheStateMachine } from '@dcache/state';
+import type { EvictionPolicy } from '@dcache/store';
+import { HandClock } from '@dcache/testing';
+import { evictionUpgrade } from './eviction-upgrade.js';
+
+const entryOf = (command: Command) => ({ data: encodeLogEntry({ stampMs: 1, commands: [command] }) });
+const set = (key: number): Command => ({
+  type: CommandType.set,
+  key: utf8(`${key}`),
+  value: new Uint8Array(50),
+  ttlMs: 1e6,
+  flags: 0,
+});
+
+function isUpgraded(eviction: EvictionPolicy, writes: number, sinceBackupMs?: number): boolean {
+  const stateMachine = new CacheStateMachine({ maxBytes: 1_000, eviction });
+  const clock = new HandClock();
+  const append = async (command: Command) => stateMachine.apply(entryOf(command));
+  const poll = evictionUpgrade({
+    stateMachine,
+    isLeader: () => true,
+    append,
+    isFromBackup: sinceBackupMs !== undefined,
+    clock,
+  });
+  for (let key = 0; key < writes; key++) stateMachine.apply(entryOf(set(key)));
+  clock.pass(sinceBackupMs ?? 0);
+  poll();
+  return stateMachine.level === evictionLevel;
+}
+
+test('only a cache that has evicted by a changed policy gives up its downgrade', () => {
+  for (const policy of ['sieve', 's3fifo', 'volatile'] as const)
+    assert.deepEqual([isUpgraded(policy, 5), isUpgraded(policy, 20)], [false, true]);
+  assert.deepEqual([isUpgraded('fifo', 20), isUpgraded('none', 20)], [false, false]);
+});
+
+test('a deployment through the backup can be rolled back for ten minutes', () => {
+  assert.deepEqual([isUpgraded('sieve', 20, 599_000), isUpgraded('sieve', 20, 600_000)], [false, true]);
+});
+
+test('a replica from a snapshot evicts as its source does, before and after the upgrade', async () => {
+  for (const eviction of ['sieve', 's3fifo', 'volatile'] as const) {
+    const source = new CacheStateMachine({ maxBytes: 2_000, eviction });
+    let replica = new CacheStateMachine({});
+    for (let step = 0; step < 400; step++) {
+      if (step % 29 === 0) {
+        const snapshot = source.snapshot();
+        replica = new CacheStateMachine({});
+        await replica.restore(
+          (async function* () {
+            yield* snapshot.chunks();
+          })(),
+        );
+        snapshot.close();
+      }
+      const commands: Command[] = [set(step), { type: CommandType.touch, keys: [utf8(`${step - (step % 7)}`)] }];
+      if (step === 200) commands.push({ type: CommandType.raise, level: evictionLevel });
+      for (const machine of [source, replica]) for (const command of commands) machine.apply(entryOf(command));
+      assert.equal(replica.stateHash(), source.stateHash(), `${eviction}, step ${step}`);
+    }
+  }
+});
