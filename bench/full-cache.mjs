@@ -14,7 +14,7 @@ import { startRedis } from './redis.mjs';
 
 const options = optionsOf({ keys: '4000', turnovers: '8', rate: '15000', trace: '', only: '', redis: 'redis-server' });
 const capacity = Number(options.keys);
-const batchRequests = 50;
+const batchRequests = 200;
 const meanBytes = 500;
 const mixedBytes = [20, 40, 80, 160, 300, 700, 2_200];
 
@@ -54,7 +54,9 @@ async function measure(clients, requests, isMixed) {
   for (let at = 0; at < requests.length; at += batchRequests) {
     const client = clients[(at / batchRequests) % clients.length];
     const batch = requests.slice(at, at + batchRequests);
-    const found = await Promise.all(batch.map(([kind, key]) => (kind === 'set' ? null : client.getBuffer(key))));
+    const asked = batch.filter(([kind]) => kind !== 'set').map(([, key]) => key);
+    const values = asked.length > 0 ? await client.mgetBuffer(asked) : [];
+    const found = batch.map(([kind]) => (kind === 'set' ? null : values.shift()));
     const written = new Set();
     for (const [i, [kind, key]] of batch.entries()) {
       // A client that sends one request at a time would have written this key already.

@@ -30,7 +30,7 @@ before(async () => {
     ...['--auth-token-file', join(folder, 'tokens')],
   ]);
   secure.start('--bootstrap');
-  plain = await Cluster.start(1);
+  plain = await Cluster.start(1, ['--max-value-bytes', '8mb']);
   await using client = new Client({ address: addressOf(secure), token: full, tls: { ca: readFileSync(ca.cert) } });
   await eventually('the secure node serves', async () => (await client.set('first', 'x')) > 0);
 });

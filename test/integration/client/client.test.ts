@@ -66,7 +66,7 @@ test('conditional writes work, and their refusal has an error code', async () =>
   await assert.rejects(client.set('c', 'x', { ttlMs: 0 }), TypeError);
   await assert.rejects(client.set('', 'x'), { code: 'bad-argument', message: /the key is empty/ });
   await assert.rejects(client.set('c', Buffer.alloc(33_554_433)), { code: 'too-large', message: /at most 33554432/ });
-  await assert.rejects(client.set('c', Buffer.alloc(12_000_000)), { code: 'too-large' });
+  await assert.rejects(client.set('c', Buffer.alloc(36_000_000)), { code: 'too-large' });
 });
 
 test('many keys can be written and read atomically', async () => {
