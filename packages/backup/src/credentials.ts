@@ -1,4 +1,4 @@
-import { type Clock, inTime, systemClock } from '@dcache/base';
+import { ArgumentError, type Clock, inTime, systemClock } from '@dcache/base';
 import type { Credentials, CredentialsProvider } from './storage.js';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
@@ -22,7 +22,7 @@ export function credentialsIn(env: Environment): Credentials | undefined {
   const sessionToken = read(`${prefix}_SESSION_TOKEN`);
   if (accessKeyId && secretAccessKey) return { accessKeyId, secretAccessKey, sessionToken };
   if (!hasOwnKeys) return undefined;
-  throw new TypeError(
+  throw new ArgumentError(
     'the backup has half a key pair; it takes both DCACHE_BACKUP_ACCESS_KEY_ID and DCACHE_BACKUP_SECRET_ACCESS_KEY',
   );
 }

@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { link, mkdir, open, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { fileRemedy } from '@dcache/base';
 import { inheritOwnership } from '@dcache/base/data-directory';
 import { BackupError } from './errors.js';
 import type { Content, ObjectStorage } from './storage.js';
@@ -103,8 +104,10 @@ export class DirectoryStorage implements ObjectStorage {
       this.#signal?.throwIfAborted();
       return await run();
     } catch (cause) {
-      const advice = codeOf(cause) === 'ENOENT' ? `; the directory ${dirname(this.#root)} must exist` : '';
-      throw new BackupError('storage', `${this.url}: cannot ${what}: ${(cause as Error).message}${advice}`, { cause });
+      const error = cause as NodeJS.ErrnoException;
+      const remedy = error.code === 'ENOENT' ? `the directory ${dirname(this.#root)} must exist` : fileRemedy(error);
+      const message = `${this.url}: cannot ${what}: ${error.message}${error.syscall ? `; ${remedy}` : ''}`;
+      throw new BackupError('storage', message, { cause, isFull: error.code === 'ENOSPC' || error.code === 'EDQUOT' });
     } finally {
       this.#freeLanes++;
       this.#waiting.shift()?.();

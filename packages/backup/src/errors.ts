@@ -11,10 +11,12 @@ export type BackupErrorCode = 'storage' | 'unsupported' | 'unknown-key' | 'damag
 export class BackupError extends Error {
   override readonly name = 'BackupError';
   readonly code: BackupErrorCode;
+  readonly isFull: boolean;
 
-  constructor(code: BackupErrorCode, message: string, options?: ErrorOptions) {
+  constructor(code: BackupErrorCode, message: string, options?: ErrorOptions & { readonly isFull?: boolean }) {
     super(message, options);
     this.code = code;
+    this.isFull = options?.isFull ?? isFull(options?.cause);
   }
 }
 
@@ -22,9 +24,9 @@ export function isDamage(error: unknown): error is BackupError {
   return error instanceof BackupError && error.code === 'damaged';
 }
 
-/** Whether a volume or a bucket has refused an object for want of room. Each storage has its own code for that. */
+/** Whether a volume or a bucket has refused an object for want of room. */
 export function isFull(error: unknown): boolean {
-  return error instanceof BackupError && /ENOSPC|EDQUOT|answers 507|QuotaExceeded/.test(error.message);
+  return error instanceof BackupError && error.isFull;
 }
 
 /** An intact object has a format that only a newer version can read. */

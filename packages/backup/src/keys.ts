@@ -1,4 +1,5 @@
 import { hkdfSync } from 'node:crypto';
+import { ArgumentError } from '@dcache/base';
 
 export const keyIdBytes = 8;
 
@@ -26,7 +27,7 @@ export class BackupKeys {
     this.#keys = words.map((word, index) => {
       if (word === 'none') return undefined;
       if (!/^[\w+/-]{43}=?$/.test(word))
-        throw new TypeError(
+        throw new ArgumentError(
           `${option} has an invalid key at position ${index + 1}; ` +
             'it takes 32 random bytes in base64 (openssl rand -base64 32), or none',
         );

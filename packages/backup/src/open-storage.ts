@@ -1,5 +1,6 @@
 import { setMaxListeners } from 'node:events';
 import { fileURLToPath } from 'node:url';
+import { ArgumentError } from '@dcache/base';
 import { cachedCredentials, credentialsIn, type Environment } from './credentials.js';
 import { DirectoryStorage } from './directory-storage.js';
 import { roleIn } from './role-credentials.js';
@@ -23,7 +24,7 @@ const forms = 's3://bucket/prefix or file:///absolute/directory';
 /** Contacts nothing. Throws a `TypeError` that tells what is wrong, without the URL: it may contain a secret by mistake. */
 export function openStorage(text: string, options: StorageOptions = {}): ObjectStorage {
   const { name = 'the backup', env = process.env, credentials, signal } = options;
-  const wrong = (what: string, takes: string): TypeError => new TypeError(`${name} ${what}; it takes ${takes}`);
+  const wrong = (what: string, takes: string): TypeError => new ArgumentError(`${name} ${what}; it takes ${takes}`);
   const url = URL.canParse(text) ? new URL(text) : undefined;
   if (!url || !/^(s3|file):\/\//i.test(text)) throw wrong('is not a supported URL', forms);
   if (url.username || url.password)

@@ -3,7 +3,7 @@
  * providers of the AWS SDK would add its whole client to the bundle of each application, for these two requests.
  */
 import { readFile } from 'node:fs/promises';
-import { isLoopback } from '@dcache/base';
+import { ArgumentError, isLoopback } from '@dcache/base';
 import type { Environment } from './credentials.js';
 import { agentFor, exchange, type HttpRequest } from './http-exchange.js';
 import { elementsOf } from './s3-client.js';
@@ -37,7 +37,9 @@ function checkedUrl(text: string, variable: string): URL {
   const host = url?.hostname.replace(/^\[|\]$/g, '') ?? '';
   if (url?.protocol === 'https:' || (url?.protocol === 'http:' && (isLoopback(host) || agents.includes(host))))
     return url;
-  throw new TypeError(`${variable} must lead to https://, or to http:// on the loopback or at the agent of ECS or EKS`);
+  throw new ArgumentError(
+    `${variable} must lead to https://, or to http:// on the loopback or at the agent of ECS or EKS`,
+  );
 }
 
 /** A task role of ECS, or Pod Identity of EKS. The file of a token is read each time, because the host replaces it. */

@@ -53,6 +53,7 @@ export class S3Client {
       let fault: string;
       let status = 0;
       let mayPass = true;
+      let isFull = false;
       try {
         used = await credentials(refused);
         const response = await this.#sendOnce({ ...request, headers }, used);
@@ -65,6 +66,7 @@ export class S3Client {
         const region = response.headers['x-amz-bucket-region']?.toString() ?? elementsOf(text, 'Region')[0];
         const advice = adviceOf({ status, code, region }, request, this.#options);
         fault = `${base.origin} answers ${told.trim().slice(0, 200)}${advice ? `; ${advice}` : ''}`;
+        isFull = status === 507 || /QuotaExceeded/.test(code ?? '');
         // Outdated credentials get one more attempt, with new ones.
         mayPass = isTransient(status, code) || (isOutdated(code) && !refused);
         if (isOutdated(code)) refused = used;
@@ -76,7 +78,9 @@ export class S3Client {
       }
       const pauseMs = retryMs[attempt];
       if (!mayPass || pauseMs === undefined || signal?.aborted)
-        throw new BackupError(status === 501 ? 'unsupported' : 'storage', `${place}: cannot ${what}: ${fault}`);
+        throw new BackupError(status === 501 ? 'unsupported' : 'storage', `${place}: cannot ${what}: ${fault}`, {
+          isFull,
+        });
       const leastMs = status === 429 ? throttledMs : 0;
       await sleep(leastMs + (pauseMs * (1 + Math.random())) / 2, undefined, { signal }).catch(() => {});
     }

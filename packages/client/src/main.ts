@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import { readFile } from 'node:fs/promises';
-import { tokenMistake } from '@dcache/base';
+import { ArgumentError, tokenMistake } from '@dcache/base';
 import { readTextFile, wordLines } from '@dcache/base/text-file';
 import { CommanderError } from 'commander';
 import { checkAddress } from './address.js';
@@ -77,7 +77,7 @@ export async function main(args: readonly string[]): Promise<number> {
     }
     // Commander has printed its message. It also throws for the help, with exit code 0.
     if (error instanceof CommanderError) return error.exitCode === 0 ? ExitCode.ok : ExitCode.usage;
-    if (error instanceof TypeError && isOurs(error)) return fail('bad-argument', error, ExitCode.usage);
+    if (error instanceof ArgumentError) return fail('bad-argument', error, ExitCode.usage);
     if (error instanceof ClientError)
       return fail(
         error.code,
@@ -99,7 +99,7 @@ async function checkEncoding(args: readonly string[]): Promise<void> {
   if (doubtful === undefined) return;
   const bytes = await readFile('/proc/self/cmdline').catch(() => undefined);
   if (bytes && isUtf8(bytes)) return;
-  throw new TypeError(
+  throw new ArgumentError(
     `the argument ${JSON.stringify(doubtful)} is not valid UTF-8; it takes text (for a key of other bytes, use HTTP with percent-encoding)`,
   );
 }
@@ -154,7 +154,7 @@ function readText(flag: string, file: string, takes: string): string {
   } catch (error) {
     const { cause } = error as Error;
     const { message } = cause ? new FileError(file, 'read', cause as NodeJS.ErrnoException) : (error as Error);
-    throw new TypeError(`${flag} ${message}; it takes a file with ${takes}`, { cause: error });
+    throw new ArgumentError(`${flag} ${message}; it takes a file with ${takes}`, { cause: error });
   }
 }
 
@@ -163,7 +163,7 @@ function withFlags<Result>({ caFile, certFile, keyFile }: TlsFiles, side: string
   try {
     return use();
   } catch (error) {
-    if (!(error instanceof TypeError)) throw error;
+    if (!(error instanceof ArgumentError)) throw error;
     const message = error.message
       .replace(/^address /, '--addr ')
       .replace(/^token /, '--token ')
@@ -171,7 +171,7 @@ function withFlags<Result>({ caFile, certFile, keyFile }: TlsFiles, side: string
       .replace(/^tls\.ca /, `--${side}-ca-file ${caFile} `)
       .replace(/^tls\.cert /, `--${side}-cert-file ${certFile} `)
       .replace(/^tls\.key /, `--${side}-key-file ${keyFile} `);
-    throw new TypeError(message, { cause: error });
+    throw new ArgumentError(message, { cause: error });
   }
 }
 
@@ -180,11 +180,6 @@ function strayAddress({ code }: ClientError): string {
   const { DCACHE_ADDR: servers, DCACHE_CLIENT_ADDR: own } = process.env;
   if (code !== 'unavailable' || servers === undefined || own !== undefined) return '';
   return " (DCACHE_ADDR, the servers' Serf address, is not read here; DCACHE_CLIENT_ADDR is)";
-}
-
-/** An invalid option has a message for the user. Any other TypeError is a bug. */
-function isOurs(error: TypeError): boolean {
-  return /; it takes /.test(error.message);
 }
 
 /** Reads a file with a single token. */
@@ -196,10 +191,10 @@ function tokenIn(file: string): string {
     .map(({ number, words }) => ({ number, text: words.join(' ') }));
   const wrong = first && /^[!-~]+$/.test(first.text) ? second : first;
   if (!first || wrong)
-    throw new TypeError(
+    throw new ArgumentError(
       `${name} does not contain a single token; it takes exactly one, unlike --auth-token-file of a server${wrong ? ` (see line ${wrong.number})` : ''}`,
     );
   const mistake = tokenMistake(first.text);
-  if (mistake) throw new TypeError(`${name} line ${first.number} ${mistake}; it takes the token alone`);
+  if (mistake) throw new ArgumentError(`${name} line ${first.number} ${mistake}; it takes the token alone`);
   return first.text;
 }

@@ -1,7 +1,7 @@
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
-import { formatAddress, type Logger, pause, settingName, systemClock } from '@dcache/base';
+import { formatAddress, type Logger, pause, StartError, settingName, systemClock } from '@dcache/base';
 import { ClientTls, isFromThisMachine } from 'dcache/embedding/worker';
 import type { TlsOptions } from './tls-options.js';
 
@@ -61,7 +61,10 @@ export class ClientListener {
   async open(port: number, host: string = loopback): Promise<number> {
     const { signal } = this.#closing;
     const { address } = await lookup(host).catch((error: Error) => {
-      throw new Error(`${settingName('host')} ${host} cannot be used: ${error.message}`);
+      throw new StartError(
+        'address',
+        `${settingName('host')} ${host} cannot be used: ${error.message}; give an address of this machine`,
+      );
     });
     if (wildcards.includes(address)) this.#closePort(formatAddress(loopback, port));
     // Also after a failure, because the clients of other processes may have used the address that was just closed.
@@ -91,10 +94,17 @@ export class ClientListener {
         }
         const { code, message } = error as NodeJS.ErrnoException;
         if (code === 'EADDRNOTAVAIL')
-          throw new Error(`${settingName('host')} ${host} is no address of this machine; 0.0.0.0 means all of them`);
-        if (code !== 'EADDRINUSE') throw new Error(`port ${port} cannot be used: ${message}`);
+          throw new StartError(
+            'bind-failed',
+            `${settingName('host')} ${host} is no address of this machine; 0.0.0.0 means all of them`,
+          );
+        if (code !== 'EADDRINUSE')
+          throw new StartError(
+            'bind-failed',
+            `port ${port} cannot be used: ${message}; choose another port, from 1024`,
+          );
         const taken = `${address} (${settingName('port')}) is in use; stop the program that has it, or choose another port`;
-        if (systemClock.monotonicMs() >= untilMs) throw Object.assign(new Error(taken), { code: 'address-in-use' });
+        if (systemClock.monotonicMs() >= untilMs) throw new StartError('address-in-use', taken);
         await pause(systemClock, 5 * pollIntervalMs);
       }
     }

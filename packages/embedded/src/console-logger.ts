@@ -1,8 +1,7 @@
 import type { Logger } from '@dcache/base';
 import { fieldsAsText, printable } from 'dcache/embedding/application';
 
-/** The warnings of a node that waits for other instances. That is normal at first, because they never start at the same moment. */
-const ofWaiting = /^(nobody answers at|waits for a cluster)/;
+/** How long warnings with the field `waitsForPeers` are held back, because instances never start at the same moment. */
 const patienceMs = 10_000;
 
 /** Prints each warning and error as one line, with its fields and the time. */
@@ -16,7 +15,7 @@ export class ConsoleLogger implements Logger {
 
   warn(fields: object, message: string): void {
     const line = lineOf(fields, message);
-    if (this.#held && ofWaiting.test(message)) this.#held.push(line);
+    if (this.#held && 'waitsForPeers' in fields) this.#held.push(line);
     else console.warn(line);
   }
 
@@ -38,7 +37,11 @@ export class ConsoleLogger implements Logger {
 }
 
 function lineOf(fields: object, message: string): string {
-  const { err, ...facts } = fields as { readonly err?: { readonly message?: unknown } };
+  const {
+    err,
+    waitsForPeers: _,
+    ...facts
+  } = fields as { readonly waitsForPeers?: true; readonly err?: { readonly message?: unknown } };
   const cause = err === undefined ? '' : `: ${printable(err?.message ?? err)}`;
   return `dcache: ${printable(message)}${cause} (${fieldsAsText({ ...facts, at: new Date().toISOString() })})`;
 }

@@ -1,7 +1,7 @@
 import cluster from 'node:cluster';
 import { EventEmitter } from 'node:events';
 import { MessageChannel, type MessagePort, receiveMessageOnPort, type Worker } from 'node:worker_threads';
-import { assert, hostLimits, type Logger, silentLogger, withSettingNames } from '@dcache/base';
+import { assert, hostLimits, type Logger, silentLogger, withSettingNames, withStartCode } from '@dcache/base';
 import type { Accelerator } from './accelerate/accelerator.js';
 import type { CallSite } from './call-site.js';
 import { ConsoleLogger } from './console-logger.js';
@@ -113,7 +113,7 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
         for (let report = nextReport(); report; report = nextReport()) take(report);
       });
       thread.once('exit', () => {
-        const error = failure ?? new Error('the thread of the embedded Redis has ended');
+        const error = withStartCode(failure ?? new Error('the thread of the embedded Redis has ended'));
         const isExpected = this.#isStopping;
         this.#isStopping = true;
         if (this.port === 0) reject(error);

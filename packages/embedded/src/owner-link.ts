@@ -1,5 +1,5 @@
 import { connect, type Socket } from 'node:net';
-import { type Address, isUnspecified, type Logger, parseAddress, settingName } from '@dcache/base';
+import { type Address, isUnspecified, type Logger, parseAddress, StartError, settingName } from '@dcache/base';
 import { isInOtherContainer, type Owner, relay } from '@dcache/base/data-directory';
 import { differingOptions } from './node-options.js';
 import { askOwner } from './questions.js';
@@ -32,7 +32,10 @@ export async function linkTo(owner: Owner, secret: string | undefined): Promise<
     return { closed, relay: (client) => relay(client, dial(true)), close: () => void watch.destroy() };
   watch.destroy();
   if (/^-(NOAUTH|WRONGPASS|ERR AUTH)/.test(String(answer)))
-    throw new Error(`process ${owner.pid} uses the same ${settingName('data-dir')} with another secret; stop it first`);
+    throw new StartError(
+      'conflict',
+      `process ${owner.pid} uses the same ${settingName('data-dir')} with another secret; stop it first`,
+    );
   return undefined;
 }
 
@@ -51,12 +54,14 @@ export async function agreeWith(owner: Owner, config: ResolvedOptions, path: str
   const { listen, port, host } = config;
   const uses = `process ${owner.pid} uses ${settingName('data-dir')} ${path}`;
   if (!owner.options || !owner.questions)
-    throw new Error(
+    throw new StartError(
+      'unsupported',
       `${uses} with a version before 0.6.0; stop it first, or upgrade it to 0.6.0. This version opens its data`,
     );
   const ask = askOwner(owner.questions);
   if (owner.listen !== listen)
-    throw new Error(
+    throw new StartError(
+      'conflict',
       `${uses} with ${settingName('listen')} ${owner.listen ?? 'unset'}; stop it first, or give each instance ` +
         `its own ${settingName('data-dir')}`,
     );
@@ -76,6 +81,6 @@ export async function agreeWith(owner: Owner, config: ResolvedOptions, path: str
   }
   if (port === 0) return true;
   const fault = await ask(`open ${port} ${host ?? ''}`).catch(() => undefined);
-  if (fault) throw new Error(fault);
+  if (fault) throw new StartError('conflict', fault);
   return fault !== undefined;
 }

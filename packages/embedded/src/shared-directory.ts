@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { lstat, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { join, resolve } from 'node:path';
-import { parseAddress, settingName } from '@dcache/base';
+import { fileError, parseAddress, StartError, settingName } from '@dcache/base';
 import {
   inheritOwnership,
   networkId,
@@ -50,7 +50,7 @@ export class SharedDirectory {
     if (dataDir === undefined && !hasSiblings) return undefined;
     const path = dataDir === undefined ? await workerDirectory(listen) : resolve(dataDir);
     await nodeFileSystem.makeDirectory(path).catch((error: Error) => {
-      throw new Error(`${settingName('data-dir')} ${path} cannot be used: ${error.message}`, { cause: error });
+      throw fileError(`${settingName('data-dir')} ${path} cannot be used`, error);
     });
     return new SharedDirectory(path, dataDir === undefined);
   }
@@ -67,10 +67,8 @@ export class SharedDirectory {
       this.isForOneBoot = this.isTemporary && (await limitToThisBoot(this.path));
       return release;
     } catch (error) {
-      if (error instanceof RaftError && / by (process|other)/.test(error.message)) return undefined;
-      throw new Error(`${settingName('data-dir')} ${this.path} cannot be used: ${(error as Error).message}`, {
-        cause: error,
-      });
+      if (error instanceof RaftError && error.reason === 'locked') return undefined;
+      throw fileError(`${settingName('data-dir')} ${this.path} cannot be used`, error as Error);
     }
   }
 
@@ -125,7 +123,10 @@ export class SharedDirectory {
     const hasEmptyLock = (await lstat(join(this.path, 'lock')).catch(() => undefined))?.size === 0;
     const taken = hasEmptyLock ? 'lock' : (await readdir(this.path)).find((name) => reservedNames.includes(name));
     if (taken !== undefined && !this.isTemporary && !existsSync(join(this.path, 'dcache.json')))
-      throw new Error(`it contains ${taken}, and the node needs that name; move it away, or use a subdirectory`);
+      throw new StartError(
+        'foreign',
+        `it contains ${taken}, and the node needs that name; move it away, or use a subdirectory`,
+      );
   }
 
   /** Not in a folder that also has files of the user, or a `.gitignore`. The node does not need the file, so errors are ignored. */

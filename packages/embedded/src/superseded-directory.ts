@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { settingName, utf8 } from '@dcache/base';
+import { StartError, settingName, utf8 } from '@dcache/base';
 import { nodeFileSystem, readSmallFile, replaceFile } from '@dcache/raft';
 import type { SupersededError } from 'dcache/embedding/worker';
 
@@ -20,5 +20,5 @@ export async function checkNotSuperseded(folder: string): Promise<void> {
   const message =
     `${settingName('data-dir')} ${folder} belongs to a cluster that has stopped, because it discovered an older ` +
     `one. ${advice(folder)}`;
-  throw Object.assign(new Error(message), { code: 'superseded' });
+  throw new StartError('superseded', message);
 }

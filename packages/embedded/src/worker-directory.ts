@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { lstat, mkdir, readdir, readFile, readlink, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { settingName } from '@dcache/base';
+import { StartError, settingName } from '@dcache/base';
 import { isRunning } from '@dcache/base/local-nodes';
 import { nodeFileSystem } from '@dcache/raft';
 
@@ -18,7 +18,8 @@ export async function workerDirectory(listen: string | undefined): Promise<strin
   await mkdir(parent, { recursive: true, mode: 0o700 });
   const found = await lstat(parent);
   if (!found.isDirectory() || (uid !== undefined && found.uid !== uid))
-    throw new Error(
+    throw new StartError(
+      'foreign',
       `${parent} belongs to another user, so the workers cannot keep their data there; give a ` +
         `${settingName('data-dir')}`,
     );

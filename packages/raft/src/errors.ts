@@ -47,6 +47,7 @@ export interface RaftErrorDetails {
   readonly leader?: NodeId;
   readonly full?: readonly NodeId[];
   readonly silent?: readonly NodeId[];
+  readonly reason?: 'locked';
   readonly cause?: unknown;
 }
 
@@ -61,10 +62,13 @@ export class RaftError extends Error {
   readonly full: readonly NodeId[];
   /** For `disk-full`: the voters that have not responded to the leader for an election timeout. */
   readonly silent: readonly NodeId[];
+  /** For `foreign`: a running process has the lock of the directory. */
+  readonly reason: 'locked' | undefined;
 
   constructor(code: RaftErrorCode, message: string, more: RaftErrorDetails = {}) {
     super(message, more.cause === undefined ? undefined : { cause: more.cause });
     this.code = code;
+    this.reason = more.reason;
     this.leader = more.leader;
     this.full = more.full ?? [];
     this.silent = more.silent ?? [];

@@ -1,6 +1,8 @@
 /** Reads the files that people write: settings, secrets and certificates. It needs Node.js, so the index lacks it. */
+
 import { isUtf8 } from 'node:buffer';
 import { closeSync, openSync, readSync } from 'node:fs';
+import { ArgumentError } from '../argument.js';
 import { secretText, tokenMistake } from '../index.js';
 
 const chunkBytes = 65_536;
@@ -37,7 +39,7 @@ export function readTextFile(path: string, name: string): string {
   try {
     bytes = readSmallFile(path, maxTextBytes);
   } catch (error) {
-    throw new TypeError(`${name} cannot be read: ${(error as Error).message}`, { cause: error });
+    throw new ArgumentError(`${name} cannot be read: ${(error as Error).message}`, { cause: error });
   }
   return withLineFeeds(secretText(bytes, name));
 }
@@ -76,14 +78,15 @@ export function readSecretFile(path: string, name: string, warn: (text: string) 
       warn(`${place} has a comment, which is no longer a password; remove it, or move a real secret to DCACHE_SECRET`);
     const kept = comment < 0 || isSingle ? words : words.slice(0, comment);
     for (const word of kept) {
-      if (!isSecret(word)) throw new TypeError(`${place} is no secret; it takes 16 or more visible ASCII characters`);
+      if (!isSecret(word))
+        throw new ArgumentError(`${place} is no secret; it takes 16 or more visible ASCII characters`);
       const mistake = tokenMistake(word);
       if (mistake) warn(`${place} is used as it is written, but ${mistake}`);
     }
     return kept;
   });
   // The node would otherwise start without a password.
-  if (secrets.length === 0) throw new TypeError(`${name} is empty, or has only comments; it takes a secret`);
+  if (secrets.length === 0) throw new ArgumentError(`${name} is empty, or has only comments; it takes a secret`);
   return secrets;
 }
 

@@ -1,12 +1,12 @@
 import { CacheError } from '../errors.js';
 
 /** Reasons why a node cannot listen, and what to do. */
-const remedies: readonly (readonly [reason: RegExp, remedy: string])[] = [
-  [/EADDRINUSE/, 'another process uses the port; stop it, or choose another port'],
-  [/EADDRNOTAVAIL/, 'no address of this machine; its own are allowed, and 0.0.0.0 for all'],
-  [/EACCES/, 'this process may not use the port; choose one from 1024'],
-  [/cannot be resolved/, 'the host has to be an address of this machine, or 0.0.0.0 for all'],
-];
+const remedies: Readonly<Record<string, string>> = {
+  EADDRINUSE: 'another process uses the port; stop it, or choose another port',
+  EADDRNOTAVAIL: 'no address of this machine; its own are allowed, and 0.0.0.0 for all',
+  EACCES: 'this process may not use the port; choose one from 1024',
+  address: 'the host has to be an address of this machine, or 0.0.0.0 for all',
+};
 
 /** The error of `createCache` for an error of the sockets. Any other error is returned as it is. */
 export function startFault(
@@ -17,7 +17,8 @@ export function startFault(
   if (typeof code !== 'string') return error;
   const isTaken = code === 'EADDRINUSE' || code === 'address-in-use';
   const streams = streamPort === 0 ? '' : ` (streams on port ${streamPort})`;
-  const remedy = remedies.find(([reason]) => reason.test(message))?.[1];
+  const remedy =
+    remedies[code] ?? (code === 'io' ? remedies[(error.cause as NodeJS.ErrnoException)?.code ?? ''] : undefined);
   const why = code === 'EADDRNOTAVAIL' ? remedy : remedy === undefined ? message : `${message}; ${remedy}`;
   const text = `cannot listen on ${listen}${streams}: ${why}`;
   return new CacheError(isTaken ? 'address-in-use' : 'cannot-listen', text, { cause: error });

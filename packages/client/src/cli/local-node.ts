@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { connect } from 'node:net';
 import { resolve } from 'node:path';
+import { ArgumentError } from '@dcache/base';
 import { askAt, isInOtherContainer, type Owner, ownerOf } from '@dcache/base/data-directory';
 import { hasSecret, type LocalNodeEntry, registeredNodes } from '@dcache/base/local-nodes';
 import { readSecretFile } from '@dcache/base/text-file';
@@ -90,7 +91,7 @@ export async function localBackup(given: Connection, action: Action): Promise<st
   const node = chosenNode(await matchingNodes(given));
   const isDoubtful = node && given.isDefaultAddress && effectOf(action) !== 'read' && doubtOf(node, given);
   if (node?.backup && !isDoubtful) return node.backup;
-  throw new TypeError('the command lacks the backup location; it takes a URL as its argument, or in DCACHE_BACKUP');
+  throw new ArgumentError('the command lacks the backup location; it takes a URL as its argument, or in DCACHE_BACKUP');
 }
 
 function shellOf({ token, dataDir = process.env['DCACHE_DATA_DIR'] }: Connection): Shell {

@@ -1,5 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import { inspect } from 'node:util';
+import { ArgumentError } from '@dcache/base';
 import { nullArray, ServerError, type ServerReply } from '@dcache/protocol';
 import { type Action, ExitCode } from '../command-line.js';
 import { ClientError } from '../errors.js';
@@ -25,7 +26,7 @@ export async function runRedis(
   doubt?: ClientError,
 ): Promise<ExitCode> {
   if (action.kind !== 'redis' && ((action.kind !== 'get' && action.kind !== 'scan') || action.level))
-    throw new TypeError(
+    throw new ArgumentError(
       `--db does not apply here; it takes get or scan without --consistency, or redis, as in --db ${database} redis DEL key`,
     );
   const wire = await openWire(settings);

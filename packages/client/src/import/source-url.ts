@@ -1,4 +1,4 @@
-import { formatAddress, parseAddress } from '@dcache/base';
+import { ArgumentError, formatAddress, parseAddress } from '@dcache/base';
 
 /** A running Redis or Valkey. */
 export interface SourceUrl {
@@ -29,7 +29,7 @@ export function parseSourceUrl(text: string, name = 'the source'): SourceUrl {
       database: database === undefined ? undefined : Number(database),
     };
   } catch {
-    throw new TypeError(
+    throw new ArgumentError(
       `${name} is not a valid URL; it takes redis://user:password@host:port/database, where only the host is required, or rediss:// for TLS, with percent-encoding in the password`,
     );
   }

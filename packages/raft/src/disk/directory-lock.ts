@@ -45,7 +45,7 @@ export async function lockDirectory(
       if (await tryLink(own, path)) return hold(directory, path, onLost, stopListening);
       stale = await staleOwner(directory, path);
     }
-    throw new RaftError('foreign', `${directory} is being taken by other processes`);
+    throw new RaftError('foreign', `${directory} is being taken by other processes`, { reason: 'locked' });
   } catch (error) {
     await stopListening?.();
     throw error;
@@ -59,7 +59,11 @@ async function staleOwner(directory: string, path: string): Promise<Owner | unde
   const owner = await readOwner(path);
   if (!owner || !(await isAlive(directory, owner))) return owner;
   const who = `process ${owner.pid}${owner.host ? ` on ${owner.host}` : ''}`;
-  throw new RaftError('foreign', `${directory} is in use by ${who}; stop that process first, or use another directory`);
+  throw new RaftError(
+    'foreign',
+    `${directory} is in use by ${who}; stop that process first, or use another directory`,
+    { reason: 'locked' },
+  );
 }
 
 /** Watches the lock that this thread has just got. Returns the function that releases it. */

@@ -1,6 +1,6 @@
 import { createSocket } from 'node:dgram';
 import { createServer } from 'node:net';
-import { formatAddress, settingName } from '@dcache/base';
+import { formatAddress, StartError, settingName } from '@dcache/base';
 import { listenAddresses } from '@dcache/serf';
 import { type OwnPort, ownPorts, type PortSettings, type ResolvedOptions } from '../settings/options.js';
 
@@ -23,7 +23,7 @@ export async function describeTakenPorts(
   if (taken.length === 0) return error;
   const [are, others] = taken.length === 1 ? ['is', 'another port'] : ['are', 'other ports'];
   const message = `${taken.join(' and ')} ${are} in use by another process; choose ${others}, or stop that process`;
-  return Object.assign(new Error(message, { cause: error }), { code: 'address-in-use' });
+  return new StartError('address-in-use', message, { cause: error });
 }
 
 async function isTaken({ flag, host, port }: OwnPort): Promise<boolean> {

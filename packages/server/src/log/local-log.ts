@@ -1,5 +1,15 @@
 import { join, resolve } from 'node:path';
-import { type Clock, fromUtf8, hostLimits, type Logger, settingAdvice, settingName, utf8 } from '@dcache/base';
+import {
+  type Clock,
+  fileError,
+  fromUtf8,
+  hostLimits,
+  type Logger,
+  StartError,
+  settingAdvice,
+  settingName,
+  utf8,
+} from '@dcache/base';
 import {
   DiskStorage,
   type FileSystem,
@@ -67,9 +77,7 @@ export class LocalLog implements RespDisk {
       await claimForName(fileSystem, dataDir, name, logger);
     } catch (error) {
       if ((error as NodeJS.ErrnoException).syscall === undefined) throw error;
-      throw new Error(`${settingName('data-dir')} ${dataDir} cannot be used: ${(error as Error).message}`, {
-        cause: error,
-      });
+      throw fileError(`${settingName('data-dir')} ${dataDir} cannot be used`, error as Error);
     }
     const readAvailable = options.fileSystem ? async () => undefined : availableBytesOf(dataDir);
     const segmentBytes = segmentBytesFor(await readAvailable());
@@ -89,6 +97,8 @@ export class LocalLog implements RespDisk {
       await log.volume.measure();
       return log;
     } catch (error) {
+      const fault = (error instanceof RaftError && error.code === 'io' ? error.cause : error) as NodeJS.ErrnoException;
+      if (fault?.syscall) throw fileError(`${settingName('data-dir')} ${dataDir} cannot be used`, fault);
       if (!(error instanceof RaftError && error.code === 'disk-full')) throw error;
       throw new RaftError(
         'disk-full',
@@ -163,13 +173,15 @@ async function claimForName(fileSystem: FileSystem, dataDir: string, name: strin
   }
   const { format, name: found } = parseNameFile(fromUtf8(bytes));
   if (typeof format === 'number' && format > nameFormat)
-    throw new Error(
+    throw new StartError(
+      'unsupported',
       `${path} is of format ${format}; this version reads format ${nameFormat}, so a newer version wrote it: start that version`,
     );
   if (format !== nameFormat || typeof found !== 'string')
-    throw new Error(`${path} is damaged; it should hold {"format":1,"name":"…"}`);
+    throw new StartError('corrupt', `${path} is damaged; it should hold {"format":1,"name":"…"}`);
   if (found !== name)
-    throw new Error(
+    throw new StartError(
+      'foreign',
       `${dataDir} belongs to node ${found}, not to ${name}; give ` +
         settingAdvice('id', (id) => `${id} ${found} or `) +
         `another ${settingName('data-dir')}`,

@@ -1,4 +1,4 @@
-import { type Clock, type Logger, settingAdvice, settingName } from '@dcache/base';
+import { type Clock, type Logger, StartError, settingAdvice, settingName } from '@dcache/base';
 import type { ConflictReport, Member, Serf } from '@dcache/serf';
 import type { LocalLog } from '../log/local-log.js';
 import { bootstrapName } from '../settings/names.js';
@@ -184,7 +184,8 @@ export class ClusterWatch {
       // always stops.
       if (keeps || (count === 1 && (own < cluster || !this.#isFresh(cluster)))) return;
       this.#end(
-        new Error(
+        new StartError(
+          'foreign',
           `this node bootstrapped cluster ${own} alone, but cluster ${cluster} of ${nodes} was there already; ` +
             `they share no data. Start it without ${bootstrapName()} and with ${settingName('join')}, or with ` +
             'both, and it joins the other',
@@ -197,7 +198,8 @@ export class ClusterWatch {
         this.#cancelPoll = clock.after(strangersMs, () => void this.poll());
       } else
         this.#end(
-          new Error(
+          new StartError(
+            'foreign',
             `${settingName('data-dir')} ${log.dataDir} belongs to cluster ${own}, but ${settingName('join')} ` +
               `leads to cluster ${cluster} of ${nodes}; nothing was changed. Give another ` +
               `${settingName('data-dir')}, or the addresses of its own cluster`,

@@ -63,7 +63,7 @@ export async function isChosenToFound(node: ExpectingNode): Promise<boolean> {
       if (clock.monotonicMs() < sayAtMs) continue;
       sayAtMs = clock.monotonicMs() + sayAgainMs;
       const obstacle = isChosen ? `no response from ${silent.join(', ')}, which may have one` : vote.obstacle;
-      logger.warn({ id: name }, `waits for a cluster: ${obstacle}`);
+      logger.warn({ id: name, waitsForPeers: true }, `waits for a cluster: ${obstacle}`);
     }
     return false;
   } finally {

@@ -1,5 +1,6 @@
 import { unlink } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { fileError } from '@dcache/base';
 import { nodeFileSystem } from '@dcache/raft';
 import type { ResolvedOptions } from '../settings/options.js';
 import { mayHaveNeighbours } from './neighbours.js';
@@ -16,7 +17,7 @@ export async function takeFirstStart(path: string | undefined): Promise<boolean>
     return true;
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return false;
-    throw new Error(`--first-start-file ${path} cannot be deleted: ${(error as Error).message}`, { cause: error });
+    throw fileError(`--first-start-file ${path} cannot be deleted`, error as Error);
   }
 }
 

@@ -121,7 +121,7 @@ export class Joiner {
     this.#fault = fault;
     if (!isNew(this.#said, fault)) return;
     const again = `trying again, first after ${firstWaitMs / 1000} s, at last every ${lastWaitMs / 1000} s`;
-    this.#logger.warn({}, `nobody answers at ${this.#addresses.join(', ')}; ${again} (${fault})`);
+    this.#logger.warn({ waitsForPeers: true }, `nobody answers at ${this.#addresses.join(', ')}; ${again} (${fault})`);
   }
 
   #sayMissing(address: string, fault: string): void {

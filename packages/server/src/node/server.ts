@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net';
+import { withStartCode } from '@dcache/base';
 import type {
   Command,
   CommandHandler,
@@ -144,7 +145,7 @@ export class Server implements CommandHandler {
   }
 
   #named(error: unknown): unknown {
-    return this.#context.namesFlags ? error : withOptionNames(error);
+    return withStartCode(this.#context.namesFlags ? error : withOptionNames(error));
   }
 }
 

@@ -47,7 +47,7 @@ export interface PeerIdentity {
 /** How long either side waits for the other's part of the handshake. */
 const handshakeTimeoutMs = 5_000;
 
-const closedEarly = 'the connection closed during the handshake';
+class ClosedEarlyError extends Error {}
 
 /** How peers prove that they are peers. Without any of these, only the cluster id is checked. */
 export interface PeerSecurity {
@@ -150,7 +150,7 @@ function dialFault(error: NodeJS.ErrnoException, isSecure: boolean): Error {
       `${message}: the other side does not take the certificate of this node (--peer-tls-cert-file); it must be of the CA that the other was given`,
       { cause: error },
     );
-  if (!isSecure && message === closedEarly)
+  if (!isSecure && error instanceof ClosedEarlyError)
     return new Error(`${message}: it may speak TLS, and this node was started without`, { cause: error });
   return error;
 }
@@ -316,7 +316,7 @@ function readHandshake(socket: Socket, prefaceBytes: number): Promise<Uint8Array
       settle();
     };
     const fail = (error: Error): void => done(() => reject(error));
-    const closed = (): void => fail(new Error(closedEarly));
+    const closed = (): void => fail(new ClosedEarlyError('the connection closed during the handshake'));
     const timer = setTimeout(() => fail(new Error(`no handshake within ${handshakeTimeoutMs} ms`)), handshakeTimeoutMs);
     const poll = (): void => {
       const chunk = socket.read() as Buffer | null;

@@ -1,6 +1,6 @@
 import { access, constants, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { type Clock, concatBytes } from '@dcache/base';
+import { type Clock, concatBytes, fileError } from '@dcache/base';
 import { writeSnapshotFile } from '@dcache/state';
 import { SnapshotFileReader } from '../admin/snapshot-file.js';
 import { SnapshotRestore } from '../admin/snapshot-restore.js';
@@ -30,12 +30,12 @@ export class DataFile {
       await load(await readFile(path), cache, clock);
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT')
-        throw new Error(`the data file ${path} cannot be read: ${(error as Error).message}`, { cause: error });
+        throw fileError(`the data file ${path} cannot be read`, error as Error);
     }
     try {
       await access(dirname(path), constants.W_OK);
     } catch (error) {
-      throw new Error(`the data cannot be saved to ${path}: ${(error as Error).message}`, { cause: error });
+      throw fileError(`the data cannot be saved to ${path}`, error as Error);
     }
     return new DataFile(path, cache, clock);
   }
@@ -62,7 +62,7 @@ export class DataFile {
           await writeFile(part, bytes, { flag: 'wx', mode: 0o600 });
           await rename(part, this.#path);
         } catch (error) {
-          throw new Error(`the data cannot be saved to ${this.#path}: ${(error as Error).message}`, { cause: error });
+          throw fileError(`the data cannot be saved to ${this.#path}`, error as Error);
         } finally {
           stored.close();
         }

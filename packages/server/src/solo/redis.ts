@@ -1,5 +1,5 @@
 import { createServer, type Server, type Socket } from 'node:net';
-import { ArgumentError, formatAddress, isLoopback, type Known, warnOfUnknownOptions } from '@dcache/base';
+import { ArgumentError, formatAddress, isLoopback, type Known, StartError, warnOfUnknownOptions } from '@dcache/base';
 import { DcacheError, defaultLimits, parseDuration, type ServerInfo } from '@dcache/protocol/commands';
 import { keyCountOf } from '@dcache/state';
 import type { Authorize } from '../api/access.js';
@@ -180,7 +180,13 @@ class SoloNode implements RedisNode {
         this.#server = undefined;
         const isTaken = error.code === 'EADDRINUSE';
         const why = isTaken ? 'another program uses this port; choose another, or 0 for a free one' : error.message;
-        reject(new Error(`${formatAddress(this.host, this.#port)} cannot be opened: ${why}`, { cause: error }));
+        reject(
+          new StartError(
+            error.code === 'EADDRINUSE' ? 'address-in-use' : 'bind-failed',
+            `${formatAddress(this.host, this.#port)} cannot be opened: ${why}`,
+            { cause: error },
+          ),
+        );
       });
       server.listen(this.#port, this.host, () => resolve());
     });

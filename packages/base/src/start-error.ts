@@ -1,0 +1,67 @@
+/** Why a node does not start, or cannot continue. docs/server.md#errors explains each code. */
+export const startErrorCodes = [
+  'bad-argument',
+  'address-in-use',
+  'bind-failed',
+  'address',
+  'keyring',
+  'io',
+  'disk-full',
+  'corrupt',
+  'foreign',
+  'unsupported',
+  'conflict',
+  'superseded',
+  'storage',
+  'not-found',
+  'damaged',
+  'unknown-key',
+  'state-machine',
+  'stopping',
+  'left',
+  'internal',
+] as const;
+export type StartErrorCode = (typeof startErrorCodes)[number];
+
+export class StartError extends Error {
+  readonly code: StartErrorCode;
+
+  constructor(code: StartErrorCode, message: string, options?: ErrorOptions) {
+    super(message, options);
+    this.code = code;
+  }
+}
+
+interface SystemError extends Error {
+  readonly code?: unknown;
+  readonly syscall?: unknown;
+}
+
+const isFull = ({ code }: SystemError): boolean => code === 'ENOSPC' || code === 'EDQUOT';
+
+/** What to do about an error of the file system. */
+export function fileRemedy(error: SystemError): string {
+  const { code, syscall } = error;
+  if (isFull(error)) return 'delete other files on that volume, or choose a larger one';
+  if (syscall === 'link' && ['ENOTSUP', 'EPERM', 'ENOSYS', 'EISDIR'].includes(String(code)))
+    return 'the volume has no hard links, like SMB and FAT; choose a directory on a volume that has them';
+  if (code === 'EACCES' || code === 'EPERM') return 'give this user the permission, or choose another path';
+  if (code === 'EROFS') return 'mount a writable volume there, or choose another path';
+  if (code === 'EMFILE' || code === 'ENFILE') return 'raise the limit for open files';
+  return 'check the path and its volume, or choose another path';
+}
+
+/** The error for a file or directory that a start needs. `what` is like "--data-dir /data cannot be used". */
+export function fileError(what: string, cause: SystemError): StartError {
+  const known = startErrorCodes.find((code) => code === cause.code);
+  const message = `${what}: ${cause.message}${known ? '' : `; ${fileRemedy(cause)}`}`;
+  return new StartError(known ?? (isFull(cause) ? 'disk-full' : 'io'), message, { cause });
+}
+
+/** Every entry point passes the errors of its start through this function, so that none lacks a code. */
+export function withStartCode(thrown: unknown): Error {
+  const error: SystemError = thrown instanceof Error ? thrown : new Error(String(thrown));
+  if (error.syscall !== undefined) return fileError('a system call has failed', error);
+  if (error.code !== undefined) return error;
+  return Object.assign(error, { code: error instanceof TypeError ? 'bad-argument' : 'internal' });
+}

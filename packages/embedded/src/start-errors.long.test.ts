@@ -1,0 +1,72 @@
+import assert from 'node:assert/strict';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
+import { pathToFileURL } from 'node:url';
+import { fileError, silentLogger, startErrorCodes } from '@dcache/base';
+import { Server } from 'dcache/embedding/worker';
+import { embedRedis } from './index.js';
+
+const root = mkdtempSync(join(tmpdir(), 'dcache-start-errors-'));
+after(() => rmSync(root, { recursive: true, force: true }));
+
+function directoryWith(name: string, text: string): string {
+  const directory = mkdtempSync(join(root, 'd'));
+  writeFileSync(join(directory, name), text);
+  return directory;
+}
+
+const embed = (options: object) => embedRedis({ logger: silentLogger, drainMs: 0, ...options });
+const starts = {
+  embedRedis: async (options: object) => (await embed(options)).stop(),
+  async Server(options: object) {
+    const inMemory = !('dataDir' in options);
+    await using server = new Server({
+      addr: '127.0.0.1:0',
+      rpcPort: 0,
+      http: true,
+      standalone: true,
+      inMemory,
+      ...options,
+    });
+    await server.start();
+  },
+};
+
+for (const [name, start] of Object.entries(starts))
+  test(`a failed start of ${name} has a code, and a remedy after its cause`, async () => {
+    for (const [code, options] of [
+      ['bad-argument', { maxBytes: 'much' }],
+      ['io', { dataDir: join(directoryWith('file', ''), 'file', 'data') }],
+      ['corrupt', { dataDir: directoryWith('dcache.json', '{') }],
+      ['unsupported', { dataDir: directoryWith('dcache.json', '{"format":99}') }],
+      ['storage', { backup: pathToFileURL(join(root, 'no', 'parent')).href }],
+      ['not-found', { backup: pathToFileURL(join(root, 'empty')).href, backupRequired: true }],
+    ] as const)
+      await assert.rejects(start(options), { code, message: /[;.] \w/ });
+  });
+
+test('a start that collides with a running node has a code', async () => {
+  const dataDir = join(root, 'shared');
+  await using first = await embed({ dataDir, secret: 'the-first-secret-1234' });
+  await assert.rejects(starts.embedRedis({ dataDir, secret: 'the-second-secret-1234' }), { code: 'conflict' });
+  await assert.rejects(starts.embedRedis({ port: first.port }), { code: 'address-in-use' });
+  await assert.rejects(starts.Server({ dataDir }), { code: 'foreign' });
+});
+
+test('a volume without hard links is named as the cause', () => {
+  for (const code of ['ENOTSUP', 'EPERM'])
+    assert.match(
+      fileError('it fails', Object.assign(new Error(code), { code, syscall: 'link' })).message,
+      /hard links/,
+    );
+});
+
+test('the manual lists every code', () => {
+  const manual = readFileSync(new URL('../../../docs/server.md', import.meta.url), 'utf8');
+  assert.deepEqual(
+    startErrorCodes.filter((code) => !manual.includes(`\`${code}\``)),
+    [],
+  );
+});
