@@ -1,10 +1,12 @@
 // Measures the time that a node with --engine adds to a request. The same requests go to Redis directly, through a
 // relay that only forwards bytes, and through dcache. For comparison, a node that stores the data itself shows the
 // share of the gRPC client. One request at a time, with values of 100 bytes. Options: --rounds N (9), --seconds S (1)
+
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { Agent, request } from 'node:http';
 import { connect, createServer } from 'node:net';
+import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { Client } from '@dcache/client';
 import { eventually, freePort } from '@dcache/testing';
@@ -47,12 +49,12 @@ async function compare(rounds, ms) {
     const engine = ['--engine', `redis://127.0.0.1:${redis}`, '--resp', '--http', '--grpc', '--log-level', 'error'];
     await eventually('Redis answers', () => opened(redis, ends));
     bench.start(process.execPath, [
-      new URL('../packages/server/bin/dcache.js', import.meta.url).pathname,
+      fileURLToPath(new URL('../packages/server/bin/dcache.js', import.meta.url)),
       ...['--addr', `127.0.0.1:${await freePort()}`, '--rpc-port', `${rpc}`, ...engine],
     ]);
     const own = await freePort();
     bench.start(process.execPath, [
-      new URL('../packages/server/bin/dcache.js', import.meta.url).pathname,
+      fileURLToPath(new URL('../packages/server/bin/dcache.js', import.meta.url)),
       ...['--addr', `127.0.0.1:${await freePort()}`, '--rpc-port', `${own}`, '--bootstrap'],
       ...['--http', '--grpc', '--log-level', 'error'],
     ]);

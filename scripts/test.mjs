@@ -80,7 +80,7 @@ const waiting = [
 function testsBelow(dir) {
   if (!existsSync(dir)) return [];
   return readdirSync(dir, { recursive: true })
-    .map(String)
+    .map((file) => String(file).replaceAll('\\', '/'))
     .filter((file) => file.endsWith('.test.ts') && !file.includes('node_modules') && !file.startsWith('dist'))
     .sort();
 }

@@ -7,7 +7,19 @@ export async function tls(bench, options) {
   need('wrk', 'openssl');
   const [key, cert] = [join(bench.folder, 'key.pem'), join(bench.folder, 'cert.pem')];
   const subject = ['-subj', '/CN=bench', '-addext', 'subjectAltName=IP:127.0.0.1,DNS:node1,DNS:node2,DNS:node3'];
-  const args = ['req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes', '-days', '2'];
+  const args = [
+    'req',
+    '-x509',
+    '-newkey',
+    'ec',
+    '-pkeyopt',
+    'ec_paramgen_curve:P-256',
+    '-pkeyopt',
+    'ec_param_enc:named_curve',
+    '-nodes',
+    '-days',
+    '2',
+  ];
   const made = spawnSync('openssl', [...args, ...subject, '-keyout', key, '-out', cert]);
   if (made.status !== 0) throw new Error(`openssl: ${made.stderr}`);
   const plain = await leaderOf(bench.cluster());

@@ -12,7 +12,7 @@ export function record({ type, data }) {
   if (!process.env.TEST_RECORD || (type !== 'test:pass' && type !== 'test:fail')) return;
   const skip = data.skip ?? data.todo ?? false;
   // Some versions of Node.js name the source of a test, and others its built file.
-  const file = /([^/]*?)\.\w+$/.exec(data.file ?? '')?.[1];
+  const file = /([^/\\]*?)\.\w+$/.exec(data.file ?? '')?.[1];
   const failure = skip === false ? describe(data.details?.error) : undefined;
   appendFileSync(process.env.TEST_RECORD, `${JSON.stringify({ file, name: data.name, skip, failure })}\n`);
 }

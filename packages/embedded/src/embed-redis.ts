@@ -1,3 +1,4 @@
+import { withStartCode } from '@dcache/base';
 import { Accelerator } from './accelerate/accelerator.js';
 import { callSiteOf } from './call-site.js';
 import { embedWith } from './embed.js';
@@ -10,5 +11,7 @@ import type { EmbeddedOptions, EmbeddedRedis } from './options.js';
  * its earlier run.
  */
 export function embedRedis(options: EmbeddedOptions = {}): Promise<EmbeddedRedis> {
-  return embedWith(options, 'embedRedis', callSiteOf(embedRedis), Accelerator);
+  return embedWith(options, 'embedRedis', callSiteOf(embedRedis), Accelerator).catch((error: unknown) => {
+    throw options?.signal?.aborted ? error : withStartCode(error);
+  });
 }

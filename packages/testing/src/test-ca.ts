@@ -2,6 +2,17 @@ import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
+/** Apple's openssl writes the parameters of a curve unless it is told to write its name, and Node.js refuses those. */
+const newKey = [
+  '-newkey',
+  'ec',
+  '-pkeyopt',
+  'ec_paramgen_curve:prime256v1',
+  '-pkeyopt',
+  'ec_param_enc:named_curve',
+  '-nodes',
+];
+
 /** The files of a certificate and its key. */
 export interface Certificate {
   readonly cert: string;
@@ -22,7 +33,7 @@ export class TestCa {
     this.cert = join(folder, `${name}.pem`);
     this.#key = join(folder, `${name}.key`);
     openssl(
-      ...['req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes', '-days', '2'],
+      ...['req', '-x509', ...newKey, '-days', '2'],
       ...['-subj', `/CN=${name}`, '-keyout', this.#key, '-out', this.cert],
     );
   }
@@ -31,16 +42,50 @@ export class TestCa {
   issue(name: string, days = 2): Certificate {
     const base = join(this.#folder, `${this.#name}-${name}-${++this.#count}`);
     const [cert, key, request, extensions] = [`${base}.pem`, `${base}.key`, `${base}.csr`, `${base}.ext`];
-    openssl(
-      ...['req', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes', '-subj', `/CN=${name}`],
-      ...['-keyout', key, '-out', request],
-    );
+    openssl(...['req', ...newKey, '-subj', `/CN=${name}`], ...['-keyout', key, '-out', request]);
     writeFileSync(extensions, 'subjectAltName=IP:127.0.0.1,DNS:localhost\n');
-    openssl(
-      ...['x509', '-req', '-in', request, '-CA', this.cert, '-CAkey', this.#key, '-CAcreateserial'],
-      ...['-days', String(days), '-extfile', extensions, '-out', cert],
-    );
+    if (days < 0) this.#signExpired(base);
+    else
+      openssl(
+        ...['x509', '-req', '-in', request, '-CA', this.cert, '-CAkey', this.#key, '-CAcreateserial'],
+        ...['-days', String(days), '-extfile', extensions, '-out', cert],
+      );
     return { cert, key };
+  }
+
+  /** Only `openssl ca` takes dates in all versions. */
+  #signExpired(base: string): void {
+    const path = base.replaceAll('\\', '/');
+    writeFileSync(`${base}.index`, '');
+    writeFileSync(`${base}.serial`, '01');
+    writeFileSync(
+      `${base}.cnf`,
+      `[own]\ndatabase="${path}.index"\nserial="${path}.serial"\npolicy=any\n[any]\ncommonName=supplied\n`,
+    );
+    const authority = [
+      '-config',
+      `${base}.cnf`,
+      '-name',
+      'own',
+      '-cert',
+      this.cert,
+      '-keyfile',
+      this.#key,
+      '-md',
+      'sha256',
+    ];
+    const files = ['-in', `${base}.csr`, '-extfile', `${base}.ext`, '-out', `${base}.pem`, '-outdir', this.#folder];
+    openssl(
+      'ca',
+      '-batch',
+      '-notext',
+      ...authority,
+      ...files,
+      '-startdate',
+      '200101000000Z',
+      '-enddate',
+      '200102000000Z',
+    );
   }
 }
 

@@ -150,14 +150,16 @@ describe('dcache run', { concurrency: 3, skip: process.platform === 'win32' }, (
     const flags = ['--discovery=backup', '--listen=127.0.0.1:0', '--backup-takeover=3s'];
     const code = `console.log(await redis.ping());
       process.stdin.resume().on('end', () => process.exit());`;
-    const voter = run(t, [...flags, ...node(code)], env);
-    await voter.prints('PONG');
-    const learner = run(t, [...flags, ...node(code)], env);
-    await learner.prints('PONG');
-    voter.child.kill('SIGKILL');
-    await eventually('the learner has failed over', () => learner.err.includes('serves again'));
-    learner.child.stdin.end();
-    assert.equal(await learner.ended, 0, learner.err);
+    const all = [];
+    while (all.length < 3) {
+      all.push(run(t, [...flags, ...node(code)], env));
+      await all.at(-1)!.prints('PONG');
+    }
+    const survivor = all.pop()!;
+    for (const { child } of all) child.kill('SIGKILL');
+    await eventually('the survivor has failed over', () => survivor.err.includes('serves again'));
+    survivor.child.stdin.end();
+    assert.equal(await survivor.ended, 0, survivor.err);
   });
 
   test('a nested run does not take the backup from its parent', async (t) => {

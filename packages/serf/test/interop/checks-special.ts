@@ -3,6 +3,7 @@ import { execFile } from 'node:child_process';
 import { createHash, randomBytes } from 'node:crypto';
 import { createSocket } from 'node:dgram';
 import { createConnection } from 'node:net';
+import { fileURLToPath } from 'node:url';
 import { until } from '@dcache/testing';
 import { type Check, Skip } from './check.js';
 import { Lab, pass, serfCli } from './lab.js';
@@ -104,7 +105,7 @@ export async function checkWideAddress(check: Check): Promise<void> {
     const probe = await run('unshare', ['-rn', 'sh', '-c', `set -e; ${netns} ip addr show v0`]);
     if (probe.code !== 0) throw new Skip(`no network namespace can be made here: ${probe.out.trim().slice(0, 120)}`);
     // Everything runs in a separate network namespace, which is invisible from outside.
-    const scenario = new URL('./wide-address.js', import.meta.url).pathname;
+    const scenario = fileURLToPath(new URL('./wide-address.js', import.meta.url));
     const { code, out } = await run('unshare', [
       '-rn',
       'sh',

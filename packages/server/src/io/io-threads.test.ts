@@ -333,6 +333,8 @@ test('an older Node.js refuses I/O threads with a message that says what to do',
   const options = { resp: true, ioThreads: 2 };
   assert.throws(
     () => new Server(options),
-    /ioThreads needs Node\.js 22\.12, 23\.1 or later.*start the server with Node\.js 24/,
+    ['darwin', 'win32'].includes(process.platform)
+      ? /ioThreads does not work on macOS and Windows.*start without/
+      : /ioThreads needs Node\.js 22\.12, 23\.1 or later.*start the server with Node\.js 24/,
   );
 });
