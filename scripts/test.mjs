@@ -2,7 +2,7 @@
 // - `npm test`: the fast tests
 // - `npm test -- rest`: all others
 // - `npm test -- all`: both
-// - `npm test -- computing` and `npm test -- processes`: the two parts of the rest
+// - `npm test -- medium`, `-- computing` and `-- processes`: the three parts of the rest
 // - `npm test -- raft server/io`: all tests of some packages, or of folders in them
 // - `npm test -- FILE`: a test file, the tests of a source file, or those of a folder
 // - `npm test -- integration`: the tests of whole clusters
@@ -28,11 +28,12 @@ const passedOn = process.argv.slice(2).filter((arg) => arg.startsWith('-'));
 /** How many of the slowest files are printed. */
 const slowestFiles = 20;
 
-/** The fast tests: these whole-cluster tests, and all tests of the packages except `*.long.test.ts`. */
-const soonOfSystem = ['cluster/cluster.test.ts', 'deploy/start.test.ts'];
+/** The fast and medium tests: these whole-cluster tests, and all tests of the packages except `*.long.test.ts`. */
+const soonOfSystem = ['smoke.test.ts', 'cluster/cluster.test.ts', 'deploy/start.test.ts'];
+const medium = readFileSync(join(root, 'scripts/test/medium-tests.txt'), 'utf8').match(/^[^#\s]+/gm);
 
 /**
- * The fast tests in a folder of a package run in one process, because loading their modules takes longer than running them. A file runs
+ * The fast tests of a package run in one process, because loading their modules takes longer than running them. A file runs
  * alone if it has hooks, which would also apply to the other files, or if it observes or changes the whole process.
  */
 const needsOwnProcess =
@@ -112,10 +113,14 @@ const tests = suites.flatMap((suite) =>
     source: join(suite.source, file),
   })),
 );
+/** Files that need their own process are medium tests, because loading their modules again takes long. */
+const isFast = ({ name, isSoon, source }) =>
+  isSoon && !medium.includes(name) && !needsOwnProcess.test(readFileSync(source, 'utf8'));
 /** The names for groups of tests. */
 const named = new Map([
   ['all', () => true],
-  ['rest', ({ isSoon }) => !isSoon],
+  ['rest', (one) => !isFast(one)],
+  ['medium', (one) => one.isSoon && !isFast(one)],
   ['computing', ({ name }) => computing.includes(name)],
   ['processes', ({ name, isSoon }) => !isSoon && !computing.includes(name)],
 ]);
@@ -133,12 +138,12 @@ function testsOfPlace(word) {
   );
   process.exit(2);
 }
-const gone = [...computing, ...waiting].filter((listed) => !tests.some(({ name }) => name === listed));
+const gone = [...medium, ...computing, ...waiting].filter((listed) => !tests.some(({ name }) => name === listed));
 if (gone.length > 0) {
-  console.error(`scripts/test.mjs lists tests that do not exist: ${gone.join(', ')}`);
+  console.error(`scripts/test.mjs or scripts/test/medium-tests.txt lists tests that do not exist: ${gone.join(', ')}`);
   process.exit(2);
 }
-const chosen = tests.filter((one) => (wanted.length === 0 ? one.isSoon : asked.has(one)));
+const chosen = tests.filter((one) => (wanted.length === 0 ? isFast(one) : asked.has(one)));
 if (passedOn.includes('--list')) {
   await print(chosen.map(({ source }) => `${relative(root, source)}\n`).join(''));
   process.exit();
@@ -191,7 +196,9 @@ function grouped(tests) {
   const groups = new Map();
   for (const { suite, name, file, isSoon, source } of tests) {
     const isAlone = !isSoon || suite.usesPacked || needsOwnProcess.test(readFileSync(source, 'utf8'));
-    const key = isAlone ? name : dirname(name);
+    // One process for the whole server would outlast all others.
+    const ofPackage = name.startsWith('server/api/') ? 'server/api' : suite.name;
+    const key = isAlone ? name : wanted.length === 0 ? ofPackage : dirname(name);
     groups.set(key, [...(groups.get(key) ?? []), file]);
   }
   return [...groups].map(([key, files]) => {
@@ -214,7 +221,11 @@ async function runAll(tests) {
   const others = tests.filter(({ name }) => !computing.includes(name) && !waiting.includes(name));
   const kinds = [
     // The fast tests spend half of their time waiting, and the others a third.
-    { title: 'general tests', tests: others, atOnce: Math.floor((wanted.length === 0 ? 2 : 1.5) * processors) },
+    {
+      title: 'general tests',
+      tests: others,
+      atOnce: Math.floor((others.every(({ isSoon }) => isSoon) ? 2 : 1.5) * processors),
+    },
     { title: 'tests that wait', tests: among(waiting), atOnce: processors >> 1 },
     { title: 'tests that compute', tests: among(computing), atOnce: processors, hasLowPriority: true },
   ].filter((kind) => kind.tests.length > 0);

@@ -25,7 +25,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        command: [npm run check, npm test, npm test -- computing]
+        command: [npm run check, npm test, npm test -- medium, npm test -- computing]
     steps:
       - uses: actions/checkout@v4
         with:
@@ -74,7 +74,7 @@ jobs:
       matrix:
         steps: >-
           ${{ fromJSON((github.event_name == 'push' || github.event_name == 'pull_request') && '["gate"]' ||
-          '["check fast versions", "processes", "simulations", "zoo", "systems redis", "chaos-memory chaos-threads chaos-durable chaos-platform"]') }}
+          '["check fast medium versions", "processes", "simulations", "zoo", "systems redis", "chaos-memory chaos-threads chaos-durable chaos-platform"]') }}
     container:
       # Debian 12 has the version of Redis that the tests compare with.
       image: node:20-bookworm

@@ -34,6 +34,18 @@ test('a file without a test chooses the tests that import it, or else those of i
   assert.deepEqual(listed('packages/testing'), listed('testing'));
 });
 
+test('the steps of the gate have each file once, and the fast tests cover every package', () => {
+  const fast = listed('--list');
+  const all = listed('all');
+  assert.deepEqual(
+    [...fast, ...['medium', 'computing', 'processes'].flatMap((step) => listed(step))].sort(),
+    all.sort(),
+  );
+  const packagesOf = (files: string[]) => new Set(files.flatMap((file) => /^packages\/\w+/.exec(file) ?? []));
+  assert.deepEqual(packagesOf(fast), packagesOf(all));
+  assert.ok(fast.includes('test/integration/smoke.test.ts'));
+});
+
 test('a path without tests is an error', () => {
   for (const word of ['packages/testing/src/missing.ts', 'README.md', 'docs']) {
     const { status, text } = npmTest([word]);

@@ -122,7 +122,7 @@ test('after a failed write, the old file is unchanged', async () => {
   assert.deepEqual(await readdir(folder), ['file']);
 });
 
-/** A tool of util-linux that runs a command in a terminal. */
+/** Runs a command in a terminal. */
 const script = '/usr/bin/script';
 const skip = existsSync(script) ? false : `${script} is not there`;
 if (skip && process.env['DCACHE_CI']) throw new Error(`${skip}; on Debian: apt-get install bsdutils`);
@@ -131,9 +131,11 @@ test('a snapshot cannot be written to a terminal or read from it, under any name
   const bin = fileURLToPath(new URL('../../bin/dcache-client.js', import.meta.url));
   const atTerminal = (command: string): unknown[] => {
     // Nothing listens at this address. If the check for a terminal failed, the exit code would be different.
-    const line = `${process.execPath} ${bin} --addr 127.0.0.1:1 --timeout 20s ${command}`;
-    const { status, stdout } = spawnSync(script, ['-qec', line, '/dev/null'], { encoding: 'utf8', timeout: 30_000 });
-    return [status, stdout.trim()];
+    const line = `"${process.execPath}" "${bin}" --addr 127.0.0.1:1 --timeout 20s ${command}`;
+    const args = process.platform === 'linux' ? ['-qec', line, '/dev/null'] : ['-q', '/dev/null', 'sh', '-c', line];
+    // The program of BSD refuses a socket as its input, and echoes the end of the input.
+    const { status, stdout } = spawnSync(script, args, { encoding: 'utf8', timeout: 30_000, stdio: ['ignore'] });
+    return [status, stdout.replace('^D\b\b', '').trim()];
   };
   const refused = (name: string, purpose: string, instead: string): unknown[] => [
     ...[1, `dcache-client: ${name} cannot be ${purpose}: it is a terminal; ${instead}`],

@@ -30,7 +30,9 @@ test('a transaction that arrives as a whole gets all its replies at once, and ot
   const replies = `${queued}*2\r\n+OK\r\n+OK\r\n`;
   assert.equal(one.said, replies);
   await one.tell(`PING\r\n${transaction}`);
-  assert.equal(one.said, `${replies}+PONG\r\n${queued}`);
+  assert.equal(one.said, `${replies}+PONG\r\n`);
+  await one.answer();
+  assert.equal(one.said, `${replies}+PONG\r\n${replies}`);
 });
 
 test('a change of the protocol does not affect the replies to earlier commands', async () => {

@@ -121,7 +121,7 @@ test('each error is logged once in one line with correct times, and so is the fi
   fail(b, `${b} did not answer within 5000 ms`);
   for (let i = 0; i < 10; i++) fail(a, faults[i > 4 ? 1 : 0]!);
   const line = (fault: string): string =>
-    `{} nobody answers at ${a}, ${b}; trying again, first after 0.5 s, at last every 1 s (${fault}; ${b} did not answer within 5000 ms)`;
+    `{"waitsForPeers":true} nobody answers at ${a}, ${b}; trying again, first after 0.5 s, at last every 1 s (${fault}; ${b} did not answer within 5000 ms)`;
   assert.deepEqual(said.warn, faults.map(line));
   assert.equal(joiner.fault, `${faults[1]}; ${b} did not answer within 5000 ms`);
   assert.deepEqual(said.info, []);
