@@ -27,7 +27,7 @@ const files = {
   'production.md': textOf('docs/production.md'),
   'shop.mjs': textOf('examples/production/server.mjs'),
   'task.mjs': textOf('examples/production/task.mjs'),
-  'tutorial.md': textOf('docs/tutorial.md'),
+  'signups.mjs': textOf('examples/production/signups.mjs'),
   'README.md': textOf('README.md'),
   ...freePortFiles,
   'check.mjs': textOf('test/programs/platform/check.mjs'),

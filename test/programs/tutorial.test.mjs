@@ -1,4 +1,4 @@
-// Runs the embedRedis example of the README and the steps of docs/tutorial.md, with the code of these pages. Run by scripts/interop/interop-embedded.mjs.
+// Runs the embedRedis example of the README and that of docs/production.md, with the code of these pages. Run by scripts/interop/interop-embedded.mjs.
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -78,18 +78,16 @@ test('the application in the README runs its job', async (t) => {
 
 test('the tutorial keeps its data from a laptop to a backup and to three instances', async (t) => {
   const reader = new Reader(t);
-  const [application, laptop, withBackup, three] = samplesOf('tutorial.md');
   const stop = async (instance) => assert.deepEqual(await instance.end('SIGINT'), [0, null], reader.output);
   const start = async (env) => reader.start({ PORT: await freePort(), ...env });
-  reader.save('app.mjs', application);
+  reader.save('app.mjs', readFileSync('signups.mjs'));
+  reader.save('redis.mjs', samplesOf('production.md')[0]);
 
-  reader.save('redis.mjs', laptop);
   let single = await start();
   await reader.signsUp(single, 'ada');
   await reader.sees(single, '1 sent');
   await stop(single);
 
-  reader.save('redis.mjs', withBackup);
   const shared = { SECRET: '0123456789abcdef'.repeat(2), BACKUP: pathToFileURL(join(reader.folder, 'backup')).href };
   single = await start(shared);
   await reader.sees(single, '1 sent');
@@ -100,7 +98,6 @@ test('the tutorial keeps its data from a laptop to a backup and to three instanc
   await stop(single);
 
   const ports = [await freePort(), await freePort(), await freePort()];
-  reader.save('redis.mjs', three);
   const directories = ['data', 'data2', 'data3'];
   const startAll = () =>
     Promise.all(ports.map((port, at) => start({ ...shared, LISTEN: `127.0.0.1:${port}`, DATA: directories[at] })));
