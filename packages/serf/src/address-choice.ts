@@ -20,10 +20,12 @@ export class AddressChoice {
     this.#acceptsIpv6 = acceptsIpv6;
   }
 
-  /** Empty once the member has company. */
+  /** Empty once the member has company. A failed member on another host may still know the present address. */
   get candidates(): string[] {
-    if (this.#core.roster.count('alive') > 1) return [];
-    return otherAddresses(this.#core.self.address).filter((one) => this.#acceptsIpv6 || !one.includes(':'));
+    const { roster, self } = this.#core;
+    if (roster.count('alive') > 1) return [];
+    if (roster.withStatus('failed').some(({ address }) => address !== self.address)) return [];
+    return otherAddresses(self.address).filter((one) => this.#acceptsIpv6 || !one.includes(':'));
   }
 
   /** Returns the address to announce from now on, or undefined to keep the present one. */

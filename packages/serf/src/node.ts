@@ -131,7 +131,8 @@ export class Serf extends EventEmitter<SerfEvents> {
         throw new Error(`the node at ${target} also has the name ${core.self.name}; give each node its own id`);
       },
       onStop: () => this.#seekers.delete(seeker),
-      isSelf: (target) => target === describe(endpoint),
+      // An exchange with itself would make this member keep its guessed address in a simultaneous first contact.
+      isSelf: (target) => target === describe(endpoint) || this.otherAddresses.includes(target),
       isMember: (target) => core.roster.withStatus('alive').some((member) => placeOf(member) === target),
     });
     this.#seekers.add(seeker);
