@@ -10,7 +10,7 @@ export interface Collected {
   readonly isOnlyVoter?: boolean;
   /** The index of the last log entry of an earlier term whose script or transaction has published. */
   readonly publishingIndex: number;
-  /** At most one for each member, including the leader. */
+  /** At most one for each member, beginning with that of the leader. */
   readonly reports: readonly Pick<Report, 'standing' | 'slice'>[];
 }
 
@@ -27,7 +27,9 @@ export function continuationOf({ term, members, isOnlyVoter, publishingIndex, re
   const hasPreviousLeader = reports.some(
     ({ standing, slice }) => standing === Standing.sequencer && endOf(slice).term === term - 1,
   );
-  const needed = members === 2 && isOnlyVoter ? 1 : Math.max(2, members - 1);
+  // The report of a learner proves nothing after a restart of the only voter, which delivers without a second copy.
+  const isSurvivor = members === 2 && isOnlyVoter && complete[0] === reports[0];
+  const needed = isSurvivor ? 1 : Math.max(2, members - 1);
   if (!hasPreviousLeader && complete.length < needed) return undefined;
   const latest = reports.map(({ slice }) => slice).reduce((a, b) => (isLater(endOf(b), endOf(a)) ? b : a));
   return endOf(latest).coveredIndex >= publishingIndex ? latest : undefined;
