@@ -20,7 +20,7 @@ class Node {
   possible: readonly number[] = [];
   missing: readonly number[] = [];
 
-  constructor(stored: readonly number[] = []) {
+  constructor(stored: readonly number[] = [], hasReadBackup = false) {
     const archive = {
       signal: async () => (this.isProbed ? String(this.clock.monotonicMs()) : undefined),
       renew: async () => {},
@@ -38,7 +38,7 @@ class Node {
       leaderReport: () => this.report,
       publish: (possible, missing) => Object.assign(this, { possible, missing }),
     });
-    this.lease.start(stored, false);
+    this.lease.start(stored, hasReadBackup);
   }
 
   /** Returns the state of the lease after this time. */
@@ -134,4 +134,22 @@ test('after a pause that outlasts the lease, only a record renews it', async () 
   node.clock.pass(timing.leaseMs);
   assert.equal(node.lease.hasExpired, true, 'before any timer has run');
   assert.equal(await node.run(60_000), 'expired');
+});
+
+test('a single instance serves after a restart without the object store', async () => {
+  const before = new Node();
+  await before.run(60_000, { members: [] });
+  const node = new Node(before.possible);
+  assert.equal(await node.run(0, { members: [] }), 'valid');
+  assert.equal(await node.run(60_000), 'valid');
+});
+
+test('reading the backup at the start does not rule out a successor that already restores it', async () => {
+  assert.equal(await new Node([3], true).run(0, { silent: [3] }), 'confirming');
+});
+
+test('more missing members than the tag can hold are reported as an unknown one', async () => {
+  const node = new Node([4, 5, 6, 7]);
+  await node.run(400);
+  assert.deepEqual(node.missing, [unknownSuccessor]);
 });

@@ -1,0 +1,51 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { SuccessorsFile, type TextFile } from './successors-file.js';
+
+class Disk implements TextFile {
+  text = '';
+  isFull = false;
+  writes = 0;
+
+  async read(): Promise<string> {
+    return this.text;
+  }
+
+  async replace(text: string): Promise<void> {
+    if (this.isFull) throw new Error('ENOSPC');
+    this.writes++;
+    this.text = text;
+  }
+
+  async open(cluster = 'one'): Promise<SuccessorsFile> {
+    const file = new SuccessorsFile({ localNode: { openLog: { dataDir: '', cluster } } } as never, this);
+    await file.load();
+    return file;
+  }
+}
+
+async function save(file: SuccessorsFile, ...ids: number[]): Promise<void> {
+  file.update(ids);
+  await file.saved;
+}
+
+test('the next process of the same cluster knows the successors, until they are ruled out', async () => {
+  const disk = new Disk();
+  await save(await disk.open(), 0, 7);
+  assert.deepEqual((await disk.open('two')).ids, []);
+  const next = await disk.open();
+  assert.deepEqual(next.ids, [0, 7]);
+  await save(next);
+  assert.deepEqual((await disk.open()).ids, []);
+});
+
+test('only changes are written, and a failed write is repeated', async () => {
+  const disk = new Disk();
+  const file = await disk.open();
+  await save(file);
+  for (const isFull of [true, false, false]) {
+    disk.isFull = isFull;
+    await save(file, 7);
+  }
+  assert.deepEqual([disk.text, disk.writes], ['one 7\n', 1]);
+});

@@ -1,0 +1,59 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { silentLogger } from '@dcache/base';
+import { HandClock } from '@dcache/testing';
+import { Witness } from './witness.js';
+
+const leaseMs = 9_000;
+const record = { cluster: 'one', term: 3, leader: 'partner', position: { index: 10 }, isReleased: false };
+const usual = { leaderlessMs: 100, isSteady: true, voteMs: 0, losesRace: false, voters: [1, 2] };
+
+/** What a voter does that has lost its leader. Its log ends at index 10 of term 3. */
+async function stepsOf(head: Partial<typeof record>, facts: Partial<typeof usual> = {}): Promise<string> {
+  const { leaderlessMs, isSteady, voteMs, losesRace, voters } = { ...usual, ...facts };
+  const clock = new HandClock();
+  const steps: string[] = [];
+  const chain = { head: { ...record, ...head }, read: async () => {}, archive: { probe: async () => {} } };
+  const vote = async (): Promise<boolean> => {
+    steps.push('asks');
+    clock.pass(voteMs);
+    if (losesRace) chain.head.term = 4;
+    return !losesRace;
+  };
+  const log = {
+    node: { mayAskWitness: true, standBeforeWitness: () => 4, leadWithWitness: () => steps.push('leads') },
+    status: () => ({ id: 1, term: 3, lastTerm: 3, lastIndex: 10, confState: { voters } }),
+    onLeaderChange: (listener: () => void) => listener(),
+  };
+  let ask!: () => Promise<void>;
+  const context = {
+    ...{ clock, chain, logger: silentLogger, timing: { leaseMs }, node: { cluster: () => 'one' } },
+    group: { log, hasLeader: false },
+    uploader: { id: 'self', vote },
+    lease: { isSteady, regain: (append: typeof vote) => append() },
+    tasks: { signal: {}, wake: () => {}, repeat: (_: string, _ms: unknown, run: typeof ask) => (ask = run) },
+  };
+  new Witness(context as never, () => true).start();
+  clock.pass(leaderlessMs);
+  await ask();
+  return steps.join(' ');
+}
+
+test('the backup votes only for one of two voters whose log reaches its last record', async () => {
+  assert.equal(await stepsOf({}), 'asks leads');
+  assert.equal(await stepsOf({ term: 4, leader: 'self' }), 'asks leads');
+  for (const head of [{ term: 4 }, { position: { index: 11 } }, { cluster: 'two' }, { isReleased: true }])
+    assert.equal(await stepsOf(head), '', JSON.stringify(head));
+  assert.equal(await stepsOf({}, { voters: [1, 2, 3] }), '');
+});
+
+test('a vote that is lost, or that outlasts the lease, makes no leader', async () => {
+  assert.equal(await stepsOf({}, { losesRace: true }), 'asks');
+  assert.equal(await stepsOf({}, { voteMs: leaseMs }), 'asks');
+});
+
+test('a voter first waits for its partner, and longer after its own pause', async () => {
+  assert.equal(await stepsOf({}, { leaderlessMs: 99 }), '');
+  assert.equal(await stepsOf({}, { isSteady: false, leaderlessMs: 1_999 }), '');
+  assert.equal(await stepsOf({}, { isSteady: false, leaderlessMs: 2_000 }), 'asks leads');
+});
