@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { ConditionType, type RespRequestReader } from '@dcache/protocol/commands';
+import { ConditionType, RespError, type RespRequestReader } from '@dcache/protocol/commands';
 import { nameOf } from '@dcache/state';
 import type { Arguments, RespClient } from '../command/command.js';
 import type { TransactionGuard } from './transaction-guard.js';
@@ -20,6 +20,12 @@ export interface PendingInput {
 const changed = { type: ConditionType.revision, revision: Number.MAX_SAFE_INTEGER };
 
 const moved = new WeakMap<Socket, (client: RespClient) => PendingInput>();
+
+/** A blocked command cannot move. Its client repeats it on a new connection, unless that would lose a WATCH. */
+export function endWaitForMove({ waiting, watched }: RespClient): void {
+  if (watched.size === 0) waiting?.leave('closing');
+  else waiting?.unblock(new RespError('CLUSTERDOWN a failover has ended the wait; send the command again'));
+}
 
 export function saveConnection(socket: Socket, old: RespClient, input: PendingInput): void {
   const { name, libraryName, libraryVersion, database, isNoTouch, replies, transaction } = old;

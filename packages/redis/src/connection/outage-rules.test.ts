@@ -117,3 +117,30 @@ test('the next node knows the scripts of a connection that has moved', async () 
   const sha = createHash('sha1').update('return(1)').digest('hex');
   assert.equal(await acrossNodes(['SCRIPT LOAD return(1)'], [`SCRIPT EXISTS ${sha}`]), '*1 :1');
 });
+
+test('a blocked command does not cost a connection its WATCH', async () => {
+  const replies = await acrossNodes(['WATCH a', 'BLPOP list 0'], ['MULTI', 'INCR a', 'EXEC']);
+  assert.equal(replies, '-CLUSTERDOWN +OK +QUEUED *-1');
+});
+
+test('without a WATCH, a blocked client is disconnected, so that it repeats its command', async () => {
+  const { connection, socket, send, replies } = embeddedNode().connect();
+  await send('BLPOP list 0');
+  connection.move(() => assert.fail('the client would wait forever'));
+  await turn(10);
+  assert.deepEqual([replies(), socket.writableEnded], ['', true]);
+});
+
+test('a WATCH also survives if its transaction already waits behind a blocked command', async () => {
+  const replies = await acrossNodes(['WATCH a', 'BLPOP list 0', 'MULTI', 'INCR a', 'EXEC'], ['PING']);
+  assert.equal(replies, '-CLUSTERDOWN +OK +QUEUED *-1 +PONG');
+});
+
+test('a connection keeps its rights on the next node', async () => {
+  for (const access of ['read', undefined] as const) {
+    const { connection, socket } = embeddedNode().connect();
+    connection.client.grant(access, undefined);
+    await new Promise<void>((resolve) => connection.move(resolve));
+    assert.equal(new RespConnection(socket as Socket, 1, embeddedNode().server).client.access, access);
+  }
+});

@@ -19,3 +19,23 @@ test('connections wait for the next node, within limits of number and time', () 
   waiting.accept(new Socket());
   assert.deepEqual(served, { old: 1, next: 1_025 });
 });
+
+test('a moved connection reaches the next node, also if it is late or the time limit ends between the nodes', () => {
+  const clock = new HandClock();
+  const waiting = new WaitingClients(clock, 1_000);
+  let served = 0;
+  waiting.serveWith(() => assert.fail('the replaced node got a connection'));
+  waiting.hold();
+  waiting.serveWith(undefined);
+  waiting.keep(new Socket());
+  clock.pass(1_000);
+  waiting.serveWith(() => served++);
+  assert.equal(served, 1);
+  waiting.release();
+  waiting.keep(new Socket());
+  assert.equal(served, 2);
+  waiting.close();
+  const last = new Socket();
+  waiting.keep(last);
+  assert.deepEqual([served, last.destroyed], [2, true]);
+});

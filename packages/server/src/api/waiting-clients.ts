@@ -14,7 +14,8 @@ export class WaitingClients {
   readonly #limitMs: number;
   /** Each with its listener for errors and for its end. */
   readonly #sockets = new Map<Socket, () => void>();
-  #serve: (socket: Socket) => void = (socket) => void socket.destroy();
+  /** Undefined between two nodes. */
+  #serve: ((socket: Socket) => void) | undefined;
   #state: 'open' | 'holding' | 'timed-out' = 'open';
   #isClosed = false;
   #cancelLimit: (() => void) | undefined;
@@ -25,8 +26,8 @@ export class WaitingClients {
     this.#limitMs = limitMs;
   }
 
-  /** Sets the function by which the present node takes a connection. */
-  serveWith(serve: (socket: Socket) => void): void {
+  /** Sets the function by which the present node takes a connection, or undefined when that node is replaced. */
+  serveWith(serve: ((socket: Socket) => void) | undefined): void {
     this.#serve = serve;
     if (this.#state === 'timed-out') this.#flush();
   }
@@ -40,15 +41,16 @@ export class WaitingClients {
   }
 
   readonly accept = (socket: Socket): void => {
-    if (this.#state !== 'holding' || this.#sockets.size >= maxWaiting) return this.#serve(socket);
-    this.keep(socket);
+    if (this.#serve && (!this.isHolding || this.#sockets.size >= maxWaiting)) this.#serve(socket);
+    else this.keep(socket);
   };
 
-  /** Holds a connection until a node serves. */
+  /** Holds a connection until a node serves. A slow connection may leave its node when the next one already does. */
   readonly keep = (socket: Socket): void => {
     const drop = (): void => void this.#sockets.delete(socket.destroy());
     this.#sockets.set(socket.pause().on('error', drop).on('close', drop), drop);
     if (this.#isClosed) drop();
+    else if (!this.isHolding) this.#flush();
   };
 
   hold(): void {
@@ -73,6 +75,7 @@ export class WaitingClients {
   }
 
   #flush(): void {
+    if (!this.#serve) return;
     for (const [socket, drop] of this.#sockets)
       if (!socket.destroyed) this.#serve(socket.off('error', drop).off('close', drop));
     this.#sockets.clear();

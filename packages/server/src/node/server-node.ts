@@ -102,7 +102,10 @@ export class ServerNode {
       restart: owner.restart,
       onRestart: (restart) => {
         this.#isReplaced = true;
-        if (member.outage) respApi?.keepConnections(owner.waitingClients.keep);
+        if (member.outage) {
+          owner.waitingClients.serveWith(undefined);
+          respApi?.keepConnections(owner.waitingClients.keep);
+        }
         owner.onRestart(restart);
       },
     });
