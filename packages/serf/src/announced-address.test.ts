@@ -41,6 +41,8 @@ test('only a stable address of another network may replace the announced one', (
   const on = (name: string, ...addresses: string[]) => addresses.map((address) => ({ ...at(address), name }));
   const all = [
     ...on('eth0', '172.18.0.2', '172.18.0.100', 'fd12::2', '2001:db8::2', 'fe80::2'),
+    ...on('docker0', '172.17.0.1'),
+    ...on('br-0a1b', '172.19.0.1'),
     ...on('eth1', '10.0.1.2', '169.254.7.2'),
   ];
   assert.deepEqual(otherAddresses('172.18.0.2', all), ['fd12::2', '10.0.1.2']);

@@ -40,6 +40,7 @@ export function announcedAddress(
  * only a guess: in Docker Swarm, it leads to a bridge on which containers cannot reach each other.
  *
  * A second address of the same interface and family may be a floating one, and a public IPv6 address may be temporary.
+ * Only local containers and virtual machines reach a bridge of their host, and they also reach its other addresses.
  */
 export function otherAddresses(
   announced: string,
@@ -49,6 +50,7 @@ export function otherAddresses(
   const isStable = ({ address, family }: InterfaceAddress): boolean =>
     family === 'IPv4' ? !address.startsWith('169.254.') : /^f[cd]..:/i.test(address);
   return addresses
+    .filter(({ name = '' }) => !/^(docker|br-|virbr|lx[cd]br|podman|cni|bridge\d|vmnet|vboxnet)/.test(name))
     .filter((one) => isStable(one) && (one.name !== own?.name || one.family !== own?.family))
     .map(({ address }) => address);
 }
