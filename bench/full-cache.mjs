@@ -58,15 +58,18 @@ async function measure(clients, requests, isMixed) {
     const values = asked.length > 0 ? await client.mgetBuffer(asked) : [];
     const found = batch.map(([kind]) => (kind === 'set' ? null : values.shift()));
     const written = new Set();
+    const readAfterWrite = [];
     for (const [i, [kind, key]] of batch.entries()) {
       // A client that sends one request at a time would have written this key already.
       const isHit = found[i] !== null || written.has(key);
+      if (kind !== 'set' && written.has(key)) readAfterWrite.push(key);
       if (!isHit && kind !== 'get') written.add(key);
       if (kind === 'set' || at + i < requests.length / 2) continue;
       reads++;
       if (isHit) hits++;
     }
     await Promise.all([...written].map((key) => client.set(key, 'x'.repeat(bytesOf(key)), 'EX', 86_400)));
+    if (readAfterWrite.length > 0) await client.mgetBuffer(readAfterWrite);
     const aheadMs = startMs + (1_000 * at) / options.rate - performance.now();
     if (aheadMs > 1) await sleep(aheadMs);
   }
