@@ -198,7 +198,10 @@ function grouped(tests) {
     const isAlone = !isSoon || suite.usesPacked || needsOwnProcess.test(readFileSync(source, 'utf8'));
     // One process for the whole server would outlast all others.
     const ofPackage = name.startsWith('server/api/') ? 'server/api' : suite.name;
-    const key = isAlone ? name : wanted.length === 0 ? ofPackage : dirname(name);
+    const shared = wanted.length === 0 ? ofPackage : dirname(name);
+    // These run the same code, and optimizing it again would take a large part of their time in the gate.
+    const runsNodes = process.env.FULL_TESTS !== '1' && /^sim\/(capacity|failover|nodes)\/.*long/.test(name);
+    const key = runsNodes ? 'simulated-nodes' : isAlone ? name : shared;
     groups.set(key, [...(groups.get(key) ?? []), file]);
   }
   return [...groups].map(([key, files]) => {

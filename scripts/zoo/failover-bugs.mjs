@@ -15,6 +15,8 @@ export const failoverBugs = [
         'function partnerOf(state) {',
         'function partnerOf(state) { if (!state.isPromotable) return state.tracker.configuration.voters[0];',
       ],
+      ['state.storedVoteTerm === state.term', '!state.isPromotable || state.storedVoteTerm === state.term'],
+      ['voters.includes(nodeId)', 'state.isPromotable && voters.includes(nodeId)'],
     ],
     also: { file: witness, edits: [['confState.voters.length === 2', 'confState.voters.length <= 2']] },
   },
@@ -145,8 +147,7 @@ export const failoverBugs = [
   {
     name: 'closes-under-a-watch',
     story: 'a failover closes all connections, and ioredis continues without its WATCH',
-    episode: 'one fault',
-    case: { size: '2', fault: 'isolation' },
+    episode: 'isolated voter',
     check: 'lost-watch',
     file: 'redis/dist/connection/resp-api.js',
     edits: [

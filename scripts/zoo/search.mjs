@@ -1,6 +1,6 @@
 // Searches for one bug in a process of its own, which the bug may block or end:
 // `search.mjs FILE core|driver|long|pipelines|stalls|calm|elections|usurpers|rebels|flickers|backups|deployments|settings|leaves FROM COUNT STORY`
-// STORY is JSON, with the episode and the case for `backups`.
+// STORY is JSON, with further options of the run.
 import { pathToFileURL } from 'node:url';
 
 const [file, simulation, from, count, story] = process.argv.slice(2);
@@ -36,7 +36,6 @@ const runs = {
   usurpers,
   rebels,
   flickers,
-  backups: JSON.parse(story),
 };
 
 /** Resolves when the parent process has received the message. */
@@ -52,7 +51,7 @@ for (let seed = Number(from); seed < Number(from) + Number(count); seed++) {
       settings: simulateFilledStore,
       leaves: simulateLeaves,
     }[simulation] ?? simulateDriver;
-  const { violation } = await run({ ...runs[simulation], seed });
+  const { violation } = await run({ ...runs[simulation], ...JSON.parse(story), seed });
   if (violation === undefined) continue;
   await tell({ seed, check: violation.check, message: violation.message });
   break;

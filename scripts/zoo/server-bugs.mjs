@@ -9,6 +9,7 @@ export const serverBugs = [
   },
   {
     name: 'lease-outlives-a-transfer',
+    options: { size: 3, faults: ['deaf transfer'] },
     story: 'a leader that transfers leadership keeps its lease',
     file: 'raft/dist/driver.js',
     edits: [['this.lease.renounce(term);', '']],
@@ -101,12 +102,14 @@ export const serverBugs = [
   },
   {
     name: 'acknowledges-another-leaders-entry',
+    options: { size: 3, faults: ['isolate', 'heal'] },
     story: 'a write counts as applied when any entry is applied at its index',
     file: 'raft/dist/pending.js',
     edits: [['if (pending.term !== term) {', 'if (false) {']],
   },
   {
     name: 'failed-sync-is-forgotten',
+    options: { size: 3, isDurable: true, faults: ['sync-error', 'crash'] },
     story: 'a failed sync is repeated, and the node trusts the second one (Rebello et al. 2020)',
     file: 'raft/dist/disk/segment-store.js',
     edits: [
@@ -118,6 +121,7 @@ export const serverBugs = [
   },
   {
     name: 'trusts-the-page-cache',
+    options: { size: 3, isDurable: true, faults: ['kill', 'kill', 'disk', 'sync-error'] },
     story: 'at start, a node assumes that all data it reads is durable',
     file: 'raft/dist/disk/segment-store.js',
     edits: [
@@ -322,12 +326,14 @@ export const serverBugs = [
   },
   {
     name: 'believes-gossip',
+    options: { size: 3, faults: ['slander'] },
     story: 'a member that gossip reports as failed is removed although it responds',
     file: 'server/dist/members/reconcile.js',
     edits: [['if (!isSilent)\n        return undefined;\n    const goneMs', 'const goneMs']],
   },
   {
     name: 'lets-strangers-in',
+    options: { size: 3, faults: ['stranger'] },
     story: 'a node of another cluster is added as a member',
     file: 'server/dist/members/reconcile.js',
     edits: [['candidate.cluster === view.cluster &&', '']],

@@ -43,8 +43,8 @@ const bugs = [
 const quick = new Set([
   ...['commits-past-what-it-was-sent', 'votes-for-any-log', 'votes-twice', 'counts-old-terms'],
   ...['follows-an-old-leader', 'leader-counts-itself-at-once', 'snapshot-forgets-the-sessions'],
-  ...['message-overtakes-a-write', 'log-time-goes-back'],
-  ...['takes-the-leaders-word', 'waits-for-a-forgotten-task'],
+  ...['message-overtakes-a-write', 'takes-the-leaders-word'],
+  ...['each-term-has-a-new-lease', 'invites-a-repetition', 'closes-under-a-watch'],
   ...['commits-without-a-holder', 'counts-no-keys', 'task-returns-its-arguments'],
 ]);
 /** A bug can cause an endless loop. A seed that takes longer than this counts as such; in milliseconds. */
@@ -117,8 +117,8 @@ async function bundle(outfile, { file, edits, also } = {}) {
 }
 
 /** Runs seeds from `from` on. Resolves with the first failure, or undefined. */
-function search(file, { simulation, episode, case: choices }, from, seeds) {
-  const story = JSON.stringify({ episode, case: choices });
+function search(file, { simulation, episode, case: choices, options }, from, seeds) {
+  const story = JSON.stringify({ episode, case: choices, ...options });
   return new Promise((resolve) => {
     const child = fork(join(packages, '..', 'scripts', 'zoo', 'search.mjs'), [file, simulation, from, seeds, story], {
       execArgv: ['--max-old-space-size=1024'],
@@ -167,6 +167,15 @@ function misfits() {
   });
 }
 
+const controls = new Map();
+
+/** Runs a seed without the bug. Many bugs are found by the same seed. */
+function control(folder, bug, seed) {
+  const key = JSON.stringify([bug.simulation, bug.episode, bug.case, bug.options, seed]);
+  if (!controls.has(key)) controls.set(key, search(join(folder, 'none.mjs'), bug, seed, 1));
+  return controls.get(key);
+}
+
 async function hunt(bug, { seeds }, folder) {
   if (testBugs.includes(bug)) return huntWithTest(bug);
   if (commandBugs.includes(bug)) return huntWithCommands(bug, seeds);
@@ -181,7 +190,7 @@ async function hunt(bug, { seeds }, folder) {
     // A failure counts only if it happens again in a new process. Otherwise the simulation did not cause it.
     const isAgain = (await search(file, bug, found.seed, 1)) !== undefined;
     if (!isAgain) console.error(`${bug.name}: seed ${found.seed} failed only once: ${found.message}`);
-    const isBadAnyway = isAgain && (await search(join(folder, 'none.mjs'), bug, found.seed, 1)) !== undefined;
+    const isBadAnyway = isAgain && (await control(folder, bug, found.seed)) !== undefined;
     if (isBadAnyway)
       console.error(`seed ${found.seed} of the ${bug.simulation} simulation fails without any bug: ${found.message}`);
     if (isAgain && !isBadAnyway) return found;

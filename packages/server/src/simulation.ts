@@ -5,7 +5,7 @@ import '@dcache/redis/thread';
 import { Tracing } from './observe/tracing.js';
 
 export { Archive, BackupError, type Content, type ObjectStorage, rebuild } from '@dcache/backup';
-export { crc64, ReplyReader } from '@dcache/protocol/commands';
+export { crc64, ReplyReader, ServerError, type ServerReply } from '@dcache/protocol/commands';
 export {
   type Argument,
   type Arguments,

@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { isMainThread, parentPort, Worker } from 'node:worker_threads';
+import type * as sim from '#src/index.js';
 import type { DriverRunOptions, DriverRunResult } from '#src/nodes/options.js';
-import { simulateDriver } from '#src/nodes/run.js';
+
+type Simulations = Pick<typeof sim, 'simulateCapacity' | 'simulateDeployment' | 'simulateDriver' | 'simulateFailover'>;
 
 /** The common options of several runs, and their seeds. */
 interface Runs {
@@ -17,16 +19,21 @@ let idle: Worker | undefined;
  * Runs a simulation in a separate thread. The test runner tracks each promise of its own thread, which would double the
  * time of a simulation.
  */
-export async function runApart(options: DriverRunOptions): Promise<DriverRunResult> {
+export async function apart<Name extends keyof Simulations>(
+  name: Name,
+  options: Parameters<Simulations[Name]>[0],
+): Promise<Awaited<ReturnType<Simulations[Name]>>> {
   const worker = idle ?? new Worker(new URL(import.meta.url));
   idle = undefined;
   worker.ref();
-  worker.postMessage(options);
+  worker.postMessage({ name, options });
   const [result] = await once(worker, 'message');
   worker.unref();
   idle = worker;
   return result;
 }
+
+export const runApart = (options: DriverRunOptions): Promise<DriverRunResult> => apart('simulateDriver', options);
 
 /** Runs the seeds one after the other in a separate thread. */
 export async function* runsApart({ seeds, options }: Runs): AsyncGenerator<DriverRunResult, void, undefined> {
@@ -64,4 +71,9 @@ export const sum = (
 export const counted = (summaries: readonly DriverRunResult['summary'][], event: string): number =>
   summaries.reduce((total, { counts }) => total + (counts.get(event) ?? 0), 0);
 
-if (!isMainThread) parentPort!.on('message', async (options) => parentPort!.postMessage(await simulateDriver(options)));
+if (!isMainThread) {
+  const simulations: Simulations = await import('#src/index.js');
+  parentPort!.on('message', async ({ name, options }) =>
+    parentPort!.postMessage(await simulations[name as keyof Simulations](options)),
+  );
+}

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seedCount } from '@dcache/testing';
-import { simulateCapacity } from './run.js';
+import { apart } from '#test/runs.js';
 
 test('the options of all instances apply, and a node stays within a small volume', async () => {
   const happened = new Set<string>();
   for (let seed = 1; seed <= seedCount(300, 12); seed++) {
-    const { violation, summary } = await simulateCapacity({ seed });
+    const { violation, summary } = await apart('simulateCapacity', { seed });
     assert.equal(violation, undefined, `replay: npm run sim -- --capacity --from ${seed} --seeds 1`);
     for (const name of summary.counts.keys()) happened.add(name);
   }

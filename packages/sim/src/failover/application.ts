@@ -1,4 +1,4 @@
-import { ServerError, type ServerReply } from '@dcache/protocol/commands';
+import { ServerError, type ServerReply } from 'dcache/simulation';
 import type { CacheStep } from '../checker/cache-model.js';
 import { textOf } from '../nodes/requests.js';
 import type { VirtualProcess } from '../platform/process.js';
@@ -31,7 +31,7 @@ interface Host {
 const channel = 'news';
 const pushScript = "return redis.call('RPUSH', KEYS[1], ARGV[1])";
 /** The longest pause of a caller, in milliseconds. */
-const maxPauseMs = 3_000;
+const maxPauseMs = 6_000;
 
 /** The program around an embedded node. It counts, locks, queues jobs, publishes, and uses WATCH. */
 export class Application {
@@ -85,6 +85,12 @@ export class Application {
   /** Ends the pauses of all callers within this time, so that a fault meets requests at each stage. */
   rush(withinMs: number): void {
     for (const end of this.#pauses) this.#process.clock.after(this.#world.scheduler.between(0, withinMs), end);
+  }
+
+  /** Does not wait for the reply. KEYS keeps it from sharing a task with the next one. */
+  sendScript(): void {
+    void this.#call(this.#clients[0]!, [['EVAL', 'return 1', '0']]);
+    void this.#call(this.#clients[0]!, [['KEYS', 'none']]);
   }
 
   #repeat(call: () => Promise<unknown>): void {

@@ -17,9 +17,10 @@ export class DataDirectory {
   /** The content of the `SuccessorsFile`. */
   successors = '';
 
-  constructor(raftId: number, isDurable: boolean) {
+  /** `seed` chooses what a power failure leaves of unsynced writes. */
+  constructor(raftId: number, isDurable: boolean, seed: number = raftId) {
     this.raftId = raftId;
-    this.disk = isDurable ? new SimulatedDisk({ random: new SeededRandom(raftId) }) : undefined;
+    this.disk = isDurable ? new SimulatedDisk({ random: new SeededRandom(seed) }) : undefined;
   }
 
   /** As a snapshot of the volume, also while its node runs. */

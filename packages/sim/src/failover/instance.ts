@@ -93,7 +93,7 @@ export class Instance implements BucketUser {
     this.isAlone = options.isAlone ?? false;
     this.settings = options.settings;
     this.side = options.side ?? 0;
-    this.folder = options.folder ?? new DataDirectory(world.newId(), this.#isDurable);
+    this.folder = options.folder ?? this.#emptyFolder();
   }
 
   get node(): ClusterNode | undefined {
@@ -107,6 +107,10 @@ export class Instance implements BucketUser {
   /** Names its cluster. A copy of a folder has the same cluster id, but a history of its own. */
   get history(): string | undefined {
     return this.#historyOf(this.node);
+  }
+
+  #emptyFolder(): DataDirectory {
+    return new DataDirectory(this.#world.newId(), this.#isDurable, this.#world.scheduler.below(2 ** 31));
   }
 
   #historyOf(node: ClusterNode | undefined): string | undefined {
@@ -181,7 +185,7 @@ export class Instance implements BucketUser {
     const usesDiscovery = world.usesDiscovery && !this.isAlone;
     const hasPeers = !this.isAlone && !usesDiscovery;
     const emptyFolder = (): void => {
-      this.folder = new DataDirectory(world.newId(), this.#isDurable);
+      this.folder = this.#emptyFolder();
     };
     const server: SimulatedNode = new SimulatedNode({
       name: `n${this.id}`,
@@ -216,7 +220,9 @@ export class Instance implements BucketUser {
         },
       },
       openLog: () => {
-        if (!this.#isDurable && !process.isEnded) emptyFolder();
+        // The promises of a killed process still continue, and must not touch the disk.
+        if (process.isEnded) return new Promise(() => {});
+        if (!this.#isDurable) emptyFolder();
         return this.folder.open(world.scheduler, process, this.isAlone ? 'everysec' : 'always');
       },
       setLogAside: emptyFolder,

@@ -48,12 +48,21 @@ export const leaseEpisodes: Readonly<Record<string, Episode>> = {
   'lease that is confirmed': seamless(async (site) => {
     const all = await scaleTo(site, site.choose('size', [2, 3]));
     const leader = leaderOf(site);
+    const { log } = leader.node!.group;
+    const { leaderTerm } = log;
     // As in a script that outlasts the lease. The followers expect the pause, and the object store is slow after it.
-    site.bucket.latencyMs = 400;
-    leader.node!.group.log.announceBusy();
+    site.bucket.latencyMs = 100;
     await site.rush();
+    log.announceBusy();
     leader.process!.pause(takeoverMs);
-    await site.sleep(2 * takeoverMs);
+    // Each script waits behind the one before it, so some begin during the confirmation.
+    const follower = all.find((one) => one !== leader)!;
+    for (let left = 12; left > 0; left--) {
+      follower.application!.sendScript();
+      await site.sleep(takeoverMs / 10);
+    }
+    await site.sleep(takeoverMs);
+    if (log.leaderTerm !== leaderTerm) throw new Violation('disturbed', 'an announced pause has caused an election');
     expectUndisturbed(all);
   }),
   'slow store': seamless(async (site) => {

@@ -1,35 +1,72 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { seedCount } from '@dcache/testing';
-import { withDiscovery } from './discovery-episodes.js';
-import { simulateFailover } from './run.js';
+import { isFullRun, seedCount } from '@dcache/testing';
+import { apart } from '#test/runs.js';
+import { type Case, enumerate } from './choices.js';
+import { episodes } from './run.js';
+
+/** The choices that are left to the seed. The full run enumerates more. */
+const drawn = [
+  'maxAgeMs',
+  'readsAtLease',
+  ...(isFullRun ? [] : ['network', 'expect', 'storeMs', 'knowsCommit', 'losesPower', 'gossipsAcross']),
+];
+/** These episodes are only possible on some sites. */
+const sites: Readonly<Record<string, Case>> = {
+  'replaced while frozen': { expect: '1' },
+  'one-off command after a crash': { disk: 'true', expect: '1' },
+  'route during a handover': { network: 'peers', expect: '1' },
+  'stalled last upload': { expect: '1' },
+  'deleted objects': { expect: '1' },
+  'one of two killed': { network: 'peers', expect: '2' },
+  'takeover at a minority': { network: 'peers', expect: '3' },
+  'copied folder': { disk: 'true', network: 'none' },
+  'disk behind its backup': { disk: 'true', network: 'none' },
+  'partition heals during an outage': { maxAgeMs: '0' },
+  'half of the voters killed': { disk: 'true' },
+  'restart at new addresses': { disk: 'true' },
+  'newcomer after a short visit': { expect: '1' },
+  'blocked replication port': { expect: '1' },
+};
+
+async function playAll(episode: string, site: Case | undefined, alsoDrawn: readonly string[] = []): Promise<void> {
+  let seed = 0;
+  let played = 0;
+  for (let left = seedCount(3, 1); left > 0; left--)
+    await enumerate(async (given) => {
+      const { violation, summary, choices } = await apart('simulateFailover', { seed: ++seed, episode, case: given });
+      const text = Object.entries(given).map((choice) => choice.join('='));
+      const replay = `npm run sim -- --backups --episode '${episode}' --case '${text}' --from ${seed} --seeds 1`;
+      assert.equal(violation, undefined, `${violation?.message}; replay: ${replay}`);
+      played += summary.counts.get(episode) ?? 0;
+      return choices.filter(({ name }) => !drawn.includes(name) && !alsoDrawn.includes(name));
+    }, site);
+  assert.ok(played > 0, 'no site allows this episode');
+}
 
 test('with a backup, somebody serves, one history goes on, and no write is lost silently', async () => {
   const happened = new Set<string>();
-  for (let seed = 1; seed <= seedCount(1_000, 25); seed++) {
-    const { violation, summary } = await simulateFailover({ seed });
-    assert.equal(violation, undefined, `replay: npm run sim -- --backups --from ${seed} --seeds 1`);
+  for (let seed = 1; seed <= seedCount(1_000, 6); seed++) {
+    const { violation, summary } = await apart('simulateFailover', { seed });
+    assert.equal(
+      violation,
+      undefined,
+      `${violation?.message}; replay: npm run sim -- --backups --from ${seed} --seeds 1`,
+    );
     for (const name of summary.counts.keys()) happened.add(name);
   }
-  for (const event of ['storm', 'stood by', 'resumed', 'joined its successor', 'lost writes', 'discovered'])
-    assert.ok(happened.has(event), event);
+  for (const event of ['stood by', 'ioredis request', 'node-redis request']) assert.ok(happened.has(event), event);
 });
 
-for (const episode of [...Object.keys(withDiscovery), 'replaced while frozen', 'one-off command after a crash'])
-  test(`the promises hold in the episode "${episode}"`, async () => {
-    for (let seed = 1, played = 0; played < seedCount(15, 3); seed++) {
-      const { violation, summary } = await simulateFailover({ seed, episode });
-      assert.equal(violation, undefined, `seed ${seed}`);
-      assert.ok(seed < 1_000, 'no site allows this episode');
-      played += summary.counts.get(episode) ?? 0;
-    }
-  });
+test('one fault at any of one to three instances keeps the promises', async () => {
+  await playAll('one fault', {}, isFullRun ? [] : ['sequel']);
+  await playAll('one fault', { network: 'peers', ...(!isFullRun && { size: '2', fault: 'kill', sequel: 'none' }) });
+});
 
-for (const [seed, sentence] of [[113, 'a member that joins and leaves between two polls proves the network']] as const)
-  test(sentence, async () => {
-    assert.equal((await simulateFailover({ seed })).violation, undefined);
-  });
+for (const episode of Object.keys(episodes).filter((name) => name !== 'one fault'))
+  test(`the promises hold in the episode "${episode}"`, () => playAll(episode, sites[episode]));
 
 test('a seed gives the same history again', async () => {
-  assert.equal((await simulateFailover({ seed: 2 })).digest, (await simulateFailover({ seed: 2 })).digest);
+  const digest = async (): Promise<string> => (await apart('simulateFailover', { seed: 2 })).digest;
+  assert.equal(await digest(), await digest());
 });

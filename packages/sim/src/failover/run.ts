@@ -88,7 +88,9 @@ async function live(site: Site, only: string | undefined): Promise<void> {
   const { scheduler } = site;
   const expect = site.hasPeers ? site.choose('expect', [1, 2, 2, 3, 3]) : 1;
   for (let left = expect; left > 0; left--) site.start({ expect });
-  await recover(site, 'nothing', false);
+  if (only !== undefined && (only in staged || only in withDiscovery))
+    await site.until('all are ready', servesMs, () => site.serving.length === expect);
+  else await recover(site, 'nothing', false);
   if (only !== undefined) return void (await play(site, only));
   for (let left = 3; left > 0; left--) {
     // Few sites allow the special episodes, so these get more tries.
@@ -147,6 +149,7 @@ async function recover(site: Site, loss: Loss, wasStorm: boolean): Promise<void>
     return scheduler.nowMs - sinceMs > 1.25 * takeoverMs;
   });
   if (loss === 'nothing' && ledger.isLossTold) throw new Violation('lost-writes', 'a loss is reported without a crash');
+  await site.rush();
   const works = ({ application }: Instance): boolean =>
     !application || Math.min(application.waitingSinceMs, application.heardMs) > healedMs;
   await site.until('all applications have their replies, and get messages', servesMs, () => site.serving.every(works));

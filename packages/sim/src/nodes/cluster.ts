@@ -85,6 +85,7 @@ export class DriverCluster {
   readonly #states = new Map<number, string>();
   #violation: Violation | undefined;
   readonly #service: string;
+  #stranger: VirtualProcess | undefined;
   #lastId: number;
   #lastTerm = 0;
 
@@ -221,7 +222,12 @@ export class DriverCluster {
   /** Adds a node of another cluster to the gossip pool, for this time. */
   admitStranger(durationMs: number): void {
     const process = new VirtualProcess(this.scheduler, 1, 0);
-    startBareAgent({ pool: this.gossip, process, name: 'stranger', service: this.#service }, 1_000, 'another');
+    const agent = startBareAgent({ pool: this.gossip, process, name: 'stranger' }, 1_000, 'another');
+    void agent.join(
+      this.staying().flatMap(({ node }) => (node?.group.hasLeader ? node.member.localNode.serf.address : [])),
+    );
+    this.#stranger?.end();
+    this.#stranger = process;
     this.scheduler.after(durationMs, () => process.end());
   }
 
@@ -240,7 +246,10 @@ export class DriverCluster {
 
   /** Restarts a node if it can return and is down. */
   restart(member: Member): void {
-    if (!member.isUp && !member.hasLeft && !this.dead.has(member.id)) member.start(false);
+    if (member.isUp || member.hasLeft || this.dead.has(member.id)) return;
+    // A node that finds only another cluster after its start takes its directory for the wrong one, and stops.
+    this.#stranger?.end();
+    member.start(false);
   }
 
   /** The running leader with the highest term, and its status. */

@@ -363,8 +363,11 @@ export class Member {
           ...handler,
           onMessages: (from, messages) => {
             const term = (): number => this.#node?.group.log.status().term ?? 0;
-            for (const message of messages) this.#promises.received(message, term, clock.monotonicMs());
-            handler.onMessages(from, messages);
+            // One by one, because a message can raise the term, so that the node ignores the heartbeats behind it.
+            for (const message of messages) {
+              this.#promises.received(message, term, clock.monotonicMs());
+              handler.onMessages(from, [message]);
+            }
           },
         });
       },

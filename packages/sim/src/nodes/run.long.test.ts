@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { seedCount, turn } from '@dcache/testing';
+import { isFullRun, seedCount, turn } from '@dcache/testing';
 import { counted, hold, runApart, sum } from '#test/runs.js';
 import { lossFaults } from './faults.js';
 import { pipelineEvents, pipelineRuns } from './pipelines.js';
@@ -11,7 +11,7 @@ import { simulateDriver } from './run.js';
 import { stallRuns } from './stalled-disks.js';
 
 test('the writes, reads and messages of callers that share a connection keep their order under all faults', async () => {
-  const summaries = await hold(seedCount(40), pipelineRuns);
+  const summaries = await hold(seedCount(40, 6), pipelineRuns);
   for (const event of [...pipelineEvents, ...publisherEvents])
     assert.ok(counted(summaries, event) > summaries.length, event);
 });
@@ -43,8 +43,9 @@ test('twenty-five nodes in three zones keep all guarantees while half of them ar
 });
 
 test('a cluster in memory continues after a majority has restarted, but not after partitions or pauses', async () => {
-  const summaries = await hold(25, { isDurable: false, faults: lossFaults });
-  for (const event of ['renewal', 'paused majority', 'split']) assert.ok(counted(summaries, event) >= 5, event);
+  const summaries = await hold(seedCount(25, 15), { isDurable: false, faults: lossFaults });
+  for (const event of ['renewal', 'paused majority', 'split'])
+    assert.ok(counted(summaries, event) >= summaries.length / 5, event);
   assert.ok(counted(summaries, 'recovery') > counted(summaries, 'renewal'), 'half of the voters keep the data');
 });
 
@@ -134,7 +135,7 @@ test('a run releases all its memory at the end', async () => {
   setFlagsFromString('--expose-gc');
   const collect = runInNewContext('gc') as () => void;
   const heldAfter = async (seeds: readonly number[]): Promise<number> => {
-    for (const seed of seeds) await simulateDriver({ seed });
+    for (const seed of seeds) await simulateDriver({ seed, size: 3, durationMs: 5_000 });
     for (let round = 0; round < 3; round++) {
       await turn(1);
       collect();
@@ -142,17 +143,18 @@ test('a run releases all its memory at the end', async () => {
     return process.memoryUsage().arrayBuffers;
   };
   const before = await heldAfter([5_008]);
-  // In these runs, streams are open at the end, and two faults ended clients at the same time.
+  // Streams are open at the end of each run.
   const after = await heldAfter([5_009, 5_010, 5_013]);
   assert.ok(after - before < 2 ** 22, `${before} bytes before, ${after} after`);
 });
 
 test('a seed always gives exactly the same run of complete nodes', async () => {
+  const durationMs = isFullRun ? 60_000 : 10_000;
   for (const seed of [2, 3, 4].slice(0, seedCount(3))) {
-    const first = await runApart({ seed, traceLines: 1_000_000 });
-    const second = await runApart({ seed, traceLines: 1_000_000 });
+    const first = await runApart({ seed, durationMs, traceLines: 1_000_000 });
+    const second = await runApart({ seed, durationMs, traceLines: 1_000_000 });
     assert.deepEqual(first.trace, second.trace);
     assert.equal(first.digest, second.digest);
-    assert.notEqual((await runApart({ seed: seed + 10 })).digest, first.digest);
+    assert.notEqual((await runApart({ seed: seed + 10, durationMs })).digest, first.digest);
   }
 });

@@ -61,6 +61,7 @@ export function linksOf(
         attach();
       },
       send: (to, messages) => open?.transport.send(to, messages),
+      sendAtOnce: (message) => open?.transport.send(message.to, [message]),
       sendSnapshotPiece: (to, piece) => open?.transport.sendSnapshotPiece(to, piece) ?? false,
       sendSnapshotAck: (to, ack) => open?.transport.sendSnapshotAck(to, ack) ?? false,
       stop: async () => {

@@ -1,5 +1,5 @@
 import { encodeRespReply } from '@dcache/protocol';
-import { ReplyReader, type ServerReply } from '@dcache/protocol/commands';
+import { ReplyReader, type ServerReply } from 'dcache/simulation';
 import type { Scheduler } from '../scheduler.js';
 import { ClientSocket, type SocketTarget } from './client-socket.js';
 import type { VirtualProcess } from './process.js';
