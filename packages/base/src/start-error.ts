@@ -62,6 +62,7 @@ export function fileError(what: string, cause: SystemError): StartError {
 export function withStartCode(thrown: unknown): Error {
   const error: SystemError = thrown instanceof Error ? thrown : new Error(String(thrown));
   if (error.syscall !== undefined) return fileError('a system call has failed', error);
-  if (error.code !== undefined) return error;
+  const hasCodeOfNode = String(error.code).startsWith('ERR_');
+  if (error.code !== undefined && !hasCodeOfNode) return error;
   return Object.assign(error, { code: error instanceof TypeError ? 'bad-argument' : 'internal' });
 }

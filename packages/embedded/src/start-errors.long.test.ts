@@ -55,6 +55,10 @@ test('a start that collides with a running node has a code', async () => {
   await assert.rejects(starts.Server({ dataDir }), { code: 'foreign' });
 });
 
+test('an argument that Node.js refuses has a code of the manual', async () => {
+  await assert.rejects(starts.Server({ dataDir: join(root, 'a\0') }), { code: 'bad-argument' });
+});
+
 test('a volume without hard links is named as the cause', () => {
   for (const code of ['ENOTSUP', 'EPERM'])
     assert.match(
