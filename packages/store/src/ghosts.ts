@@ -75,18 +75,22 @@ export class Ghosts {
     this.#to++;
   }
 
-  /** Returns whether the key is remembered, and forgets it. */
+  /**
+   * Returns whether the key is remembered, and empties its oldest place. A key that has returned under another policy can have
+   * several, and their order in the table differs between replicas.
+   */
   take(view: DataView, at: number, length: number): boolean {
     if (this.size === 0) return false;
     let [a, b] = this.#fingerprint.ofBytes(view, at, length, 0, 0).term;
     if (a === 0 && b === 0) a = 1;
+    let oldest = this.#to;
     for (let id = this.#table.first(this.#hash(a, b)); id !== 0; id = this.#table.next()) {
       const place = this.#from + ((id - idOf(this.#from) + ID_SPAN) % ID_SPAN);
-      if (this.#word(place, 0) !== a || this.#word(place, 1) !== b) continue;
-      this.#empty(place);
-      return true;
+      if (this.#word(place, 0) === a && this.#word(place, 1) === b) oldest = Math.min(oldest, place);
     }
-    return false;
+    if (oldest === this.#to) return false;
+    this.#empty(oldest);
+    return true;
   }
 
   /** The current places, for a snapshot, as a function from the number of a place to its two words. */

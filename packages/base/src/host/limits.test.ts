@@ -81,3 +81,15 @@ test('the manual has these limits, and its plan covers its measured peaks', () =
     assert.ok(rowOf('peak through')[column]! <= plannedMib(defaultDataBytes / mib));
   }
 });
+
+test('a small host keeps a small limit for values, and collects garbage early', () => {
+  const hosts = [128, 256, 512, 1_024, 8_192].map((memoryMib) => limitsOf(memoryMib));
+  assert.deepEqual(
+    hosts.map(({ request }) => request.serverValueBytes / mib),
+    [8, 8, 16, 32, 32],
+  );
+  assert.deepEqual(
+    hosts.map(({ heapGrowthPercent }) => heapGrowthPercent),
+    [100, 100, 100, 100, 300],
+  );
+});

@@ -1,0 +1,24 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { utf8 } from '@dcache/base';
+import { type Command, CommandType, evictionLevel } from '@dcache/protocol/commands';
+import { cut, Machine, set } from '#test/state-machine.js';
+
+for (const policy of ['sieve', 's3fifo', 'volatile'] as const)
+  test(`${policy} evicts the same keys after a restore, before and after the switch of its algorithm`, async () => {
+    const running = new Machine(2_000, policy);
+    let restored = new Machine(2_000, policy);
+    for (let step = 1; step <= 600; step++) {
+      const commands: Command[] = [
+        set(`key${(step * step) % 151}`, 'value', { ttlMs: 60_000 }),
+        { type: CommandType.touch, keys: [utf8(`key${(step * 7) % 151}`)] },
+      ];
+      if (step === 310) commands.push({ type: CommandType.raise, level: evictionLevel });
+      assert.deepEqual(restored.apply(...commands), running.apply(...commands));
+      assert.equal(restored.inner.stateHash(), running.inner.stateHash(), `step ${step}`);
+      if (step % 50 !== 0) continue;
+      restored = new Machine();
+      await restored.inner.restore(cut(running.bytes()));
+    }
+    assert.ok(running.inner.store.stats().evictions > 100);
+  });
