@@ -6,13 +6,15 @@ import { cut, Machine, set } from '#test/state-machine.js';
 
 for (const policy of ['sieve', 's3fifo', 'volatile'] as const)
   test(`${policy} evicts the same keys after a restore, before and after the switch of its algorithm`, async () => {
-    const running = new Machine(2_000, policy);
-    let restored = new Machine(2_000, policy);
+    const running = new Machine();
+    let restored = new Machine();
     for (let step = 1; step <= 600; step++) {
       const commands: Command[] = [
         set(`key${(step * step) % 151}`, 'value', { ttlMs: 60_000 }),
         { type: CommandType.touch, keys: [utf8(`key${(step * 7) % 151}`)] },
       ];
+      if (step === 1) commands.unshift({ type: CommandType.configure, maxBytes: 2_000, eviction: policy });
+      if (step === 120) for (const machine of [running, restored]) machine.inner.store.clear();
       if (step === 310) commands.push({ type: CommandType.raise, level: evictionLevel });
       assert.deepEqual(restored.apply(...commands), running.apply(...commands));
       assert.equal(restored.inner.stateHash(), running.inner.stateHash(), `step ${step}`);
