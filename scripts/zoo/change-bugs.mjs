@@ -1,4 +1,8 @@
 // Bugs of watches and near caches. The simulation of whole nodes and their applications finds them.
+
+/** A small cluster that keeps serving, so that the faults of the clients matter. */
+const steady = { size: 3, isDurable: false, isRestless: false, faults: ['network'] };
+
 export const changeBugs = [
   {
     name: 'forgets-what-it-dropped',
@@ -37,6 +41,7 @@ export const changeBugs = [
   },
   {
     name: 'keeps-what-is-being-written',
+    options: steady,
     story: 'a near cache may keep a key while a write of it is in progress',
     file: 'server/dist/near/near-caches.js',
     edits: [[' || this.#writing.has(name))', ')']],
@@ -49,6 +54,7 @@ export const changeBugs = [
   },
   {
     name: 'near-lease-from-the-answer',
+    options: steady,
     story: 'a near cache counts its lease from the response instead of the request',
     file: 'client/dist/near-lease.js',
     edits: [['this.#near.extend(moment, leaseMs);', 'this.#near.extend(this.#near.now(), leaseMs);']],
@@ -68,6 +74,7 @@ export const changeBugs = [
   },
   {
     name: 'keeps-a-late-answer',
+    options: steady,
     story: 'a near cache keeps a response that was in flight when the key was invalidated',
     file: 'client/dist/near.js',
     edits: [['entry.revision < fill.minRevision', 'false']],

@@ -29,6 +29,7 @@ export const serverBugs = [
   },
   {
     name: 'commits-without-a-holder',
+    simulation: 'elections',
     story: 'a leader commits an entry that a follower with a read lease lacks',
     file: 'raft/dist/core/replication.js',
     edits: [['member.commitLimit', 'index']],
@@ -105,7 +106,10 @@ export const serverBugs = [
     options: { size: 3, faults: ['isolate', 'heal'] },
     story: 'a write counts as applied when any entry is applied at its index',
     file: 'raft/dist/pending.js',
-    edits: [['if (pending.term !== term) {', 'if (false) {']],
+    edits: [
+      ['if (pending.term !== term) {', 'if (false) {'],
+      ['term > this.#appliedTerm', 'false'],
+    ],
   },
   {
     name: 'failed-sync-is-forgotten',
