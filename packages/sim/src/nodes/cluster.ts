@@ -141,6 +141,7 @@ export class DriverCluster {
 
   /** Creates a node with a new id and an empty disk, without starting it. */
   add(): Member {
+    this.#stranger?.end();
     const { scheduler, connections, settings } = this;
     const member = new Member(++this.#lastId, this.freeName() ?? `node${this.#lastId}`, {
       scheduler,
@@ -221,6 +222,8 @@ export class DriverCluster {
 
   /** Adds a node of another cluster to the gossip pool, for this time. */
   admitStranger(durationMs: number): void {
+    // A new node adopts the only cluster that it sees, which is the stranger's while all members are slandered.
+    if (this.staying().some(({ isUp, node }) => isUp && node?.group.identity().cluster === undefined)) return;
     const process = new VirtualProcess(this.scheduler, 1, 0);
     const agent = startBareAgent({ pool: this.gossip, process, name: 'stranger' }, 1_000, 'another');
     void agent.join(
