@@ -27,10 +27,12 @@ export class Period {
   async judge(node: SimulatedNode, mayHaveLost: boolean): Promise<void> {
     const { history } = this;
     const { jobs, ...strings } = this.keys;
+    const length = history.invoke('last', jobs, [{ f: 'get', key: jobs }]);
     const pushed = ((await ask(node.connect(), 'lrange', jobs, '0', '-1')) as Uint8Array[]).map((job) => textOf(job));
     const repeated = pushed.find((job, at) => pushed.indexOf(job) !== at);
     if (repeated) throw new Violation('repeated-command', `the job ${repeated} was pushed twice`);
     if (mayHaveLost) return;
+    history.ok(length, [{ f: 'get', key: jobs, value: String(pushed.length || 'nil') }]);
     for (const key of Object.values(strings)) {
       const read = history.invoke('last', key, [{ f: 'get', key }]);
       history.ok(read, [{ f: 'get', key, value: textOf(await ask(node.connect(), 'get', key)) }]);

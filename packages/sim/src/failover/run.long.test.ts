@@ -70,3 +70,18 @@ test('a seed gives the same history again', async () => {
   const digest = async (): Promise<string> => (await apart('simulateFailover', { seed: 2 })).digest;
   assert.equal(await digest(), await digest());
 });
+
+for (const [episode, event] of [
+  ['one-off command', 'resumed'],
+  ['second instance', 'joined its successor'],
+  ['stale addresses', 'lost writes'],
+  ['newcomer after a short visit', 'discovered'],
+] as const)
+  test(`the episode "${episode}" reaches the event "${event}"`, async () => {
+    for (let seed = 1; seed <= 50; seed++) {
+      const { violation, summary } = await apart('simulateFailover', { seed, episode, case: sites[episode] });
+      assert.equal(violation, undefined, `seed ${seed}: ${violation?.message}`);
+      if (summary.counts.has(event)) return;
+    }
+    assert.fail('no seed reaches it');
+  });

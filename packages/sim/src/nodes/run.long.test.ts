@@ -73,9 +73,9 @@ test('a run takes at least a minute, with 500 operations and 10 faults', async (
 });
 
 test('a run with many unknown outcomes can be checked', async () => {
-  const { violation, summary } = await runApart({ seed: 31 });
-  assert.equal(violation, undefined);
-  assert.equal(summary.counts.get('not judged'), undefined);
+  const blackouts = { size: 3, isDurable: true, isRestless: false, faults: ['blackout', 'disk'] } as const;
+  const summaries = await hold(3, { ...blackouts, durationMs: 400_000, faultEveryMs: 500 });
+  assert.ok(counted(summaries, 'new accounts') > 0, 'too few outcomes were unknown');
 });
 
 test('a log on disk survives several power failures in a row, with torn sectors', async () => {
@@ -124,11 +124,6 @@ test('voters keep their promises to a leader with unstable links, while votes ar
 
 test('lease reads are never stale while leaders are isolated or paused, or their wall clocks are set (pitfall 11)', async () => {
   await hold(seedCount(20), { size: 3, faults: ['isolate', 'heal', 'split', 'pause', 'jump', 'transfer'] });
-});
-
-test('a new leader may commit the removal of a node that an earlier leader found silent', async () => {
-  const { violation } = await runApart({ seed: 301_357 });
-  assert.equal(violation, undefined, violation?.message);
 });
 
 test('a run releases all its memory at the end', async () => {

@@ -280,8 +280,9 @@ class DriverRun {
       members: () => this.#cluster.staying(),
       note: (text) => this.#cluster.note(text),
       leftOpen: (keys) => {
-        if (keys === this.#accounts.name && ++this.#openTransfers % maxOpenPerAccounts === 0)
-          this.#accounts = newAccounts(1 + this.#openTransfers / maxOpenPerAccounts);
+        if (keys !== this.#accounts.name || ++this.#openTransfers % maxOpenPerAccounts !== 0) return;
+        this.#cluster.count('new accounts');
+        this.#accounts = newAccounts(1 + this.#openTransfers / maxOpenPerAccounts);
       },
       nextClient: () => ++this.#clientIds,
       isQuiet: () => this.#isQuiet,
