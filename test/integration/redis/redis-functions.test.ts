@@ -31,7 +31,7 @@ describe('with a cluster on disk,', ofCluster, () => {
       '--data-dir',
       join(folder, name),
     ];
-    cluster = await Cluster.start(3, [...flags, '--max-value-bytes', '8mb']);
+    cluster = await Cluster.start(3, (name) => [...flags(name), '--max-value-bytes', '8mb']);
     cluster.nodes.push(await Node.create('late', flags('late')));
   });
 
