@@ -18,7 +18,7 @@ test('a search tells long elements apart by any single byte', () => {
 test('long items keep their content, and have the state hash of earlier releases', () => {
   const values = [300_000, 401, 262_144, 1_025, 4_096, 20_001, 4_097].map(bytesOf);
   const { list, hash, sortedSet } = CollectionType;
-  const store = new Store({ maxBytes: 1e8 });
+  const store = new Store({ maxBytes: 1e8, evictionVersion: 1 });
   for (const [at, type] of [list, hash, sortedSet].entries())
     store.edit(utf8(`key${at}`), type, at + 1, (draft) => {
       for (const [rank, value] of values.entries())
