@@ -100,7 +100,7 @@ describe('the debugger', { ...ofCluster, skip: noRedis }, () => {
   test('help names every command', () => {
     const text = debug(nodes[0]!.rpcPort, ['--ldb'], 'help');
     for (const name of 'step continue list whole print break trace eval redis maxlen abort'.split(' '))
-      assert.match(text, new RegExp(`m${name}[, ]`));
+      assert.match(text, new RegExp(`(^|m)${name}[, ]`, 'm'));
   });
 
   test('a token that may only read debugs only scripts that cannot write', async (t) => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { isFullRun, seedCount, turn } from '@dcache/testing';
+import { eventually, isFullRun, seedCount, turn } from '@dcache/testing';
 import { counted, hold, runApart, sum } from '#test/runs.js';
 import { lossFaults } from './faults.js';
 import { pipelineEvents, pipelineRuns } from './pipelines.js';
@@ -139,8 +139,13 @@ test('a run releases all its memory at the end', async () => {
   };
   const before = await heldAfter([5_008]);
   // Streams are open at the end of each run.
-  const after = await heldAfter([5_009, 5_010, 5_013]);
-  assert.ok(after - before < 2 ** 22, `${before} bytes before, ${after} after`);
+  await heldAfter([5_009, 5_010, 5_013]);
+  // The background compiler of V8 can hold the last run for a moment. A leak stays.
+  await eventually(
+    `the memory is back near ${before} bytes`,
+    async () => (await heldAfter([])) - before < 2 ** 22,
+    120_000,
+  );
 });
 
 test('a seed always gives exactly the same run of complete nodes', async () => {
