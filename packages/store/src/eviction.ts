@@ -97,7 +97,7 @@ export class Fifo extends Eviction {
  * keeps an entry for another round.
  *
  * The small queue has a quarter of the memory, and one access promotes. The paper's tenth and two accesses lose sessions,
- * which nobody writes again after a miss (docs/design/store.md#eviction).
+ * which no client writes again after a miss (docs/design/store.md#eviction).
  */
 export class S3Fifo extends Eviction {
   readonly maxTouches = 3;

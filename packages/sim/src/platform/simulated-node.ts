@@ -119,7 +119,7 @@ export class SimulatedNode {
     this.#slowUntilMs = untilMs;
   }
 
-  /** Gives the node a later term without a leader, as an election does that it begins and nobody else hears of. */
+  /** Gives the node a later term without a leader, as if it had started an election that reached no peer. */
   hearOfLaterTerm(from: NodeId): void {
     const term = this.group.log.status().term + 1;
     const refusal = makeMessage(MessageType.preVoteResponse, this.id, { from, term, reject: true });
