@@ -186,9 +186,28 @@ export class Entries {
     this.counts[queue]--;
   }
 
+  /** Makes an entry the oldest of its queue. The older ones become the newest, in their order. */
+  rotateTo(id: number): void {
+    const last = this.older(id);
+    if (last === 0) return;
+    const queue = this.queue(id);
+    this.#link(this.newest[queue], this.oldest[queue]);
+    this.#link(last, 0);
+    this.#pages.write(id)[this.#pages.at(id) + OLDER] = 0;
+    this.oldest[queue] = id;
+    this.newest[queue] = last;
+  }
+
   /** The current rows, for a snapshot. */
   view(): EntriesView {
     return new EntriesView(this.#pages.view(), this.#pages, this.#layout, this.oldest, this.counts);
+  }
+
+  #link(id: number, newer: number): void {
+    this.#term(id).subtract();
+    this.#pages.write(id)[this.#pages.at(id) + NEWER] = newer;
+    if (newer !== 0) this.#pages.write(newer)[this.#pages.at(newer) + OLDER] = id;
+    this.#term(id).add();
   }
 
   #term(id: number): Digest {

@@ -98,3 +98,33 @@ test('one write skips at most 4,096 accessed entries', () => {
     assert.deepEqual(gone, ['04096'], eviction);
   }
 });
+
+for (const eviction of ['sieve', 'volatile'] as const)
+  test(`after the switch to version 2, ${eviction} keeps the entries that the hand has just spared`, () => {
+    const store = new Store({ eviction, evictionVersion: 1, maxBytes: 8 * (1 + ENTRY_OVERHEAD_BYTES) });
+    const put = (target: Store, keys: string): void => {
+      for (const key of keys)
+        target.set(utf8(key), new Uint8Array(), { revision: key.charCodeAt(0), expiresAtMs: 1e9 });
+    };
+    const copyOf = (): Store => {
+      const copy = new Store();
+      const restorer = copy.restore();
+      for (const chunk of store.snapshot().chunks()) restorer.write(chunk);
+      restorer.finish();
+      return copy;
+    };
+    put(store, 'ABCDEFGH');
+    touch(store, 'AB');
+    put(store, 'I');
+    store.setEvictionVersion(2);
+    const replica = copyOf();
+    const running = store.snapshot();
+    put(store, 'JK');
+    put(replica, 'JK');
+    // A snapshot begins with the small queue.
+    assert.equal(keysOf(store), eviction === 'sieve' ? 'JKFGHIAB' : 'FGHIABJK');
+    assert.equal(replica.stateHash(), store.stateHash());
+    assert.equal(copyOf().stateHash(), store.stateHash(), 'the hash follows the new order');
+    const earlier = readSnapshot(running.chunks()).entries.map(({ key }) => key);
+    assert.equal(earlier.join(''), 'ABDEFGHI', 'a snapshot that has begun keeps its order');
+  });

@@ -73,6 +73,16 @@ export abstract class Eviction {
     this.grew(id, bytes);
   }
 
+  /**
+   * After a switch from SIEVE, continues where its hand has stopped. The entries behind the hand are the oldest and have lost
+   * their access counts, so they would be evicted first, although they were in use.
+   */
+  protected continueAtHand(): void {
+    if (this.hand === 0) return;
+    this.host.entries.rotateTo(this.hand);
+    this.hand = 0;
+  }
+
   /** For policies with one queue: takes over some entries that an earlier policy has left in the other one. */
   protected adopt(): void {
     const { oldest } = this.host.entries;
@@ -104,6 +114,7 @@ export class S3Fifo extends Eviction {
   override readonly hasGhosts = true;
 
   victim(): number {
+    this.continueAtHand();
     const { entries, maxBytes } = this.host;
     for (let step = 0; ; step++) {
       const isSmall = entries.counts[Queue.main] === 0 || this.smallBytes * 4 > maxBytes;
@@ -130,6 +141,7 @@ export class VolatileClock extends Eviction {
   readonly maxTouches: number = 3;
 
   victim(): number {
+    this.continueAtHand();
     const { entries, expiry, liveBytes, expiringBytes } = this.host;
     for (let step = 0; step <= MAX_STEPS; step++) {
       const hasExpiringInSmall = liveBytes - this.smallBytes < expiringBytes;
