@@ -124,14 +124,16 @@ export class Node {
 
   start(...more: string[]): this {
     this.output = '';
-    const limit = this.openFiles === undefined ? '' : `ulimit -n ${this.openFiles} && `;
+    const shell =
+      this.openFiles === undefined ? [] : ['sh', '-c', `ulimit -n ${this.openFiles} && exec "$@"`, 'dcache'];
+    const [program, ...args] = [...shell, process.execPath, ...this.execArgv];
     const flags = withEngine([...this.#flags, ...more]);
     // Earlier versions do not know I/O threads, and nodes with an engine have no data for them.
     const takesThreads = this.bin === dcacheBin && !flags.includes('--engine');
     const child = spawn(
-      'sh',
+      program,
       [
-        ...['-c', `${limit}exec "$@"`, 'dcache', process.execPath, ...this.execArgv],
+        ...args,
         ...[this.bin, '--id', this.name, '--addr', this.serfAddress, '--rpc-port', String(this.rpcPort)],
         ...['--http', ...(flags.includes('--resp') ? [] : ['--grpc']), ...flags],
       ],

@@ -54,7 +54,10 @@ export async function openChunks(path: string): Promise<FileHandle | undefined> 
 
 /** Reads and checks each chunk. Throws a `CacheError` `damaged-file`. */
 export async function* readChunks(path: string, file: FileHandle): AsyncGenerator<Uint8Array> {
-  const { size } = await file.stat();
+  const stats = await file.stat();
+  // Some file systems give a directory the size 0, so it would look like a damaged file. Reading it throws EISDIR.
+  if (stats.isDirectory()) await file.read(Buffer.alloc(1), 0, 1, 0);
+  const { size } = stats;
   const fault = (why: string): CacheError =>
     new CacheError('damaged-file', `${path} cannot be loaded: ${why}; nothing was loaded`);
   let at = 0;

@@ -22,7 +22,8 @@ test('a cluster that was stopped completely starts with its saved values, except
   before.set('long', 1, '1h');
   before.increment('n', 5);
   assert.ok((await before.save(file)) >= 20_003);
-  assert.equal((await stat(file)).mode & 0o777, 0o600);
+  // Windows has access lists instead of these bits.
+  if (process.platform !== 'win32') assert.equal((await stat(file)).mode & 0o777, 0o600);
   await before.close();
 
   const [a, b] = await connected<unknown>(['a', 'b'], { maxKeys: 50_000 });

@@ -23,6 +23,9 @@ export async function readValue(
 ): Promise<Buffer> {
   const isFile = file !== undefined && file !== '-';
   const name = isFile ? file : 'standard input';
+  // Reading a directory as standard input returns nothing, or fails on Windows.
+  if (!isFile && input === process.stdin && isFolder(0))
+    throw new ArgumentError('standard input is a directory; it takes a file or a pipe');
   // Tell the user that the program waits for input.
   if (!isFile && input.isTTY)
     tell('dcache-client: the value is read from standard input, to its end (Ctrl-D at the beginning of a line)\n');
@@ -46,9 +49,6 @@ export async function readValue(
     if (signal.aborted) throw new ClientError('aborted', 'nothing was written', { cause: error });
     throw isOfDisk(error) ? new FileError(name, 'read', error) : error;
   }
-  // Reading a directory as standard input returns nothing.
-  if (bytes === 0 && !isFile && input === process.stdin && isFolder(0))
-    throw new ArgumentError('standard input is a directory; it takes a file or a pipe');
   if (bytes === 0 && file === undefined)
     throw new ArgumentError(
       "there is no value: none was given, and standard input is empty; it takes one after the key, in --file or on standard input, and '' or --file - for an empty one",

@@ -1,5 +1,5 @@
 import { readdirSync, readFileSync, statSync } from 'node:fs';
-import { join, relative } from 'node:path';
+import { join, relative, sep } from 'node:path';
 import { ChangeScript, changeCommands } from './change-script.js';
 import { Interaction, interactionCommands } from './interaction.js';
 import { QuorumScript, quorumCommands } from './quorum-script.js';
@@ -49,7 +49,7 @@ function filesBelow(folder: string): readonly string[] {
   if (statSync(folder).isFile()) return [''];
   return readdirSync(folder, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
-    .map((entry) => relative(folder, join(entry.parentPath, entry.name)))
+    .map((entry) => relative(folder, join(entry.parentPath, entry.name)).replaceAll(sep, '/'))
     .sort();
 }
 
