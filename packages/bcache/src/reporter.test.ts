@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { createServer } from 'node:net';
 import { afterEach, type TestContext, test } from 'node:test';
+import type { JoinReason } from '@dcache/serf';
 import { freePort, until } from '@dcache/testing';
 import { type Cache, createCache } from './cache.js';
 import { joinFault } from './net/join-fault.js';
@@ -101,12 +102,12 @@ test('the message for each reason why a peer does not answer says what to do', a
   assert.match(said[0]!.error, /the port must be that of listen of another node/);
   await cache.close();
   silent.close();
-  const remedy = (fault: string): string => joinFault(new Map([['a:1', fault]]));
-  assert.match(remedy('a cannot be resolved: getaddrinfo ENOTFOUND a'), /host name/);
-  assert.match(remedy('a:1 did not answer within 2000 ms'), /firewall/);
-  assert.match(remedy('a:1: connect ECONNREFUSED'), /first node, there is nothing to do/);
-  assert.doesNotMatch(remedy('no installed key opens the message'), /first node/);
-  assert.match(remedy('the label is missing or another than the configured one'), /option cluster/);
+  const remedy = (reason: JoinReason): string => joinFault(new Map([['a:1', { text: 'any text', reason }]]));
+  assert.match(remedy('unresolved'), /host name/);
+  assert.match(remedy('no-answer'), /firewall/);
+  assert.match(remedy('not-listening'), /first node, there is nothing to do/);
+  assert.doesNotMatch(remedy('key'), /first node/);
+  assert.match(remedy('label'), /option cluster/);
 });
 
 test('if a program stores the frozen object that it has read, a single warning says that changes to it are lost', async (context) => {

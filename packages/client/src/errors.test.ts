@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Metadata, type ServiceError, status } from '@grpc/grpc-js';
 import { toFailure } from './errors.js';
+import { finalError } from './final-error.js';
 
 function failure(code: status, details: string, told?: string) {
   const metadata = new Metadata();
@@ -94,4 +95,25 @@ test("a message above the transport's limit is too-large, and an unknown method 
   const older = { code: status.UNIMPLEMENTED, details: 'there is no method /dcache.v1.Cache/Touch' } as ServiceError;
   assert.match(toFailure(older, 'h:1').error.message, /^h:1: .* call Touch, .* earlier version; upgrade every node/);
   assert.deepEqual(failure(status.UNIMPLEMENTED, 'The server does not implement it'), ['final', 'unsupported', false]);
+});
+
+test('the reason in the metadata decides, and the words of a server only if it sends none', () => {
+  const told = (code: string, details: string, reason?: string): string => {
+    const metadata = new Metadata();
+    metadata.set('dcache-error', code);
+    if (reason) metadata.set('dcache-reason', reason);
+    const failed = toFailure({ code: status.DEADLINE_EXCEEDED, details, metadata } as ServiceError, 'h:1');
+    const error = finalError(failed, 'stamped', failed.kind === 'unknown', 'h:1');
+    return `${error.reason ?? error.code} ${error.message}`;
+  };
+  assert.equal(told('timeout', 'no quorum', 'no-leader'), 'no-leader h:1: no quorum');
+  assert.equal(told('timeout', 'the leader did not begin', 'too-late'), 'no-answer h:1: the leader did not begin');
+  assert.equal(told('timeout', 'late', 'unfinished'), 'no-answer h:1: late; nothing was written');
+  assert.equal(told('unknown-outcome', 'perhaps applied', 'unfinished'), 'unknown-outcome h:1: perhaps applied');
+  assert.match(told('method-not-allowed', '/dcache.v1.Cache/Touch is unknown'), /call Touch, .* earlier version/);
+
+  const doubt = 'lost; the write may or may not have been applied';
+  for (const details of ['lost', doubt])
+    assert.equal(told('unknown-outcome', details), `unknown-outcome h:1: ${doubt}`);
+  assert.equal(told('timeout', 'nothing was done'), 'no-answer h:1: nothing was done');
 });

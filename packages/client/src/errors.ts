@@ -1,6 +1,14 @@
-import { type ErrorCode, errorMetadata, errorTable } from '@dcache/protocol';
+import {
+  type ErrorCode,
+  errorMetadata,
+  errorTable,
+  type FailureReason,
+  isUnknownOutcome,
+  reasonMetadata,
+} from '@dcache/protocol';
 import { type ServiceError, status } from '@grpc/grpc-js';
 import { type ClientErrorReason, type ConnectFault, noAnswer, notGrpc, socketFault } from './connect-fault.js';
+import { earlierTexts } from './earlier-servers.js';
 
 /**
  * The error codes. A write may have been applied only after `unknown-outcome`. `timeout` and `internal` occur only for
@@ -56,6 +64,8 @@ export interface Failure {
   readonly isUnreached?: boolean;
   /** Why there was no connection, if it is known. */
   readonly fault?: ConnectFault | undefined;
+  /** The outcome that the message of the server already states. */
+  readonly stated?: 'undone' | 'unknown' | undefined;
 }
 
 const statuses: Partial<Record<number, ClientErrorCode>> = {
@@ -99,10 +109,15 @@ export function toFailure(error: ServiceError, address: string, seen?: ConnectFa
     case status.DATA_LOSS:
       return fail('unknown', 'internal', false);
     case status.RESOURCE_EXHAUSTED:
-      if (/larger than max|^a message above/.test(details)) return tooLarge(error, address);
+      if (/larger than max/.test(details) || earlierTexts.tooLarge.test(details)) return tooLarge(error, address);
       return fail('final', 'busy', false);
     case status.UNIMPLEMENTED:
-      return fail('final', 'unsupported', false, unknownMethod(details));
+      return fail(
+        'final',
+        'unsupported',
+        false,
+        earlierTexts.noMethod.test(details) ? unknownMethod(details) : details,
+      );
     default:
       return fail('final', statuses[error.code] ?? 'internal', false);
   }
@@ -110,7 +125,7 @@ export function toFailure(error: ServiceError, address: string, seen?: ConnectFa
 
 /** Explains the error for an unknown method: the server is older than this client. */
 function unknownMethod(details: string): string {
-  const name = /^there is no method \/dcache\.v1\.\w+\/(\w+)$/.exec(details)?.[1];
+  const name = /\/dcache\.v1\.\w+\/(\w+)/.exec(details)?.[1];
   if (name === undefined) return details;
   return `this server does not know the call ${name}, because it runs an earlier version; upgrade every node of the cluster, then try again`;
 }
@@ -146,11 +161,26 @@ export function noConnection(
   return { kind, isLinkDown: true, isUnreached: true, fault, error };
 }
 
+/** What the server tells in addition to the code. */
+function factsOf(
+  code: ErrorCode,
+  { metadata, details }: ServiceError,
+): { readonly isLeaderless: boolean; readonly stated?: Failure['stated'] } {
+  const reason = metadata.get(reasonMetadata)[0] as FailureReason | undefined;
+  if (isUnknownOutcome(code))
+    return { isLeaderless: false, stated: reason || earlierTexts.doubt.test(details) ? 'unknown' : undefined };
+  if (code !== 'timeout') return { isLeaderless: code === 'no-leader' };
+  // The time of this attempt is over. A missing leader may be the reason.
+  const isLeaderless = reason ? reason === 'no-leader' : earlierTexts.noLeader.test(details);
+  const isUndone = reason ? isLeaderless || reason === 'too-late' : earlierTexts.undone.test(details);
+  return { isLeaderless, stated: isUndone ? 'undone' : undefined };
+}
+
 function fromServer(code: ErrorCode, error: ServiceError, address: string): Failure {
-  // With `timeout`, the time of this attempt is over. A missing leader may be the reason.
-  const isLeaderless = code === 'no-leader' || (code === 'timeout' && /leader/.test(error.details));
+  const { isLeaderless, stated } = factsOf(code, error);
   const fail = (kind: Failure['kind'], ours: ClientErrorCode): Failure => ({
     kind,
+    stated,
     // A server that stops or has no leader may soon work again. Keep its connection, but try others first.
     isLinkDown: code === 'stopping',
     error: new ClientError(ours, isOfAll(code) ? error.details : `${address}: ${error.details}`, {

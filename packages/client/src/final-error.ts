@@ -23,7 +23,7 @@ const doubts = {
  * something. `address` is the server of the last attempt.
  */
 export function finalError(
-  { kind, error }: Failure,
+  { kind, error, stated }: Failure,
   repeat: Repeat,
   mayBeApplied: boolean,
   address: string,
@@ -33,8 +33,7 @@ export function finalError(
   const isInDoubt = mayBeApplied || kind === 'session-expired' || (kind === 'final' && error.code === 'internal');
   if (isChange && isInDoubt) {
     if (kind === 'final' && answers.has(error.code)) return error;
-    // Do not add the phrase if the message of the server already contains it.
-    const message = /may or may not/.test(error.message) ? error.message : `${error.message}; ${doubts[repeat]}`;
+    const message = stated === 'unknown' ? error.message : `${error.message}; ${doubts[repeat]}`;
     return new ClientError('unknown-outcome', message, { cause: error });
   }
   if (!vague.has(error.code)) return error;
@@ -42,7 +41,7 @@ export function finalError(
   // The server's message is about a write, but this is a read.
   const message = error.code === 'unknown-outcome' ? `${address}: no response in time` : error.message;
   if (repeat === 'read') return isOfTime ? new ClientError('timeout', message, { cause: error }) : error;
-  const nothing = /nothing was/.test(message) ? message : `${message}; nothing was written`;
+  const nothing = stated === 'undone' ? message : `${message}; nothing was written`;
   const reason = error.reason ?? (isOfTime ? 'no-answer' : undefined);
   return new ClientError('unavailable', repeat === 'once' ? message : nothing, { cause: error, reason });
 }

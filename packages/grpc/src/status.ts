@@ -14,7 +14,7 @@ export const Status = {
  * The reason for which the server itself rejects or ends a call. More detailed than the status:
  * - `no-method`: the method does not exist
  * - `bad-request`: the encoding, the `grpc-timeout` or the body is invalid
- * - `too-large`: a message or the metadata exceeds the limit
+ * - `too-large`, `metadata-too-large`: a message or the metadata exceeds the limit
  * - `too-late`: the deadline passed before the handler was called
  * - `unfinished`: the deadline passed while the handler was running
  * - `no-room`: the client sent nothing for some time, and others need the memory
@@ -24,6 +24,7 @@ export type Fault =
   | 'no-method'
   | 'bad-request'
   | 'too-large'
+  | 'metadata-too-large'
   | 'too-late'
   | 'unfinished'
   | 'no-room'

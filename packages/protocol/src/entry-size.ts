@@ -1,6 +1,6 @@
 import { type Command, CommandType } from './command.js';
 import { DcacheError } from './errors.js';
-import { defaultLimits, orRaiseValueLimit } from './limits.js';
+import { defaultLimits, orRaiseValueLimit, oversize } from './limits.js';
 
 /** A transaction may exceed the usual limit by this many bytes for each key that it checks or writes. */
 const bytesOfKey = 128;
@@ -22,7 +22,7 @@ function keyCountOf(command: Command): number {
 export function entryTooLarge(bytes: number, maxBytes: number): DcacheError {
   return new DcacheError(
     'too-large',
-    `the write takes ${bytes} bytes in the log; at most ${maxBytes} are allowed. ` +
+    `${oversize('entry', bytes)} in the log; at most ${maxBytes} are allowed. ` +
       `Nothing was done; divide the write into smaller commands` +
       orRaiseValueLimit(': a write may take 2 MiB more than that'),
   );

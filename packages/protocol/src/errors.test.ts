@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
+import { ByteReader, ByteWriter } from '@dcache/base';
 import { DcacheError, type ErrorCode, errorTable } from './errors.js';
 import { defaultLimits, maxManyKeys } from './limits.js';
+import { readError } from './reply-codec.js';
 
 const page = readFileSync(new URL('../../../docs/http.md', import.meta.url), 'utf8');
 
@@ -34,6 +36,9 @@ test('exactly the errors with an unknown outcome say that the write may have bee
     const { message } = new DcacheError(code, 'index 7 was not applied in time');
     const doubt = errorTable[code].resp === 'UNKNOWN' ? '; the write may or may not have been applied' : '';
     assert.equal(message, `index 7 was not applied in time${doubt}`, code);
-    assert.equal(new DcacheError(code, message).message, message, 'another node or thread creates the error again');
+    for (const sent of [message, 'another version has other words']) {
+      const received = readError(new ByteReader(new ByteWriter().text(code).text(sent).finish()));
+      assert.equal(received.message, sent, 'another node or thread creates the error again');
+    }
   }
 });

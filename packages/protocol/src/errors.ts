@@ -78,12 +78,16 @@ export const errorTable: Readonly<Record<ErrorCode, ErrorRow>> = {
   unsupported: { grpc: 12, http: 501, resp: 'ERR' },
 };
 
-const doubt = 'may or may not have been applied';
+/** Whether a write may have been applied after an error with this code. */
+export function isUnknownOutcome(code: ErrorCode): boolean {
+  return code === 'unknown-outcome' || code === 'session-expired';
+}
 
-/** A client that takes an unknown outcome for a refusal writes twice. So the message says it, wherever it comes from. */
-function withDoubt(code: ErrorCode, message: string): string {
-  const isInDoubt = code === 'unknown-outcome' || code === 'session-expired';
-  return isInDoubt && !message.includes(doubt) ? `${message}; the write ${doubt}` : message;
+interface DcacheErrorOptions extends ErrorOptions {
+  /** Replaces the status of the table, for errors with a more specific one in HTTP. */
+  readonly httpStatus?: number;
+  /** The message already says that the outcome is unknown, if it is: for example, it quotes another `DcacheError`. */
+  readonly statesOutcome?: boolean;
 }
 
 /** The error class of the whole server. The message says what happened, where, and what is allowed. */
@@ -93,9 +97,10 @@ export class DcacheError extends Error {
 
   readonly #httpStatus: number | undefined;
 
-  /** `httpStatus` replaces the status of the table, for errors with a more specific one in HTTP. */
-  constructor(code: ErrorCode, message: string, options?: ErrorOptions & { readonly httpStatus?: number }) {
-    super(withDoubt(code, message), options);
+  constructor(code: ErrorCode, message: string, options?: DcacheErrorOptions) {
+    // A client that takes an unknown outcome for a refusal writes twice. So the message says it, wherever it comes from.
+    const needsDoubt = isUnknownOutcome(code) && !options?.statesOutcome;
+    super(needsDoubt ? `${message}; the write may or may not have been applied` : message, options);
     this.code = code;
     this.#httpStatus = options?.httpStatus;
   }
@@ -111,6 +116,15 @@ export class DcacheError extends Error {
 
 /** Trailing metadata of a failed gRPC call with the error code, which is more specific than the gRPC status. */
 export const errorMetadata = 'dcache-error';
+
+/** Trailing metadata with a `FailureReason`, for `timeout` and for unknown outcomes. Servers up to 0.7.0 lack it. */
+export const reasonMetadata = 'dcache-reason';
+
+/**
+ * `no-leader`: no leader took the call in time. `too-late`: the deadline passed before the call started. The message
+ * of both says that nothing was done. `unfinished`: the call has started, and has no result.
+ */
+export type FailureReason = 'no-leader' | 'too-late' | 'unfinished';
 
 /** Converts any thrown value to a `DcacheError`, with the code `internal` by default. */
 export function toDcacheError(error: unknown): DcacheError {

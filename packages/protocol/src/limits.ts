@@ -29,10 +29,36 @@ export function keySizeFault(bytes: number, { maxKeyBytes }: Limits): string | u
   return bytes > maxKeyBytes ? `the key has ${bytes} bytes; at most ${maxKeyBytes} are allowed` : undefined;
 }
 
+/** How a refusal by the limit for values begins; `#` is the size. Plain words only, because they become a pattern. */
+const oversizeClauses = {
+  value: 'the value has # bytes',
+  entry: 'the write takes # bytes',
+  batch: 'the command has # bytes',
+  command: 'the command takes # bytes',
+} as const;
+
+export function oversize(what: keyof typeof oversizeClauses, bytes: number | string): string {
+  return oversizeClauses[what].replace('#', String(bytes));
+}
+
+const aboutValueLimit = new RegExp(
+  ['max-value-bytes', 'proto-max-bulk-len', ...Object.values(oversizeClauses)]
+    .join('|')
+    .replaceAll('#', '[a-z ]{0,20}\\d+'),
+);
+
+/**
+ * Whether an error names the limit for values, or was composed with `oversize`. A field could not tell this, because
+ * only the text of an error passes through a Lua script or an engine.
+ */
+export function isAboutValueLimit(message: string): boolean {
+  return aboutValueLimit.test(message);
+}
+
 /** Why a value is too large for the limits, or undefined. */
 export function valueSizeFault(bytes: number, { maxValueBytes }: Limits): string | undefined {
   return bytes > maxValueBytes
-    ? `the value has ${bytes} bytes; at most ${maxValueBytes} are allowed${valueLimitName()}`
+    ? `${oversize('value', bytes)}; at most ${maxValueBytes} are allowed${valueLimitName()}`
     : undefined;
 }
 

@@ -52,5 +52,7 @@ export function readReply(reader: ByteReader, isResult = false): Reply {
 export function readError(reader: ByteReader): DcacheError {
   const code = reader.text();
   const message = reader.text();
-  return new DcacheError(Object.hasOwn(errorTable, code) ? (code as ErrorCode) : 'internal', message);
+  return new DcacheError(Object.hasOwn(errorTable, code) ? (code as ErrorCode) : 'internal', message, {
+    statesOutcome: true,
+  });
 }

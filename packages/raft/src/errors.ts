@@ -47,7 +47,7 @@ export interface RaftErrorDetails {
   readonly leader?: NodeId;
   readonly full?: readonly NodeId[];
   readonly silent?: readonly NodeId[];
-  readonly reason?: 'locked';
+  readonly reason?: 'locked' | 'state-lost';
   readonly cause?: unknown;
 }
 
@@ -62,8 +62,11 @@ export class RaftError extends Error {
   readonly full: readonly NodeId[];
   /** For `disk-full`: the voters that have not responded to the leader for an election timeout. */
   readonly silent: readonly NodeId[];
-  /** For `foreign`: a running process has the lock of the directory. */
-  readonly reason: 'locked' | undefined;
+  /**
+   * `locked`, for `foreign`: a running process has the lock of the directory. `state-lost`, for `state-machine`: an
+   * incomplete snapshot has replaced the state, and no other snapshot came.
+   */
+  readonly reason: 'locked' | 'state-lost' | undefined;
 
   constructor(code: RaftErrorCode, message: string, more: RaftErrorDetails = {}) {
     super(message, more.cause === undefined ? undefined : { cause: more.cause });

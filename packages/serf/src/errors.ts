@@ -30,13 +30,34 @@ export type SerfErrorCode =
   | 'conflict'
   | 'io';
 
+/** The most specific reason is first. */
+const joinReasons = ['same-name', 'unresolved', 'not-listening', 'label', 'key', 'no-answer', 'closed'] as const;
+
+/** Why a node was not joined. `label` and `key`: it has another one. `closed`: it ended the stream without a reply. */
+export type JoinReason = (typeof joinReasons)[number];
+
 /** An error caused by a peer, the network or the disk. An invalid option throws a `TypeError` instead. */
 export class SerfError extends Error {
   override readonly name = 'SerfError';
   readonly code: SerfErrorCode;
+  readonly reason: JoinReason | undefined;
 
-  constructor(code: SerfErrorCode, message: string, options?: ErrorOptions) {
+  constructor(
+    code: SerfErrorCode,
+    message: string,
+    options?: ErrorOptions & { readonly reason?: JoinReason | undefined },
+  ) {
     super(message, options);
     this.code = code;
+    this.reason = options?.reason;
   }
+}
+
+/** One error for several failed attempts to join, with the most specific of their reasons. */
+export function joinError(
+  faults: readonly Error[],
+  message: string = faults.map((fault) => fault.message).join('; '),
+): SerfError {
+  const reason = joinReasons.find((one) => faults.some((fault) => fault instanceof SerfError && fault.reason === one));
+  return new SerfError('join-failed', message, { reason });
 }

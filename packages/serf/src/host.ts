@@ -36,7 +36,10 @@ export async function resolveEndpoints(text: string, defaultPort: number): Promi
     // Several addresses can belong to one machine. Put IPv4 first, because most members announce it.
     return endpoints.sort((a, b) => a.addr.length - b.addr.length);
   } catch (cause) {
-    throw new SerfError('address', `${parsed.host} cannot be resolved: ${(cause as Error).message}`, { cause });
+    throw new SerfError('address', `${parsed.host} cannot be resolved: ${(cause as Error).message}`, {
+      cause,
+      reason: 'unresolved',
+    });
   }
 }
 

@@ -30,7 +30,7 @@ export type { Effects, PushPull, Send, SerfEvent, StreamPing, UserEvent } from '
 export type { Coordinate, Endpoint, PushPullState, SwimMessage, Tags } from './core/message.js';
 export type { Member, MemberStatus } from './core/roster.js';
 export { SerfCore, type SerfCoreSetup } from './core/serf.js';
-export { SerfError, type SerfErrorCode } from './errors.js';
+export { type JoinReason, SerfError, type SerfErrorCode } from './errors.js';
 export { listenAddresses, lookUp } from './host.js';
 export type { JoinOptions } from './join.js';
 export type { KeyManager, KeyReport } from './keys.js';

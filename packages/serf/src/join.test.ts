@@ -150,3 +150,39 @@ test('a stopped search is released from memory', async () => {
   await sees(two, 'one', 'left');
   assert.deepEqual(heard, ['going']);
 });
+
+test('a search reports why an address was not joined', async (t) => {
+  const one = await start('one');
+  const reasonAt = (address: string, tryMs = 5_000): Promise<unknown> =>
+    new Promise((resolve) => {
+      const seeker = one.seek([address], {
+        tryMs,
+        slowMs: tryMs,
+        onFault: (_address, _text, reason) => {
+          seeker.stop();
+          resolve(reason);
+        },
+      });
+      void seeker.start();
+    });
+  assert.equal(await reasonAt('127.0.0.1:1'), 'not-listening');
+  assert.equal(await reasonAt((await start('two', { keyring: [Buffer.alloc(16).toString('base64')] })).address), 'key');
+  assert.equal(await reasonAt((await start('three', { label: 'other', labelsAnswers: true })).address), 'label');
+  assert.equal(await reasonAt((await start('four', { label: 'other' })).address), 'label');
+  for (const reason of ['closed', 'no-answer']) {
+    const other = createServer((socket) =>
+      socket.on('error', () => {}).on('data', () => reason === 'closed' && socket.end()),
+    );
+    t.after(() => void other.close());
+    await once(other.listen(0, '127.0.0.1'), 'listening');
+    const { port } = other.address() as { port: number };
+    assert.equal(await reasonAt(`127.0.0.1:${port}`, reason === 'closed' ? 5_000 : 50), reason);
+  }
+  const lookup = t.mock.method(dns, 'lookup', () => Promise.reject(new Error('no such host')));
+  syncBuiltinESMExports();
+  const ofName = await reasonAt('localhost:1');
+  lookup.mock.restore();
+  syncBuiltinESMExports();
+  assert.equal(ofName, 'unresolved');
+  assert.equal(await reasonAt((await start('one')).address), 'same-name');
+});

@@ -1,5 +1,6 @@
 import { untilAborted } from '@dcache/base';
 import { sameEndpoint } from './core/members.js';
+import { joinError } from './errors.js';
 import { resolveEndpoints } from './host.js';
 import type { RunningNode } from './running-node.js';
 
@@ -24,26 +25,26 @@ export async function joinAddress(
   { driver, endpoint }: Pick<RunningNode, 'driver' | 'endpoint'>,
   { signal, replay = false, timeoutMs, onConnect }: JoinOptions,
   onAnswer: () => void,
-): Promise<string | undefined> {
-  const faults: string[] = [];
+): Promise<Error | undefined> {
+  const faults: Error[] = [];
   let isReached = false;
   try {
     // A DNS lookup cannot be aborted, so the caller stops waiting for it.
     for (const target of await untilAborted(resolveEndpoints(address, endpoint.port), signal)) {
-      if (sameEndpoint(target, endpoint)) faults.push('this is the address of the member itself');
+      if (sameEndpoint(target, endpoint)) faults.push(new Error('this is the address of the member itself'));
       else
         await driver.pushPull(target, true, { ignoreOldEvents: !replay, signal, onAnswer, timeoutMs, onConnect }).then(
           () => {
             isReached = true;
           },
-          (error: Error) => faults.push(error.message),
+          (error: Error) => faults.push(error),
         );
       if (signal?.aborted === true) break;
     }
   } catch (error) {
-    faults.push((error as Error).message);
+    faults.push(error as Error);
   }
   if (isReached) return undefined;
-  const told = faults.join(', ');
-  return told.startsWith(address) ? told : `${address}: ${told}`;
+  const told = faults.map(({ message }) => message).join(', ');
+  return joinError(faults, told.startsWith(address) ? told : `${address}: ${told}`);
 }

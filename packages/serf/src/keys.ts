@@ -1,4 +1,5 @@
 import { readFile, rename, writeFile } from 'node:fs/promises';
+import { fileRemedy } from '@dcache/base';
 import { SerfError } from './errors.js';
 import type { QueryHandle } from './query.js';
 import { decodeKeyRequest, decodeKeyResponse, encodeKeyRequest, type KeyResponse } from './wire/internal.js';
@@ -127,7 +128,11 @@ export async function loadKeyring(option: Keyring | undefined, file: string | un
     text = await readFile(file, 'utf8');
   } catch (cause) {
     if ((cause as NodeJS.ErrnoException).code !== 'ENOENT' || option === undefined)
-      throw new SerfError('keyring', `the keyring file ${file} cannot be read: ${(cause as Error).message}`, { cause });
+      throw new SerfError(
+        'keyring',
+        `the keyring file ${file} cannot be read: ${(cause as Error).message}; ${fileRemedy(cause as Error)}`,
+        { cause },
+      );
     await writeKeyring(option, file);
     return option;
   }
@@ -149,8 +154,12 @@ async function writeKeyring(keyring: Keyring, file: string): Promise<void> {
     await writeFile(draft, `${JSON.stringify(keyring.toBase64(), null, 2)}\n`, { mode: 0o600, flush: true });
     await rename(draft, file);
   } catch (cause) {
-    throw new SerfError('keyring', `the keyring file ${file} cannot be written: ${(cause as Error).message}`, {
-      cause,
-    });
+    throw new SerfError(
+      'keyring',
+      `the keyring file ${file} cannot be written: ${(cause as Error).message}; ${fileRemedy(cause as Error)}`,
+      {
+        cause,
+      },
+    );
   }
 }

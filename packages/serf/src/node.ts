@@ -6,7 +6,7 @@ import { maxMetaBytes } from './core/config.js';
 import type { SerfEvent, UserEvent } from './core/effects.js';
 import type { Coordinate } from './core/message.js';
 import type { Member } from './core/roster.js';
-import { SerfError } from './errors.js';
+import { joinError, SerfError } from './errors.js';
 import { describe, resolveEndpoints } from './host.js';
 import { answerInternalQuery, isInternal } from './internal-query.js';
 import { type JoinOptions, joinAddress } from './join.js';
@@ -103,9 +103,9 @@ export class Serf extends EventEmitter<SerfEvents> {
     const { reached, faults } = await this.#join(addresses, options);
     if (reached === 0) {
       options.signal?.throwIfAborted();
-      throw new SerfError('join-failed', `no address answered: ${faults.join('; ') || 'none was given'}`);
+      throw new SerfError('join-failed', `no address answered: ${joinError(faults).message || 'none was given'}`);
     }
-    for (const fault of faults) this.#options.logger.warn({ fault }, 'an address could not be joined');
+    for (const { message: fault } of faults) this.#options.logger.warn({ fault }, 'an address could not be joined');
     return reached;
   }
 
@@ -125,10 +125,14 @@ export class Serf extends EventEmitter<SerfEvents> {
       resolve: async (address) => (await resolveEndpoints(address, endpoint.port)).map(describe),
       join: async (target, signal, onConnect) => {
         const { reached, faults } = await this.#join([target], { signal, onConnect, timeoutMs: options.slowMs });
-        if (reached === 0) throw new Error(faults.join('; '));
+        if (reached === 0) throw joinError(faults);
         if (core.roster.withStatus('alive').some(({ name }) => name !== core.self.name)) return 'other';
         if (target !== this.#namesake) return 'self';
-        throw new Error(`the node at ${target} also has the name ${core.self.name}; give each node its own id`);
+        throw new SerfError(
+          'conflict',
+          `the node at ${target} also has the name ${core.self.name}; give each node its own id`,
+          { reason: 'same-name' },
+        );
       },
       onStop: () => this.#seekers.delete(seeker),
       // An exchange with itself would make this member keep its guessed address in a simultaneous first contact.
@@ -251,7 +255,7 @@ export class Serf extends EventEmitter<SerfEvents> {
   async #join(
     addresses: readonly string[],
     options: JoinOptions,
-  ): Promise<{ readonly reached: number; readonly faults: readonly string[] }> {
+  ): Promise<{ readonly reached: number; readonly faults: readonly Error[] }> {
     const node = this.#use();
     const { driver, core } = node;
     const onAnswer = (): void => {

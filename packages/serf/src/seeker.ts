@@ -1,4 +1,5 @@
 import { type Clock, type Random, untilAborted } from '@dcache/base';
+import { type JoinReason, joinError, SerfError } from './errors.js';
 
 /** Options of `Serf.seek`. */
 export interface SeekOptions {
@@ -21,7 +22,7 @@ export interface SeekOptions {
   /** Called when the first attempt has ended for every address. Default: no call. */
   readonly onAllTried?: () => void;
   /** Called when an address does not answer, once for each new error. Default: no call. */
-  readonly onFault?: (address: string, fault: string) => void;
+  readonly onFault?: (address: string, fault: string, reason?: JoinReason) => void;
   /**
    * Called after each successful attempt: a member answered, is already known as alive, or is this member itself.
    * Default: no call.
@@ -137,7 +138,8 @@ export class Seeker {
       cancelTimeout();
       abort.abort(new Error('the search was stopped'));
     };
-    const fault = await this.#reach(place, abort.signal, connected);
+    const error = await this.#reach(place, abort.signal, connected);
+    const fault = error?.message;
     cancelTimeout();
     if (this.#isStopped) return fault;
     if (fault === undefined) {
@@ -154,7 +156,7 @@ export class Seeker {
     place.isSelf = false;
     // Schedule the next attempt before reporting the error, because a listener may stop the search.
     this.#wait(place);
-    if (place.told !== fault) onFault(place.address, fault);
+    if (place.told !== fault) onFault(place.address, fault, error?.reason);
     place.told = fault;
     return fault;
   }
@@ -167,7 +169,10 @@ export class Seeker {
       return clock.after(tryMs, () => {
         const isSlow = connected.size > 0 || clock.monotonicMs() > lateMs;
         if (isSlow && totalMs < slowMs) cancel = wait(totalMs + tryMs);
-        else abort.abort(new Error(`${address} did not answer within ${totalMs} ms`));
+        else
+          abort.abort(
+            new SerfError('timeout', `${address} did not answer within ${totalMs} ms`, { reason: 'no-answer' }),
+          );
       });
     };
     let cancel = wait(tryMs);
@@ -199,7 +204,7 @@ export class Seeker {
     place.waitMs = waitMs * 2;
   }
 
-  async #reach(place: Place, signal: AbortSignal, connected: Set<string>): Promise<string | undefined> {
+  async #reach(place: Place, signal: AbortSignal, connected: Set<string>): Promise<SerfError | undefined> {
     const { resolve, join, isSelf, isMember, onFound, repeatMs } = this.#options;
     try {
       // Resolve the name again, because it may have another address now.
@@ -214,7 +219,7 @@ export class Seeker {
               const answer = await untilAborted(joining, signal);
               if (answer === 'self' && repeatMs !== Number.POSITIVE_INFINITY) found = 'self';
             } catch (error) {
-              return (error as Error).message;
+              return error as Error;
             } finally {
               connected.delete(endpoint);
             }
@@ -225,9 +230,9 @@ export class Seeker {
           return undefined;
         }),
       );
-      return isReached(place.endpoints, faults) ? undefined : faults.filter((fault) => fault !== undefined).join('; ');
+      return isReached(place.endpoints, faults) ? undefined : joinError(faults.filter((fault) => fault !== undefined));
     } catch (error) {
-      return (error as Error).message;
+      return joinError([error as Error]);
     }
   }
 }
@@ -236,7 +241,7 @@ export class Seeker {
  * A name can belong to many nodes, which must all be reached, or to one node with IPv4 and IPv6, for which one is
  * sufficient. So all endpoints of one address family must answer.
  */
-function isReached(endpoints: readonly string[], faults: readonly (string | undefined)[]): boolean {
+function isReached(endpoints: readonly string[], faults: readonly (Error | undefined)[]): boolean {
   const isV6 = (endpoint: string): boolean => endpoint.startsWith('[');
   return [true, false].some((family) => {
     const own = endpoints.flatMap((endpoint, i) => (isV6(endpoint) === family ? [faults[i]] : []));

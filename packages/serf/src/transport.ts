@@ -3,7 +3,7 @@ import { type AddressInfo, createConnection, createServer, type Server, type Soc
 import type { Clock } from '@dcache/base';
 import { formatAddress, parseAddress } from './core/address.js';
 import type { Endpoint } from './core/message.js';
-import { SerfError } from './errors.js';
+import { type JoinReason, SerfError } from './errors.js';
 import { describe } from './host.js';
 import type { GuestProtocol } from './options.js';
 import { WireError } from './wire/msgpack.js';
@@ -106,7 +106,7 @@ export class Transport {
       };
       const fail = (error: Error): void => settle(() => reject(error));
       const cancel = this.#setup.clock.after(timeoutMs, () =>
-        fail(new SerfError('timeout', `${where} did not answer within ${timeoutMs} ms`)),
+        fail(new SerfError('timeout', `${where} did not answer within ${timeoutMs} ms`, { reason: 'no-answer' })),
       );
       const onAbort = (): void => fail(signal!.reason as Error);
       if (signal?.aborted) return onAbort();
@@ -116,19 +116,30 @@ export class Transport {
       );
       // Node's message may already end with the address.
       socket.on('error', (cause) =>
-        fail(new SerfError('refused', `${where}: ${cause.message.replace(` ${where}`, '')}`, { cause })),
+        fail(
+          new SerfError('refused', `${where}: ${cause.message.replace(` ${where}`, '')}`, {
+            cause,
+            reason: socketReason(cause),
+          }),
+        ),
       );
-      socket.on('close', () => fail(new SerfError('refused', `${where} closed the stream without a response`)));
+      socket.on('close', () =>
+        fail(new SerfError('refused', `${where} closed the stream without a response`, { reason: 'closed' })),
+      );
       socket.on('data', (chunk) => {
         try {
           const answer = reader.push(chunk);
           if (answer === undefined) return;
-          if (answer.type === 'error') fail(new SerfError('refused', `${where} refuses: ${answer.error}`));
+          if (answer.type === 'error')
+            fail(
+              new SerfError('refused', `${where} refuses: ${answer.error}`, { reason: refusalReason(answer.error) }),
+            );
           else settle(() => resolve(answer));
         } catch (cause) {
           fail(
             new SerfError('protocol', `${where} gave a response that cannot be read: ${(cause as Error).message}`, {
               cause,
+              reason: refusalReason((cause as Error).message),
             }),
           );
         }
@@ -226,6 +237,20 @@ export class Transport {
     };
     socket.on('data', take);
   }
+}
+
+function socketReason({ code = '' }: NodeJS.ErrnoException): JoinReason | undefined {
+  if (code === 'ECONNREFUSED') return 'not-listening';
+  return /TIMEDOUT|UNREACH/.test(code) ? 'no-answer' : undefined;
+}
+
+/**
+ * In the protocol of memberlist, a refusal has only a text: the error of the stream's reader. So these terms are part
+ * of the protocol, also in the errors of our reader.
+ */
+function refusalReason(text: string): JoinReason | undefined {
+  if (/label/.test(text)) return 'label';
+  return /encrypt|key/i.test(text) ? 'key' : undefined;
 }
 
 function bindError(protocol: string, host: string, port: number, cause: Error): SerfError {

@@ -4,6 +4,7 @@ import { isUtf8 } from 'node:buffer';
 import { closeSync, openSync, readSync } from 'node:fs';
 import { ArgumentError } from '../argument.js';
 import { secretText, tokenMistake } from '../index.js';
+import { fileRemedy } from '../start-error.js';
 
 const chunkBytes = 65_536;
 /** A file of tokens or certificate authorities can be larger than any configuration file. */
@@ -33,13 +34,25 @@ export function decodeText(bytes: Buffer): string | undefined {
   return isUtf16 || (isUtf8(bytes) && !bytes.includes(0)) ? withLineFeeds(secretText(bytes, '')) : undefined;
 }
 
+const readRemedies: Readonly<Record<string, string>> = {
+  ENOENT: 'correct the path, or create or mount the file',
+  EISDIR: 'give the path of a file, not of a directory',
+  EACCES: 'allow this user to read the file and to enter its directories',
+};
+
+/** The error for a file that a setting names, with the remedy. `name` is like "--conf dcache.yaml". */
+export function unreadableFile(name: string, cause: NodeJS.ErrnoException): ArgumentError {
+  const remedy = readRemedies[cause.code ?? ''] ?? fileRemedy(cause);
+  return new ArgumentError(`${name} cannot be read: ${cause.message}; ${remedy}`, { cause });
+}
+
 /** Also accepts comments in an 8-bit encoding. Throws a `TypeError` that begins with `name`. */
 export function readTextFile(path: string, name: string): string {
   let bytes: Buffer;
   try {
     bytes = readSmallFile(path, maxTextBytes);
   } catch (error) {
-    throw new ArgumentError(`${name} cannot be read: ${(error as Error).message}`, { cause: error });
+    throw unreadableFile(name, error as Error);
   }
   return withLineFeeds(secretText(bytes, name));
 }

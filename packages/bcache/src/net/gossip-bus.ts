@@ -6,7 +6,7 @@ import { withTimeout } from '../wait.js';
 import { endpointOf, readHostPort } from './endpoint.js';
 import { frame } from './frame.js';
 import type { Identity } from './handshake.js';
-import { joinFault } from './join-fault.js';
+import { joinFault, type PeerFault } from './join-fault.js';
 import { Link } from './link.js';
 import { Listener } from './listener.js';
 import type { ResolvedNetwork } from './options.js';
@@ -315,7 +315,7 @@ export class GossipBus implements Bus {
   async #join(serf: Serf): Promise<void> {
     const { peers, logger } = this.#options;
     const own = new Set<string>();
-    const faults = new Map<string, string>();
+    const faults = new Map<string, PeerFault>();
     const end = this.#beginSearch();
     this.#seeker = serf.seek(peers, {
       repeatMs,
@@ -331,15 +331,18 @@ export class GossipBus implements Bus {
         if (found === 'self') own.add(address);
         else own.delete(address);
       },
-      onFault: (address, fault) => {
-        faults.set(address, fault);
+      onFault: (address, fault, reason) => {
+        faults.set(address, { text: fault, reason });
         logger.info({ address, fault }, 'a peer did not answer; the node tries again');
       },
     });
     if ((await withTimeout(this.#clock, startMs, this.#seeker.start())) !== undefined || this.#links.size > 0) return;
     const silent = peers.filter((address) => !own.has(address));
-    const reasons = new Map(
-      silent.map((address) => [address, faults.get(address) ?? `${address} did not answer within ${startMs} ms`]),
+    const reasons = new Map<string, PeerFault>(
+      silent.map((address) => [
+        address,
+        faults.get(address) ?? { text: `${address} did not answer within ${startMs} ms`, reason: 'no-answer' },
+      ]),
     );
     this.#report('join', new CacheError('join-failed', joinFault(reasons)));
   }

@@ -180,6 +180,7 @@ export function checkStamped(reply: Reply): number {
     throw new DcacheError(
       'session-expired',
       'the session has expired, so this attempt had no effect; if the write was sent before, it may or may not have been applied',
+      { statesOutcome: true },
     );
   return checkReply(reply);
 }
@@ -190,7 +191,9 @@ function refuseMany(reply: Reply, at: number): never {
     checkReply(reply);
   } catch (error) {
     if (error instanceof DcacheError)
-      throw new DcacheError(error.code, `set ${at} was refused, so none was written: ${error.message}`);
+      throw new DcacheError(error.code, `set ${at} was refused, so none was written: ${error.message}`, {
+        statesOutcome: true,
+      });
     throw error;
   }
   throw new DcacheError('internal', `a set was refused with reply type ${reply.type}`);

@@ -249,7 +249,7 @@ export class SnapshotExchange {
     const nowMs = this.#options.clock.monotonicMs();
     if (nowMs - this.#lostAtMs > 2 * this.#options.timeoutMs) {
       const why = `the state was lost half-way through a snapshot (${wordsOf(this.#lostBy)}), and no other came for ${2 * this.#options.timeoutMs} ms`;
-      this.#options.onHopeless(new RaftError('state-machine', why, { cause: this.#lostBy }));
+      this.#options.onHopeless(new RaftError('state-machine', why, { cause: this.#lostBy, reason: 'state-lost' }));
       return;
     }
     const leader = this.#options.leader();

@@ -4,6 +4,7 @@ import { define } from '../command/define.js';
 import { usualName } from '../shared/master-watch.js';
 import { type Place, places, watchedBy } from '../shared/topology.js';
 import { textOf, word } from '../syntax/arguments.js';
+import { RefusedCallError } from '../syntax/errors.js';
 import { type Asker, roleOf, roleReply } from './replication.js';
 
 /** Such a node can only name itself as the master, so clients must ask another Sentinel. */
@@ -126,7 +127,7 @@ export const sentinelCommands: readonly RespCommand[] = define('sentinel', [
     right: 'read',
     session: sentinel,
     runInScript: (args, entries) => {
-      if (entries.server.role !== 'mixed') throw new RespError('ERR Unknown Redis command called from script');
+      if (entries.server.role !== 'mixed') throw new RefusedCallError('ERR Unknown Redis command called from script');
       return sentinel(args, entries);
     },
   },

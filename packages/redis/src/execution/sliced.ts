@@ -1,5 +1,5 @@
 /** Commands with a very long list of independent keys or ids run as several commands (docs/design/commands.md#large-commands). */
-import { DcacheError, RespError, type RespReply } from '@dcache/protocol/commands';
+import { DcacheError, isUnknownOutcome, RespError, type RespReply } from '@dcache/protocol/commands';
 import { maxReadBytes, tooManyBytes } from '@dcache/state';
 import type { Arguments, Division } from '../command/command.js';
 import { bytesOf } from '../node/reply-bytes.js';
@@ -53,5 +53,7 @@ async function runSlice({ owner, asked, database, remember }: Step, args: Argume
 
 function partlyApplied(count: number, cause: DcacheError | RespError): DcacheError {
   const message = `the command was applied for the first ${count} keys or items of its list; the next slice has failed: ${cause.message}`;
-  return new DcacheError('unknown-outcome', message, { cause });
+  const statesOutcome =
+    cause instanceof DcacheError ? isUnknownOutcome(cause.code) : cause.message.startsWith('UNKNOWN ');
+  return new DcacheError('unknown-outcome', message, { cause, statesOutcome });
 }

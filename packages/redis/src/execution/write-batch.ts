@@ -7,6 +7,7 @@ import {
   maxEntryBytes,
   NotAppendedError,
   orRaiseValueLimit,
+  oversize,
   type Reply,
   ReplyType,
   RespError,
@@ -205,7 +206,7 @@ export async function writeAlone(step: Step): Promise<RespReply> {
   const maxBytes = maxEntryBytes(limits.maxValueBytes, []);
   if (args.length > maxAtOnce && step.bytes > maxBytes)
     throw new RespError(
-      `ERR the command has ${step.bytes} bytes, and at most ${maxBytes} are written at once; divide ` +
+      `ERR ${oversize('batch', step.bytes)}, and at most ${maxBytes} are written at once; divide ` +
         `it${orRaiseValueLimit()}`,
     );
   const write =

@@ -2,6 +2,7 @@ import { DcacheError, type ErrorCode, RespError, toDcacheError } from '@dcache/p
 import type { Metrics, Series } from '../node/metrics.js';
 import type { Arguments, CommandSpec } from '../syntax/command-spec.js';
 import { firstKey, keysIn } from '../syntax/key-places.js';
+import { UnknownSubcommandError } from '../syntax/subcommands.js';
 import type { GetFastPath } from './get-fast-path.js';
 import { UnknownCommandError } from './unknown-commands.js';
 
@@ -14,7 +15,8 @@ const codes: Readonly<Record<string, ErrorCode>> = {
 };
 
 /** Clients provoke these replies to find out what exists, so they are no errors of an application. INFO counts them. */
-const probeReplies = /^(NOSCRIPT |BUSYGROUP |NOPROTO |ERR unknown subcommand '(maint_notifications|capa)')/i;
+const probeReplies = /^(NOSCRIPT|BUSYGROUP|NOPROTO) /i;
+const probedSubcommands: ReadonlySet<string> = new Set(['maint_notifications', 'capa']);
 
 /** Maximum number of different first words of errors. */
 const maxErrors = 128;
@@ -123,6 +125,7 @@ export class Accounting {
 }
 
 function isProbeReply(thrown: unknown): boolean {
+  if (thrown instanceof UnknownSubcommandError) return probedSubcommands.has(thrown.subcommand);
   return thrown instanceof RespError && probeReplies.test(thrown.message);
 }
 

@@ -1,4 +1,11 @@
-import { DcacheError, type ErrorCode, errorTable, RespError, toDcacheError } from '@dcache/protocol/commands';
+import {
+  DcacheError,
+  type ErrorCode,
+  errorTable,
+  isUnknownOutcome,
+  RespError,
+  toDcacheError,
+} from '@dcache/protocol/commands';
 
 /**
  * The error reply for a command that failed in a transaction or script, after which the others run. Throws everything that is
@@ -17,6 +24,9 @@ export class OutageError extends RespError {}
 /** The command may have run. */
 export class UnknownOutcomeError extends OutageError {}
 
+/** A script has called a command that it cannot use, so the command was not started. */
+export class RefusedCallError extends RespError {}
+
 const outages: ReadonlySet<ErrorCode> = new Set([
   'no-leader',
   'not-leader',
@@ -34,8 +44,7 @@ export function toError(thrown: unknown): RespError {
   const { code } = error.cause instanceof DcacheError ? error.cause : error;
   const message = `${errorTable[error.code].resp} ${error.message}`;
   if (!outages.has(error.code) || !outages.has(code) || error.cause instanceof RespError) return new RespError(message);
-  const mayHaveRun = error.code === 'unknown-outcome' || error.code === 'session-expired';
-  return mayHaveRun ? new UnknownOutcomeError(message) : new OutageError(message);
+  return isUnknownOutcome(error.code) ? new UnknownOutcomeError(message) : new OutageError(message);
 }
 
 /** With these errors, a write has failed because of the cluster, and not because of its arguments or the data. */

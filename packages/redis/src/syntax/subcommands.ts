@@ -2,6 +2,16 @@ import { RespError } from '@dcache/protocol/commands';
 import { textOf, wrongArity } from './arguments.js';
 import type { Arguments, CommandSpec } from './command-spec.js';
 
+export class UnknownSubcommandError extends RespError {
+  /** In lower case. */
+  readonly subcommand: string;
+
+  constructor(command: string, subcommand: string) {
+    super(`ERR unknown subcommand '${subcommand}'. Try ${command.toUpperCase()} HELP.`);
+    this.subcommand = subcommand.toLowerCase();
+  }
+}
+
 export function hasArity(arity: number, { length }: Arguments): boolean {
   return arity > 0 ? length === arity : length >= -arity;
 }
@@ -11,7 +21,7 @@ export function checkSubcommand({ name, subcommands }: CommandSpec, args: Argume
   if (!subcommands || args.length < 2) return;
   const asked = textOf(args[1]!);
   const known = subcommands.get(asked.toLowerCase());
-  if (!known) throw new RespError(`ERR unknown subcommand '${asked.slice(0, 128)}'. Try ${name.toUpperCase()} HELP.`);
+  if (!known) throw new UnknownSubcommandError(name, asked.slice(0, 128));
   if (!hasArity(known.arity, args)) throw wrongArity(`${name}|${asked.toLowerCase()}`);
 }
 

@@ -1,5 +1,6 @@
 import type { Head } from '@dcache/backup';
 import { settingAdvice, settingName } from '@dcache/base';
+import type { Discovery } from '../members/discovery.js';
 
 /* What a new process logs when it cannot simply join or follow the writer. */
 
@@ -16,12 +17,12 @@ export function handoverWarning(url: string, head: Head, usesDiscovery: boolean)
 }
 
 /** `fault` is the last error of gossip, or undefined if gossip reaches the writer. */
-export function cannotJoinWarning({ cluster, addresses = [] }: Head, fault: string | undefined): string {
+export function cannotJoinWarning({ cluster, addresses = [] }: Head, fault: Discovery['fault']): string {
   const cause = !fault
     ? `Gossip works, so the port of ${settingName('rpc-port')} (TCP) is probably blocked, or the address of this instance is unreachable; check ${settingName('advertise')}`
-    : /\bkey|encrypt/.test(fault)
+    : fault.reason === 'key'
       ? 'The instances probably have different secrets; give all of them the same secret'
-      : `This instance is probably outside their private network (${fault}); ${networkAdvice()}`;
+      : `This instance is probably outside their private network (${fault.text}); ${networkAdvice()}`;
   return (
     `cannot join cluster ${cluster} at ${addresses.join(', ')}, and keeps trying while that cluster serves. ${cause}. ` +
     `To take over on purpose, stop the other instances, or start this instance once without ${settingAdvice('discovery', (name) => name, 'discovery')}`

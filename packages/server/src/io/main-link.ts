@@ -147,7 +147,7 @@ export class MainLink {
     passed: (number, hasPassed) =>
       this.#settle(number, hasPassed ? undefined : new Error('the main thread has to read')),
     found: (number, found) => this.#settle(number, found),
-    unread: (number, code, message) => this.#settle(number, new DcacheError(code, message)),
+    unread: (number, code, message) => this.#settle(number, new DcacheError(code, message, { statesOutcome: true })),
     large: (number, bytes) => this.#settle(number, new LargeValues(bytes)),
     data: (id, bytes) => this.#targets.get(id)?.receive(bytes),
     accepted: (id, bytes) => this.#targets.get(id)?.accepted(bytes),

@@ -1,5 +1,5 @@
 import { formatAddress } from '@dcache/base';
-import type { Seeker } from '@dcache/serf';
+import type { JoinReason, Seeker } from '@dcache/serf';
 import { announcementOf } from './announcement.js';
 import type { Gossip } from './gossip.js';
 
@@ -13,7 +13,7 @@ const retries = { tryMs: 2_000, firstWaitMs: 250, lastWaitMs: 1_000 };
  */
 export class Discovery {
   /** The latest error of the present search. */
-  fault: string | undefined;
+  fault: { readonly text: string; readonly reason?: JoinReason | undefined } | undefined;
   readonly #serf: Pick<Gossip, 'seek' | 'members' | 'localMember' | 'otherAddresses'>;
   #search: { readonly key: string; readonly seeker: Pick<Seeker, 'stop'> } | undefined;
 
@@ -50,7 +50,7 @@ export class Discovery {
     if (addresses.length === 0) return;
     const seeker = this.#serf.seek(addresses.slice(0, 2 * maxAddresses), {
       ...retries,
-      onFault: (_, fault) => (this.fault = fault),
+      onFault: (_, text, reason) => (this.fault = { text, reason }),
     });
     this.#search = { key, seeker };
     void seeker.start();

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLogger } from '@dcache/base';
-import type { Seeker, SeekOptions } from '@dcache/serf';
+import type { JoinReason, Seeker, SeekOptions } from '@dcache/serf';
 import { HandClock, turn } from '@dcache/testing';
 import { Joiner } from './joiner.js';
 
@@ -36,7 +36,8 @@ function make(addresses: { host: string; port: number }[]) {
     said,
     searches,
     joiner: new Joiner(serf, addresses, clock, logger),
-    fail: (address: string, fault: string) => searches[0]!.options.onFault!(address, fault),
+    fail: (address: string, fault: string, reason?: JoinReason) =>
+      searches[0]!.options.onFault!(address, fault, reason),
     find: (address: string, who: 'other' | 'self' = 'other') => searches[0]!.options.onFound!(address, who),
   };
 }
@@ -121,7 +122,7 @@ test('each error is logged once in one line with correct times, and so is the fi
   fail(b, `${b} did not answer within 5000 ms`);
   for (let i = 0; i < 10; i++) fail(a, faults[i > 4 ? 1 : 0]!);
   const line = (fault: string): string =>
-    `{"waitsForPeers":true} nobody answers at ${a}, ${b}; trying again, first after 0.5 s, at last every 1 s (${fault}; ${b} did not answer within 5000 ms)`;
+    `{"waitsForPeers":true} nobody answers at ${a}, ${b}; retrying about every 1 s (${fault}; ${b} did not answer within 5000 ms)`;
   assert.deepEqual(said.warn, faults.map(line));
   assert.equal(joiner.fault, `${faults[1]}; ${b} did not answer within 5000 ms`);
   assert.deepEqual(said.info, []);
@@ -165,7 +166,7 @@ test('a node whose only address is its own logs this and waits', () => {
 test('if the stream is closed without a response, the error names the probable reason', () => {
   const { said, joiner, fail } = make([two[0]!]);
   joiner.start();
-  fail(a, `${a} closed the stream without a response`);
+  fail(a, `${a} hung up without a response`, 'closed');
   assert.match(said.warn[0]!, /takes the port of the other's --addr, not its --rpc-port, and the same --encrypt key/);
 });
 

@@ -14,7 +14,6 @@ const repeatMs = 30_000;
 const tryMs = 5_000;
 /** Maximum number of different errors that are logged. Each is logged once. */
 const maxFaults = 8;
-const isSelf = 'this is the address of this node itself';
 
 /**
  * Joins the gossip pool, and continues while no member answers, because other nodes may start later. Each address is tried
@@ -29,7 +28,7 @@ export class Joiner {
   readonly #logger: Logger;
   #seeker: Pick<Seeker, 'start' | 'stop'> | undefined;
   /** The last error of each address. */
-  readonly #faults = new Map<string, string>();
+  readonly #faults = new Map<string, { readonly fault: string; readonly isSelf: boolean }>();
   /**
    * The errors that were already logged: for all addresses together, and for each missing address while others answer.
    * They are kept after a success, because a name can have several addresses of which some never answer.
@@ -68,7 +67,7 @@ export class Joiner {
       firstWaitMs,
       lastWaitMs,
       onFound: (address, who) => this.#found(address, who),
-      onFault: (address, fault) => this.#failed(address, fault),
+      onFault: (address, fault, reason) => this.#failed(address, reason === 'closed' ? withCause(fault) : fault),
     });
     void this.#seeker.start();
   }
@@ -96,7 +95,7 @@ export class Joiner {
 
   #found(address: string, who: 'other' | 'self'): void {
     if (who === 'self') {
-      this.#failed(address, `${address}: ${isSelf}`);
+      this.#failed(address, `${address}: this is the address of this node itself`, true);
       return;
     }
     this.#faults.delete(address);
@@ -105,27 +104,27 @@ export class Joiner {
     this.#fault = undefined;
     if (this.#said.size > 0) this.#logger.info({}, `somebody answers at ${this.#addresses.join(', ')}`);
     for (const done of this.#waiting) done();
-    for (const [missing, fault] of this.#faults) this.#sayMissing(missing, fault);
+    for (const missing of this.#faults.keys()) this.#sayMissing(missing);
   }
 
-  #failed(address: string, reason: string): void {
-    const fault = withCause(reason);
+  #failed(address: string, fault: string, isSelf = false): void {
     this.#logger.debug({ address, fault }, `an address of ${settingName('join')} does not answer`);
-    this.#faults.set(address, fault);
-    if (this.#isAnswered) this.#sayMissing(address, fault);
+    this.#faults.set(address, { fault, isSelf });
+    if (this.#isAnswered) this.#sayMissing(address);
     else if (this.#faults.size === this.#addresses.length) this.#sayNobody();
   }
 
   #sayNobody(): void {
-    const fault = this.#addresses.map((address) => this.#faults.get(address)).join('; ');
+    const fault = this.#addresses.map((address) => this.#faults.get(address)?.fault).join('; ');
     this.#fault = fault;
     if (!isNew(this.#said, fault)) return;
-    const again = `trying again, first after ${firstWaitMs / 1000} s, at last every ${lastWaitMs / 1000} s`;
+    const again = `retrying about every ${lastWaitMs / 1000} s`;
     this.#logger.warn({ waitsForPeers: true }, `nobody answers at ${this.#addresses.join(', ')}; ${again} (${fault})`);
   }
 
-  #sayMissing(address: string, fault: string): void {
-    if (fault.endsWith(isSelf)) return;
+  #sayMissing(address: string): void {
+    const { fault, isSelf } = this.#faults.get(address)!;
+    if (isSelf) return;
     const said = this.#saidMissing.get(address) ?? new Set();
     this.#saidMissing.set(address, said);
     if (isNew(said, fault))
@@ -139,11 +138,10 @@ function isNew(said: Set<string>, fault: string): boolean {
   return true;
 }
 
-/** Adds the probable reason to an error that does not show it. */
+/** Adds the probable reason to the error of a stream that was closed without a reply. */
 function withCause(fault: string): string {
   // The port belongs to another protocol, or the other node has another key, so it closes the stream after the first
   // bytes.
-  if (!/closed the stream without a response/.test(fault)) return fault;
   return (
     `${fault}: it takes the port of the other's ${settingName('addr')}, not its ${settingName('rpc-port')}, and ` +
     `the same ${settingName('encrypt')} key`

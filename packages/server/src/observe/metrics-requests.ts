@@ -1,12 +1,8 @@
 import { type Logger, redactKey, settingAdvice } from '@dcache/base';
-import type { DcacheError, ErrorCode } from '@dcache/protocol';
+import { type DcacheError, type ErrorCode, isAboutValueLimit } from '@dcache/protocol/commands';
 import { KeyFrequencies } from './key-frequencies.js';
 import { printableKey, type SlowLog } from './slow-log.js';
 import type { TraceHeaders, Tracing } from './tracing.js';
-
-/** The errors for a value or a command above the size limit. */
-const aboutValueLimit =
-  /max-value-bytes|proto-max-bulk-len|the (value|write|command) (has|takes) (more than )?\d+ bytes/;
 
 /** Upper bounds of the buckets in seconds. A local read takes 20 µs, and a durable write some milliseconds. */
 export const requestBoundsSeconds: readonly number[] = [
@@ -190,10 +186,13 @@ export class RequestMetrics {
     this.#errors.set(name, (this.#errors.get(name) ?? 0) + 1);
   }
 
-  /** Logs the first refusal of a large value, because caches often ignore the errors of their writes. */
   noteError(protocol: string, message: string): void {
-    if (!this.#logger || !aboutValueLimit.test(message)) return;
-    this.#logger.warn(
+    if (this.#logger && isAboutValueLimit(message)) this.noteLargeValue(protocol, message);
+  }
+
+  /** Logs the first refusal of a large value, because caches often ignore the errors of their writes. */
+  noteLargeValue(protocol: string, message: string): void {
+    this.#logger?.warn(
       { protocol, error: message.slice(0, 200) },
       `refused a value above ${settingAdvice('max-value-bytes', (name) => name, 'the limit for values')} or the memory limit, ` +
         'which its client may not report; ' +

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -86,4 +86,16 @@ test('a peer with the certificate of another node is refused, on either side', {
     for (const socket of [...answered, ...dialled]) socket.destroy();
     server.close();
   }
+});
+
+test('an empty key, the key of another certificate and a damaged certificate are refused with a remedy', {
+  skip,
+}, () => {
+  const file = join(folder, 'unusable.pem');
+  writeFileSync(file, '');
+  assert.throws(() => make('node1', { ...own, key: file }, own), /server-tls-key-file .* is empty; it takes/);
+  assert.throws(() => make('node1', own, { ...own, key: file }), /peer-tls-key-file .* is empty; it takes/);
+  assert.throws(() => make('node1', { ...own, key: others.key }, own), /; give the private key of this certificate/);
+  writeFileSync(file, '-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----');
+  assert.throws(() => make('node1', own, own, file), /; give a complete certificate/);
 });

@@ -202,6 +202,8 @@ function contextOptions(
 ): SecureContextOptions {
   const cert = readOptional(`${side}-tls-cert-file`, certFile, nowMs);
   const key = keyFile === undefined ? undefined : read(`${side}-tls-key-file`, keyFile);
+  // Node takes an empty key for none, and every handshake would fail.
+  if (key === '') throw new TypeError(`--${side}-tls-key-file ${keyFile} is empty; it takes a private key in PEM`);
   try {
     const options: SecureContextOptions = {
       minVersion: 'TLSv1.2',
@@ -213,7 +215,7 @@ function contextOptions(
     return options;
   } catch (error) {
     throw new TypeError(
-      `--${side}-tls-cert-file ${certFile} and --${side}-tls-key-file ${keyFile} cannot be used: ${(error as Error).message}`,
+      `--${side}-tls-cert-file ${certFile} and --${side}-tls-key-file ${keyFile} cannot be used: ${(error as Error).message}; give the private key of this certificate, in PEM and without a passphrase`,
     );
   }
 }
@@ -226,7 +228,7 @@ function readOptional(flag: string, file: string | undefined, nowMs: number): st
   try {
     certificates = certificatesOf(text);
   } catch (error) {
-    throw new TypeError(`--${flag} ${file} is broken: ${(error as Error).message}`);
+    throw new TypeError(`--${flag} ${file} is broken: ${(error as Error).message}; give a complete certificate in PEM`);
   }
   if (certificates.length === 0) throw new TypeError(`--${flag} ${file} holds no certificate; it takes PEM`);
   for (const certificate of certificates) {

@@ -1,5 +1,5 @@
 import { basename, extname } from 'node:path';
-import { decodeText, readSmallFile } from '@dcache/base/text-file';
+import { decodeText, readSmallFile, unreadableFile } from '@dcache/base/text-file';
 import type { Dotenv } from './dotenv.js';
 import type { SourceValues } from './effective.js';
 import { readEnvironment } from './environment.js';
@@ -85,10 +85,10 @@ export async function readConfigFile(path: string): Promise<FileValues> {
   try {
     bytes = readSmallFile(path);
   } catch (error) {
-    throw new TypeError(`--conf ${path} cannot be read: ${(error as Error).message}`);
+    throw unreadableFile(`--conf ${path}`, error as Error);
   }
   const text = decodeText(bytes);
-  if (text === undefined) throw new TypeError(`--conf ${path} is not a text file in UTF-8`);
+  if (text === undefined) throw new TypeError(`--conf ${path} is not a text file in UTF-8; save it as UTF-8`);
   try {
     return await valuesOf(text, format, path);
   } catch (error) {
@@ -105,6 +105,7 @@ async function valuesOf(text: string, format: string, path: string): Promise<Fil
   try {
     parsed = await parsers[format]!(text, path);
   } catch (error) {
+    if (text.trim() === '') throw new TypeError(`--conf ${path} is empty; write settings into it, or start without it`);
     throw new TypeError(`--conf ${path} is broken: ${explain(error as ParseError)}`);
   }
   // YAML without anything but comments.

@@ -306,7 +306,7 @@ test('a file is read as UTF-8, with or without a byte order mark, and another en
     assert.equal((await options(['--conf', await file(name, `\ufeff${text}`)])).http, true, name);
   const path = await file('latin1.toml', '');
   await writeFile(path, Buffer.from('id = "caf\xe9"', 'latin1'));
-  await assert.rejects(load(['--conf', path]), /latin1\.toml is not a text file in UTF-8$/);
+  await assert.rejects(load(['--conf', path]), /latin1\.toml is not a text file in UTF-8; save it as UTF-8$/);
 });
 
 test('an empty file sets nothing', async () => {

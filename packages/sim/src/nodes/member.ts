@@ -312,7 +312,7 @@ export class Member {
         if (error instanceof SupersededError) return this.#world.superseded(this);
         // Without a disk, there is no memory for a second copy of the state. A node that has lost its state must be
         // replaced.
-        if (!isDurable && error.message.startsWith('the state was lost half-way')) this.#world.lost(this);
+        if (!isDurable && error instanceof RaftError && error.reason === 'state-lost') this.#world.lost(this);
         else if (!this.#mayEnd(error))
           fail(new Violation('exception', `node ${this.id} has ended: ${error.message} (${String(error.cause)})`));
       },

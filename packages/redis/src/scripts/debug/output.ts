@@ -1,6 +1,7 @@
 import { RespError, type RespReply, RespReplyWriter, RespSimple, type RespVersion } from '@dcache/protocol/commands';
 import { nameOf } from '@dcache/state';
 import type { Arguments } from '../../command/command.js';
+import { RefusedCallError } from '../../syntax/errors.js';
 import { quoted } from '../../syntax/quoted.js';
 
 /** Limit for the lines of one reply, in bytes. */
@@ -87,7 +88,7 @@ export class DebugOutput {
     this.add(`<redis> ${args.slice(0, maxShown).map(nameOf).join(' ')}${more}`);
     if (reply instanceof RespError) {
       // As in Redis, a command that was not started has no reply.
-      const isRefused = / from (read-only )?scripts?\.?$/.test(reply.message);
+      const isRefused = reply instanceof RefusedCallError;
       this.add(`<error> ${isRefused ? reply.message.replace(/^ERR /, '') : `-${reply.message}`}`);
       if (isRefused) return;
     }

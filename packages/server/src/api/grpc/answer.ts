@@ -1,9 +1,10 @@
 import { type Logger, utf8 } from '@dcache/base';
 import { type Answer, ResponsePostponed, type UnaryCall } from '@dcache/grpc';
-import { type DcacheError, errorMetadata, type GrpcMethod, type Reply, toDcacheError } from '@dcache/protocol';
+import { type DcacheError, type GrpcMethod, type Reply, toDcacheError } from '@dcache/protocol';
 import type { WriteReceiver } from '@dcache/protocol/commands';
 import { type handleUnaryCall, Metadata, type ServiceError, type UntypedServiceImplementation } from '@grpc/grpc-js';
 import type { RequestDetails, RequestMetrics, RequestSeries } from '../../observe/metrics-requests.js';
+import { errorTrailers } from './failure.js';
 import { WriteCall } from './write-call.js';
 
 /** The context of a call. */
@@ -158,6 +159,7 @@ export function toServiceError(
   const error = toDcacheError(thrown);
   if (error.code === 'internal') logger.error({ err: thrown }, 'a call failed');
   const metadata = new Metadata();
-  metadata.set(errorMetadata, error.code);
+  // While its client is connected, a handler gives up only the wait for a leader. The gRPC server ends all other waits.
+  for (const [name, value] of Object.entries(errorTrailers(error.code, 'no-leader'))) metadata.set(name, value);
   return Object.assign(new Error(error.message), { code: error.grpcStatus, details: error.message, metadata });
 }

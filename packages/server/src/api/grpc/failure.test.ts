@@ -1,5 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { silentLogger } from '@dcache/base';
+import { DcacheError, type ErrorCode } from '@dcache/protocol';
+import { toServiceError } from './answer.js';
 import { nameFailure } from './failure.js';
 
 test('after its deadline, the message of a write says that it may have been applied, and that of a read does not', () => {
@@ -9,4 +12,15 @@ test('after its deadline, the message of a write says that it may have been appl
     'the deadline has passed; the write may or may not have been applied',
   );
   assert.equal(nameFailure(late, '/pb.Cache/Get').details, late.details);
+});
+
+test('the trailers have the reason of a timeout or an unknown outcome, whatever the message is', () => {
+  for (const fault of ['too-late', 'unfinished'] as const)
+    for (const path of ['/pb.Cache/Set', '/pb.Cache/Get'])
+      assert.equal(nameFailure({ code: 4, fault }, path).metadata?.getMap()['dcache-reason'], fault);
+  const ofHandler = (code: ErrorCode): unknown =>
+    toServiceError(new DcacheError(code, 'any text'), silentLogger).metadata.get('dcache-reason')[0];
+  assert.equal(ofHandler('timeout'), 'no-leader');
+  assert.equal(ofHandler('session-expired'), 'unfinished');
+  assert.equal(ofHandler('not-found'), undefined);
 });

@@ -21,8 +21,7 @@ export function grpcServer(
     ...(resources ? { requests: resources.requests, answers: resources.answers } : {}),
     ...(authorize ? { authorize: checkTokens(authorize) } : {}),
     onFailure: (error, path) => {
-      if (error.fault === 'too-large' && error.details?.startsWith('a message'))
-        metrics?.noteError('grpc', `${error.details}${valueLimitName()}`);
+      if (error.fault === 'too-large') metrics?.noteLargeValue('grpc', `${error.details}${valueLimitName()}`);
       return nameFailure(error, path);
     },
     isRepeatable: changesNothing,

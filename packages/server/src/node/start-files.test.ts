@@ -1,0 +1,39 @@
+import assert from 'node:assert/strict';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
+import { unreadableFile } from '@dcache/base/text-file';
+import { readConfigFile } from '../settings/config-file.js';
+import { Server } from './server.js';
+
+const directory = mkdtempSync(join(tmpdir(), 'dcache-start-files-'));
+after(() => rmSync(directory, { recursive: true }));
+
+test('a missing file, a directory and an empty file fail the start with a code, the path and a remedy', async () => {
+  mkdirSync(join(directory, 'directory.json'));
+  writeFileSync(join(directory, 'empty.json'), '');
+  for (const [name, message] of [
+    ['missing.json', /missing\.json .*; (correct the path|give encrypt KEY)/],
+    ['directory.json', /directory\.json .*; give the path of a file/],
+    ['empty.json', /empty\.json .*; (it takes|a line is|write settings)/],
+  ] as const) {
+    const file = join(directory, name);
+    await assert.rejects(readConfigFile(file), { message });
+    for (const files of [
+      { authTokenFile: file },
+      { keyringFile: file },
+      { serverTlsCertFile: file, serverTlsKeyFile: file },
+    ])
+      await assert.rejects(async () => new Server({ http: true, standalone: true, ...files }).start(), {
+        code: 'bad-argument',
+        message,
+      });
+  }
+});
+
+test('the error for a file without read permission has a remedy', () => {
+  // Tests may run as root, which can read every file.
+  const denied = Object.assign(new Error('permission denied'), { code: 'EACCES' });
+  assert.match(unreadableFile('--conf a.json', denied).message, /permission denied; allow this user to read/);
+});
