@@ -46,7 +46,7 @@ async function playAll(episode: string, site: Case | undefined, alsoDrawn: reado
 
 test('with a backup, somebody serves, one history goes on, and no write is lost silently', async () => {
   const happened = new Set<string>();
-  for (let seed = 1; seed <= seedCount(1_000, 6); seed++) {
+  for (let seed = 1; seed <= seedCount(1_000, 25); seed++) {
     const { violation, summary } = await apart('simulateFailover', { seed });
     assert.equal(
       violation,

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { eventually, isFullRun, seedCount, turn } from '@dcache/testing';
+import { eventually, seedCount, turn } from '@dcache/testing';
 import { counted, hold, runApart, sum } from '#test/runs.js';
 import { lossFaults } from './faults.js';
 import { pipelineEvents, pipelineRuns } from './pipelines.js';
@@ -11,7 +11,7 @@ import { simulateDriver } from './run.js';
 import { stallRuns } from './stalled-disks.js';
 
 test('the writes, reads and messages of callers that share a connection keep their order under all faults', async () => {
-  const summaries = await hold(seedCount(40, 6), pipelineRuns);
+  const summaries = await hold(seedCount(40), pipelineRuns);
   for (const event of [...pipelineEvents, ...publisherEvents])
     assert.ok(counted(summaries, event) > summaries.length, event);
 });
@@ -43,7 +43,7 @@ test('twenty-five nodes in three zones keep all guarantees while half of them ar
 });
 
 test('a cluster in memory continues after a majority has restarted, but not after partitions or pauses', async () => {
-  const summaries = await hold(seedCount(25, 15), { isDurable: false, faults: lossFaults });
+  const summaries = await hold(25, { isDurable: false, faults: lossFaults });
   for (const event of ['renewal', 'paused majority', 'split'])
     assert.ok(counted(summaries, event) >= summaries.length / 5, event);
   assert.ok(counted(summaries, 'recovery') > counted(summaries, 'renewal'), 'half of the voters keep the data');
@@ -149,12 +149,11 @@ test('a run releases all its memory at the end', async () => {
 });
 
 test('a seed always gives exactly the same run of complete nodes', async () => {
-  const durationMs = isFullRun ? 60_000 : 10_000;
   for (const seed of [2, 3, 4].slice(0, seedCount(3))) {
-    const first = await runApart({ seed, durationMs, traceLines: 1_000_000 });
-    const second = await runApart({ seed, durationMs, traceLines: 1_000_000 });
+    const first = await runApart({ seed, traceLines: 1_000_000 });
+    const second = await runApart({ seed, traceLines: 1_000_000 });
     assert.deepEqual(first.trace, second.trace);
     assert.equal(first.digest, second.digest);
-    assert.notEqual((await runApart({ seed: seed + 10, durationMs })).digest, first.digest);
+    assert.notEqual((await runApart({ seed: seed + 10 })).digest, first.digest);
   }
 });
