@@ -8,7 +8,6 @@ import {
 } from '@dcache/protocol';
 import { type ServiceError, status } from '@grpc/grpc-js';
 import { type ClientErrorReason, type ConnectFault, noAnswer, notGrpc, socketFault } from './connect-fault.js';
-import { earlierTexts } from './earlier-servers.js';
 
 /**
  * The error codes. A write may have been applied only after `unknown-outcome`. `timeout` and `internal` occur only for
@@ -67,6 +66,18 @@ export interface Failure {
   /** The outcome that the message of the server already states. */
   readonly stated?: 'undone' | 'unknown' | undefined;
 }
+
+/**
+ * What servers up to 0.7.0 tell only in the text of an error. These texts are released and cannot change. Use them only
+ * if the trailing metadata lacks the fact.
+ */
+const earlierTexts = {
+  noLeader: /leader/,
+  undone: /nothing was/,
+  doubt: /may or may not/,
+  tooLarge: /^a message above/,
+  noMethod: /^there is no method /,
+};
 
 const statuses: Partial<Record<number, ClientErrorCode>> = {
   [status.NOT_FOUND]: 'not-found',

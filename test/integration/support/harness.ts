@@ -131,7 +131,7 @@ export class Node {
     // Earlier versions do not know I/O threads, and nodes with an engine have no data for them.
     const takesThreads = this.bin === dcacheBin && !flags.includes('--engine');
     const child = spawn(
-      program,
+      program!,
       [
         ...args,
         ...[this.bin, '--id', this.name, '--addr', this.serfAddress, '--rpc-port', String(this.rpcPort)],
