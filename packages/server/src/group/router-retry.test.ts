@@ -103,6 +103,24 @@ test('after a lost answer, an error never says that nothing was done', async () 
   }
 });
 
+test('if no leader follows a lost answer, the message states the doubt once, and does not contradict it', async () => {
+  for (const lostAfterMs of [0, 200]) {
+    const { log, clock, forwarder, router, leader } = await following();
+    leader.script.push('apply');
+    const write = watch(router.write(set('n', 'once'), { deadlineMs: clock.monotonicMs() + 100 }));
+    await turns();
+    clock.pass(lostAfterMs);
+    log.lead(0);
+    forwarder.linkDown(2);
+    await turns();
+    clock.pass(100);
+    await turns();
+    const { message } = write.error as DcacheError;
+    assert.equal(message.match(/may or may not have been applied/g)?.length, 1, message);
+    assert.doesNotMatch(message, /nothing was/);
+  }
+});
+
 test('if only the answer to opening a session is lost, the outcome of the write is known', async () => {
   const { log, clock, leaders, forwarder, router } = make();
   const leader = new FakeLeader();
