@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { Socket } from 'node:dgram';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
@@ -46,6 +47,34 @@ for (const [name, start] of Object.entries(starts))
     ] as const)
       await assert.rejects(start(options), { code, message: /[;.] \w/ });
   });
+
+for (const [name, start] of Object.entries(starts))
+  test(`a damaged or missing file of the log fails the start of ${name} with a remedy`, async () => {
+    const cut = (path: string): void => writeFileSync(path, readFileSync(path).subarray(0, -4));
+    for (const [ending, damage] of [
+      ['identity.json', cut],
+      ['.wal', cut],
+      ['.snap', cut],
+      ['.wal', rmSync],
+    ] as const) {
+      const dataDir = mkdtempSync(join(root, 'd'));
+      await start({ dataDir });
+      for (const file of readdirSync(join(dataDir, 'raft')))
+        if (file.endsWith(ending)) damage(join(dataDir, 'raft', file));
+      await assert.rejects(start({ dataDir }), { code: 'corrupt', message: /; restore the complete directory/ });
+    }
+  });
+
+test('a gossip port that is not allowed fails the start with a remedy', async (t) => {
+  // Tests may run as root, which can bind every port.
+  t.mock.method(Socket.prototype, 'bind', function (this: Socket) {
+    process.nextTick(() => this.emit('error', Object.assign(new Error('denied'), { code: 'EACCES', syscall: 'bind' })));
+  });
+  await assert.rejects(starts.Server({ standalone: false, bootstrap: true }), {
+    code: 'io',
+    message: /denied; give an address of this machine, and a port from 1024$/,
+  });
+});
 
 test('a start that collides with a running node has a code', async () => {
   const dataDir = join(root, 'shared');

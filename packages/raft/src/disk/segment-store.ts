@@ -164,8 +164,7 @@ export class SegmentStore {
 
   #missing(sequence: number | undefined): RaftError {
     const name = sequence === undefined ? 'every log file' : segmentName(sequence);
-    const remedy = 'restore the complete directory, or move it away to start from other nodes or from a backup';
-    return new RaftError('corrupt', `${this.#options.directory}: ${name} is missing; ${remedy}`);
+    return new RaftError('corrupt', `${this.#options.directory}: ${name} is missing`);
   }
 
   /**

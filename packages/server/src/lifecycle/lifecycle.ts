@@ -13,6 +13,7 @@ import { Security } from '../security/security.js';
 import { checkOptionNames } from '../settings/effective.js';
 import { resolveOptions, type ServerOptions } from '../settings/options.js';
 import { threadCount } from '../settings/thread-count.js';
+import { withRemedy } from './start-remedy.js';
 import { describeTakenPorts } from './taken-ports.js';
 
 /** Throws a `TypeError` for an invalid option. */
@@ -97,7 +98,7 @@ export class Lifecycle {
       await this.#starting;
     } catch (error) {
       await this.#takeDown();
-      throw await describeTakenPorts(error, this.#nodeContext.settings);
+      throw await describeTakenPorts(withRemedy(error), this.#nodeContext.settings);
     }
   }
 

@@ -1,0 +1,14 @@
+import { RaftError } from '@dcache/raft';
+import { SerfError } from '@dcache/serf';
+
+/** Adds the remedy to the errors of a start for which Raft and Serf only know the cause. Keeps their class and code. */
+export function withRemedy(error: unknown): unknown {
+  if (error instanceof RaftError && error.code === 'corrupt') {
+    const remedy = 'restore the complete directory, or move it away to start from other nodes or from a backup';
+    return new RaftError('corrupt', `${error.message}; ${remedy}`, { cause: error.cause });
+  }
+  if (!(error instanceof SerfError && error.code === 'io')) return error;
+  const cause = error.cause as NodeJS.ErrnoException | undefined;
+  if (cause?.syscall !== 'listen' && cause?.syscall !== 'bind') return error;
+  return new SerfError('io', `${error.message}; give an address of this machine, and a port from 1024`, { cause });
+}
