@@ -10,6 +10,7 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { s3Env } from '@dcache/testing';
 import { Archive } from './archive.js';
+import { isFull } from './errors.js';
 import { agentFor, proxyAdvice } from './http-exchange.js';
 import { awsEndpoint, openStorage } from './open-storage.js';
 import { roleIn } from './role-credentials.js';
@@ -53,6 +54,12 @@ test('the probe tells what is wrong with a storage', async (t) => {
   await assert.rejects(probe(failure(404, 'NoSuchKey'), [501]), { code: 'unsupported', message: /If-None-Match/ });
   await assert.rejects(probe(failure(403, 'AccessDenied'), [200]), /a missing object looks forbidden/);
   await assert.rejects(probe([301, '', { 'x-amz-bucket-region': 'eu-west-1' }], [200]), /add region=eu-west-1/);
+});
+
+test('a full bucket is recognized by its status or by its error code', async (t) => {
+  const answers = [failure(507, 'XMinioStorageFull'), failure(403, 'QuotaExceeded'), failure(403, 'AccessDenied')];
+  const write = async (answer: Answer) => open(await serve(t, () => answer)).create('a', { chunks: [] });
+  assert.deepEqual(await Promise.all(answers.map((answer) => write(answer).then(String, isFull))), [true, true, false]);
 });
 
 test('requests have the proxy settings of Node.js, and an error tells of an unused proxy', (t) => {

@@ -121,6 +121,10 @@ for (const eviction of ['sieve', 'volatile'] as const)
     const running = store.snapshot();
     put(store, 'JK');
     put(replica, 'JK');
+    assert.ok(
+      !readSnapshot(store.snapshot().chunks()).entries.some(({ isHand }) => isHand),
+      'the hand is part of the state hash, and is used once',
+    );
     // A snapshot begins with the small queue.
     assert.equal(keysOf(store), eviction === 'sieve' ? 'JKFGHIAB' : 'FGHIABJK');
     assert.equal(replica.stateHash(), store.stateHash());
