@@ -65,6 +65,16 @@ for (const [name, start] of Object.entries(starts))
     }
   });
 
+test('a directory of a later version, or without its identity, fails the start with a remedy', async () => {
+  const dataDir = mkdtempSync(join(root, 'd'));
+  await starts.Server({ dataDir });
+  const identity = join(dataDir, 'raft', 'identity.json');
+  writeFileSync(identity, '{"format":99}');
+  await assert.rejects(starts.Server({ dataDir }), { code: 'foreign', message: /99.*Start the version that wrote it/ });
+  rmSync(identity);
+  await assert.rejects(starts.Server({ dataDir }), { code: 'foreign', message: /; restore that file/ });
+});
+
 test('a gossip port that is not allowed fails the start with a remedy', async (t) => {
   // Tests may run as root, which can bind every port.
   t.mock.method(Socket.prototype, 'bind', function (this: Socket) {

@@ -82,3 +82,8 @@ export class RaftError extends Error {
 export function wordsOf(thrown: unknown): string {
   return thrown instanceof Error ? thrown.message : String(thrown);
 }
+
+export function unknownFormat(path: string, found: unknown, known: number): RaftError {
+  const problem = `${path} has format version ${String(found)}; this program knows ${known}`;
+  return new RaftError('foreign', `${problem}. Start the version that wrote it, or use another directory`);
+}

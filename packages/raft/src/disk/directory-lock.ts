@@ -45,7 +45,11 @@ export async function lockDirectory(
       if (await tryLink(own, path)) return hold(directory, path, onLost, stopListening);
       stale = await staleOwner(directory, path);
     }
-    throw new RaftError('foreign', `${directory} is being taken by other processes`, { reason: 'locked' });
+    throw new RaftError(
+      'foreign',
+      `${directory} is being taken by other processes; give each process its own directory`,
+      { reason: 'locked' },
+    );
   } catch (error) {
     await stopListening?.();
     throw error;

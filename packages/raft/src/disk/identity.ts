@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib';
 import { fromUtf8, type Random, utf8 } from '@dcache/base';
 import type { NodeId } from '../core/message.js';
-import { RaftError } from '../errors.js';
+import { RaftError, unknownFormat } from '../errors.js';
 import { readSmallFile, replaceFile } from './durable-file.js';
 import type { FileSystem } from './file-system.js';
 
@@ -29,7 +29,10 @@ export async function claimDirectory(
   if (found === undefined) {
     const names = await fileSystem.list(directory);
     if (names.some((file) => file.endsWith('.wal') || file.endsWith('.snap')))
-      throw new RaftError('foreign', `${directory} holds a log, but no ${name} says whose`);
+      throw new RaftError(
+        'foreign',
+        `${directory} holds a log, but no ${name}; restore that file, or use another directory`,
+      );
     const identity = { nodeId: wanted.nodeId ?? 1 + random.below(2 ** 52 - 1), clusterId: wanted.clusterId };
     await writeIdentity(fileSystem, directory, identity);
     return identity;
@@ -67,8 +70,7 @@ function parse(text: string, path: string): Identity {
   } catch (cause) {
     throw new RaftError('corrupt', `${path} is not JSON`, { cause });
   }
-  if (value.format !== format)
-    throw new RaftError('foreign', `${path} has format ${String(value.format)}; this program knows ${format}`);
+  if (value.format !== format) throw unknownFormat(path, value.format, format);
   const { nodeId, clusterId } = value;
   const isNode = typeof nodeId === 'number' && Number.isSafeInteger(nodeId) && nodeId >= 1 && nodeId < 2 ** 52;
   if (!isNode || (clusterId !== undefined && typeof clusterId !== 'string'))

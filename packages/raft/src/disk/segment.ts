@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib';
 import { Copies } from '@dcache/base';
-import { RaftError } from '../errors.js';
+import { RaftError, unknownFormat } from '../errors.js';
 
 /**
  * A file of the log: a header sector, then commit frames, then zeros. The file gets its full size and header before its
@@ -78,8 +78,7 @@ export function decodeSegmentHeader(bytes: Uint8Array, path: string): SegmentHea
     throw new RaftError('corrupt', `${path} at offset 0: not a segment of a log`);
   if (crc32(bytes.subarray(0, 24)) !== view.getUint32(24))
     throw new RaftError('corrupt', `${path} at offset 24: the checksum of the segment header is wrong`);
-  if (view.getUint32(8) !== version)
-    throw new RaftError('foreign', `${path} has format version ${view.getUint32(8)}; this program knows ${version}`);
+  if (view.getUint32(8) !== version) throw unknownFormat(path, view.getUint32(8), version);
   const size = isZero(bytes, 28, 40) ? undefined : view.getUint32(28) * 0x1_0000_0000 + view.getUint32(32);
   if (size !== undefined && crc32(bytes.subarray(0, 36)) !== view.getUint32(36))
     throw new RaftError('corrupt', `${path} at offset 36: the checksum of the segment header is wrong`);

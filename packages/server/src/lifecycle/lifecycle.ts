@@ -1,5 +1,5 @@
 import { availableParallelism } from 'node:os';
-import { alignedClock, assert, pause, silentLogger } from '@dcache/base';
+import { alignedClock, pause, StartError, silentLogger } from '@dcache/base';
 import { DcacheError, defaultLimits } from '@dcache/protocol/commands';
 import type { ApiServer } from '../api/api-server.js';
 import type { NodeContext } from '../context/node-context.js';
@@ -92,7 +92,8 @@ export class Lifecycle {
   }
 
   async start(): Promise<void> {
-    assert(this.#starting === undefined, 'a server is started once');
+    if (this.#starting)
+      throw new StartError('conflict', 'a server is started once; create a new Server to start again');
     this.#starting = this.#startUp();
     try {
       await this.#starting;

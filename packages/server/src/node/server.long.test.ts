@@ -85,7 +85,7 @@ test('an error names the port that is in use, and nothing remains open', async (
   const { server: third } = await make('n3', { addr });
   await assert.rejects(third.start(), (error: Error) => error.message.includes(addr));
   await until('its port is free again', () => handles() <= before);
-  await assert.rejects(third.start(), /started once/);
+  await assert.rejects(third.start(), { code: 'conflict', message: /started once/ });
 });
 
 test('a server can be stopped at any moment of its start, and closes everything', async () => {
