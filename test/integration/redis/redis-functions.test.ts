@@ -28,10 +28,11 @@ describe('with a cluster on disk,', ofCluster, () => {
       '--grpc',
       '--resp',
       '--in-memory=false',
+      '--max-value-bytes=8mb',
       '--data-dir',
       join(folder, name),
     ];
-    cluster = await Cluster.start(3, (name) => [...flags(name), '--max-value-bytes', '8mb']);
+    cluster = await Cluster.start(3, flags);
     cluster.nodes.push(await Node.create('late', flags('late')));
   });
 

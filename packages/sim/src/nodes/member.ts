@@ -100,6 +100,7 @@ export class Member {
   /** The log file with a flipped bit. */
   #damagedFile: string | undefined;
   #hasLeft = false;
+  #startedMs = 0;
   /** The last part of its lease that it has lent to near caches. */
   #lent: { readonly process: VirtualProcess; readonly term: number; readonly untilMs: number } | undefined;
   /** Whether it was asked to leave and is still running. */
@@ -132,6 +133,11 @@ export class Member {
   /** Whether it was asked to leave. It cannot return then. */
   get hasLeft(): boolean {
     return this.#hasLeft;
+  }
+
+  /** The time since the last start has finished. A hung disk can delay that long after the start of the process. */
+  get uptimeMs(): number {
+    return this.#world.scheduler.nowMs - this.#startedMs;
   }
 
   /** Whether near caches still rely on its leadership of a term before this one. */
@@ -322,6 +328,7 @@ export class Member {
     if (process.isEnded) return;
     if (mutation === 'publish-again') publishAgain(node.group);
     this.#node = node;
+    this.#startedMs = scheduler.nowMs;
     const raft = node.group.log.node;
     const propose = raft.propose.bind(raft);
     raft.propose = (data) =>

@@ -57,6 +57,7 @@ export class MembersCheck {
     const [member, leader] = [this.#members.get(id), this.#members.get(at)];
     if (!member?.node || !leader?.node || member.isLeaving || member.hasLeft) return false;
     const calmMs = Math.min(
+      member.uptimeMs,
       member.process?.awakeMs ?? 0,
       leader.process?.awakeMs ?? 0,
       this.#connections.calmMs(id, at),
