@@ -6,9 +6,9 @@ import type { Member } from './member.js';
 import { MembersCheck } from './members-check.js';
 
 /** Node 1 leads in term 2, and applies the removal of node 3. Their link has worked for `calmMs`. */
-function remove({ term, calmMs }: { readonly term: number; readonly calmMs: number }): void {
+function remove({ term, calmMs }: { readonly term: number; readonly calmMs: number }, uptimeMs = 60_000): void {
   const log = { status: () => ({ role: 'leader', term: 2 }) };
-  const member = { node: { group: { log } }, process: { awakeMs: 60_000 } } as Member;
+  const member = { node: { group: { log } }, process: { awakeMs: 60_000 }, uptimeMs } as Member;
   const connections = { calmMs: () => calmMs } as unknown as Connections;
   const check = new MembersCheck(new Map([1, 2, 3].map((id) => [id, member])), connections);
   const confState = (...voters: number[]) => ({ voters, learners: [] }) as unknown as ConfState;
@@ -18,6 +18,7 @@ function remove({ term, calmMs }: { readonly term: number; readonly calmMs: numb
 
 test('a leader may remove a silent node, but not one that responds', () => {
   assert.doesNotThrow(() => remove({ term: 2, calmMs: 0 }));
+  assert.doesNotThrow(() => remove({ term: 2, calmMs: 60_000 }, 8), 'its start has only just finished');
   assert.throws(() => remove({ term: 2, calmMs: 60_000 }), { check: 'members' });
 });
 
