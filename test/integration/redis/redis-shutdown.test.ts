@@ -1,9 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { onlyInFullRun } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { Cluster } from '../support/harness.js';
 
-test('a node that shuts down lets open transactions finish, and does not wait forever for a forgotten WATCH', async (t) => {
+// The transactions must arrive within a second.
+test('a node that shuts down lets open transactions finish, and does not wait forever for a forgotten WATCH', {
+  skip: onlyInFullRun,
+}, async (t) => {
   const cluster = await Cluster.start(1, ['--resp']);
   t.after(() => cluster.destroy());
   const node = cluster.nodes[0]!;

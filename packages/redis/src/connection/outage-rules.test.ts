@@ -83,6 +83,18 @@ test('a dismissed client may finish its transaction, but a forgotten WATCH does 
   assert.equal(forgetful.socket.writableEnded, true);
 });
 
+test('a node that shuts down closes a connection with a WATCH only after its transaction', async () => {
+  const node = embeddedNode();
+  const [idle, watching] = [node.connect(), node.connect()];
+  await watching.send('WATCH a');
+  for (const { connection } of [idle, watching]) connection.leave();
+  await turn(5);
+  assert.deepEqual([idle.socket.writableEnded, watching.socket.writableEnded], [true, false]);
+  await watching.send('MULTI', 'INCR a', 'EXEC');
+  await node.commit();
+  assert.deepEqual([watching.replies(), watching.socket.writableEnded], ['+OK +OK +QUEUED *1 :1', true]);
+});
+
 /** Returns the replies of the next node. `during` arrives in the failover. */
 async function acrossNodes(before: string[], during: string[]): Promise<string> {
   const [old, next] = [embeddedNode(), embeddedNode()];

@@ -105,6 +105,7 @@ export class ClientApis {
   closeIdle(): void {
     this.http?.closeIdle();
     this.grpc?.closeIdle();
+    this.resp?.closeIdle();
   }
 
   /** Ends the requests that are still open. */
@@ -114,6 +115,7 @@ export class ClientApis {
     this.grpc?.close(0);
     this.http?.close();
     this.resp?.close();
+    this.resp?.closeIdle();
   }
 }
 

@@ -66,6 +66,13 @@ test('one fault at any of one to three instances keeps the promises', async () =
 for (const episode of Object.keys(episodes).filter((name) => name !== 'one fault'))
   test(`the promises hold in the episode "${episode}"`, () => playAll(episode, sites[episode]));
 
+test('a client does not continue without its WATCH at a node that shuts down', async () => {
+  const given = { disk: 'false', size: '2', role: 'leader' };
+  const { violation, choices } = await apart('simulateFailover', { seed: 807, episode: 'one fault', case: given });
+  assert.equal(choices.find(({ name }) => name === 'fault')?.value, 'stop');
+  assert.equal(violation, undefined);
+});
+
 test('a seed gives the same history again', async () => {
   const digest = async (): Promise<string> => (await apart('simulateFailover', { seed: 2 })).digest;
   assert.equal(await digest(), await digest());
