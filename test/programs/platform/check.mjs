@@ -93,6 +93,7 @@ async function play(name, platform) {
       `${lost} writes lost, ${twice} jobs run twice, ${doubleLocks} locks with two holders, ${ended} processes ended`,
   );
   assert.equal(ended, 0, 'an application has ended');
+  assert.doesNotMatch(platform.log.join(''), /an operation failed/, 'a node has had an unhandled exception');
   assert.equal(doubleLocks, 0, 'a lock had two holders');
   const waitMs = { 'crash-loop': 1_000, chaos: 40_000, partition: 20_000 }[name] ?? 2_000;
   assert.equal(errors.length, 0, [...new Set(errors)].join('\n'));

@@ -50,6 +50,7 @@ export function applyConfChange(state: RaftState, change: ConfChange, index: num
   if (index <= state.log.applied) return state.appliedMembers;
   const next = changed(state.appliedMembers, change);
   state.appliedMembers = next.configuration;
+  state.appliedChangeIndex = index;
   // If a snapshot arrived after this entry was returned, its members already include this change and later ones.
   if (index > state.restoredIndex) switchTo(state, next);
   return next.configuration;
@@ -140,11 +141,12 @@ export function forsake(state: RaftState, ids: ReadonlySet<NodeId>, opening: Uin
 export function pendingMembers(state: RaftState): readonly ConfState[] {
   const { log } = state;
   const all: ConfState[] = [];
-  for (const { type, data, index } of log.slice(log.applied + 1, log.lastIndex + 1, Number.POSITIVE_INFINITY) ?? []) {
+  const includedIndex = Math.max(log.applied, state.appliedChangeIndex, state.restoredIndex);
+  for (const { type, data, index } of log.slice(includedIndex + 1, log.lastIndex + 1, Number.POSITIVE_INFINITY) ?? []) {
     if (type === EntryType.normal) continue;
     const change = decodeConfChange(type, data);
     assertReadable(change, index);
-    all.push(changed(all.at(-1) ?? state.appliedMembers, change).configuration);
+    all.push(changed(all.at(-1) ?? state.tracker.configuration, change).configuration);
   }
   return all;
 }

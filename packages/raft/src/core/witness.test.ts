@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Network, proposeText } from '#test/network.js';
 import { ConfChangeType, Transition } from './conf-change.js';
-import { Role } from './message.js';
+import { MessageType, Role } from './message.js';
 
 /** Node 1 has led, and is cut off. Node 2 has stored its own vote for the returned term. */
 function candidate() {
@@ -52,4 +52,41 @@ test('a node has no partner if a quorum can exist without it, also by a pending 
     network.settle();
     assert.equal(leader.partner, undefined, JSON.stringify(change));
   }
+});
+
+test('a change is no longer pending while the rest of its batch is being applied', () => {
+  const network = new Network([1], {}, [2]);
+  const leader = network.elect(1);
+  const apply = leader.applyConfEntry.bind(leader);
+  const pending: unknown[] = [];
+  leader.applyConfEntry = (entry) => {
+    const before = leader.pendingMembers();
+    const members = apply(entry);
+    assert.deepEqual(before, [members]);
+    pending.push(leader.pendingMembers());
+    return members;
+  };
+  const changes = [{ type: ConfChangeType.addNode, nodeId: 2 }];
+  leader.proposeConfChange({ changes, transition: Transition.jointImplicit });
+  network.settle();
+  assert.deepEqual(pending, [[], []]);
+});
+
+test('a change is pending behind a snapshot that is not stored yet', () => {
+  const network = new Network([1], {}, [2]);
+  const leader = network.elect(1);
+  network.isolate(2);
+  leader.proposeConfChange({ changes: [{ type: ConfChangeType.addLearner, nodeId: 3 }] });
+  network.settle();
+  network.compact(1);
+  const { log } = network.host(1);
+  const { index, term } = log.base.metadata;
+  leader.proposeConfChange({ changes: [{ type: ConfChangeType.addNode, nodeId: 3 }] });
+  network.settle();
+  const append = network.sent.findLast(({ type, to }) => type === MessageType.append && to === 2)!;
+  const entries = log.entries(index + 1, index + 2, Number.POSITIVE_INFINITY)!;
+  const follower = network.node(2);
+  follower.step({ ...append, type: MessageType.snapshot, entries: [], snapshot: log.base });
+  follower.step({ ...append, index, logTerm: term, entries, commit: index });
+  assert.deepEqual(follower.pendingMembers(), [leader.status().confState]);
 });

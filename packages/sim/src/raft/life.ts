@@ -50,6 +50,8 @@ export class Life {
       applying: (applied, entry) => checkers.applying(node.id, applied, entry),
       applyChange: (entry) => {
         const confState = this.core.applyConfEntry(entry);
+        // A real node can ask between two entries of a batch. The call throws if it counts a joint change twice.
+        if (mutation === undefined) this.core.pendingMembers();
         this.#observe();
         return confState;
       },
