@@ -196,3 +196,24 @@ test('an embedded node that sees two clusters without a leader says which one wi
     assert.match(said.join(), advice);
   }
 });
+
+test('a new node that has seen two clusters does not choose while one of them only seems to have failed', async () => {
+  const { clock, members, adopted, watch } = make({ isNew: true });
+  const seeAlive = (...clusters: string[]): Promise<void> => {
+    const alive = clusters.map((name) => ({ name, status: 'alive', tags: new Map([['cluster', name]]) }));
+    members.splice(0, members.length, ...(alive as unknown as Member[]));
+    return watch.poll();
+  };
+  await seeAlive('aaaa', 'cccc');
+  clock.pass(60_000);
+  await seeAlive('cccc');
+  clock.pass(2_000);
+  await seeAlive('aaaa', 'cccc');
+  await seeAlive('cccc');
+  clock.pass(2_000);
+  await seeAlive('aaaa');
+  clock.pass(2_999);
+  assert.deepEqual(adopted, []);
+  clock.pass(1);
+  assert.deepEqual(adopted, ['aaaa']);
+});

@@ -29,6 +29,8 @@ export interface ClusterWatchOptions {
 
 /** How long a restarted node may see only nodes of other clusters before it stops, in milliseconds. */
 const strangersMs = 3_000;
+/** A member that gossip wrongly reports as failed contradicts within this time, in milliseconds. */
+const refutationMs = 3_000;
 /** A leader that was paused finds its successor in the backup within this time, in milliseconds. */
 const successorMs = 10_000;
 /** How often a lasting problem of the pool is logged, in milliseconds. */
@@ -55,6 +57,8 @@ export class ClusterWatch {
   /** Stays set: a node adopts one cluster in its life. */
   #isAdopting = false;
   #hasSeenOwn = false;
+  /** Set once a new node has had several clusters to choose from: the only remaining one, if any, and since when. */
+  #choice: { readonly cluster: string | undefined; readonly sinceMs: number } | undefined;
   #aloneSinceMs: number | undefined;
   /** The other cluster that a leader with a backup sees, and since when. */
   #rival: { readonly cluster: string; readonly sinceMs: number } | undefined;
@@ -129,6 +133,7 @@ export class ClusterWatch {
     const action = this.action();
     const own = log.cluster;
     this.#sayStandalone(own, others);
+    if (own === undefined && this.#delaysChoice(action)) return;
     if (action.kind === 'superseded') this.#end(new SupersededError(own!, action.cluster));
     else if (action.kind === 'join' && own === undefined && !this.#isAdopting) {
       this.#isAdopting = true;
@@ -145,6 +150,24 @@ export class ClusterWatch {
     await this.poll();
     // With a backup, a node whose adopted cluster has vanished fails over. As a founder, it would give that id a second history.
     return this.#rivals().size > 0 || (this.#isAdopting && this.#options.backup?.() !== undefined);
+  }
+
+  /** An adoption is final, so one false failure report must not choose between two clusters. A backup chooses itself. */
+  #delaysChoice(action: ClusterAction): boolean {
+    const { clock, backup } = this.#options;
+    const cluster = action.kind === 'join' ? action.cluster : undefined;
+    const isContested = this.#choice !== undefined || (cluster === undefined && this.#rivals().size > 1);
+    if (!isContested || backup?.()) return false;
+    if (!this.#choice || this.#choice.cluster !== cluster) this.#choice = { cluster, sinceMs: clock.monotonicMs() };
+    const leftMs = this.#choice.sinceMs + refutationMs - clock.monotonicMs();
+    if (cluster === undefined || leftMs <= 0) return false;
+    this.#pollAfter(leftMs);
+    return true;
+  }
+
+  #pollAfter(ms: number): void {
+    this.#cancelPoll?.();
+    this.#cancelPoll = this.#options.clock.after(Math.ceil(ms), () => void this.poll());
   }
 
   /** The clusters in the pool that may serve. */
@@ -193,10 +216,8 @@ export class ClusterWatch {
       );
     } else if (log.isDurable && joins) {
       this.#aloneSinceMs ??= clock.monotonicMs();
-      if (clock.monotonicMs() - this.#aloneSinceMs < strangersMs) {
-        this.#cancelPoll?.();
-        this.#cancelPoll = clock.after(strangersMs, () => void this.poll());
-      } else
+      if (clock.monotonicMs() - this.#aloneSinceMs < strangersMs) this.#pollAfter(strangersMs);
+      else
         this.#end(
           new StartError(
             'foreign',
@@ -214,8 +235,7 @@ export class ClusterWatch {
     if (!leads || this.action().kind === 'enter-standby') return;
     if (this.#rival?.cluster !== seen) this.#rival = { cluster: seen, sinceMs: clock.monotonicMs() };
     const leftMs = this.#rival.sinceMs + successorMs - clock.monotonicMs();
-    this.#cancelPoll?.();
-    if (leftMs > 0) this.#cancelPoll = clock.after(Math.ceil(leftMs), () => void this.poll());
+    if (leftMs > 0) this.#pollAfter(leftMs);
     else if (this.#isDue(`rival ${seen}`))
       logger.error(
         { cluster: log.cluster, seen },
