@@ -15,6 +15,7 @@
 //   --backups       generate histories of an application with a backup: failed deployments, pauses, copied folders, a slow storage
 //   --episode NAME  with --backups: play only this episode
 //   --case A=B,C=D  with --backups: fix these choices, such as `size=2,fault=kill`
+//   --options JSON  with --driver: the options of a run, as a failed test prints them
 //   --stalls        with --driver: disks hang for longer than each timeout, and the leader stays
 //   --html FILE     write a page that plays the run of a single seed
 import { mkdirSync, writeFileSync } from 'node:fs';
@@ -45,7 +46,7 @@ const {
 });
 
 const usage =
-  'usage: npm run sim -- [--seeds N] [--from S|random] [--trace DIR] [--print] [--driver [--size N] [--losses restarts|exodus] [--pipelines] [--stalls]] [--deployments] [--backups [--episode NAME] [--case A=B,C=D]] [--capacity] [--mutation NAME] [--html FILE]\n' +
+  'usage: npm run sim -- [--seeds N] [--from S|random] [--trace DIR] [--print] [--driver [--size N] [--losses restarts|exodus] [--pipelines] [--stalls] [--options JSON]] [--deployments] [--backups [--episode NAME] [--case A=B,C=D]] [--capacity] [--mutation NAME] [--html FILE]\n' +
   `mutations: ${mutations.join(', ')}; with --driver: ${driverMutations.join(', ')}`;
 
 const lossKinds = { restarts: lossFaults, exodus: ['exodus'] };
@@ -66,6 +67,7 @@ function readOptions() {
       capacity: { type: 'boolean', default: false },
       backups: { type: 'boolean', default: false },
       stalls: { type: 'boolean', default: false },
+      options: { type: 'string' },
       episode: { type: 'string' },
       case: { type: 'string' },
       html: { type: 'string' },
@@ -84,7 +86,7 @@ function readOptions() {
     throw new TypeError(`--size takes an integer from 1, and needs --driver; got ${values.size}`);
   if (values.losses !== undefined && (!values.driver || !Object.hasOwn(lossKinds, values.losses)))
     throw new TypeError(`--losses takes restarts or exodus, and needs --driver; got ${values.losses}`);
-  for (const flag of ['pipelines', 'stalls'])
+  for (const flag of ['pipelines', 'stalls', 'options'])
     if (values[flag] && !values.driver) throw new TypeError(`--${flag} needs --driver`);
   for (const flag of ['deployments', 'backups', 'capacity'])
     if (values[flag] && (values.driver || values.mutation || values.html))
@@ -96,7 +98,7 @@ function readOptions() {
   const known = values.driver ? driverMutations : mutations;
   if (values.mutation !== undefined && !known.includes(values.mutation))
     throw new TypeError(`--mutation takes one of ${known.join(', ')}, got ${values.mutation}`);
-  return { ...values, seeds, from, size };
+  return { ...values, seeds, from, size, ofTest: JSON.parse(values.options ?? '{}') };
 }
 
 let options;
@@ -110,10 +112,13 @@ try {
 const { seeds, from, mutation, driver, size, losses, pipelines, stalls, deployments, backups, capacity } = options;
 const ofPipelines = pipelines ? pipelineRuns : {};
 const ofLosses = losses === undefined ? {} : { isDurable: false, faults: lossKinds[losses] };
-const runDriver = (given) => simulateDriver({ ...given, ...ofLosses, ...ofPipelines, ...(stalls && stallRuns) });
+const runDriver = (given) =>
+  simulateDriver({ ...given, ...ofLosses, ...ofPipelines, ...(stalls && stallRuns), ...options.ofTest });
 const choices = Object.fromEntries(options.case?.split(',').map((choice) => choice.split('=')) ?? []);
 const runFailover = (given) => simulateFailover({ ...given, episode: options.episode, case: choices });
-const ofStory = ['episode', 'case'].map((flag) => (options[flag] ? ` --${flag} '${options[flag]}'` : '')).join('');
+const ofStory = ['episode', 'case', 'options']
+  .map((flag) => (options[flag] ? ` --${flag} '${options[flag]}'` : ''))
+  .join('');
 const story = (capacity && simulateCapacity) || (backups && runFailover) || (deployments && simulateDeployment);
 const run = story || (driver ? runDriver : simulate);
 const totals = { operations: 0, elections: 0, committed: 0, crashes: 0, changes: 0, delivered: 0, dropped: 0 };

@@ -55,7 +55,7 @@ export async function hold(
     assert.equal(
       violation,
       undefined,
-      `${what}; replay: npm run sim -- --driver${options.hasPipelines ? ' --pipelines' : ''} --from ${seed} --seeds 1`,
+      `${what}; replay: npm run sim -- --driver --options '${JSON.stringify({ ...short, ...options })}' --from ${seed} --seeds 1`,
     );
     assert.equal(summary.counts.get('not judged'), undefined, `seed ${seed}`);
     summaries.push(summary);
