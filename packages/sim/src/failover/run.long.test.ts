@@ -32,15 +32,17 @@ const sites: Readonly<Record<string, Case>> = {
 async function playAll(episode: string, site: Case | undefined, alsoDrawn: readonly string[] = []): Promise<void> {
   let seed = 0;
   let played = 0;
+  const failures: string[] = [];
   for (let left = seedCount(3, 1); left > 0; left--)
     await enumerate(async (given) => {
       const { violation, summary, choices } = await apart('simulateFailover', { seed: ++seed, episode, case: given });
       const text = Object.entries(given).map((choice) => choice.join('='));
       const replay = `npm run sim -- --backups --episode '${episode}' --case '${text}' --from ${seed} --seeds 1`;
-      assert.equal(violation, undefined, `${violation?.message}; replay: ${replay}`);
+      if (violation) failures.push(`${violation.message}; replay: ${replay}`);
       played += summary.counts.get(episode) ?? 0;
       return choices.filter(({ name }) => !drawn.includes(name) && !alsoDrawn.includes(name));
     }, site);
+  assert.equal(failures.length, 0, failures.join('\n'));
   assert.ok(played > 0, 'no site allows this episode');
 }
 
