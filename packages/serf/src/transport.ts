@@ -6,7 +6,7 @@ import type { Endpoint } from './core/message.js';
 import { type JoinReason, SerfError } from './errors.js';
 import { describe } from './host.js';
 import type { GuestProtocol } from './options.js';
-import { WireError } from './wire/msgpack.js';
+import { MismatchError, WireError } from './wire/msgpack.js';
 import type { PacketOptions } from './wire/packet.js';
 import { encodeRefusal, encodeStream, type StreamMessage, type StreamPart, StreamReader } from './wire/stream.js';
 
@@ -139,7 +139,7 @@ export class Transport {
           fail(
             new SerfError('protocol', `${where} gave a response that cannot be read: ${(cause as Error).message}`, {
               cause,
-              reason: refusalReason((cause as Error).message),
+              reason: cause instanceof MismatchError ? cause.reason : undefined,
             }),
           );
         }
@@ -246,7 +246,7 @@ function socketReason({ code = '' }: NodeJS.ErrnoException): JoinReason | undefi
 
 /**
  * In the protocol of memberlist, a refusal has only a text: the error of the stream's reader. So these terms are part
- * of the protocol, also in the errors of our reader.
+ * of the protocol, also in the refusals that this package sends.
  */
 function refusalReason(text: string): JoinReason | undefined {
   if (/label/.test(text)) return 'label';

@@ -1,7 +1,7 @@
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
 import { equalBytes } from '@dcache/base';
 import { SerfError } from '../errors.js';
-import { WireError } from './msgpack.js';
+import { MismatchError, WireError } from './msgpack.js';
 
 /*
  *     ver:u8 │ nonce:12 │ ciphertext │ tag:16          AES-GCM
@@ -87,13 +87,13 @@ export class Keyring {
   decrypt(sealed: Uint8Array, aad: Uint8Array = noAad): Uint8Array {
     const version = sealed[0];
     if (version === undefined || sealed.length < encryptionOverheadBytes)
-      throw new WireError(`${sealed.length} bytes are too few to be encrypted`);
-    if (version > 1) throw new WireError(`encryption version ${version}, allowed are 0 and 1`);
+      throw new MismatchError('key', `${sealed.length} bytes are too few to be encrypted`);
+    if (version > 1) throw new MismatchError('key', `encryption version ${version}, allowed are 0 and 1`);
     for (const key of this.#keys) {
       const plain = open(key, sealed, aad);
       if (plain !== undefined) return version === 0 ? unpad(plain) : plain;
     }
-    throw new WireError('no installed key opens the message: the nodes have different Serf keys');
+    throw new MismatchError('key', 'no installed key opens the message: the nodes have different Serf keys');
   }
 }
 

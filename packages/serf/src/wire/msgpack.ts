@@ -10,6 +10,16 @@ export class WireError extends Error {
   override readonly name: string = 'WireError';
 }
 
+/** The peer has another label, or its encryption does not match the keyring. */
+export class MismatchError extends WireError {
+  readonly reason: 'label' | 'key';
+
+  constructor(reason: 'label' | 'key', message: string) {
+    super(message);
+    this.reason = reason;
+  }
+}
+
 /** The bytes end within a value. On a stream, wait for more. A datagram is incomplete. */
 export class TruncatedError extends WireError {
   override readonly name: string = 'TruncatedError';

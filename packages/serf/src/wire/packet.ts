@@ -4,7 +4,7 @@ import type { SwimMessage } from '../core/message.js';
 import { decodeMessage } from './codec.js';
 import { compressMessage, decompressMessage } from './compress.js';
 import type { Keyring } from './keyring.js';
-import { WireError } from './msgpack.js';
+import { MismatchError, WireError } from './msgpack.js';
 import { MessageType } from './swim-message.js';
 
 /*
@@ -80,12 +80,12 @@ export function encodeLabel(label: Uint8Array): Uint8Array {
 /** Removes the label. Throws if it is missing, wrong or unexpected. */
 export function stripLabel(bytes: Uint8Array, label: Uint8Array): Uint8Array {
   if (label.length === 0) {
-    if (bytes[0] === MessageType.label) throw new WireError('unexpected label: none is configured');
+    if (bytes[0] === MessageType.label) throw new MismatchError('label', 'unexpected label: none is configured');
     return bytes;
   }
   const length = bytes[1] ?? 0;
   if (bytes[0] !== MessageType.label || !equalBytes(bytes.subarray(2, 2 + length), label))
-    throw new WireError('the label is missing or differs from the configured one');
+    throw new MismatchError('label', 'the label is missing or differs from the configured one');
   return bytes.subarray(2 + length);
 }
 

@@ -2,7 +2,7 @@ import { ByteWriter } from '@dcache/base';
 import type { PushPullState, SwimMessage } from '../core/message.js';
 import { decodeMessage } from './codec.js';
 import { compressMessage, decompressMessage } from './compress.js';
-import { MsgpackReader, MsgpackWriter, TruncatedError, WireError } from './msgpack.js';
+import { MismatchError, MsgpackReader, MsgpackWriter, TruncatedError, WireError } from './msgpack.js';
 import { encodeLabel, type PacketOptions, stripLabel } from './packet.js';
 import { PushPullReader } from './push-pull.js';
 import { decodeSwim, MessageType } from './swim-message.js';
@@ -102,7 +102,8 @@ export class StreamReader {
     const bytes = this.#part === 'answer' && all[0] !== MessageType.label ? all : this.#unlabelled(all);
     if (bytes === undefined) return undefined;
     if (bytes[0] === MessageType.encrypt) {
-      if (keyring === undefined) throw new WireError('Remote state is encrypted and encryption is not configured');
+      if (keyring === undefined)
+        throw new MismatchError('key', 'Remote state is encrypted and encryption is not configured');
       if (bytes.length < 5) return undefined;
       const sealedBytes = new DataView(bytes.buffer, bytes.byteOffset).getUint32(1);
       if (sealedBytes > maxSealedBytes)
@@ -111,7 +112,8 @@ export class StreamReader {
       const aad = Buffer.concat([bytes.subarray(0, 5), label]);
       return readWhole(keyring.decrypt(bytes.subarray(5, 5 + sealedBytes), aad));
     }
-    if (keyring !== undefined) throw new WireError('Encryption is configured but remote state is not encrypted');
+    if (keyring !== undefined)
+      throw new MismatchError('key', 'Encryption is configured but remote state is not encrypted');
     return this.#readPlain(bytes);
   }
 
