@@ -19,7 +19,7 @@ import { HandClock, turn } from '@dcache/testing';
 import { RespClient, type RespServer } from '#src/command/command.js';
 import { type LeaderTask, TaskStop } from '#src/command/leader-task.js';
 import { RespConnection } from '#src/connection/connection.js';
-import { type RespApiOptions, respServerOf } from '#src/connection/resp-api.js';
+import { RespApi, type RespApiOptions, respServerOf } from '#src/connection/resp-api.js';
 import { commands } from '#src/connection/table.js';
 import { ClockReading, classify, Step } from '#src/execution/step.js';
 import type { RespCache, Transact } from '#src/node/cache.js';
@@ -53,6 +53,28 @@ function lineOf(replies: string): string {
     .trim();
 }
 
+export interface HandSocket {
+  readonly socket: Socket;
+  send(...lines: readonly string[]): Promise<void>;
+  /** Returns what the client has received, in one line. */
+  replies(): string;
+}
+
+export function handSocket(): HandSocket {
+  let received = '';
+  const write = (chunk: Buffer, _: unknown, done: () => void): void => {
+    received += chunk.toString();
+    done();
+  };
+  const socket = new Duplex({ read: ignore, write });
+  Object.assign(socket, { setTimeout: ignore, destroySoon: () => socket.destroy() });
+  const send = (...lines: readonly string[]): Promise<void> => {
+    socket.push(`${lines.join('\r\n')}\r\n`);
+    return turn(5);
+  };
+  return { socket: socket as Socket, send, replies: () => lineOf(received) };
+}
+
 /** An entry that is in the log and not applied. */
 interface Pending {
   readonly command: Command;
@@ -71,6 +93,7 @@ export class HandNode {
   announcements = 0;
   /** The published messages that were sent to other nodes. */
   readonly relayed: string[] = [];
+  readonly #options: RespApiOptions;
   readonly #listeners = new Set<ChangeListener>();
   readonly #computed: (() => void)[] = [];
 
@@ -89,7 +112,8 @@ export class HandNode {
       roomIn: () => endless,
     };
     const metrics = {
-      frequencies: { isOn: false },
+      frequencies: { isOn: false, stop: ignore },
+      slow: { thresholdMs: 10 },
       ...{ of: ignore, nextId: ignore, done: ignore, failed: ignore, noteError: ignore, observeRead: ignore },
     };
     const parts: Partial<Record<keyof RespApiOptions, unknown>> = {
@@ -102,7 +126,13 @@ export class HandNode {
       },
       status: () => ({ isReady: true }),
     };
-    this.server = respServerOf(parts as RespApiOptions, new Map());
+    this.#options = parts as RespApiOptions;
+    this.server = respServerOf(this.#options, new Map());
+  }
+
+  /** An API on the same data and log. It does not use `server`. */
+  openApi(): RespApi {
+    return new RespApi(this.#options);
   }
 
   readonly find: Find = (key) => this.machine.read(key);
@@ -155,26 +185,9 @@ export class HandNode {
     };
   }
 
-  /** Connects a client. `replies` returns what it has received, in one line. */
-  connect(): {
-    readonly socket: Duplex;
-    readonly connection: RespConnection;
-    send(...lines: readonly string[]): Promise<void>;
-    replies(): string;
-  } {
-    let received = '';
-    const write = (chunk: Buffer, _: unknown, done: () => void): void => {
-      received += chunk.toString();
-      done();
-    };
-    const socket = new Duplex({ read: ignore, write });
-    Object.assign(socket, { setTimeout: ignore, destroySoon: () => socket.destroy() });
-    const connection = new RespConnection(socket as Socket, 1, this.server);
-    const send = (...lines: readonly string[]): Promise<void> => {
-      socket.push(`${lines.join('\r\n')}\r\n`);
-      return turn(5);
-    };
-    return { socket, connection, send, replies: () => lineOf(received) };
+  connect(): HandSocket & { readonly connection: RespConnection } {
+    const client = handSocket();
+    return { ...client, connection: new RespConnection(client.socket, 1, this.server) };
   }
 
   #append(command: Command, receiver: WriteReceiver): void {

@@ -134,9 +134,7 @@ async function openGrpc(shared: SharedContext, own: NonNullable<ProtocolContext[
 /** With `resp`, HTTP also takes Redis commands. */
 async function openHttp(shared: SharedContext, own: Own<HttpApiOptions>, resp: RespApi | undefined): Promise<HttpApi> {
   const { HttpApi } = await import('./http/http.js');
-  const accept = (socket: Socket): void => {
-    resp!.accept(shared.guard.socket(socket), 'mixed').isHttpRequest = true;
-  };
+  const accept = (socket: Socket): void => resp!.acceptHttpRequest(shared.guard.socket(socket));
   const rest = resp && new (await import('./rest/rest-api.js')).RestApi({ ...shared, accept });
   return new HttpApi({ ...shared, ...own, rest });
 }
