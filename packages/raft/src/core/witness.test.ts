@@ -81,7 +81,7 @@ test('a change is pending behind a snapshot that is not stored yet', () => {
   network.compact(1);
   const { log } = network.host(1);
   const { index, term } = log.base.metadata;
-  leader.proposeConfChange({ changes: [{ type: ConfChangeType.addNode, nodeId: 3 }] });
+  leader.proposeConfChange({ changes: [{ type: ConfChangeType.addLearner, nodeId: 4 }] });
   network.settle();
   const append = network.sent.findLast(({ type, to }) => type === MessageType.append && to === 2)!;
   const entries = log.entries(index + 1, index + 2, Number.POSITIVE_INFINITY)!;

@@ -23,6 +23,9 @@ for (const faulty of ['run', 'interval', 'listener'])
     const repeating = tasks.repeat('vote', () => call('interval'), run);
     await turn();
     assert.equal(tasks.errors.get('vote')?.message, faulty);
+    clock.pass(10);
+    await turn();
+    assert.equal(runs, 1, 'a lasting fault causes no busy loop');
     isBroken = false;
     clock.pass(1_000);
     await turn();

@@ -217,3 +217,23 @@ test('a new node that has seen two clusters does not choose while one of them on
   clock.pass(1);
   assert.deepEqual(adopted, ['aaaa']);
 });
+
+test('a new node reports two clusters at once, and founds none while it waits to choose', async () => {
+  const { members, adopted, said, watch, see } = make({ isNew: true });
+  members.push({ name: 'g', status: 'alive', tags: new Map([['cluster', 'aaaa']]) } as unknown as Member);
+  see('h', 'cccc');
+  assert.match(said.join(), /holds several clusters/);
+  members.pop();
+  assert.equal(await watch.seesCluster(), true);
+  assert.deepEqual(adopted, []);
+});
+
+test('a new node that has seen two clusters joins the writer of its backup without a delay', async () => {
+  let view: Partial<BackupView> = { state: 'reading' };
+  const { adopted, watch, see } = make({ isNew: true, backup: () => view as BackupView });
+  see('g', 'aaaa');
+  see('h', 'cccc');
+  view = { state: 'active', last: { cluster: 'cccc', predecessors: [], isReleased: false } };
+  await watch.poll();
+  assert.deepEqual(adopted, ['cccc']);
+});
