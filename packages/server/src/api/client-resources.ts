@@ -23,6 +23,16 @@ export function mainBytes(settings: MemorySettings): number {
   return settings.clientMemory / 2 - (threads > 0 ? threads * threadBytes(settings) : 0);
 }
 
+const latestShares = new WeakMap<Socket, Share>();
+
+/** A connection can move to the next node of its process. Its new share then replaces the old one. */
+function closeWith(socket: Socket, share: Share): void {
+  const previous = latestShares.get(socket);
+  latestShares.set(socket, share);
+  if (previous) previous.close();
+  else socket.once('close', () => latestShares.get(socket)!.close());
+}
+
 /**
  * The limits that all clients of a node share, for all protocols: memory, and processing time in each turn of the event
  * loop.
@@ -55,7 +65,7 @@ export class ClientResources {
     const share = this.answers.open(() => socket.destroy());
     this.#answersOf.set(socket, share);
     if (socket.destroyed) share.close();
-    else socket.once('close', () => share.close());
+    else closeWith(socket, share);
     return share;
   }
 }
