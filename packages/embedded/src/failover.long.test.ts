@@ -157,6 +157,25 @@ test('a promotion frees the previous store, also in the thread of an accelerated
   await eventually('the old store is freed', () => old.output.includes('store freed'));
 });
 
+test('a promotion frees the previous node, although its connections stay open', async (t) => {
+  const options = { backup: newBackup(), backupIntervalMs: 200, drainMs: 0 };
+  const code = `const { countInstances } = await import(${JSON.stringify(import.meta.resolve('#test/count-instances.js'))});
+    process.on('SIGALRM', async () => {
+      for (let count; count !== 1; ) console.log('state machines', (count = await countInstances(thread, 'BufferingMachine')));
+    });`;
+  const findThread = "--import=data:text/javascript,process.once('worker', (one) => (globalThis.thread = one))";
+  const old = new Application(t, options, code, '', [findThread]);
+  const client = await connectOnce(t, old);
+  await client.set('k', 'v');
+  const command = new Application(t, options);
+  await command.ready();
+  await command.stop();
+  await eventually('the node is promoted', () => old.output.includes('serves again'));
+  assert.equal(await client.get('k'), 'v');
+  old.send('SIGALRM');
+  await eventually('only the new state is left', () => old.output.includes('state machines 1'), 120_000);
+});
+
 for (const count of [2, 3])
   test(`commands in flight get no error when the leader of ${count} instances is killed`, async (t) => {
     const options = { ...discovered(), backupTakeoverMs: 3_000 };

@@ -1,9 +1,9 @@
-import { settingName } from '@dcache/base';
+import { settingName, withoutStack } from '@dcache/base';
 import { type Reply, ReplyType } from './command.js';
 import { DcacheError } from './errors.js';
 
 /** The error for a missing key, of a read or of a condition. */
-export const noSuchKey: DcacheError = new DcacheError('not-found', 'no such key');
+export const noSuchKey: DcacheError = withoutStack(new DcacheError('not-found', 'no such key'));
 
 /** The error for an operation on a key with another type. The message is that of Redis. */
 export function wrongType(): DcacheError {

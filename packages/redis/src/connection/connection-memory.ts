@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { type Share, settingName } from '@dcache/base';
+import { type Share, settingName, withoutStack } from '@dcache/base';
 import { RespError } from '@dcache/protocol/commands';
 import type { ReplyRoom, Resources } from '../node/resources.js';
 import { UnreadReplies } from './unread-replies.js';
@@ -7,9 +7,11 @@ import { UnreadReplies } from './unread-replies.js';
 /** Memory that is reserved at a time for an incomplete command, in bytes. */
 const stepBytes = 65_536;
 
-const stalled = new RespError(
-  'BUSY nothing has arrived of the rest of a command, and other clients need the memory ' +
-    `(${settingName('client-memory')}); send it again`,
+const stalled = withoutStack(
+  new RespError(
+    'BUSY nothing has arrived of the rest of a command, and other clients need the memory ' +
+      `(${settingName('client-memory')}); send it again`,
+  ),
 );
 
 /**

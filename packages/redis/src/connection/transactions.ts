@@ -1,3 +1,4 @@
+import { withoutStack } from '@dcache/base';
 import {
   type Check,
   ConditionType,
@@ -25,8 +26,10 @@ const maxWatched = 10_000;
 /** Replies up to this size take no more memory than their commands. */
 const tinyBytes = 512;
 
-const dropped = new RespError(
-  'ERR the command has run, but there is no memory for its reply beside the others of the transaction; divide the transaction',
+const dropped = withoutStack(
+  new RespError(
+    'ERR the command has run, but there is no memory for its reply beside the others of the transaction; divide the transaction',
+  ),
 );
 
 /** Runs the session commands of one transaction, after the others. They cannot be repeated, so a reply without memory is dropped. */

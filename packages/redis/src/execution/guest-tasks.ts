@@ -1,3 +1,4 @@
+import { withoutStack } from '@dcache/base';
 import {
   DcacheError,
   decodeJobRequest,
@@ -92,8 +93,10 @@ export class GuestTasks {
 
 /** The receipt of a task keeps the replies to its reads up to this size of all its replies. */
 const maxReadReceiptBytes = 8_192;
-const lostRead = new DcacheError('busy', 'the leader that ran this read has failed; send it again');
-const lostReply = new DcacheError('unknown-outcome', 'the command has run, but its reply was lost with the leader');
+const lostRead = withoutStack(new DcacheError('busy', 'the leader that ran this read has failed; send it again'));
+const lostReply = withoutStack(
+  new DcacheError('unknown-outcome', 'the command has run, but its reply was lost with the leader'),
+);
 
 /** What a task has done. */
 interface Done {
