@@ -69,6 +69,8 @@ export async function oneFault(site: Site): Promise<Loss> {
   if (sequel === 'none') expectUndisturbed(others);
   else await follow(site, sequel, size > 1 ? others : all);
   await site.sleep(scheduler.between(0, 3 * takeoverMs));
+  if (size === 1 && victim.isStopping && victim.process)
+    await site.until('the only instance has stopped', 3 * takeoverMs, () => !victim.process);
   if (!victim.process) victim.start();
   scheduler.after(2_000, () => stopNearCaches?.());
   if (size > 1 && !mayLose && ledger.writer !== writer) throw new Violation('liveness', 'the cluster was replaced');
