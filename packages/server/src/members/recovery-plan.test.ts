@@ -166,3 +166,13 @@ test('of two nodes with the same log, the one decides that knows more of it to b
     obstacle: 'n7 has a newer log, and decides itself',
   });
 });
+
+test('with a backup, one of two voters has every write only if the leave notice of its partner proves it', () => {
+  const ofPair = (more: Partial<RecoveryView>) => plan([1, 2], { 'n2=22': {} }, [], 1, { hasWitness: true, ...more });
+  const leftIn = (lastTerm: number) => ({ leaveNotices: new Map([[2, { ...own, lastTerm, hasRecovered: false }]]) });
+  assert.deepEqual(ofPair({}), { lost: [2], keepsData: false });
+  assert.deepEqual(ofPair(leftIn(5)), { lost: [2], keepsData: false });
+  assert.deepEqual(ofPair(leftIn(4)), { lost: [2], keepsData: true });
+  const four = plan([1, 2, 3, 4], { 'n2=22': {}, 'n3=33': {}, 'n4=4': equal }, [], 1, { hasWitness: true });
+  assert.deepEqual(four, { lost: [2, 3], keepsData: true });
+});

@@ -53,6 +53,8 @@ export interface RecoveryView {
   readonly leaveNotices: ReadonlyMap<NodeId, LeaveNotice>;
   /** Whether an operator has declared that all nodes outside `gossip` are gone for good. The data stays then, even if it is stale. */
   readonly isForced?: boolean;
+  /** Whether a backup votes for one of two voters. */
+  readonly hasWitness?: boolean | undefined;
 }
 
 export type RecoveryPlan =
@@ -91,6 +93,9 @@ export function planRecovery(view: RecoveryView): RecoveryPlan {
 
   // A farewell counts like a vote for each log that is as new. This needs that no lost member has led without a majority.
   const isCovered = (id: NodeId): boolean => runs(id) || compare(leaveNotices.get(id) ?? endless, view.own) <= 0;
+  // With the vote of the backup, a lost partner may have continued alone. Only the backup knows that.
+  if (view.hasWitness && configurations.some((one) => one.voters.length === 2 && !one.voters.every(isCovered)))
+    return { lost, keepsData: false };
   const mayHaveLed = (id: NodeId): boolean => !isCovered(id) && (leaveNotices.get(id)?.hasRecovered ?? true);
   return { lost, keepsData: isHalfRunning || (isHalf(isCovered) && ![...voters, ...learners].some(mayHaveLed)) };
 }

@@ -75,6 +75,13 @@ test('a client does not continue without its WATCH at a node that shuts down', a
   assert.equal(violation, undefined);
 });
 
+test('an instance does not continue with its stale log when its partner has served alone and restarts empty', async () => {
+  const given = { network: 'peers', disk: 'false', size: '2', role: 'leader', fault: 'partition', sequel: 'restart' };
+  const { violation, summary } = await apart('simulateFailover', { seed: 333, episode: 'one fault', case: given });
+  assert.equal(violation, undefined);
+  assert.ok(summary.counts.has('resumed'), 'it restores the backup');
+});
+
 test('a seed gives the same history again', async () => {
   const digest = async (): Promise<string> => (await apart('simulateFailover', { seed: 2 })).digest;
   assert.equal(await digest(), await digest());
