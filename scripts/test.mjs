@@ -158,7 +158,7 @@ if (chosen.length === 0) {
   process.exit(2);
 }
 
-// Memory that is given back is overwritten at once, also in the programs that tests start (packages/base/src/reused-memory.ts).
+// Memory that is given back is overwritten at once, also in the programs that tests start (packages/base/src/bytes/reused-memory.ts).
 process.env.OVERWRITE_REUSED_MEMORY = '1';
 
 // The gate always tests the same cases. The full run looks for new ones, and a failure prints its seed.

@@ -91,12 +91,12 @@ const single = [
   {
     what: 'whether an entry has expired',
     pattern: /expiresAtMs\b.{0,9} [!=]== 0 (&&|\|\|).*[<>]/,
-    home: 'packages/store/src/has-expired.ts',
+    home: 'packages/store/src/expiry/has-expired.ts',
   },
   {
     what: 'how a list is read from bytes',
     pattern: /for \(let \w+ = reader\.varint\(\)/,
-    home: 'packages/base/src/bytes.ts',
+    home: 'packages/base/src/bytes/bytes.ts',
   },
   {
     what: 'the name of a key',

@@ -56,7 +56,7 @@ export const changeBugs = [
     name: 'near-lease-from-the-answer',
     options: steady,
     story: 'a near cache counts its lease from the response instead of the request',
-    file: 'client/dist/near-lease.js',
+    file: 'client/dist/near/near-lease.js',
     edits: [['this.#near.extend(moment, leaseMs);', 'this.#near.extend(this.#near.now(), leaseMs);']],
   },
   {
@@ -69,14 +69,14 @@ export const changeBugs = [
     name: 'near-misses-a-compaction',
     isSlow: true,
     story: 'a near cache keeps its entries when its watch reports missing changes',
-    file: 'client/dist/near-watch.js',
+    file: 'client/dist/near/near-watch.js',
     edits: [['isCompacted || ', '']],
   },
   {
     name: 'keeps-a-late-answer',
     options: steady,
     story: 'a near cache keeps a response that was in flight when the key was invalidated',
-    file: 'client/dist/near.js',
+    file: 'client/dist/near/near.js',
     edits: [['entry.revision < fill.minRevision', 'false']],
   },
 ].map((bug) => ({ ...bug, simulation: bug.isSlow ? 'long' : 'driver' }));

@@ -1,7 +1,7 @@
 // Bugs in the vote of the backup, in the writer's lease, and in what clients see of a failover. Each names the episode
 // of `npm run sim -- --backups` that finds it, and may fix some of its choices.
 const core = 'raft/dist/core/witness.js';
-const witness = 'server/dist/backup/witness.js';
+const witness = 'server/dist/backup/failover/witness.js';
 
 export const failoverBugs = [
   {
@@ -25,7 +25,7 @@ export const failoverBugs = [
     story: 'a new voter lacks a write that the only voter has committed after the promotion',
     episode: 'interrupted change',
     case: { disk: 'true', change: 'promotion', offset: '0', knowsCommit: 'true', losesPower: 'false' },
-    file: 'raft/dist/membership.js',
+    file: 'raft/dist/members/membership.js',
     edits: [['return voters.length === 1;', 'return false;']],
   },
   {
@@ -33,7 +33,7 @@ export const failoverBugs = [
     story: 'one of two voters lacks a write that the third has helped to commit',
     episode: 'interrupted change',
     case: { disk: 'true', change: 'removal', offset: '0', knowsCommit: 'true', losesPower: 'false' },
-    file: 'raft/dist/membership.js',
+    file: 'raft/dist/members/membership.js',
     edits: [['voters.length === 3', 'false']],
   },
   {
@@ -70,7 +70,7 @@ export const failoverBugs = [
     name: 'votes-without-a-condition',
     story: 'a candidate leads although the record of its partner was first',
     episode: 'race for the vote',
-    file: 'server/dist/backup/uploader.js',
+    file: 'server/dist/backup/upload/uploader.js',
     edits: [['return added !== undefined;', 'return true;']],
   },
   {
@@ -93,7 +93,7 @@ export const failoverBugs = [
     story: 'an isolated majority elects a leader, and serves beside the cluster that has replaced it',
     episode: 'isolated majority',
     case: { disk: 'false', outside: 'leader' },
-    file: 'server/dist/backup/writer-lease.js',
+    file: 'server/dist/backup/lease/writer-lease.js',
     edits: [
       [
         'this.#term = term;',
@@ -106,14 +106,14 @@ export const failoverBugs = [
     story: 'a replaced voter restarts without the object store, and serves again',
     episode: 'isolated voter',
     case: { disk: 'true', sequel: 'restart' },
-    file: 'server/dist/backup/writer-lease.js',
+    file: 'server/dist/backup/lease/writer-lease.js',
     edits: [['this.#successors.suspect(successors, nowMs);', '']],
   },
   {
     name: 'waits-for-the-dead',
     story: 'a member that died long ago stops its cluster in an outage of the object store',
     episode: 'outage long after a crash',
-    file: 'server/dist/backup/possible-successors.js',
+    file: 'server/dist/backup/lease/possible-successors.js',
     edits: [[' || contact.latestMs <= crashedMs', '']],
   },
   {
@@ -121,7 +121,7 @@ export const failoverBugs = [
     story: 'a leader ignores that its learner has discovery, and both acknowledge writes',
     episode: 'isolated voter',
     case: { disk: 'true' },
-    file: 'server/dist/backup/failover-rule.js',
+    file: 'server/dist/backup/policy/failover-rule.js',
     edits: [[' || member.usesDiscovery', '']],
   },
   {

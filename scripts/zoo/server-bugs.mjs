@@ -17,13 +17,13 @@ export const serverBugs = [
   {
     name: 'breaks-its-promise-to-the-leader',
     story: 'a voter elects another leader while the lease of its leader is valid',
-    file: 'raft/dist/lease.js',
+    file: 'raft/dist/read/lease.js',
     edits: [['this.silentMs < this.#durationMs ||', '']],
   },
   {
     name: 'votes-after-stepping-down',
     story: 'a leader that steps down votes while near caches still have a part of its lease',
-    file: 'raft/dist/lease.js',
+    file: 'raft/dist/read/lease.js',
     simulation: 'elections',
     edits: [['|| this.lentMs > 0', '']],
   },
@@ -43,14 +43,14 @@ export const serverBugs = [
   {
     name: 'forgets-the-leases-of-followers',
     story: 'a leader that steps down votes while a follower has a read lease',
-    file: 'raft/dist/lease-grants.js',
+    file: 'raft/dist/read/lease-grants.js',
     simulation: 'usurpers',
     edits: [['promise.lend(leaseMargin * askedMs);', '']],
   },
   {
     name: 'opens-a-lease-too-early',
     story: 'a lease opens while the log has entries whose keys are not counted',
-    file: 'raft/dist/read-lease.js',
+    file: 'raft/dist/read/read-lease.js',
     edits: [['if (applied < Math.min(this.#uncounted, this.#options.core().lastIndex))', 'if (false)']],
   },
   {
@@ -75,14 +75,14 @@ export const serverBugs = [
   {
     name: 'restart-frees-from-the-promise',
     story: 'a restarted voter elects another leader while the lease of its leader is valid',
-    file: 'raft/dist/core-loop.js',
+    file: 'raft/dist/loop/core-loop.js',
     simulation: 'rebels',
     edits: [['if (log.initialState().hardState.term > 1)', 'if (false)']],
   },
   {
     name: 'reads-before-it-has-applied',
     story: 'a read is served when its index is known instead of when it is applied',
-    file: 'raft/dist/reads.js',
+    file: 'raft/dist/read/reads.js',
     edits: [
       [
         'this.#applying.push({ index, waiters: round.waiters });',
@@ -93,7 +93,7 @@ export const serverBugs = [
   {
     name: 'overwritten-is-lost',
     story: 'a write is reported as lost when its leader steps down, although it may still be committed',
-    file: 'raft/dist/proposals.js',
+    file: 'raft/dist/write/proposals.js',
     edits: [
       [
         'this.#pending.leadershipEnded(isKept ? Number.POSITIVE_INFINITY : clock.monotonicMs() + outcomeTimeoutMs);',
@@ -105,7 +105,7 @@ export const serverBugs = [
     name: 'acknowledges-another-leaders-entry',
     options: { size: 3, faults: ['isolate', 'heal'] },
     story: 'a write counts as applied when any entry is applied at its index',
-    file: 'raft/dist/pending.js',
+    file: 'raft/dist/write/pending.js',
     edits: [
       ['if (pending.term !== term) {', 'if (false) {'],
       ['term > this.#appliedTerm', 'false'],

@@ -29,7 +29,7 @@ test('a source, its test and their built files choose the same test, wherever th
 });
 
 test('a file without a test chooses the tests that import it, or else those of its folder', () => {
-  assert.ok(listed('packages/client/test/fake-server.ts').includes('packages/client/src/final-error.test.ts'));
+  assert.ok(listed('packages/client/test/fake-server.ts').includes('packages/client/src/errors/final-error.test.ts'));
   assert.deepEqual(listed('packages/testing/src/workspace-copy.ts'), listed('testing'));
   assert.deepEqual(listed('packages/testing'), listed('testing'));
 });

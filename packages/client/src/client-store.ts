@@ -1,5 +1,5 @@
 import type { Client } from './client.js';
-import { ClientError } from './errors.js';
+import { ClientError } from './errors/errors.js';
 
 /**
  * Uses a cluster as the `store` of bcache, or of another library that accepts a Keyv store without `clear`. Does not

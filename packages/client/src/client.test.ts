@@ -6,9 +6,9 @@ import { until } from '@dcache/testing';
 import { ServerCredentials } from '@grpc/grpc-js';
 import { certificate, key } from '#test/certificate.js';
 import { FakeServer } from '#test/fake-server.js';
-import { Caller } from './caller.js';
 import { Client } from './client.js';
-import { type ClientOptions, resolveOptions } from './options.js';
+import { Caller } from './connection/caller.js';
+import { type ClientOptions, resolveOptions } from './options/options.js';
 
 /** An empty file. */
 async function* nothing(): AsyncGenerator<Uint8Array> {}

@@ -18,17 +18,25 @@ import {
   v1SetRequest,
   v1TouchRequest,
 } from '@dcache/protocol';
-import { Admin } from './admin.js';
-import { type Bytes, callOptions, checkArray, checkCall, checkKnown, readOptions, toBytes } from './argument.js';
-import { CallQueue } from './call-queue.js';
-import { Caller, type CallOptions } from './caller.js';
-import { fromJson, toInteger64, toJson } from './json.js';
-import type { Near } from './near.js';
-import { NearReads } from './near-reads.js';
-import { type ClientOptions, type ResolvedOptions, resolveOptions } from './options.js';
-import { type ScannedKey, scan, scanPages } from './scan.js';
-import { again, Session } from './session.js';
-import { type Change, type WatchOptions, watch } from './watch.js';
+import { Admin } from './calls/admin.js';
+import { fromJson, toInteger64, toJson } from './calls/json.js';
+import { type ScannedKey, scan, scanPages } from './calls/scan.js';
+import { type Change, type WatchOptions, watch } from './calls/watch.js';
+import { CallQueue } from './connection/call-queue.js';
+import { Caller, type CallOptions } from './connection/caller.js';
+import { again, Session } from './connection/session.js';
+import type { Near } from './near/near.js';
+import { NearReads } from './near/near-reads.js';
+import {
+  type Bytes,
+  callOptions,
+  checkArray,
+  checkCall,
+  checkKnown,
+  readOptions,
+  toBytes,
+} from './options/argument.js';
+import { type ClientOptions, type ResolvedOptions, resolveOptions } from './options/options.js';
 import {
   conditionOptions,
   type DeleteCondition,
@@ -38,9 +46,9 @@ import {
   toCondition,
   toInit,
   toTtl,
-} from './write-options.js';
+} from './options/write-options.js';
 
-export type { Bytes } from './argument.js';
+export type { Bytes } from './options/argument.js';
 
 export interface ReadOptions extends CallOptions {
   /** The consistency level of the read. Default: that of the client. */

@@ -18,8 +18,10 @@
 
 export { ArgumentError } from '@dcache/base';
 export type { EntryView, NodeStatus, ReadLevel, RestoreResult, SavedMoment, ServerInfo } from '@dcache/protocol';
-export type { Admin, RestoreOptions, SaveOptions } from './admin.js';
-export type { CallOptions } from './caller.js';
+export type { Admin, RestoreOptions, SaveOptions } from './calls/admin.js';
+export type { ScannedKey } from './calls/scan.js';
+export type { Change, WatchOptions } from './calls/watch.js';
+export { main } from './cli/main.js';
 export {
   type Bytes,
   Client,
@@ -29,12 +31,10 @@ export {
   type SetOptions,
 } from './client.js';
 export { ClientStore } from './client-store.js';
-export type { ClientErrorReason } from './connect-fault.js';
-export { ClientError, type ClientErrorCode } from './errors.js';
-export { formatServer } from './format.js';
-export { main } from './main.js';
-export type { ClientOptions, NearOptions } from './options.js';
-export type { ScannedKey } from './scan.js';
-export type { TlsOptions } from './tls.js';
-export type { Change, WatchOptions } from './watch.js';
-export type { ConditionOptions, EntryOptions, SetManyEntry } from './write-options.js';
+export type { CallOptions } from './connection/caller.js';
+export type { ClientErrorReason } from './errors/connect-fault.js';
+export { ClientError, type ClientErrorCode } from './errors/errors.js';
+export type { ClientOptions, NearOptions } from './options/options.js';
+export type { TlsOptions } from './options/tls.js';
+export type { ConditionOptions, EntryOptions, SetManyEntry } from './options/write-options.js';
+export { formatServer } from './output/format.js';

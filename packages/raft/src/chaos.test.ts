@@ -7,10 +7,10 @@ import type { ConfChangeV2 } from './core/conf-change.js';
 import type { ConfState } from './core/message.js';
 import { DiskStorage } from './disk/disk-storage.js';
 import { SimulatedDisk } from './disk/simulated-disk.js';
+import { MemoryStorage } from './log/storage.js';
 import { MemoryNetwork } from './net/memory-network.js';
 import { RaftNode } from './node.js';
 import type { AppliedEntry, StateMachine, StateMachineSnapshot } from './state-machine.js';
-import { MemoryStorage } from './storage.js';
 
 /** A state machine whose state is the complete history of applied entries. */
 class History implements StateMachine<number> {

@@ -3,9 +3,9 @@ import { type NodeId, noNode, Role } from './core/message.js';
 import type { RawNode } from './core/raw-node.js';
 import type { PeerStatus, Status } from './core/ready.js';
 import type { RaftError } from './errors.js';
-import { bestSuccessor } from './membership.js';
-import { diskFull, handingOver } from './refusals.js';
-import type { LogStorage } from './storage.js';
+import type { LogStorage } from './log/storage.js';
+import { bestSuccessor } from './members/membership.js';
+import { diskFull, handingOver } from './write/refusals.js';
 
 export interface FullDiskPolicyOptions {
   readonly storage: Pick<LogStorage, 'isFull'>;

@@ -21,8 +21,7 @@
  *
  * Reading order: `core/message.ts`, `core/raw-node.ts`, `storage.ts`, `transport.ts`, `node.ts`.
  */
-export { largeEntryBytes } from './busy.js';
-export { decodeMessages, encodeMessages } from './codec.js';
+
 export {
   type ConfChange,
   ConfChangeType,
@@ -60,8 +59,9 @@ export { type DiskFile, type FileSystem, nodeFileSystem } from './disk/file-syst
 export { SimulatedDisk } from './disk/simulated-disk.js';
 export { RaftError, type RaftErrorCode, type RaftErrorDetails } from './errors.js';
 export type { HistogramSnapshot } from './histogram.js';
-export type { LeaseMoment } from './lease.js';
-export type { MembershipChange } from './membership.js';
+export { type LogStorage, MemoryStorage, type SnapshotFile, type StoredSnapshot } from './log/storage.js';
+export { largeEntryBytes } from './loop/busy.js';
+export type { MembershipChange } from './members/membership.js';
 export { FrameKind } from './net/frame.js';
 export { MemoryNetwork, type MemoryNetworkOptions } from './net/memory-network.js';
 export {
@@ -73,8 +73,8 @@ export {
 export { StreamTransport, type StreamTransportOptions } from './net/stream-transport.js';
 export { RaftNode } from './node.js';
 export type { RaftNodeOptions } from './options.js';
-export type { LeaseReader } from './read-lease.js';
-export type { SnapshotAck, SnapshotAckStatus, SnapshotPiece } from './snapshot/snapshot-frame.js';
+export type { LeaseMoment } from './read/lease.js';
+export type { LeaseReader } from './read/read-lease.js';
 export type { AppliedEntry, StateMachine, StateMachineSnapshot } from './state-machine.js';
 export type {
   LeaderChange,
@@ -87,5 +87,6 @@ export type {
   SnapshotInstalled,
   SnapshotSent,
 } from './status.js';
-export { type LogStorage, MemoryStorage, type SnapshotFile, type StoredSnapshot } from './storage.js';
-export type { Transport, TransportHandler } from './transport.js';
+export { decodeMessages, encodeMessages } from './wire/codec.js';
+export type { SnapshotAck, SnapshotAckStatus, SnapshotPiece } from './wire/snapshot-frame.js';
+export type { Transport, TransportHandler } from './wire/transport.js';

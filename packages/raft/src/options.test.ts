@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TextMap } from '#test/cluster.js';
+import { MemoryStorage } from './log/storage.js';
 import { MemoryNetwork } from './net/memory-network.js';
 import { type RaftNodeOptions, resolveOptions } from './options.js';
-import { MemoryStorage } from './storage.js';
 
 const needed: RaftNodeOptions<string | undefined> = {
   id: 1,

@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import { SeededRandom, utf8 } from '@dcache/base';
 import { HandClock, until } from '@dcache/testing';
 import { codeOf, TestCluster, TextMap } from '#test/cluster.js';
-import { Applier, ownTurnBytes } from './applier.js';
 import { type Entry, EntryType, MessageType, makeMessage } from './core/message.js';
+import { Applier, ownTurnBytes } from './loop/applier.js';
 
 test('proposals above the limit fail with busy, and the earlier ones still succeed (decision 10)', async () => {
   await using cluster = new TestCluster({ maxPendingProposals: 10 });

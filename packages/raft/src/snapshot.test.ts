@@ -5,7 +5,7 @@ import { turn, until } from '@dcache/testing';
 import { retry, TestCluster, type TextNode } from '#test/cluster.js';
 import { DiskStorage } from './disk/disk-storage.js';
 import { SimulatedDisk } from './disk/simulated-disk.js';
-import { MemoryStorage } from './storage.js';
+import { MemoryStorage } from './log/storage.js';
 
 /**
  * Small pieces and short logs, so that every new node needs a snapshot with many pieces. Long election timeouts, so

@@ -1,8 +1,8 @@
 import { ConfChangeType, encodeConfChange, Transition } from './core/conf-change.js';
 import { EntryType, type NodeId, noBytes, noNode, type SnapshotMetadata } from './core/message.js';
 import { RaftError, wordsOf } from './errors.js';
+import { emptyConfState, type LogStorage, type SnapshotFile } from './log/storage.js';
 import type { StateMachine, StateMachineSnapshot } from './state-machine.js';
-import { emptyConfState, type LogStorage, type SnapshotFile } from './storage.js';
 
 /** Restores the state machine from the storage. Returns the metadata of the snapshot, or undefined if there is none. */
 export async function restoreState(

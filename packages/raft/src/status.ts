@@ -4,7 +4,7 @@ import { type ConfState, type NodeId, noNode, type SnapshotMetadata } from './co
 import type { PeerStatus, Status } from './core/ready.js';
 import type { RaftError } from './errors.js';
 import type { HistogramSnapshot } from './histogram.js';
-import type { LogStorage } from './storage.js';
+import type { LogStorage } from './log/storage.js';
 
 /** The current role of a node. */
 export type RaftRole = 'follower' | 'candidate' | 'leader' | 'pre-candidate';

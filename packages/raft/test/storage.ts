@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
 import { type ConfState, type Entry, EntryType, type SnapshotMetadata } from '#src/core/message.js';
-import type { LogStorage } from '#src/storage.js';
+import type { LogStorage } from '#src/log/storage.js';
 
 /** Entries `from` to `to` of one term, each with different data. */
 export function entriesOf(term: number, from: number, to: number, bytes = 0): Entry[] {

@@ -11,9 +11,9 @@ import { HEADER_BYTES } from './collection/collection-header.js';
 import { growthInTrees } from './collection/collections.js';
 import { hasItemTrees } from './collection/entry-parts.js';
 import type { StoredCollection } from './collection/stored-collection.js';
-import type { Engine } from './engine.js';
+import type { Engine } from './engine/engine.js';
+import { assign, edit, expireFields } from './engine/rewrite.js';
 import { ENTRY_OVERHEAD_BYTES } from './options.js';
-import { assign, edit, expireFields } from './rewrite.js';
 import type { ExpiredFields, SetMeta } from './types.js';
 
 /** The methods of `Store` for collections. */

@@ -19,9 +19,8 @@
  */
 export { orderingScores } from './collection/score-order.js';
 export { StoreError, type StoreErrorCode } from './errors.js';
-export type { FrozenEntries, FrozenEntry } from './frozen-entries.js';
-export { hasExpired } from './has-expired.js';
-export type { KeyHash } from './hash.js';
+export { hasExpired } from './expiry/has-expired.js';
+export type { KeyHash } from './hashing/hash.js';
 export {
   canBeFull,
   ENTRY_OVERHEAD_BYTES,
@@ -33,7 +32,8 @@ export {
   type StoreOptions,
 } from './options.js';
 export { type SharedRead, SharedReader } from './shared-reader.js';
-export { type SharingMessage, type SharingPort, type SharingStart, StoreSharing } from './sharing.js';
+export { type SharingMessage, type SharingPort, type SharingStart, StoreSharing } from './sharing/sharing.js';
+export type { FrozenEntries, FrozenEntry } from './snapshot/frozen-entries.js';
 export { Store } from './store.js';
 export type {
   Damage,

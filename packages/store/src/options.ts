@@ -1,6 +1,6 @@
 import { randomInt } from 'node:crypto';
-import { type KeyHash, seededHash } from './hash.js';
-import type { StoreSharing } from './sharing.js';
+import { type KeyHash, seededHash } from './hashing/hash.js';
+import type { StoreSharing } from './sharing/sharing.js';
 
 /**
  * Which entries are evicted when the store is full.

@@ -8,7 +8,7 @@ import { readerOf } from '#test/read-shared.js';
 import type { ReadReport } from '#test/read-worker.js';
 import type { EvictionPolicy } from './options.js';
 import { SharedReader } from './shared-reader.js';
-import { type SharingMessage, StoreSharing } from './sharing.js';
+import { type SharingMessage, StoreSharing } from './sharing/sharing.js';
 import { Store } from './store.js';
 
 const segmentBytes = 16_384;

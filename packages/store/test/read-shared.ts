@@ -1,6 +1,6 @@
 import { MessageChannel, receiveMessageOnPort } from 'node:worker_threads';
 import { SharedReader } from '#src/shared-reader.js';
-import type { SharingMessage, StoreSharing } from '#src/sharing.js';
+import type { SharingMessage, StoreSharing } from '#src/sharing/sharing.js';
 
 /** A reader in this thread. */
 export function readerOf(sharing: StoreSharing): SharedReader {

@@ -1,5 +1,5 @@
 import { fromUtf8 } from '@dcache/base';
-import { EntryBit, FrameKind, POLICIES, readPayload, SnapshotFrameReader } from '#src/snapshot-format.js';
+import { EntryBit, FrameKind, POLICIES, readPayload, SnapshotFrameReader } from '#src/snapshot/snapshot-format.js';
 
 /** An entry in a snapshot. */
 interface SnapshotEntry {

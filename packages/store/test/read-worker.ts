@@ -1,6 +1,6 @@
 import { parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads';
 import { SharedReader } from '#src/shared-reader.js';
-import type { SharingMessage, SharingStart } from '#src/sharing.js';
+import type { SharingMessage, SharingStart } from '#src/sharing/sharing.js';
 import { keyOf } from './operation.js';
 import { isWhole } from './read-shared.js';
 

@@ -3,7 +3,7 @@ import { createHmac, randomBytes } from 'node:crypto';
 import { lstat, mkdir, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type Owner, readOwnerFile } from '../data-directory.js';
+import { type Owner, readOwnerFile } from './data-directory.js';
 
 export interface LocalNodeEntry extends Required<Pick<Owner, 'pid' | 'address' | 'questions'>> {
   readonly cwd: string;

@@ -2,9 +2,9 @@
 
 import { isUtf8 } from 'node:buffer';
 import { closeSync, openSync, readSync } from 'node:fs';
-import { ArgumentError } from '../argument.js';
 import { secretText, tokenMistake } from '../index.js';
-import { fileRemedy } from '../start-error.js';
+import { ArgumentError } from '../settings/argument.js';
+import { fileRemedy } from '../settings/start-error.js';
 
 const chunkBytes = 65_536;
 /** A file of tokens or certificate authorities can be larger than any configuration file. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ClientError } from '../errors.js';
+import { ClientError } from '../errors/errors.js';
 import { explain } from './advice.js';
 
 const late = new ClientError('unavailable', 'h:1 does not answer in time', { reason: 'no-answer' });

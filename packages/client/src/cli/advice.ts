@@ -1,5 +1,5 @@
-import type { ClientErrorReason } from '../connect-fault.js';
-import type { ClientError, ClientErrorCode } from '../errors.js';
+import type { ClientErrorReason } from '../errors/connect-fault.js';
+import type { ClientError, ClientErrorCode } from '../errors/errors.js';
 
 const rpcPort = "a server's RPC port (its --rpc-port, 9200 by default)";
 

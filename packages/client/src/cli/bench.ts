@@ -1,7 +1,7 @@
 import { createHistogram, type RecordableHistogram } from 'node:perf_hooks';
 import type { ReadLevel } from '@dcache/protocol';
 import type { Client } from '../client.js';
-import { ClientError } from '../errors.js';
+import { ClientError } from '../errors/errors.js';
 
 export interface BenchOptions {
   readonly durationMs: number;

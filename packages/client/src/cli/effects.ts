@@ -1,5 +1,5 @@
-import type { Action } from '../command-line.js';
-import { listOf, textOf, type Wire } from '../import/wire.js';
+import type { Action } from '../command-line/command-line.js';
+import { listOf, textOf, type Wire } from '../redis/wire.js';
 
 /** `bulk` changes or copies many keys. With `unknown`, only the node can tell: see `onlyReads`. */
 export type Effect = 'read' | 'write' | 'bulk' | 'unknown';

@@ -7,13 +7,13 @@ import { askAt, isInOtherContainer, type Owner, ownerOf } from '@dcache/base/dat
 import { hasSecret, type LocalNodeEntry, registeredNodes } from '@dcache/base/local-nodes';
 import { readSecretFile } from '@dcache/base/text-file';
 import type { NodeStatus } from '@dcache/protocol';
-import { splitAddress } from '../address.js';
-import type { Action, Connection } from '../command-line.js';
-import { ClientError } from '../errors.js';
-import { parseSourceUrl } from '../import/source-url.js';
+import type { Action, Connection } from '../command-line/command-line.js';
+import { ClientError } from '../errors/errors.js';
+import { splitAddress } from '../options/address.js';
+import { hint } from '../output/output.js';
+import { parseSourceUrl } from '../redis/source-url.js';
 import { effectOf } from './effects.js';
 import { evidenceFor, isSameDirectory, type Shell } from './node-evidence.js';
-import { hint } from './output.js';
 
 export interface Destination extends Connection {
   /** Where an embedded node has its data, for messages. */

@@ -12,12 +12,12 @@ import {
   verifyObjects,
 } from '@dcache/backup';
 import type { RestoreResult } from '@dcache/protocol';
-import type { BackupAction } from '../command-backup.js';
-import { ExitCode } from '../command-line.js';
-import { counted, formatBytes } from '../format.js';
-import { reportError } from './error-report.js';
-import { json, line } from './output.js';
-import { Progress } from './progress.js';
+import type { BackupAction } from '../command-line/command-backup.js';
+import { ExitCode } from '../command-line/command-line.js';
+import { reportError } from '../output/error-report.js';
+import { counted, formatBytes } from '../output/format.js';
+import { json, line } from '../output/output.js';
+import { Progress } from '../output/progress.js';
 
 export interface BackupSurroundings {
   readonly isJson: boolean;

@@ -1,11 +1,11 @@
 import { isUtf8 } from 'node:buffer';
+import type { ScannedKey } from '../calls/scan.js';
 import type { Client } from '../client.js';
-import type { KeyAction } from '../command-keys.js';
-import { ExitCode } from '../command-line.js';
-import { ClientError } from '../errors.js';
-import { formatKey } from '../format.js';
-import type { ScannedKey } from '../scan.js';
-import { hint, json, line, tellMissing, write } from './output.js';
+import type { KeyAction } from '../command-line/command-keys.js';
+import { ExitCode } from '../command-line/command-line.js';
+import { ClientError } from '../errors/errors.js';
+import { formatKey } from '../output/format.js';
+import { hint, json, line, tellMissing, write } from '../output/output.js';
 
 /** Runs the commands that increment, touch, scan, watch and delete keys. Resolves with the exit code. */
 export async function runKeys(

@@ -1,7 +1,10 @@
 import type { RestoreResult, SavedMoment } from '@dcache/protocol';
 import type { Client } from '../client.js';
-import { type Action, ExitCode } from '../command-line.js';
-import { ClientError } from '../errors.js';
+import { type Action, ExitCode } from '../command-line/command-line.js';
+import { ClientError } from '../errors/errors.js';
+import { reportError } from '../output/error-report.js';
+import { FileError, isOfDisk } from '../output/file-error.js';
+import { openFor, refuseTerminal, replaceFile, targetKind, writeThrough } from '../output/files.js';
 import {
   counted,
   formatBytes,
@@ -10,13 +13,10 @@ import {
   formatStatus,
   formatSummary,
   formatValue,
-} from '../format.js';
+} from '../output/format.js';
+import { json, line, tellMissing, write } from '../output/output.js';
+import { Progress } from '../output/progress.js';
 import { bench, formatBench } from './bench.js';
-import { reportError } from './error-report.js';
-import { FileError, isOfDisk } from './file-error.js';
-import { openFor, refuseTerminal, replaceFile, targetKind, writeThrough } from './files.js';
-import { json, line, tellMissing, write } from './output.js';
-import { Progress } from './progress.js';
 import { runKeys } from './run-keys.js';
 import { statusOf } from './status.js';
 import { readValue } from './value.js';

@@ -1,8 +1,8 @@
 import { fstatSync } from 'node:fs';
 import { ArgumentError } from '@dcache/base';
-import { ClientError } from '../errors.js';
-import { FileError, isOfDisk } from './file-error.js';
-import { openFor, unlessAborted } from './files.js';
+import { ClientError } from '../errors/errors.js';
+import { FileError, isOfDisk } from '../output/file-error.js';
+import { openFor, unlessAborted } from '../output/files.js';
 
 /** Maximum value size that a server can be configured for. */
 const maxValueBytes = 32 * 1_048_576;

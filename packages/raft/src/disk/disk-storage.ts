@@ -3,7 +3,13 @@ import type { InitialState } from '../core/log-reader.js';
 import type { ConfState, Entry, HardState, NodeId, Snapshot, SnapshotMetadata } from '../core/message.js';
 import { EntryType, noBytes } from '../core/message.js';
 import { RaftError } from '../errors.js';
-import { emptyConfState, emptyHardState, type LogStorage, type SnapshotFile, type StoredSnapshot } from '../storage.js';
+import {
+  emptyConfState,
+  emptyHardState,
+  type LogStorage,
+  type SnapshotFile,
+  type StoredSnapshot,
+} from '../log/storage.js';
 import { syncFolders } from './durable-file.js';
 import { type FileSystem, nodeFileSystem } from './file-system.js';
 import { claimDirectory, foreignCluster, type Identity, writeIdentity } from './identity.js';

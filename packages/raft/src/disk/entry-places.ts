@@ -1,4 +1,4 @@
-import { LogWindow } from '../log-window.js';
+import { LogWindow } from '../log/log-window.js';
 
 /** Where an entry is on disk. */
 export interface EntryPlace {

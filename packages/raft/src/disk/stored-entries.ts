@@ -1,7 +1,7 @@
 import { entriesSize, entrySize } from '../core/entry-size.js';
 import type { Entry } from '../core/message.js';
-import { EntryLog, entryWeight } from '../entry-log.js';
 import { RaftError } from '../errors.js';
+import { EntryLog, entryWeight } from '../log/entry-log.js';
 import { EntryPlaces } from './entry-places.js';
 import { type LogRecord, readEntryRecord } from './log-record.js';
 import type { WrittenEntry } from './log-writer.js';

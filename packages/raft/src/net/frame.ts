@@ -20,9 +20,9 @@ import { RaftError } from '../errors.js';
 export const FrameKind = {
   /** A batch of Raft messages. See `codec.ts`. */
   raft: 1,
-  /** A piece of a snapshot. See `snapshot/snapshot-frame.ts`. */
+  /** A piece of a snapshot. See `wire/snapshot-frame.ts`. */
   snapshot: 2,
-  /** The progress of a snapshot. See `snapshot/snapshot-frame.ts`. */
+  /** The progress of a snapshot. See `wire/snapshot-frame.ts`. */
   snapshotAck: 3,
   /** Requests a pong, to detect half-open connections. */
   ping: 4,

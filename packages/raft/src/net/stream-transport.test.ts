@@ -8,8 +8,8 @@ import { utf8 } from '@dcache/base';
 import { until } from '@dcache/testing';
 import { codeOf, retry, TextMap, type TextNode } from '#test/cluster.js';
 import { DiskStorage } from '../disk/disk-storage.js';
+import { MemoryStorage } from '../log/storage.js';
 import { RaftNode } from '../node.js';
-import { MemoryStorage } from '../storage.js';
 import { StreamTransport } from './stream-transport.js';
 
 /** A node with real sockets. As a handshake, the dialing node sends one byte with its id. */

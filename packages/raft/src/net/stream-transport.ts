@@ -1,8 +1,8 @@
 import type { Duplex } from 'node:stream';
 import { assert } from '@dcache/base';
 import type { Message, NodeId } from '../core/message.js';
-import type { SnapshotAck, SnapshotPiece } from '../snapshot/snapshot-frame.js';
-import type { Transport, TransportHandler } from '../transport.js';
+import type { SnapshotAck, SnapshotPiece } from '../wire/snapshot-frame.js';
+import type { Transport, TransportHandler } from '../wire/transport.js';
 import { PeerConnection, type PeerConnectionOptions } from './peer-connection.js';
 
 export interface StreamTransportOptions extends PeerConnectionOptions {

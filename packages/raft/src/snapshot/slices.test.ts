@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HandClock, turn } from '@dcache/testing';
+import type { SnapshotPiece } from '../wire/snapshot-frame.js';
 import { inSlices } from './slices.js';
-import type { SnapshotPiece } from './snapshot-frame.js';
 import { SnapshotSender } from './snapshot-sender.js';
 
 // The simulated clock advances while the state machine works. One turn of the event loop runs what was passed to

@@ -3,9 +3,9 @@ import { test } from 'node:test';
 import { silentLogger } from '@dcache/base';
 import { HandClock } from '@dcache/testing';
 import { TextMap } from '#test/cluster.js';
-import { MemoryStorage } from '../storage.js';
+import { MemoryStorage } from '../log/storage.js';
+import type { SnapshotPiece } from '../wire/snapshot-frame.js';
 import { SnapshotExchange } from './snapshot-exchange.js';
-import type { SnapshotPiece } from './snapshot-frame.js';
 
 /** The exchange of a leader in term 3 with the state of index 9. */
 function leading(): { exchange: SnapshotExchange; sent: SnapshotPiece[]; reports: [number, boolean][] } {

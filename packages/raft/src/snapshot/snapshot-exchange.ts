@@ -1,12 +1,12 @@
 import type { Clock, Logger } from '@dcache/base';
 import type { NodeId, SnapshotMetadata } from '../core/message.js';
 import { RaftError, wordsOf } from '../errors.js';
+import type { LogStorage } from '../log/storage.js';
 import type { StateMachine } from '../state-machine.js';
-import type { LogStorage } from '../storage.js';
-import type { Transport } from '../transport.js';
+import type { SnapshotAck, SnapshotPiece } from '../wire/snapshot-frame.js';
+import type { Transport } from '../wire/transport.js';
 import type { CatchUp } from './catch-up.js';
 import { inSlices } from './slices.js';
-import type { SnapshotAck, SnapshotPiece } from './snapshot-frame.js';
 import { SnapshotReceiver } from './snapshot-receiver.js';
 import { SnapshotSender } from './snapshot-sender.js';
 

@@ -1,7 +1,7 @@
 import type { Clock } from '@dcache/base';
 import type { NodeId, SnapshotMetadata } from '../core/message.js';
 import { RaftError } from '../errors.js';
-import type { SnapshotAck, SnapshotPiece } from './snapshot-frame.js';
+import type { SnapshotAck, SnapshotPiece } from '../wire/snapshot-frame.js';
 
 type Begin = Extract<SnapshotPiece, { type: 'begin' }>;
 

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { isLent, lendBuffer, tie } from '@dcache/base';
 import { EntryType, Role } from '../core/message.js';
 import type { Status } from '../core/ready.js';
-import { MemoryStorage } from '../storage.js';
+import { MemoryStorage } from '../log/storage.js';
 import { unusedEntries } from './compactor.js';
 
 /** The indexes whose buffers are returned when the first five of six entries are removed. */

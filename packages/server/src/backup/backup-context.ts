@@ -1,16 +1,16 @@
 import type { Group } from '../group/group.js';
 import type { LocalNode } from '../members/local-node.js';
 import type { BaseContext } from '../settings/base-context.js';
-import type { BufferingMachine } from './buffering-machine.js';
-import type { Chain } from './chain.js';
-import type { Changes } from './changes.js';
 import type { BackupHooks } from './hooks.js';
-import type { KeyChange } from './key-change.js';
+import type { HostFacts } from './lease/writer-hosts.js';
+import type { WriterLease } from './lease/writer-lease.js';
 import type { Tasks } from './tasks.js';
 import type { Timing } from './timing.js';
-import type { Uploader, UploadingNode } from './uploader.js';
-import type { HostFacts } from './writer-hosts.js';
-import type { WriterLease } from './writer-lease.js';
+import type { BufferingMachine } from './upload/buffering-machine.js';
+import type { Chain } from './upload/chain.js';
+import type { Changes } from './upload/changes.js';
+import type { KeyChange } from './upload/key-change.js';
+import type { Uploader, UploadingNode } from './upload/uploader.js';
 
 /** What the components of one `NodeBackup` share. Each picks the part that it needs. */
 export interface BackupContext extends BaseContext {

@@ -1,8 +1,8 @@
 import type { BackupContext } from './backup-context.js';
-import { maxBufferBytes } from './buffering-machine.js';
-import type { Handover } from './handover.js';
+import type { Handover } from './failover/handover.js';
 import type { BackupStatus } from './hooks.js';
-import { ForeignBackupError } from './uploader.js';
+import { maxBufferBytes } from './upload/buffering-machine.js';
+import { ForeignBackupError } from './upload/uploader.js';
 
 type Context = Pick<
   BackupContext,

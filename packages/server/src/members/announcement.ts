@@ -1,7 +1,7 @@
 import type { DiskKind } from '@dcache/backup';
 import { encodeTags as encodeMeta, maxMetaBytes } from '@dcache/serf';
 
-/** `backup/store-access.ts` explains these states. */
+/** `backup/failover/store-access.ts` explains these states. */
 export type StoreAccessState = 'failing' | 'confirming' | 'expired' | 'reachable';
 
 /**
@@ -44,7 +44,7 @@ export interface Announcement {
   /** Only in the run in which a node bootstraps: it searches for another cluster, has found none, or has finished. */
   readonly founder: 'asks' | 'founds' | 'founded' | undefined;
   readonly storeAccess: StoreAccessState | undefined;
-  /** The Raft ids of members that may be failing over: see `backup/possible-successors.ts`. */
+  /** The Raft ids of members that may be failing over: see `backup/lease/possible-successors.ts`. */
   readonly missing: readonly number[] | undefined;
   /** On a remaining member of a cluster whose majority has restarted without its data. */
   readonly hasLostQuorum: boolean;

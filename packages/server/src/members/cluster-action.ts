@@ -25,7 +25,7 @@ export interface ClusterView {
   readonly backup: BackupView | undefined;
 }
 
-/** `backup/failover-policy.ts` derives it from measurements. */
+/** `backup/policy/failover-policy.ts` derives it from measurements. */
 export interface BackupView {
   /** `reading` lasts until the object store has answered or failed once. `claiming` restores the backup. */
   readonly state: 'reading' | 'claiming' | 'active' | 'standby';

@@ -9,7 +9,7 @@ import { Admin } from '../admin/admin.js';
 import { ApiServer } from '../api/api-server.js';
 import { ApplicationLink } from '../api/application-link.js';
 import type { WaitingClients } from '../api/waiting-clients.js';
-import type { Restart } from '../backup/failover-state.js';
+import type { Restart } from '../backup/policy/failover-state.js';
 import type { NodeContext } from '../context/node-context.js';
 import { type ServerContext, throwFatal } from '../context/server-context.js';
 import type { Group } from '../group/group.js';

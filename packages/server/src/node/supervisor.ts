@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import { pause } from '@dcache/base';
 import { WaitingClients } from '../api/waiting-clients.js';
-import type { Restart } from '../backup/failover-state.js';
+import type { Restart } from '../backup/policy/failover-state.js';
 import type { NodeContext } from '../context/node-context.js';
 import { type ServerContext, throwFatal } from '../context/server-context.js';
 import { maxOutageMs } from './outage.js';

@@ -1,5 +1,5 @@
 import { CollectionType } from '@dcache/base';
-import { Digest } from '../digest.js';
+import { Digest } from '../hashing/digest.js';
 import { wordAt, writeWord } from './words.js';
 
 /** The size of the value of an entry whose items are in a tree. */

@@ -1,9 +1,9 @@
 import { type CollectionType, type Combining, collectionTypeOf, type Item, type Steps } from '@dcache/base';
-import type { Epochs } from '../epochs.js';
+import type { Epochs } from '../memory/epochs.js';
+import { Pages, pageOf } from '../memory/pages.js';
+import type { SegmentPool } from '../memory/segment-pool.js';
 import { ENTRY_OVERHEAD_BYTES } from '../options.js';
-import { Pages, pageOf } from '../pages.js';
-import type { RecordView } from '../record.js';
-import type { SegmentPool } from '../segment-pool.js';
+import type { RecordView } from '../records/record.js';
 import { CollectionHeader, HEADER_BYTES, itemSize } from './collection-header.js';
 import { combiningItems } from './combine.js';
 import {

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { seededHash } from '../hash.js';
+import { seededHash } from '../hashing/hash.js';
 import { allocate } from './item-copy.js';
 
 /** Longer members do not fit into a page. Part of the format, like the functions below. */

@@ -13,7 +13,7 @@ import {
   type Steps,
   writeItem,
 } from '@dcache/base';
-import { equalAt } from '../record.js';
+import { equalAt } from '../records/record.js';
 import { allocate, copiedItem, copyOf } from './item-copy.js';
 import { type Items, removeSingly } from './items.js';
 import { memberHash, memberKey } from './member-key.js';

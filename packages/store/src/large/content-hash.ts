@@ -1,9 +1,9 @@
-import type { Arena } from '../arena.js';
-import { Digest } from '../digest.js';
-import type { Entries } from '../entries.js';
-import { Epochs } from '../epochs.js';
-import { Pages } from '../pages.js';
-import { RecordView } from '../record.js';
+import { Digest } from '../hashing/digest.js';
+import { Epochs } from '../memory/epochs.js';
+import { Pages } from '../memory/pages.js';
+import type { Arena } from '../records/arena.js';
+import type { Entries } from '../records/entries.js';
+import { RecordView } from '../records/record.js';
 
 /** From this size on, keeping the hash of a record costs less than computing it again. */
 const MIN_KEPT_BYTES = 2_048;

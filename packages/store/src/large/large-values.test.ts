@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom, utf8 } from '@dcache/base';
-import { Digest } from '../digest.js';
+import { Digest } from '../hashing/digest.js';
 import type { StoreOptions } from '../options.js';
 import { Store } from '../store.js';
 

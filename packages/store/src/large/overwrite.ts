@@ -1,6 +1,6 @@
 import { copyBytes, putBytes } from '@dcache/base';
-import { type Arena, Stream } from '../arena.js';
-import { patchedBytes, type RecordView, WHOLE, writeHead } from '../record.js';
+import { type Arena, Stream } from '../records/arena.js';
+import { patchedBytes, type RecordView, WHOLE, writeHead } from '../records/record.js';
 
 /**
  * Finds the place for the record that replaces `old`, which lies at `offset` of `segment`, and sets the position of `arena` to it.

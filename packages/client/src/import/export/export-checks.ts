@@ -1,13 +1,13 @@
 import { CollectionType } from '@dcache/base';
 import { type ValuePart, visitDump } from '@dcache/protocol';
-import type { ExportAction } from '../../command-import.js';
-import { ClientError } from '../../errors.js';
-import { formatBytes } from '../../format.js';
-import { PagedValue } from '../paged-value.js';
-import { amount, notEmptyText, type Report } from '../report.js';
-import type { Source } from '../source.js';
-import { readLibraries } from '../source-extras.js';
-import { keyCounts, sumOf } from '../wire.js';
+import type { ExportAction } from '../../command-line/command-import.js';
+import { ClientError } from '../../errors/errors.js';
+import { formatBytes } from '../../output/format.js';
+import { keyCounts, sumOf } from '../../redis/wire.js';
+import { amount, notEmptyText, type Report } from '../report/report.js';
+import { PagedValue } from '../source/paged-value.js';
+import type { Source } from '../source/source.js';
+import { readLibraries } from '../source/source-extras.js';
 import type { RedisTarget } from './redis-target.js';
 import { type Ability, missingAbilities } from './target-probe.js';
 

@@ -1,9 +1,19 @@
 import { randomUUID } from 'node:crypto';
 import { maxLimits, type RequestArguments, ServerError, type ServerReply } from '@dcache/protocol';
-import { ClientError } from '../../errors.js';
-import { directions } from '../direction.js';
-import { Target, type TargetPage, type TargetWrite } from '../target.js';
-import { type Access, type Info, infoOf, keyCounts, LostError, listOf, pagesOf, refusal, sumOf } from '../wire.js';
+import { ClientError } from '../../errors/errors.js';
+import {
+  type Access,
+  type Info,
+  infoOf,
+  keyCounts,
+  LostError,
+  listOf,
+  pagesOf,
+  refusal,
+  sumOf,
+} from '../../redis/wire.js';
+import { directions } from '../report/direction.js';
+import { Target, type TargetPage, type TargetWrite } from '../target/target.js';
 import { isInClusterMode, Shards } from './shards.js';
 
 /** So many random keys reach every shard of a large cluster. */

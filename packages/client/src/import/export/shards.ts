@@ -1,9 +1,9 @@
 import { isIP } from 'node:net';
 import { type RequestArguments, ServerError, type ServerReply, slotCount, slotOf } from '@dcache/protocol';
-import { splitAddress } from '../../address.js';
-import { ClientError } from '../../errors.js';
-import { addressOf, primariesIn } from '../source-cluster.js';
-import { type Access, type Info, infoOf, LostError, listOf, textOf, Wire } from '../wire.js';
+import { ClientError } from '../../errors/errors.js';
+import { splitAddress } from '../../options/address.js';
+import { addressOf, primariesIn } from '../../redis/source-cluster.js';
+import { type Access, type Info, infoOf, LostError, listOf, textOf, Wire } from '../../redis/wire.js';
 
 const maxRedirections = 5;
 

@@ -1,0 +1,281 @@
+import type { Clock } from '../time/clock.js';
+
+export interface SharedBudgetOptions {
+  /** Limit for all clients together. */
+  readonly maxBytes: number;
+  /** If others wait for room, a client without progress for this time is evicted, in milliseconds. Default 5,000. */
+  readonly stallMs?: number;
+  /**
+   * Whether the server stops reading from a client whose share waits. Its silence is then no fault, so that it is not
+   * evicted. Default false.
+   */
+  readonly pausesWaiting?: boolean;
+  readonly clock: Clock;
+}
+
+interface Waiting {
+  readonly bytes: number;
+  readonly settle: (isTaken: boolean) => void;
+}
+
+const tickMs = 1_000;
+/** A client with less than this part of the budget is not evicted, because that would free too little memory. */
+const smallestPart = 16_384;
+
+/**
+ * Memory that all clients of a server share. A client may hold as many bytes as are free for the others (the dynamic
+ * threshold of Choudhury and Hahne, "Dynamic queue length thresholds for shared-memory packet switches", 1998). So a
+ * single client can use half of the budget, and even a hundred greedy clients leave something for a new one.
+ *
+ * A client that needs more waits. If the budget is full, the client that has waited longest and the one that came last
+ * get room beyond the limit, one each: without that, incomplete requests could wait for each other. Clients that make
+ * no progress are evicted as long as others wait, first those that made none for the longest time.
+ */
+export class SharedBudget {
+  #maxBytes: number;
+  readonly pausesWaiting: boolean;
+  readonly #stallTicks: number;
+  readonly #clock: Clock;
+  readonly #holders = new Set<Share>();
+  /** Shares that wait, in the order in which they began to. */
+  readonly #waiting = new Set<Share>();
+  /** Shares that got room beyond the limit. */
+  readonly #beyond = new Set<Share>();
+  #usedBytes = 0;
+  #stopTicks: (() => void) | undefined;
+  #cancelAdmission: (() => void) | undefined;
+  /** Counts ticks. It stands still while no client waits and at least half of the budget is free. */
+  ticks = 0;
+
+  constructor(options: SharedBudgetOptions) {
+    this.#maxBytes = options.maxBytes;
+    this.pausesWaiting = options.pausesWaiting ?? false;
+    this.#stallTicks = Math.max(1, Math.round((options.stallMs ?? 5_000) / tickMs));
+    this.#clock = options.clock;
+  }
+
+  get maxBytes(): number {
+    return this.#maxBytes;
+  }
+
+  /** Changes the limit. Clients keep what they hold. */
+  resize(maxBytes: number): void {
+    this.#maxBytes = maxBytes;
+    if (this.#waiting.size > 0) this.#admitSoon();
+  }
+
+  get usedBytes(): number {
+    return this.#usedBytes;
+  }
+
+  /** `evict` must end the work that holds the bytes, and close the share. It is called at most once. */
+  open(evict: () => void): Share {
+    return new Share(this, evict);
+  }
+
+  /** Only `Share` calls the following methods. */
+
+  changed(share: Share, bytes: number): void {
+    this.#usedBytes += bytes;
+    if (share.bytes > 0) this.#holders.add(share);
+    else this.#holders.delete(share);
+    if (bytes < 0 && this.#waiting.size > 0) this.#admitSoon();
+    if (this.#usedBytes * 2 > this.#maxBytes) this.#startTicks();
+  }
+
+  fits(share: Share, bytes: number): boolean {
+    return this.#usedBytes === 0 || share.bytes + bytes <= this.#maxBytes - this.#usedBytes - bytes;
+  }
+
+  wait(share: Share): void {
+    this.#waiting.add(share);
+    this.#startTicks();
+    this.#admitSoon();
+  }
+
+  closed(share: Share): void {
+    this.#waiting.delete(share);
+  }
+
+  /** Combines the changes of a millisecond, because `#admit` visits all shares that wait. */
+  #admitSoon(): void {
+    this.#cancelAdmission ??= this.#clock.after(1, () => this.#admit());
+  }
+
+  #admit(): void {
+    this.#cancelAdmission?.();
+    this.#cancelAdmission = undefined;
+    if (this.#usedBytes <= this.#maxBytes) this.#beyond.clear();
+    // Not when a share becomes empty: a client gives the room for an answer back, and at once holds it again as unread bytes.
+    for (const share of this.#beyond) if (share.bytes === 0) this.#beyond.delete(share);
+    for (const share of this.#waiting) {
+      if (this.#usedBytes >= this.#maxBytes) break;
+      while (share.next && this.fits(share, share.next.bytes)) share.admit();
+      if (!share.next) this.#waiting.delete(share);
+    }
+    // A request of unknown size needs room several times, and frees nothing until it is complete.
+    for (const share of this.pausesWaiting ? this.#beyond : []) {
+      share.admit();
+      if (!share.next) this.#waiting.delete(share);
+    }
+    if (this.#waiting.size === 0 || this.#beyond.size >= 2) return;
+    const able = [...this.#waiting].filter((share) => !this.#beyond.has(share) && this.#isMoving(share));
+    for (const share of new Set([able[0], able.at(-1)])) {
+      if (!share || this.#beyond.size >= 2) continue;
+      this.#beyond.add(share);
+      share.admit();
+      if (!share.next) this.#waiting.delete(share);
+    }
+  }
+
+  /** A client that does not use its memory must not get more. */
+  #isMoving(share: Share): boolean {
+    return this.pausesWaiting || share.bytes === 0 || this.ticks - share.movedAt <= 1;
+  }
+
+  #startTicks(): void {
+    this.#stopTicks ??= this.#clock.every(tickMs, () => this.#tick());
+  }
+
+  #tick(): void {
+    this.ticks++;
+    if (this.#waiting.size > 0) this.#evictStalled();
+    else if (this.#usedBytes * 2 <= this.#maxBytes) {
+      this.#stopTicks?.();
+      this.#stopTicks = undefined;
+    }
+  }
+
+  #evictStalled(): void {
+    const stalled = [...this.#holders]
+      .filter((share) => this.ticks - share.movedAt >= this.#stallTicks && !share.isPaused)
+      .filter((share) => !(this.pausesWaiting && share.next) && share.bytes * smallestPart >= this.#maxBytes)
+      .sort((a, b) => a.movedAt - b.movedAt);
+    for (const share of stalled) {
+      this.#admit();
+      if (this.#waiting.size === 0) return;
+      share.evict();
+    }
+    this.#admit();
+  }
+}
+
+/** The part of a `SharedBudget` that one client holds. */
+export class Share {
+  readonly #budget: SharedBudget;
+  readonly #evict: () => void;
+  readonly #waiting: Waiting[] = [];
+  #bytes = 0;
+  #isClosed = false;
+  /** The tick of the last progress. */
+  movedAt: number;
+  #isPaused = false;
+
+  constructor(budget: SharedBudget, evict: () => void) {
+    this.#budget = budget;
+    this.#evict = evict;
+    this.movedAt = budget.ticks;
+  }
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** The client has disconnected. */
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
+  /** The server has stopped reading from the client for another reason, so its silence is no fault. */
+  get isPaused(): boolean {
+    return this.#isPaused;
+  }
+
+  set isPaused(isPaused: boolean) {
+    this.#isPaused = isPaused;
+    this.moved();
+  }
+
+  /** The first request of the share that waits for memory. */
+  get next(): Waiting | undefined {
+    return this.#waiting[0];
+  }
+
+  /** Whether there is room for this number of additional bytes. */
+  fits(bytes: number): boolean {
+    return this.#waiting.length === 0 && this.#budget.fits(this, bytes);
+  }
+
+  /** Whether the budget would be empty without these bytes of this share. Then they may grow to any size. */
+  isOnly(bytes: number): boolean {
+    return this.#waiting.length === 0 && this.#budget.usedBytes === bytes;
+  }
+
+  /** Reserves memory if there is enough. Returns whether it did. */
+  take(bytes: number): boolean {
+    if (!this.fits(bytes)) return false;
+    this.hold(bytes);
+    return true;
+  }
+
+  /** Reserves memory as soon as there is enough. Resolves with false if the share is closed before. */
+  wait(bytes: number): Promise<boolean> {
+    if (this.#isClosed) return Promise.resolve(false);
+    return new Promise((settle) => {
+      this.#waiting.push({ bytes, settle });
+      this.#budget.wait(this);
+    });
+  }
+
+  /** Reserves memory for existing data, regardless of the limit. */
+  hold(bytes: number): void {
+    if (this.#isClosed || bytes === 0) return;
+    this.#bytes += bytes;
+    this.#budget.changed(this, bytes);
+  }
+
+  give(bytes: number): void {
+    if (this.#isClosed || bytes === 0) return;
+    this.#bytes -= bytes;
+    this.moved();
+    this.#budget.changed(this, -bytes);
+  }
+
+  /** Moves some bytes to a new share, for work that goes on if this one is closed. That share is never evicted. */
+  split(bytes: number): Share {
+    const other = this.#budget.open(() => {});
+    other.isPaused = true;
+    other.hold(bytes);
+    this.give(bytes);
+    return other;
+  }
+
+  /** The client has sent or accepted data. */
+  moved(): void {
+    this.movedAt = this.#budget.ticks;
+  }
+
+  /** Gives everything back. What waits gets no room. */
+  close(): void {
+    if (this.#isClosed) return;
+    this.give(this.#bytes);
+    this.#isClosed = true;
+    this.#budget.closed(this);
+    for (const { settle } of this.#waiting.splice(0)) settle(false);
+  }
+
+  /** Only `SharedBudget` calls this, and `evict`. */
+  admit(): void {
+    const next = this.#waiting.shift();
+    if (!next) return;
+    this.hold(next.bytes);
+    this.moved();
+    next.settle(true);
+  }
+
+  evict(): void {
+    if (this.#isClosed) return;
+    this.#evict();
+    this.close();
+  }
+}

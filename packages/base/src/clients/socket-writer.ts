@@ -1,0 +1,74 @@
+import type { Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
+import { inParts, isLent, returnBuffer } from '../bytes/buffer-pool.js';
+
+/** Maximum number of bytes in the socket at once. Small enough to see whether a slow client reads. */
+const maxGivenBytes = 262_144;
+
+/** The output of a connection. It passes the socket only as much as the client reads, and returns lent buffers. */
+export class SocketWriter {
+  readonly #socket: Socket;
+  #parts: Uint8Array[] = [];
+  #partsBytes = 0;
+  #givenBytes = 0;
+
+  constructor(socket: Socket) {
+    this.#socket = socket;
+  }
+
+  /** Bytes that the operating system has not accepted yet. */
+  get waitingBytes(): number {
+    return this.#partsBytes + this.#socket.writableLength;
+  }
+
+  /** Bytes that the operating system has accepted since the beginning. */
+  get takenBytes(): number {
+    return this.#givenBytes - this.#socket.writableLength;
+  }
+
+  /** Returns whether there is room for more. */
+  write(parts: readonly Uint8Array[]): boolean {
+    if (parts.length === 1 && this.#parts.length === 0 && parts[0]!.length <= maxGivenBytes)
+      return this.#give(parts[0]!);
+    for (const part of parts) {
+      if (part.length > maxGivenBytes) this.#parts.push(...inParts(part, maxGivenBytes));
+      else if (part.length > 0) this.#parts.push(part);
+      this.#partsBytes += part.length;
+    }
+    return this.flush();
+  }
+
+  /** Must be called when the socket has drained. Returns whether there is room for more. */
+  flush(maxBytes: number = maxGivenBytes): boolean {
+    let hasRoom = !this.#socket.writableNeedDrain;
+    let at = 0;
+    this.#socket.cork();
+    for (; at < this.#parts.length && this.#socket.writableLength < maxBytes; at++)
+      hasRoom = this.#give(this.#parts[at]!);
+    this.#socket.uncork();
+    for (let i = 0; i < at; i++) this.#partsBytes -= this.#parts[i]!.length;
+    this.#parts = at === this.#parts.length ? [] : this.#parts.slice(at);
+    return hasRoom && this.#parts.length === 0;
+  }
+
+  /** Closes the connection after all waiting output. */
+  end(): void {
+    this.flush(Number.POSITIVE_INFINITY);
+    this.#socket.destroySoon();
+  }
+
+  #give(part: Uint8Array): boolean {
+    this.#givenBytes += part.length;
+    return writeAndReturn(this.#socket, part);
+  }
+}
+
+/** Like `stream.write`. Returns a lent buffer when the system has its bytes. */
+export function writeAndReturn(stream: Duplex, bytes: Uint8Array): boolean {
+  return isLent(bytes) && copiesWrites(stream) ? stream.write(bytes, () => returnBuffer(bytes)) : stream.write(bytes);
+}
+
+/** Whether a stream has no use for the bytes of a write after its callback. A stream within the process may pass them on. */
+export function copiesWrites(stream: Duplex): boolean {
+  return '_handle' in stream;
+}

@@ -1,0 +1,101 @@
+/** What all programs that use a data directory agree on. It needs Node.js, so the index does not export it. */
+
+import { lchown, readFile, stat } from 'node:fs/promises';
+import { connect } from 'node:net';
+import { dirname, join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { exportPort, importPort, networkId, socketName } from '../host/directory-bridge.js';
+import { parseAddress } from '../index.js';
+
+export { networkId, relay } from '../host/directory-bridge.js';
+
+/** The process that hosts the embedded node of a data directory. (docs/design/embedded.md#local-access) */
+export interface Owner {
+  readonly pid: number;
+  /** Where other processes connect. Up to version 0.5.0 this is the advertised address, later a loopback address. */
+  readonly address: string;
+  readonly listen?: string | undefined;
+  /** The fixed port for clients, or 0. Missing for version 0.3.0, like `questions`. */
+  readonly port?: number;
+  /** A hash of the option `backup`. Missing up to version 0.4.0, which opens no port for other processes. */
+  readonly backupId?: string;
+  readonly questions?: QuestionPort;
+  /** Missing for version 0.3.0, whose lock says nothing about a process in another container. */
+  readonly hasSocketLock?: boolean;
+  /** The options that apply to the whole node, as text. Missing up to version 0.5.0. */
+  readonly options?: Readonly<Record<string, string>>;
+  /** Its `networkId`. Missing up to version 0.6.0. */
+  readonly network?: string | undefined;
+}
+
+/** The loopback port on which the owner answers. Only those who can read its directory know the key. */
+export interface QuestionPort {
+  readonly port: number;
+  readonly key: string;
+}
+
+/**
+ * The files that can name the owner: that of version 0.3.0, the usual one, and a substitute if the user has a file with
+ * the usual name. Older names have priority, because old versions do not remove the files of newer ones.
+ */
+export const ownerFiles = ['owner.json', 'owner', 'dcache.owner'] as const;
+
+/** Undefined if the file is missing, unreadable, or belongs to the user. */
+export async function readOwnerFile(path: string): Promise<Owner | undefined> {
+  try {
+    const owner = JSON.parse(await readFile(path, 'utf8')) as Owner;
+    return Number.isSafeInteger(owner.pid) && parseAddress(owner.address) ? owner : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** The last process that has hosted the node. Undefined if it has shut down cleanly. */
+export async function ownerOf(directory: string): Promise<Owner | undefined> {
+  const found = await Promise.all(ownerFiles.map((name) => readOwnerFile(join(directory, name))));
+  const owner = found.find(Boolean);
+  if (!owner?.questions || !isInOtherContainer(owner)) return owner;
+  const [clients, port] = await Promise.all([importPort(directory, 'clients'), importPort(directory, 'questions')]);
+  return { ...owner, address: `127.0.0.1:${clients}`, questions: { ...owner.questions, port } };
+}
+
+/** Whether the owner has another loopback interface. `ownerOf` then returns ports that lead there. */
+export function isInOtherContainer({ network }: Owner): boolean {
+  return network !== undefined && network !== (networkId() ?? network);
+}
+
+/** Lets other containers with this directory reach the owner, until the returned function is called. */
+export async function shareWithContainers(directory: string, { address, questions }: Owner): Promise<() => void> {
+  if (networkId() === undefined) return () => {};
+  const ports = [
+    ['clients', parseAddress(address)!.port],
+    ['questions', questions!.port],
+  ] as const;
+  const servers = await Promise.all(ports.map(([name, port]) => exportPort(directory, name, port)));
+  await Promise.all(ports.map(([name]) => inheritOwnership(join(directory, socketName(name)))));
+  return () => {
+    for (const server of servers) server?.close();
+  };
+}
+
+/** Sends one line. Rejects if the owner has ended, or does not answer within 5 seconds. */
+export async function askAt({ port, key }: QuestionPort, question: string): Promise<string> {
+  const socket = connect(port, '127.0.0.1').setTimeout(5_000, () => socket.destroy());
+  socket.write(`${key} ${question}\n`);
+  // JSON, so that an incomplete answer is an error.
+  return JSON.parse(await text(socket)) as string;
+}
+
+/**
+ * Gives a file that root has just created to the user who owns its directory. Otherwise one command under `sudo` would
+ * lock the service out of its data.
+ */
+export async function inheritOwnership(path: string): Promise<void> {
+  if (process.geteuid?.() !== 0) return;
+  try {
+    const { uid, gid } = await stat(dirname(path));
+    if (uid !== 0) await lchown(path, uid, gid);
+  } catch {
+    // Some file systems and containers do not allow it. The file still works for this process.
+  }
+}

@@ -1,0 +1,170 @@
+/**
+ * The collections of Redis clients. `@dcache/store` keeps them, and `@dcache/protocol` describes their changes.
+ */
+
+import type { Steps } from '../steps.js';
+
+// Append only: these numbers are in the log, in snapshots and in the flags of entries.
+export const CollectionType = { hash: 1, set: 2, sortedSet: 3, list: 4, stream: 5 } as const;
+export type CollectionType = (typeof CollectionType)[keyof typeof CollectionType];
+
+/** The names of the types in Redis. */
+export const collectionNames: Readonly<Record<CollectionType, string>> = {
+  [CollectionType.hash]: 'hash',
+  [CollectionType.set]: 'set',
+  [CollectionType.sortedSet]: 'zset',
+  [CollectionType.list]: 'list',
+  [CollectionType.stream]: 'stream',
+};
+
+/** One item of a collection. Create it with `item`, so that all items have the same hidden class in V8. */
+export interface Item {
+  /** The field of a hash, the member of a set or sorted set, or a key in a stream. Empty in a list. */
+  readonly member: Uint8Array;
+  /** The value of a field or key, or the element of a list. Otherwise empty. */
+  readonly value: Uint8Array;
+  /** The score in a sorted set, never NaN. Otherwise 0. */
+  readonly score: number;
+}
+
+export const noBytes: Uint8Array = new Uint8Array();
+
+export function item(member: Uint8Array, value: Uint8Array = noBytes, score = 0): Item {
+  return { member, value, score };
+}
+
+/**
+ * Reads a collection. The items of a sorted set are in the order of their scores, then of their members, and those of a
+ * list in the order of the list. A stream is ordered by its keys. Hashes and sets have an arbitrary order, which is the
+ * same on all replicas. A rank is the number of items before an item.
+ *
+ * The object is valid until the store changes, so use it in the turn of the event loop in which it was returned, or call
+ * `keep`. All results are copies.
+ */
+export interface Collection {
+  readonly type: CollectionType;
+  /** The number of items. */
+  readonly size: number;
+  /** Logical size of the items in bytes, as the limit of the store counts it. */
+  readonly bytes: number;
+
+  /** The number of fields of a hash that have an expiry time, including expired ones that the log has not removed yet. */
+  readonly expiring: number;
+  /** How many of them have expired. They are not among the items, but the first read by rank must find them all. */
+  readonly hidden: number;
+  /** The earliest of their times, or 0. */
+  readonly firstExpiryMs: number;
+  /** The expiry time of a field, in log time. 0 if it has none. */
+  expiryOf(member: Uint8Array): number;
+  /** The collection without the fields that have expired by this time. It is the same object if there are none. */
+  asOf(nowMs: number): Collection;
+  /** Finds an item by its member. Not for lists. */
+  find(member: Uint8Array): Item | undefined;
+  /** As `find(member) !== undefined`, without a copy. */
+  has(member: Uint8Array): boolean;
+  /** The rank of a member of a sorted set or stream. */
+  rankOf(member: Uint8Array): number | undefined;
+  /** The number of members of a sorted set with a lower score. With `orEqual`, also those with this score. */
+  countBelow(score: number, orEqual: boolean): number;
+  /**
+   * The number of members of a sorted set or stream that are lower, by their bytes. With `orEqual`, also the member
+   * itself. All members of a sorted set must have the same score, otherwise the result is arbitrary, as in Redis.
+   */
+  countBefore(member: Uint8Array, orEqual: boolean): number;
+
+  /**
+   * The rank of the first element of a list that is equal to `element`, beginning at `rank` and continuing with the next or
+   * previous elements. Compares at most `max` elements, by default all.
+   */
+  search(element: Uint8Array, rank: number, step: 1 | -1, max?: number): number | undefined;
+
+  /** The item with this rank, for every type. Undefined if `rank` is not from 0 to `size - 1`. */
+  at(rank: number): Item | undefined;
+  /** Up to `count` items, beginning with the one at `rank`. With `step` -1, the items before it follow. */
+  range(rank: number, count: number, step?: 1 | -1): Item[];
+  /**
+   * A part of a hash, set or sorted set, for cursors. `place` is 0 for the first part, then `next` of the previous one,
+   * until that is 0 again. An item that exists during the whole scan is returned at least once, whatever else changes.
+   * Returns about `count` items, and all of a small collection at once.
+   */
+  scan(place: number, count: number): { readonly items: readonly Item[]; readonly next: number };
+
+  /**
+   * Keeps the present items while the store changes, to answer in several turns of the event loop. Takes constant time.
+   * The caller must call `release`.
+   */
+  keep(): KeptCollection;
+  /** A private copy to change, in constant time. Only within `Store.attempt`, whose end deletes it. */
+  draft(): CollectionDraft;
+}
+
+export interface KeptCollection extends Collection {
+  /** Finds the `hidden` fields in steps. */
+  findingHidden(): Steps<void>;
+  /** Returns the memory. Can be called twice. */
+  release(): void;
+}
+
+/** Numbers of items before others, in a plain or typed array. */
+export type Ranks = ArrayLike<number>;
+
+/** A collection that can be changed. It can be empty. */
+export interface CollectionDraft extends Collection {
+  /** Adds an item, or replaces the one with the same member. Returns whether it is new. Not for lists. A field loses its expiry time. */
+  put(item: Item): boolean;
+  /** Sets the expiry time of a field that exists. 0 removes it. The time must be later than that of the store. */
+  expire(member: Uint8Array, expiresAtMs: number): void;
+  /** Removes a member. Returns whether it existed. Not for lists. */
+  remove(member: Uint8Array): boolean;
+  /** Removes `count` items, beginning with the one at `rank`. They must exist. */
+  removeAt(rank: number, count: number): void;
+  /** The same in steps. The collection cannot be used until they have ended. */
+  removingAt(rank: number, count: number): Steps<void>;
+  /**
+   * Removes the items with these ranks, which exist and ascend, in steps. Many cost less than with `removeAt`. Calls `visit` for
+   * each item in this order.
+   */
+  removingEach(ranks: Ranks, visit?: (item: Item) => void): Steps<void>;
+  /** Adds an element to a list, before the one at `rank`. With `rank` equal to `size`, at the end. */
+  insert(rank: number, element: Uint8Array): void;
+  /** The same for several elements in their order. Many cost less than one after the other. */
+  insertAll(rank: number, elements: readonly Uint8Array[]): void;
+  /** Replaces an element of a list. */
+  replace(rank: number, element: Uint8Array): void;
+  /** Takes the items of another draft, which belongs to no key and cannot be used any more. */
+  become(other: CollectionDraft): void;
+}
+
+/** How sets and sorted sets are combined. The members of a set have the score 1. */
+export interface Combining {
+  readonly how: 'union' | 'intersection' | 'difference';
+  /** The factors for the scores of each collection. 1 for those that are missing here. */
+  readonly weights: readonly number[];
+  /** How the scores of one member become one. */
+  readonly aggregate: 'sum' | 'min' | 'max';
+}
+
+/** The bits of an entry's flags that contain the type of its collection. They are 0 for a value. */
+const typeShift = 9;
+const typeMask = 0b111;
+
+/** The type of the collection that an entry with these flags has. Undefined if it has a value. */
+export function collectionTypeOf(flags: number): CollectionType | undefined {
+  const type = (flags >>> typeShift) & typeMask;
+  return type === 0 ? undefined : (type as CollectionType);
+}
+
+/** The flags of an entry with a collection. */
+export function collectionFlags(type: CollectionType): number {
+  return type << typeShift;
+}
+
+/**
+ * The ranks of the items that clients see. A stream also has items about itself and its groups; the members of its entries begin
+ * with the byte 1.
+ */
+export function visibleRanks(collection: Collection): { readonly at: number; readonly count: number } {
+  if (collection.type !== CollectionType.stream) return { at: 0, count: collection.size };
+  const at = collection.countBefore(Uint8Array.of(1), false);
+  return { at, count: collection.countBefore(Uint8Array.of(2), false) - at };
+}

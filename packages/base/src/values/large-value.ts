@@ -1,0 +1,86 @@
+import { lendBuffer } from '../bytes/buffer-pool.js';
+import { unfilledBytes } from '../bytes/bytes.js';
+import { spend } from '../clients/meter.js';
+
+/** Longer values are copied only when they are read. Their copy would need a buffer of its own. */
+export const maxEagerBytes = 8_192;
+
+/** A value that is copied only as far as it is read. Each copy counts for the running meter. It is valid until its entry changes. */
+export abstract class LargeValue {
+  readonly length: number;
+  #whole: Uint8Array | undefined;
+
+  constructor(length: number) {
+    this.length = length;
+  }
+
+  /** Fills `target` with the bytes from the position `from` on. They must exist. */
+  abstract copyTo(target: Uint8Array, from: number): void;
+
+  /** A copy of all bytes. Each call returns the same array. */
+  whole(): Uint8Array {
+    this.#whole ??= this.part(0, this.length);
+    return this.#whole;
+  }
+
+  /** A copy of the bytes from `from` up to `to`, as far as they exist. */
+  part(from: number, to: number): Uint8Array {
+    const length = Math.max(0, Math.min(to, this.length) - from);
+    spend(length);
+    const part = unfilledBytes(length);
+    if (length > 0) this.copyTo(part, from);
+    return part;
+  }
+
+  /** A copy of all bytes for one reply. It is a result of `lendBuffer`. */
+  lend(): Uint8Array {
+    spend(this.length);
+    const copy = lendBuffer(this.length);
+    this.copyTo(copy, 0);
+    return copy;
+  }
+}
+
+/** An entry of any layer. If it has `large`, the first access to `value` makes the copy. */
+export interface WithValue {
+  readonly value: Uint8Array;
+  readonly large?: LargeValue | undefined;
+}
+
+/** Gives these fields a value that is copied on demand. */
+export function withLarge<Fields extends object>(large: LargeValue, fields: Fields): Fields & WithValue {
+  return Object.assign(new OnDemand(large), fields);
+}
+
+class OnDemand implements WithValue {
+  readonly large: LargeValue;
+
+  constructor(large: LargeValue) {
+    this.large = large;
+  }
+
+  get value(): Uint8Array {
+    return this.large.whole();
+  }
+}
+
+/** The length of the value, or 0 if there is no entry. */
+export function valueLength(entry: WithValue | undefined): number {
+  return entry ? (entry.large ?? entry.value).length : 0;
+}
+
+/** The bytes of the value from `from` up to `to`, as far as they exist. Neither position is negative. */
+export function valuePart(entry: WithValue | undefined, from: number, to: number): Uint8Array {
+  if (!entry) return new Uint8Array();
+  return entry.large ? entry.large.part(from, to) : entry.value.subarray(from, to);
+}
+
+/** The value for one reply. Nothing else may use it: see `lendBuffer`. */
+export function valueToSend(entry: WithValue | undefined): Uint8Array | undefined {
+  return entry?.large ? entry.large.lend() : entry?.value;
+}
+
+/** The bytes that were copied to find the entry. */
+export function eagerBytes(entry: WithValue | undefined): number {
+  return !entry || entry.large ? 0 : entry.value.length;
+}

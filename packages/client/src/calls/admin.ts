@@ -1,0 +1,217 @@
+import { ArgumentError, assert, type Known, show } from '@dcache/base';
+import {
+  adminService,
+  fromGrpcSnapshotChunk,
+  fromGrpcStatus,
+  type GrpcMethod,
+  type NodeStatus,
+  type ReadLevel,
+  type RestoreResult,
+  type SavedMoment,
+  type ServerInfo,
+  v1LeaveRequest,
+  v1SnapshotRestoreRequest,
+  v1SnapshotSaveRequest,
+  v1StatusRequest,
+  v1TransferLeadershipRequest,
+} from '@dcache/protocol';
+import type { Caller, CallLimit, CallOptions } from '../connection/caller.js';
+import { AttemptError } from '../connection/link.js';
+import { again } from '../connection/session.js';
+import { ClientError } from '../errors/errors.js';
+import { finalError } from '../errors/final-error.js';
+import { checkAddress } from '../options/address.js';
+import { callOptions, checkBoolean, checkBytes, checkCall, checkText } from '../options/argument.js';
+
+export interface SaveOptions {
+  readonly signal?: AbortSignal | undefined;
+  /**
+   * `linearizable`: the snapshot contains every acknowledged write. This needs a majority of the voters. `local`: the
+   * snapshot contains what a single server has applied, without a majority. The last acknowledged writes may be
+   * missing. Default `linearizable`.
+   */
+  readonly level?: ReadLevel | undefined;
+  /** The server that creates the snapshot, `host:port`. Default: any server. */
+  readonly address?: string | undefined;
+  /** Called once before the first bytes, with the size and the log position of the snapshot. */
+  readonly onMoment?: (moment: SavedMoment) => void;
+}
+
+export interface RestoreOptions {
+  readonly signal?: AbortSignal | undefined;
+  /** Deletes all entries first. Otherwise, a cluster with entries refuses the snapshot. Default false. */
+  readonly replace?: boolean | undefined;
+  /** Time limit for the whole operation in milliseconds. Default one hour. */
+  readonly timeoutMs?: number | undefined;
+}
+
+const knownOfSave: Known<SaveOptions> = { signal: true, level: true, address: true, onMoment: true };
+const knownOfRestore: Known<RestoreOptions> = { ...callOptions, replace: true };
+
+/** Size of a message to the server. */
+const pieceBytes = 256 * 1024;
+
+/** Operations for administrators. Rejects with a `ClientError`, like the client. */
+export class Admin {
+  readonly #caller: Caller;
+
+  /** @internal */
+  constructor(caller: Caller) {
+    this.#caller = caller;
+  }
+
+  /** Returns the status of the server at `address`, or of any server. */
+  async status(address?: string, options: CallOptions = {}): Promise<NodeStatus & { readonly version: string }> {
+    checkCall('admin.status', options);
+    if (address !== undefined) checkAddress(address);
+    const request = v1StatusRequest();
+    if (address !== undefined)
+      return fromGrpcStatus(
+        await this.#direct(address, adminService.status, request, 'read', this.#caller.limit(options, false)),
+      );
+    const limit = this.#caller.limit(options, false);
+    const response = await this.#caller.call(adminService.status, request, 'any', 'read', limit);
+    assert(response !== again, 'a read has no session');
+    return fromGrpcStatus(response);
+  }
+
+  /**
+   * Transfers the leadership to the voter `to`, or to one that the leader selects. Returns the name of the new leader.
+   */
+  async transferLeadership(to?: string, options: CallOptions = {}): Promise<string> {
+    checkCall('admin.transferLeadership', options);
+    if (to !== undefined) checkText('to', to, 'the name of a voter');
+    const request = v1TransferLeadershipRequest(to);
+    const response = await this.#caller.call(
+      adminService.transferLeadership,
+      request,
+      'leader',
+      'once',
+      this.#caller.limit(options, true),
+    );
+    assert(response !== again, 'this call has no session');
+    void this.#caller.refresh();
+    return response.leader;
+  }
+
+  /**
+   * Makes the member `name` leave the cluster. A reachable member leaves in order. A dead one is removed by the leader.
+   * Rejects with `not-found` if there is no such member.
+   */
+  async leave(name: string, options: CallOptions = {}): Promise<void> {
+    checkCall('admin.leave', options);
+    checkText('name', name, 'the name of a member');
+    const limit = this.#caller.limit(options, true);
+    const isMeant = (server: ServerInfo): boolean => server.id === name;
+    // Any server may answer first. If it has just joined, it may not know all members yet, but the leader does.
+    let servers = await this.#caller.servers(options);
+    if (!servers.some(isMeant)) servers = await this.#caller.leaderServers(limit);
+    if (servers.length === 0)
+      throw new ClientError('unavailable', 'the server that answered belongs to no cluster yet; ask another');
+    const member = servers.find(isMeant);
+    if (!member) throw new ClientError('not-found', `there is no member ${name}`);
+    const request = v1LeaveRequest(name);
+    try {
+      if (member.rpcAddr !== '') {
+        await this.#direct(member.rpcAddr, adminService.leave, request, 'once', limit);
+        return;
+      }
+    } catch (error) {
+      // Only if the member cannot be reached at all. If it has received the request, it leaves, even if the connection
+      // broke.
+      if (!(error instanceof ClientError && error.code === 'unavailable')) throw error;
+    }
+    await this.#caller.call(adminService.leave, request, 'leader', 'once', limit);
+  }
+
+  /** Returns a snapshot file with all entries as of one moment. Must be read to its end. */
+  async *saveSnapshot(options: SaveOptions = {}): AsyncGenerator<Uint8Array, void, undefined> {
+    checkCall('admin.saveSnapshot', options, knownOfSave);
+    const { level, address, signal } = options;
+    if (address !== undefined) checkAddress(address);
+    if (options.onMoment !== undefined && typeof options.onMoment !== 'function')
+      throw new ArgumentError(`onMoment is ${show(options.onMoment)}; it takes a function`);
+    // The stream has no time limit, so check first that the server answers.
+    if (address !== undefined) await this.status(address, { signal });
+    const link =
+      address === undefined
+        ? await this.#caller.reach({ signal })
+        : await this.#caller.linkTo(address, this.#caller.limit({ signal }, false));
+    let onMoment = options.onMoment;
+    try {
+      for await (const chunk of link.download(adminService.snapshotSave, v1SnapshotSaveRequest(level), signal)) {
+        onMoment?.(fromGrpcSnapshotChunk(chunk));
+        onMoment = undefined;
+        yield chunk.data;
+      }
+    } catch (error) {
+      throw error instanceof AttemptError ? error.failure.error : error;
+    }
+  }
+
+  /** Restores a snapshot file into the cluster. The server writes nothing before it has read the whole file. */
+  async restoreSnapshot(file: AsyncIterable<Uint8Array>, options: RestoreOptions = {}): Promise<RestoreResult> {
+    checkCall('admin.restoreSnapshot', options, knownOfRestore);
+    checkBoolean('replace', options.replace);
+    if (typeof (Object(file) as Partial<typeof file>)[Symbol.asyncIterator] !== 'function')
+      throw new ArgumentError(`file is ${show(file)}; it takes a stream of bytes, such as createReadStream gives`);
+    const { replace = false, timeoutMs = 3_600_000, signal } = options;
+    const limit = this.#caller.limit({ timeoutMs, signal }, true);
+    const link = await this.#caller.reach({ signal });
+    let isWhole = false;
+    const requests = async function* (): ReturnType<typeof inPieces> {
+      yield* inPieces(file, replace);
+      isWhole = true;
+    };
+    try {
+      const response = await link.upload(adminService.snapshotRestore, requests(), limit);
+      return {
+        restored: Number(response.restored),
+        expired: Number(response.expired),
+        skipped: Number(response.skipped),
+        evicted: Number(response.evicted),
+      };
+    } catch (error) {
+      if (!(error instanceof AttemptError)) throw error;
+      const { kind, error: cause } = error.failure;
+      // The server writes nothing before it has the end of the file.
+      if (isWhole && (kind === 'unknown' || cause.code === 'internal'))
+        throw new ClientError('unknown-outcome', `${cause.message}; a part of the snapshot may have been restored`, {
+          cause,
+        });
+      const told = finalError(error.failure, 'prepare', false, link.address);
+      if (kind !== 'unknown') throw told;
+      throw new ClientError(told.code, `${cause.message}; nothing was restored`, { cause, reason: told.reason });
+    }
+  }
+
+  async #direct<Request, Response>(
+    address: string,
+    method: GrpcMethod<Request, Response>,
+    request: Request,
+    repeat: 'read' | 'once',
+    limit: CallLimit,
+  ): Promise<Response> {
+    try {
+      const link = await this.#caller.linkTo(address, limit);
+      return await link.call(method, request, limit);
+    } catch (error) {
+      if (!(error instanceof AttemptError)) throw error;
+      throw finalError(error.failure, repeat, error.failure.kind === 'unknown', address);
+    }
+  }
+}
+
+/** Splits the file into messages of limited size. The first one contains `replace`, even if the file is empty. */
+async function* inPieces(
+  file: AsyncIterable<Uint8Array>,
+  replace: boolean,
+): AsyncGenerator<ReturnType<typeof v1SnapshotRestoreRequest>> {
+  yield v1SnapshotRestoreRequest(new Uint8Array(), replace);
+  for await (const chunk of file) {
+    // A stream with an encoding returns strings, which may have lost bytes.
+    checkBytes('a piece of file', chunk);
+    for (let at = 0; at < chunk.length; at += pieceBytes)
+      yield v1SnapshotRestoreRequest(chunk.subarray(at, at + pieceBytes), replace);
+  }
+}

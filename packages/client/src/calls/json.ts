@@ -1,0 +1,31 @@
+import { ArgumentError, redactKey, show, tryFromUtf8 } from '@dcache/base';
+import { isInteger64 } from '@dcache/protocol';
+import { ClientError } from '../errors/errors.js';
+
+export function toJson(value: unknown): string {
+  let text: string | undefined;
+  try {
+    text = JSON.stringify(value);
+  } catch (error) {
+    throw new ArgumentError(`value cannot be JSON: ${(error as Error).message}; it takes what JSON.stringify does`);
+  }
+  if (text === undefined) throw new ArgumentError(`value is ${show(value)}; it takes what JSON has a form for`);
+  return text;
+}
+
+export function fromJson(value: Uint8Array, key: unknown): unknown {
+  try {
+    return JSON.parse(tryFromUtf8(value) ?? '');
+  } catch (cause) {
+    const shown = show(typeof key === 'string' ? redactKey(key) : key);
+    throw new ClientError('bad-argument', `the value of ${shown} is not valid JSON; use get to read its bytes`, {
+      cause,
+    });
+  }
+}
+
+export function toInteger64(name: string, value: unknown): bigint {
+  if (Number.isSafeInteger(value)) return BigInt(value as number);
+  if (typeof value === 'bigint' && isInteger64(value)) return value;
+  throw new ArgumentError(`${name} is ${show(value)}; it takes an integer, as a bigint up to 64 bits`);
+}

@@ -1,0 +1,59 @@
+import { cacheServiceV1, type ReadLevel, ttlOfMessage, v1ScanRequest } from '@dcache/protocol';
+import type { Caller, CallOptions } from '../connection/caller.js';
+import { AttemptError, type Link } from '../connection/link.js';
+import { finalError } from '../errors/final-error.js';
+
+/** A key that was found by a scan. */
+export interface ScannedKey {
+  readonly key: Uint8Array;
+  readonly revision: number;
+  /** Remaining time to live in milliseconds. Undefined if there is no limit. */
+  readonly ttlMs: number | undefined;
+}
+
+export async function* scan(
+  caller: Caller,
+  prefix: Uint8Array,
+  level: ReadLevel | undefined,
+  options: CallOptions,
+): AsyncGenerator<ScannedKey, void, undefined> {
+  for await (const page of scanPages(caller, prefix, level, options)) yield* page;
+}
+
+/**
+ * Reads the pages of a scan. Up to 0.3.0, a cursor is only valid on its own server, so one server returns all pages. If
+ * it fails, the scan starts again on another one. Keys may then be returned twice, but none is missing.
+ */
+export async function* scanPages(
+  caller: Caller,
+  prefix: Uint8Array,
+  level: ReadLevel | undefined,
+  options: CallOptions,
+): AsyncGenerator<readonly ScannedKey[], void, undefined> {
+  let link: Link | undefined;
+  let cursor = '';
+  do {
+    const limit = caller.limit(options, level !== 'local');
+    for (;;) {
+      const leftMs = Math.max(1, limit.deadlineMs - performance.now());
+      link ??= await caller.reach({ signal: options.signal, timeoutMs: leftMs });
+      try {
+        const response = await link.call(cacheServiceV1.scan, v1ScanRequest(prefix, cursor, level), limit);
+        cursor = response.cursor;
+        yield response.keys.map(({ key, revision, ttlMs }) => {
+          return { key, revision: Number(revision), ttlMs: ttlOfMessage(ttlMs) };
+        });
+        break;
+      } catch (error) {
+        if (!(error instanceof AttemptError)) throw error;
+        const { failure } = error;
+        const isForeign = failure.error.code === 'bad-argument' && cursor !== '';
+        const isOver = options.signal?.aborted || caller.isClosed || limit.deadlineMs - performance.now() < 1;
+        if (isOver || (failure.kind === 'final' && !isForeign)) throw finalError(failure, 'read', false, link.address);
+        link = undefined;
+        cursor = '';
+        await caller.pause(limit);
+      }
+    }
+  } while (cursor !== '');
+}

@@ -1,0 +1,168 @@
+import { ArgumentError, type Clock, type Known, systemClock } from '@dcache/base';
+import {
+  cacheServiceV1,
+  fromV1WatchResponse,
+  v1WatchRequest,
+  type WatchedChange,
+  type WatchedNews,
+  type WatchFilter,
+} from '@dcache/protocol';
+import { AttemptError } from '../connection/link.js';
+import type { ServerLink, Servers } from '../connection/servers.js';
+import { ClientError, type ClientErrorCode } from '../errors/errors.js';
+import { finalError } from '../errors/final-error.js';
+import { type Bytes, checkArray, checkCall, checkText, toBytes } from '../options/argument.js';
+
+export type WatchOptions = WatchedKeys & {
+  /** The position of an earlier watch, after which this one continues. Default: only new changes. */
+  readonly position?: string | undefined;
+  /** Called once when the watch has started. All changes after this position will follow. */
+  readonly onStart?: ((position: string) => void) | undefined;
+  /** Ends the watch. */
+  readonly signal?: AbortSignal | undefined;
+};
+
+type WatchedKeys =
+  | {
+      /** Watches all keys with this prefix. Default: all keys. */
+      readonly prefix?: Bytes | undefined;
+      readonly keys?: undefined;
+    }
+  | {
+      readonly prefix?: undefined;
+      /** Watches single keys, up to 1,024. */
+      readonly keys?: readonly Bytes[] | undefined;
+    };
+
+/**
+ * A change of a key. `compacted` means that changes before this position are missing, so any key may have changed.
+ * Later changes follow.
+ */
+export interface Change extends Omit<WatchedChange, 'kind'> {
+  readonly kind: WatchedChange['kind'] | 'compacted';
+}
+
+const known: Known<WatchOptions> = { prefix: true, keys: true, position: true, onStart: true, signal: true };
+
+/** A server without messages for this time is replaced, in milliseconds. It should send one every 2 seconds. */
+const silenceMs = 10_000;
+/** Pause before the next server is tried. It doubles up to the second value. */
+const firstWaitMs = 50;
+const lastWaitMs = 1_000;
+/** How often servers may report that they do not support watches. During an upgrade of the cluster, others do. */
+const maxUnsupported = 10;
+/** Temporary errors, after which a watch continues. */
+const passing: ReadonlySet<ClientErrorCode> = new Set(['unavailable', 'timeout', 'busy', 'not-leader']);
+
+/** Throws an `ArgumentError`. */
+export function watch(caller: Servers, options: WatchOptions): AsyncGenerator<Change, void, undefined> {
+  checkCall('watch', options, known);
+  const { prefix, keys, position, onStart, signal } = options;
+  if (prefix !== undefined && keys !== undefined) throw new ArgumentError('prefix and keys are both given; give one');
+  if (keys) checkArray('keys', keys, 'keys');
+  if (position !== undefined) checkText('position', position, 'what an earlier watch gave');
+  if (onStart !== undefined && typeof onStart !== 'function') throw new ArgumentError('onStart takes a function');
+  const filter: WatchFilter = keys
+    ? { keys: Array.from(keys, (key, at) => toBytes(`keys[${at}]`, key)) }
+    : { prefix: toBytes('prefix', prefix ?? '') };
+  if ('keys' in filter && filter.keys.length === 0)
+    throw new ArgumentError('keys is empty; it takes 1 key or more, or leave it out for all');
+  return changes(caller, filter, position ?? '', signal, onStart);
+}
+
+async function* changes(
+  caller: Servers,
+  filter: WatchFilter,
+  from: string,
+  signal: AbortSignal | undefined,
+  onStart: ((position: string) => void) | undefined,
+): AsyncGenerator<Change, void, undefined> {
+  let hasBegun = false;
+  for await (const { changes: told, position, isCompacted } of watchNews(caller, filter, from, signal)) {
+    if (isCompacted) yield { kind: 'compacted', key: new Uint8Array(), revision: 0, position };
+    if (!hasBegun) onStart?.(position);
+    hasBegun = true;
+    yield* told;
+  }
+}
+
+/**
+ * Returns the changes from one server after the other, without gaps or duplicates. After the first message, it waits
+ * while no server answers, and ends only with `signal` or `close`.
+ */
+export async function* watchNews(
+  caller: Servers,
+  filter: WatchFilter,
+  from: string,
+  signal: AbortSignal | undefined,
+  clock: Clock = systemClock,
+): AsyncGenerator<WatchedNews, void, undefined> {
+  let position = from;
+  let hasBegun = false;
+  /** The next message belongs to another cluster than the last one. */
+  let isNewCluster = false;
+  let unsupported = 0;
+  let waitMs = firstWaitMs;
+  for (;;) {
+    let link: ServerLink | undefined;
+    try {
+      link = await caller.reach({ signal });
+      for await (const news of hear(link, filter, position, signal, clock)) {
+        position = news.position;
+        hasBegun = true;
+        waitMs = firstWaitMs;
+        // What the caller has read before this position may be outdated.
+        yield isNewCluster ? { ...news, isCompacted: true } : news;
+        isNewCluster = false;
+      }
+    } catch (error) {
+      const isOver = signal?.aborted || caller.isClosed;
+      if (error instanceof ClientError) {
+        if (isOver || !hasBegun || !passing.has(error.code)) throw error;
+      } else if (!(error instanceof AttemptError)) throw error;
+      else {
+        const { failure } = error;
+        const { code } = failure.error;
+        // The position belongs to an earlier cluster. Another one answers at these addresses now.
+        const isOfBefore = hasBegun && code === 'bad-argument';
+        const isUpgrading = code === 'unsupported' && ++unsupported < maxUnsupported;
+        const isPassing = hasBegun && passing.has(code);
+        if (isOver || (failure.kind === 'final' && !isOfBefore && !isUpgrading && !isPassing))
+          throw finalError(failure, 'read', false, link!.address);
+        if (isOfBefore) {
+          position = '';
+          isNewCluster = true;
+          yield { changes: [], position, isCompacted: true };
+        }
+      }
+    }
+    await caller.pause(caller.limit({ signal }, false), waitMs * (0.5 + Math.random()));
+    waitMs = Math.min(lastWaitMs, waitMs * 2);
+  }
+}
+
+/**
+ * Returns the changes from one server. Rejects with an `AttemptError`, also if the server sends nothing for too long.
+ */
+async function* hear(
+  link: ServerLink,
+  filter: WatchFilter,
+  position: string,
+  signal: AbortSignal | undefined,
+  clock: Clock,
+): AsyncGenerator<WatchedNews, void, undefined> {
+  const silence = new AbortController();
+  const ends = signal ? AbortSignal.any([signal, silence.signal]) : silence.signal;
+  const responses = link.download(cacheServiceV1.watch, v1WatchRequest(filter, position), ends);
+  try {
+    for (;;) {
+      // The timer runs only while waiting for the server, and not while the caller processes a change.
+      const cancel = clock.after(silenceMs, () => silence.abort(new Error('the server sends nothing')));
+      const next = await responses.next().finally(cancel);
+      if (next.done) return;
+      yield fromV1WatchResponse(next.value);
+    }
+  } finally {
+    await responses.return(undefined);
+  }
+}

@@ -1,0 +1,200 @@
+import { isUtf8 } from 'node:buffer';
+import { readFile } from 'node:fs/promises';
+import { ArgumentError, tokenMistake } from '@dcache/base';
+import { readTextFile, wordLines } from '@dcache/base/text-file';
+import { CommanderError } from 'commander';
+import { Client } from '../client.js';
+import type { TlsFiles } from '../command-line/command-import.js';
+import { type Action, type Connection, ExitCode, parseCommandLine } from '../command-line/command-line.js';
+import { ClientError, type ClientErrorCode } from '../errors/errors.js';
+import { type ClusterSettings, runCopy } from '../import/run-import.js';
+import { checkAddress } from '../options/address.js';
+import { checkTls, type TlsOptions } from '../options/tls.js';
+import { reportError } from '../output/error-report.js';
+import { FileError, isOfDisk } from '../output/file-error.js';
+import { version } from '../version.js';
+import { explain } from './advice.js';
+import { EndSignals } from './end-signals.js';
+import { type Destination, localBackup, withLocalNode } from './local-node.js';
+import { run } from './run.js';
+import { runRedis } from './run-redis.js';
+
+const exitCodes: Partial<Record<ClientErrorCode, ExitCode>> = {
+  'not-found': ExitCode.notFound,
+  'precondition-failed': ExitCode.preconditionFailed,
+  unavailable: ExitCode.unavailable,
+  timeout: ExitCode.unavailable,
+  'unknown-outcome': ExitCode.unknownOutcome,
+};
+
+/**
+ * Runs `dcache-client` with these arguments. Resolves with the exit code. Errors are printed to standard error in one
+ * line.
+ */
+export async function main(args: readonly string[]): Promise<number> {
+  // The reader of the output may stop early, such as `head`. This is not an error.
+  process.stdout.on('error', (error: NodeJS.ErrnoException) => process.exit(error.code === 'EPIPE' ? 0 : 1));
+  using endings = new EndSignals();
+  let isJson = false;
+  /** The commands that speak Redis have their own advice for errors. */
+  let speaksRedis = false;
+  let timeoutMs = Number.POSITIVE_INFINITY;
+  const fail = (code: string, error: Error, exitCode: ExitCode, text = error.message): ExitCode => {
+    reportError(isJson, text, { code, reason: (error as Partial<ClientError>).reason, message: error.message });
+    return exitCode;
+  };
+  try {
+    await checkEncoding(args);
+    const { connection: given, action } = parseCommandLine(args, version);
+    ({ isJson, timeoutMs } = given);
+    const connection: Destination = needsNode(action) ? await withLocalNode(given, action) : given;
+    const { signal } = endings;
+    const { database = 0 } = connection;
+    speaksRedis = database !== 0 || ['redis', 'import', 'export'].includes(action.kind);
+    if (action.kind === 'redis' || database !== 0)
+      return await runRedis(action, database, clusterSettings(connection, signal), connection.doubt);
+    // The signal is the usual end of a copy that follows its source.
+    if (action.kind === 'import' || action.kind === 'export') {
+      const side = action.kind === 'import' ? 'source' : 'target';
+      const urlTls = action.url?.isTls ? readTls(action.urlTls, side) : undefined;
+      if (urlTls) withFlags(action.urlTls, side, () => checkTls(urlTls));
+      return await runCopy(action, { ...clusterSettings(connection, signal), urlTls });
+    }
+    await using client = connect(connection);
+    const code = await run(client, action, {
+      addresses: connection.addresses,
+      isJson: connection.isJson,
+      signal,
+      progress: process.stderr,
+      localBackup: () => localBackup(given, action),
+    });
+    return endings.by?.exitCode ?? code;
+  } catch (error) {
+    if (endings.by && error instanceof ClientError) {
+      const message = `ended by ${endings.by.name}: ${error.message}`;
+      reportError(isJson, message, { code: error.code, message });
+      return endings.by.exitCode;
+    }
+    // Commander has printed its message. It also throws for the help, with exit code 0.
+    if (error instanceof CommanderError) return error.exitCode === 0 ? ExitCode.ok : ExitCode.usage;
+    if (error instanceof ArgumentError) return fail('bad-argument', error, ExitCode.usage);
+    if (error instanceof ClientError)
+      return fail(
+        error.code,
+        error,
+        exitCodes[error.code] ?? ExitCode.error,
+        speaksRedis ? `${error.message} [${error.code}]` : explain(error, timeoutMs) + strayAddress(error),
+      );
+    if (error instanceof FileError || isOfDisk(error)) return fail('file', error, ExitCode.error);
+    throw error;
+  }
+}
+
+/**
+ * Throws if an argument is not UTF-8. Node replaces invalid bytes by U+FFFD, so different keys would become the same
+ * one. If the system does not provide the bytes, any argument with this character is refused.
+ */
+async function checkEncoding(args: readonly string[]): Promise<void> {
+  const doubtful = args.find((arg) => arg.includes('\ufffd'));
+  if (doubtful === undefined) return;
+  const bytes = await readFile('/proc/self/cmdline').catch(() => undefined);
+  if (bytes && isUtf8(bytes)) return;
+  throw new ArgumentError(
+    `the argument ${JSON.stringify(doubtful)} is not valid UTF-8; it takes text (for a key of other bytes, use HTTP with percent-encoding)`,
+  );
+}
+
+function connect(connection: Connection): Client {
+  const { addresses, timeoutMs } = connection;
+  const { token, tls } = readSecrets(connection);
+  const options = { address: addresses, timeoutMs, ...(token === undefined ? {} : { token }), ...(tls ? { tls } : {}) };
+  return withFlags(connection, 'tls', () => new Client(options));
+}
+
+function needsNode(action: Action): boolean {
+  if (action.kind === 'backup-restore') return action.to === undefined;
+  return !['completion', 'backup-list', 'backup-check'].includes(action.kind);
+}
+
+function clusterSettings(connection: Connection, signal: AbortSignal): ClusterSettings {
+  const { addresses, timeoutMs, isJson } = connection;
+  const { token, tls } = readSecrets(connection);
+  withFlags(connection, 'tls', () => {
+    for (const address of addresses.length > 0 ? addresses : ['']) checkAddress(address);
+    if (tls) checkTls(tls);
+  });
+  return { addresses, timeoutMs, isJson, token, tls, signal };
+}
+
+function readSecrets(connection: Connection): Pick<ClusterSettings, 'token' | 'tls'> {
+  const { token, tokenFile, isTls } = connection;
+  return {
+    token: tokenFile === undefined ? token : tokenIn(tokenFile),
+    tls: isTls ? readTls(connection, 'tls') : undefined,
+  };
+}
+
+/** `side` begins the names of the flags. */
+function readTls({ caFile, certFile, keyFile, serverName }: TlsFiles, side: string): TlsOptions {
+  return {
+    ca: readFlag(`--${side}-ca-file`, caFile),
+    cert: readFlag(`--${side}-cert-file`, certFile),
+    key: readFlag(`--${side}-key-file`, keyFile),
+    serverName,
+  };
+}
+
+function readFlag(flag: string, file: string | undefined): string | undefined {
+  return file === undefined ? undefined : readText(flag, file, 'PEM');
+}
+
+function readText(flag: string, file: string, takes: string): string {
+  try {
+    return readTextFile(file, file);
+  } catch (error) {
+    const { cause } = error as Error;
+    const { message } = cause ? new FileError(file, 'read', cause as NodeJS.ErrnoException) : (error as Error);
+    throw new ArgumentError(`${flag} ${message}; it takes a file with ${takes}`, { cause: error });
+  }
+}
+
+/** Replaces the option names of the library in the errors of `use` by flags and file names. */
+function withFlags<Result>({ caFile, certFile, keyFile }: TlsFiles, side: string, use: () => Result): Result {
+  try {
+    return use();
+  } catch (error) {
+    if (!(error instanceof ArgumentError)) throw error;
+    const message = error.message
+      .replace(/^address /, '--addr ')
+      .replace(/^token /, '--token ')
+      .replace(/^timeoutMs /, '--timeout in milliseconds ')
+      .replace(/^tls\.ca /, `--${side}-ca-file ${caFile} `)
+      .replace(/^tls\.cert /, `--${side}-cert-file ${certFile} `)
+      .replace(/^tls\.key /, `--${side}-key-file ${keyFile} `);
+    throw new ArgumentError(message, { cause: error });
+  }
+}
+
+/** The user may have set the server's variable instead of the client's. */
+function strayAddress({ code }: ClientError): string {
+  const { DCACHE_ADDR: servers, DCACHE_CLIENT_ADDR: own } = process.env;
+  if (code !== 'unavailable' || servers === undefined || own !== undefined) return '';
+  return " (DCACHE_ADDR, the servers' Serf address, is not read here; DCACHE_CLIENT_ADDR is)";
+}
+
+/** Reads a file with a single token. */
+function tokenIn(file: string): string {
+  const name = `--token-file ${file}`;
+  const lines = wordLines(readText('--token-file', file, 'one token'));
+  const [first, second] = lines
+    .filter(({ isComment }) => !isComment || lines.length === 1)
+    .map(({ number, words }) => ({ number, text: words.join(' ') }));
+  const wrong = first && /^[!-~]+$/.test(first.text) ? second : first;
+  if (!first || wrong)
+    throw new ArgumentError(
+      `${name} does not contain a single token; it takes exactly one, unlike --auth-token-file of a server${wrong ? ` (see line ${wrong.number})` : ''}`,
+    );
+  const mistake = tokenMistake(first.text);
+  if (mistake) throw new ArgumentError(`${name} line ${first.number} ${mistake}; it takes the token alone`);
+  return first.text;
+}

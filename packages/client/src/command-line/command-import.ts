@@ -1,0 +1,113 @@
+import { type Command, Option } from 'commander';
+import { isUrl, parseSourceUrl, type SourceUrl } from '../redis/source-url.js';
+
+/** The files of TLS for one side. */
+export interface TlsFiles {
+  readonly caFile: string | undefined;
+  readonly certFile: string | undefined;
+  readonly keyFile: string | undefined;
+  readonly serverName: string | undefined;
+}
+
+export interface ImportAction {
+  readonly kind: 'import';
+  /** Empty if there is a `url`. */
+  readonly files: readonly string[];
+  readonly url: SourceUrl | undefined;
+  readonly urlTls: TlsFiles;
+  readonly isDryRun: boolean;
+  readonly isFollowing: boolean;
+  readonly maySync: boolean;
+  /** What happens if the cluster has keys. */
+  readonly existing: 'refuse' | 'replace' | 'merge';
+}
+
+/** An import in the other direction: `url` is the target. */
+export interface ExportAction extends Pick<ImportAction, 'urlTls' | 'isFollowing' | 'existing'> {
+  readonly kind: 'export';
+  readonly url: SourceUrl;
+}
+
+/** The role of the server that the URL names. */
+type Side = 'source' | 'target';
+
+type Flags = Partial<Record<'dryRun' | 'follow' | 'sync' | 'replace' | 'merge', boolean>> &
+  Partial<Record<`${Side}${'CaFile' | 'CertFile' | 'KeyFile' | 'ServerName'}`, string>>;
+
+/** `command` adds a command to the program. `act` receives the requested action. */
+export function addImportCommand(
+  command: (name: string, description: string) => Command,
+  act: (action: ImportAction) => void,
+): void {
+  const importing = command(
+    'import <source...>',
+    'copy the data of Redis or Valkey: RDB files, - for standard input, or redis://[[user]:password@]host[:port], with rediss:// for TLS',
+  )
+    .option('--dry-run', 'write nothing; tell what would be left out, and the memory needed')
+    .addOption(
+      new Option('--follow', 'also copy the changes of the server until Ctrl-C, then compare both sides').conflicts(
+        'dryRun',
+      ),
+    )
+    .option('--no-sync', 'with --follow: do not connect as a replica, for which the source may fork');
+  addCopyOptions(importing, 'source').action((sources: string[], flags: Flags, self: Command) => {
+    const given = sources.find(isUrl);
+    const url = given === undefined ? undefined : parseSourceUrl(given);
+    if (url && sources.length > 1) self.error('error: give files or one URL; any node of a cluster names the others');
+    if (flags.follow && !url) self.error('error: --follow needs a running server, such as redis://old-host:6379');
+    act({
+      kind: 'import',
+      files: url ? [] : sources,
+      url,
+      ...copyOptionsOf(self, 'source', url),
+      isDryRun: flags.dryRun ?? false,
+      maySync: flags.sync ?? true,
+    });
+  });
+}
+
+export function addExportCommand(
+  command: (name: string, description: string) => Command,
+  act: (action: ExportAction) => void,
+): void {
+  const exporting = command(
+    'export <url>',
+    'copy all data to the Redis or Valkey at redis://[[user]:password@]host[:port] or rediss://, and compare both sides',
+  ).option('--follow', 'also copy the changes until Ctrl-C, then compare both sides');
+  addCopyOptions(exporting, 'target').action((text: string) => {
+    const url = parseSourceUrl(text, 'the target');
+    if (url.database) exporting.error('error: each key keeps its database, so give the URL without a database');
+    act({ kind: 'export', url, ...copyOptionsOf(exporting, 'target', url) });
+  });
+}
+
+function addCopyOptions(command: Command, side: Side): Command {
+  const target = side === 'source' ? 'the cluster' : 'the target';
+  const scope = side === 'source' ? '' : ', but only in databases that the source uses';
+  return command
+    .option('--replace', `delete all keys and functions of ${target} first${scope}; otherwise it must be empty`)
+    .addOption(new Option('--merge', `keep the keys of ${target}, unless the source has the same`).conflicts('replace'))
+    .option(`--${side}-ca-file <file>`, `trust these certificate authorities for the ${side} (PEM)`)
+    .option(`--${side}-cert-file <file>`, `the client certificate for the ${side} (PEM)`)
+    .option(`--${side}-key-file <file>`, 'the key of that certificate (PEM)')
+    .option(`--${side}-server-name <name>`, `the name in the ${side}'s certificates, if it differs from the host name`);
+}
+
+function copyOptionsOf(command: Command, side: Side, url: SourceUrl | undefined): Omit<ExportAction, 'kind' | 'url'> {
+  const flags = command.opts<Flags>();
+  const urlTls = {
+    caFile: flags[`${side}CaFile`],
+    certFile: flags[`${side}CertFile`],
+    keyFile: flags[`${side}KeyFile`],
+    serverName: flags[`${side}ServerName`],
+  };
+  if (!url?.isTls && Object.values(urlTls).some((value) => value !== undefined))
+    command.error(`error: the flags for the TLS of the ${side} need a URL with rediss://`);
+  if ((urlTls.certFile === undefined) !== (urlTls.keyFile === undefined))
+    command.error(`error: --${side}-cert-file and --${side}-key-file must be used together`);
+  return {
+    urlTls,
+    isFollowing: flags.follow ?? false,
+    existing: flags.replace ? 'replace' : flags.merge ? 'merge' : 'refuse',
+  };
+}

@@ -1,0 +1,400 @@
+import { type CompletedCommand, completionScript, completionShells, withoutSecrets } from '@dcache/base';
+import { databaseCount, ReadLevel } from '@dcache/protocol';
+import { Command, Option } from 'commander';
+import type { ConditionOptions } from '../options/write-options.js';
+import { addBackupCommands, type BackupAction } from './command-backup.js';
+import {
+  addExportCommand,
+  addImportCommand,
+  type ExportAction,
+  type ImportAction,
+  type TlsFiles,
+} from './command-import.js';
+import { addKeyCommands, type KeyAction } from './command-keys.js';
+import { count, durationOption, levelOption, revision, size, timeToLive } from './command-values.js';
+import { similar } from './similar.js';
+
+/** The options of every command. */
+export interface Connection extends TlsFiles {
+  readonly addresses: readonly string[];
+  /** The data directory of an embedded node on this machine. It replaces `addresses`. */
+  readonly dataDir?: string;
+  /** Whether no address was given, so that an embedded node may be meant. */
+  readonly isDefaultAddress?: true;
+  readonly database?: number;
+  readonly timeoutMs: number;
+  readonly isJson: boolean;
+  readonly token: string | undefined;
+  readonly tokenFile: string | undefined;
+  readonly isTls: boolean;
+}
+
+/** The requested action of `dcache-client`. */
+export type Action =
+  | { readonly kind: 'get'; readonly key: string; readonly level: ReadLevel | undefined }
+  | {
+      readonly kind: 'set';
+      readonly key: string;
+      /** If this and `file` are undefined, the value is read from standard input, which must not be empty. */
+      readonly value: string | undefined;
+      /** `-` is standard input. It may be empty. */
+      readonly file: string | undefined;
+      readonly ttlMs: number | undefined;
+      readonly conditions: ConditionOptions;
+    }
+  | { readonly kind: 'delete'; readonly key: string; readonly ifRevision: number | undefined }
+  | KeyAction
+  | ImportAction
+  | ExportAction
+  | { readonly kind: 'redis'; readonly words: readonly string[] }
+  | BackupAction
+  | { readonly kind: 'servers' }
+  | { readonly kind: 'status' }
+  | { readonly kind: 'ui' }
+  | { readonly kind: 'transfer-leadership'; readonly to: string | undefined }
+  | { readonly kind: 'leave'; readonly id: string }
+  | { readonly kind: 'snapshot-save'; readonly file: string; readonly level: SaveLevel }
+  | { readonly kind: 'snapshot-restore'; readonly file: string; readonly replace: boolean }
+  /** The completion script for a shell. */
+  | { readonly kind: 'completion'; readonly script: string }
+  | {
+      readonly kind: 'bench';
+      readonly durationMs: number;
+      readonly clients: number;
+      readonly keys: number;
+      readonly valueBytes: number;
+      readonly readPercent: number;
+      readonly level: ReadLevel | undefined;
+    };
+
+/** The consistency levels for a snapshot. */
+export type SaveLevel = Extract<ReadLevel, 'linearizable' | 'local'>;
+
+export interface Request {
+  readonly connection: Connection;
+  readonly action: Action;
+}
+
+/** The exit codes. Append only: scripts depend on them. */
+export const ExitCode = {
+  ok: 0,
+  /** The server refused the request, or another error occurred. See the message. */
+  error: 1,
+  usage: 2,
+  /** The key or member does not exist. */
+  notFound: 3,
+  /** The condition of a write was false. */
+  preconditionFailed: 4,
+  /** No server could be reached or answered in time. Nothing was done. */
+  unavailable: 5,
+  /** The write may or may not have been applied. */
+  unknownOutcome: 6,
+  /** An import or an export has left something out, or its sides differ. */
+  incomplete: 7,
+} as const;
+export type ExitCode = (typeof ExitCode)[keyof typeof ExitCode];
+
+/** In a shorter time, a benchmark would mostly measure its own start. */
+const minBenchMs = 100;
+
+const epilogue = `
+Two flags work without a command: --get-servers prints the servers, and --key K writes standard input to the key K.
+Long flags also work with one dash, such as -addr. A time without a unit is in milliseconds.
+
+Without --addr, and without a server at its default, the client uses the embedded node of this machine that has the
+same DCACHE_SECRET, DCACHE_BACKUP, DCACHE_DATA_DIR or working directory. For a write, the secret alone is not enough.
+
+Environment variables. Flags have priority:
+  DCACHE_CLIENT_ADDR  same as --addr; the client does not read DCACHE_ADDR, which is for servers
+  DCACHE_TOKEN        same as --token
+  DCACHE_SECRET, DCACHE_SECRET_FILE  the token, if there is no other; sent only to this machine, or with TLS
+  DCACHE_BACKUP, DCACHE_BACKUP_KEY  the default location and the keys for the backup commands
+  DCACHE_SOURCE_PASSWORD, DCACHE_TARGET_PASSWORD  the password for import or export, if its URL has none
+  AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION, AWS_ENDPOINT_URL  for a backup in s3://
+
+Exit codes:
+  0  success
+  1  refused or failed; standard error contains the reason. From status: nothing can be written, because too many
+     voters have full disks
+  2  the command line is wrong, or one of its files for TLS or the token
+  3  the key, member or backup does not exist
+  4  the condition of a write was false
+  5  no server could be reached, or none responded in time; nothing was done. From status: there is no leader, or no
+     majority of the voters responds
+  6  the write may or may not have been applied
+  7  import, export: something was left out, or the two sides differ; standard output has the list
+  130, 143  ended by SIGINT or SIGTERM
+
+Examples:
+  dcache-client set greeting hello --ttl 10m
+  dcache-client get greeting
+  dcache-client increment visits && dcache-client touch visits 1h
+  dcache-client scan user: && dcache-client delete-prefix user:
+  dcache-client --key K < path/to/file
+  dcache-client status --json
+  dcache-client --db 1 redis HGETALL user:1
+  dcache-client import dump.rdb --dry-run && dcache-client import redis://old-host:6379 --follow
+  dcache-client snapshot-save backup.dcache && dcache-client snapshot-restore backup.dcache --replace`;
+
+/** Parses the command line. Throws a `CommanderError` after it has printed the help or an error. */
+export function parseCommandLine(args: readonly string[], version: string): Request {
+  let action: Action | undefined;
+  const program = new Command('dcache-client')
+    .description('Reads, writes and manages a dcache cluster.')
+    .version(version)
+    .usage('[options] [command]')
+    .addOption(
+      new Option('--addr <host:port>', 'RPC address of any server, or several separated by commas')
+        .default('localhost:9200')
+        .env('DCACHE_CLIENT_ADDR'),
+    )
+    .option('--data-dir <directory>', 'connect to the embedded node that is running in this directory')
+    .addOption(
+      durationOption('--timeout <time>', 'maximum time for a call, such as 500ms or 10s').default(10_000, '10s'),
+    )
+    .option('--db <number>', 'the Redis database of get, scan and redis; default 0', count(databaseCount - 1, 0))
+    .option('--json', 'print JSON, with values in base64')
+    .addOption(new Option('--token <token>', 'the token that the servers require').env('DCACHE_TOKEN'))
+    .option('--token-file <file>', 'a file with that token')
+    .option('--tls', 'use TLS and trust the certificate authorities of the system')
+    .option('--tls-ca-file <file>', 'use TLS and trust these certificate authorities (PEM)')
+    .option('--tls-cert-file <file>', 'the client certificate (PEM)')
+    .option('--tls-key-file <file>', 'the key of the client certificate (PEM)')
+    .option('--tls-server-name <name>', 'the name in the certificates of the servers, if it differs from the host name')
+    .addOption(new Option('--get-servers', 'same as the command servers'))
+    .addOption(new Option('--key <key>', 'same as the command set, with standard input as the value'))
+    .helpOption('-h, --help', 'show this help')
+    .addHelpText('after', epilogue)
+    .allowExcessArguments(true)
+    .exitOverride()
+    // The library starts its messages with another word, and prints suggestions on a second line.
+    .configureOutput({
+      outputError: (text, write) =>
+        write(
+          withoutSecrets(text)
+            .replace(/^error: /, 'dcache-client: ')
+            .replace('\n(', ' ('),
+        ),
+    })
+    .hook('preAction', (_, command) => {
+      const { args: given, registeredArguments: known } = command;
+      const excess = known.at(-1)?.variadic ? undefined : given[known.length];
+      if (command !== program && excess !== undefined)
+        program.error(
+          `error: '${excess}' is one argument too many; usage: dcache-client ${command.name()} ${command.usage()}`,
+        );
+    })
+    .action(() => {
+      const [unknown] = program.args;
+      if (unknown !== undefined) {
+        const meant = similar(
+          unknown,
+          program.commands.map((one) => one.name()),
+        );
+        program.error(`error: unknown command '${unknown}'; ${meant ? `did you mean ${meant}?` : 'see --help'}`);
+      }
+      const { getServers, key } = program.opts<{ getServers?: boolean; key?: string }>();
+      if (getServers && key === undefined) action = { kind: 'servers' };
+      else if (!getServers && key !== undefined)
+        action = { kind: 'set', key, value: undefined, file: '-', ttlMs: undefined, conditions: {} };
+      else program.error('error: give a command, or either --get-servers or --key KEY; see --help');
+    });
+  const command = (name: string, description: string): Command =>
+    program.command(name).description(description).allowExcessArguments(true);
+
+  command('get <key>', 'write the value of a key to standard output; exit code 3 if it does not exist')
+    .addOption(levelOption())
+    .action((key: string, { consistency }: { consistency?: ReadLevel }) => {
+      action = { kind: 'get', key, level: consistency };
+    });
+  command(
+    'set <key> [value]',
+    "write a key; without a value or --file, reads standard input, which must not be empty; use '' for an empty value",
+  )
+    .option('--file <file>', 'the file with the value; - for standard input, which may be empty')
+    .option('--ttl <time>', 'TTL, such as 30s, 10m or 7d; none for no limit', timeToLive)
+    .option('--if-absent', 'only if the key is missing')
+    .option('--if-present', 'only if the key exists')
+    .option('--if-revision <revision>', 'only if the key has this revision', revision)
+    .action((key: string, value: string | undefined, options: ConditionOptions & { ttl?: number; file?: string }) => {
+      const { ttl, file, ...conditions } = options;
+      if (value !== undefined && file !== undefined) program.error('error: give a value or --file, not both');
+      if (Object.keys(conditions).length > 1)
+        program.error('error: give one of --if-absent, --if-present and --if-revision');
+      action = { kind: 'set', key, value, file, ttlMs: ttl, conditions: conditions as ConditionOptions };
+    });
+  command('delete <key>', 'delete a key; exit code 3 if it does not exist')
+    .option('--if-revision <revision>', 'only if the key has this revision', revision)
+    .action((key: string, { ifRevision }: ConditionOptions) => {
+      action = { kind: 'delete', key, ifRevision };
+    });
+  addKeyCommands(command, (asked) => {
+    action = asked;
+  });
+  command(
+    'redis <command> [arguments...]',
+    'send a Redis command, and print its reply; give flags before the command',
+  ).action((name: string, rest: string[]) => {
+    action = { kind: 'redis', words: [name, ...rest] };
+  });
+  command('ui', 'enable the web UI of the embedded node on this machine, and print its URL').action(() => {
+    action = { kind: 'ui' };
+  });
+  command('servers', 'print all servers of the cluster, one per line').action(() => {
+    action = { kind: 'servers' };
+  });
+  command('status', 'print the state of each server: role, log indexes, entries, memory, backup lag').action(() => {
+    action = { kind: 'status' };
+  });
+  command(
+    'transfer-leadership [id]',
+    'transfer leadership to a voter; default: the one with the most complete log',
+  ).action((to: string | undefined) => {
+    action = { kind: 'transfer-leadership', to };
+  });
+  command('leave <id>', 'remove a member: a live one leaves and stops, a dead one is removed by the leader').action(
+    (id: string) => {
+      action = { kind: 'leave', id };
+    },
+  );
+  command('snapshot-save <file>', 'save a consistent copy of all entries to a file; - for standard output')
+    .addOption(
+      new Option(
+        '--consistency <level>',
+        'linearizable: all acknowledged writes, needs a majority; local: what the server at --addr has applied, works without a majority, but the last acknowledged writes may be missing',
+      )
+        .choices([ReadLevel.linearizable, ReadLevel.local] satisfies SaveLevel[])
+        .default(ReadLevel.linearizable),
+    )
+    .action((file: string, { consistency }: { consistency: SaveLevel }) => {
+      // After a disaster, the snapshots of the remaining servers are compared, so it must be clear from which one each
+      // comes.
+      if (consistency === ReadLevel.local && program.opts<{ addr: string }>().addr.includes(','))
+        program.error('error: --consistency local saves the data of one server: give only one address in --addr');
+      action = { kind: 'snapshot-save', file, level: consistency };
+    });
+  command('snapshot-restore <file>', 'write the entries of a saved file to the cluster; - for standard input')
+    .option('--replace', 'delete all existing entries first; otherwise the cluster must be empty')
+    .action((file: string, { replace }: { replace?: boolean }) => {
+      action = { kind: 'snapshot-restore', file, replace: replace ?? false };
+    });
+  addBackupCommands(command, (asked) => {
+    action = asked;
+  });
+  addImportCommand(command, (asked) => {
+    action = asked;
+  });
+  addExportCommand(command, (asked) => {
+    action = asked;
+  });
+  command('bench', 'measure throughput and latency; writes keys with the prefix dcache-bench-, which expire')
+    .addOption(durationOption('--duration <time>', 'duration, at least 100ms', minBenchMs).default(5_000, '5s'))
+    .option('--clients <count>', 'number of concurrent operations', count(10_000), 32)
+    .option('--keys <count>', 'number of keys', count(10_000_000), 1_000)
+    .option('--value-bytes <bytes>', 'size of a value', size(33_554_432), 100)
+    .option('--reads <percent>', 'percentage of reads, 0 to 100', count(100, 0), 80)
+    .addOption(levelOption())
+    .action((options: { duration: number; clients: number; keys: number; valueBytes: number } & BenchReads) => {
+      const { duration: durationMs, clients, keys, valueBytes, reads, consistency } = options;
+      action = { kind: 'bench', durationMs, clients, keys, valueBytes, readPercent: reads, level: consistency };
+    });
+
+  command(
+    'completion <shell>',
+    `print the script that completes this command line: ${completionShells.join(', ')}`,
+  ).action((shell: string) => {
+    if (!completionShells.includes(shell)) program.error(`error: completion takes ${completionShells.join(', ')}`);
+    action = { kind: 'completion', script: completionScript(shell, completed(program)) };
+  });
+
+  program.parse(normalizeArguments(withLiteralRedisCommand(args, program)), { from: 'user' });
+  return { connection: toConnection(program), action: action! };
+}
+
+function completed(command: Command): CompletedCommand {
+  return {
+    name: command.name(),
+    description: command.description(),
+    flags: command.options
+      .filter((one) => one.long)
+      .map(({ long, description, required, optional, argChoices = [] }) => {
+        return { name: long!, description, takesValue: required || optional, choices: argChoices };
+      }),
+    commands: command.commands.map(completed),
+  };
+}
+
+interface BenchReads {
+  readonly reads: number;
+  readonly consistency?: ReadLevel;
+}
+
+/** Puts `--` before a Redis command, because its arguments can look like flags, as `-1` and `-inf` do. */
+function withLiteralRedisCommand(args: readonly string[], program: Command): readonly string[] {
+  const { options } = program;
+  let isRedis = false;
+  for (let index = 0; index < args.length && args[index] !== '--'; index++) {
+    const arg = args[index]!;
+    if (options.some(({ long, required }) => required && (long === arg || long === `-${arg}`))) index++;
+    else if (arg.startsWith('-')) continue;
+    else if (isRedis) {
+      refuseFlags(args.slice(index), program);
+      return args.toSpliced(index, 0, '--');
+    } else if (arg === 'redis') isRedis = true;
+    else break;
+  }
+  return args;
+}
+
+/** In `redis DEL key --db 1`, the flag may as well be a key. */
+function refuseFlags(words: readonly string[], program: Command): void {
+  const flags = ['--help', '-h', ...program.options.map(({ long }) => long)];
+  const flag = words
+    .map((word) => word.split('=')[0])
+    .find((name) => flags.includes(name) || flags.includes(`-${name}`));
+  if (flag)
+    program.error(
+      `error: ${flag} follows the Redis command, so nothing was sent; move it before ${words[0]}, or write redis -- ${words[0]} … if it is an argument`,
+    );
+}
+
+/** Accepts long flags with one dash. Arguments after `--` are not changed. */
+function normalizeArguments(args: readonly string[]): string[] {
+  const end = args.indexOf('--');
+  return args.map((arg, at) => ((end === -1 || at < end) && /^-[a-z][a-z-]/.test(arg) ? `-${arg}` : arg));
+}
+
+function toConnection(program: Command): Connection {
+  const options = program.opts<
+    Record<string, string | undefined> & { timeout: number; json?: boolean; tls?: boolean }
+  >();
+  const { token, tokenFile, tlsCaFile, tlsCertFile, tlsKeyFile, tlsServerName } = options as Record<
+    string,
+    string | undefined
+  >;
+  if ((tlsCertFile === undefined) !== (tlsKeyFile === undefined))
+    program.error('error: --tls-cert-file and --tls-key-file must be used together');
+  const isTokenInEnvironment = program.getOptionValueSource('token') === 'env';
+  if (token !== undefined && tokenFile !== undefined && !isTokenInEnvironment)
+    program.error('error: give --token or --token-file, not both');
+  const dataDir = options['dataDir'];
+  if (dataDir !== undefined && program.getOptionValueSource('addr') === 'cli')
+    program.error('error: give --addr or --data-dir, not both');
+  return {
+    ...(dataDir !== undefined && { dataDir }),
+    ...(program.getOptionValueSource('addr') === 'default' && { isDefaultAddress: true }),
+    ...(options['db'] !== undefined && { database: Number(options['db']) }),
+    addresses: (options['addr'] ?? '').split(',').filter((part) => part !== ''),
+    timeoutMs: options.timeout,
+    isJson: options.json ?? false,
+    // Scripts often set a variable to an empty string if there is no value.
+    token: isTokenInEnvironment && token === '' ? undefined : token,
+    tokenFile,
+    isTls:
+      (options.tls ?? false) || tlsCaFile !== undefined || tlsCertFile !== undefined || tlsServerName !== undefined,
+    caFile: tlsCaFile,
+    certFile: tlsCertFile,
+    keyFile: tlsKeyFile,
+    serverName: tlsServerName,
+  };
+}

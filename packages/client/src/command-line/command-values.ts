@@ -1,0 +1,63 @@
+import { missingUnitWarning, parseSize } from '@dcache/base';
+import { DcacheError, isInteger64, maxDurationMs, parseDuration, ReadLevel } from '@dcache/protocol';
+import { InvalidArgumentError, Option } from 'commander';
+import { hint } from '../output/output.js';
+
+/** Parsers for the arguments and options of `dcache-client`. */
+
+export function levelOption(): Option {
+  return new Option('--consistency <level>', "how fresh a read must be; default the server's setting").choices(
+    Object.values(ReadLevel),
+  );
+}
+
+export function durationOption(flags: string, description: string, minMs?: number): Option {
+  return new Option(flags, description).argParser(duration(minMs));
+}
+
+export function timeToLive(text: string): number {
+  if (text === 'none') return Number.POSITIVE_INFINITY;
+  const ttlMs = duration()(text);
+  const warning = missingUnitWarning('the TTL', text, 86_400_000);
+  if (warning) hint(warning);
+  return ttlMs;
+}
+
+export function size(maxBytes: number): (text: string) => number {
+  return (text) => count(maxBytes)(String(parseSize(text)));
+}
+
+export function duration(minMs = 1): (text: string) => number {
+  const min = minMs === 1 ? 'above 0' : `from ${minMs}ms`;
+  return (text) => {
+    try {
+      const ms = parseDuration(text, 'it');
+      if (ms >= minMs) return ms;
+    } catch (error) {
+      if (!(error instanceof DcacheError)) throw error;
+    }
+    throw new InvalidArgumentError(
+      `it takes a number with ms, s, m, h, d or w, such as 30s, ${min} and up to ${maxDurationMs / 86_400_000}d; without a unit it counts milliseconds.`,
+    );
+  };
+}
+
+export function revision(text: string): number {
+  if (!/^\d{1,16}$/.test(text) || !Number.isSafeInteger(Number(text)))
+    throw new InvalidArgumentError('it takes a revision as get --json or set --json prints it.');
+  return Number(text);
+}
+
+export function count(max: number, min = 1): (text: string) => number {
+  return (text) => {
+    const value = /^\d{1,9}$/.test(text) ? Number(text) : Number.NaN;
+    if (!(value >= min && value <= max)) throw new InvalidArgumentError(`it takes ${min} to ${max}.`);
+    return value;
+  };
+}
+
+export function integer(text: string): bigint {
+  const value = /^[+-]?\d{1,19}$/.test(text) ? BigInt(text) : undefined;
+  if (value === undefined || !isInteger64(value)) throw new InvalidArgumentError('it takes an integer of 64 bits.');
+  return value;
+}

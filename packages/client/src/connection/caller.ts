@@ -1,0 +1,404 @@
+import { setMaxListeners } from 'node:events';
+import { assert, type Clock, pause } from '@dcache/base';
+import { cacheService, type GrpcMethod, grpcEmpty, type ServerInfo } from '@dcache/protocol';
+import { ClientError, type Failure } from '../errors/errors.js';
+import { finalError, type Repeat } from '../errors/final-error.js';
+import type { ResolvedOptions } from '../options/options.js';
+import { AttemptError, Link, stopped } from './link.js';
+import { again } from './session.js';
+import { type Target, Topology } from './topology.js';
+
+export interface CallOptions {
+  /** Aborts the call. A write that was already sent may still be applied. */
+  readonly signal?: AbortSignal | undefined;
+  /** Time limit for the call with all its attempts, in milliseconds. Default: that of the client. */
+  readonly timeoutMs?: number | undefined;
+}
+
+/** The limits of a call, which all its attempts share. */
+export interface CallLimit {
+  /** According to `performance.now()`. */
+  readonly deadlineMs: number;
+  readonly signal: AbortSignal | undefined;
+  /** Whether the call must wait for a leader. */
+  readonly needsLeader: boolean;
+}
+
+/** Pause after all servers were tried. It doubles up to the second value. */
+const firstWaitMs = 25;
+const lastWaitMs = 1_000;
+/** If no server has ever answered, a call fails after this time instead of its timeout, in milliseconds. */
+const firstContactMs = 1_000;
+/** Time limit for a connection if there is another server to try, in milliseconds. */
+const connectMs = 1_000;
+/** How long to wait for the announced address of a member that a seed leads to. The seed may be a load balancer. */
+const directMs = 200;
+/** Time limit for a request for the list of servers, in milliseconds. */
+const refreshTimeoutMs = 2_000;
+/**
+ * With less time left than this, in milliseconds, a call is not sent again. The outcome of a write would probably be
+ * unknown, while now it is certain that nothing was done.
+ */
+const minMs: Readonly<Record<Repeat, number>> = { read: 1, prepare: 1, stamped: 50, once: 500 };
+/** Additional time in which a call can receive the reason for its failure, in milliseconds. */
+const lastWordsMs = 500;
+/** If no leader is known, the list of servers is requested at this interval. */
+const leaderlessRefreshMs = 500;
+
+/** Like the system clock, but keeps the process alive while a call waits. */
+const holdingClock: Pick<Clock, 'after'> = {
+  after(delayMs, run) {
+    const timer = setTimeout(run, delayMs);
+    return () => clearTimeout(timer);
+  },
+};
+
+/** Sends a call to one server after the other, until one answers or refuses it, or the time is over. */
+export class Caller {
+  readonly #options: ResolvedOptions;
+  readonly #topology: Topology;
+  readonly #closing = new AbortController();
+  #refreshing: Promise<void> | undefined;
+  #refreshedMs = Number.NEGATIVE_INFINITY;
+  /** The error for a write whose session could not be opened. Set after a failed attempt to open one. */
+  #whyNoSession: (() => ClientError) | undefined;
+  /** Whether any server has ever answered. */
+  #hasHeard = false;
+
+  constructor(options: ResolvedOptions) {
+    this.#options = options;
+    // Every waiting call adds a listener, and there can be a thousand.
+    setMaxListeners(0, this.#closing.signal);
+    this.#topology = new Topology({
+      seeds: options.addresses,
+      discover: options.discover,
+      makeLink: (address) => new Link(address, options),
+      start: Math.floor(Math.random() * 1_000_000),
+    });
+  }
+
+  /** Aborted when the client is closed. */
+  get closing(): AbortSignal {
+    return this.#closing.signal;
+  }
+
+  get isClosed(): boolean {
+    return this.#closing.signal.aborted;
+  }
+
+  /**
+   * Sends a call, with all its attempts. Returns `again` if the session of a stamped write had expired before the write
+   * was applied. Rejects with a `ClientError`.
+   */
+  async call<Request, Response>(
+    method: GrpcMethod<Request, Response>,
+    request: Request,
+    target: Target,
+    repeat: Repeat,
+    limit: CallLimit,
+  ): Promise<Response | typeof again> {
+    return (await this.#answer(method, request, target, repeat, limit)).response;
+  }
+
+  /** Sends a call. Returns the response and the server that sent it. */
+  async #answer<Request, Response>(
+    method: GrpcMethod<Request, Response>,
+    request: Request,
+    target: Target,
+    repeat: Repeat,
+    limit: CallLimit,
+  ): Promise<{ readonly response: Response | typeof again; readonly link: Link }> {
+    const { signal, deadlineMs } = limit;
+    const tried = new Set<Link>();
+    /** The last failure of each server that could not be reached. */
+    const unreached = new Map<Link, Failure>();
+    let isLeaderless = false;
+    let mayBeApplied = false;
+    let waitMs = firstWaitMs;
+    // Timers can be early by less than a millisecond, in which no response can arrive.
+    const isLate = (): boolean => deadlineMs - performance.now() < (mayBeApplied ? 1 : minMs[repeat]);
+    let last: Failure;
+    const startMs = performance.now();
+    if (repeat === 'prepare') this.#whyNoSession = undefined;
+    for (;;) {
+      this.#checkOpen();
+      const link = this.#pick(target, tried);
+      const beganMs = performance.now();
+      const attemptMs = Math.min(deadlineMs, beganMs + this.#options.attemptTimeoutMs);
+      tried.add(link);
+      // A server that accepts connections without answering must leave enough time for the others.
+      const isLast = link.isConnected || !this.#topology.hasOther(tried);
+      const connectByMs = isLast ? undefined : beganMs + Math.min(connectMs, (attemptMs - beganMs) / 2);
+      try {
+        const response = await link.call(method, request, { deadlineMs: attemptMs, signal, connectByMs });
+        this.#hasHeard = true;
+        return { response, link };
+      } catch (error) {
+        if (!(error instanceof AttemptError)) throw error;
+        const { failure } = error;
+        // The time of a failed connection does not predict the response time of another server.
+        const tookMs = failure.isUnreached ? 0 : performance.now() - beganMs;
+        if (!signal?.aborted && !this.isClosed) this.#hasHeard ||= !failure.isUnreached;
+        if (failure.isUnreached) unreached.set(link, failure);
+        const isInDoubt = repeat === 'once' && failure.kind === 'unknown';
+        if (!this.#hasHeard && !isInDoubt && !signal?.aborted && !this.isClosed) {
+          // If only a change of the configuration can help, fail at once.
+          const isHopeless = !this.#topology.hasOther(new Set(unreached.keys())) && isLasting(unreached);
+          const isAllTried = !this.#topology.hasOther(tried) && performance.now() - startMs >= firstContactMs;
+          if (isHopeless || isAllTried) throw this.#noServer(unreached, failure);
+        }
+        isLeaderless ||= failure.error.reason === 'no-leader';
+        if (repeat === 'prepare')
+          this.#whyNoSession = () => this.#conclude(failure, link, repeat, false, isLeaderless, limit);
+        // Find the new leader before the next attempt, within the timeout of this call.
+        if (failure.error.code === 'not-leader') {
+          await this.#within(this.refresh(), limit);
+          await this.#leaderLink(limit);
+        }
+        if (failure.kind === 'session-expired' && !mayBeApplied) return { response: again, link };
+        mayBeApplied ||= failure.kind === 'unknown';
+        // This attempt was refused, but an earlier one may have been applied. A later attempt with the same session
+        // will tell.
+        const mayTellLater = mayBeApplied && repeat === 'stamped' && failure.error.code === 'busy';
+        const isOver =
+          (failure.kind === 'final' && !mayTellLater) ||
+          failure.kind === 'session-expired' ||
+          (mayBeApplied && repeat === 'once') ||
+          (repeat === 'once' && deadlineMs - performance.now() < tookMs * 1.5) ||
+          signal?.aborted ||
+          this.isClosed ||
+          isLate();
+        if (isOver) throw this.#conclude(failure, link, repeat, mayBeApplied, isLeaderless, limit);
+        last = failure;
+        if (failure.isLinkDown) void this.refresh();
+      }
+      if (this.#topology.hasOther(tried)) continue;
+      tried.clear();
+      await this.#pause(Math.min(waitMs * (0.5 + Math.random()), deadlineMs - performance.now()), signal);
+      if (isLate()) throw this.#conclude(last, link, repeat, mayBeApplied, isLeaderless, limit);
+      waitMs = Math.min(this.#hasHeard ? lastWaitMs : firstContactMs / 5, waitMs * 2);
+    }
+  }
+
+  /** The error for a call that ends with `failure`. */
+  #conclude(
+    failure: Failure,
+    link: Link,
+    repeat: Repeat,
+    mayBeApplied: boolean,
+    isLeaderless: boolean,
+    limit: CallLimit,
+  ): ClientError {
+    const { signal, needsLeader } = limit;
+    const isEnded = signal?.aborted || this.isClosed;
+    const isLate = failure.kind !== 'final' && !isEnded;
+    const isInDoubt = mayBeApplied && (repeat === 'stamped' || repeat === 'once');
+    if (isLate && !isInDoubt && needsLeader && (isLeaderless || this.#isLeaderless))
+      return this.#noLeader(failure.error);
+    const told = failure.kind === 'undone' && isEnded ? { ...failure, error: stopped(signal) } : failure;
+    return finalError(told, repeat, mayBeApplied, link.address);
+  }
+
+  /** The limits of a call with these options that starts now. Throws a `TypeError`. */
+  limit(options: CallOptions, needsLeader: boolean): CallLimit {
+    const { signal, timeoutMs = this.#options.timeoutMs } = options;
+    // One signal may be used for a thousand calls.
+    if (signal) setMaxListeners(0, signal);
+    return { deadlineMs: performance.now() + timeoutMs, signal, needsLeader };
+  }
+
+  /** Waits for `promise` within the limit. `untilMs` is the latest time at which it should settle. */
+  async inTime(promise: Promise<void>, limit: CallLimit, untilMs: number): Promise<void> {
+    const waiting = new AbortController();
+    const late = this.#pause(limit.deadlineMs - performance.now(), limit.signal, waiting.signal).then(async () => {
+      // If both end at the same time, the promise will soon reject with the reason, which is more useful than a
+      // timeout.
+      if (untilMs - limit.deadlineMs < 1) await this.#pause(lastWordsMs, limit.signal, waiting.signal);
+      if (waiting.signal.aborted) return;
+      if (limit.signal?.aborted)
+        throw new ClientError('aborted', 'the call was aborted', { cause: limit.signal.reason });
+      this.#checkOpen();
+      if (this.#isLeaderless) throw this.#noLeader();
+      if (this.#whyNoSession) throw this.#whyNoSession();
+      const asked = this.#options.addresses.join(', ');
+      throw new ClientError('unavailable', `${asked}: no server opened a session in time; nothing was written`, {
+        reason: 'no-answer',
+      });
+    });
+    try {
+      await Promise.race([promise, late]);
+    } finally {
+      waiting.abort();
+    }
+  }
+
+  /** Returns the servers of the cluster, as known to any server. */
+  async servers(options: CallOptions): Promise<ServerInfo[]> {
+    return (await this.#hear(this.limit(options, false))).servers;
+  }
+
+  /** Returns the servers of the cluster, as known to the leader, or to another server if there is no known leader. */
+  async leaderServers(limit: CallLimit): Promise<ServerInfo[]> {
+    await this.#leaderLink(limit);
+    return (await this.#hear(limit, 'leader')).servers;
+  }
+
+  /** Returns a server that answers. For streams, which cannot be sent again. */
+  async reach(options: CallOptions): Promise<Link> {
+    const limit = this.limit(options, false);
+    const { link } = await this.#hear(limit);
+    // The response may show that this server is no longer in the cluster. Its connection was then closed.
+    return this.#topology.holds(link) ? link : (await this.#hear(limit)).link;
+  }
+
+  /** Returns the leader, or another server if no leader can be reached. That server will refuse the request. */
+  async reachLeader(options: CallOptions): Promise<Link> {
+    const link = await this.reach(options);
+    return (await this.#leaderLink(this.limit(options, true))) ?? link;
+  }
+
+  async #leaderLink(limit: CallLimit): Promise<Link | undefined> {
+    const leader = this.#options.discover ? this.#topology.servers.find((server) => server.isLeader) : undefined;
+    return leader && this.linkTo(leader.rpcAddr, limit).catch(() => undefined);
+  }
+
+  /** Waits before the next attempt. */
+  pause(limit: CallLimit, ms: number = firstWaitMs * 2): Promise<void> {
+    return this.#pause(Math.min(ms, limit.deadlineMs - performance.now()), limit.signal);
+  }
+
+  /** The connection to the server at this address. Rejects if the address was announced, and does not lead to this cluster. */
+  async linkTo(address: string, limit: CallLimit): Promise<Link> {
+    const topology = this.#topology;
+    this.#checkOpen();
+    if (topology.mayUse(address)) return topology.link(address);
+    const seed = topology.seedOf(address);
+    const fault = await this.#within(topology.check(address), limit, seed === undefined ? undefined : directMs);
+    if (this.isClosed || limit.signal?.aborted) throw stopped(limit.signal);
+    if (topology.isVerified(address)) return topology.link(address);
+    if (seed !== undefined) return topology.link(seed);
+    throw fault ?? new ClientError('unavailable', `${address} does not answer`, { reason: 'no-answer' });
+  }
+
+  /**
+   * Updates the list of servers. Concurrent calls share one request. Never rejects; after a failure, the old list
+   * remains.
+   */
+  refresh(): Promise<void> {
+    if (!this.#options.discover) return Promise.resolve();
+    this.#refreshing ??= this.#learn().finally(() => {
+      this.#refreshing = undefined;
+    });
+    return this.#refreshing;
+  }
+
+  /** Updates the list of servers from a response. */
+  async #adopt(servers: readonly ServerInfo[], source: Link): Promise<void> {
+    if (this.isClosed || servers.length === 0) return;
+    this.#refreshedMs = performance.now();
+    await this.#topology.learn(servers, source);
+  }
+
+  /** Ends all calls and connections. */
+  close(): void {
+    this.#closing.abort();
+    this.#topology.close();
+  }
+
+  #pick(target: Target, tried: ReadonlySet<Link>): Link {
+    const link = this.#topology.pick(target, tried);
+    const ageMs = performance.now() - this.#refreshedMs;
+    const leader = this.#topology.servers.find((server) => server.isLeader);
+    const isElsewhere = target === 'leader' && leader?.rpcAddr !== link.address;
+    if (ageMs > (isElsewhere ? leaderlessRefreshMs : this.#options.refreshMs)) void this.refresh();
+    return link;
+  }
+
+  async #learn(): Promise<void> {
+    const tried = new Set<Link>();
+    while (!this.isClosed && (tried.size === 0 || this.#topology.hasOther(tried))) {
+      const link = this.#topology.pick('any', tried);
+      tried.add(link);
+      try {
+        const nowMs = performance.now();
+        const limit = { deadlineMs: nowMs + refreshTimeoutMs, connectByMs: nowMs + connectMs, signal: undefined };
+        const response = await link.call(cacheService.getServers, grpcEmpty(), limit);
+        this.#hasHeard = true;
+        await this.#adopt(toServers(response), link);
+        return;
+      } catch (error) {
+        if (!(error instanceof AttemptError)) throw error;
+        if (!this.isClosed) this.#hasHeard ||= !error.failure.isUnreached;
+      }
+    }
+  }
+
+  /** Waits for `promise`. Undefined if the limit or `maxMs` ends first. */
+  async #within<T>(promise: Promise<T>, limit: CallLimit, maxMs = Number.POSITIVE_INFINITY): Promise<T | undefined> {
+    const waiting = new AbortController();
+    const late = this.#pause(Math.min(maxMs, limit.deadlineMs - performance.now()), limit.signal, waiting.signal);
+    return Promise.race([promise, late.then(() => undefined)]).finally(() => waiting.abort());
+  }
+
+  async #hear(
+    limit: CallLimit,
+    target: Target = 'any',
+  ): Promise<{ readonly servers: ServerInfo[]; readonly link: Link }> {
+    const { response, link } = await this.#answer(cacheService.getServers, grpcEmpty(), target, 'read', limit);
+    assert(response !== again, 'a read has no session');
+    const servers = toServers(response);
+    await this.#within(this.#adopt(servers, link), limit);
+    return { servers, link };
+  }
+
+  /** The error if no server can be reached. Fails early, because the address is probably wrong or no server runs. */
+  #noServer(unreached: ReadonlyMap<Link, Failure>, last: Failure): ClientError {
+    const { addresses } = this.#options;
+    // Prefer an error that persists until the configuration is changed.
+    const told = [...unreached.values()].find((one) => one.fault?.isLasting) ?? last;
+    const { error, fault } = told;
+    if (fault?.isLasting && addresses.length === 1) return error;
+    const why = addresses.length === 1 && fault ? `it ${fault.text}` : error.message;
+    const message = `no server answers at ${addresses.join(', ')} (${why})`;
+    return new ClientError('unavailable', message, { cause: error, reason: error.reason });
+  }
+
+  /** Whether the last list of servers contained no leader. */
+  get #isLeaderless(): boolean {
+    const { servers } = this.#topology;
+    // Without discovery, the list is not kept up to date.
+    return this.#options.discover && servers.length > 0 && !servers.some((server) => server.isLeader);
+  }
+
+  #noLeader(cause?: ClientError): ClientError {
+    const voters = this.#topology.servers.filter((server) => server.voteStatus === 'Voter').map((server) => server.id);
+    const whose = voters.length > 0 ? ` (${voters.join(', ')})` : '';
+    return new ClientError(
+      'unavailable',
+      `${this.#options.addresses.join(', ')}: the cluster has no leader; a majority of its voters${whose} must run and reach each other. Nothing was done`,
+      { cause, reason: 'no-leader' },
+    );
+  }
+
+  #checkOpen(): void {
+    if (this.isClosed) throw new ClientError('closed', 'the client was closed');
+  }
+
+  /** Waits until the time has passed, one of the signals aborts, or the client is closed. */
+  #pause(ms: number, ...signals: (AbortSignal | undefined)[]): Promise<void> {
+    return pause(holdingClock, Math.max(0, ms), ...signals, this.#closing.signal);
+  }
+}
+
+function toServers(response: ReturnType<typeof cacheService.getServers.responseDeserialize>): ServerInfo[] {
+  return response.server.map((server) => ({
+    id: server.id,
+    rpcAddr: server.rpcAddr,
+    isLeader: server.isLeader,
+    voteStatus: server.voteStatus as ServerInfo['voteStatus'],
+  }));
+}
+
+function isLasting(failures: ReadonlyMap<Link, Failure>): boolean {
+  return [...failures.values()].every((failure) => failure.fault?.isLasting);
+}

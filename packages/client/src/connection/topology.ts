@@ -1,0 +1,205 @@
+import { identityDigest, type ServerInfo } from '@dcache/protocol';
+import { ClientError } from '../errors/errors.js';
+import { type Identity, identify } from './identity.js';
+import { AttemptError, type Link } from './link.js';
+
+/** The server for a call: the leader, or any server. */
+export type Target = 'leader' | 'any';
+
+export interface TopologyOptions {
+  /** The addresses that the user has given. */
+  readonly seeds: readonly string[];
+  /** Whether `pick` may return other addresses. */
+  readonly discover: boolean;
+  readonly makeLink: (address: string) => Link;
+  /** The position of the first server for reads. It is random, so that clients use different servers. */
+  readonly start: number;
+}
+
+/** An announced address that is not a seed. */
+interface Discovered {
+  /** Set after a successful check. */
+  identity?: Identity;
+  checking: Promise<ClientError | undefined> | undefined;
+  retryAtMs: number;
+}
+
+/** Pause after a failed check of an address. */
+const retryMs = 1_000;
+
+/**
+ * The known servers of the cluster. Selects the server for each call.
+ *
+ * The seeds define the cluster. Behind a tunnel or NAT, an address that a server announces can lead to another cluster,
+ * or nowhere. So it is used only on a connection on which the cluster of the seeds has answered. This is checked in the
+ * background, while calls go to the seeds.
+ */
+export class Topology {
+  readonly #options: TopologyOptions;
+  readonly #links = new Map<string, Link>();
+  readonly #discovered = new Map<string, Discovered>();
+  #servers: readonly ServerInfo[] = [];
+  /** The last seed that has sent a list of servers. */
+  #seed: (Identity & { readonly address: string }) | undefined;
+  #identifying: Promise<void> | undefined;
+  #next: number;
+
+  constructor(options: TopologyOptions) {
+    this.#options = options;
+    this.#next = options.start;
+  }
+
+  get servers(): readonly ServerInfo[] {
+    return this.#servers;
+  }
+
+  /**
+   * Takes the list of servers that `source` has sent. Connections to removed servers close when their calls have ended.
+   * Resolves when the cluster of the source is known.
+   */
+  async learn(servers: readonly ServerInfo[], source: Link): Promise<void> {
+    const { seeds } = this.#options;
+    this.#servers = servers.filter((server) => server.rpcAddr !== '');
+    const wanted = new Set([...seeds, ...this.#servers.map((server) => server.rpcAddr)]);
+    for (const address of this.#links.keys()) if (!wanted.has(address)) this.#retire(address);
+    for (const address of this.#discovered.keys()) if (!wanted.has(address)) this.#discovered.delete(address);
+    for (const address of wanted)
+      if (!seeds.includes(address) && !this.#discovered.has(address))
+        this.#discovered.set(address, { checking: undefined, retryAtMs: 0 });
+    if (seeds.includes(source.address) && this.#discovered.size > 0) this.#identifying = this.#identifySeed(source);
+    await this.#identifying;
+    this.#checkAll();
+  }
+
+  /**
+   * Selects the next server. Avoids those in `tried` if there are others. Prefers the leader for `leader`. Otherwise
+   * takes the servers in turn, and those that failed recently last.
+   */
+  pick(target: Target, tried: ReadonlySet<Link>): Link {
+    const { seeds } = this.#options;
+    this.#checkAll();
+    const known = this.#usable();
+    const leader = this.#servers.find((server) => server.isLeader);
+    if (target === 'leader' && leader && known.includes(leader.rpcAddr)) {
+      const link = this.link(leader.rpcAddr);
+      if (!link.isDown && !tried.has(link)) return link;
+    }
+    return (
+      this.#round(known, (link) => !tried.has(link) && !link.isDown) ??
+      this.#round(seeds, (link) => !tried.has(link) && !link.isDown) ??
+      this.#round([...known, ...seeds], (link) => !tried.has(link)) ??
+      this.#round([...known, ...seeds], () => true)!
+    );
+  }
+
+  /** Whether `pick` would return a server that is not in `tried`. */
+  hasOther(tried: ReadonlySet<Link>): boolean {
+    return [...this.#usable(), ...this.#options.seeds].some((address) => !tried.has(this.link(address)));
+  }
+
+  /** False for an announced address whose present connection has not passed the check. */
+  mayUse(address: string): boolean {
+    return !this.#discovered.has(address) || this.isVerified(address);
+  }
+
+  isVerified(address: string): boolean {
+    const { cluster, connection } = this.#discovered.get(address)?.identity ?? {};
+    return (
+      connection !== undefined && connection === this.#links.get(address)?.connection && cluster === this.#seed?.cluster
+    );
+  }
+
+  /** The seed that leads to the member with this announced address, if there is one. */
+  seedOf(address: string): string | undefined {
+    const member = this.#servers.find((server) => server.rpcAddr === address);
+    return member && identityDigest(member.id) === this.#seed?.node ? this.#seed.address : undefined;
+  }
+
+  /** Checks an announced address. Resolves with the reason if it must not be used. */
+  async check(address: string): Promise<ClientError | undefined> {
+    const discovered = this.#discovered.get(address);
+    if (!discovered || this.mayUse(address)) return undefined;
+    discovered.checking ??= this.#verify(address, discovered).then((fault) => {
+      discovered.checking = undefined;
+      if (!fault) return undefined;
+      discovered.retryAtMs = performance.now() + retryMs;
+      this.#retire(address);
+      return fault;
+    });
+    return discovered.checking;
+  }
+
+  link(address: string): Link {
+    let link = this.#links.get(address);
+    if (!link) {
+      link = this.#options.makeLink(address);
+      this.#links.set(address, link);
+    }
+    return link;
+  }
+
+  /** Whether a link is still in use. */
+  holds(link: Link): boolean {
+    return this.#links.get(link.address) === link && this.mayUse(link.address);
+  }
+
+  close(): void {
+    for (const link of this.#links.values()) link.close();
+    this.#links.clear();
+    this.#discovered.clear();
+    this.#servers = [];
+  }
+
+  /** A seed with another cluster than before replaces the old one, as after a restart in memory. */
+  async #identifySeed(link: Link): Promise<void> {
+    try {
+      const identity = await identify(link);
+      if (identity.cluster !== this.#seed?.cluster) for (const entry of this.#discovered.values()) entry.retryAtMs = 0;
+      this.#seed = { ...identity, address: link.address };
+    } catch (error) {
+      if (!(error instanceof AttemptError)) throw error;
+    }
+  }
+
+  async #verify(address: string, discovered: Discovered): Promise<ClientError | undefined> {
+    try {
+      const [identity] = await Promise.all([identify(this.link(address)), this.#identifying]);
+      if (identity.cluster === '' || identity.cluster !== this.#seed?.cluster) {
+        const message = `${address} does not lead to the cluster of ${this.#options.seeds.join(', ')} from here; give the client an address at which it can reach this member`;
+        return new ClientError('unavailable', message);
+      }
+      discovered.identity = identity;
+      return undefined;
+    } catch (error) {
+      if (!(error instanceof AttemptError)) throw error;
+      const cause = error.failure.error;
+      return new ClientError('unavailable', cause.message, { cause, reason: cause.reason });
+    }
+  }
+
+  #checkAll(): void {
+    if (!this.#options.discover || !this.#seed?.cluster) return;
+    for (const [address, { checking, retryAtMs }] of this.#discovered)
+      if (!checking && !this.mayUse(address) && performance.now() >= retryAtMs) void this.check(address);
+  }
+
+  #usable(): string[] {
+    if (!this.#options.discover) return [];
+    return this.#servers.map((server) => server.rpcAddr).filter((address) => this.mayUse(address));
+  }
+
+  #retire(address: string): void {
+    this.#links.get(address)?.retire();
+    this.#links.delete(address);
+  }
+
+  #round(addresses: readonly string[], isWanted: (link: Link) => boolean): Link | undefined {
+    for (let i = 0; i < addresses.length; i++) {
+      const link = this.link(addresses[(this.#next + i) % addresses.length]!);
+      if (!isWanted(link)) continue;
+      this.#next = (this.#next + i + 1) % Number.MAX_SAFE_INTEGER;
+      return link;
+    }
+    return undefined;
+  }
+}

@@ -1,0 +1,135 @@
+import { type KeyHead, PayloadError, ServerError, type ServerReply, visitDump } from '@dcache/protocol';
+import { librariesIn } from '../../redis/wire.js';
+import { amount, lossText, type Report } from '../report/report.js';
+import type { Target } from '../target/target.js';
+import { Digest } from './digest.js';
+import { type LargeValue, readLarge } from './large-values.js';
+
+/** Times that differ by less than this count as equal, and a key that expires within it may be missing. */
+export const toleranceMs = 2_000;
+/** Fields that expire within this time are not compared, because they could expire between the reads of the two sides. */
+const fieldHorizonMs = 60_000;
+/** A larger collection is read in pages. Smaller values share a request up to this size. */
+const largeBytes = 1_048_576;
+const maxRequestKeys = 1_000;
+
+/** What the cluster must have. The digest of a missing key is empty. */
+export interface Expected extends KeyHead {
+  readonly digest: Digest;
+}
+
+export function newDigest(target: Pick<Target, 'nowMs'>): Digest {
+  return new Digest(target.nowMs + fieldHorizonMs);
+}
+
+/** Compares keys with those of the cluster. Returns the difference of each, or undefined. */
+export async function differences(target: Target, keys: readonly Expected[]): Promise<(string | undefined)[]> {
+  const faults: (string | undefined)[] = [];
+  for (const some of requestsOf(keys)) {
+    const commands = some.flatMap((one) => [
+      [isLarge(one) ? 'EXISTS' : 'DUMP', one.key],
+      ['PEXPIRETIME', one.key],
+    ]);
+    const replies = await target.read(some[0]!.database, commands);
+    for (const [at, one] of some.entries()) {
+      const reply = replies[2 * at]!;
+      const found = reply === 1 ? await digestOfLarge(target, one) : digestOf(reply, one.digest);
+      faults.push(differenceOf(one, found, Number(replies[2 * at + 1]), target));
+    }
+  }
+  return faults;
+}
+
+/** Reports the libraries of functions that the cluster lacks, or has with other code. */
+export async function compareLibraries(
+  target: Target,
+  expected: ReadonlyMap<string, Uint8Array>,
+  report: Report,
+): Promise<void> {
+  if (expected.size === 0) return;
+  for (const found of (await target.askShards(['FUNCTION', 'LIST', 'WITHCODE'])).map(librariesIn))
+    for (const [name, code] of expected)
+      if (Buffer.compare(code, found.get(name) ?? new Uint8Array()) !== 0)
+        report.problems.add(
+          `the library ${name} ${found.has(name) ? 'differs' : 'is missing'} in ${target.direction.product}`,
+        );
+}
+
+/** Whether a key stays unless it is deleted. */
+export function isLasting({ expiresAtMs, digest }: Expected): boolean {
+  return expiresAtMs === 0 && digest.isLasting;
+}
+
+/** Reports keys that the cluster has lost since they were compared. `losses` is the number of earlier losses that were made up for. */
+export async function confirmTarget(target: Target, report: Report, losses: number): Promise<void> {
+  const missing = report.lasting - (await target.size('lasting'));
+  if (missing > 0 && report.isComplete)
+    report.problems.add(
+      `${amount(missing, 'key')} left ${target.direction.target} during the comparison; no client may use it before the end`,
+    );
+  await target.check();
+  if (target.losses > losses)
+    report.problems.add(`${lossText(target.direction)}; repeat the ${target.direction.verb} with --replace`);
+}
+
+function isLarge({ digest }: Expected): boolean {
+  return digest.type !== undefined && digest.bytes > largeBytes;
+}
+
+function* requestsOf(keys: readonly Expected[]): Generator<readonly Expected[]> {
+  for (let [start, end] = [0, 0]; start < keys.length; start = end) {
+    const isFull = (bytes: number): boolean => bytes > largeBytes || end - start === maxRequestKeys;
+    for (let bytes = 0; keys[end]?.database === keys[start]!.database && !isFull(bytes); end++)
+      bytes += keys[end]!.digest.bytes;
+    yield keys.slice(start, end);
+  }
+}
+
+async function digestOfLarge(target: Target, { database, key, digest: like }: Expected): Promise<Digest | Error> {
+  const { type, items, bytes, hasTimedFields, horizonMs } = like;
+  const send: LargeValue['send'] = async (args) => (await target.read(database, [args]))[0]!;
+  const digest = new Digest(horizonMs);
+  for await (const part of readLarge({
+    key,
+    type: type!,
+    items,
+    bytes,
+    hasTimedFields,
+    send,
+    nowMs: () => target.nowMs,
+  })) {
+    if ('fault' in part) return new Error(part.fault);
+    digest.add(part);
+  }
+  return digest;
+}
+
+function digestOf(dump: ServerReply, like: Digest): Digest | Error | ServerError {
+  if (dump instanceof ServerError) return dump;
+  const digest = new Digest(like.horizonMs);
+  try {
+    const isIntact = !(dump instanceof Uint8Array) || visitDump(dump, (part) => digest.add(part));
+    return isIntact ? digest : new Error('its checksum is wrong');
+  } catch (error) {
+    if (error instanceof PayloadError) return error;
+    throw error;
+  }
+}
+
+/** `time` is the reply to `PEXPIRETIME`. */
+function differenceOf(
+  { digest, expiresAtMs }: Expected,
+  found: Digest | Error | ServerError,
+  time: number,
+  target: Target,
+): string | undefined {
+  const soonMs = target.nowMs + toleranceMs;
+  const endsSoon = (timeMs: number): boolean => timeMs > 0 && timeMs < soonMs;
+  const isGone = time === -2 || endsSoon(time);
+  if (isGone && (endsSoon(expiresAtMs) || digest.items === 0)) return undefined;
+  if (time === -2) return `it is missing in ${target.direction.product}`;
+  if (!(found instanceof Digest)) return `it cannot be compared: ${found.message}`;
+  if (found.text !== digest.text) return 'its value differs';
+  const isSame = digest.items === 0 || Math.abs(Math.max(0, time) - expiresAtMs) <= toleranceMs;
+  return isSame ? undefined : 'its expiry time differs';
+}

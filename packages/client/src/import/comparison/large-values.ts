@@ -1,0 +1,154 @@
+import { CollectionType, type Item, item } from '@dcache/base';
+import {
+  idOf,
+  parseDouble,
+  type RequestArguments,
+  ServerError,
+  type ServerReply,
+  type StreamEnd,
+  type StreamId,
+  streamTypes,
+  type ValuePart,
+} from '@dcache/protocol';
+import { fieldOf, listOf, textOf } from '../../redis/wire.js';
+
+const pageBytes = 262_144;
+const raw = new Uint8Array();
+
+export interface LargeValue {
+  readonly key: Uint8Array;
+  readonly type: CollectionType;
+  /** The approximate size, which decides the length of a page. */
+  readonly items: number;
+  readonly bytes: number;
+  /** False if no field can have an expiry time. */
+  readonly hasTimedFields: boolean;
+  /** Sends a command to the server and the database of the key. */
+  readonly send: (args: RequestArguments) => Promise<ServerReply>;
+  readonly nowMs: () => number;
+}
+
+type Row = readonly ServerReply[];
+
+/** Reads a collection in pages, because `DUMP` would block its server, or exceed its memory. After an error reply, the last part is a fault. */
+export async function* readLarge(value: LargeValue): AsyncGenerator<ValuePart> {
+  const pager = new Pager(value);
+  if (value.type === CollectionType.stream) yield* readStream(pager, value);
+  else if (value.type === CollectionType.list) yield* readList(pager, value);
+  else yield* readMembers(pager, value);
+  if (pager.refusal) yield { fault: pager.refusal.message };
+}
+
+class Pager {
+  readonly #send: LargeValue['send'];
+  /** The number of items in a page. */
+  count: number;
+  refusal: ServerError | undefined;
+
+  constructor({ send, items, bytes }: LargeValue) {
+    this.#send = send;
+    this.count = Math.ceil((pageBytes * Math.max(1, items)) / bytes);
+  }
+
+  async ask(...args: RequestArguments): Promise<Row> {
+    const reply = await this.#send(args);
+    if (reply instanceof ServerError) this.refusal ??= reply;
+    return listOf(reply);
+  }
+
+  /** Some items can be far larger than the average, so a refused page is requested again with fewer. */
+  async page(request: (count: number) => RequestArguments): Promise<Row> {
+    for (; this.count > 1; this.count = Math.ceil(this.count / 8)) {
+      const reply = await this.#send(request(this.count));
+      if (!(reply instanceof ServerError)) return listOf(reply);
+    }
+    return this.ask(...request(1));
+  }
+
+  /** The pages of a range whose rows begin with their id. */
+  async *range(request: (from: string, count: string) => RequestArguments): AsyncGenerator<readonly Row[]> {
+    for (let from = '-'; ; ) {
+      const rows = (await this.page((count) => request(from, String(count)))).map(listOf);
+      yield rows;
+      if (rows.length < this.count) return;
+      from = `(${textOf(rows.at(-1)![0])}`;
+    }
+  }
+}
+
+const bytesOf = (reply: ServerReply | undefined): Uint8Array => reply as Uint8Array;
+
+function idIn(reply: ServerReply | undefined): StreamId {
+  const [ms, sequence] = textOf(reply ?? '0-0').split('-');
+  return idOf(BigInt(ms!), BigInt(sequence!));
+}
+
+async function* readList(pager: Pager, { key, type }: LargeValue): AsyncGenerator<ValuePart> {
+  for (let at = 0; ; at += pager.count) {
+    const values = await pager.page((count) => ['LRANGE', key, String(at), String(at + count - 1)]);
+    yield { collection: type, items: values.map((value) => item(bytesOf(value), bytesOf(value))) };
+    if (values.length < pager.count) return;
+  }
+}
+
+async function* readMembers(pager: Pager, { key, type, hasTimedFields }: LargeValue): AsyncGenerator<ValuePart> {
+  const isSet = type === CollectionType.set;
+  const isHash = type === CollectionType.hash;
+  const command = isSet ? 'SSCAN' : isHash ? 'HSCAN' : 'ZSCAN';
+  let cursor = '0';
+  do {
+    const [next, page] = await pager.page((count) => [command, key, cursor, 'COUNT', String(count)]);
+    cursor = textOf(next ?? 0);
+    const words = listOf(page).map(bytesOf);
+    const members = isSet ? words : words.filter((_, at) => at % 2 === 0);
+    const isTimed = hasTimedFields && members.length > 0;
+    const times = isTimed ? await pager.ask('HPEXPIRETIME', key, 'FIELDS', String(members.length), ...members) : [];
+    const items: Item[] = [];
+    for (const [at, member] of members.entries()) {
+      const second = words[2 * at + 1];
+      // -2 means that the field has just expired.
+      if (times[at] === -2) continue;
+      if (isHash) items.push(item(member, second, Math.max(0, Number(times[at] ?? 0))));
+      else items.push(item(member, undefined, isSet ? 0 : parseDouble(textOf(second))));
+    }
+    yield { collection: type, items };
+  } while (cursor !== '0');
+}
+
+async function* readStream(pager: Pager, value: LargeValue): AsyncGenerator<ValuePart> {
+  const { key } = value;
+  for await (const rows of pager.range((from, count) => ['XRANGE', key, from, '+', 'COUNT', count]))
+    yield { entries: rows.map(([id, fields]) => ({ id: idIn(id), fields: listOf(fields).map(bytesOf) })), raw };
+  const groups: Group[] = [];
+  for (const row of await pager.ask('XINFO', 'GROUPS', key)) groups.push(await readGroup(pager, value, listOf(row)));
+  const info = await pager.ask('XINFO', 'STREAM', key);
+  const about = {
+    lastId: idIn(fieldOf(info, 'last-generated-id')),
+    highestDeletedId: idIn(fieldOf(info, 'max-deleted-entry-id')),
+    added: Number(fieldOf(info, 'entries-added')),
+  };
+  if (!pager.refusal) yield { end: { about, groups, hasProducers: false }, type: streamTypes.current, raw };
+}
+
+type Group = StreamEnd['groups'][number];
+
+async function readGroup(pager: Pager, { key, nowMs }: LargeValue, info: Row): Promise<Group> {
+  const name = bytesOf(fieldOf(info, 'name'));
+  const pending: Group['pending'][number][] = [];
+  for await (const rows of pager.range((from, count) => ['XPENDING', key, name, from, '+', count]))
+    for (const [id, consumer, idleMs, deliveries] of rows)
+      pending.push({
+        id: idIn(id),
+        consumer: bytesOf(consumer),
+        deliveredMs: nowMs() - Number(idleMs),
+        deliveries: Number(deliveries),
+      });
+  const consumers = (await pager.ask('XINFO', 'CONSUMERS', key, name)).map(listOf).map((row) => ({
+    name: bytesOf(fieldOf(row, 'name')),
+    seenMs: nowMs() - Number(fieldOf(row, 'idle')),
+    activeMs: undefined,
+  }));
+  const read = fieldOf(info, 'entries-read');
+  const lastId = idIn(fieldOf(info, 'last-delivered-id'));
+  return { name, lastId, read: typeof read === 'number' ? read : undefined, pending, consumers };
+}

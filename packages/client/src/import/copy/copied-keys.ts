@@ -1,0 +1,141 @@
+import { randomInt } from 'node:crypto';
+import type { KeyName } from '../report/report.js';
+
+/** The words of a slot: two for the hash of the key, the checksum of its value, its expiry time, and the pass that last saw it. */
+const Word = { high: 0, low: 1, sum: 2, expiry: 3, pass: 4 } as const;
+const slotWords = 5;
+/** Values of `Word.pass`. */
+const free = 0;
+const removed = 1;
+const maxLoad = 0.7;
+
+/**
+ * Remembers in which state each key was copied, so that a key is written only if it has changed in the source. A hash table with open
+ * addressing outside of the heap. It has 64 bits of a hash instead of the key, and takes 30 to 60 bytes for each one.
+ */
+export class CopiedKeys {
+  readonly #seed = randomInt(2 ** 31);
+  #words = new Int32Array(1_024 * slotWords);
+  #usedSlots = 0;
+  #size = 0;
+  #pass = removed + 1;
+  #seen = 0;
+  /** The hash of the last key that was looked up. */
+  #high = 0;
+  #low = 0;
+
+  get size(): number {
+    return this.#size;
+  }
+
+  /** Whether there are keys that were not noted since `beginPass`. */
+  get hasUnseen(): boolean {
+    return this.#seen < this.#size;
+  }
+
+  /** Makes the next `note` of each key report a change. */
+  forgetValues(): void {
+    for (let at = Word.sum; at < this.#words.length; at += slotWords) this.#words[at]!++;
+  }
+
+  /** Whether `note` would report a change. */
+  differs(name: KeyName, sum: number, expiresAtMs: number, toleranceMs: number): boolean {
+    return this.#differsAt(this.#find(name), sum, expiresAtMs, toleranceMs);
+  }
+
+  beginPass(): void {
+    this.#pass++;
+    this.#seen = 0;
+  }
+
+  /** Records the state of a key. Returns whether it is new, or has another value, or an expiry time that differs by more than `toleranceMs`. */
+  note(name: KeyName, sum: number, expiresAtMs: number, toleranceMs: number): boolean {
+    if (this.#usedSlots * slotWords >= this.#words.length * maxLoad) this.#rebuild();
+    const [at, words] = [this.#find(name), this.#words];
+    const pass = words[at + Word.pass]!;
+    if (pass === free) this.#usedSlots++;
+    if (pass <= removed) this.#size++;
+    if (pass !== this.#pass) this.#seen++;
+    const differs = this.#differsAt(at, sum, expiresAtMs, toleranceMs);
+    words[at + Word.pass] = this.#pass;
+    if (!differs) return false;
+    words[at + Word.high] = this.#high;
+    words[at + Word.low] = this.#low;
+    words[at + Word.sum] = sum;
+    words[at + Word.expiry] = expiresAtMs;
+    return true;
+  }
+
+  has(name: KeyName): boolean {
+    return this.#words[this.#find(name) + Word.pass]! > removed;
+  }
+
+  /** Whether the key is known, but was not noted since `beginPass`. */
+  isUnseen(name: KeyName): boolean {
+    return this.#isUnseenAt(this.#find(name));
+  }
+
+  /** Returns whether the key was known. */
+  remove(name: KeyName): boolean {
+    return this.#removeAt(this.#find(name));
+  }
+
+  removeUnseen(): void {
+    for (let at = 0; at < this.#words.length; at += slotWords) if (this.#isUnseenAt(at)) this.#removeAt(at);
+  }
+
+  #differsAt(at: number, sum: number, expiresAtMs: number, toleranceMs: number): boolean {
+    const words = this.#words;
+    // Only the lowest 32 bits of the time are stored.
+    const shiftMs = Math.abs((words[at + Word.expiry]! - expiresAtMs) | 0);
+    return words[at + Word.pass]! <= removed || words[at + Word.sum] !== (sum | 0) || shiftMs > toleranceMs;
+  }
+
+  #isUnseenAt(at: number): boolean {
+    const pass = this.#words[at + Word.pass]!;
+    return pass > removed && pass !== this.#pass;
+  }
+
+  #removeAt(at: number): boolean {
+    const pass = this.#words[at + Word.pass]!;
+    if (pass <= removed) return false;
+    if (pass === this.#pass) this.#seen--;
+    this.#size--;
+    this.#words[at + Word.pass] = removed;
+    return true;
+  }
+
+  /** The place of the key's slot, or of the free one that it would get. */
+  #find({ database, key }: KeyName): number {
+    let high = Math.imul(this.#seed ^ database, 0x9e37_79b1);
+    let low = key.length ^ (database << 20);
+    for (let at = 0; at < key.length; at++) {
+      high = Math.imul(high ^ key[at]!, 0x85eb_ca6b);
+      high ^= high >>> 15;
+      low = Math.imul(low ^ high, 0xc2b2_ae35);
+      low ^= low >>> 13;
+      high = (high + low) | 0;
+    }
+    this.#high = high;
+    this.#low = low;
+    return this.#probe(high, low);
+  }
+
+  #probe(high: number, low: number): number {
+    const words = this.#words;
+    let at = ((low >>> 0) % (words.length / slotWords)) * slotWords;
+    while (words[at + Word.pass] !== free && (words[at + Word.high] !== high || words[at + Word.low] !== low))
+      at = (at + slotWords) % words.length;
+    return at;
+  }
+
+  /** Moves the keys to a table that they fill half as much as they may. */
+  #rebuild(): void {
+    const old = this.#words;
+    this.#words = new Int32Array(Math.max(1_024, Math.ceil((2 * this.#size) / maxLoad)) * slotWords);
+    for (let at = 0; at < old.length; at += slotWords)
+      if (old[at + Word.pass]! > removed)
+        this.#words.set(old.subarray(at, at + slotWords), this.#probe(old[at + Word.high]!, old[at + Word.low]!));
+    this.#usedSlots = this.#size;
+  }
+}

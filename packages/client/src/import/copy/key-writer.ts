@@ -1,0 +1,326 @@
+import { CollectionType, fromLatin1, type Item } from '@dcache/base';
+import {
+  checkKey,
+  DcacheError,
+  type DumpedEntry,
+  databaseCount,
+  defaultLimits,
+  FileMark,
+  type FileVisitor,
+  type KeyHead,
+  keyIn,
+  keySizeFault,
+  type Limits,
+  lengthBytes,
+  PayloadError,
+  ServerError,
+  type StreamEnd,
+  type StreamId,
+  sealed,
+  type ValuePart,
+  valueSizeFault,
+} from '@dcache/protocol';
+import { textOf } from '../../redis/wire.js';
+import type { KeyName, Report } from '../report/report.js';
+import type { SourceKey } from '../source/source-key.js';
+import { Batches, type Outgoing, type Write } from '../target/batches.js';
+import type { Target } from '../target/target.js';
+import { deletedPending, entryWrite, itemWrites, streamEndWrites } from '../target/value-writes.js';
+import { visitShifted } from '../time/shifted-times.js';
+import type { CopiedKeys } from './copied-keys.js';
+import { MemoryEstimate } from './memory-estimate.js';
+
+/** A collection is written in pieces of about this size. Each item counts `itemBytes` more than its content. */
+const pieceBytes = 262_144;
+const itemBytes = 64;
+/** A stream up to this size is one `RESTORE`, which also keeps the times of its consumers. */
+const wholeStreamBytes = 2 * 1_048_576;
+
+/** Versions of Redis encode a stream item of these sizes differently, and abort at the other form. (docs/design/commands.md#copies-for-redis) */
+const ambiguousSizes = [16_378, 2_097_146];
+
+/** The key that is being read. */
+interface Current extends Outgoing {
+  /** The rest of it is ignored: it has expired, or cannot be imported. */
+  isDropped: boolean;
+  hasWrites: boolean;
+  /** A stream that must not be sent with `RESTORE`. */
+  needsCommands: boolean;
+  readonly memory: MemoryEstimate;
+  type: CollectionType | undefined;
+  /** The number of items or entries that were written. */
+  written: number;
+  firstId: StreamId | undefined;
+  topId: StreamId | undefined;
+  /** The items that are not written yet, and their size. */
+  items: Item[];
+  entries: DumpedEntry[];
+  nodes: Uint8Array[];
+  heldBytes: number;
+}
+
+/** Turns the content of a source into writes, and reports what cannot be imported. Without `isWriting`, it only reports. */
+export class KeyWriter implements FileVisitor {
+  readonly #report: Report;
+  readonly #target: Target | undefined;
+  readonly #batches: Batches | undefined;
+  readonly #limits: Limits;
+  /** The code of the libraries of functions that were not sent yet. */
+  readonly #libraries: Uint8Array[] = [];
+  /** The libraries that the cluster has taken. */
+  readonly loaded: Map<string, Uint8Array> = new Map();
+  #current!: Current;
+  /** The keys so far, if several files may have the same one. */
+  earlier: CopiedKeys | undefined;
+
+  constructor(report: Report, target: Target | undefined, isWriting: boolean) {
+    this.#report = report;
+    this.#target = target;
+    this.#batches = target && isWriting ? new Batches(target, report) : undefined;
+    this.#limits = target?.limits ?? defaultLimits;
+  }
+
+  begin({ database, key, expiresAtMs }: KeyHead): void {
+    const fault = this.#nameFault({ database, key });
+    const hasExpired = expiresAtMs !== 0 && expiresAtMs <= (this.#target?.nowMs ?? Date.now());
+    this.#current = {
+      database,
+      key,
+      expiresAtMs,
+      isCounted: false,
+      hasFailed: false,
+      isDropped: hasExpired || fault !== undefined,
+      hasWrites: false,
+      needsCommands: this.#target?.canRestore === false,
+      memory: new MemoryEstimate(database, key),
+      type: undefined,
+      written: 0,
+      firstId: undefined,
+      topId: undefined,
+      items: [],
+      entries: [],
+      nodes: [],
+      heldBytes: 0,
+    };
+    if (!this.earlier) this.#report.partial.delete(this.#current);
+    if (hasExpired) this.#report.expired++;
+    else if (fault) this.#report.skipped.add(this.#current, fault);
+  }
+
+  add(part: ValuePart): void {
+    const current = this.#current;
+    if (current.isDropped) return;
+    if ('value' in part) this.#addString(part.value);
+    else if ('items' in part) this.#addItems(part.collection, part.items);
+    else if ('entries' in part) this.#addEntries(part.entries, part.raw);
+    else if ('end' in part) this.#endStream(part.end, part.type, part.raw);
+    else this.#drop('fault' in part ? `it cannot be read: ${part.fault}` : `it is ${part.foreign}`);
+  }
+
+  end(): void {
+    const current = this.#current;
+    if (current.isDropped || current.hasFailed) return;
+    const { key, expiresAtMs, type, items } = current;
+    if (items.length > 0) this.#writeItems();
+    if (!current.hasWrites) return;
+    current.isCounted = true;
+    if (this.earlier?.note(current, 0, 0, 0) === false)
+      this.#report.partial.add(current, 'several files have it, and only the last value stays');
+    else this.#report.keys++;
+    this.#report.neededBytes += current.memory.bytes;
+    if (type !== undefined && expiresAtMs !== 0) this.#write([{ args: ['PEXPIREAT', key, String(expiresAtMs)] }]);
+  }
+
+  /** Writes what `DUMP` has returned. Returns false if the key has expired or cannot be imported. */
+  restore(head: SourceKey, payload: Uint8Array): boolean {
+    this.begin(head);
+    try {
+      if (!visitShifted(payload, head.shiftMs, (part) => this.add(part))) this.#drop('its checksum is wrong');
+    } catch (error) {
+      if (!(error instanceof PayloadError)) throw error;
+      this.#drop(error.message);
+    }
+    this.end();
+    if (this.#current.isCounted && payload[0] === FileMark.keyMetadata)
+      this.#report.partial.add(head, 'what modules have attached to it is left out');
+    return this.#current.isCounted;
+  }
+
+  /** As `restore`, for a collection that arrives in pages. */
+  async writePages(head: KeyHead, parts: AsyncIterable<ValuePart>): Promise<boolean> {
+    this.begin(head);
+    this.#current.needsCommands = true;
+    for await (const part of parts) {
+      this.add(part);
+      await this.advance();
+    }
+    this.end();
+    return this.#current.isCounted;
+  }
+
+  delete(name: KeyName): void {
+    if (this.#nameFault(name) !== undefined) return;
+    this.#report.partial.delete(name);
+    const owner = { ...name, expiresAtMs: 0, isCounted: false, hasFailed: false };
+    this.#batches?.add(owner, [{ args: ['DEL', name.key] }]);
+  }
+
+  library(code: Uint8Array): void {
+    if (this.#libraries.some((other) => Buffer.compare(code, other) === 0)) return;
+    this.#libraries.push(code);
+    this.#report.neededBytes += code.length;
+  }
+
+  leaveOut(text: string): void {
+    this.#report.problems.add(text);
+  }
+
+  /** Waits until there is room for more. */
+  async advance(): Promise<void> {
+    await this.#batches?.advance();
+  }
+
+  /** Waits until all keys are written. */
+  async flush(): Promise<void> {
+    await this.#batches?.flush();
+  }
+
+  /** Loads the libraries of functions that have arrived since the last call. */
+  async loadLibraries(): Promise<void> {
+    const report = this.#report;
+    for (const code of this.#libraries.splice(0)) {
+      const title = /^.{0,100}/.exec(fromLatin1(code))![0];
+      const args = ['FUNCTION', 'LOAD', 'REPLACE', code];
+      // The cluster tells the name, so no second parser of the first line can disagree.
+      const [reply] = this.#batches ? await this.#target!.write([{ database: 0, args }]) : [title];
+      const name = textOf(reply);
+      if (reply instanceof ServerError)
+        report.problems.add(`the library ${JSON.stringify(title)} is left out: ${reply.message}`);
+      else if (this.loaded.has(name))
+        report.problems.add(`several files have the library ${name}, and only the last one stays`);
+      if (!(reply instanceof ServerError)) this.loaded.set(name, code);
+    }
+    report.libraries = this.loaded.size;
+  }
+
+  #nameFault({ database, key }: KeyName): string | undefined {
+    if (this.#target?.isFence({ database, key })) return 'the import uses this name itself';
+    if (database >= databaseCount) return `there are only the databases 0 to ${databaseCount - 1}`;
+    try {
+      if (key.length === 0) checkKey(key, this.#limits);
+      return keySizeFault(keyIn(database, key).length, this.#limits);
+    } catch (error) {
+      if (!(error instanceof DcacheError)) throw error;
+      return error.message;
+    }
+  }
+
+  #addString(value: Uint8Array): void {
+    const { key, expiresAtMs, memory } = this.#current;
+    if (!this.#fits(value.length)) return;
+    memory.addString(value.length);
+    this.#write([{ args: expiresAtMs === 0 ? ['SET', key, value] : ['SET', key, value, 'PXAT', String(expiresAtMs)] }]);
+  }
+
+  #addItems(type: CollectionType, items: readonly Item[]): void {
+    const current = this.#current;
+    current.type = type;
+    for (const one of items) {
+      const bytes = one.value.length + (type === CollectionType.list ? 0 : one.member.length);
+      if (!this.#fits(Math.max(one.member.length, one.value.length))) return;
+      current.memory.addItem(type, bytes, type === CollectionType.hash && one.score !== 0 ? one.member.length : -1);
+      if (current.items.length > 0 && current.heldBytes + bytes > pieceBytes) this.#writeItems();
+      current.items.push(one);
+      current.heldBytes += bytes + itemBytes;
+    }
+  }
+
+  #writeItems(): void {
+    const current = this.#current;
+    const { key, type, items, written } = current;
+    this.#write(itemWrites(key, type!, items, written));
+    [current.written, current.items, current.heldBytes] = [written + items.length, [], 0];
+  }
+
+  #addEntries(entries: readonly DumpedEntry[], raw: Uint8Array): void {
+    const current = this.#current;
+    current.type = CollectionType.stream;
+    current.firstId ??= entries[0]?.id;
+    for (const entry of entries) {
+      const bytes = entry.fields.reduce((sum, field) => sum + field.length, 0);
+      if (!this.#fits(bytes)) return;
+      current.memory.addEntry(bytes + entry.fields.length);
+      current.entries.push(entry);
+      current.topId = entry.id;
+      if (this.#report.direction.verb === 'export')
+        current.needsCommands ||= entry.fields.some(({ length }) => ambiguousSizes.includes(length));
+      current.heldBytes += bytes + itemBytes;
+    }
+    if (!this.#isWhole(raw)) this.#writeEntries();
+    else current.nodes.push(raw);
+  }
+
+  /** Whether the stream, with these bytes, is still small enough for one command. */
+  #isWhole(raw: Uint8Array): boolean {
+    const current = this.#current;
+    current.heldBytes += raw.length;
+    return !current.needsCommands && current.heldBytes <= Math.min(wholeStreamBytes, this.#limits.maxValueBytes);
+  }
+
+  #writeEntries(): void {
+    const current = this.#current;
+    for (const entry of current.entries) this.#write([entryWrite(current.key, entry)]);
+    [current.written, current.entries] = [current.written + current.entries.length, []];
+  }
+
+  #endStream(end: StreamEnd, type: number, raw: Uint8Array): void {
+    const current = this.#current;
+    const { key, nodes, memory } = current;
+    current.type = CollectionType.stream;
+    memory.addGroups(end.groups);
+    if (end.hasProducers) this.#report.partial.add(current, 'the ids of XADD … IDMP are left out');
+    if (this.#isWhole(raw)) {
+      const payload = sealed([Uint8Array.of(type), lengthBytes(nodes.length), ...nodes, raw]);
+      this.#write([{ args: ['RESTORE', key, '0', payload, 'REPLACE'] }]);
+      return;
+    }
+    this.#writeEntries();
+    const canSetCounters = this.#target?.canSetCounters ?? true;
+    for (const write of streamEndWrites(key, end, current, canSetCounters)) this.#write([write]);
+    if (!canSetCounters)
+      this.#report.notes.add(
+        'the target cannot set the counters of streams, so entries-added and lag in XINFO may differ',
+      );
+    if (end.groups.some(({ consumers }) => consumers.length > 0))
+      this.#report.notes.add('in large streams, consumers count as just seen');
+    if (this.#batches) return;
+    // The ids of the entries are not kept, so a dry run cannot find all that are missing.
+    const [{ firstId }, { highestDeletedId }] = [current, end.about];
+    const ids = end.groups.flatMap(({ pending }) => pending.map(({ id }) => id));
+    if (ids.some((id) => firstId === undefined || id < firstId || id === highestDeletedId))
+      this.#report.partial.add(current, deletedPending);
+    else if (ids.some((id) => id < highestDeletedId))
+      this.#report.notes.add('large streams may have pending entries that were deleted; only the import finds these');
+  }
+
+  #write(writes: Write[]): void {
+    const current = this.#current;
+    if (!current.hasWrites && current.type !== undefined) writes.unshift({ args: ['DEL', current.key] });
+    current.hasWrites = true;
+    this.#batches?.add(current, writes);
+  }
+
+  #fits(bytes: number): boolean {
+    const fault = valueSizeFault(bytes, this.#limits);
+    if (fault) this.#drop(fault);
+    return fault === undefined;
+  }
+
+  #drop(reason: string): void {
+    const current = this.#current;
+    if (current.isDropped) return;
+    current.isDropped = true;
+    this.#report.skipped.add(current, reason);
+    if (current.hasWrites) this.delete({ database: current.database, key: current.key });
+  }
+}

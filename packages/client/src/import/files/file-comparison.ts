@@ -1,0 +1,66 @@
+import type { FileVisitor, KeyHead, ValuePart } from '@dcache/protocol';
+import { differences, type Expected, isLasting, newDigest, toleranceMs } from '../comparison/compare.js';
+import type { Report } from '../report/report.js';
+import type { Target } from '../target/target.js';
+
+const portionKeys = 4_000;
+
+/** Compares the keys of files with those of the cluster. It holds the name and the digest of a key until then. */
+export class FileComparison implements FileVisitor {
+  readonly #target: Target;
+  readonly #report: Report;
+  readonly #held: Expected[] = [];
+  #current!: Expected;
+
+  constructor(target: Target, report: Report) {
+    this.#target = target;
+    this.#report = report;
+  }
+
+  begin({ database, key, expiresAtMs }: KeyHead): void {
+    // The copy of the name does not keep a chunk of the file in memory.
+    this.#current = { database, key: Buffer.from(key), expiresAtMs, digest: newDigest(this.#target) };
+  }
+
+  add(part: ValuePart): void {
+    this.#current.digest.add(part);
+  }
+
+  end(): void {
+    this.#held.push(this.#current);
+  }
+
+  library(): void {}
+
+  leaveOut(): void {}
+
+  async advance(): Promise<void> {
+    if (this.#held.length >= portionKeys) await this.flush();
+  }
+
+  /** Compares the keys that are held. */
+  async flush(): Promise<void> {
+    const report = this.#report;
+    while (this.#held.length > 0) {
+      const keys = this.#held.splice(-portionKeys).filter((one) => this.#isComparable(one));
+      keys.sort((one, other) => one.database - other.database);
+      const faults = await differences(this.#target, keys);
+      for (const [at, one] of keys.entries()) {
+        const fault = faults[at];
+        if (fault && one.digest.firstExpiryMs < this.#target.nowMs + toleranceMs) {
+          report.notes.add('hashes whose fields have expired since they were read from the pipe are not compared');
+          continue;
+        }
+        if (fault) report.different.add(one, fault);
+        if (isLasting(one)) report.lasting++;
+        report.compared!++;
+      }
+    }
+  }
+
+  /** The report has the others already. */
+  #isComparable(one: Expected): boolean {
+    const hasExpired = one.expiresAtMs !== 0 && one.expiresAtMs <= this.#target.nowMs;
+    return !hasExpired && one.digest.items > 0 && this.#report.isWhole(one);
+  }
+}

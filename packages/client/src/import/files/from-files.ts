@@ -1,0 +1,94 @@
+import { stat } from 'node:fs/promises';
+import { ClientError } from '../../errors/errors.js';
+import { compareLibraries, confirmTarget } from '../comparison/compare.js';
+import { CopiedKeys } from '../copy/copied-keys.js';
+import { KeyWriter } from '../copy/key-writer.js';
+import type { Display } from '../report/display.js';
+import { amount, Report } from '../report/report.js';
+import { checkImportReplacement } from '../target/import-checks.js';
+import type { Target } from '../target/target.js';
+import { FileComparison } from './file-comparison.js';
+import { type FileConsumer, readFile } from './read-file.js';
+
+export interface FileImport {
+  readonly files: readonly string[];
+  readonly writer: KeyWriter;
+  readonly report: Report;
+  readonly display: Display;
+  /** Undefined in a dry run. */
+  readonly target: Target | undefined;
+  readonly existing: 'refuse' | 'replace' | 'merge';
+  readonly signal: AbortSignal;
+}
+
+/** A cluster whose clock is ahead of this machine's by more than this may take keys for expired. */
+const maxAheadMs = 60_000;
+
+/** Reads each file three times: to check it, to write its keys, and to compare them. A pipe can be read only once. */
+export async function importFiles({
+  files,
+  writer,
+  report,
+  display,
+  target,
+  existing,
+  signal,
+}: FileImport): Promise<void> {
+  const read = (file: string, consumer: FileConsumer, verb: string): Promise<void> =>
+    readFile(file, consumer, { display, verb, signal });
+  const pipes = new Set<string>();
+  for (const file of files) if (file === '-' || (await stat(file).catch(() => undefined))?.isFIFO()) pipes.add(file);
+  const regular = files.filter((file) => !pipes.has(file));
+  if (target && existing === 'replace' && pipes.size > 0)
+    throw new ClientError(
+      'bad-argument',
+      '--replace checks the data before it deletes anything, so it needs a file instead of a pipe',
+    );
+  // A damaged file changes nothing.
+  const plan = new Report(report.direction, true);
+  if (target) for (const file of regular) await read(file, new KeyWriter(plan, undefined, false), 'checked');
+  if (target && existing === 'replace') {
+    await checkImportReplacement(target, undefined, async () => plan.neededBytes);
+    await target.clear();
+  }
+
+  const comparison = target && new FileComparison(target, report);
+  if (files.length > 1) writer.earlier = new CopiedKeys();
+  for (const file of files) await read(file, comparison && pipes.has(file) ? both(writer, comparison) : writer, 'read');
+  await writer.flush();
+  await writer.loadLibraries();
+  if (!comparison) return;
+
+  report.compared = 0;
+  for (const file of regular) await read(file, comparison, 'compared');
+  await comparison.flush();
+  await compareLibraries(target, writer.loaded, report);
+  const others = existing === 'merge' ? 0 : (await target.size()) - report.keys;
+  if (others > 0)
+    report.problems.add(`the cluster has ${amount(others, 'key')} more than the files, so clients write to it`);
+  await confirmTarget(target, report, 0);
+  const aheadMs = target.nowMs - Date.now();
+  if (report.expired > 0 && aheadMs > maxAheadMs)
+    report.problems.add(
+      `the clock of the cluster is ${Math.round(aheadMs / 1_000)} s ahead of this machine, so keys may have expired too early; set both clocks`,
+    );
+}
+
+/** The comparison only collects, because the keys are not written yet. */
+function both(writer: KeyWriter, comparison: FileComparison): FileConsumer {
+  const each = [writer, comparison];
+  return {
+    begin(head) {
+      for (const one of each) one.begin(head);
+    },
+    add(part) {
+      for (const one of each) one.add(part);
+    },
+    end() {
+      for (const one of each) one.end();
+    },
+    library: (code) => writer.library(code),
+    leaveOut: (text) => writer.leaveOut(text),
+    advance: () => writer.advance(),
+  };
+}

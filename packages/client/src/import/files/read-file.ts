@@ -1,0 +1,80 @@
+import { readdir } from 'node:fs/promises';
+import { addAbortSignal } from 'node:stream';
+import { type FileVisitor, PayloadError, RdbFileReader } from '@dcache/protocol';
+import { ClientError } from '../../errors/errors.js';
+import { FileError, isOfDisk } from '../../output/file-error.js';
+import { openFor, refuseTerminal } from '../../output/files.js';
+import { formatBytes } from '../../output/format.js';
+import type { Display } from '../report/display.js';
+import { folderAdvice, headBytes, isGzip, otherFormat } from './file-formats.js';
+import { gunzipped } from './gunzipped.js';
+
+export interface FileConsumer extends FileVisitor {
+  /** Waits until there is room for more. */
+  advance(): Promise<void>;
+}
+
+const chunkBytes = 131_072;
+
+/** Gives the content of an RDB file, which may be compressed, to `consumer`. `-` is standard input. `verb` begins the line of the progress. */
+export async function readFile(
+  file: string,
+  consumer: FileConsumer,
+  { display, verb, signal }: { readonly display: Display; readonly verb: string; readonly signal: AbortSignal },
+): Promise<void> {
+  const names = file === '-' ? undefined : await readdir(file).catch(() => undefined);
+  if (names) throw new ClientError('bad-argument', `${file} cannot be imported: ${folderAdvice(names)}`);
+  const handle = file === '-' ? undefined : await openFor('read', file, 'r', { signal });
+  const name = handle ? file : 'standard input';
+  const stream = handle ? handle.createReadStream({ highWaterMark: chunkBytes }) : process.stdin;
+  addAbortSignal(signal, stream).on('error', () => {});
+  const reader = new RdbFileReader(consumer);
+  try {
+    refuseTerminal(handle?.fd ?? process.stdin.fd, name, 'read');
+    const size = (await handle?.stat())?.size;
+    for await (const chunk of contentOf(stream)) {
+      reader.push(chunk);
+      await consumer.advance();
+      display.progress(
+        `${verb} ${formatBytes(stream.bytesRead)} of ${name}`,
+        size ? stream.bytesRead / size : undefined,
+      );
+    }
+    reader.finish();
+  } catch (error) {
+    const isOfGzip = String((error as NodeJS.ErrnoException).code).startsWith('Z_');
+    if (!isOfGzip && isOfDisk(error)) throw new FileError(file, 'read', error);
+    if (!isOfGzip && !(error instanceof PayloadError)) throw error;
+    const place = reader.position > 9 ? ` at byte ${reader.position}` : '';
+    const reason = `${isOfGzip ? 'its compression with gzip is damaged: ' : ''}${(error as Error).message}`;
+    throw new ClientError('bad-argument', `${name} cannot be imported${place}: ${reason}`, { cause: error });
+  } finally {
+    stream.destroy();
+  }
+}
+
+/** The bytes of the RDB file. Throws a `PayloadError` for another known format. */
+async function* contentOf(stream: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  let [head, chunks] = await withHead(stream);
+  if (isGzip(head)) [head, chunks] = await withHead(gunzipped(chunks, chunkBytes));
+  const advice = otherFormat(head);
+  if (advice) throw new PayloadError(advice);
+  yield* chunks;
+}
+
+/** The first bytes, and all bytes including these. */
+async function withHead(stream: AsyncIterable<Buffer>): Promise<[head: Buffer, all: AsyncIterable<Buffer>]> {
+  const rest = stream[Symbol.asyncIterator]();
+  let head = Buffer.alloc(0);
+  // A short RDB file in a pipe that stays open is not held back.
+  while (head.length < headBytes && !/^(REDIS|VALKEY)\d{3}/.test(head.toString('latin1'))) {
+    const { done, value } = await rest.next();
+    if (done) break;
+    head = Buffer.concat([head, value]);
+  }
+  async function* all(): AsyncGenerator<Buffer> {
+    yield head;
+    yield* { [Symbol.asyncIterator]: () => rest };
+  }
+  return [head, all()];
+}

@@ -1,0 +1,83 @@
+import { confirmTarget } from '../comparison/compare.js';
+import type { Mirror } from '../copy/mirror.js';
+import type { Display } from '../report/display.js';
+import { amount, type Report } from '../report/report.js';
+import type { Source } from '../source/source.js';
+import { leftOut } from '../source/source-extras.js';
+import { awaitPrimary } from '../source/source-replica.js';
+import type { Target } from '../target/target.js';
+
+export interface FinalComparison {
+  readonly source: Source;
+  readonly target: Target;
+  readonly mirror: Mirror;
+  readonly report: Report;
+  readonly display: Display;
+  /** Whether the cluster has keys of its own. */
+  readonly isMerging: boolean;
+  /** Copies the changes that the feeds have reported. Returns false if there may be others. */
+  readonly copyChanges: () => Promise<boolean>;
+  /** Ends the comparison. */
+  readonly signal: AbortSignal | undefined;
+}
+
+/** The most passes that look for a change which the source has counted. */
+const maxPasses = 3;
+const stillWriting = 'so clients still write to it; stop them before the comparison, which --follow begins at Ctrl-C';
+
+/**
+ * Compares every key. Then it makes sure that neither side has changed meanwhile, because a key that was equal early in the comparison
+ * says nothing about its end. (docs/design/commands.md#import-and-export)
+ */
+export async function compareSides(options: FinalComparison): Promise<void> {
+  const { source, target, mirror, report, isMerging, copyChanges } = options;
+  await mirror.checkTarget();
+  const { losses } = target;
+  await source.check();
+  await copyChanges();
+  await mirror.pass(source, { between: progress(options, 'compared'), isComparing: true });
+  if (!isMerging) await mirror.reportOwnKeys();
+  await mirror.compareLibraries();
+  await confirmSource(options);
+  await source.check();
+  for (const text of await leftOut(source)) report.problems.add(text);
+  await confirmTarget(target, report, losses);
+}
+
+/** Reports it if the source has changed since its keys were compared. */
+async function confirmSource(options: FinalComparison): Promise<void> {
+  const { source, mirror, report, copyChanges } = options;
+  for (let passes = 1; ; passes++) {
+    const before = await source.counters();
+    // Only the counters show the writes that a replica gets after the pass.
+    if (!before) for (const address of source.primaries) await awaitPrimary(source, address, report);
+    let hasSeenAll = false;
+    const changes = await mirror.countChanges(async () => {
+      hasSeenAll = await copyChanges();
+      if (!hasSeenAll) await mirror.pass(source, { between: progress(options, 'checked') });
+    });
+    if (changes > 0) report.problems.add(`the source has changed during the comparison, ${stillWriting}`);
+    for (const address of source.primaries) await awaitPrimary(source, address, report);
+    if (changes > 0) return;
+    // A pass misses the change of a key that it has read already.
+    const after = await source.counters();
+    if (!hasSeenAll && !after)
+      report.notes.add('the source does not count its writes, so one during the last pass may be missing');
+    if (!before || !after || before.writes === after.writes) return;
+    if (passes < maxPasses) continue;
+    const text = 'the source has counted writes during the comparison';
+    // These count as writes, too: those to other databases, and expiries on a replica or of fields.
+    if (mirror.hasAllDatabases && !after.isReplica && before.expiredFields === after.expiredFields)
+      report.problems.add(`${text}, ${stillWriting}`);
+    else if (!hasSeenAll)
+      report.notes.add(`${text}. No imported key was seen to change, but a write during the last pass may be missing`);
+    return;
+  }
+}
+
+function progress({ display, signal }: FinalComparison, verb: string): (read: number, total: number) => void {
+  return (read, total) => {
+    signal?.throwIfAborted();
+    display.progress(`${verb} ${amount(read, 'key')}`, read / total);
+  };
+}

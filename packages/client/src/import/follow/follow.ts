@@ -1,0 +1,266 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import { ServerError } from '@dcache/protocol';
+import { ClientError } from '../../errors/errors.js';
+import { LostError, sumOf } from '../../redis/wire.js';
+import type { Mirror } from '../copy/mirror.js';
+import type { Display } from '../report/display.js';
+import { amount, lossText, type Report } from '../report/report.js';
+import type { Source } from '../source/source.js';
+import { linkFault } from '../source/source-replica.js';
+import type { Target } from '../target/target.js';
+import type { Clocks } from '../time/clocks.js';
+import { Changes, type Feed } from './changes.js';
+import { compareSides } from './final-comparison.js';
+import { replicaHarm } from './replica-harm.js';
+import { type Position, ReplicationFeed } from './replication-feed.js';
+import { trackingFeed } from './tracking-feed.js';
+
+export interface FollowOptions {
+  readonly mirror: Mirror;
+  readonly target: Target;
+  readonly clocks: Clocks;
+  readonly report: Report;
+  readonly display: Display;
+  /** Connects again. It may also try these addresses. */
+  readonly reconnect: (known: readonly string[]) => Promise<Source>;
+  /** Otherwise the comparison begins after the first copy. */
+  readonly isFollowing: boolean;
+  readonly maySync: boolean;
+  /** Whether the cluster has keys of its own. */
+  readonly isMerging: boolean;
+  /** Aborts when the user wants the comparison. Before the first copy is complete, and without `isFollowing`, it ends the import. */
+  readonly signal: AbortSignal;
+}
+
+/** The pause after a round is as long as the round, within these limits. So a large busy key leaves the source time for its clients. */
+const minPauseMs = 50;
+const maxPauseMs = 1_000;
+const reconnectMs = 500;
+/** An import that does not follow, or no longer does, gives up after so many attempts to connect. */
+const maxReconnects = 20;
+/** Interval of the checks of both sides. */
+const checkMs = 2_000;
+
+const asReplica =
+  'the source lists the import as a replica without a port. A Sentinel that starts to watch it remembers that until SENTINEL RESET; --no-sync avoids it';
+
+const blindSpots = {
+  tracking:
+    'following with CLIENT TRACKING. It does not report consumer groups, functions and SWAPDB: these are copied at the end, so end this command before clients use the copy',
+  scan: 'following with SCAN alone. A change is seen only in the next pass over all keys, and a key that lives shorter than a pass may never be seen',
+} as const;
+
+/** Copies a running server and then its changes, until the user ends it. Then compares both sides. */
+export class Follower {
+  readonly #options: FollowOptions;
+  readonly #changes = new Changes();
+  readonly #positions = new Map<string, Position>();
+  #feeds: Feed[] = [];
+  /** Whether every server has a feed. */
+  #seesChanges = false;
+  /** Whether the feeds report every kind of change. */
+  #seesAll = false;
+  /** Whether the source is a replica that may lack writes of its primary. */
+  #isStale = false;
+  #clockChanges = 0;
+  /** The number of keys that the source had at the start. */
+  #firstSize = 0;
+  /** The cluster has all changes before this time. Undefined until the first copy is complete. */
+  #currentAtMs: number | undefined;
+  #changedAtMs = 0;
+  #changeCount = 0;
+
+  constructor(options: FollowOptions) {
+    this.#options = options;
+  }
+
+  /** Rejects with a `ClientError`. */
+  async run(first: Source): Promise<void> {
+    const { display, reconnect, isFollowing, signal } = this.#options;
+    let reconnects = 0;
+    this.#firstSize = await sizeOf(first);
+    for (let [source, last]: [Source | undefined, Source] = [first, first]; ; source = undefined)
+      try {
+        if (!source) {
+          source = await reconnect(last.primaries);
+          await this.#checkSame(source, last);
+          display.tell('connected to the source again');
+          last = source;
+        }
+        if (isFollowing) await this.#openFeeds(source);
+        await (isFollowing ? this.#follow(source) : this.#pass(source));
+        return await this.#finish(source);
+      } catch (error) {
+        if (!(error instanceof LostError)) throw error;
+        if (this.#ending?.aborted || ((signal.aborted || !isFollowing) && ++reconnects > maxReconnects))
+          throw new ClientError(
+            'unknown-outcome',
+            `${error.message}; the last changes may be missing, and nothing was compared`,
+          );
+        display.tell(`${error.message}; trying the source again`);
+        this.#showLag();
+        await delay(reconnectMs);
+      } finally {
+        for (const feed of this.#feeds.splice(0)) feed.close();
+        source?.[Symbol.dispose]();
+      }
+  }
+
+  /** The signal, as long as it means to end the import. */
+  get #ending(): AbortSignal | undefined {
+    return this.#currentAtMs === undefined ? this.#options.signal : undefined;
+  }
+
+  /** A source that has restarted without its data must not empty the cluster. */
+  async #checkSame(source: Source, last: Source): Promise<void> {
+    if (source.primaries.join() !== last.primaries.join()) {
+      this.#changes.forget();
+      this.#positions.clear();
+    }
+    const restarted = source.restartedSince(last);
+    if (restarted.length === 0 && source.info.get('run_id') === last.info.get('run_id')) return;
+    for (const address of restarted)
+      this.#options.report.notes.add(`${address} has restarted; writes that it has lost are gone from the copy, too`);
+    const keys = await sizeOf(source);
+    const size = this.#currentAtMs === undefined ? this.#firstSize : this.#options.mirror.size;
+    if (keys < size / 2)
+      throw new ClientError(
+        'precondition-failed',
+        `the source has restarted with ${amount(keys, 'key')} instead of ${size}; ${this.#options.report.direction.target} keeps what was copied, and --replace starts over`,
+      );
+  }
+
+  async #openFeeds(source: Source): Promise<void> {
+    const { display, maySync } = this.#options;
+    [this.#seesChanges, this.#seesAll] = [true, true];
+    for (const address of source.primaries) {
+      display.progress(`asking ${address} for its changes`);
+      const harm = maySync ? await replicaHarm(source, address) : undefined;
+      if (harm) display.tellOnce(`not connecting as a replica of ${address}, because ${harm}`);
+      const replica =
+        maySync && !harm
+          ? await ReplicationFeed.open(source, address, this.#changes, this.#positions.get(address), this.#ending)
+          : undefined;
+      if (replica instanceof ReplicationFeed) {
+        this.#positions.set(address, replica.position);
+        this.#feeds.push(replica);
+        display.tellOnce(asReplica);
+        continue;
+      }
+      this.#seesAll = false;
+      if (replica) display.tellOnce(`${address} takes no replica: ${shortened(replica)}`);
+      const feed = await trackingFeed(source, address, this.#changes);
+      if (feed instanceof ServerError) {
+        display.tellOnce(`${address} tracks no keys: ${shortened(feed)}`);
+        this.#seesChanges = false;
+      } else this.#feeds.push(feed);
+      display.tellOnce(feed instanceof ServerError ? blindSpots.scan : blindSpots.tracking);
+    }
+  }
+
+  async #follow(source: Source): Promise<void> {
+    const { signal, display } = this.#options;
+    let checkedAtMs = performance.now();
+    while (!signal.aborted || this.#currentAtMs === undefined) {
+      const startMs = performance.now();
+      await this.#copyChanges(source);
+      if (this.#changes.needsPass || !this.#seesChanges) await this.#pass(source);
+      if (this.#currentAtMs === undefined)
+        display.tell('all keys are copied. Stop the clients of the source, then press Ctrl-C to compare both sides');
+      if (this.#currentAtMs === undefined || performance.now() - checkedAtMs > checkMs) {
+        this.#currentAtMs ??= startMs;
+        await this.#check(source);
+        checkedAtMs = performance.now();
+      }
+      if (!this.#changes.needsPass && !this.#isStale) this.#currentAtMs = startMs;
+      this.#showLag();
+      await delay(Math.max(minPauseMs, Math.min(maxPauseMs, performance.now() - startMs)));
+    }
+  }
+
+  async #check(source: Source): Promise<void> {
+    const { mirror, clocks, display } = this.#options;
+    if (await mirror.checkTarget()) {
+      display.tell(`${lossText(this.#options.report.direction)}; copying all keys again`);
+      this.#changes.needsPass = true;
+    }
+    await source.check();
+    if (clocks.changes !== this.#clockChanges) this.#changes.needsPass = true;
+    this.#clockChanges = clocks.changes;
+    this.#isStale = false;
+    for (const address of source.primaries) {
+      const fault = linkFault(address, await source.infoOf(address, 'replication'));
+      if (fault) display.tell(fault);
+      this.#isStale ||= fault !== undefined;
+    }
+  }
+
+  async #pass(source: Source): Promise<void> {
+    const { mirror, display, signal } = this.#options;
+    let copiedAtMs = performance.now();
+    this.#changes.needsPass = false;
+    this.#clockChanges = this.#options.clocks.changes;
+    const between = async (read: number, total: number): Promise<void> => {
+      if (this.#currentAtMs !== undefined) this.#showLag();
+      else {
+        signal.throwIfAborted();
+        display.progress(`copied ${amount(read, 'key')}`, read / total);
+      }
+      if (performance.now() - copiedAtMs < maxPauseMs) return;
+      await this.#copyChanges(source);
+      copiedAtMs = performance.now();
+    };
+    await mirror.pass(source, { between }).catch((error: unknown) => {
+      this.#changes.needsPass = true;
+      throw error;
+    });
+  }
+
+  async #copyChanges(source: Source): Promise<void> {
+    const { mirror } = this.#options;
+    for (const feed of this.#feeds) await feed.catchUp();
+    await this.#changes.take((address, keys) => mirror.refresh(source, address, keys));
+    if (!this.#changes.needsLibraries) return;
+    this.#changes.needsLibraries = false;
+    await mirror.copyLibraries(source).catch((error: unknown) => {
+      this.#changes.needsLibraries = true;
+      throw error;
+    });
+  }
+
+  async #finish(source: Source): Promise<void> {
+    const { display, isFollowing } = this.#options;
+    if (isFollowing) display.tell('copying the last changes, and comparing both sides');
+    const copyChanges = async (): Promise<boolean> => {
+      await this.#copyChanges(source);
+      const hasSeenAll = this.#seesAll && !this.#changes.needsPass;
+      // The caller makes the pass.
+      this.#changes.needsPass = false;
+      return hasSeenAll;
+    };
+    await compareSides({ ...this.#options, source, copyChanges, signal: this.#ending });
+  }
+
+  #showLag(): void {
+    const { mirror, display } = this.#options;
+    if (this.#currentAtMs === undefined) return;
+    const nowMs = performance.now();
+    if (mirror.writes + mirror.deletions !== this.#changeCount) this.#changedAtMs = nowMs;
+    this.#changeCount = mirror.writes + mirror.deletions;
+    display.lag({
+      lagMs: Math.round(nowMs - this.#currentAtMs),
+      keys: mirror.size,
+      quietMs: Math.round(nowMs - this.#changedAtMs),
+    });
+  }
+}
+
+async function sizeOf(source: Source): Promise<number> {
+  let keys = 0;
+  for (const address of source.primaries) keys += sumOf((await source.keyCounts(address)).values());
+  return keys;
+}
+
+function shortened({ message }: ServerError): string {
+  return message.replace(/, with args.*/s, '');
+}

@@ -1,0 +1,16 @@
+import { type Info, listOf } from '../../redis/wire.js';
+import type { Source } from '../source/source.js';
+
+/** `INFO` has this field only while `min-replicas-to-write` is set. */
+export function needsGoodReplicas(info: Info): boolean {
+  return info.has('min_slaves_good_slaves');
+}
+
+/** Tells how a replica that stores nothing would mislead this server. Undefined if nothing is known against it. */
+export async function replicaHarm(source: Source, address: string): Promise<string | undefined> {
+  if (needsGoodReplicas(await source.infoOf(address, 'replication')))
+    return 'it would count the import for min-replicas-to-write';
+  // Each Sentinel subscribes to this channel on the servers that it watches.
+  const [reply] = await source.send(address, 0, [['PUBSUB', 'NUMSUB', '__sentinel__:hello']]);
+  return Number(listOf(reply)[1]) > 0 ? 'its Sentinels would remember the import' : undefined;
+}

@@ -1,0 +1,204 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import { maxLimits, ReplyReader, ServerError } from '@dcache/protocol';
+import { type Info, infoOf, LostError, listOf, textOf, type Wire } from '../../redis/wire.js';
+import type { Source } from '../source/source.js';
+import type { Changes, Feed } from './changes.js';
+import { needsGoodReplicas } from './replica-harm.js';
+
+/** A place in the stream of commands that a server sends to its replicas. */
+export interface Position {
+  id: string;
+  offset: number;
+}
+
+/** The places of a command's keys. A negative `last` counts from the end. */
+type KeyPlaces = readonly [first: number, last: number, step: number];
+
+const acknowledgeMs = 250;
+/** A server sends something to a replica every ten seconds by default. */
+const maxSilenceMs = 90_000;
+const pollMs = 5;
+const markBytes = 40;
+const withoutKeys = new Set(['select', 'ping', 'multi', 'exec', 'publish', 'spublish', 'script']);
+const withAllKeys = new Set(['flushall', 'flushdb', 'swapdb', 'sflush', 'trimslots', 'cluster']);
+
+/**
+ * Connects as a replica, and reports the keys of the commands that it gets. It asks to continue from the present, which costs the server
+ * nothing. A server that never had a replica sends a file first, which is dropped, because keys are read in one way only.
+ */
+export class ReplicationFeed implements Feed {
+  readonly #wire: Wire;
+  readonly #source: Source;
+  readonly #changes: Changes;
+  readonly #places: ReadonlyMap<string, KeyPlaces>;
+  readonly #reader = new ReplyReader();
+  readonly #timer = setInterval(() => this.#acknowledge(), acknowledgeMs);
+  /** Advances with each command. */
+  readonly position: Position;
+  #state: 'reply' | 'size' | 'file' | 'commands' = 'reply';
+  #held: Buffer = Buffer.alloc(0);
+  /** The end of the file: its remaining length, or the bytes that follow it. */
+  #fileEnd: number | Buffer = 0;
+  #refusal: ServerError | undefined;
+  /** Whether the server has asked for an acknowledgement. It does so for `WAIT`, and before it shuts down. */
+  #isAsked = false;
+  #heardAtMs = performance.now();
+
+  /** Continues from `from` if the server can. Returns the server's refusal if it takes no replica. */
+  static async open(
+    source: Source,
+    address: string,
+    changes: Changes,
+    from: Position | undefined,
+    signal: AbortSignal | undefined,
+  ): Promise<ReplicationFeed | ServerError> {
+    const places = await placesOf(source, address);
+    const info = await source.infoOf(address);
+    if (isShuttingDown(info)) throw new LostError(`${address} is shutting down`);
+    const position = from ?? {
+      id: info.get('master_replid') ?? '?',
+      offset: Number(info.get('master_repl_offset')) || 0,
+    };
+    if (!from) changes.needsPass = true;
+    const wire = await source.connect(address);
+    const [reply] = await wire.send([['REPLCONF', 'capa', 'eof', 'capa', 'psync2']]);
+    const feed = new ReplicationFeed(wire, source, changes, places, position);
+    try {
+      // Without REPLCONF, the server would disconnect a replica as silent.
+      if (reply instanceof ServerError) feed.#refusal = reply;
+      else wire.tell('PSYNC', position.id, String(position.offset + 1));
+      await feed.#until(() => feed.#state === 'commands' || feed.#refusal !== undefined || signal?.aborted === true);
+      signal?.throwIfAborted();
+      if (!feed.#refusal) return feed;
+    } catch (error) {
+      feed.close();
+      throw error;
+    }
+    feed.close();
+    return feed.#refusal;
+  }
+
+  private constructor(
+    wire: Wire,
+    source: Source,
+    changes: Changes,
+    places: ReadonlyMap<string, KeyPlaces>,
+    position: Position,
+  ) {
+    this.#wire = wire;
+    this.#source = source;
+    this.#changes = changes;
+    this.#places = places;
+    this.position = position;
+    wire.takeBytes = (chunk) => this.#take(chunk);
+  }
+
+  async catchUp(): Promise<void> {
+    const info = await this.#source.infoOf(this.#wire.address, 'replication');
+    if (needsGoodReplicas(info)) this.#wire.close('it has min-replicas-to-write now');
+    const offset = Number(info.get('master_repl_offset'));
+    await this.#until(() => !(this.position.offset < offset));
+  }
+
+  close(): void {
+    clearInterval(this.#timer);
+    this.#wire.close();
+  }
+
+  async #until(isDone: () => boolean): Promise<void> {
+    while (!this.#wire.failure && !isDone()) await delay(pollMs);
+    if (this.#wire.failure && !this.#refusal) throw this.#wire.failure;
+  }
+
+  #acknowledge(): void {
+    // The next request reports a server that cannot be asked.
+    if (this.#isAsked) this.#leaveAtShutdown().catch(() => {});
+    this.#isAsked = false;
+    if (performance.now() - this.#heardAtMs > maxSilenceMs) this.#wire.close('it sends nothing to its replica');
+    // With the offset 0, WAIT never counts this connection as a copy of a write.
+    else if (this.#state === 'commands') this.#wire.tell('REPLCONF', 'ACK', '0');
+  }
+
+  /** A server that shuts down waits for replicas that are behind. The import always seems to be, so it leaves. */
+  async #leaveAtShutdown(): Promise<void> {
+    const wire = await this.#source.connect(this.#wire.address);
+    const info = infoOf(await wire.call('INFO', 'server').finally(() => wire.close()));
+    if (isShuttingDown(info)) this.#wire.close('it is shutting down');
+  }
+
+  #take(chunk: Buffer): void {
+    this.#heardAtMs = performance.now();
+    let rest = chunk;
+    while (rest.length > 0 && this.#state !== 'commands')
+      rest = this.#state === 'file' ? this.#dropFile(rest) : this.#readLine(rest);
+    if (rest.length === 0) return;
+    this.#reader.push(rest);
+    for (let command = this.#reader.next(); command !== undefined; command = this.#reader.next())
+      this.#note(listOf(command) as readonly Uint8Array[]);
+  }
+
+  /** Returns the bytes after the line. While the server prepares the file, it sends empty lines. */
+  #readLine(chunk: Buffer): Buffer {
+    const end = chunk.indexOf('\n') + 1;
+    this.#held = Buffer.concat([this.#held, chunk.subarray(0, end || chunk.length)]);
+    if (end === 0) return Buffer.alloc(0);
+    const line = this.#held.toString('latin1').trim();
+    this.#held = Buffer.alloc(0);
+    const [word = '', id, offset] = line.split(' ');
+    if (word === '+CONTINUE') {
+      this.position.id = id ?? this.position.id;
+      this.#state = 'commands';
+    } else if (word === '+FULLRESYNC') {
+      Object.assign(this.position, { id, offset: Number(offset) });
+      this.#changes.needsPass = true;
+      this.#state = 'size';
+    } else if (word.startsWith('$')) {
+      this.#fileEnd = word.startsWith('$EOF:') ? Buffer.from(word.slice(5), 'latin1') : Number(word.slice(1));
+      this.#state = 'file';
+    } else if (line !== '') this.#refusal = new ServerError(line.slice(1));
+    return chunk.subarray(end);
+  }
+
+  /** Returns the bytes after the file. After an end mark, the server waits for an acknowledgement. */
+  #dropFile(chunk: Buffer): Buffer {
+    const end = this.#fileEnd;
+    const taken = typeof end === 'number' ? Math.min(end, chunk.length) : chunk.length;
+    if (typeof end === 'number') this.#fileEnd = end - taken;
+    else this.#held = Buffer.concat([this.#held, chunk.subarray(-markBytes)]).subarray(-markBytes);
+    if (typeof end === 'number' ? end === taken : this.#held.equals(end)) {
+      this.#state = 'commands';
+      this.#acknowledge();
+    }
+    return chunk.subarray(taken);
+  }
+
+  #note(args: readonly Uint8Array[]): void {
+    const sizeOf = (count: number): number => String(count).length + 3;
+    this.position.offset += args.reduce((sum, { length }) => sum + sizeOf(length) + length + 2, sizeOf(args.length));
+    const name = textOf(args[0]).toLowerCase();
+    if (name === 'replconf') this.#isAsked = true;
+    else if (name === 'function') this.#changes.needsLibraries = true;
+    else if (withAllKeys.has(name)) this.#changes.needsPass = true;
+    else if (!withoutKeys.has(name)) {
+      // If the places are unknown, every argument may be a key.
+      const [first, last, step] = this.#places.get(name) ?? [1, -1, 1];
+      for (let at = first; at < args.length && at <= (last < 0 ? args.length + last : last); at += step)
+        if (args[at]!.length <= maxLimits.maxKeyBytes) this.#changes.add(this.#wire.address, args[at]!);
+    }
+  }
+}
+
+function isShuttingDown(info: Info): boolean {
+  return info.has('shutdown_in_milliseconds');
+}
+
+/** The commands whose keys have fixed places. */
+async function placesOf(source: Source, address: string): Promise<ReadonlyMap<string, KeyPlaces>> {
+  const places = new Map<string, KeyPlaces>([['xgroup', [2, 2, 1]]]);
+  for (const row of listOf((await source.send(address, 0, [['COMMAND']]))[0])) {
+    const [name, , flags, first, last, step] = listOf(row);
+    if (Number(first) > 0 && Number(step) > 0 && !listOf(flags).includes('movablekeys'))
+      places.set(textOf(name).toLowerCase(), [Number(first), Number(last), Number(step)]);
+  }
+  return places;
+}

@@ -1,0 +1,42 @@
+import { ServerError } from '@dcache/protocol';
+import { listOf, textOf } from '../../redis/wire.js';
+import type { Source } from '../source/source.js';
+import type { Changes, Feed } from './changes.js';
+
+const pingMs = 500;
+
+/** Learns of changed keys as a cache of a client does. This needs Redis 6, and no right of an administrator. Returns a refusal. */
+export async function trackingFeed(source: Source, address: string, changes: Changes): Promise<Feed | ServerError> {
+  const wire = await source.connect(address);
+  wire.takeMessage = (reply) => {
+    const [kind, , keys] = listOf(reply);
+    if (textOf(kind) !== 'message') return false;
+    // A message without keys follows FLUSHALL and FLUSHDB.
+    if (!Array.isArray(keys)) changes.needsPass = true;
+    for (const key of listOf(keys)) changes.add(address, key as Uint8Array);
+    return true;
+  };
+  let [reply] = await wire.send([['CLIENT', 'ID']]);
+  for (const args of [
+    ['CLIENT', 'TRACKING', 'ON', 'BCAST', 'REDIRECT', textOf(reply)],
+    ['SUBSCRIBE', '__redis__:invalidate'],
+  ])
+    if (!(reply instanceof ServerError)) [reply] = await wire.send([args]);
+  if (reply instanceof ServerError) {
+    wire.close();
+    return reply;
+  }
+  // The source does not report keys that have changed while there was no connection.
+  changes.needsPass = true;
+  // Proxies close a connection that is idle. `catchUp` reports a failure.
+  const timer = setInterval(() => wire.send([['PING']]).catch(() => {}), pingMs);
+  return {
+    catchUp: async () => {
+      await wire.call('PING');
+    },
+    close: () => {
+      clearInterval(timer);
+      wire.close();
+    },
+  };
+}

@@ -1,0 +1,66 @@
+import { Progress } from '../../output/progress.js';
+import { amount } from './report.js';
+
+export interface Lag {
+  /** The cluster has all changes that are older than this. */
+  readonly lagMs: number;
+  readonly keys: number;
+  /** The time since the last change that was copied. */
+  readonly quietMs: number;
+}
+
+const barWidth = 24;
+/** Interval of the lines about the lag, if the output is no terminal. */
+const lineMs = 2_000;
+
+/** What an import prints while it runs. With `isJson`, each line is an object. */
+export class Display {
+  readonly #output: NodeJS.WriteStream;
+  readonly #isJson: boolean;
+  readonly #progress: Progress;
+  readonly #told = new Set<string>();
+  #last = '';
+  #lineAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(output: NodeJS.WriteStream, isJson: boolean) {
+    this.#output = output;
+    this.#isJson = isJson;
+    this.#progress = new Progress(output);
+  }
+
+  /** `share` is the completed part, from 0 to 1. */
+  progress(text: string, share?: number): void {
+    const filled = '#'.repeat(Math.floor(Math.min(1, share || 0) * barWidth));
+    this.#progress.show(share === undefined ? text : `[${filled.padEnd(barWidth, '-')}] ${text}`, share);
+  }
+
+  /** Prints a message, unless it is the same as the last one. */
+  tell(message: string): void {
+    if (message !== this.#last) this.#line(`dcache-client: ${message}`, { message });
+    this.#last = message;
+  }
+
+  tellOnce(message: string): void {
+    if (!this.#told.has(message)) this.tell(message);
+    this.#told.add(message);
+  }
+
+  lag(lag: Lag): void {
+    const seconds = (ms: number): string => `${(ms / 1_000).toFixed(1)} s`;
+    const text = `lag ${seconds(lag.lagMs)}, ${amount(lag.keys, 'key')}, last change ${seconds(lag.quietMs)} ago`;
+    if (this.#output.isTTY && !this.#isJson) this.#progress.show(text);
+    else if (performance.now() - this.#lineAtMs >= lineMs) {
+      this.#lineAtMs = performance.now();
+      this.#line(text, lag);
+    }
+  }
+
+  [Symbol.dispose](): void {
+    this.#progress.clear();
+  }
+
+  #line(text: string, data: object): void {
+    this.#progress.clear();
+    this.#output.write(`${this.#isJson ? JSON.stringify(data) : text}\n`);
+  }
+}

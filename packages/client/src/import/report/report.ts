@@ -1,0 +1,134 @@
+import { fromLatin1 } from '@dcache/base';
+import { databaseCount } from '@dcache/protocol';
+import { formatBytes, formatKey } from '../../output/format.js';
+import type { Direction } from './direction.js';
+
+export interface KeyName {
+  readonly database: number;
+  readonly key: Uint8Array;
+}
+
+/** The memory of a list is bounded. Further keys are only counted. */
+const maxListed = 200_000;
+const maxNameBytes = 1_024;
+
+const idOf = ({ database, key }: KeyName): string => `${database} ${fromLatin1(key)}`;
+
+/** Keys, each with what is wrong with it. */
+export class KeyList {
+  readonly #rows = new Map<string, { readonly database: number; readonly key: string; readonly reason: string }>();
+  #unlisted = 0;
+
+  get size(): number {
+    return this.#rows.size + this.#unlisted;
+  }
+
+  add(name: KeyName, reason: string): void {
+    const key = String(formatKey(name.key.subarray(0, maxNameBytes), true));
+    if (this.#rows.size < maxListed) this.#rows.set(idOf(name), { database: name.database, key, reason });
+    else this.#unlisted++;
+  }
+
+  has(name: KeyName): boolean {
+    return this.#rows.size > 0 && this.#rows.has(idOf(name));
+  }
+
+  clear(): void {
+    this.#rows.clear();
+    this.#unlisted = 0;
+  }
+
+  delete(name: KeyName): void {
+    if (this.#rows.size > 0) this.#rows.delete(idOf(name));
+  }
+
+  toJSON(): object {
+    return { count: this.size, keys: [...this.#rows.values()] };
+  }
+
+  lines(title: string): string[] {
+    if (this.size === 0) return [];
+    const rows = Array.from(this.#rows.values(), ({ database, key, reason }) => `  db ${database} ${key}: ${reason}`);
+    return [
+      `${title}: ${amount(this.size, 'key')}`,
+      ...rows,
+      ...(this.#unlisted ? [`  and ${this.#unlisted} more`] : []),
+    ];
+  }
+}
+
+export function amount(count: number, noun: string, plural = `${noun}s`): string {
+  return `${count.toLocaleString('en-US')} ${count === 1 ? noun : plural}`;
+}
+
+export const lossText = ({ target }: Direction): string =>
+  `${target} has lost keys meanwhile: it has restarted without its data, or they were flushed or evicted`;
+
+export const notEmptyText = ({ target }: Direction, keys: number): string =>
+  `${target} has ${amount(keys, 'key')}: --replace deletes them first, and --merge keeps those that the source does not have`;
+
+/** The result of an import or an export. */
+export class Report {
+  readonly direction: Direction;
+  readonly isDryRun: boolean;
+  keys = 0;
+  expired = 0;
+  libraries = 0;
+  /** The estimate for `--max-bytes`. */
+  neededBytes = 0;
+  /** The number of keys that were compared. Undefined without a comparison. */
+  compared: number | undefined;
+  /** The number of those that never expire. */
+  lasting = 0;
+  readonly skipped: KeyList = new KeyList();
+  /** Keys that were imported, although something of them is missing. */
+  readonly partial: KeyList = new KeyList();
+  readonly different: KeyList = new KeyList();
+  /** Losses that concern no single key. */
+  readonly problems: Set<string> = new Set();
+  /** What the user should know, although no data is missing. */
+  readonly notes: Set<string> = new Set();
+
+  constructor(direction: Direction, isDryRun: boolean) {
+    this.direction = direction;
+    this.isDryRun = isDryRun;
+  }
+
+  get isComplete(): boolean {
+    return this.skipped.size + this.partial.size + this.different.size + this.problems.size === 0;
+  }
+
+  /** Whether a key is not listed as left out or as imported in part. */
+  isWhole(name: KeyName): boolean {
+    return name.database < databaseCount && !this.skipped.has(name) && !this.partial.has(name);
+  }
+
+  toJSON(): object {
+    const { isDryRun, isComplete, keys, expired, libraries, compared, skipped, partial, different } = this;
+    return {
+      ...{ isDryRun, isComplete, keys, expired, libraries, neededBytes: isDryRun ? this.neededBytes : undefined },
+      ...{ compared, skipped, partial, different, problems: [...this.problems], notes: [...this.notes] },
+    };
+  }
+
+  lines(): string[] {
+    const { isDryRun, compared, different, neededBytes } = this;
+    const content = `${amount(this.keys, 'key')} and ${amount(this.libraries, 'library', 'libraries')} of functions`;
+    const expired = this.expired > 0 ? `; ${amount(this.expired, 'key')} had expired` : '';
+    const outcome = this.isComplete
+      ? 'both sides are equal'
+      : different.size > 0
+        ? 'the sides differ'
+        : `the ${this.direction.verb} is incomplete`;
+    return [
+      `${isDryRun ? 'would import' : `${this.direction.verb}ed`} ${content}${expired}`,
+      ...(isDryRun ? [`memory needed: about ${formatBytes(neededBytes)} of --max-bytes`] : []),
+      ...(compared === undefined ? [] : [`compared ${amount(compared, 'key')}: ${outcome}`]),
+      ...Array.from(this.notes, (text) => `note: ${text}`),
+      ...this.skipped.lines(isDryRun ? 'would leave out' : 'left out'),
+      ...this.partial.lines(isDryRun ? 'would import in part' : `${this.direction.verb}ed in part`),
+      ...different.lines('different'),
+      ...Array.from(this.problems, (text) => `problem: ${text}`),
+    ];
+  }
+}

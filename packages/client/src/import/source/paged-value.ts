@@ -1,0 +1,68 @@
+import { CollectionType } from '@dcache/base';
+import type { ValuePart } from '@dcache/protocol';
+import { textOf } from '../../redis/wire.js';
+import { newDigest } from '../comparison/compare.js';
+import { Digest } from '../comparison/digest.js';
+import { type LargeValue, readLarge } from '../comparison/large-values.js';
+import { shiftedPart } from '../time/shifted-times.js';
+
+/** For each reply of `TYPE`, the command that counts the items. */
+const collections = new Map<string, readonly [CollectionType, string]>([
+  ['list', [CollectionType.list, 'LLEN']],
+  ['set', [CollectionType.set, 'SCARD']],
+  ['zset', [CollectionType.sortedSet, 'ZCARD']],
+  ['hash', [CollectionType.hash, 'HLEN']],
+  ['stream', [CollectionType.stream, 'XLEN']],
+]);
+
+/**
+ * A large collection of the source, in place of its `DUMP`. Neither side holds all of it. A change between two pages gives a
+ * mixed copy, whose checksum differs from that of the next reading, so it is copied again.
+ */
+export class PagedValue {
+  readonly #value: LargeValue;
+  readonly #shiftMs: number;
+  /** These two describe the last complete reading. */
+  digest: Digest | undefined;
+  checksum = 0;
+
+  /** Undefined unless the key has a collection. */
+  static async open(
+    place: Pick<LargeValue, 'key' | 'bytes' | 'send' | 'nowMs'>,
+    shiftMs: number,
+  ): Promise<PagedValue | undefined> {
+    const { key, send } = place;
+    const found = collections.get(textOf(await send(['TYPE', key])));
+    if (!found) return undefined;
+    const [type, command] = found;
+    const items = Number(await send([command, key])) || 1;
+    return new PagedValue({ ...place, type, items, hasTimedFields: type === CollectionType.hash }, shiftMs);
+  }
+
+  private constructor(value: LargeValue, shiftMs: number) {
+    this.#value = value;
+    this.#shiftMs = shiftMs;
+  }
+
+  /** Each call reads the source again. Times are by the clock of the target. */
+  async *parts(): AsyncGenerator<ValuePart> {
+    const digest = newDigest({ nowMs: this.#value.nowMs() });
+    // It also has what the comparison leaves out: consumers, and fields that expire soon.
+    const whole = new Digest(0);
+    for await (const read of readLarge(this.#value)) {
+      const part = shiftedPart(read, this.#shiftMs);
+      digest.add(part);
+      whole.add(part);
+      for (const group of 'end' in part ? part.end.groups : [])
+        for (const { name } of group.consumers) whole.addPending(group.name, '', name, 0);
+      yield part;
+    }
+    this.digest = digest;
+    this.checksum = whole.checksum;
+  }
+
+  /** Reads the value only for its digest and its checksum. */
+  async measure(): Promise<void> {
+    for await (const _ of this.parts());
+  }
+}

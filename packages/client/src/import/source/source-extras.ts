@@ -1,0 +1,49 @@
+import { ServerError } from '@dcache/protocol';
+import { librariesIn, listOf, textOf } from '../../redis/wire.js';
+import type { Source } from './source.js';
+
+/*
+ * What a source has besides its keys. A Redis Cluster does not copy it between its primaries, so each of them is asked.
+ */
+
+export interface SourceLibraries {
+  /** The code by the name of the library. */
+  readonly libraries: Map<string, Uint8Array>;
+  /** Tells which libraries are left out. */
+  readonly faults: readonly string[];
+}
+
+export async function readLibraries(source: Source): Promise<SourceLibraries> {
+  const libraries = new Map<string, Uint8Array>();
+  const faults: string[] = [];
+  for (const address of source.primaries) {
+    const [reply] = await source.send(address, 0, [['FUNCTION', 'LIST', 'WITHCODE']]);
+    if (reply instanceof ServerError && (await mayHaveLibraries(source, address)))
+      faults.push(`functions cannot be read, and are left out if there are any: ${reply.message}`);
+    for (const [name, code] of librariesIn(reply))
+      if (!libraries.has(name)) libraries.set(name, code);
+      else if (Buffer.compare(code, libraries.get(name)!) !== 0)
+        faults.push(
+          `${address} has other code for the library ${name}, which is left out; load the same on all primaries`,
+        );
+  }
+  return { libraries, faults };
+}
+
+/** Tells what the source has now, and an import does not copy. */
+export async function leftOut(source: Source): Promise<string[]> {
+  const texts = [...(await source.unreadKeys()), ...(await readLibraries(source)).faults];
+  // A node would log the next command as unknown.
+  if (source.info.has('dcache_version')) return texts;
+  for (const address of source.primaries) {
+    // The indexes of the module for search are no keys.
+    const [names] = await source.send(address, 0, [['FT._LIST']]);
+    for (const name of listOf(names)) texts.push(`the index ${JSON.stringify(textOf(name))} is left out`);
+  }
+  return texts;
+}
+
+async function mayHaveLibraries(source: Source, address: string): Promise<boolean> {
+  if (Number.parseInt(source.info.get('redis_version')!, 10) < 7) return false;
+  return (await source.infoOf(address, 'memory')).get('number_of_libraries') !== '0';
+}

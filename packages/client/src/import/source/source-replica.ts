@@ -1,0 +1,80 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import { formatAddress } from '@dcache/base';
+import { ClientError } from '../../errors/errors.js';
+import { type Info, infoOf } from '../../redis/wire.js';
+import type { Report } from '../report/report.js';
+import type { Source } from './source.js';
+
+/*
+ * A source that is a replica has the data of its primary only while their link works.
+ */
+
+/** A primary sends something to its replicas every ten seconds by default. */
+const maxSilenceMs = 15_000;
+const pollMs = 50;
+const maxChain = 5;
+
+function isReplica(info: Info): boolean {
+  return info.get('role') === 'slave' && info.has('master_host');
+}
+
+/** Tells why a server with this `INFO` may lack writes of its primary. Undefined for a primary, and for a replica with a link. */
+export function linkFault(address: string, info: Info): string | undefined {
+  const isUp = info.get('master_link_status') === 'up';
+  if (!isReplica(info) || (isUp && !(1_000 * Number(info.get('master_last_io_seconds_ago')) > maxSilenceMs)))
+    return undefined;
+  return `${address} is a replica that ${isUp ? 'hears nothing from' : 'has no link to'} its primary ${primaryOf(info)}, so it may lack writes; import the primary, or make this one a primary with REPLICAOF NO ONE`;
+}
+
+/** Whether a replica has not had a link since its start. */
+export function hasNeverSynchronized(info: Info): boolean {
+  return info.get('master_link_down_since_seconds') === '-1';
+}
+
+/** Waits until a replica has all that its primary has now. Reports it if that does not happen, or cannot be known. */
+export async function awaitPrimary(source: Source, address: string, report: Report): Promise<void> {
+  let info = await source.infoOf(address, 'replication');
+  const isOfDcache = source.info.has('dcache_version');
+  const known = isReplica(info) && !isOfDcache && !linkFault(address, info) ? await topOffset(source, info) : undefined;
+  // Without the offset of the primary, anything that it sends from now on shows that the link works.
+  const wanted = known ?? offsetOf(info) + 1;
+  for (const startMs = performance.now(); isReplica(info); await delay(pollMs)) {
+    const isLate = performance.now() - startMs > maxSilenceMs;
+    const fault =
+      linkFault(address, info) ??
+      (isLate
+        ? `${address} is a replica that has not caught up with its primary ${primaryOf(info)}; import the primary`
+        : undefined);
+    if (fault) report.problems.add(fault);
+    if (fault || isOfDcache) return;
+    if (offsetOf(info) >= wanted) break;
+    info = await source.infoOf(address, 'replication');
+  }
+  if (isReplica(info) && known === undefined)
+    report.notes.add(
+      `${address} is a replica. Its link works, but its primary ${primaryOf(info)} cannot be asked whether more is on the way`,
+    );
+}
+
+/** The offset of the primary at the top of a chain of replicas. Undefined if it cannot be asked. */
+async function topOffset(source: Source, replica: Info): Promise<number | undefined> {
+  let info = replica;
+  try {
+    for (let left = maxChain; left > 0 && isReplica(info); left--) {
+      const wire = await source.connect(primaryOf(info));
+      info = infoOf(await wire.call('INFO', 'replication').finally(() => wire.close()));
+    }
+  } catch (error) {
+    if (!(error instanceof ClientError)) throw error;
+  }
+  // The address may mean another server on this machine.
+  return !isReplica(info) && info.get('master_replid') === replica.get('master_replid') ? offsetOf(info) : undefined;
+}
+
+function primaryOf(info: Info): string {
+  return formatAddress(info.get('master_host')!, Number(info.get('master_port')));
+}
+
+function offsetOf(info: Info): number {
+  return Number(info.get('slave_repl_offset') ?? info.get('master_repl_offset'));
+}

@@ -1,0 +1,29 @@
+import { ServerError } from '@dcache/protocol';
+import { formatKey } from '../../output/format.js';
+import { listOf, textOf } from '../../redis/wire.js';
+import type { Source } from './source.js';
+
+/** Rules that limit nothing, and passwords. */
+const neutral = /^(on|nopass|[#>].*|(skip-)?sanitize-payload|~\*|%RW~\*|&\*|all(keys|channels|dbs)|resetchannels)$/;
+
+/** Names the users of the source who would get more rights with a token, which may read everything, or also write everything. */
+export async function narrowUsers(source: Source): Promise<string | undefined> {
+  const [reply] = await source.send(source.primaries[0]!, 0, [['ACL', 'LIST']]);
+  const tokens = 'A token may read all keys, or also write all keys';
+  if (reply instanceof ServerError) {
+    const hasUsers = Number.parseInt(source.info.get('redis_version')!, 10) >= 6;
+    return hasUsers ? `the source refuses ACL LIST, so the permissions of its users are unknown. ${tokens}` : undefined;
+  }
+  const users = listOf(reply).map((line) => textOf(line).split(' ').slice(1));
+  const names = users.flatMap(([name, ...rules]) =>
+    isNarrow(rules) ? [formatKey(Buffer.from(name!, 'latin1'), true)] : [],
+  );
+  if (names.length === 0) return undefined;
+  return `these users of the source are limited to some keys, channels or commands: ${names.join(', ')}. ${tokens}`;
+}
+
+function isNarrow(rules: readonly string[]): boolean {
+  if (!rules.includes('on')) return false;
+  const hasAll = rules.some((rule) => /^(%RW)?~\*$/.test(rule)) && rules.includes('&*');
+  return !hasAll || rules.filter((rule) => !neutral.test(rule)).join(' ') !== '+@all';
+}

@@ -1,0 +1,322 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import { type RequestArguments, ServerError, type ServerReply } from '@dcache/protocol';
+import { ClientError } from '../../errors/errors.js';
+import { addressOf, primariesIn, unreadKeys } from '../../redis/source-cluster.js';
+import { type Access, type Info, infoOf, keyCounts, LostError, pagesOf, refusal, Wire } from '../../redis/wire.js';
+import type { Clocks } from '../time/clocks.js';
+import { shifted } from '../time/shifted-times.js';
+import { PagedValue } from './paged-value.js';
+import type { SourceKey } from './source-key.js';
+
+export interface SourceOptions {
+  readonly access: Access;
+  readonly clocks: Clocks;
+  /** Ends attempts to connect. */
+  readonly signal: AbortSignal;
+}
+
+/** What the servers of a source have counted. The texts are only for comparing. */
+export interface Counters {
+  readonly writes: string;
+  readonly expiredFields: string;
+  readonly isReplica: boolean;
+}
+
+/** One request reads so many keys that its reply has about this size. */
+const replyBytes = 4 * 1_048_576;
+const maxRequestKeys = 1_000;
+/** A node of dcache returns a larger collection in pages. */
+const pagedBytes = 2 * 1_048_576;
+const maxRedirections = 5;
+/** How often two nodes that disagree about the primaries are asked, and the pause in between. */
+const agreementAttempts = 60;
+const agreementPauseMs = 250;
+
+/** The connections to a Redis or Valkey, or to all primaries of a cluster. Methods reject with a `LostError` if one fails. */
+export class Source {
+  readonly #options: SourceOptions;
+  /** The `run_id` of each server when it was first asked. */
+  readonly #runs = new Map<string, string | undefined>();
+  readonly #wires = new Map<string, Wire>();
+  readonly #selected = new WeakMap<Wire, number>();
+  #isClosed = false;
+  #requestKeys = 8;
+  #isCluster = false;
+  /** The addresses of the servers that have the keys. */
+  primaries: readonly string[] = [];
+  /** The `INFO` of the first server. */
+  info: Info = new Map();
+  /** Before Redis 7.0, an expiry time is known only from the remaining time. */
+  #hasExactTimes = false;
+
+  /** Uses the first of `seeds` that responds. */
+  static async open(seeds: readonly string[], options: SourceOptions): Promise<Source> {
+    for (const [at, seed] of seeds.entries()) {
+      const source = new Source(options);
+      try {
+        await source.#learn(seed);
+        return source;
+      } catch (error) {
+        source[Symbol.dispose]();
+        if (!(error instanceof LostError) || at === seeds.length - 1) throw error;
+      }
+    }
+    throw new RangeError('no address');
+  }
+
+  private constructor(options: SourceOptions) {
+    this.#options = options;
+  }
+
+  /** The servers that have restarted, or were replaced, since `earlier` has asked them. */
+  restartedSince(earlier: Source): string[] {
+    return this.primaries.filter((one) => earlier.#runs.has(one) && earlier.#runs.get(one) !== this.#runs.get(one));
+  }
+
+  /** Opens another connection, which the caller closes. */
+  connect(address: string): Promise<Wire> {
+    return Wire.open(address, this.#options.access, this.#options.signal);
+  }
+
+  /** Sends a pipeline of reads. Errors are among the replies. */
+  send(address: string, database: number, commands: readonly RequestArguments[]): Promise<ServerReply[]> {
+    return this.#use(address, async (wire) => {
+      if ((this.#selected.get(wire) ?? 0) !== database) await wire.call('SELECT', String(database));
+      this.#selected.set(wire, database);
+      return wire.send(commands);
+    });
+  }
+
+  async infoOf(address: string, ...section: string[]): Promise<Info> {
+    return infoOf(await this.#use(address, (wire) => wire.call('INFO', ...section)));
+  }
+
+  async keyCounts(address: string): Promise<Map<number, number>> {
+    return keyCounts(await this.infoOf(address, 'keyspace'));
+  }
+
+  /** Whether expiry times are read as such. Otherwise they are computed from the remaining time. */
+  hasExactTimes(address: string): boolean {
+    return this.#hasExactTimes && this.#options.clocks.shiftOf(address) !== undefined;
+  }
+
+  /** Reads the clocks again. Rejects with a `LostError` if the cluster has other primaries now. */
+  async check(): Promise<void> {
+    const now = await this.#primariesOf(this.primaries[0]!);
+    if (now.join() !== this.primaries.join()) throw new LostError('the source has other primaries now');
+    await this.#readClocks();
+  }
+
+  /** Undefined if a server does not count its writes. */
+  async counters(): Promise<Counters | undefined> {
+    const infos: Info[] = [];
+    for (const address of this.primaries) infos.push(await this.infoOf(address));
+    if (infos.some((info) => !info.has('rdb_changes_since_last_save') || info.has('dcache_version'))) return undefined;
+    const of = (...names: string[]): string => infos.map((info) => names.map((name) => info.get(name))).join();
+    return {
+      // Saving a file resets the first number.
+      writes: of('rdb_changes_since_last_save', 'rdb_last_save_time', 'rdb_saves'),
+      expiredFields: of('expired_subkeys', 'expired_fields'),
+      isReplica: of('role').includes('slave'),
+    };
+  }
+
+  /** Tells which keys of a cluster may be on nodes that are not read. */
+  async unreadKeys(): Promise<string[]> {
+    const texts: (string | undefined)[] = [];
+    for (const address of this.#isCluster ? this.primaries : []) {
+      const [nodes, slots, info] = await this.send(
+        address,
+        0,
+        ['NODES', 'SLOTS', 'INFO'].map((name) => ['CLUSTER', name]),
+      );
+      texts.push(unreadKeys(address, nodes!, slots!, info!));
+    }
+    return texts.filter((text) => text !== undefined);
+  }
+
+  pages(address: string, database: number): AsyncGenerator<readonly Uint8Array[]> {
+    return pagesOf(async (args) => {
+      const [reply] = await this.send(address, database, [args]);
+      if (reply instanceof ServerError) throw refusal(address, 'SCAN', reply);
+      return reply!;
+    });
+  }
+
+  /** Reads keys, in portions of bounded size. They need not be on this server. */
+  async *read(address: string, database: number, keys: readonly Uint8Array[]): AsyncGenerator<SourceKey[]> {
+    if (this.info.has('dcache_version')) return yield* this.#readBySize(address, database, keys);
+    for (let at = 0; at < keys.length; ) {
+      const some = keys.slice(at, at + this.#requestKeys);
+      at += some.length;
+      const found = await this.#read(address, database, some, false, 0);
+      const bytes = found.reduce((sum, { payload }) => sum + (payload instanceof Uint8Array ? payload.length : 0), 1);
+      const fitting = Math.ceil((replyBytes * some.length) / bytes);
+      this.#requestKeys = Math.min(fitting, 2 * this.#requestKeys, maxRequestKeys);
+      yield found;
+    }
+  }
+
+  [Symbol.dispose](): void {
+    this.#isClosed = true;
+    for (const wire of this.#wires.values()) wire.close();
+  }
+
+  /** A server may close a connection that is idle. Its next one continues, also with the cursor of `SCAN`, unless it has restarted. */
+  async #use<Result>(address: string, use: (wire: Wire) => Promise<Result>): Promise<Result> {
+    const known = this.#wires.get(address);
+    try {
+      if (known) return await use(known);
+    } catch (error) {
+      if (!known?.failure || this.#isClosed) throw error;
+    }
+    const wire = await this.connect(address);
+    this.#wires.get(address)?.close();
+    this.#wires.set(address, wire);
+    try {
+      const run = infoOf(await wire.call('INFO', 'server')).get('run_id');
+      if (!this.#runs.has(address)) this.#runs.set(address, run);
+      if (run !== this.#runs.get(address)) throw new LostError(`${address} has restarted`);
+      await this.#options.clocks.measure(wire);
+    } catch (error) {
+      wire.close();
+      throw error;
+    }
+    return use(wire);
+  }
+
+  async #learn(seed: string): Promise<void> {
+    this.info = await this.infoOf(seed);
+    if ((this.info.get('redis_mode') ?? this.info.get('server_mode')) === 'sentinel')
+      throw new ClientError('bad-argument', `${seed} is a Sentinel; give the address of its primary`);
+    this.#isCluster = this.info.get('cluster_enabled') === '1' && !this.info.has('dcache_version');
+    this.primaries = await this.#agreedPrimaries(seed);
+    const [time] = await this.send(seed, 0, [['PEXPIRETIME', 'dcache-import']]);
+    this.#hasExactTimes = !(time instanceof ServerError) || /^(MOVED|ASK) /.test(time.message);
+    await this.#readClocks();
+  }
+
+  async #readClocks(): Promise<void> {
+    for (const address of this.primaries) await this.#use(address, (wire) => this.#options.clocks.measure(wire));
+  }
+
+  /** The nodes of a Redis cluster learn of a failover or a new replica by gossip, so they can disagree for a while. */
+  async #agreedPrimaries(seed: string): Promise<string[]> {
+    for (let attempt = 1; ; attempt++) {
+      const primaries = await this.#primariesOf(seed);
+      if ((await this.#primariesOf(primaries[0]!)).join() === primaries.join()) return primaries;
+      if (attempt === agreementAttempts || this.#options.signal?.aborted)
+        throw new LostError(`${seed} and ${primaries[0]} disagree about the primaries; compare their CLUSTER NODES`);
+      await delay(agreementPauseMs);
+    }
+  }
+
+  async #primariesOf(address: string): Promise<string[]> {
+    if (!this.#isCluster) return [address];
+    const [slots, nodes] = await this.send(
+      address,
+      0,
+      ['SLOTS', 'NODES'].map((name) => ['CLUSTER', name]),
+    );
+    if (slots instanceof ServerError) throw refusal(address, 'CLUSTER SLOTS', slots);
+    return primariesIn(slots!, nodes!, address);
+  }
+
+  /** A node of dcache may have a small host, and tells sizes at no cost. */
+  async *#readBySize(address: string, database: number, keys: readonly Uint8Array[]): AsyncGenerator<SourceKey[]> {
+    for (let at = 0; at < keys.length; at += maxRequestKeys) {
+      const some = keys.slice(at, at + maxRequestKeys);
+      const sizes = await this.send(
+        address,
+        database,
+        some.map((key) => ['MEMORY', 'USAGE', key]),
+      );
+      const portion: Uint8Array[] = [];
+      let portionBytes = 0;
+      for (const [index, key] of some.entries()) {
+        const bytes = Number(sizes[index]) || 0;
+        const paged = bytes > pagedBytes && (await this.#openPaged(address, database, key, bytes));
+        if (paged) {
+          yield [paged];
+          continue;
+        }
+        portion.push(key);
+        portionBytes += bytes;
+        if (portionBytes < pagedBytes) continue;
+        portionBytes = 0;
+        yield await this.#read(address, database, portion.splice(0), false, 0);
+      }
+      if (portion.length > 0) yield await this.#read(address, database, portion, false, 0);
+    }
+  }
+
+  async #openPaged(address: string, database: number, key: Uint8Array, bytes: number): Promise<SourceKey | undefined> {
+    const { clocks } = this.#options;
+    const shiftMs = clocks.shiftOf(address) ?? 0;
+    const send = async (args: RequestArguments): Promise<ServerReply> =>
+      (await this.send(address, database, [args]))[0]!;
+    const expiresAtMs = this.#expiryOf(await send(['PEXPIRETIME', key]), shiftMs);
+    const payload = await PagedValue.open({ key, bytes, send, nowMs: () => clocks.nowMs }, shiftMs);
+    return payload && { database, key, shiftMs, expiresAtMs, payload };
+  }
+
+  async #read(
+    address: string,
+    database: number,
+    keys: readonly Uint8Array[],
+    isAsking: boolean,
+    redirections: number,
+  ): Promise<SourceKey[]> {
+    if (redirections > maxRedirections) throw new LostError(`${address} and its cluster disagree about their slots`);
+    const isExact = this.hasExactTimes(address);
+    const names = ['DUMP', isExact ? 'PEXPIRETIME' : 'PTTL'];
+    const commands = keys.flatMap((key) =>
+      names.flatMap((name) => (isAsking ? [['ASKING'], [name, key]] : [[name, key]])),
+    );
+    const all = await this.send(address, database, commands);
+    const replies = isAsking ? all.filter((_, at) => at % 2 === 1) : all;
+    const { clocks } = this.#options;
+    const [shiftMs, nowMs] = [clocks.shiftOf(address) ?? 0, clocks.nowMs];
+    const found: SourceKey[] = [];
+    const elsewhere = new Map<string, Uint8Array[]>();
+    for (const [at, key] of keys.entries()) {
+      const payload = replies[2 * at] as SourceKey['payload'];
+      const time = replies[2 * at + 1];
+      const error = payload instanceof ServerError ? payload : time instanceof ServerError ? time : undefined;
+      if (error && /unknown command|to run the/.test(error.message)) throw refusal(address, names.join(' or '), error);
+      const place = error && /^(MOVED|ASK) \d+ (.*):(\d+)$/.exec(error.message)?.slice(1).join(' ');
+      // This server is not receiving the slot, so its owner was right.
+      if (place && isAsking && redirections === 0)
+        found.push({ database, key, shiftMs, expiresAtMs: 0, payload: null });
+      else if (place) elsewhere.get(place)?.push(key) ?? elsewhere.set(place, [key]);
+      else
+        found.push({
+          database,
+          key,
+          shiftMs,
+          expiresAtMs: this.#expiryOf(time, isExact ? shiftMs : nowMs),
+          payload: error ?? (time === -2 ? null : payload),
+        });
+    }
+    for (const [place, moved] of elsewhere) {
+      const [kind, host, port] = place.split(' ');
+      const there = await this.#read(
+        addressOf(host!, port!, address),
+        database,
+        moved,
+        kind === 'ASK',
+        redirections + 1,
+      );
+      // The owner of a slot may not know that this server has taken some of its keys.
+      const isAskedHere = kind === 'MOVED' && redirections === 0 && !isAsking;
+      const missing = isAskedHere ? there.filter(({ payload }) => payload === null).map(({ key }) => key) : [];
+      found.push(...there.filter(({ payload }) => payload !== null || !isAskedHere));
+      if (missing.length > 0) found.push(...(await this.#read(address, database, missing, true, 0)));
+    }
+    return found;
+  }
+
+  #expiryOf(time: ServerReply | undefined, shiftMs: number): number {
+    return Number(time) >= 0 ? shifted(Number(time), shiftMs) : 0;
+  }
+}

@@ -1,0 +1,130 @@
+import { type KeyHead, type RequestArguments, ServerError, type ServerReply } from '@dcache/protocol';
+import { ClientError } from '../../errors/errors.js';
+import type { Direction } from '../report/direction.js';
+import type { Report } from '../report/report.js';
+import type { Target } from './target.js';
+
+/** A key on its way to the cluster. */
+export interface Outgoing extends KeyHead {
+  /** Whether the report counts it as imported. */
+  isCounted: boolean;
+  hasFailed: boolean;
+}
+
+export interface Write {
+  readonly args: RequestArguments;
+  /** The reply that it must have. */
+  readonly expects?: number;
+  /** Matches the error that it has if an earlier attempt was applied. */
+  readonly repeated?: RegExp;
+  /** The part of the key that is lost if the reply is an empty list. */
+  readonly lossIfEmpty?: string;
+}
+
+type Batch = { readonly owner: Outgoing; readonly write: Write }[];
+
+const batchCommands = 1_000;
+const batchBytes = 524_288;
+
+/** Sends the writes of keys in batches. One is under way while the next is collected, so a repeated one keeps the order. */
+export class Batches {
+  readonly #target: Target;
+  readonly #report: Report;
+  readonly #full: Batch[] = [];
+  #open: Batch = [];
+  #openBytes = 0;
+  #sending: Promise<void> = Promise.resolve();
+
+  constructor(target: Target, report: Report) {
+    this.#target = target;
+    this.#report = report;
+  }
+
+  /** Adds writes that must be repeated together. */
+  add(owner: Outgoing, writes: readonly Write[]): void {
+    for (const write of writes) {
+      this.#open.push({ owner, write });
+      for (const arg of write.args) this.#openBytes += arg.length + 16;
+    }
+    if (this.#open.length >= batchCommands || this.#openBytes >= batchBytes) this.#close();
+  }
+
+  /** Waits until the last full batch is under way. */
+  async advance(): Promise<void> {
+    for (const batch of this.#full.splice(0)) {
+      await this.#sending;
+      this.#sending = this.#send(batch);
+      // The next call reports its failure.
+      this.#sending.catch(() => {});
+    }
+  }
+
+  /** Waits until all writes are applied. */
+  async flush(): Promise<void> {
+    this.#close();
+    await this.advance();
+    await this.#sending;
+  }
+
+  #close(): void {
+    if (this.#open.length > 0) this.#full.push(this.#open);
+    [this.#open, this.#openBytes] = [[], 0];
+  }
+
+  async #send(all: Batch): Promise<void> {
+    const batch = all.filter(({ owner }) => !owner.hasFailed);
+    const replies = await this.#run(batch);
+    const failed: Outgoing[] = [];
+    for (const [at, { owner, write }] of batch.entries()) {
+      const reply = replies[at]!;
+      if (write.lossIfEmpty && Array.isArray(reply) && reply.length === 0)
+        this.#report.partial.add(owner, write.lossIfEmpty);
+      const fault = owner.hasFailed ? undefined : faultOf(write, reply);
+      if (fault === undefined) continue;
+      owner.hasFailed = true;
+      if (owner.isCounted) this.#report.keys--;
+      this.#report.skipped.add(owner, fault);
+      failed.push(owner);
+    }
+    // No part of a value stays.
+    await this.#run(toEach(failed, 'DEL'));
+    await this.#removeDefaultTtl(batch);
+  }
+
+  /** A cluster with `--default-ttl` gives it to new keys. Imported keys keep the TTL that they had. */
+  async #removeDefaultTtl(batch: Batch): Promise<void> {
+    const isLasting = ({ owner }: Batch[number]): boolean =>
+      owner.expiresAtMs === 0 && owner.isCounted && !owner.hasFailed;
+    const sample = batch.findLast(isLasting);
+    if (!sample || (await this.#run(toEach([sample.owner], 'PTTL')))[0] === -1) return;
+    await this.#run(toEach([...new Set(batch.filter(isLasting).map(({ owner }) => owner))], 'PERSIST'));
+  }
+
+  /** Runs each write in the database of its key. */
+  async #run(batch: Batch): Promise<ServerReply[]> {
+    const replies = await this.#target.write(
+      batch.map(({ owner, write }) => ({ database: owner.database, args: write.args })),
+    );
+    for (const reply of replies) if (reply instanceof ServerError) checkFatal(reply, this.#report.direction);
+    return replies;
+  }
+}
+
+function toEach(owners: readonly Outgoing[], command: string): Batch {
+  return owners.map((owner) => ({ owner, write: { args: [command, owner.key] } }));
+}
+
+function faultOf({ expects, repeated }: Write, reply: ServerReply): string | undefined {
+  if (reply instanceof ServerError) return repeated?.test(reply.message) ? undefined : reply.message;
+  return expects === undefined || reply === expects ? undefined : `it had ${String(reply)} items instead of ${expects}`;
+}
+
+/** Throws for an error that concerns all further keys. */
+function checkFatal({ message }: ServerError, direction: Direction): void {
+  const stop = (code: ClientError['code'], advice: string): never => {
+    throw new ClientError(code, `the ${direction.verb} is incomplete: ${message}; ${advice}`);
+  };
+  if (message.startsWith('OOM')) stop('full', direction.memoryAdvice);
+  if (message.startsWith('MISCONF')) stop('disk-full', 'make room, and repeat it with --replace');
+  if (message.startsWith('NOPERM')) stop('forbidden', direction.accessAdvice);
+}

@@ -1,0 +1,73 @@
+import { randomUUID } from 'node:crypto';
+import { databaseCount, nullArray, type RequestArguments, ServerError, type ServerReply } from '@dcache/protocol';
+import { refusal, type Wire } from '../../redis/wire.js';
+
+/** A hash with one field for each running import. It is deleted when the last one ends. */
+export const fenceKey = 'dcache-import-fence';
+
+/**
+ * Makes sure that a batch which was given up has no effect later. Each batch is a transaction that watches one key, and is sent only
+ * after the reply to its `WATCH`. Each new connection changes that key, and so does the end of the import. (docs/design/commands.md#import-and-export)
+ */
+export class Fence {
+  readonly #id = randomUUID();
+  /** The connection that watches the key. */
+  #watcher: Wire | undefined;
+  #changes = 0;
+  #wasWritten = false;
+  /** The last database, where the key does not disturb `DBSIZE`. A port for clients of Redis Cluster has only the first. */
+  readonly database: number;
+  /** How often the key was missing. The cluster has then lost other keys, too. */
+  losses = 0;
+
+  static async open(wire: Wire): Promise<Fence> {
+    const replies = await wire.send(
+      Array.from({ length: databaseCount }, (_, database) => ['SELECT', String(database)]),
+    );
+    return new Fence(Math.max(0, replies.lastIndexOf('OK')));
+  }
+
+  private constructor(database: number) {
+    this.database = database;
+  }
+
+  /** The command that creates or changes the key. */
+  mark(): RequestArguments {
+    return ['HSET', fenceKey, this.#id, String(++this.#changes)];
+  }
+
+  unmark(): RequestArguments {
+    return ['HDEL', fenceKey, this.#id];
+  }
+
+  /** Sends a pipeline that may contain one transaction. Its `EXEC` returns null if the key has changed. */
+  async send(wire: Wire, commands: readonly RequestArguments[]): Promise<ServerReply[]> {
+    while (this.#watcher !== wire) await this.#take(wire);
+    return this.#sendAndWatch(wire, commands);
+  }
+
+  async #sendAndWatch(wire: Wire, commands: readonly RequestArguments[]): Promise<ServerReply[]> {
+    this.#watcher = undefined;
+    const replies = await wire.send([...commands, ...this.#watch(), ['HEXISTS', fenceKey, this.#id]]);
+    if (replies.at(-1) === 1 && replies.at(-2) === 'OK') this.#watcher = wire;
+    return replies.slice(0, commands.length);
+  }
+
+  #watch(): RequestArguments[] {
+    return [['SELECT', String(this.database)], ['UNWATCH'], ['WATCH', fenceKey]];
+  }
+
+  async #take(wire: Wire): Promise<void> {
+    const exists = (await wire.send([...this.#watch(), ['EXISTS', fenceKey]])).at(-1);
+    if (exists === 0 && this.#wasWritten) this.losses++;
+    // The fields of killed imports go. A running one writes its field again.
+    const cleaning = this.#changes === 0 ? [['DEL', fenceKey]] : [];
+    if (exists === 0) this.#wasWritten = false;
+    const writes = [...cleaning, this.mark(), ['PERSIST', fenceKey]];
+    const replies = await this.#sendAndWatch(wire, [['MULTI'], ...writes, ['EXEC']]);
+    const error = replies.flat().find((reply) => reply instanceof ServerError);
+    if (error) throw refusal(wire.address, 'writes', error);
+    if (replies.at(-1) === nullArray) this.#watcher = undefined;
+    else this.#wasWritten = true;
+  }
+}

@@ -1,0 +1,41 @@
+import { ClientError } from '../../errors/errors.js';
+import { formatBytes } from '../../output/format.js';
+import { keyCounts } from '../../redis/wire.js';
+import { amount } from '../report/report.js';
+import type { Target } from './target.js';
+
+/** The estimate of the memory can be this many times too high. */
+const maxOverestimate = 1.3;
+
+/**
+ * Rejects with a `ClientError` if `import --replace` would delete more than its URL names, or make room for a copy that
+ * cannot fit. `estimate` reads the source, and returns the memory that it needs.
+ */
+export async function checkImportReplacement(
+  target: Target,
+  database: number | undefined,
+  estimate: () => Promise<number>,
+): Promise<void> {
+  if ((await target.size()) === 0) return;
+  const refusal = (code: ClientError['code'], fault: string): ClientError =>
+    new ClientError(
+      code,
+      `${fault}; nothing was deleted. To import anyway, use --merge, after FLUSHDB or FLUSHALL if you need it`,
+    );
+  const info = await target.info();
+  for (const [other, keys] of keyCounts(info))
+    if (other !== (database ?? other))
+      throw refusal(
+        'precondition-failed',
+        `the URL names database ${database}, but --replace would also delete ${amount(keys, 'key')} in database ${other}`,
+      );
+  const maxBytes = Number(info.get('maxmemory'));
+  // A cache that evicts still gets a useful part.
+  if (!maxBytes || info.get('maxmemory_policy') !== 'noeviction') return;
+  const neededBytes = await estimate();
+  if (neededBytes > maxOverestimate * maxBytes)
+    throw refusal(
+      'full',
+      `the data needs about ${formatBytes(neededBytes)}, and the memory limit is ${formatBytes(maxBytes)}`,
+    );
+}

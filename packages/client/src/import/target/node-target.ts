@@ -1,0 +1,180 @@
+import { defaultLimits, nullArray, type RequestArguments, ServerError, type ServerReply } from '@dcache/protocol';
+import { ClientError } from '../../errors/errors.js';
+import {
+  type Access,
+  type Info,
+  infoOf,
+  keyCounts,
+  LostError,
+  listOf,
+  pagesOf,
+  refusal,
+  sumOf,
+  textOf,
+  Wire,
+} from '../../redis/wire.js';
+import { directions } from '../report/direction.js';
+import type { KeyName } from '../report/report.js';
+import { Fence, fenceKey } from './fence.js';
+import { Target, type TargetPage, type TargetWrite } from './target.js';
+
+/** The cluster that receives an import. Any of its nodes takes all keys. */
+export class NodeTarget extends Target {
+  readonly #addresses: readonly string[];
+  readonly #access: Access;
+  #wire: Wire;
+  #attempts = 0;
+  #fence!: Fence;
+  /** Whether the cluster may have the key of the fence. */
+  #isFenced = false;
+  #isReleased = false;
+
+  /** Rejects with a `ClientError` if no node serves. `tell` gets messages for the user. */
+  static async open(addresses: readonly string[], access: Access, tell: (text: string) => void): Promise<NodeTarget> {
+    const failures: string[] = [];
+    for (const address of addresses) {
+      let wire: Wire | undefined;
+      try {
+        wire = await Wire.open(address, access);
+        const target = new NodeTarget(addresses, access, tell, wire);
+        await target.#learn();
+        return target;
+      } catch (error) {
+        wire?.close();
+        if (!(error instanceof LostError)) throw error;
+        failures.push(error.message);
+      }
+    }
+    throw new ClientError('unavailable', `${failures.join('; ')}; ${directions.import.addressAdvice}`);
+  }
+
+  private constructor(addresses: readonly string[], access: Access, tell: (text: string) => void, wire: Wire) {
+    super(directions.import, tell);
+    this.#addresses = addresses;
+    this.#access = access;
+    this.#wire = wire;
+    this.#attempts = addresses.indexOf(wire.address);
+  }
+
+  get losses(): number {
+    return this.#fence.losses;
+  }
+
+  override isFence({ database, key }: KeyName): boolean {
+    return database === this.#fence.database && key.length === fenceKey.length && textOf(key) === fenceKey;
+  }
+
+  /** An attempt that is given up has no effect after the next one has begun. */
+  async write(writes: readonly TargetWrite[]): Promise<ServerReply[]> {
+    if (writes.length === 0) return [];
+    const commands: RequestArguments[] = [['MULTI']];
+    const places = writes.map(({ database, args }, at) => {
+      if (database > this.#fence.database)
+        throw new ClientError(
+          'unsupported',
+          `the import is incomplete: --addr must be a port with the database ${database}`,
+        );
+      if (at > 0 && database !== writes[at - 1]!.database) commands.push(['SELECT', String(database)]);
+      return commands.push(args) - 2;
+    });
+    this.#isFenced = true;
+    let replies: ServerReply[];
+    do replies = await this.read(writes[0]!.database, [...commands, ['EXEC']]);
+    while (replies.at(-1) === nullArray);
+    const result = replies.at(-1);
+    if (Array.isArray(result)) return places.map((place) => result[place]!);
+    // The cluster has refused the whole transaction. Halving it finds the write that is the cause.
+    const error = replies.find((reply) => reply instanceof ServerError)!;
+    if (writes.length === 1 || /^(OOM|MISCONF|NOPERM) /.test(error.message)) return writes.map(() => error);
+    const half = writes.length >> 1;
+    return [...(await this.write(writes.slice(0, half))), ...(await this.write(writes.slice(half)))];
+  }
+
+  /** Deletes all keys and functions. */
+  async clear(): Promise<void> {
+    const { database } = this.#fence;
+    const commands = [['FLUSHALL'], ['FUNCTION', 'FLUSH'], this.#fence.mark(), ['PERSIST', fenceKey]];
+    for (const reply of await this.write(commands.map((args) => ({ database, args }))))
+      if (reply instanceof ServerError) throw refusal(this.#wire.address, 'FLUSHALL', reply);
+  }
+
+  async read(database: number, commands: readonly RequestArguments[]): Promise<ServerReply[]> {
+    // A batch can still be under way when an error ends the import. It must not create the fence or a connection again.
+    if (this.#isReleased) throw new ClientError('aborted', 'the import has ended');
+    const all = [['SELECT', String(database)], ...commands];
+    const [selected, ...replies] = await this.#repeat((wire) =>
+      this.#isFenced ? this.#fence.send(wire, all) : wire.send(all),
+    );
+    if (selected instanceof ServerError) throw refusal(this.#wire.address, `SELECT ${database}`, selected);
+    return replies;
+  }
+
+  async askShards(args: RequestArguments): Promise<ServerReply[]> {
+    return [await this.#call(args)];
+  }
+
+  async *pages(): AsyncGenerator<TargetPage> {
+    for (const database of keyCounts(await this.info()).keys())
+      for await (const page of pagesOf((args) => this.#call(args, database))) yield { database, page };
+  }
+
+  async info(): Promise<Info> {
+    // The read waits until this node has applied all writes.
+    await this.#call(['DBSIZE']);
+    return infoOf(await this.#call(['INFO']));
+  }
+
+  async size(kind: 'all' | 'lasting' = 'all'): Promise<number> {
+    const fences = Number(await this.#call(['EXISTS', fenceKey], this.#fence.database));
+    const info = await this.info();
+    return sumOf(keyCounts(info).values()) - fences - (kind === 'all' ? 0 : sumOf(keyCounts(info, 'expires').values()));
+  }
+
+  /** It creates the fence, so it is not for a dry run. */
+  async check(): Promise<void> {
+    this.#isFenced = true;
+    // The first one finds that the key has changed, and the second one finds out why.
+    for (let left = 2; left > 0; left--) await this.read(0, []);
+    await this.#repeat((wire) => this.readClock(wire));
+  }
+
+  /** Removes the fence, which also cancels a batch that is still on its way. It asks each node once if `isPatient` is false. */
+  async release(isPatient: boolean): Promise<void> {
+    this.#isReleased = true;
+    if (!this.#isFenced) return;
+    const commands = [['SELECT', String(this.#fence.database)], this.#fence.unmark()];
+    await this.#repeat((wire) => wire.send(commands), isPatient ? undefined : this.#addresses.length + 1);
+  }
+
+  [Symbol.dispose](): void {
+    this.#wire.close();
+  }
+
+  /** Sends a read. Rejects with a `ClientError` for an error reply. */
+  async #call(args: RequestArguments, database = 0): Promise<ServerReply> {
+    const [reply] = await this.read(database, [args]);
+    if (reply instanceof ServerError) throw refusal(this.#wire.address, String(args[0]), reply);
+    return reply!;
+  }
+
+  #repeat<Result>(attempt: (wire: Wire) => Promise<Result>, maxAttempts?: number): Promise<Result> {
+    return this.repeat(async () => {
+      if (this.#wire.failure)
+        this.#wire = await Wire.open(this.#addresses[++this.#attempts % this.#addresses.length]!, this.#access);
+      return attempt(this.#wire);
+    }, maxAttempts);
+  }
+
+  async #learn(): Promise<void> {
+    const wire = this.#wire;
+    if (!infoOf(await wire.call('INFO', 'server')).has('dcache_version'))
+      throw new ClientError(
+        'bad-argument',
+        `${wire.address} is no node of dcache; --addr names the new cluster, and export copies to Redis`,
+      );
+    await this.readClock(wire);
+    this.#fence = await Fence.open(wire);
+    const [, maxValueBytes] = listOf(await wire.call('CONFIG', 'GET', 'proto-max-bulk-len'));
+    if (maxValueBytes) this.limits = { ...defaultLimits, maxValueBytes: Number(textOf(maxValueBytes)) };
+  }
+}

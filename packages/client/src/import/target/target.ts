@@ -1,0 +1,105 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import { defaultLimits, type Limits, type RequestArguments, type ServerReply } from '@dcache/protocol';
+import { ClientError } from '../../errors/errors.js';
+import { type Info, LostError, type Wire } from '../../redis/wire.js';
+import type { Direction } from '../report/direction.js';
+import type { KeyName } from '../report/report.js';
+import { type ClockReading, readClock } from '../time/clocks.js';
+
+/** An import waits this long for a cluster that has stopped serving. */
+const patienceMs = 120_000;
+const retryMs = 200;
+
+export interface TargetWrite {
+  readonly database: number;
+  readonly args: RequestArguments;
+}
+
+export interface TargetPage {
+  readonly database: number;
+  readonly page: readonly Uint8Array[];
+}
+
+/** What receives the keys: a `NodeTarget` or a `RedisTarget`. Commands are repeated, so running one twice must do no harm. */
+export abstract class Target {
+  readonly direction: Direction;
+  readonly #tell: (text: string) => void;
+  #clock: ClockReading = { offsetMs: Date.now() - performance.now(), errorMs: 0 };
+  /** Pipelines run one after the other. */
+  #turn: Promise<unknown> = Promise.resolve();
+  limits: Limits = defaultLimits;
+  /** Whether `RESTORE` takes a stream. */
+  canRestore = true;
+  /** Whether `XSETID` and `XGROUP CREATE` take the counters of a stream. */
+  canSetCounters = true;
+  /** Ends the waiting for a cluster that does not serve. */
+  signal: AbortSignal | undefined;
+
+  /** `tell` gets messages for the user. */
+  protected constructor(direction: Direction, tell: (text: string) => void) {
+    this.direction = direction;
+    this.#tell = tell;
+  }
+
+  /** The clock of the cluster. */
+  get clock(): ClockReading {
+    return this.#clock;
+  }
+
+  /** The time of the cluster. It is never ahead, so that no key counts as expired too early. */
+  get nowMs(): number {
+    return Math.floor(performance.now() + this.#clock.offsetMs);
+  }
+
+  /** How often the cluster was found without the data that it had acknowledged. */
+  abstract readonly losses: number;
+  /** Applies writes, and returns their replies. */
+  abstract write(writes: readonly TargetWrite[]): Promise<ServerReply[]>;
+  /** Sends a pipeline to one database. Errors are among the replies. */
+  abstract read(database: number, commands: readonly RequestArguments[]): Promise<ServerReply[]>;
+  /** Sends a command without a key, and returns the reply of each shard. */
+  abstract askShards(args: RequestArguments): Promise<ServerReply[]>;
+  /** Deletes what `--replace` replaces. */
+  abstract clear(): Promise<void>;
+  abstract info(): Promise<Info>;
+  /** The keys of the databases that belong to the copy. */
+  abstract pages(): AsyncGenerator<TargetPage>;
+  /** The number of these keys, or of those without a TTL. */
+  abstract size(kind?: 'all' | 'lasting'): Promise<number>;
+  /** Brings `losses` and the clock up to date. */
+  abstract check(): Promise<void>;
+  /** Ends the copy. Later commands are refused. */
+  abstract release(isPatient: boolean): Promise<void>;
+  /** Closes the connections. The next attempt of `repeat` opens new ones. */
+  abstract [Symbol.dispose](): void;
+
+  /** Whether this is the key of the import's fence. */
+  isFence(_name: KeyName): boolean {
+    return false;
+  }
+
+  protected async readClock(wire: Wire): Promise<void> {
+    this.#clock = (await readClock(wire)) ?? this.#clock;
+  }
+
+  /** Runs `attempt` until it ends without a `LostError`. */
+  protected repeat<Result>(attempt: () => Promise<Result>, maxAttempts?: number): Promise<Result> {
+    const result = this.#turn.then(async () => {
+      for (let count = 1, failedAtMs: number | undefined; ; count++, await delay(retryMs))
+        try {
+          return await attempt();
+        } catch (error) {
+          if (!(error instanceof LostError)) throw error;
+          this[Symbol.dispose]();
+          if (failedAtMs === undefined) this.#tell(`${error.message}; trying ${this.direction.target} again`);
+          failedAtMs ??= performance.now();
+          if (maxAttempts ? count >= maxAttempts : this.signal?.aborted || performance.now() - failedAtMs > patienceMs)
+            throw new ClientError('unknown-outcome', `${error.message}; the ${this.direction.verb} is incomplete`, {
+              cause: error,
+            });
+        }
+    });
+    this.#turn = result.catch(() => {});
+    return result;
+  }
+}

@@ -1,0 +1,69 @@
+import { ServerError } from '@dcache/protocol';
+import { infoOf, listOf, textOf, type Wire } from '../../redis/wire.js';
+
+/** The time of a server is `performance.now()` plus `offsetMs`, or up to `errorMs` more. */
+export interface ClockReading {
+  readonly offsetMs: number;
+  readonly errorMs: number;
+}
+
+/** Clocks that differ by less count as equal. */
+const sameMs = 1_000;
+/** A reading with a larger error is repeated. */
+const goodMs = 100;
+
+/** Undefined if the server does not tell its time. */
+export async function readClock(wire: Wire): Promise<ClockReading | undefined> {
+  let best: ClockReading | undefined;
+  for (let left = 3; left > 0 && !(best && best.errorMs < goodMs); left--) {
+    const startMs = performance.now();
+    const [time] = await wire.send([['TIME']]);
+    const [seconds, microseconds] = listOf(time).map((part) => Number(textOf(part)));
+    const timeMs =
+      time instanceof ServerError
+        ? Number(infoOf(await wire.call('INFO', 'server')).get('server_time_usec')) / 1_000
+        : 1_000 * seconds! + microseconds! / 1_000;
+    if (Number.isNaN(timeMs)) return undefined;
+    const endMs = performance.now();
+    if (!best || endMs - startMs < best.errorMs) best = { offsetMs: timeMs - endMs, errorMs: endMs - startMs };
+  }
+  return best;
+}
+
+/** Translates the times of the source's servers to the clock of the cluster, so that a key lives as long as it would have there. */
+export class Clocks {
+  readonly #cluster: () => ClockReading;
+  readonly #note: (text: string) => void;
+  readonly #shifts = new Map<string, number>();
+  /** How often a shift has changed. */
+  changes = 0;
+
+  /** Without a cluster, the clock of this machine counts. `note` gets messages for the user. */
+  constructor(target: { readonly clock: ClockReading } | undefined, note: (text: string) => void) {
+    this.#cluster = () => target?.clock ?? { offsetMs: Date.now() - performance.now(), errorMs: 0 };
+    this.#note = note;
+  }
+
+  /** The time of the cluster. */
+  get nowMs(): number {
+    return Math.floor(performance.now() + this.#cluster().offsetMs);
+  }
+
+  /** What must be added to a time of this server. Undefined if its clock is unknown. */
+  shiftOf(address: string): number | undefined {
+    return this.#shifts.get(address);
+  }
+
+  /** A shift stays until it is wrong for certain, because each change copies all keys again. */
+  async measure(wire: Wire): Promise<void> {
+    const [theirs, ours] = [await readClock(wire), this.#cluster()];
+    if (!theirs) return;
+    const [before, shiftMs] = [this.#shifts.get(wire.address) ?? 0, Math.round(ours.offsetMs - theirs.offsetMs)];
+    const isSame = Math.abs(shiftMs - before) <= sameMs + theirs.errorMs + ours.errorMs;
+    this.#shifts.set(wire.address, isSame ? before : shiftMs);
+    if (isSame) return;
+    this.changes++;
+    const difference = `${Math.round(Math.abs(shiftMs) / 1_000)} s ${shiftMs > 0 ? 'behind' : 'ahead'}`;
+    this.#note(`the clock of ${wire.address} is ${difference}; keys and fields keep their remaining time`);
+  }
+}

@@ -1,0 +1,120 @@
+import { type Clock, systemClock } from '@dcache/base';
+import {
+  cacheServiceV1,
+  type EntryView,
+  fromV1GetNearResponse,
+  fromV1NearResponse,
+  type NearNews,
+  v1GetNearRequest,
+  v1NearRequest,
+} from '@dcache/protocol';
+import type { CallLimit } from '../connection/caller.js';
+import type { Servers } from '../connection/servers.js';
+import { again } from '../connection/session.js';
+import { ClientError } from '../errors/errors.js';
+import type { ClockReading, Near, Read } from './near.js';
+import { nameOf } from './near-store.js';
+
+/** Interval of lease requests in milliseconds. The longest lease lasts 375 ms. */
+const askMs = 100;
+/** A server that does not answer for this time is replaced, in milliseconds. */
+const silenceMs = 2_000;
+/**
+ * Without reads for this time, no lease is requested, so that writers need not wait for this client, in milliseconds.
+ */
+const idleMs = 10_000;
+
+/**
+ * Ensures that a near cache has no data older than an acknowledged write: before the leader writes a key, it makes the
+ * cache drop it.
+ */
+export class NearLease {
+  readonly #caller: Servers;
+  readonly #clock: Clock;
+  /** The id of this cache on the leader, or 0. */
+  #cache = 0;
+
+  constructor(caller: Servers, clock: Clock = systemClock) {
+    this.#caller = caller;
+    this.#clock = clock;
+  }
+
+  /** Connects to the leader. Rejects when the leader is lost or does not support this. */
+  async follow(near: Near, signal: AbortSignal): Promise<void> {
+    const leader = await this.#caller.reachLeader({ signal });
+    const silence = new AbortController();
+    const ends = AbortSignal.any([signal, silence.signal]);
+    let stop = (): void => {};
+    try {
+      await leader.talk(cacheServiceV1.near, ends, (send) => {
+        const talk = new LeaseRequests(near, (ask, forgotten) => send(v1NearRequest({ ask, forgotten })));
+        stop = this.#clock.every(askMs, () => {
+          if (!talk.ask()) silence.abort(new Error('the server sends nothing'));
+        });
+        talk.ask();
+        return (response) => {
+          const news = fromV1NearResponse(response);
+          if (news.cache !== 0) this.#cache = news.cache;
+          talk.hear(news);
+        };
+      });
+    } finally {
+      stop();
+      this.#cache = 0;
+    }
+  }
+
+  /** Reads a key from the leader. Undefined if there is no leader with leases. */
+  async read(key: Uint8Array, limit: CallLimit): Promise<Read | undefined> {
+    const cache = this.#cache;
+    if (cache === 0) return undefined;
+    try {
+      const request = v1GetNearRequest(key, cache);
+      const response = await this.#caller.call(cacheServiceV1.getNear, request, 'leader', 'read', limit);
+      if (response === again) return undefined;
+      const { entry, keep } = fromV1GetNearResponse(response);
+      return { entry: entry as EntryView | undefined, keep: keep && cache === this.#cache };
+    } catch (error) {
+      // The new leader runs an earlier version.
+      if (error instanceof ClientError && error.code === 'unsupported') return undefined;
+      throw error;
+    }
+  }
+}
+
+/** The messages between a near cache and the leader. */
+export class LeaseRequests {
+  readonly #near: Near;
+  readonly #say: (ask: number, forgotten: number) => void;
+  /** The unanswered lease requests, with the time at which each was sent. */
+  readonly #asked = new Map<number, ClockReading>();
+  #asks = 0;
+
+  constructor(near: Near, say: (ask: number, forgotten: number) => void) {
+    this.#near = near;
+    this.#say = say;
+  }
+
+  /** Requests a lease if the cache is in use. Returns false if there was no answer for too long. */
+  ask(): boolean {
+    const moment = this.#near.now();
+    const [oldest] = this.#asked.values();
+    if (oldest && moment.monotonicMs - oldest.monotonicMs > silenceMs) return false;
+    if (moment.monotonicMs - this.#near.usedMs > idleMs) return true;
+    // Take the time before sending the request, because the lease starts there.
+    this.#asked.set(++this.#asks, moment);
+    this.#say(this.#asks, 0);
+    return true;
+  }
+
+  hear({ cache, ask, leaseMs, number, keys, isAll }: Required<NearNews>): void {
+    if (isAll) this.#near.forgetAll();
+    for (const key of keys) this.#near.forget(nameOf(key));
+    if (number !== 0) this.#say(0, number);
+    const moment = this.#asked.get(ask);
+    this.#asked.delete(ask);
+    if (moment) this.#near.extend(moment, leaseMs);
+    // From now on, the leader informs this cache about changes.
+    else if (cache !== 0) this.#near.extend(this.#near.now(), 0);
+  }
+}

@@ -1,0 +1,42 @@
+import { type Clock, systemClock } from '@dcache/base';
+import type { EntryView } from '@dcache/protocol';
+import { watchNews } from '../calls/watch.js';
+import type { CallLimit } from '../connection/caller.js';
+import type { Servers } from '../connection/servers.js';
+import { type Bytes, toBytes } from '../options/argument.js';
+import type { NearOptions } from '../options/options.js';
+import { Near } from './near.js';
+import { NearLease } from './near-lease.js';
+import { followWatch } from './near-watch.js';
+
+/** Reads through a near cache, with the consistency level of that cache. */
+export class NearReads {
+  readonly near: Near;
+  readonly #lease: NearLease | undefined;
+
+  constructor(options: NearOptions, caller: Servers, clock: Clock = systemClock) {
+    const filter = { prefix: toBytes('near.prefix', options.prefix ?? '') };
+    const lease = options.level === 'lease' ? new NearLease(caller, clock) : undefined;
+    const follow = (near: Near, signal: AbortSignal): Promise<void> =>
+      lease ? lease.follow(near, signal) : followWatch(near, watchNews(caller, filter, '', signal, clock));
+    this.#lease = lease;
+    this.near = new Near(options, follow, clock);
+  }
+
+  /**
+   * Returns the cached entry. Otherwise reads from a server, with `read` if the leader grants no leases. Such a read is
+   * linearizable.
+   */
+  async entry(
+    key: Bytes,
+    limit: () => CallLimit,
+    read: () => Promise<EntryView | undefined>,
+  ): Promise<EntryView | undefined> {
+    const held = this.near.view(key);
+    if (held) return held;
+    return this.near.fill(key, async () => {
+      const lent = await this.#lease?.read(toBytes('key', key), limit());
+      return lent ?? { entry: await read(), keep: !this.#lease };
+    });
+  }
+}

@@ -1,0 +1,272 @@
+import { type Clock, pause, systemClock } from '@dcache/base';
+import type { EntryView } from '@dcache/protocol';
+import type { Bytes } from '../options/argument.js';
+import type { NearOptions } from '../options/options.js';
+import { type NearEntry, NearStore, nameOf } from './near-store.js';
+
+/** Pause before the next attempt after an error, in milliseconds. */
+const retryMs = 500;
+
+/**
+ * A moment on both clocks. On some systems, the monotonic clock stops while the machine is suspended, and the wall
+ * clock can jump.
+ */
+export interface ClockReading {
+  readonly monotonicMs: number;
+  readonly wallMs: number;
+}
+
+export function now(clock: Clock = systemClock): ClockReading {
+  return { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
+}
+
+/** The result of a read from a server, and whether it may be cached. */
+export interface Read {
+  readonly entry: EntryView | undefined;
+  readonly keep: boolean;
+}
+
+/** A read in progress. Its result is cached if the revision is at least `minRevision`. Infinity means never. */
+interface Fill {
+  readonly name: string;
+  minRevision: number;
+}
+
+/**
+ * Caches read values in this process. `follow` reports changes, and until when this information is complete. After that
+ * time, and before the first report, there are no hits.
+ */
+export class Near {
+  readonly #prefix: string;
+  readonly #store: NearStore;
+  readonly #follow: (near: Near, signal: AbortSignal) => Promise<void>;
+  readonly #clock: Clock;
+  readonly #fills = new Map<string, Set<Fill>>();
+  /** The keys that this client is writing, with the number of writes in progress. */
+  readonly #writing = new Map<string, number>();
+  readonly #ending = new AbortController();
+  /** Cached values may be used until this time, on both clocks. */
+  #freshUntilMs = Number.NEGATIVE_INFINITY;
+  #freshUntilWallMs = Number.NEGATIVE_INFINITY;
+  /** The value of the wall clock at the last full check. Reads in the same millisecond need no further check. */
+  #polledWallMs = Number.NaN;
+  /** Whether all changes are being reported. */
+  #isTold = false;
+  #hasBegun = false;
+  readonly #isLocal: boolean;
+  /** Number of hits that may follow without reading the clock. */
+  #unasked = 0;
+  #isAskingLess = false;
+  /** Approximate time of the last read, on the monotonic clock. */
+  #usedMs = Number.NEGATIVE_INFINITY;
+
+  /** `follow` reports the changes of keys with this prefix until it fails. Then it is called again. */
+  constructor(
+    { maxBytes, prefix = '', level = 'local' }: NearOptions,
+    follow: (near: Near, signal: AbortSignal) => Promise<void>,
+    clock: Clock = systemClock,
+  ) {
+    this.#clock = clock;
+    this.#prefix = prefix;
+    this.#isLocal = level === 'local';
+    this.#store = new NearStore(maxBytes);
+    this.#follow = follow;
+  }
+
+  /** Returns the cached value if it may be used now. Callers share it and must copy it. */
+  answer(key: Bytes): Promise<Uint8Array> | undefined {
+    return this.#mayUse() ? this.#store.answer(typeof key === 'string' ? key : nameOf(key)) : undefined;
+  }
+
+  /** Like `answer`, but returns the whole entry. */
+  find(key: Bytes): NearEntry | undefined {
+    const entry = this.#mayUse() ? this.#store.find(nameOf(key)) : undefined;
+    if (entry) entry.isUsed = true;
+    return entry;
+  }
+
+  /** Returns the entry in the format of a server response. */
+  view(key: Bytes): EntryView | undefined {
+    const entry = this.find(key);
+    if (!entry) return undefined;
+    const { value, revision, expiresAtMs } = entry;
+    const isEndless = expiresAtMs === Number.POSITIVE_INFINITY;
+    const leftMs = expiresAtMs - this.#clock.monotonicMs();
+    return { value, revision, ttlMs: isEndless ? undefined : Math.max(1, Math.floor(leftMs)) };
+  }
+
+  /** Whether values of this key are cached. */
+  keeps(key: Bytes): boolean {
+    return nameOf(key).startsWith(this.#prefix);
+  }
+
+  /** Reads a key from a server, and caches the result unless it changes during the read. */
+  async fill(key: Bytes, read: () => Promise<Read>): Promise<EntryView | undefined> {
+    const fill = this.#begin(key);
+    const sentMs = this.#clock.monotonicMs();
+    try {
+      const { entry, keep } = await read();
+      if (!keep || !entry || entry.revision < fill.minRevision) return entry;
+      // The time to live starts before the request, so that the entry never expires later here than on the server.
+      const held = toHeld(entry, sentMs);
+      this.#store.put(fill.name, held);
+      // Return the cached bytes, so that later hits return the same ones.
+      return { ...entry, value: held.value };
+    } finally {
+      const fills = this.#fills.get(fill.name)!;
+      fills.delete(fill);
+      if (fills.size === 0) this.#fills.delete(fill.name);
+    }
+  }
+
+  /**
+   * Call it before this client writes these keys, so that later reads do not return old values. Call the returned
+   * function after the write.
+   */
+  write(keys: readonly Uint8Array[]): () => void {
+    const names = keys.map(nameOf);
+    for (const name of names) {
+      this.forget(name);
+      this.#writing.set(name, (this.#writing.get(name) ?? 0) + 1);
+    }
+    return () => {
+      for (const name of names) {
+        const left = this.#writing.get(name)! - 1;
+        if (left === 0) this.#writing.delete(name);
+        else this.#writing.set(name, left);
+      }
+    };
+  }
+
+  stop(): void {
+    this.#ending.abort();
+    this.#lose();
+  }
+
+  // ------------------------------------------------------------------------------------------ for the connection
+
+  /** The current time for `extend`. */
+  now(): ClockReading {
+    return now(this.#clock);
+  }
+
+  get isFresh(): boolean {
+    return this.#clock.monotonicMs() < this.#freshUntilMs && this.#clock.wallMs() < this.#freshUntilWallMs;
+  }
+
+  /** Approximate time of the last read, on the monotonic clock. */
+  get usedMs(): number {
+    return this.#usedMs;
+  }
+
+  /** All changes until `moment` were reported. Cached values may be used for `forMs` after it. */
+  extend({ monotonicMs, wallMs }: ClockReading, forMs: number): void {
+    if (this.#ending.signal.aborted) return;
+    this.#isTold = true;
+    if (monotonicMs + forMs <= this.#freshUntilMs) return;
+    this.#freshUntilMs = monotonicMs + forMs;
+    this.#freshUntilWallMs = wallMs + forMs;
+  }
+
+  /**
+   * Removes values that are older than a revision, also from reads in progress. Values that were read after the change
+   * remain.
+   */
+  forget(name: string, minRevision: number = Number.POSITIVE_INFINITY): void {
+    const held = this.#store.find(name);
+    if (held && held.revision < minRevision) this.#store.drop(name);
+    for (const fill of this.#fills.get(name) ?? []) fill.minRevision = Math.max(fill.minRevision, minRevision);
+  }
+
+  forgetAll(): void {
+    this.#store.clear();
+    for (const fills of this.#fills.values()) for (const fill of fills) fill.minRevision = Number.POSITIVE_INFINITY;
+  }
+
+  /**
+   * Whether cached values may be used now. The process may have been paused at any point, so this reads the clock each
+   * time, which costs as much as the rest of a hit. At the level `local`, only one in 64 hits in the same turn of the
+   * event loop reads it.
+   */
+  #mayUse(): boolean {
+    if (this.#unasked > 0) {
+      this.#unasked--;
+      return true;
+    }
+    // Use the wall clock, because the monotonic clock may have stopped while the machine was suspended.
+    const wallMs = this.#clock.wallMs();
+    if (wallMs !== this.#polledWallMs || Date.now !== systemNow) return this.#poll(wallMs);
+    if (this.#isLocal) this.#askLess();
+    return true;
+  }
+
+  #askLess(): void {
+    this.#unasked = 63;
+    if (this.#isAskingLess) return;
+    this.#isAskingLess = true;
+    setImmediate(() => {
+      this.#isAskingLess = false;
+      this.#unasked = 0;
+    });
+  }
+
+  #poll(wallMs: number): boolean {
+    const nowMs = this.#clock.monotonicMs();
+    if (nowMs >= this.#freshUntilMs || wallMs >= this.#freshUntilWallMs) return false;
+    this.#usedMs = nowMs;
+    this.#store.expire(nowMs + 1);
+    this.#polledWallMs = nowMs + 1 < this.#freshUntilMs ? wallMs : Number.NaN;
+    return true;
+  }
+
+  #begin(key: Bytes): Fill {
+    this.#usedMs = this.#clock.monotonicMs();
+    if (!this.#hasBegun) void this.#run();
+    const name = nameOf(key);
+    // Before all changes are reported, a value may change without notice.
+    const isVoid = !this.#isTold || this.#writing.has(name);
+    const fill = { name, minRevision: isVoid ? Number.POSITIVE_INFINITY : 0 };
+    const fills = this.#fills.get(name) ?? new Set();
+    this.#fills.set(name, fills.add(fill));
+    return fill;
+  }
+
+  async #run(): Promise<void> {
+    this.#hasBegun = true;
+    const { signal } = this.#ending;
+    while (!signal.aborted) {
+      try {
+        await this.#follow(this, signal);
+      } catch {
+        // Reads report the error. Until the next report, all of them go to a server.
+      }
+      this.#lose();
+      if (signal.aborted) return;
+      await pause(this.#clock, retryMs, signal);
+    }
+  }
+
+  #lose(): void {
+    this.#isTold = false;
+    this.#freshUntilMs = Number.NEGATIVE_INFINITY;
+    this.#polledWallMs = Number.NaN;
+    this.#unasked = 0;
+    this.forgetAll();
+  }
+}
+
+/**
+ * The system's `Date.now`, or undefined if it was replaced before this file was loaded. A test that replaces it may
+ * make it stand still. Then an unchanged wall clock does not show that no time has passed.
+ */
+const systemNow: typeof Date.now | undefined = /\[native code\]/.test(Function.prototype.toString.call(Date.now))
+  ? Date.now
+  : undefined;
+
+function toHeld({ value: received, revision, ttlMs }: EntryView, sentMs: number): NearEntry {
+  // Copy the value, because it is a view that keeps a larger buffer in memory.
+  const value = Buffer.allocUnsafeSlow(received.length);
+  value.set(received);
+  const expiresAtMs = ttlMs === undefined ? Number.POSITIVE_INFINITY : sentMs + ttlMs;
+  return { value, revision, expiresAtMs, isUsed: false };
+}

@@ -1,0 +1,174 @@
+import { constants, fstatSync, type Stats } from 'node:fs';
+import { type FileHandle, open, readdir, readlink, realpath, rename, rm, stat } from 'node:fs/promises';
+import { hostname } from 'node:os';
+import { basename, dirname, join, resolve } from 'node:path';
+import { isatty } from 'node:tty';
+import { untilAborted } from '@dcache/base';
+import { stopped } from '../connection/link.js';
+import { FileError, isOfDisk } from './file-error.js';
+
+/** Mode of a new file. Only its owner may read it, because it contains all values. */
+const privateMode = 0o600;
+
+/** Writes data by calling `put` for each chunk. */
+export type Fill = (put: (chunk: Uint8Array) => Promise<unknown>) => Promise<void>;
+
+/**
+ * The kind of a target for a snapshot. `file`: a regular file, which need not exist. `stream`: a pipe or a device.
+ * `stdout`: standard output, also as `-` or `/dev/stdout`. Rejects with a `FileError` for anything else, and for a
+ * terminal, because some of the bytes would control it.
+ */
+export async function targetKind(file: string): Promise<'file' | 'stream' | 'stdout'> {
+  if (file === '-') return ownOutput();
+  const found = await stat(file).catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== 'ENOENT') throw new FileError(file, 'written', error);
+  });
+  if (!found) return 'file';
+  if (isStandardOutput(found)) return ownOutput();
+  if (found.isFile()) return 'file';
+  if (found.isFIFO() || found.isCharacterDevice()) return 'stream';
+  throw new FileError(file, 'written', new Error('it is neither a file nor a pipe; - writes to standard output'));
+}
+
+function ownOutput(): 'stdout' {
+  refuseTerminal(process.stdout.fd, 'standard output', 'written');
+  return 'stdout';
+}
+
+/** Throws a `FileError` if `name` is a terminal, because a snapshot is binary data. */
+export function refuseTerminal(fd: number, name: string, purpose: 'read' | 'written'): void {
+  if (!isatty(fd)) return;
+  const instead = purpose === 'read' ? 'name a file, or redirect one to it' : 'name a file, or redirect it to one';
+  throw new FileError(name, purpose, new Error(`it is a terminal; ${instead}`));
+}
+
+function isStandardOutput({ dev, ino, rdev }: Stats): boolean {
+  try {
+    const own = fstatSync(process.stdout.fd);
+    return own.dev === dev && own.ino === ino && own.rdev === rdev;
+  } catch {
+    // The file descriptor is closed.
+    return false;
+  }
+}
+
+/** Writes to a pipe or a device. Waits for the reader of a pipe until the signal. */
+export async function writeThrough(file: string, fill: Fill, signal: AbortSignal): Promise<void> {
+  const handle = await openFor('written', file, constants.O_WRONLY, { signal });
+  try {
+    refuseTerminal(handle.fd, file, 'written');
+    await fill((chunk) => unlessAborted(handle.writeFile(chunk), signal));
+  } catch (error) {
+    throw isOfDisk(error) ? new FileError(file, 'written', error) : error;
+  } finally {
+    // Closing would wait for a write that may never complete.
+    if (!signal.aborted) await handle.close();
+  }
+}
+
+/**
+ * Writes a new file, which replaces the old one only when it is complete and on disk. Keeps the mode, and follows
+ * symbolic links.
+ */
+export async function replaceFile(file: string, fill: Fill): Promise<void> {
+  const { target, mode } = await targetOf(file);
+  await removeAbandoned(target);
+  const partial = `${target}${partialMark}${hostname()}-${process.pid}`;
+  const handle = await openFor('written', file, 'wx', { path: partial, mode: privateMode });
+  try {
+    if (mode !== privateMode) await handle.chmod(mode);
+    await fill((chunk) => handle.writeFile(chunk));
+    await handle.sync();
+    await handle.close();
+    await rename(partial, target);
+    await syncFolder(dirname(target));
+  } catch (error) {
+    await handle.close().catch(() => {});
+    await rm(partial, { force: true });
+    throw isOfDisk(error) ? new FileError(file, 'written', error) : error;
+  }
+}
+
+/** Separates the name of a file from that of the process that writes it: `backup.part-HOST-PID`. */
+const partialMark = '.part-';
+/** An incomplete file of another machine counts as abandoned if it was not changed for this time, in milliseconds. */
+const abandonedMs = 24 * 3_600_000;
+
+/** Removes incomplete files for `target` that killed processes have left. They may be as large as the cache. */
+async function removeAbandoned(target: string): Promise<void> {
+  const [folder, start] = [dirname(target), `${basename(target)}${partialMark}`];
+  // The directory may be writable but not readable. Then the incomplete files remain.
+  const names = await readdir(folder).catch(() => []);
+  for (const name of names) {
+    if (!name.startsWith(start)) continue;
+    const path = join(folder, name);
+    const [, host, pid] = /^(.*)-(\d+)$/.exec(name.slice(start.length)) ?? [];
+    // Such as the pieces that `split` has made of a snapshot.
+    if (pid === undefined) continue;
+    const isOurs = host === hostname();
+    if (isOurs ? !isRunning(Number(pid)) : await isOld(path)) await rm(path, { force: true });
+  }
+}
+
+function isRunning(pid: number): boolean {
+  if (pid === process.pid) return false;
+  try {
+    return process.kill(pid, 0);
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code !== 'ESRCH';
+  }
+}
+
+async function isOld(path: string): Promise<boolean> {
+  const found = await stat(path).catch(() => undefined);
+  return found !== undefined && Date.now() - found.mtimeMs > abandonedMs;
+}
+
+/**
+ * Opens `path`. Messages use the name `file`. Waits for the other side of a pipe until the signal. Rejects with a
+ * `FileError`.
+ */
+export async function openFor(
+  purpose: 'read' | 'written',
+  file: string,
+  flags: string | number,
+  { path = file, mode, signal }: { readonly path?: string; readonly mode?: number; readonly signal?: AbortSignal } = {},
+): Promise<FileHandle> {
+  try {
+    const opening = open(path, flags, mode);
+    if (!signal) return await opening;
+    return await unlessAborted(opening, signal).catch((error) => {
+      // The caller no longer waits, so close the file if it still opens.
+      void opening.then((handle) => handle.close()).catch(() => {});
+      throw error;
+    });
+  } catch (error) {
+    throw isOfDisk(error) ? new FileError(file, purpose, error) : error;
+  }
+}
+
+/** Like `untilAborted`. A thread may continue to wait for a pipe, so the process must then be ended by a signal. */
+export function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
+  return untilAborted(promise, signal, stopped);
+}
+
+/** The real path of a file, with its current or future mode. */
+async function targetOf(file: string): Promise<{ readonly target: string; readonly mode: number }> {
+  try {
+    const target = await realpath(file);
+    return { target, mode: (await stat(target)).mode & 0o777 };
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ENOENT')
+      throw new FileError(file, 'written', error as NodeJS.ErrnoException);
+  }
+  // The file does not exist, or is a link to a missing file.
+  const linked = await readlink(file).catch(() => undefined);
+  return { target: linked === undefined ? file : resolve(dirname(file), linked), mode: privateMode };
+}
+
+/** Makes the new name durable, if the directory can be opened and the file system supports it. */
+async function syncFolder(path: string): Promise<void> {
+  const handle = await open(path, 'r').catch(() => undefined);
+  await handle?.sync().catch(() => {});
+  await handle?.close();
+}

@@ -1,0 +1,140 @@
+import { isUtf8 } from 'node:buffer';
+import type { NodeStatus, SavedMoment, ServerInfo } from '@dcache/protocol';
+import type { SaveLevel } from '../command-line/command-line.js';
+
+/** Formats a server as protobuf text in one line, without false and empty fields. */
+export function formatServer(server: ServerInfo): string {
+  const fields: string[] = [];
+  if (server.id !== '') fields.push(`id:${JSON.stringify(server.id)}`);
+  if (server.rpcAddr !== '') fields.push(`rpc_addr:${JSON.stringify(server.rpcAddr)}`);
+  if (server.isLeader) fields.push('is_leader:true');
+  if (server.voteStatus) fields.push(`vote_status:${JSON.stringify(server.voteStatus)}`);
+  return fields.join('  ');
+}
+
+/** Formats the status of the servers as a table, with an additional line for each full disk. */
+export function formatStatus(
+  views: readonly (NodeStatus | { readonly id: string; readonly rpcAddr: string; readonly error: string })[],
+): string[] {
+  const rows = [['id', 'address', 'role', 'ready', 'term', 'applied', 'entries', 'bytes', 'state hash']];
+  for (const view of views) {
+    if ('error' in view) rows.push([view.id, view.rpcAddr, `no response: ${view.error}`]);
+    else {
+      const { id, rpcAddr, role, isReady, term, appliedIndex, entries, liveBytes, stateHash } = view;
+      const numbers = [term, appliedIndex, entries].map(String);
+      rows.push([id, rpcAddr, role, isReady ? 'yes' : 'no', ...numbers, formatBytes(liveBytes), stateHash]);
+    }
+  }
+  const full = rows.filter((row) => row.length === rows[0]!.length);
+  const widths = rows[0]!.map((_, at) => Math.max(...(at < 2 ? rows : full).map((row) => (row[at] ?? '').length)));
+  const table = rows.map((row) =>
+    row
+      .map((text, at) => text.padEnd(widths[at]!))
+      .join('  ')
+      .trimEnd(),
+  );
+  const disks = views.filter((view) => !('error' in view) && view.isDiskFull);
+  return [
+    ...table,
+    ...views.flatMap((view) =>
+      'error' in view || !view.unencryptedPeers
+        ? []
+        : `the connections of ${view.id} to ${view.unencryptedPeers.join(', ')} are not encrypted: upgrade these nodes`,
+    ),
+    ...disks.map(
+      ({ id }) =>
+        `the disk of ${id} is full: it accepts no more log entries, and becomes leader only if no other node can`,
+    ),
+  ];
+}
+
+/** The memory and the backup of a cluster, as its leader sees them, or else the first node. */
+export function formatSummary(views: readonly NodeStatus[]): string[] {
+  const { liveBytes = 0, maxBytes, backup } = views.find(({ role }) => role === 'leader') ?? views[0] ?? {};
+  const lines: string[] = [];
+  if (maxBytes)
+    lines.push(
+      `memory: ${formatBytes(liveBytes)} of ${formatBytes(maxBytes)} (${Math.round((100 * liveBytes) / maxBytes)}%)`,
+    );
+  if (backup)
+    lines.push(`backup lag: ${backup.lagMs === undefined ? 'unknown' : `${(backup.lagMs / 1_000).toFixed(1)} s`}`);
+  if (backup?.error) lines.push(`the backup fails: ${backup.error}`);
+  return lines;
+}
+
+/**
+ * Formats a value for a terminal, with one line break at the end. Control characters and bytes that are not text are
+ * shown as `\\xNN`. `escaped` is their number.
+ */
+export function formatValue(value: Uint8Array): { readonly text: string; readonly escaped: number } {
+  let escaped = 0;
+  const toHex = (bytes: Uint8Array): string => {
+    escaped += bytes.length;
+    return Array.from(bytes, (byte) => `\\x${byte.toString(16).padStart(2, '0')}`).join('');
+  };
+  let text: string;
+  try {
+    // Control characters other than tab and line feed: C0, DEL and C1. Some of them start terminal commands.
+    text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
+      .decode(value)
+      .replaceAll(/[^\P{Cc}\t\n]/gu, (control) => toHex(Buffer.from(control)));
+  } catch {
+    text = '';
+    for (let at = 0; at < value.length; at++) {
+      const byte = value[at]!;
+      text +=
+        byte === 9 || byte === 10 || (byte >= 32 && byte < 127)
+          ? String.fromCharCode(byte)
+          : toHex(value.subarray(at, at + 1));
+    }
+  }
+  return { text: text.endsWith('\n') ? text : `${text}\n`, escaped };
+}
+
+/**
+ * Formats a key for one line. A key with control characters, or with a quote at the start, is quoted and escaped, so
+ * that no two keys look alike. `forPeople` also escapes bytes that are not text.
+ */
+export function formatKey(key: Uint8Array, forPeople: boolean): string | Uint8Array {
+  const text = isUtf8(key) ? Buffer.from(key).toString() : undefined;
+  const hasControl = text === undefined ? key.some((byte) => byte < 32 || byte === 127) : /\p{Cc}/u.test(text);
+  if (!hasControl && key[0] !== 34 && (text !== undefined || !forPeople)) return text ?? key;
+  const toEscapes = (bytes: Uint8Array): string =>
+    Array.from(bytes, (byte) => escapes[byte] ?? `\\x${byte.toString(16).padStart(2, '0')}`).join('');
+  const quoted =
+    text === undefined
+      ? Array.from(key, (byte) =>
+          byte >= 32 && byte < 127 && !escapes[byte] ? String.fromCharCode(byte) : toEscapes(Uint8Array.of(byte)),
+        ).join('')
+      : text.replaceAll(/[\p{Cc}"\\]/gu, (character) => toEscapes(Buffer.from(character)));
+  return `"${quoted}"`;
+}
+
+const escapes: Readonly<Record<number, string>> = { 9: '\\t', 10: '\\n', 13: '\\r', 34: '\\"', 92: '\\\\' };
+
+/** Formats a size, such as `512 B`, `1.5 KiB` and `20.0 MiB`. */
+export function formatBytes(bytes: number): string {
+  const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
+  let power = 0;
+  while (bytes >= 1024 && power < units.length - 1) {
+    bytes /= 1024;
+    power++;
+  }
+  return `${power === 0 ? bytes : bytes.toFixed(1)} ${units[power]}`;
+}
+
+/**
+ * Describes a saved snapshot. For a snapshot of a single server, includes its log position, so that several can be
+ * compared.
+ */
+export function formatSaved(bytes: number, level: SaveLevel, moment: SavedMoment): string {
+  const saved = `saved ${counted(moment.entries)}, ${formatBytes(bytes)}`;
+  if (level !== 'local') return saved;
+  const { id, appliedIndex, appliedTerm, stampMs } = moment;
+  const place = `applied index ${appliedIndex}, term ${appliedTerm}, log time ${new Date(stampMs).toISOString()}`;
+  return `${saved}, as ${id} alone has them: ${place}\nthe last acknowledged writes may be missing; of several survivors take the highest applied index`;
+}
+
+export function counted(entries: number): string {
+  return entries === 1 ? '1 entry' : `${entries} entries`;
+}

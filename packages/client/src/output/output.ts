@@ -1,0 +1,33 @@
+import { once } from 'node:events';
+import { show } from '@dcache/base';
+import { ClientError } from '../errors/errors.js';
+import { reportError } from './error-report.js';
+
+/** Prints a message, so that people can distinguish a missing value from an empty one. */
+export function tellMissing(key: string): void {
+  reportError(false, `there is no key ${show(key)} [not-found]`, { code: 'not-found', message: '' });
+}
+
+export function line(text: string): void {
+  process.stdout.write(`${text}\n`);
+}
+
+export function json(value: unknown): void {
+  line(JSON.stringify(value));
+}
+
+/** Waits until the stream has space, so that a slow reader does not cause a large buffer. */
+export async function write(target: NodeJS.WritableStream, chunk: Uint8Array, signal: AbortSignal): Promise<void> {
+  if (target.write(chunk)) return;
+  try {
+    await once(target, 'drain', { signal });
+  } catch (error) {
+    if (!signal.aborted) throw error;
+    throw new ClientError('aborted', 'the reader closed the output before its end', { cause: error });
+  }
+}
+
+/** Advice for people, on standard error. */
+export function hint(text: string): void {
+  process.stderr.write(`dcache-client: ${text}\n`);
+}

@@ -1,0 +1,81 @@
+import { isIP } from 'node:net';
+import { formatAddress } from '@dcache/base';
+import { ServerError, type ServerReply } from '@dcache/protocol';
+import { splitAddress } from '../options/address.js';
+import { LostError, listOf, textOf } from './wire.js';
+
+/*
+ * The primaries of a Redis Cluster. One that owns no slot yet can have keys, too: those of a slot that is moving to it.
+ */
+
+interface Member {
+  readonly id: string;
+  readonly flags: readonly string[];
+  readonly host: string;
+  readonly port: string;
+  readonly hostname: string;
+  /** Ranges, and moving slots such as `[5->-id]`. */
+  readonly slots: readonly string[];
+}
+
+/** A server that names no host means its own. */
+export function addressOf(host: string, port: string, from: string): string {
+  return formatAddress(host === '' || host === '?' ? splitAddress(from).host : host, Number(port));
+}
+
+/** The addresses of all primaries, from the replies of `from` to `CLUSTER SLOTS` and `CLUSTER NODES`. */
+export function primariesIn(slots: ServerReply, nodes: ServerReply, from: string): string[] {
+  const places = listOf(slots).map((range) => listOf(listOf(range)[2]));
+  if (places.length === 0) throw new LostError(`${from} knows no slots of its cluster`);
+  const usesNames = isIP(textOf(places[0]![0])) === 0;
+  const withoutSlots = membersIn(nodes).filter((one) => isPrimary(one) && one.slots.every((slot) => slot[0] === '['));
+  const all = [
+    ...places.map(([host, port]) => addressOf(textOf(host ?? ''), textOf(port), from)),
+    ...withoutSlots.map(({ host, port, hostname }) => addressOf((usesNames && hostname) || host, port, from)),
+  ];
+  return [...new Set(all)].sort();
+}
+
+/** Tells which keys of a primary's slots may be on a node that is not read. `info` is its reply to `CLUSTER INFO`. */
+export function unreadKeys(
+  address: string,
+  nodes: ServerReply,
+  slots: ServerReply,
+  info: ServerReply,
+): string | undefined {
+  if (nodes instanceof ServerError) {
+    const listed = new Set(
+      listOf(slots).flatMap((range) =>
+        listOf(range)
+          .slice(2)
+          .map((place) => listOf(place).slice(0, 2).map(textOf).join()),
+      ),
+    );
+    if (Number(/cluster_known_nodes:(\d+)/.exec(textOf(info))?.[1]) <= listed.size) return undefined;
+    return 'the source refuses CLUSTER NODES, so nodes without slots were not read; they have keys while a slot moves to them';
+  }
+  const members = membersIn(nodes);
+  for (const text of members.find(({ flags }) => flags.includes('myself'))?.slots ?? []) {
+    const [, slot, id] = /^\[(\d+)-[<>]-(\w+)\]$/.exec(text) ?? [];
+    if (id && !members.some((one) => one.id === id && isPrimary(one)))
+      return `the slot ${slot} is moving between ${address} and the node ${id}, which cannot be read; repair it with redis-cli --cluster fix`;
+  }
+  return undefined;
+}
+
+function isPrimary({ flags }: Member): boolean {
+  return flags.includes('master') && !flags.some((flag) => ['fail', 'noaddr', 'handshake'].includes(flag));
+}
+
+/** A line is `id host:port@bus-port,hostname flags primary ping pong epoch link slot ...`. */
+function membersIn(nodes: ServerReply): Member[] {
+  if (nodes instanceof ServerError) return [];
+  return Array.from(
+    textOf(nodes).matchAll(/^(\w+) (\S*?):(\d+)(?:@\d+(?:,([^,\s]*)\S*)?)? (\S+)(?: \S+){5}(.*)$/gm),
+    (found) => ({
+      ...{ id: found[1]!, host: found[2]!, port: found[3]!, hostname: found[4] ?? '' },
+      flags: found[5]!.split(','),
+      slots: found[6]!.split(' ').filter(Boolean),
+    }),
+  );
+}

@@ -1,0 +1,208 @@
+import { connect, isIP, type Socket } from 'node:net';
+import { checkServerIdentity, connect as connectTls } from 'node:tls';
+import { fromLatin1 } from '@dcache/base';
+import { ReplyReader, type RequestArguments, requestBytes, ServerError, type ServerReply } from '@dcache/protocol';
+import { ClientError } from '../errors/errors.js';
+import { splitAddress } from '../options/address.js';
+import { secureContext, type TlsOptions } from '../options/tls.js';
+import { type Stage, type TlsFlags, tlsAdvice } from './tls-advice.js';
+
+/** How to connect to the servers of one side. */
+export interface Access {
+  readonly tls: TlsOptions | undefined;
+  readonly tlsFlags: TlsFlags;
+  /** The arguments of `AUTH`. Empty if there is no password. */
+  readonly credentials: readonly string[];
+  /** Tells the user how to give a password. */
+  readonly passwordAdvice: string;
+  readonly timeoutMs: number;
+}
+
+/** The connection has failed, or the server cannot serve now. Another attempt may succeed. */
+export class LostError extends ClientError {
+  constructor(message: string) {
+    super('unavailable', message);
+  }
+}
+
+/** Errors after which a command may be sent again, if running it twice does no harm. */
+const transient = /^(UNKNOWN|CLUSTERDOWN|LOADING|BUSY|TRYAGAIN|MASTERDOWN) /;
+/** A server may be silent for this time, because a large value blocks it. */
+const minSilenceMs = 30_000;
+
+/** A connection that speaks RESP2. */
+export class Wire {
+  readonly address: string;
+  readonly #socket: Socket;
+  readonly #reader = new ReplyReader();
+  readonly #waiting: { count: number; replies: ServerReply[]; settle(error?: Error): void }[] = [];
+  readonly #tlsFlags: TlsFlags;
+  /** Undefined after the first reply. */
+  #stage: Stage | undefined = 'connecting';
+  /** Set when the connection has ended. */
+  failure: LostError | undefined;
+  /** Sees each reply first, and returns true for one that answers no command. */
+  takeMessage: ((reply: ServerReply) => boolean) | undefined;
+  /** If set, it gets all bytes, and no replies are read. It may throw, to end the connection. */
+  takeBytes: ((chunk: Buffer) => void) | undefined;
+  onClose: ((failure: LostError) => void) | undefined;
+
+  /** Connects and authenticates. Rejects with a `ClientError`. `signal` ends the attempt. */
+  static async open(address: string, access: Access, signal?: AbortSignal): Promise<Wire> {
+    const wire = new Wire(address, access);
+    const abort = (): void => wire.close();
+    signal?.addEventListener('abort', abort);
+    try {
+      const { credentials, passwordAdvice, timeoutMs } = access;
+      const [reply] = await wire.send([credentials.length > 0 ? ['AUTH', ...credentials] : ['PING']]);
+      if (reply instanceof ServerError && !/^NOPERM|without any password|no password is set/.test(reply.message)) {
+        // The reply of an unknown command repeats its arguments.
+        const text = reply.message.replace(/, with args.*/s, '');
+        throw new ClientError('unauthenticated', `${address} says "${text}"; ${passwordAdvice}`);
+      }
+      wire.#socket.setTimeout(Math.max(timeoutMs, minSilenceMs));
+      return wire;
+    } catch (error) {
+      wire.close();
+      throw error;
+    } finally {
+      signal?.removeEventListener('abort', abort);
+    }
+  }
+
+  private constructor(address: string, { tls, tlsFlags, timeoutMs }: Access) {
+    this.#tlsFlags = tlsFlags;
+    this.address = address;
+    const { host, port } = splitAddress(address);
+    const name = tls?.serverName ?? host;
+    this.#socket = tls
+      ? connectTls({
+          ...{ host, port, secureContext: secureContext(tls) },
+          ...(isIP(name) === 0 ? { servername: name } : {}),
+          checkServerIdentity: (_, certificate) => checkServerIdentity(name, certificate),
+        })
+      : connect(port, host);
+    this.#socket.setNoDelay().setKeepAlive(true, 10_000).setTimeout(timeoutMs);
+    this.#socket.on('connect', () => {
+      this.#stage = tls ? 'handshake' : 'plain';
+    });
+    this.#socket.on('secureConnect', () => {
+      this.#stage = 'secured';
+    });
+    this.#socket.on('timeout', () => this.#waiting.length > 0 && this.close('it does not respond'));
+    this.#socket.on('error', (error: NodeJS.ErrnoException & { reason?: string }) =>
+      this.close(error.reason ?? (error.message || error.code), error.code),
+    );
+    this.#socket.on('close', () => this.close());
+    this.#socket.on('data', (chunk: Buffer) => {
+      try {
+        if (this.takeBytes) this.takeBytes(chunk);
+        else this.#read(chunk);
+      } catch (error) {
+        this.close((error as Error).message);
+      }
+    });
+  }
+
+  /** Sends a pipeline. Errors are among the replies. Rejects with a `LostError`, also for an error that will pass. */
+  async send(commands: readonly RequestArguments[]): Promise<ServerReply[]> {
+    if (this.failure) throw this.failure;
+    const replies: ServerReply[] = [];
+    if (commands.length === 0) return replies;
+    await new Promise<void>((resolve, reject) => {
+      this.#waiting.push({ count: commands.length, replies, settle: (error) => (error ? reject(error) : resolve()) });
+      this.#socket.write(Buffer.concat(commands.map(requestBytes)));
+    });
+    for (const reply of replies)
+      if (reply instanceof ServerError && transient.test(reply.message))
+        throw new LostError(`${this.address}: ${reply.message}`);
+    return replies;
+  }
+
+  /** Sends one command. Rejects with a `ClientError` for an error reply. */
+  async call(...args: RequestArguments): Promise<ServerReply> {
+    const [reply] = await this.send([args]);
+    if (reply instanceof ServerError) throw refusal(this.address, String(args[0]), reply);
+    return reply!;
+  }
+
+  /** Sends a command whose reply `takeBytes` reads, or that has none. */
+  tell(...args: RequestArguments): void {
+    this.#socket.write(requestBytes(args));
+  }
+
+  close(reason = 'the connection was closed', code = ''): void {
+    const advice = this.#stage && tlsAdvice(this.#stage, code, this.#tlsFlags);
+    this.failure ??= new LostError(`${this.address}: ${reason}${advice ? `; ${advice}` : ''}`);
+    this.#socket.destroy();
+    for (const { settle } of this.#waiting.splice(0)) settle(this.failure);
+    this.onClose?.(this.failure);
+  }
+
+  #read(chunk: Buffer): void {
+    this.#reader.push(chunk);
+    for (let reply = this.#reader.next(); reply !== undefined; reply = this.#reader.next()) {
+      this.#stage = undefined;
+      if (this.takeMessage?.(reply)) continue;
+      const first = this.#waiting[0];
+      if (!first) throw new Error(reply instanceof ServerError ? reply.message : 'it sent a reply without a command');
+      if (first.replies.push(reply) === first.count) this.#waiting.shift()!.settle();
+    }
+  }
+}
+
+export function refusal(address: string, command: string, { message }: ServerError): ClientError {
+  const codes: Record<string, ClientError['code']> = { NOPERM: 'forbidden', OOM: 'full', MISCONF: 'disk-full' };
+  return new ClientError(codes[message.split(' ')[0]!] ?? 'unsupported', `${address} refuses ${command}: ${message}`);
+}
+
+/** A string or number of a reply, with one character for each byte. */
+export function textOf(reply: ServerReply | undefined): string {
+  return reply instanceof Uint8Array ? fromLatin1(reply) : String(reply);
+}
+
+export function listOf(reply: ServerReply | undefined): readonly ServerReply[] {
+  return Array.isArray(reply) ? reply : [];
+}
+
+/** The value that follows this name in a list of names and values. */
+export function fieldOf(row: readonly ServerReply[], name: string): ServerReply | undefined {
+  return row.find((_, at) => at % 2 === 1 && textOf(row[at - 1]) === name);
+}
+
+/** The code of the libraries by their names, from the reply to `FUNCTION LIST WITHCODE`. */
+export function librariesIn(reply: ServerReply | undefined): Map<string, Uint8Array> {
+  const rows = listOf(reply).map(listOf);
+  return new Map(rows.map((row) => [textOf(fieldOf(row, 'library_name')), fieldOf(row, 'library_code') as Uint8Array]));
+}
+
+export function sumOf(numbers: Iterable<number>): number {
+  return [...numbers].reduce((sum, number) => sum + number, 0);
+}
+
+/** The fields of a reply to `INFO`. */
+export type Info = ReadonlyMap<string, string>;
+
+export function infoOf(reply: ServerReply | undefined): Info {
+  return new Map(Array.from(textOf(reply).matchAll(/^(\w+):(.*?)\r?$/gm), ([, name, value]) => [name!, value!]));
+}
+
+/** The number of keys in each database that has some, or of those with an expiry time. */
+export function keyCounts(info: Info, kind: 'keys' | 'expires' = 'keys'): Map<number, number> {
+  const rows = [...info].filter(([name]) => /^db\d+$/.test(name));
+  return new Map(
+    rows.map(([name, value]) => [Number(name.slice(2)), Number(new RegExp(`${kind}=(\\d+)`).exec(value)?.[1])]),
+  );
+}
+
+/** All keys of a database, in pages. `scan` sends a command to it. */
+export async function* pagesOf(
+  scan: (args: RequestArguments) => Promise<ServerReply>,
+): AsyncGenerator<readonly Uint8Array[]> {
+  let cursor = '0';
+  do {
+    const [next, keys] = listOf(await scan(['SCAN', cursor, 'COUNT', '1000']));
+    cursor = textOf(next);
+    yield listOf(keys) as readonly Uint8Array[];
+  } while (cursor !== '0');
+}

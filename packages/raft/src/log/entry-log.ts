@@ -1,0 +1,111 @@
+import { assert, returnTied } from '@dcache/base';
+import { entrySize } from '../core/entry-size.js';
+import type { Entry } from '../core/message.js';
+import { ArchivedEntry, EntryArchive } from './entry-archive.js';
+import { LogWindow } from './log-window.js';
+
+/** Approximate overhead of an entry in bytes, for limits. */
+export const entryOverheadBytes = 64;
+
+/** The size of an entry with regard to the limits of a log. */
+export function entryWeight(entry: Entry): number {
+  return entry.data.length + entryOverheadBytes;
+}
+
+/** The latest entries are still being sent and applied, so they are not archived. Limit for their weight. */
+const recentBytes = 524_288;
+
+/** Consecutive entries of a log in memory. */
+export class EntryLog extends LogWindow<Entry | ArchivedEntry | undefined> {
+  readonly #archive = new EntryArchive();
+  /** The entries up to this index have been given to the archive, and the weight of those after them. */
+  #archivedIndex = 0;
+  #recentBytes = 0;
+
+  constructor() {
+    super(1, undefined);
+  }
+
+  /** The entry at `index`, or undefined if it is not here. */
+  at(index: number): Entry | undefined {
+    const item = index < this.firstIndex ? undefined : this.items[this.position(index)];
+    return item instanceof ArchivedEntry ? item.restore() : item;
+  }
+
+  /** As `LogReader.entries`. */
+  slice(lo: number, hi: number, maxBytes: number): readonly Entry[] | undefined {
+    if (lo < this.firstIndex) return undefined;
+    if (hi > this.lastIndex + 1) assert(false, `entries up to ${hi} were asked for; the last is ${this.lastIndex}`);
+    const entries: Entry[] = [];
+    let bytes = 0;
+    for (let index = lo; index < hi; index++) {
+      const entry = this.at(index)!;
+      bytes += entrySize(entry);
+      if (bytes > maxBytes && index > lo) break;
+      entries.push(entry);
+    }
+    return entries;
+  }
+
+  /** Adds entries, and replaces those with the same or higher indexes. The first leaves no gap and is not compacted. */
+  append(entries: readonly Entry[]): void {
+    for (const entry of entries) {
+      this.assertFits(entry.index);
+      if (entry.index <= this.lastIndex) {
+        this.#forgetRecent(entry.index, this.lastIndex);
+        this.#archivedIndex = Math.min(this.#archivedIndex, entry.index - 1);
+        this.truncateFrom(entry.index);
+      }
+      this.items.push(entry);
+      this.added(entryWeight(entry));
+      this.#recentBytes += entryWeight(entry);
+    }
+  }
+
+  /** Copies older entries up to `index` to the archive. `at` and `slice` then return other objects for them. */
+  archive(index: number): void {
+    while (this.#recentBytes > recentBytes && this.#archivedIndex < index) {
+      const at = this.position(++this.#archivedIndex);
+      this.#recentBytes -= this.weightAt(at);
+      this.items[at] = this.#archive.add(this.items[at] as Entry);
+    }
+  }
+
+  /** Returns the lent buffers of the entries from `first` to `last`. They must be removed at once. */
+  returnBuffers(first: number, last: number): void {
+    for (let index = Math.max(first, this.firstIndex); index <= Math.min(last, this.lastIndex); index++) {
+      const item = this.items[this.position(index)]!;
+      if (!(item instanceof ArchivedEntry)) returnTied(item.data);
+    }
+  }
+
+  override compact(index: number): void {
+    const last = Math.min(index, this.lastIndex);
+    this.#forgetRecent(this.firstIndex, last);
+    this.#archivedIndex = Math.max(this.#archivedIndex, last);
+    super.compact(index);
+    this.#archive.release(last);
+  }
+
+  override reset(index: number, term: number): void {
+    super.reset(index, term);
+    this.#archive.release(Number.POSITIVE_INFINITY);
+    this.#archivedIndex = index;
+    this.#recentBytes = 0;
+  }
+
+  /** Call it before the entries from `first` to `last` are removed. */
+  #forgetRecent(first: number, last: number): void {
+    for (let index = Math.max(first, this.#archivedIndex + 1); index <= last; index++)
+      this.#recentBytes -= this.weightAt(this.position(index));
+  }
+
+  protected termAt(at: number): number {
+    return this.items[at]!.term;
+  }
+
+  protected weightAt(at: number): number {
+    const item = this.items[at]!;
+    return item instanceof ArchivedEntry ? item.length + entryOverheadBytes : entryWeight(item);
+  }
+}

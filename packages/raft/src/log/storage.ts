@@ -1,0 +1,162 @@
+import type { InitialState, LogReader } from '../core/log-reader.js';
+import type { ConfState, Entry, HardState, Snapshot, SnapshotMetadata } from '../core/message.js';
+import { EntryLog } from './entry-log.js';
+
+/**
+ * The log of one node. The core reads it synchronously with the methods of `LogReader`. The driver writes it with the
+ * other methods. It does not wait between calls, and they take effect in order. Appended entries can be read at once;
+ * the promise of `append` resolves when they are durable.
+ *
+ * The log does not contain the state of a snapshot. That is in the state machine. A durable storage also keeps it in a
+ * file, which `writeSnapshot` creates and `openSnapshot` reads.
+ *
+ * Every implementation passes `testLogStorage`.
+ */
+export interface LogStorage extends LogReader {
+  /** Whether the log survives a restart. */
+  readonly isDurable: boolean;
+  /**
+   * Whether the disk is full. Proposals are refused meanwhile, and reads continue. Becomes false when there is space.
+   */
+  readonly isFull: boolean;
+  /** The space that the log has allocated and not used yet. It can be written even if the disk is full. */
+  readonly reservedBytes?: number;
+  /** Set when the storage has noticed, without a write, that it cannot be used any more. The node then stops. */
+  readonly failure?: Error | undefined;
+  /** Size of the entries in the log. */
+  readonly sizeBytes: number;
+  /** The lowest index from which on the entries take at most `maxBytes`. At most `lastIndex() + 1`. */
+  firstIndexWithin(maxBytes: number): number;
+  /**
+   * Writes entries, and the hard state if there is one. Replaces all entries with the same or higher indexes. Resolves
+   * when both are durable. Calls are atomic and ordered: after a crash, either all entries of a call exist or none, and
+   * those of a later call never without those of an earlier one. A hard state with only a new commit index can become
+   * durable later, but not after the entries of a later call, and not if it commits a membership change. A rejection is final, and
+   * the storage cannot be used any more. Returns undefined if the call is complete, as always in memory, and the caller continues at once.
+   *
+   * With `isAlone`, no other node can get the entries before a call without it has resolved. The storage may then resolve before they
+   * are durable, if its user has chosen that.
+   */
+  append(entries: readonly Entry[], hardState: HardState | undefined, isAlone?: boolean): Promise<void> | undefined;
+  /** Called while the cluster has other members. Only `isAlone` decides what is safe; this lets the storage tell its user. */
+  noteOtherMembers?(): void;
+  /** Called while this node leads without other members. */
+  noteAlone?(): void;
+  /**
+   * Replaces the log by an empty one that begins after `metadata.index`. Resolves when this and the hard state are
+   * durable. `append` can be called before that.
+   */
+  applySnapshot(metadata: SnapshotMetadata, hardState: HardState | undefined): Promise<void>;
+  /** Removes the entries up to `index`, but keeps the term of `index`. Missing entries are not an error. */
+  compact(index: number, unused?: IndexRange): void;
+  /**
+   * Creates a file for the state of a snapshot. Returns undefined if the storage keeps no snapshots. A file that is not
+   * finished is removed.
+   */
+  writeSnapshot(metadata: SnapshotMetadata): Promise<SnapshotFile> | undefined;
+  /** Returns the latest snapshot, or undefined if there is none. */
+  openSnapshot(): Promise<StoredSnapshot | undefined>;
+  /** Waits for writes in progress, then releases files and locks. */
+  close(): Promise<void>;
+}
+
+/** A snapshot in progress. */
+export interface SnapshotFile {
+  /** Writes at most 1 MiB. Resolves when the next chunk can be written, and the memory of this one can be reused. */
+  write(chunk: Uint8Array): Promise<void>;
+  /** Resolves when the snapshot is durable and `openSnapshot` returns it. */
+  finish(): Promise<void>;
+  /** Discards the snapshot. */
+  abort(): Promise<void>;
+}
+
+/** A complete snapshot. */
+export interface StoredSnapshot {
+  readonly metadata: SnapshotMetadata;
+  /** Rejects with `corrupt` if a checksum is wrong. */
+  chunks(): AsyncIterable<Uint8Array>;
+}
+
+export const emptyHardState: HardState = { term: 0, vote: 0, commit: 0 };
+export const emptyConfState: ConfState = {
+  voters: [],
+  learners: [],
+  votersOutgoing: [],
+  learnersNext: [],
+  autoLeave: false,
+};
+
+/** A log in memory, for nodes that are new at each start. */
+export class MemoryStorage implements LogStorage {
+  readonly isDurable = false;
+  readonly isFull = false;
+  #hardState: HardState = emptyHardState;
+  #confState: ConfState = emptyConfState;
+  readonly #log = new EntryLog();
+
+  get sizeBytes(): number {
+    return this.#log.sizeBytes;
+  }
+
+  initialState(): InitialState {
+    return { hardState: this.#hardState, confState: this.#confState };
+  }
+
+  firstIndex(): number {
+    return this.#log.firstIndex;
+  }
+
+  lastIndex(): number {
+    return this.#log.lastIndex;
+  }
+
+  term(index: number): number | undefined {
+    return this.#log.term(index);
+  }
+
+  entries(lo: number, hi: number, maxBytes: number): readonly Entry[] | undefined {
+    return this.#log.slice(lo, hi, maxBytes);
+  }
+
+  /** Always undefined: the storage contains no state. The driver takes it from the state machine. */
+  snapshot(): Snapshot | undefined {
+    return undefined;
+  }
+
+  firstIndexWithin(maxBytes: number): number {
+    return this.#log.firstIndexWithin(maxBytes);
+  }
+
+  append(entries: readonly Entry[], hardState: HardState | undefined): undefined {
+    this.#log.append(entries);
+    this.#log.archive(this.#log.lastIndex);
+    if (hardState !== undefined) this.#hardState = hardState;
+  }
+
+  async applySnapshot(metadata: SnapshotMetadata, hardState: HardState | undefined): Promise<void> {
+    this.#log.reset(metadata.index, metadata.term);
+    this.#confState = metadata.confState;
+    if (hardState !== undefined) this.#hardState = hardState;
+  }
+
+  compact(index: number, unused?: IndexRange): void {
+    if (unused) this.#log.returnBuffers(unused.first, Math.min(unused.last, index));
+    this.#log.compact(index);
+  }
+
+  writeSnapshot(): undefined {
+    return undefined;
+  }
+
+  async openSnapshot(): Promise<undefined> {
+    return undefined;
+  }
+
+  async close(): Promise<void> {}
+}
+
+/** Entries whose data nothing will read after they have left the log, so that its memory can be used again. Includes both ends. */
+export interface IndexRange {
+  readonly first: number;
+  readonly last: number;
+}

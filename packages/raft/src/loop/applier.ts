@@ -1,0 +1,163 @@
+import type { Clock } from '@dcache/base';
+import { asConfChangeV2, type ConfChangeV2, decodeConfChange } from '../core/conf-change.js';
+import { type ConfState, type Entry, EntryType, type Message, type SnapshotMetadata } from '../core/message.js';
+import { RaftError, wordsOf } from '../errors.js';
+import { emptyConfState } from '../log/storage.js';
+import type { StateMachine } from '../state-machine.js';
+import { largeEntryBytes } from './busy.js';
+
+/** The time of entries from this size on is measured. They count as long from this time on, in milliseconds. */
+const notableEntryBytes = 65_536;
+const longEntryMs = 100;
+/** An entry of this size waits for the next turn of the event loop, because building or receiving it can have taken long, too. */
+export const ownTurnBytes = 524_288;
+
+export interface ApplierOptions<Reply> {
+  readonly stateMachine: StateMachine<Reply>;
+  readonly clock: Clock;
+  readonly sliceMs: number;
+  /** Called before an entry that can take long, and after one that has: the followers then begin to apply it. */
+  readonly onLongEntry?: () => void;
+  /** Applies the change in the core. */
+  readonly applyConfEntry: (entry: Entry) => ConfState;
+  /**
+   * Called for each applied entry. The reply is the new `ConfState` for a membership change, and undefined for an empty
+   * entry.
+   */
+  readonly onApplied: (index: number, term: number, reply: Reply | ConfState | undefined) => void;
+  readonly onMembership: (change: ConfChangeV2, confState: ConfState, index: number) => void;
+}
+
+/**
+ * Applies committed entries to the state machine in order. Returns after `sliceMs`, so that a long queue does not delay
+ * heartbeats and responses.
+ *
+ * After a snapshot, the state may be ahead of the entries from the core. Entries that the state already contains are
+ * skipped.
+ */
+export class Applier<Reply> {
+  readonly #options: ApplierOptions<Reply>;
+  readonly #queue: Message[] = [];
+  /** Position in the first message of `#queue`. */
+  #at = 0;
+  /** The large entry that has waited for its turn. */
+  #waitedIndex = 0;
+  #index = 0;
+  #term = 0;
+  #confState: ConfState = emptyConfState;
+  #appliedEntries = 0;
+
+  constructor(options: ApplierOptions<Reply>) {
+    this.#options = options;
+  }
+
+  /** Index of the last entry in the state machine. */
+  get index(): number {
+    return this.#index;
+  }
+
+  /** The log position and members of a snapshot taken now. */
+  get state(): SnapshotMetadata {
+    return { index: this.#index, term: this.#term, confState: this.#confState };
+  }
+
+  /** Number of entries applied since the start. */
+  get appliedEntries(): number {
+    return this.#appliedEntries;
+  }
+
+  get isIdle(): boolean {
+    return this.#queue.length === 0;
+  }
+
+  /** The state machine was restored from a snapshot with this metadata. */
+  restored(metadata: SnapshotMetadata): void {
+    this.#index = metadata.index;
+    this.#term = metadata.term;
+    this.#confState = metadata.confState;
+  }
+
+  /** Adds a `storageApply` message. */
+  push(message: Message): void {
+    this.#queue.push(message);
+  }
+
+  /** Applies entries for `sliceMs`. Returns the completed messages, and the size of the applied data in bytes. */
+  run(): { readonly done: readonly Message[]; readonly bytes: number } {
+    const { clock, sliceMs } = this.#options;
+    const startMs = clock.monotonicMs();
+    const done: Message[] = [];
+    let bytes = 0;
+    for (let message = this.#queue[0]; message !== undefined; message = this.#queue[0]) {
+      const { entries } = message;
+      while (this.#at < entries.length) {
+        const entry = entries[this.#at]!;
+        if (entry.data.length >= ownTurnBytes && entry.index > this.#waitedIndex) {
+          this.#waitedIndex = entry.index;
+          return { done, bytes };
+        }
+        this.#at++;
+        this.#apply(entry);
+        bytes += entry.data.length;
+        if (this.#at < entries.length && clock.monotonicMs() - startMs >= sliceMs) return { done, bytes };
+      }
+      this.#queue.shift();
+      this.#at = 0;
+      done.push(message);
+      if (clock.monotonicMs() - startMs >= sliceMs) break;
+    }
+    return { done, bytes };
+  }
+
+  #apply(entry: Entry): void {
+    const isNew = entry.index > this.#index;
+    let reply: Reply | ConfState | undefined;
+    if (entry.type !== EntryType.normal) {
+      // The core must apply the change even if the state machine already contains it.
+      const confState = this.#options.applyConfEntry(entry);
+      if (!isNew) return;
+      this.#confState = confState;
+      this.#applyMembership(entry, confState);
+      reply = confState;
+    } else if (isNew && entry.data.length > 0) {
+      reply = entry.data.length < notableEntryBytes ? this.#applyData(entry) : this.#applyLarge(entry);
+    }
+    if (!isNew) return;
+    this.#index = entry.index;
+    this.#term = entry.term;
+    this.#appliedEntries++;
+    this.#options.onApplied(entry.index, entry.term, reply);
+  }
+
+  #applyLarge(entry: Entry): Reply {
+    const { clock, onLongEntry } = this.#options;
+    const isLarge = entry.data.length >= largeEntryBytes;
+    if (isLarge) onLongEntry?.();
+    const startMs = clock.monotonicMs();
+    const reply = this.#applyData(entry);
+    if (isLarge || clock.monotonicMs() - startMs >= longEntryMs) onLongEntry?.();
+    return reply;
+  }
+
+  #applyData({ index, term, data }: Entry): Reply {
+    try {
+      return this.#options.stateMachine.apply({ index, term, data });
+    } catch (cause) {
+      throw new RaftError('state-machine', `apply of entry ${index} threw: ${wordsOf(cause)}`, { cause });
+    }
+  }
+
+  #applyMembership(entry: Entry, confState: ConfState): void {
+    const change = decodeConfChange(entry.type, entry.data);
+    if (change === undefined) throw new RaftError('corrupt', `entry ${entry.index} is not a configuration change`);
+    const changeV2 = asConfChangeV2(change);
+    try {
+      this.#options.stateMachine.applyMembership(changeV2, confState, entry.index);
+    } catch (cause) {
+      throw new RaftError('state-machine', `applyMembership of entry ${entry.index} threw: ${wordsOf(cause)}`, {
+        cause,
+      });
+    }
+    this.#options.onMembership(changeV2, confState, entry.index);
+  }
+}

@@ -1,0 +1,75 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { systemClock, utf8 } from '@dcache/base';
+import { until } from '@dcache/testing';
+import { TestCluster } from '#test/cluster.js';
+import { MessageType } from '../core/message.js';
+import { largeEntryBytes } from './busy.js';
+
+/** Four election timeouts, in heartbeats. */
+const longSilence = 40;
+const heartbeatMs = 30;
+
+/** A cluster in which some nodes can fall silent while their connections stay open. */
+class QuietCluster extends TestCluster {
+  readonly #time: { heldMs?: number };
+
+  constructor() {
+    const time: { heldMs?: number } = {};
+    super({ clock: { ...systemClock, monotonicMs: () => time.heldMs ?? systemClock.monotonicMs() } });
+    this.#time = time;
+  }
+
+  get isLedByFounder(): boolean {
+    return this.node(1).status().role === 'leader';
+  }
+
+  /** Meanwhile, time passes only with the heartbeats of the leader, so that the speed of the machine does not matter. */
+  async silence(silent: readonly number[], heartbeats: number): Promise<void> {
+    const startMs = systemClock.monotonicMs();
+    let sent = 0;
+    this.network.filter = (from, to, what) => {
+      const isHeartbeat = 'entries' in what && what.type === MessageType.heartbeat;
+      if (isHeartbeat && to === 2 && sent < heartbeats) this.#time.heldMs = startMs + heartbeatMs * ++sent;
+      return !silent.includes(from) || (isHeartbeat && what.reject);
+    };
+    await until(
+      'the leader has sent its heartbeats, or has stepped down',
+      () => sent >= heartbeats || !this.isLedByFounder,
+    );
+  }
+
+  pass(ms: number): void {
+    this.#time.heldMs! += ms;
+  }
+}
+
+test('a leader that has announced its work is not replaced while it is silent, but later it is', async () => {
+  await using cluster = new QuietCluster();
+  const leader = await cluster.found(3);
+  const { term } = leader.status();
+  leader.announceBusy();
+  await cluster.silence([1], longSilence);
+  assert.ok(cluster.isLedByFounder);
+  assert.equal(cluster.node(2).status().term, term);
+  cluster.pass(10_000);
+  await until('the others elect a leader', () => cluster.node(2).status().term > term);
+});
+
+test('a leader that has announced its work is replaced when its connections close', async () => {
+  await using cluster = new QuietCluster();
+  (await cluster.found(3)).announceBusy();
+  await cluster.silence([1], 2);
+  cluster.network.isolate(1);
+  // Less than the announcement lasts.
+  cluster.pass(1_000);
+  await cluster.leader([2, 3]);
+});
+
+test('a leader does not step down while its followers may be applying a large entry', async () => {
+  await using cluster = new QuietCluster();
+  const leader = await cluster.found(3);
+  await leader.propose(utf8(`key=${'x'.repeat(largeEntryBytes)}`));
+  await cluster.silence([2, 3], longSilence);
+  assert.ok(cluster.isLedByFounder);
+});

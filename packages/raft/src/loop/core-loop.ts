@@ -1,0 +1,459 @@
+import type { LogReader } from '../core/log-reader.js';
+import {
+  type Entry,
+  EntryType,
+  type HardState,
+  localAppendThread,
+  localApplyThread,
+  type Message,
+  MessageType,
+  type NodeId,
+  noNode,
+  type ReadState,
+  Role,
+  type SnapshotMetadata,
+  type SoftState,
+} from '../core/message.js';
+import { RawNode } from '../core/raw-node.js';
+import type { Ready } from '../core/ready.js';
+import { fromSource } from '../core/source.js';
+import { Histogram } from '../histogram.js';
+import type { LogStorage } from '../log/storage.js';
+import { successionTurn } from '../members/succession.js';
+import type { ResolvedOptions } from '../options.js';
+import { VotePromise } from '../read/lease.js';
+import { LeaseGrants } from '../read/lease-grants.js';
+import { BusyTime } from './busy.js';
+import { coalesce } from './coalesce.js';
+import { Outbox } from './outbox.js';
+import { countedTicks, overduePart } from './pace.js';
+
+/** Callbacks of the loop. */
+export interface CoreLoopHandler {
+  /** Called before the output of the core is taken. The last chance to add something to this turn. */
+  onTurn(): void;
+  onSoftState(soft: SoftState): void;
+  onReadState(read: ReadState): void;
+  /** Called before these entries are stored, acknowledged or sent. */
+  onEntries(entries: readonly Entry[]): void;
+  /** Whether commits may wait for this node, because it reads under a lease. */
+  reportsCounts(): boolean;
+  /** There are entries to apply. Pass the responses of the message to `deliver` afterwards. */
+  onApply(message: Message): void;
+  /** A member needs a snapshot. */
+  onSnapshotNeeded(to: NodeId): void;
+  /** The leader may have failed, so this node may soon have to campaign. */
+  onLeaderLost(): void;
+  /** Whether too many entries wait to be applied, so that the log should not grow. */
+  isBacklogged(): boolean;
+  /** Called when all output of this turn has been processed. */
+  onTurnDone(): void;
+  /** The node cannot continue. */
+  onFailure(error: unknown): void;
+}
+
+/** Counts since the start. */
+export interface CoreLoopCounts {
+  messagesSent: number;
+  messagesReceived: number;
+  messagesRefused: number;
+  maxTickDelaySeconds: number;
+}
+
+/** Followers wait for this many election timeouts while the connection to the leader is open: see `countedTicks`. */
+const busyLeaderTimeouts = 2;
+
+/**
+ * Runs the core. Events between two turns of the event loop (proposals, messages, ticks, completed writes) are passed
+ * to the core at once. The next turn processes the output for all of them together: one write to the log (group commit)
+ * and one batch of messages to each node. Writes to the log and the application of entries run in parallel, so they do
+ * not delay heartbeats. (Thesis §10.2)
+ */
+export class CoreLoop {
+  readonly core: RawNode;
+  readonly counts: CoreLoopCounts = {
+    messagesSent: 0,
+    messagesReceived: 0,
+    messagesRefused: 0,
+    maxTickDelaySeconds: 0,
+  };
+  readonly appendLatency: Histogram = new Histogram();
+  readonly promise: VotePromise;
+  readonly grants: LeaseGrants;
+  readonly #options: ResolvedOptions<unknown>;
+  readonly #handler: CoreLoopHandler;
+  readonly #electionTimeoutMs: number;
+  readonly #outbox: Outbox;
+  readonly #busy: BusyTime;
+  /** The leader, if its connection broke or it requested a vote after its last message as leader. */
+  #lostLeader: NodeId = noNode;
+  /** Number of ticks since the vote promise to it expired. */
+  #lostTicks = 0;
+  /** Called at the beginning of the next turn. */
+  #due: (() => void)[] = [];
+  #isScheduled = false;
+  #isStopped = false;
+  #commitIndex: number;
+  /** The term as of the last turn. */
+  #term = 0;
+  #lastTickMs: number;
+  #receivedAtTick = 0;
+  /** Number of writes to the log in progress, and the earliest time at which the oldest can have started. */
+  #writes = 0;
+  #writingSinceMs = Number.POSITIVE_INFINITY;
+
+  /** `applied` is the last index in the state machine. The core reads from `log`. */
+  constructor(options: ResolvedOptions<unknown>, log: LogReader, applied: number, handler: CoreLoopHandler) {
+    this.#options = options;
+    this.#handler = handler;
+    this.#electionTimeoutMs = options.electionTicks * options.tickMs;
+    this.#lastTickMs = options.clock.monotonicMs();
+    this.promise = new VotePromise(options.clock, this.#electionTimeoutMs);
+    this.#busy = new BusyTime(options.clock, this.#electionTimeoutMs);
+    // Before a restart, the node may have heard a leader until a moment ago. A new node, or one that has just created
+    // its cluster, has heard none.
+    if (log.initialState().hardState.term > 1) this.promise.renew();
+    this.core = makeCore(options, log, applied);
+    const { core, promise } = this;
+    const run = (work: () => void): void => this.run(work);
+    this.grants = new LeaseGrants({ clock: options.clock, core, promise, maxMs: options.followerLeaseMs, run });
+    this.#outbox = new Outbox({
+      ...options,
+      isFollowingLearner: (id) => this.core.isFollowingLearner(id),
+      schedule: () => this.schedule(),
+    });
+    this.#commitIndex = this.core.basicStatus().commit;
+  }
+
+  /** The commit index as of the last turn. All writes that this node has acknowledged are at or below it. */
+  get commitIndex(): number {
+    return this.#commitIndex;
+  }
+
+  /** Whether the leader is known, and was heard recently. Always true for the leader itself. */
+  get hasLeader(): boolean {
+    const { role, leader } = this.core;
+    if (role === Role.leader) return true;
+    const isOverdue = this.promise.silentMs >= overduePart * this.#electionTimeoutMs;
+    return leader !== noNode && this.#lostLeader === noNode && !isOverdue;
+  }
+
+  get receivedSinceTick(): number {
+    return this.counts.messagesReceived - this.#receivedAtTick;
+  }
+
+  /** How long the oldest write to the log has been in progress, in milliseconds; 0 without one. */
+  get writingForMs(): number {
+    return Math.max(0, this.#options.clock.monotonicMs() - this.#writingSinceMs);
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.grants.stop();
+  }
+
+  /** Processes an event and schedules a turn. An exception stops the node. */
+  run(work: () => void): void {
+    if (this.#isStopped) return;
+    try {
+      work();
+      this.schedule();
+    } catch (error) {
+      this.#handler.onFailure(error);
+    }
+  }
+
+  /** Schedules a turn, after the events that already wait. */
+  schedule(): void {
+    if (this.#isScheduled || this.#isStopped) return;
+    this.#isScheduled = true;
+    this.#options.defer(() => {
+      // What these functions propose belongs to this turn, so it needs no further one.
+      const due = this.#due;
+      this.#due = [];
+      for (const run of due) run();
+      this.#isScheduled = false;
+      if (this.#due.length > 0) this.schedule();
+      if (this.#isStopped) return;
+      try {
+        this.#turn();
+      } catch (error) {
+        this.#handler.onFailure(error);
+      }
+    });
+  }
+
+  /** Calls `run` at the beginning of the next turn. */
+  beforeTurn(run: () => void): void {
+    if (this.#isStopped) return this.#options.defer(run);
+    this.#due.push(run);
+    this.schedule();
+  }
+
+  /** See `RaftNode.hurry`. */
+  hurry(to: NodeId): void {
+    if (!this.#isStopped) this.#outbox.hurry(to);
+  }
+
+  /** Processes messages from a node that the transport has authenticated. */
+  receive(from: NodeId, messages: readonly Message[]): void {
+    const isBacklogged = this.#handler.isBacklogged();
+    for (const message of messages) {
+      if (from === this.core.leader && isVoteRequest(message)) this.#loseLeader();
+      // Refusing entries is safe: Raft repeats lost messages, and sends fewer at a time to a node that loses many.
+      if (isBacklogged && message.type === MessageType.append && message.entries.length > 0) {
+        this.counts.messagesRefused++;
+        continue;
+      }
+      // Refuse messages in the name of, or for, another node.
+      const isStray = message.from !== from || message.to !== this.core.id;
+      if (isStray || isTransferredOtherwise(message) || this.promise.forbids(message)) {
+        this.counts.messagesRefused++;
+        continue;
+      }
+      this.counts.messagesReceived++;
+      // The vote promise has expired according to the clock. The core counts ticks and can be one tick behind.
+      if (this.#lostLeader !== noNode && isVoteRequest(message)) this.core.forgetLeader();
+      if (message.type === MessageType.appendResponse && message.context === fromSource) this.core.foundSource(from);
+      this.step(message.type === MessageType.readIndex && message.index > 0 ? this.grants.decide(message) : message);
+    }
+  }
+
+  /** Processes committed entries that a follower has sent to this learner. Returns false if it cannot use them. */
+  learn(message: Message): boolean {
+    if (this.#handler.isBacklogged() || !this.core.learn(message)) return false;
+    this.#outbox.learned();
+    return true;
+  }
+
+  /** Passes a message of another node to the core. */
+  step(message: Message): void {
+    this.core.step(message);
+    // The message is from the leader of the current term, unless the core knows a later term.
+    if (!isOfLeader(message) || message.term !== this.core.term) return;
+    this.promise.renew();
+    this.#busy.hear(message);
+    this.#lostLeader = noNode;
+  }
+
+  /** Tells other nodes at once that this one is alive, but may not answer for some seconds. It can be called during a turn. */
+  announceBusy(): void {
+    if (this.#isStopped) return;
+    const { transport, storage } = this.#options;
+    for (const message of this.#busy.announce(this.core, storage.isFull)) transport.sendAtOnce?.(message);
+  }
+
+  /** Messages to the node `id` were dropped, or its connection is closed. */
+  unreachable(id: NodeId): void {
+    if (id === this.core.leader) this.#loseLeader();
+    this.core.reportUnreachable(id);
+  }
+
+  #loseLeader(): void {
+    // Each message to a lost leader fails. The turns of its successors must not begin again then.
+    if (this.#lostLeader === this.core.leader) return;
+    this.#lostLeader = this.core.leader;
+    this.#lostTicks = 0;
+    this.#handler.onLeaderLost();
+  }
+
+  /** Passes the responses of a storage thread to the core or to other nodes. */
+  deliver(responses: readonly Message[]): void {
+    for (const response of coalesce(responses, this.#options.maxMessageBytes)) {
+      if (response.to === this.core.id) this.core.step(response);
+      else this.#outbox.post(response);
+    }
+  }
+
+  /** `ticks` have passed. There is more than one only while nothing happens. */
+  tick(ticks: number): void {
+    const { core } = this;
+    const { clock, tickMs, electionTicks } = this.#options;
+    const nowMs = clock.monotonicMs();
+    const passedMs = nowMs - this.#lastTickMs;
+    this.#lastTickMs = nowMs;
+    this.counts.maxTickDelaySeconds = Math.max(this.counts.maxTickDelaySeconds, (passedMs - ticks * tickMs) / 1000);
+    this.#outbox.tick();
+    this.#receivedAtTick = this.counts.messagesReceived;
+    // If the process of the leader has ended, its connection is closed too.
+    const isConnected = core.role === Role.follower && core.leader !== noNode && this.#lostLeader === noNode;
+    const counted = isConnected ? countedTicks(ticks, this.promise.silentMs / tickMs, electionTicks) : ticks;
+    // A campaign includes the vote of this node.
+    if (core.role !== Role.leader && this.promise.lentMs > 0) return;
+    if (counted === 0 || this.#isSucceeding()) return;
+    const isBusy = this.#busy.covers(core.term);
+    if (isBusy && isConnected) return;
+    // The followers may be applying the same large entry.
+    if (isBusy) core.excuseSilence();
+    core.tick(counted);
+    // A leader that was paused for longer than its followers wait has been replaced, or will be. Its own tick count
+    // does not show this. Let it check its quorum twice without responses in between, so that it steps down. Followers
+    // do not catch up on missed ticks: they would disturb a leader whose messages are waiting to be read.
+    if (!isBusy && passedMs > busyLeaderTimeouts * this.#electionTimeoutMs)
+      for (let i = 0; i < 2 * electionTicks && core.role === Role.leader; i++) core.tick();
+  }
+
+  /**
+   * Whether the leader is lost and its followers campaign in turns. If so, this node campaigns when it is its turn. Its
+   * random election timeout is suspended meanwhile, because it would compete with the node whose turn it is.
+   */
+  #isSucceeding(): boolean {
+    const { core } = this;
+    const { storage, transport } = this.#options;
+    if (this.#lostLeader === noNode || core.role === Role.leader) return false;
+    const { voters } = core.status().confState;
+    if (this.promise.silentMs < this.#electionTimeoutMs) {
+      // Followers may not be connected to each other yet. An empty batch makes the transport connect them in time.
+      for (const voter of voters) if (voter !== core.id && voter !== this.#lostLeader) transport.send(voter, []);
+      return false;
+    }
+    const turn = successionTurn({ id: core.id, lost: this.#lostLeader, voters }, this.#lostTicks++);
+    // A node with a full disk lets the others try first, as after any election timeout.
+    if (turn === 'stand' && core.role !== Role.candidate && !storage.isFull) core.campaign();
+    return turn !== 'over';
+  }
+
+  #turn(): void {
+    this.#handler.onTurn();
+    this.grants.poll();
+    this.#outbox.hasCommittedChange = false;
+    while (this.core.hasReady()) this.#handle(this.core.ready());
+    this.#outbox.send();
+    this.counts.messagesSent = this.#outbox.sent;
+    this.#handler.onTurnDone();
+    if (this.core.hasOtherMembers) this.#options.storage.noteOtherMembers?.();
+    else if (this.core.isAlone) this.#options.storage.noteAlone?.();
+    if (this.core.hasReady()) this.schedule();
+  }
+
+  #handle(ready: Ready): void {
+    if (ready.hardState !== undefined) this.#commitIndex = ready.hardState.commit;
+    this.#reportLeader(ready);
+    for (const read of ready.readStates) this.#handler.onReadState(read);
+    const heldVotes: Message[] = [];
+    let write: Message | undefined;
+    for (const message of ready.messages) {
+      if (message.to === localAppendThread) write = message;
+      else if (message.to === localApplyThread) this.#onApply(message);
+      else if (message.type === MessageType.snapshot) this.#handler.onSnapshotNeeded(message.to);
+      else if (message.type === MessageType.vote) heldVotes.push(message);
+      else this.#outbox.post(message);
+    }
+    if (write !== undefined) this.#write(write, heldVotes);
+    else for (const message of heldVotes) this.#outbox.post(message);
+  }
+
+  /**
+   * The core reports no change if a follower misses an election that its leader wins again. But the old leadership has ended, and
+   * a node that kept its term would have all its requests to the leader refused.
+   */
+  #reportLeader({ softState }: Ready): void {
+    const { leader, role, term } = this.core;
+    const isNewTerm = term !== this.#term;
+    this.#term = term;
+    if (softState !== undefined) this.#handler.onSoftState(softState);
+    else if (isNewTerm && leader !== noNode) {
+      this.#handler.onSoftState({ leader: noNode, role: Role.follower });
+      this.#handler.onSoftState({ leader, role });
+    }
+  }
+
+  /** A lease needs the keys of an entry, not its durability. So the leader need not wait for this disk. */
+  #reportCounted(responses: readonly Message[]): void {
+    const last = responses.findLast(({ type, reject }) => type === MessageType.appendResponse && !reject);
+    if (last === undefined || last.to === this.core.id) return;
+    this.#outbox.post({ ...last, type: MessageType.heartbeatResponse, reject: this.#options.storage.isFull });
+  }
+
+  #onApply(message: Message): void {
+    this.#outbox.hasCommittedChange ||= message.entries.some(({ type }) => type !== EntryType.normal);
+    this.#handler.onApply(message);
+  }
+
+  /**
+   * Writes to the log, and sends the responses that depend on the write when it is durable. The vote requests of a
+   * candidate wait too: a crash could undo the term and log that they contain, and the votes could then elect a
+   * different log.
+   */
+  #write(message: Message, heldVotes: readonly Message[]): void {
+    const { storage, clock } = this.#options;
+    const { entries, snapshot, responses, term, vote, commit } = message;
+    const hardState = term === 0 ? undefined : { term, vote, commit };
+    if (entries.length > 0) this.#handler.onEntries(entries);
+    const startMs = clock.monotonicMs();
+    const done = (): void => {
+      if (entries.length > 0) this.appendLatency.observe((clock.monotonicMs() - startMs) / 1000);
+      this.deliver(responses);
+      for (const held of heldVotes) this.#outbox.post(held);
+    };
+    const written =
+      snapshot === undefined
+        ? storage.append(entries, hardState, this.core.isAlone)
+        : replaceLog(storage, snapshot.metadata, entries, hardState);
+    // The write needs no sync, or is in memory: acknowledge in this turn.
+    if (written === undefined) return done();
+    if (entries.length > 0 && snapshot === undefined && this.#handler.reportsCounts()) this.#reportCounted(responses);
+    if (this.#writes++ === 0) this.#writingSinceMs = startMs;
+    written.then(
+      () => {
+        // Writes complete in order, so the next one has started by now at the latest.
+        this.#writingSinceMs = --this.#writes === 0 ? Number.POSITIVE_INFINITY : clock.monotonicMs();
+        // Nothing waits for a write of only the commit index, so it needs no further turn.
+        if (responses.length > 0 || heldVotes.length > 0) this.run(done);
+      },
+      (error: unknown) => this.#handler.onFailure(error),
+    );
+  }
+}
+
+/** Entries can arrive in the same turn as the snapshot that they follow. The response then acknowledges both. */
+function replaceLog(
+  storage: LogStorage,
+  snapshot: SnapshotMetadata,
+  entries: readonly Entry[],
+  hardState: HardState | undefined,
+): Promise<unknown> {
+  if (entries.length === 0) return storage.applySnapshot(snapshot, hardState);
+  // After a crash between the two writes, the commit index must not be beyond the end of the log.
+  const replaced = storage.applySnapshot(snapshot, hardState && { ...hardState, commit: snapshot.index });
+  return Promise.all([replaced, storage.append(entries, hardState)]);
+}
+
+/**
+ * Snapshots are transferred in chunks. Nodes do not forward proposals: the application sends its commands to the
+ * leader, which checks them. Every node would have to stop at an entry that it cannot apply.
+ */
+function isTransferredOtherwise({ type }: Message): boolean {
+  return type === MessageType.snapshot || type === MessageType.propose;
+}
+
+function isVoteRequest({ type }: Message): boolean {
+  return type === MessageType.vote || type === MessageType.preVote;
+}
+
+function isOfLeader({ type }: Message): boolean {
+  return type === MessageType.append || type === MessageType.heartbeat || type === MessageType.snapshot;
+}
+
+function makeCore(options: ResolvedOptions<unknown>, storage: LogReader, applied: number): RawNode {
+  return new RawNode({
+    id: options.id,
+    storage,
+    random: options.random,
+    applied,
+    electionTicks: options.electionTicks,
+    heartbeatTicks: options.heartbeatTicks,
+    preVote: true,
+    checkQuorum: true,
+    readOnly: 'safe',
+    maxPendingReads: options.maxPendingReads,
+    maxSizePerMessage: options.maxMessageBytes,
+    maxCommittedSizePerReady: options.maxApplyingBytes,
+    maxUncommittedSize: options.maxUncommittedBytes,
+    maxInflightMessages: options.maxInflightMessages,
+    maxInflightBytes: Math.max(options.maxInflightBytes, options.maxMessageBytes),
+    asyncStorageWrites: true,
+    disableProposalForwarding: true,
+    stepDownOnRemoval: true,
+  });
+}

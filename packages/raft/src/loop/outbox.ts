@@ -1,0 +1,188 @@
+import type { Clock } from '@dcache/base';
+import { entriesSize } from '../core/entry-size.js';
+import { type Message, MessageType, type NodeId } from '../core/message.js';
+import { fromSource } from '../core/source.js';
+import type { Transport } from '../wire/transport.js';
+import { coalesce } from './coalesce.js';
+
+/** Maximum delay of a commit index that is sent alone, in milliseconds. */
+const commitDelayMs = 2;
+
+/**
+ * Maximum delay of entries for a learner, in milliseconds. No write waits for a learner, so it receives the entries of
+ * several turns together. The work of the leader for a learner then hardly depends on the number of writes.
+ */
+const learnerDelayMs = 10;
+/** Entries for a learner are sent at once if there are this many messages, or this many bytes in the last one. */
+const learnerMessages = 32;
+const learnerBytes = 65_536;
+/** For this time after it has received entries from its source, a learner acknowledges only once a tick. */
+const sourceMs = 500;
+
+export interface OutboxOptions {
+  readonly transport: Pick<Transport, 'send'>;
+  readonly clock: Clock;
+  readonly maxMessageBytes: number;
+  /** Whether the member is a learner that receives the entries in order. */
+  readonly isFollowingLearner: (id: NodeId) => boolean;
+  /** Requests a call of `send` soon. */
+  readonly schedule: () => void;
+}
+
+/**
+ * The messages of a turn, by receiver. Sends one batch to each node, and delays what can wait for the next one:
+ *
+ * - an append that only carries a commit index. Under load, the next entries for the same node follow earlier, so the node
+ *   is woken once instead of twice;
+ * - entries for a learner;
+ * - an acknowledgement that contains nothing new for the leader, or for which nothing waits.
+ */
+export class Outbox {
+  /** Number of messages that were sent. */
+  sent = 0;
+  /**
+   * Whether a membership change was committed in this turn. Then nothing waits: a removed node may stop before that time,
+   * and the other one of two nodes cannot commit the change alone.
+   */
+  hasCommittedChange = false;
+  readonly #options: OutboxOptions;
+  /** The arrays are reused. */
+  readonly #messages = new Map<NodeId, Message[]>();
+  /** Whether a commit index waits, and a timer will send it. */
+  #delaysCommit = false;
+  /** Whether this time has passed. */
+  #isCommitDue = false;
+  /** The same for the entries of learners. */
+  #delaysLearners = false;
+  #areLearnersDue = false;
+  /** The highest acknowledgement of an append so far, with its receiver and term. */
+  #acknowledged: Pick<Message, 'to' | 'term' | 'index'> = { to: 0, term: 0, index: 0 };
+  /** A delayed acknowledgement without new information. */
+  #repeated: Message | undefined;
+  #hasSourceUntilMs = Number.NEGATIVE_INFINITY;
+
+  constructor(options: OutboxOptions) {
+    this.#options = options;
+  }
+
+  /** This learner has received entries from a follower: see `core/source.ts`. */
+  learned(): void {
+    this.#hasSourceUntilMs = this.#options.clock.monotonicMs() + sourceMs;
+  }
+
+  post(message: Message): void {
+    if (message.type === MessageType.appendResponse && !message.reject) {
+      if (this.#options.clock.monotonicMs() < this.#hasSourceUntilMs) {
+        this.#repeated = { ...message, context: fromSource };
+        return;
+      }
+      if (this.#isRepeated(message)) {
+        this.#repeated = message;
+        return;
+      }
+    }
+    const messages = this.#messages.get(message.to);
+    if (messages === undefined) this.#messages.set(message.to, [message]);
+    else messages.push(message);
+  }
+
+  /** Call it at each tick. */
+  tick(): void {
+    this.#postRepeated(true);
+  }
+
+  /** Sends the messages that cannot wait. Call it at the end of each turn. */
+  send(): void {
+    this.#postRepeated(false);
+    for (const [to, messages] of this.#messages) {
+      if (messages.length === 0) continue;
+      if (this.#mayLearnLater(to, messages)) {
+        this.#delayLearners();
+        continue;
+      }
+      const fewer = coalesce(messages, this.#options.maxMessageBytes);
+      if (fewer.length === 1 && this.#mayWait(fewer[0]!)) {
+        messages.splice(0, messages.length, fewer[0]!);
+        this.#delayCommit();
+        continue;
+      }
+      this.#sendTo(to, fewer);
+    }
+    this.#isCommitDue = false;
+    this.#areLearnersDue = false;
+  }
+
+  /** Sends the delayed messages for one node now. */
+  hurry(to: NodeId): void {
+    const messages = this.#messages.get(to);
+    if (messages?.length) this.#sendTo(to, coalesce(messages, this.#options.maxMessageBytes));
+  }
+
+  #sendTo(to: NodeId, messages: readonly Message[]): void {
+    this.sent += messages.length;
+    this.#options.transport.send(to, messages);
+    this.#messages.get(to)!.length = 0;
+  }
+
+  /**
+   * Whether an acknowledgement contains nothing new for the leader, like that of an append which only carries a commit
+   * index. It is delayed until the next message to the leader or the next tick, in case the earlier one was lost. If
+   * writes arrive one at a time, this saves a third of all messages.
+   */
+  #isRepeated({ to, term, index }: Message): boolean {
+    const last = this.#acknowledged;
+    if (to === last.to && term === last.term && index <= last.index) return true;
+    this.#acknowledged = { to, term, index };
+    this.#repeated = undefined;
+    return false;
+  }
+
+  /** Adds the delayed acknowledgement to the other messages for the same node, if there are any or `isDue`. */
+  #postRepeated(isDue: boolean): void {
+    const message = this.#repeated;
+    if (message === undefined) return;
+    const messages = this.#messages.get(message.to) ?? [];
+    if (messages.length === 0 && !isDue) return;
+    messages.push(message);
+    this.#messages.set(message.to, messages);
+    this.#repeated = undefined;
+  }
+
+  /** Whether an append that only carries a commit index can wait for `commitDelayMs`. */
+  #mayWait({ type, entries }: Message): boolean {
+    return type === MessageType.append && entries.length === 0 && !this.hasCommittedChange && !this.#isCommitDue;
+  }
+
+  #delayCommit(): void {
+    if (this.#delaysCommit) return;
+    this.#delaysCommit = true;
+    const { sent } = this;
+    this.#options.clock.after(commitDelayMs, () => {
+      this.#delaysCommit = false;
+      // A later commit index waits now, and has its own delay.
+      if (this.sent !== sent) return this.#delayCommit();
+      this.#isCommitDue = true;
+      this.#options.schedule();
+    });
+  }
+
+  /**
+   * Whether these messages can wait for `learnerDelayMs`. Every other message, such as the answer to a read of the learner,
+   * is sent at once, together with the entries that it needs.
+   */
+  #mayLearnLater(to: NodeId, messages: readonly Message[]): boolean {
+    if (this.#areLearnersDue || this.hasCommittedChange || !this.#options.isFollowingLearner(to)) return false;
+    if (messages.length >= learnerMessages || entriesSize(messages.at(-1)!.entries) >= learnerBytes) return false;
+    return messages.every(({ type }) => type === MessageType.append);
+  }
+
+  #delayLearners(): void {
+    if (this.#delaysLearners) return;
+    this.#delaysLearners = true;
+    this.#options.clock.after(learnerDelayMs, () => {
+      this.#delaysLearners = false;
+      this.#areLearnersDue = true;
+      this.#options.schedule();
+    });
+  }
+}

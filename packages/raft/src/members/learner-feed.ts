@@ -1,0 +1,70 @@
+import type { Clock } from '@dcache/base';
+import type { Message, NodeId } from '../core/message.js';
+import type { RawNode } from '../core/raw-node.js';
+import type { LogPosition } from '../core/source.js';
+
+/** The entries for a learner. `none` if there are none yet, and undefined if this node cannot tell. */
+export type FeedMessage = Message | 'none' | undefined;
+
+interface Request {
+  readonly to: NodeId;
+  readonly position: LogPosition;
+  readonly resolve: (supply: FeedMessage) => void;
+  readonly deadlineMs: number;
+}
+
+/** How long a learner waits for the next entry, in milliseconds. Then the answer is `none`. */
+const waitMs = 2_000;
+
+/** Gives learners the committed entries of this log, see `core/source.ts`. Each waits until there are some. */
+export class LearnerFeed {
+  readonly #clock: Clock;
+  readonly #maxBytes: number;
+  readonly #core: () => Pick<RawNode, 'entriesAfter'>;
+  /** The last request of each learner. */
+  readonly #waiting = new Map<NodeId, Request>();
+
+  constructor(
+    { clock, maxMessageBytes }: { readonly clock: Clock; readonly maxMessageBytes: number },
+    core: () => Pick<RawNode, 'entriesAfter'>,
+  ) {
+    this.#clock = clock;
+    this.#maxBytes = maxMessageBytes;
+    this.#core = core;
+  }
+
+  ask(to: NodeId, position: LogPosition): Promise<FeedMessage> {
+    const supply = this.#core().entriesAfter(to, position, this.#maxBytes);
+    if (supply !== 'none') return Promise.resolve(supply);
+    this.#waiting.get(to)?.resolve('none');
+    return new Promise((resolve) => {
+      this.#waiting.set(to, { to, position, resolve, deadlineMs: this.#clock.monotonicMs() + waitMs });
+    });
+  }
+
+  /** Call it when entries were applied. */
+  onApplied(): void {
+    for (const { to, position, resolve } of this.#waiting.values()) {
+      const supply = this.#core().entriesAfter(to, position, this.#maxBytes);
+      if (supply === 'none') continue;
+      this.#waiting.delete(to);
+      resolve(supply);
+    }
+  }
+
+  tick(): void {
+    if (this.#waiting.size === 0) return;
+    const nowMs = this.#clock.monotonicMs();
+    for (const { to, resolve, deadlineMs } of this.#waiting.values()) {
+      if (nowMs < deadlineMs) continue;
+      this.#waiting.delete(to);
+      resolve('none');
+    }
+  }
+
+  /** Answers all requests, because the node stops. */
+  end(): void {
+    for (const { resolve } of this.#waiting.values()) resolve(undefined);
+    this.#waiting.clear();
+  }
+}

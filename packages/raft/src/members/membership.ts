@@ -1,0 +1,130 @@
+import { ConfChangeType, type ConfChangeV2, Transition } from '../core/conf-change.js';
+import type { ConfState, NodeId } from '../core/message.js';
+import type { PeerStatus, Status } from '../core/ready.js';
+import { RaftError } from '../errors.js';
+
+/** A change of one member. A node starts as a learner, and becomes a voter when it has caught up. (Thesis §4.2.1) */
+export interface MembershipChange {
+  /**
+   * `add-learner`: the node receives the log, but does not vote. `promote`: a learner becomes a voter. `demote`: a voter
+   * becomes a learner. `remove`: the node is no longer a member. `update`: changes no member, only sends `context` to all
+   * nodes.
+   */
+  readonly type: 'add-learner' | 'promote' | 'demote' | 'remove' | 'update';
+  readonly id: NodeId;
+  /** Passed to every state machine, not interpreted by Raft. For example the name and address of the member. */
+  readonly context?: Uint8Array;
+}
+
+const changeTypes = {
+  'add-learner': ConfChangeType.addLearner,
+  promote: ConfChangeType.addNode,
+  demote: ConfChangeType.addLearner,
+  remove: ConfChangeType.removeNode,
+  update: ConfChangeType.updateNode,
+} as const;
+
+/**
+ * Whether the change leads to two voters. The old quorum still commits some later entries, which one of the two may
+ * lack. So with a witness, this change needs a joint configuration, whose end follows all those entries.
+ */
+export function makesPair({ type, id }: MembershipChange, { voters }: ConfState): boolean {
+  if (type === 'promote') return voters.length === 1;
+  return type !== 'update' && voters.length === 3 && voters.includes(id);
+}
+
+/** Converts the change to the type of the core. */
+export function toConfChange(change: MembershipChange, isJoint: boolean = false): ConfChangeV2 {
+  const changes = [{ type: changeTypes[change.type], nodeId: change.id }];
+  return {
+    changes,
+    ...(isJoint && { transition: Transition.jointImplicit }),
+    ...(change.context && { context: change.context }),
+  };
+}
+
+/** Whether the change has no effect and no context. */
+export function isAlreadySo(change: MembershipChange, { voters, learners }: ConfState): boolean {
+  switch (change.type) {
+    case 'add-learner':
+      return learners.includes(change.id) && change.context === undefined;
+    case 'promote':
+      return voters.includes(change.id);
+    case 'demote':
+      return learners.includes(change.id);
+    case 'remove':
+      return !voters.includes(change.id) && !learners.includes(change.id);
+    case 'update':
+      return false;
+  }
+}
+
+/** Why the leader refuses the change now, or undefined. */
+export function refusal(change: MembershipChange, status: Status, maxLag: number): RaftError | undefined {
+  const { voters, learners } = status.confState;
+  const { id } = change;
+  if (!Number.isSafeInteger(id) || id < 1 || id >= 2 ** 52)
+    return new RaftError('refused', `id takes an integer from 1 to 2^52-1, got ${String(id)}`);
+  const isMember = voters.includes(id) || learners.includes(id);
+  switch (change.type) {
+    case 'add-learner':
+      if (voters.includes(id)) return new RaftError('refused', `${id} is a voter, and cannot become a learner`);
+      return undefined;
+    case 'promote':
+      if (!learners.includes(id)) return new RaftError('refused', `${id} is not a learner; add it as one first`);
+      return lagRefusal(id, status, maxLag);
+    case 'demote':
+      if (!voters.includes(id)) return new RaftError('refused', `${id} is not a voter`);
+      return lastVoterRefusal(id, voters, 'become a learner');
+    case 'remove':
+      return lastVoterRefusal(id, voters, 'be removed');
+    case 'update':
+      return isMember ? undefined : new RaftError('refused', `${id} is not a member`);
+    default:
+      return new RaftError(
+        'refused',
+        `type takes add-learner, promote, demote, remove or update, got ${String(change.type)}`,
+      );
+  }
+}
+
+function lastVoterRefusal(id: NodeId, voters: readonly NodeId[], effect: string): RaftError | undefined {
+  if (voters.length > 1 || voters[0] !== id) return undefined;
+  return new RaftError('refused', `${id} is the last voter and cannot ${effect}`);
+}
+
+/** A voter that lacks entries counts for the quorum, but cannot help to commit. So a learner must have caught up. */
+function lagRefusal(id: NodeId, status: Status, maxLag: number): RaftError | undefined {
+  const peer = status.peers.find((other) => other.id === id);
+  const lag = status.lastIndex - (peer?.matchIndex ?? 0);
+  if (peer === undefined || lag > maxLag)
+    return new RaftError('not-caught-up', `learner ${id} is ${lag} entries behind; ${maxLag} are allowed`);
+  // A new member counts as active before its first response. The state `replicate` shows that there was one.
+  if (!peer.recentActive || peer.state !== 'replicate')
+    return new RaftError('not-caught-up', `learner ${id} has not received the log yet: it is in state ${peer.state}`);
+  return undefined;
+}
+
+/**
+ * The other voter with the longest log, among those for which `isWanted` is true. Prefers voters that respond and have
+ * free disk space.
+ */
+export function bestSuccessor(
+  { id, peers }: Status,
+  isWanted: (peer: PeerStatus) => boolean = () => true,
+): NodeId | undefined {
+  let best: PeerStatus | undefined;
+  for (const peer of peers) {
+    if (peer.id === id || peer.isLearner || !isWanted(peer)) continue;
+    if (best === undefined || isBetter(peer, best)) best = peer;
+  }
+  return best?.id;
+}
+
+function isBetter(peer: PeerStatus, best: PeerStatus): boolean {
+  if (peer.isSilent !== best.isSilent) return best.isSilent;
+  const [isFull, isBestFull] = [peer.hasRoom === false, best.hasRoom === false];
+  if (isFull !== isBestFull) return isBestFull;
+  if (peer.recentActive !== best.recentActive) return peer.recentActive;
+  return peer.matchIndex > best.matchIndex;
+}

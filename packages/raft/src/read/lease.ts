@@ -1,0 +1,125 @@
+import type { Clock } from '@dcache/base';
+import { isForTransfer } from '../core/election.js';
+import { type Message, MessageType } from '../core/message.js';
+
+/**
+ * The time until which a leader can serve reads without asking its followers. (Thesis §6.4.1; Gray, Cheriton: Leases,
+ * SOSP 1989)
+ *
+ * A follower that heard from a leader votes for no other node for an election timeout. So after a quorum has responded,
+ * no other leader can exist for that time. It starts when the leader *sent* the messages that the quorum answered, not
+ * when the responses arrived. It is not measured in ticks, because a process that was paused does not notice the missed
+ * ticks. Both clocks must show that the lease is still valid: on some systems, the monotonic clock stops while the
+ * machine is suspended, and the wall clock can jump.
+ */
+export class Lease {
+  readonly #clock: Clock;
+  readonly #durationMs: number;
+  #term = 0;
+  #monotonicMs = Number.NEGATIVE_INFINITY;
+  #wallMs = Number.NEGATIVE_INFINITY;
+  /** The last term in which this node started a leadership transfer. The new leader's election ignores this lease. */
+  #renouncedTerm = 0;
+
+  /**
+   * `durationMs` must be shorter than the shortest election timeout. The difference must exceed the clock drift in that
+   * time.
+   */
+  constructor(clock: Clock, durationMs: number) {
+    this.#clock = clock;
+    this.#durationMs = durationMs;
+  }
+
+  /** The current time. Pass it to `extend` when a quorum has answered the messages that are sent now. */
+  now(): LeaseMoment {
+    return { monotonicMs: this.#clock.monotonicMs(), wallMs: this.#clock.wallMs() };
+  }
+
+  /** A quorum has answered, in `term`, the messages that were sent at `sent`. */
+  extend(term: number, sent: LeaseMoment): void {
+    if (term === this.#term && sent.monotonicMs <= this.#monotonicMs) return;
+    this.#term = term;
+    this.#monotonicMs = sent.monotonicMs;
+    this.#wallMs = sent.wallMs;
+  }
+
+  /** Disables the lease for the rest of `term`. A request to campaign at once was sent, and can arrive at any time. */
+  renounce(term: number): void {
+    this.#renouncedTerm = term;
+  }
+
+  /** Whether no other leader of a later term can exist now. */
+  isValid(term: number): boolean {
+    return this.leftMs(term) > 0;
+  }
+
+  /** How long no other leader can exist, in milliseconds. 0 if one may exist now. */
+  leftMs(term: number): number {
+    if (term !== this.#term || term === this.#renouncedTerm) return 0;
+    const monotonicPassedMs = this.#clock.monotonicMs() - this.#monotonicMs;
+    const wallPassedMs = this.#clock.wallMs() - this.#wallMs;
+    return Math.max(0, this.#durationMs - Math.max(monotonicPassedMs, wallPassedMs));
+  }
+
+  /** Whether more than half of the lease has passed, so that it should be renewed. */
+  isOld(term: number): boolean {
+    return term !== this.#term || this.#clock.monotonicMs() - this.#monotonicMs > this.#durationMs / 2;
+  }
+}
+
+/**
+ * The promise on which leases rely: a node that heard from a leader votes for no other node for an election timeout,
+ * unless that leader transfers its leadership. (Thesis §4.2.3, §6.4.1)
+ *
+ * It depends only on the time. The check in the core is not sufficient, because like etcd's it uses the known leader of
+ * the term. Any message of a later term resets that, even a delayed rejection of a vote. The follower could then vote
+ * although it has just renewed a lease.
+ *
+ * A leader belongs to the quorum of its own lease. If it has lent a part of it, it keeps the promise after it has stepped down.
+ */
+export class VotePromise {
+  readonly #clock: Clock;
+  readonly #durationMs: number;
+  #heardMs = Number.NEGATIVE_INFINITY;
+  #lentUntilMs = Number.NEGATIVE_INFINITY;
+
+  /** `durationMs` is the shortest election timeout. */
+  constructor(clock: Clock, durationMs: number) {
+    this.#clock = clock;
+    this.#durationMs = durationMs;
+  }
+
+  /**
+   * Call it for each message from a leader. Also call it after a restart, because the node may have heard one before.
+   */
+  renew(): void {
+    this.#heardMs = this.#clock.monotonicMs();
+  }
+
+  /** Others rely on this node being the only leader for `ms` from now. */
+  lend(ms: number): void {
+    this.#lentUntilMs = Math.max(this.#lentUntilMs, this.#clock.monotonicMs() + ms);
+  }
+
+  /** How long others still rely on this node being the only leader, in milliseconds. */
+  get lentMs(): number {
+    return Math.max(0, this.#lentUntilMs - this.#clock.monotonicMs());
+  }
+
+  /** Time since the last message from a leader. Infinity if there was none. */
+  get silentMs(): number {
+    return this.#clock.monotonicMs() - this.#heardMs;
+  }
+
+  /** Whether this is a vote or pre-vote request that must be refused now. */
+  forbids(message: Message): boolean {
+    const isVote = message.type === MessageType.vote || message.type === MessageType.preVote;
+    return isVote && !isForTransfer(message) && (this.silentMs < this.#durationMs || this.lentMs > 0);
+  }
+}
+
+/** A moment on both clocks. */
+export interface LeaseMoment {
+  readonly monotonicMs: number;
+  readonly wallMs: number;
+}

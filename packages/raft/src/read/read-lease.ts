@@ -1,0 +1,188 @@
+import type { Clock } from '@dcache/base';
+import { isVoter } from '../core/configuration.js';
+import { type ConfState, type Entry, EntryType, type ReadState, Role } from '../core/message.js';
+import type { RawNode } from '../core/raw-node.js';
+import type { LeaseMoment } from './lease.js';
+
+/**
+ * The part of an application that reads its state machine under the lease of this node, possibly in other threads. While the lease is
+ * open, every committed entry is applied on this node or counted. So a read is linearizable if no counted entry changes what it reads.
+ */
+export interface LeaseReader {
+  /**
+   * Called before this node stores, acknowledges or sends an entry. The result is called when the entry is applied, or when another
+   * one has replaced it.
+   */
+  count(entry: Entry): () => void;
+  /** The lease lasts until either clock reaches `until`. Call `RaftNode.renewLease` for a read after `renewMs` of the monotonic one. */
+  open(until: LeaseMoment, renewMs: number): void;
+  close(): void;
+}
+
+export interface ReadLeaseOptions {
+  readonly clock: Clock;
+  readonly leaseReader: LeaseReader;
+  /** The length of the lease of a leader, and of a follower, in milliseconds. */
+  readonly leaseMs: number;
+  readonly followerLeaseMs: number;
+  readonly core: () => RawNode;
+  /** The members as of the last applied entry. */
+  readonly members: () => ConfState;
+  /** Starts a round of ReadIndex in this turn. */
+  readonly startRound: () => void;
+}
+
+/** A round that has asked for a lease. */
+interface Request {
+  readonly context: number;
+  readonly until: LeaseMoment;
+  readonly renewMs: number;
+  /** The read index, once the lease was granted. */
+  index: number | undefined;
+}
+
+/** Minimum time between two requests for a lease, in milliseconds. */
+const retryMs = 10;
+
+const never: LeaseMoment = { monotonicMs: Number.NEGATIVE_INFINITY, wallMs: Number.NEGATIVE_INFINITY };
+
+/**
+ * The lease with which a voter reads its state machine without a message (docs/design/reads.md#leases-of-followers). A confirmed round of ReadIndex becomes a lease for
+ * the node that has asked. It counts from the time at which the request was sent.
+ *
+ * Take a write that any client has seen before a read begins. It is committed.
+ *
+ * - If it was in the leader's log at the grant, it is applied, because the lease opens only then. The read index would not suffice: this
+ *   node may have reported an uncommitted entry as counted, and then lost it in a crash.
+ * - If this leader has appended it later, this process has reported or acknowledged it: see `LeaseGrants`. So it is applied or counted.
+ * - No other leader has committed it. Every quorum contains a node that refuses to vote during the lease, or this node, which closes
+ *   the lease before it votes.
+ *
+ * The only member of a cluster needs neither a clock nor counts, because no one sees its writes before it has applied them.
+ */
+export class ReadLease {
+  readonly #options: ReadLeaseOptions;
+  #until = never;
+  #renewMs = Number.NEGATIVE_INFINITY;
+  #isWanted = false;
+  #askedMs = Number.NEGATIVE_INFINITY;
+  /** Oldest first. Invariant: all are of `#term`, and of the present members. */
+  #requests: Request[] = [];
+  #term = 0;
+  /** The term in which this node has begun a transfer of its leadership. */
+  #renouncedTerm = 0;
+  /** Entries are counted until this time, when all leases that were asked for have ended. */
+  #countsUntilMs = Number.NEGATIVE_INFINITY;
+  /** The counted entries that are not applied, in the order of the log. */
+  readonly #counted: { readonly index: number; readonly end: () => void }[] = [];
+  /** Entries up to this index may not be counted. A lease opens only when they are applied. */
+  #uncounted = 0;
+  /** A leader of version 0.6.0 would answer each report with an append. */
+  #leaderTakesReports = false;
+
+  constructor(options: ReadLeaseOptions) {
+    this.#options = options;
+  }
+
+  get isOpen(): boolean {
+    const { clock } = this.#options;
+    return clock.monotonicMs() < this.#until.monotonicMs && clock.wallMs() < this.#until.wallMs;
+  }
+
+  /** Whether the leader may be waiting to hear that this follower has counted its entries. */
+  get reportsCounts(): boolean {
+    return this.#leaderTakesReports && this.#counted.length > 0;
+  }
+
+  /** Asks for a lease, unless this node has one that is in its first half. */
+  renew(): void {
+    const { clock, core, members, startRound } = this.#options;
+    const nowMs = clock.monotonicMs();
+    if (this.#isWanted || nowMs - this.#askedMs < retryMs || (nowMs < this.#renewMs && this.isOpen)) return;
+    if (!isVoter(members(), core().id) || core().term === this.#renouncedTerm) return;
+    this.#isWanted = true;
+    startRound();
+  }
+
+  /** A round begins. Returns the length of the lease that it asks for, in milliseconds, or 0. */
+  ask(context: number): number {
+    if (!this.#isWanted) return 0;
+    this.#isWanted = false;
+    const { clock, core, leaseMs, followerLeaseMs } = this.#options;
+    if (core().term === this.#renouncedTerm) return 0;
+    const timedMs = core().role === Role.leader ? leaseMs : followerLeaseMs;
+    const lengthMs = this.#isAlone() ? Number.POSITIVE_INFINITY : timedMs;
+    const nowMs = clock.monotonicMs();
+    const until = { monotonicMs: nowMs + lengthMs, wallMs: clock.wallMs() + lengthMs };
+    this.#askedMs = nowMs;
+    this.#countsUntilMs = Math.max(this.#countsUntilMs, nowMs + timedMs);
+    this.#requests = this.#requests.filter((request) => request.until.monotonicMs > nowMs);
+    this.#requests.push({ context, until, renewMs: nowMs + lengthMs / 2, index: undefined });
+    return timedMs;
+  }
+
+  /** A round is confirmed. A leader needs no grant. */
+  onReadState({ context, index, leaseIndex }: ReadState): void {
+    const request = this.#requests.find((one) => one.context === context);
+    if (!request || (leaseIndex === undefined && this.#options.core().role !== Role.leader)) return;
+    request.index = Math.max(index, leaseIndex ?? 0);
+    this.#leaderTakesReports = Boolean(leaseIndex);
+  }
+
+  /** Call it before the entries are stored, acknowledged or sent. */
+  onEntries(entries: readonly Entry[]): void {
+    const { clock, leaseReader } = this.#options;
+    const counted = this.#counted;
+    while (counted.length > 0 && counted.at(-1)!.index >= entries[0]!.index) counted.pop()!.end();
+    // A change of the members also changes the quorums on which the lease relies.
+    if (entries.some(({ type }) => type !== EntryType.normal)) return this.drop();
+    if (this.#isAlone()) return;
+    if (clock.monotonicMs() >= this.#countsUntilMs) return this.drop();
+    for (const entry of entries) counted.push({ index: entry.index, end: leaseReader.count(entry) });
+  }
+
+  /** The state machine has all entries up to `applied`. */
+  onApplied(applied: number): void {
+    const counted = this.#counted;
+    let count = 0;
+    while (count < counted.length && counted[count]!.index <= applied) counted[count++]!.end();
+    if (count > 0) counted.splice(0, count);
+    if (this.#requests.length === 0) return;
+    // The log can have become shorter.
+    if (applied < Math.min(this.#uncounted, this.#options.core().lastIndex)) return;
+    const at = this.#requests.findLastIndex(({ index }) => index !== undefined && index <= applied);
+    if (at < 0) return;
+    const { until, renewMs } = this.#requests.splice(0, at + 1)[at]!;
+    this.#until = until;
+    this.#renewMs = renewMs;
+    this.#options.leaseReader.open(until, renewMs);
+  }
+
+  /** Call it before anything is sent. A node that has entered another term may vote there. */
+  checkTerm(): void {
+    const { term } = this.#options.core();
+    if (term === this.#term) return;
+    this.#term = term;
+    this.drop();
+  }
+
+  /** Disables the lease for the rest of `term`, like `Lease.renounce`. */
+  renounce(term: number): void {
+    this.#renouncedTerm = term;
+    this.drop();
+  }
+
+  /** Closes the lease, and forgets its requests. The counts stay, because another thread may have just seen the lease open. */
+  drop(): void {
+    this.#uncounted = this.#options.core().lastIndex;
+    this.#requests.length = 0;
+    if (this.#until === never) return;
+    this.#until = never;
+    this.#options.leaseReader.close();
+  }
+
+  #isAlone(): boolean {
+    const { voters, learners, votersOutgoing } = this.#options.members();
+    return voters.length + learners.length + votersOutgoing.length === 1 && this.#options.core().role === Role.leader;
+  }
+}

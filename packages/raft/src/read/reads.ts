@@ -1,0 +1,218 @@
+import type { Clock, Random } from '@dcache/base';
+import type { ReadIndexResult } from '../core/ready.js';
+import { RaftError } from '../errors.js';
+import type { LeaseMoment } from './lease.js';
+
+/** The reads of one turn, which share one promise. */
+interface Waiter {
+  readonly promise: Promise<number>;
+  readonly resolve: (index: number) => void;
+  readonly reject: (error: RaftError) => void;
+  readonly deadlineMs: number;
+  reads: number;
+}
+
+interface Round {
+  readonly waiters: Waiter[];
+  readonly sent: LeaseMoment;
+  readonly term: number;
+}
+
+export interface ReadBarriersOptions {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly maxPending: number;
+  readonly timeoutMs: number;
+  /** A round without response is repeated after this time, in milliseconds. */
+  readonly retryMs: number;
+  /** Requests a read index from the core. */
+  readonly issue: (context: number) => ReadIndexResult;
+  /** Time and term for a new round. */
+  readonly now: () => { readonly sent: LeaseMoment; readonly term: number };
+  /** Called when a quorum has answered the messages that were sent at `sent` in `term`. */
+  readonly onConfirmed: (term: number, sent: LeaseMoment) => void;
+  /** Requests a call of `flush` soon. */
+  readonly schedule: () => void;
+}
+
+/** Maximum number of rounds in progress. Further reads wait for the next round. */
+const maxRounds = 64;
+
+/**
+ * Linearizable reads without a log entry. (Thesis §6.4) All reads of one turn of the event loop share one round. A read
+ * never joins a round that started before it. Each round has a new number, so that a response to an earlier round, from
+ * another leader or another term is ignored.
+ */
+export class ReadBarriers {
+  readonly #options: ReadBarriersOptions;
+  #gathered: Waiter[] = [];
+  /** The reads of the current turn, if there are any. */
+  #present: Waiter | undefined;
+  #wantsRound = false;
+  readonly #rounds = new Map<number, Round>();
+  /** Reads that wait until their index is applied. */
+  #applying: { readonly index: number; waiters: Waiter[] }[] = [];
+  #pending = 0;
+  #nextContext: number;
+  #roundCount = 0;
+
+  constructor(options: ReadBarriersOptions) {
+    this.#options = options;
+    // A random start, so that two nodes that forward reads to one leader use different numbers.
+    this.#nextContext = 1 + options.random.below(2 ** 52);
+  }
+
+  /** Number of pending reads. */
+  get pending(): number {
+    return this.#pending;
+  }
+
+  /** Number of rounds since the start. */
+  get rounds(): number {
+    return this.#roundCount;
+  }
+
+  /**
+   * Resolves with an index that is applied on this node and covers all writes that were acknowledged before the call.
+   */
+  request(): Promise<number> {
+    const refusal = this.#refusal();
+    if (refusal !== undefined) return Promise.reject(refusal);
+    this.#pending++;
+    if (this.#present !== undefined) {
+      this.#present.reads++;
+      return this.#present.promise;
+    }
+    this.#present = this.#waiter();
+    this.#gathered.push(this.#present);
+    this.#options.schedule();
+    return this.#present.promise;
+  }
+
+  /** Resolves with `index` when it is applied on this node. */
+  applied(index: number): Promise<number> {
+    const refusal = this.#refusal();
+    if (refusal !== undefined) return Promise.reject(refusal);
+    this.#pending++;
+    const waiter = this.#waiter();
+    this.#applying.push({ index, waiters: [waiter] });
+    return waiter.promise;
+  }
+
+  /** Extends the lease that the leader lends, unless a round is in progress. */
+  confirm(): void {
+    if (this.#rounds.size === 0) this.startRound();
+  }
+
+  /** Starts a round in this turn, even if there are no reads. */
+  startRound(): void {
+    this.#wantsRound = true;
+    this.#options.schedule();
+  }
+
+  /** Starts a round for the reads of this turn. */
+  flush(): void {
+    this.#present = undefined;
+    if ((this.#gathered.length === 0 && !this.#wantsRound) || this.#rounds.size >= maxRounds) return;
+    const waiters = this.#gathered;
+    this.#gathered = [];
+    this.#wantsRound = false;
+    const context = this.#nextContext;
+    this.#nextContext = context >= 2 ** 52 ? 1 : context + 1;
+    // Take the time before anything is sent, because the lease starts there.
+    const round = { waiters, ...this.#options.now() };
+    this.#rounds.set(context, round);
+    this.#roundCount++;
+    const result = this.#options.issue(context);
+    if (result === 'requested') return;
+    this.#rounds.delete(context);
+    const error =
+      result === 'busy'
+        ? new RaftError('busy', 'too many reads wait for a quorum')
+        : new RaftError('no-leader', 'no known leader can confirm the read');
+    this.#reject(waiters, error);
+  }
+
+  /** Handles the response of the core to a round. */
+  onReadState(index: number, context: number): void {
+    const round = this.#rounds.get(context);
+    if (round === undefined) return;
+    this.#rounds.delete(context);
+    this.#options.onConfirmed(round.term, round.sent);
+    if (round.waiters.length > 0) this.#applying.push({ index, waiters: round.waiters });
+    if (this.#gathered.length > 0) this.#options.schedule();
+  }
+
+  /** All entries up to `index` are applied, so their reads can continue. */
+  onApplied(index: number): void {
+    if (this.#applying.length === 0) return;
+    const ready = this.#applying.filter((waiting) => waiting.index <= index);
+    if (ready.length === 0) return;
+    this.#applying = this.#applying.filter((waiting) => waiting.index > index);
+    for (const { index: readIndex, waiters } of ready) {
+      for (const waiter of waiters) {
+        this.#pending -= waiter.reads;
+        waiter.resolve(readIndex);
+      }
+    }
+  }
+
+  /** Repeats rounds without response under a new number, and rejects expired reads. */
+  tick(): void {
+    if (this.#pending === 0 && this.#rounds.size === 0) return;
+    const nowMs = this.#options.clock.monotonicMs();
+    for (const [context, round] of this.#rounds) {
+      if (nowMs - round.sent.monotonicMs < this.#options.retryMs) continue;
+      this.#rounds.delete(context);
+      this.#gathered = this.#gathered.concat(round.waiters);
+    }
+    this.#gathered = this.#expire(this.#gathered, nowMs);
+    for (const waiting of this.#applying) {
+      waiting.waiters = this.#expire(waiting.waiters, nowMs);
+    }
+    this.#applying = this.#applying.filter((waiting) => waiting.waiters.length > 0);
+    if (this.#gathered.length > 0) this.#options.schedule();
+  }
+
+  /** Rejects all reads. */
+  failAll(error: RaftError): void {
+    for (const round of this.#rounds.values()) this.#reject(round.waiters, error);
+    this.#rounds.clear();
+    this.#reject(this.#gathered, error);
+    this.#gathered = [];
+    for (const waiting of this.#applying) this.#reject(waiting.waiters, error);
+    this.#applying = [];
+  }
+
+  #refusal(): RaftError | undefined {
+    if (this.#pending < this.#options.maxPending) return undefined;
+    return new RaftError('busy', `${this.#pending} reads wait; at most ${this.#options.maxPending} may`);
+  }
+
+  #waiter(): Waiter {
+    let settle: Pick<Waiter, 'resolve' | 'reject'> | undefined;
+    const promise = new Promise<number>((resolve, reject) => {
+      settle = { resolve, reject };
+    });
+    const deadlineMs = this.#options.clock.monotonicMs() + this.#options.timeoutMs;
+    return { ...settle!, promise, deadlineMs, reads: 1 };
+  }
+
+  /** Rejects expired reads, and returns the others. */
+  #expire(waiters: Waiter[], nowMs: number): Waiter[] {
+    const late = waiters.filter((waiter) => waiter.deadlineMs <= nowMs);
+    if (late.length === 0) return waiters;
+    const why = `no quorum confirmed the read, or it was not applied, within ${this.#options.timeoutMs} ms`;
+    this.#reject(late, new RaftError('no-leader', why));
+    return waiters.filter((waiter) => waiter.deadlineMs > nowMs);
+  }
+
+  #reject(waiters: readonly Waiter[], error: RaftError): void {
+    for (const waiter of waiters) {
+      this.#pending -= waiter.reads;
+      // New reads must not join it: it has expired.
+      if (waiter === this.#present) this.#present = undefined;
+      waiter.reject(error);
+    }
+  }
+}

@@ -1,0 +1,168 @@
+import { assert } from '@dcache/base';
+import { RaftError } from '../errors.js';
+
+/** A proposal whose entry is in the log and not applied yet. */
+export interface Pending<Reply> {
+  readonly index: number;
+  readonly term: number;
+  readonly proposedAtMs: number;
+  /** Time at which the proposal fails. */
+  expiresAtMs: number;
+  readonly resolve: (reply: Reply) => void;
+  readonly reject: (error: RaftError) => void;
+  /** True once resolved or rejected. An aborted proposal stays in the queue until its index is applied. */
+  settled: boolean;
+}
+
+/**
+ * The proposals of this node that are in a log and not applied yet. The entry that is applied at an index settles the
+ * proposals for this index. If the term is the same, it is the proposed entry; otherwise the proposal was lost.
+ *
+ * Only an *applied* entry proves that a proposal was lost. An overwritten entry may still exist in the log of another
+ * node, and be committed there (Raft §5.4.2, figure 8).
+ *
+ * While this node is leader, its proposals are a queue in order of index: adding and settling are O(1), amortized. When
+ * its leadership ends, the remaining ones move to a map by index. They stay there until they are applied or expire.
+ */
+export class PendingProposals<Reply> {
+  #queue: (Pending<Reply> | undefined)[] = [];
+  #head = 0;
+  /** Proposals of earlier leaderships. There can be several for one index. */
+  readonly #orphans = new Map<number, Pending<Reply>[]>();
+  #orphanCount = 0;
+  #appliedTerm = 0;
+
+  /** Number of pending proposals. */
+  get size(): number {
+    return this.#queue.length - this.#head + this.#orphanCount;
+  }
+
+  /** Adds a proposal, and calls `resolve` or `reject` exactly once. Pass the result to `giveUp` to cancel it. */
+  add(
+    index: number,
+    term: number,
+    proposedAtMs: number,
+    expiresAtMs: number,
+    resolve: (reply: Reply) => void,
+    reject: (error: RaftError) => void,
+  ): Pending<Reply> {
+    const last = this.#queue[this.#queue.length - 1];
+    assert(last === undefined || last.index < index, 'the indexes of the proposals must increase');
+    const pending = { index, term, proposedAtMs, expiresAtMs, resolve, reject, settled: false };
+    this.#queue.push(pending);
+    return pending;
+  }
+
+  /** Rejects a proposal early. It stays in the queue. */
+  giveUp(pending: Pending<Reply>, error: RaftError): void {
+    fail(pending, error);
+  }
+
+  /**
+   * Call it when the leadership ends. Pending entries may still be applied. The proposals expire at `expiresAtMs`, if
+   * that is finite.
+   */
+  leadershipEnded(expiresAtMs: number): void {
+    while (this.#head < this.#queue.length) {
+      const pending = this.#shift();
+      if (Number.isFinite(expiresAtMs)) pending.expiresAtMs = expiresAtMs;
+      const others = this.#orphans.get(pending.index);
+      if (others === undefined) this.#orphans.set(pending.index, [pending]);
+      else others.push(pending);
+      this.#orphanCount++;
+    }
+    this.#queue = [];
+    this.#head = 0;
+  }
+
+  /**
+   * Settles the proposals at `index`, after an entry of `term` was applied there with the result `reply`. If this entry
+   * was proposed here, returns the time of the proposal, else undefined.
+   */
+  applied(index: number, term: number, reply: Reply): number | undefined {
+    let proposedAtMs: number | undefined;
+    if (this.#orphanCount > 0) proposedAtMs = this.#settleOrphans(index, term, reply);
+    // No entry of an earlier term can follow. An idle cluster might never reach its index.
+    if (term > this.#appliedTerm)
+      this.#failWhere(
+        (pending) => pending.term < term && pending.index > index,
+        (at) => new RaftError('lost', `term ${term} has begun before index ${at}: the proposal was not applied`),
+      );
+    this.#appliedTerm = term;
+    const head = this.#queue[this.#head];
+    if (head === undefined || head.index > index) return proposedAtMs;
+    if (head.index !== index) assert(false, `index ${index} was applied while ${head.index} still waits`);
+    return settle(this.#shift(), term, reply) ?? proposedAtMs;
+  }
+
+  /** Rejects all proposals up to `index`. A snapshot contains their entries, so their results are unknown. */
+  coveredBySnapshot(index: number): void {
+    this.#failWhere(
+      (pending) => pending.index <= index,
+      (at) => new RaftError('unknown-outcome', `index ${at} was applied within a snapshot`),
+    );
+  }
+
+  /** Rejects expired proposals. */
+  expire(nowMs: number, why: (index: number) => RaftError): void {
+    this.#failWhere((pending) => pending.expiresAtMs <= nowMs, why);
+  }
+
+  /** Rejects all proposals. */
+  failAll(why: (index: number) => RaftError): void {
+    this.#failWhere(() => true, why);
+  }
+
+  #failWhere(matches: (pending: Pending<Reply>) => boolean, why: (index: number) => RaftError): void {
+    for (const [index, orphans] of this.#orphans) {
+      const rest = orphans.filter((pending) => !matches(pending));
+      if (rest.length === orphans.length) continue;
+      this.#orphanCount -= orphans.length - rest.length;
+      if (rest.length === 0) this.#orphans.delete(index);
+      else this.#orphans.set(index, rest);
+      for (const pending of orphans) if (matches(pending)) fail(pending, why(index));
+    }
+    // Indexes and expiry times both increase in the queue, so matching proposals are at its start.
+    for (let head = this.#queue[this.#head]; head !== undefined && matches(head); head = this.#queue[this.#head])
+      fail(this.#shift(), why(head.index));
+  }
+
+  #settleOrphans(index: number, term: number, reply: Reply): number | undefined {
+    const orphans = this.#orphans.get(index);
+    if (orphans === undefined) return undefined;
+    this.#orphans.delete(index);
+    this.#orphanCount -= orphans.length;
+    let proposedAtMs: number | undefined;
+    for (const orphan of orphans) proposedAtMs = settle(orphan, term, reply) ?? proposedAtMs;
+    return proposedAtMs;
+  }
+
+  #shift(): Pending<Reply> {
+    const head = this.#queue[this.#head]!;
+    this.#queue[this.#head++] = undefined;
+    if (this.#head > 1024 && this.#head * 2 > this.#queue.length) {
+      this.#queue = this.#queue.slice(this.#head);
+      this.#head = 0;
+    }
+    return head;
+  }
+}
+
+function settle<Reply>(pending: Pending<Reply>, term: number, reply: Reply): number | undefined {
+  if (pending.term !== term) {
+    const why = `another entry, of term ${term}, was applied at index ${pending.index}: the proposal of term ${pending.term} was not applied`;
+    fail(pending, new RaftError('lost', why));
+    return undefined;
+  }
+  if (!pending.settled) {
+    pending.settled = true;
+    pending.resolve(reply);
+  }
+  return pending.proposedAtMs;
+}
+
+function fail<Reply>(pending: Pending<Reply>, error: RaftError): void {
+  if (pending.settled) return;
+  pending.settled = true;
+  pending.reject(error);
+}

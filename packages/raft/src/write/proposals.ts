@@ -1,0 +1,128 @@
+import type { Clock } from '@dcache/base';
+import type { ConfState } from '../core/message.js';
+import { RaftError } from '../errors.js';
+import { Histogram } from '../histogram.js';
+import { PendingProposals } from './pending.js';
+
+export interface ProposalsOptions {
+  readonly clock: Clock;
+  readonly maxPendingProposals: number;
+  readonly maxProposalBytes: number;
+  /** Time after which a pending proposal fails with `unknown-outcome`, in milliseconds. */
+  readonly proposalTimeoutMs: number;
+  /** The same time, starting at the end of the leadership in which the proposal was made. */
+  readonly outcomeTimeoutMs: number;
+}
+
+/** The promises for the entries that this node has proposed. Invariant: each is settled exactly once. */
+export class Proposals<Reply> {
+  /** Time from a proposal until it was applied on this node. */
+  readonly latency: Histogram = new Histogram();
+  readonly #options: ProposalsOptions;
+  readonly #pending = new PendingProposals<Reply | ConfState | undefined>();
+  /** Term of the newest proposals. */
+  #term = 0;
+
+  constructor(options: ProposalsOptions) {
+    this.#options = options;
+  }
+
+  /** Number of pending proposals. */
+  get size(): number {
+    return this.#pending.size;
+  }
+
+  /** Why `data` exceeds a limit now, or undefined. Throws a `TypeError` if it is always invalid. */
+  refusal(data: Uint8Array): RaftError | undefined {
+    const { maxProposalBytes, maxPendingProposals } = this.#options;
+    if (!(data instanceof Uint8Array) || data.length === 0)
+      throw new TypeError('data takes a Uint8Array of at least one byte');
+    if (data.length > maxProposalBytes)
+      return new RaftError('too-large', `a proposal of ${data.length} bytes; at most ${maxProposalBytes} are allowed`);
+    if (this.#pending.size >= maxPendingProposals)
+      return new RaftError('busy', `${this.#pending.size} proposals wait; at most ${maxPendingProposals} may`);
+    return undefined;
+  }
+
+  /** Resolves with the result of the entry at (`index`, `term`) in this leader's log. */
+  wait(index: number, term: number, signal?: AbortSignal): Promise<Reply | ConfState | undefined> {
+    const nowMs = this.#options.clock.monotonicMs();
+    // The node can lose and regain leadership between two turns.
+    if (term !== this.#term) this.leadershipEnded();
+    this.#term = term;
+    const expiresAtMs = nowMs + this.#options.proposalTimeoutMs;
+    return new Promise((resolve, reject) => {
+      if (signal === undefined) this.#pending.add(index, term, nowMs, expiresAtMs, resolve, reject);
+      else this.#waitOrAbort(index, term, nowMs, expiresAtMs, resolve, reject, signal);
+    });
+  }
+
+  #waitOrAbort(
+    index: number,
+    term: number,
+    nowMs: number,
+    expiresAtMs: number,
+    resolve: (reply: Reply | ConfState | undefined) => void,
+    reject: (error: RaftError) => void,
+    signal: AbortSignal,
+  ): void {
+    const abort = (): void =>
+      this.#pending.giveUp(
+        pending,
+        new RaftError('aborted', `aborted before index ${index} was applied`, { cause: signal.reason }),
+      );
+    const pending = this.#pending.add(
+      index,
+      term,
+      nowMs,
+      expiresAtMs,
+      (reply) => {
+        signal.removeEventListener('abort', abort);
+        resolve(reply);
+      },
+      (error) => {
+        signal.removeEventListener('abort', abort);
+        reject(error);
+      },
+    );
+    signal.addEventListener('abort', abort, { once: true });
+  }
+
+  /** Called when an entry was applied at (`index`, `term`) with this result. */
+  applied(index: number, term: number, reply: Reply | ConfState | undefined): void {
+    if (this.#pending.size === 0) return;
+    const proposedAtMs = this.#pending.applied(index, term, reply);
+    if (proposedAtMs !== undefined) this.latency.observe((this.#options.clock.monotonicMs() - proposedAtMs) / 1000);
+  }
+
+  /**
+   * Called when the leadership ends. Pending proposals may still be applied, so they fail after a short time only.
+   * After a transfer in the term `handedOverTerm`, this time is longer: the new leader has all their entries and only
+   * needs to commit them.
+   */
+  leadershipEnded(handedOverTerm?: number): void {
+    const { clock, outcomeTimeoutMs } = this.#options;
+    const isKept = handedOverTerm === this.#term;
+    this.#pending.leadershipEnded(isKept ? Number.POSITIVE_INFINITY : clock.monotonicMs() + outcomeTimeoutMs);
+  }
+
+  /** Called when a snapshot up to `index` was installed. */
+  coveredBySnapshot(index: number): void {
+    this.#pending.coveredBySnapshot(index);
+  }
+
+  /** Rejects expired proposals. */
+  tick(): void {
+    if (this.#pending.size === 0) return;
+    const late = (index: number): RaftError =>
+      new RaftError('unknown-outcome', `index ${index} was not applied in time`);
+    this.#pending.expire(this.#options.clock.monotonicMs(), late);
+  }
+
+  /** Rejects all proposals with the reason `why`. */
+  failAll(why: string, cause: unknown): void {
+    this.#pending.failAll(
+      (index) => new RaftError('unknown-outcome', `index ${index} was in flight when ${why}`, { cause }),
+    );
+  }
+}

@@ -1,0 +1,69 @@
+import type { ConfChange } from '../core/conf-change.js';
+import { type NodeId, noNode, Role } from '../core/message.js';
+import type { RawNode } from '../core/raw-node.js';
+import type { ProposeResult, Status } from '../core/ready.js';
+import { RaftError } from '../errors.js';
+
+/** The error for a request that only the leader can handle. Names the leader if it is known. */
+export function notLeader({ leader, role }: RawNode): RaftError {
+  if (leader === noNode || role === Role.leader) return new RaftError('no-leader', 'no leader is known');
+  return new RaftError('not-leader', `node ${leader} leads`, { leader });
+}
+
+/** The error during a leadership transfer. The caller can soon try again, at this node or the new leader. */
+export function handingOver(): RaftError {
+  return new RaftError('handing-over', 'leadership is being handed to another node');
+}
+
+/**
+ * The error for writes when no quorum has free disk space, or when the leader's disk is full and no other node takes
+ * over.
+ */
+export function diskFull({ id, peers }: Status): RaftError {
+  const voters = peers.filter(({ isLearner }) => !isLearner);
+  const silent = voters.filter(({ isSilent }) => isSilent).map((peer) => peer.id);
+  const full = voters.filter((peer) => peer.hasRoom === false && !silent.includes(peer.id)).map((peer) => peer.id);
+  return new RaftError('disk-full', noRoom(id, full, silent), { full, silent });
+}
+
+/**
+ * The error for a leadership transfer to `target`, or undefined if its disk has space. If `target` was not requested by
+ * name, it is the best choice, so the disks of all other responding voters are full too. Silent nodes do not matter
+ * then.
+ */
+export function successorRefusal(status: Status, target: NodeId, isNamed: boolean): RaftError | undefined {
+  const { hasRoom, isSilent } = status.peers.find(({ id }) => id === target) ?? {};
+  if (hasRoom !== false || (isSilent && !isNamed)) return undefined;
+  const all = diskFull(status);
+  const full = isNamed ? [target] : all.full.filter((id) => id !== status.id);
+  const silent = isNamed ? [] : all.silent;
+  const message = `${noRoom(status.id, full, silent)}: a leader there could take no writes`;
+  return new RaftError('disk-full', message, { full, silent });
+}
+
+function noRoom(self: NodeId, full: readonly NodeId[], silent: readonly NodeId[]): string {
+  const whose = full.map((node) => (node === self ? 'this node' : `node ${node}`)).join(' and ');
+  const unheard = silent.length === 0 ? '' : `, and ${silent.join(' and ')} cannot be heard`;
+  return `there is no room for more log on the disk of ${whose}${unheard}`;
+}
+
+/**
+ * Why the core would refuse the change now. Ask before proposing it: the core appends an empty entry instead of a
+ * refused change, so repeated attempts would make the log longer while nothing is committed.
+ */
+export function changeRefusal(core: RawNode, change: ConfChange): RaftError | undefined {
+  const refused = core.confChangeRefusal(change);
+  if (refused === undefined) return undefined;
+  if (refused === 'invalid' || refused === 'malformed')
+    return new RaftError('refused', 'the current members do not allow this change');
+  return new RaftError('busy', 'an earlier membership change is not applied yet, or an entry that may be one');
+}
+
+/** The index and term of a proposal. Throws the matching `RaftError` if the core dropped it. */
+export function placeOf(core: RawNode, result: ProposeResult): Extract<ProposeResult, { status: 'appended' }> {
+  if (result.status === 'appended') return result;
+  const reason = result.status === 'dropped' ? result.reason : 'not-forwarding';
+  if (reason === 'transferring') throw handingOver();
+  if (reason === 'too-much-uncommitted') throw new RaftError('busy', 'there are too many uncommitted bytes');
+  throw notLeader(core);
+}

@@ -1,0 +1,78 @@
+import type { Availability } from '@dcache/redis';
+import type { BackupContext } from '../backup-context.js';
+import type { LeaseState } from '../lease/writer-lease.js';
+import { reasons } from '../policy/failover-policy.js';
+import type { StoreAccess } from './store-access.js';
+
+/** Interval of the check while clients wait, in milliseconds. No event tells that a node has become ready. */
+const waitingMs = 50;
+
+type Context = Pick<BackupContext, 'group' | 'lease' | 'tasks' | 'changes' | 'clock' | 'timing'>;
+
+/** Keeps the result of `availabilityOf` current, and applies it to the gate that the requests of all protocols pass. */
+export class AvailabilityMonitor {
+  current: Availability = { kind: 'normal' };
+  readonly #context: Context;
+  readonly #access: StoreAccess;
+  readonly #compute: (lease: LeaseState) => Availability;
+  readonly #onChange: (availability: Availability) => void;
+  #lease: LeaseState = 'valid';
+  #cancelTimer: (() => void) | undefined;
+
+  constructor(
+    context: Context,
+    access: StoreAccess,
+    compute: (lease: LeaseState) => Availability,
+    onChange: (availability: Availability) => void,
+  ) {
+    this.#context = context;
+    this.#access = access;
+    this.#compute = compute;
+    this.#onChange = onChange;
+  }
+
+  start(): void {
+    this.#context.changes.listen(() => this.#update());
+    this.#update();
+  }
+
+  /** Call it when Raft runs. */
+  watchLease(): void {
+    const { lease, tasks, timing, clock } = this.#context;
+    if (tasks.signal.aborted) return;
+    const stop = clock.every(timing.tickMs, () => {
+      lease.tick();
+      this.#update();
+    });
+    tasks.signal.addEventListener('abort', stop);
+  }
+
+  /** Call it before each request. After a pause, the event loop may read sockets before it runs timers. */
+  checkLease(): void {
+    if (this.#lease === 'valid' && this.#context.lease.hasExpired) this.#update();
+  }
+
+  #update(): void {
+    const { group, lease, tasks, clock } = this.#context;
+    this.#cancelTimer?.();
+    if (tasks.signal.aborted) return;
+    const { state } = lease;
+    if (this.#lease === 'valid' && state !== 'valid') tasks.wake('handover');
+    if (this.#lease !== state) tasks.wake('access');
+    this.#lease = state;
+    const { leaseState } = this.#access;
+    const next = this.#compute(leaseState);
+    if (next.kind === 'electing' || next.kind === 'failing-over')
+      this.#cancelTimer = clock.after(waitingMs, () => this.#update());
+    // Other threads read on while this thread is paused. The clocks come first, so that a pause here shortens the time.
+    const now = { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
+    const remainingMs = Math.min(lease.remainingMs, leaseState === 'valid' ? Number.POSITIVE_INFINITY : 0);
+    group.leaseTable.limit({ monotonicMs: now.monotonicMs + remainingMs, wallMs: now.wallMs + remainingMs });
+    // A node that is about to become ready may already lead, and must run the tasks of its followers.
+    group.suspend(next.kind === 'unavailable' || next.reason === reasons.leaseExpired ? next.reason : undefined);
+    group.requests.hold(leaseState === 'confirming');
+    if (next.kind === this.current.kind && next.reason === this.current.reason) return;
+    this.current = next;
+    this.#onChange(next);
+  }
+}

@@ -1,0 +1,379 @@
+import { BackupError } from '@dcache/backup';
+import { assert, pause } from '@dcache/base';
+import { DcacheError } from '@dcache/protocol/commands';
+import type { BackupView, ClusterAction } from '../../members/cluster-action.js';
+import { sayAgainMs } from '../../members/cluster-watch.js';
+import type { LogRank } from '../../members/recovery-plan.js';
+import type { BackupContext } from '../backup-context.js';
+import { hasNetwork } from '../lease/writer-hosts.js';
+import { electionMs, type FailoverFacts, obstacleOf, untilUnresponsiveMs, viewOf } from '../policy/failover-policy.js';
+import {
+  becomeMember,
+  beginClaim,
+  changeLeader,
+  expectState,
+  type FailoverState,
+  finishReading,
+  hasUnsavedTail,
+  isLed,
+  isStandby,
+  joinWriter,
+  type Restart,
+  type RetirementCause,
+  retire,
+  type Verdict,
+} from '../policy/failover-state.js';
+import { checkMs } from '../start/disk-check.js';
+import { startFromBackup } from '../start/restore.js';
+import { cannotJoinWarning, missingVolumeWarning } from '../start/start-advice.js';
+import { hasMoved } from '../upload/upload-plan.js';
+import { ForeignBackupError } from '../upload/uploader.js';
+import type { Handover } from './handover.js';
+import { LivenessProbe } from './liveness-probe.js';
+import { stopCluster } from './retirement.js';
+
+/** The other addresses of a writer are tried after this time, because its announced one is usually better. In milliseconds. */
+const announcedFirstMs = 1_500;
+
+export interface FailoverOptions {
+  /** Undefined for the first node of a server. */
+  readonly restart: Restart | undefined;
+  /** Replaces this node by an empty one. */
+  readonly onRestart: (restart: Restart) => void;
+}
+
+/**
+ * The driver of failover: it polls the object store, collects the facts, and executes the action that `decideAction`
+ * returns. `failover-state.ts` has the states, and `failover-policy.ts` the thresholds.
+ */
+export class FailoverController {
+  readonly #context: BackupContext;
+  readonly #handover: Handover;
+  readonly #options: FailoverOptions;
+  readonly #probe: LivenessProbe;
+  #state: FailoverState;
+  #isNewProcess: boolean;
+  #isStopping = false;
+  /** The number of operators who wait for a failover. */
+  #permits = 0;
+  #logRank: LogRank = 'unknown';
+  readonly #warnedMs = new Map<string, number>();
+  #fullPollMs = Number.NEGATIVE_INFINITY;
+
+  constructor(context: BackupContext, handover: Handover, options: FailoverOptions) {
+    this.#context = context;
+    this.#handover = handover;
+    this.#options = options;
+    this.#probe = new LivenessProbe(context);
+    this.#state = options.restart?.state ?? { name: 'reading' };
+    this.#isNewProcess = options.restart?.isNewProcess ?? !context.hooks.hasServed;
+    context.changes.listen(() => this.#observe());
+  }
+
+  get state(): FailoverState {
+    return this.#state;
+  }
+
+  get isStandby(): boolean {
+    return isStandby(this.#state);
+  }
+
+  view(): BackupView {
+    return viewOf(this.facts());
+  }
+
+  facts(): FailoverFacts {
+    const { chain, uploader, node, group, localNode, settings, timing, clock } = this.#context;
+    const { raftId, hasHistory } = localNode.openLog;
+    const voters = group.status()?.confState.voters ?? [];
+    return {
+      state: this.#state,
+      nowMs: clock.monotonicMs(),
+      last: chain.head,
+      hasNewerFormat: chain.newerFormat !== undefined,
+      isRequested: chain.isRequested,
+      hasWritten: chain.wasWrittenBy(node.cluster()),
+      hasDiverged: uploader.hasDiverged,
+      leads: node.leaderTerm() !== undefined,
+      probe: this.#probe.result,
+      takeoverMs: timing.takeoverMs,
+      usesDiscovery: localNode.discovery !== undefined,
+      hasPeers: settings.join.length > 0,
+      seesWriter: localNode.membersOf(chain.head?.cluster).length > 0,
+      isNewProcess: this.#isNewProcess,
+      role: voters.includes(raftId) ? 'voter' : group.isMember ? 'learner' : 'none',
+      voters: voters.length,
+      isVolatile: (settings.inMemory || settings.isForOneBoot === true) && settings.lostMajority === 'renew',
+      isUnadmitted: this.#options.restart !== undefined && !hasHistory,
+      isPermitted: this.#permits > 0,
+      logRank: this.#state.name === 'member' ? this.#logRank : 'unknown',
+      lacksVolume: chain.head !== undefined && this.#context.hosts.lacksVolumeOf(chain.head),
+    };
+  }
+
+  /** Call it after the first read of the chain. Polls the chain from then on. */
+  open(): void {
+    const { localNode, node, chain, hosts, tasks } = this.#context;
+    if (chain.head && chain.head.cluster === node.cluster()) hosts.isNetworkProven ||= hasNetwork(chain.head);
+    this.#state = finishReading(this.#state, localNode.discovery !== undefined && node.cluster() === undefined);
+    const intervalMs = (): number => this.#pollIntervalMs();
+    void tasks.repeat('handover', intervalMs, () => this.#poll());
+  }
+
+  /** For an empty standby: resolves with true when it is to claim the backup, and with false when it joins or stops. */
+  async awaitPromotion(): Promise<boolean> {
+    const { node, localNode, tasks, changes } = this.#context;
+    const isOver = (): boolean => tasks.signal.aborted || node.cluster() !== undefined;
+    const verdictNow = (): Verdict | undefined =>
+      this.#isStopping || localNode.isJoining ? undefined : this.#verdictOf(localNode.action());
+    this.#observe();
+    while (!isOver() && !verdictNow()) await changes.until(() => isOver() || verdictNow() !== undefined);
+    this.#enter(isOver() ? joinWriter(this.#state) : beginClaim(this.#state, verdictNow()));
+    return this.#state.name === 'claiming';
+  }
+
+  /** See `startFromBackup`. A standby that fails is replaced, because it may have restored a part of the backup. */
+  async claim(cluster: string): Promise<boolean> {
+    const { group, tasks, timing, clock } = this.#context;
+    if (this.#state.name !== 'claiming') this.#state = beginClaim(this.#state, undefined);
+    expectState(this.#state, 'claiming');
+    const { verdict } = this.#state;
+    await this.#probe.end();
+    try {
+      return await group.replaceState(() => startFromBackup(this.#context, cluster, verdict));
+    } catch (error) {
+      if (!verdict || !(error instanceof BackupError) || tasks.signal.aborted) throw error;
+      if (error.code !== 'foreign') {
+        if (this.#isNewProcess) throw error;
+        tasks.ended('restore', error);
+        await pause(clock, timing.takeoverMs, tasks.signal);
+      }
+      this.#restart({ name: 'standby', verdict: undefined }, true);
+      throw error;
+    }
+  }
+
+  /** Call it when Raft runs. */
+  start(): void {
+    this.#enter(becomeMember(this.#state));
+    this.#context.group.log.onLeaderChange(() => this.#onLeaderChange());
+    this.#onLeaderChange();
+  }
+
+  /** Call it when the members change. A short command can join and leave between two polls. */
+  checkMembers(): void {
+    this.#context.hosts.checkNetwork();
+  }
+
+  /** Needs no response of the object store, so any task that has read a record may call it. Returns `isStandby`. */
+  enterStandbyIfReplaced(): boolean {
+    const { localNode, group } = this.#context;
+    if (this.#state.name === 'member' && localNode.action().kind === 'enter-standby')
+      this.#retire(group.hasLeader || this.#handover.isSealed ? 'replaced' : 'overtaken');
+    return this.isStandby;
+  }
+
+  /** An operator gives the lost voters up. Resolves when the node has failed over. Rejects with a `DcacheError`. */
+  async permitFailover(): Promise<void> {
+    const { group, chain, tasks, changes, timing } = this.#context;
+    const refuse = (why: string): Error => new DcacheError('precondition-failed', `${why}; nothing was done`);
+    const withinMs = electionMs + checkMs + 3 * timing.takeoverMs;
+    this.#permits++;
+    await changes.until(() => this.isStandby || group.hasLeader || tasks.signal.aborted, withinMs);
+    this.#permits--;
+    if (hasUnsavedTail(this.#state)) return;
+    if (this.isStandby) throw refuse('another cluster has taken over the backup');
+    if (group.hasLeader) throw refuse('the cluster has a leader, so it has not lost its majority');
+    throw refuse(tasks.errors.get('handover')?.message ?? `a leader still writes to ${chain.archive.url}`);
+  }
+
+  /** A node that is about to shut down must not claim the backup. Never rejects. */
+  stop(): Promise<void> {
+    this.#isStopping = true;
+    return this.#probe.end();
+  }
+
+  #onLeaderChange(): void {
+    const { group, localNode, tasks, changes, clock } = this.#context;
+    if (this.#state.name !== 'member') return;
+    this.#state = changeLeader(this.#state, group.hasLeader, clock.monotonicMs());
+    this.#logRank = 'unknown';
+    this.#fullPollMs = Number.NEGATIVE_INFINITY;
+    if (group.log.isLeader || localNode.discovery) tasks.wake('handover');
+    changes.notify();
+  }
+
+  #observe(): void {
+    const { group, localNode, chain } = this.#context;
+    const hasLeader = isLed(this.#state) && group.hasLeader;
+    if (hasLeader && group.requests.state === 'open') this.#isNewProcess = false;
+    if (hasLeader && !group.log.isLeader) this.#context.hosts.isNetworkProven = true;
+    // The addresses of a writer that has shut down may belong to other programs by now.
+    const { addresses = [], hosts } = chain.head?.isReleased === false ? chain.head : {};
+    const hasTriedAnnounced = this.#probe.result.probedMs >= announcedFirstMs;
+    const recorded = [...addresses, ...(hasTriedAnnounced ? (hosts?.otherAddresses ?? []) : [])];
+    localNode.discover(this.#hasFoundCluster() ? [] : [...this.#probe.otherProbers, ...recorded]);
+  }
+
+  /** Raft can reconnect before gossip does. The node then still needs the addresses of the latest record. */
+  #hasFoundCluster(): boolean {
+    const { group, localNode, node } = this.#context;
+    if (!isLed(this.#state)) return false;
+    return !localNode.discovery || group.log.isLeader || localNode.membersOf(node.cluster()).length > 0;
+  }
+
+  /** Shorter just before the failover timeout ends, because clients wait. */
+  #pollIntervalMs(): number {
+    const { pollMs } = this.#context.timing;
+    const leftMs = untilUnresponsiveMs(this.facts());
+    return leftMs > 0 ? Math.min(pollMs, leftMs + 1) : pollMs;
+  }
+
+  async #poll(): Promise<void> {
+    const { localNode, chain, lease, tasks, timing, clock } = this.#context;
+    const { state, hasWritten, leads: isLeader } = this.facts();
+    if (state.name === 'claiming') return;
+    const leads = state.name === 'member' && isLeader;
+    const isSteady = hasWritten && this.#hasFoundCluster() && !this.#handover.isSealed;
+    // The leader polls for its followers.
+    if (isSteady && !leads) return this.#probe.end();
+    if (state.name === 'member' && !isLed(state) && localNode.discovery)
+      this.#logRank = this.#context.group.recovery.rank();
+    const isFull = !isSteady || lease.isNeeded || clock.monotonicMs() - this.#fullPollMs >= timing.idlePollMs;
+    if (isFull) this.#fullPollMs = clock.monotonicMs();
+    try {
+      await Promise.all([chain.poll(isFull), leads && isFull && hasWritten && lease.poll()]);
+      if (leads && this.#needsRecord() && !tasks.errors.has('upload')) tasks.wake('upload');
+      if (!tasks.signal.aborted) await this.#execute(localNode.decide(), leads);
+    } catch (error) {
+      this.#probe.reset();
+      const isReplaced = this.enterStandbyIfReplaced() && error instanceof ForeignBackupError;
+      // The start reports its own errors.
+      if (!isReplaced && (this.#state.name === 'member' || this.isStandby)) throw error;
+    }
+  }
+
+  /** An upload also compares a record of another node with the timeline of this node. */
+  #needsRecord(): boolean {
+    const { chain, uploader, node } = this.#context;
+    const { head } = chain;
+    if (chain.missing || head !== uploader.head) return true;
+    return head !== undefined && hasMoved({ addresses: node.addresses(head.cluster), hosts: node.hosts() }, head);
+  }
+
+  async #execute(action: ClusterAction, leads: boolean): Promise<void> {
+    const { kind } = action;
+    if (kind === 'enter-standby') return void this.enterStandbyIfReplaced();
+    if (kind === 'hand-over') return leads ? this.#handover.release() : undefined;
+    // A cluster that waits for its majority can still be replaced by a new instance.
+    if (kind === 'continue' && this.view().hasLostLeader) await this.#uploadCommitted();
+    if (kind === 'continue' || kind === 'refuse') return this.#keepServing(leads);
+    if (this.#isStopping) return;
+    const { name } = this.#state;
+    if (name === 'retired' && (kind !== 'probe' || this.#startsAnew())) return this.#leaveRetirement(action);
+    if (kind === 'probe') return this.#probeWriter();
+    if (kind === 'fail-over') this.#retire('failed-over');
+    if (kind === 'request-handover' && name === 'member') this.#retire('unreachable');
+  }
+
+  async #keepServing(leads: boolean): Promise<void> {
+    const { uploader, lease } = this.#context;
+    if (leads && this.#handover.isSealed) await this.#handover.reopen();
+    if (leads && lease.hasExpired) await lease.regain(() => uploader.upload({ isForced: true }));
+    await this.#probe.end();
+  }
+
+  async #probeWriter(): Promise<void> {
+    const { chain, localNode, tasks } = this.#context;
+    if (this.isStandby && !hasUnsavedTail(this.#state) && !chain.head)
+      throw new BackupError(
+        'not-found',
+        `${chain.archive.url} is empty, so this standby cannot be promoted; ` +
+          'restore its objects, or restart the node to begin without data',
+      );
+    // Another survivor may fail over first, with less of the log. A record restarts the timeout, so it comes first.
+    if (this.#probe.result.unansweredMs === 0) await this.#uploadCommitted();
+    await this.#probe.repeat();
+    this.#reportObstacle();
+    if (localNode.action().kind !== 'probe') tasks.wake('handover');
+  }
+
+  #reportObstacle(): void {
+    const { chain, localNode, logger } = this.#context;
+    const facts = this.facts();
+    const obstacle = obstacleOf(facts);
+    if (!obstacle || facts.nowMs - (this.#warnedMs.get(obstacle) ?? Number.NEGATIVE_INFINITY) < sayAgainMs) return;
+    this.#warnedMs.set(obstacle, facts.nowMs);
+    const fault = facts.seesWriter ? undefined : (localNode.discovery?.fault ?? { text: 'no answer' });
+    logger.warn(
+      {},
+      obstacle === 'volume'
+        ? missingVolumeWarning(chain.archive.url, chain.head!)
+        : cannotJoinWarning(chain.head!, fault),
+    );
+  }
+
+  async #uploadCommitted(): Promise<void> {
+    const { chain, uploader, machine } = this.#context;
+    if (!this.isStandby && machine.revision > (chain.head?.position.revision ?? 0)) await uploader.upload();
+  }
+
+  #retire(cause: RetirementCause): void {
+    const { tasks, logger } = this.#context;
+    const isSaved = stopCluster(this.#context, this.#handover, cause, this.#isNewProcess).catch((err: unknown) => {
+      logger.error({ err }, 'the log of the replaced cluster did not shut down cleanly');
+      return false;
+    });
+    this.#enter(retire(this.#state, cause, isSaved));
+    tasks.wake('handover');
+  }
+
+  /** Whether a new process has found outdated data in its directory. It then behaves as with an empty directory. */
+  #startsAnew(): boolean {
+    const { bootstrap, bootstrapExpect } = this.#context.settings;
+    return this.#isNewProcess && !hasUnsavedTail(this.#state) && (bootstrap || bootstrapExpect > 1);
+  }
+
+  async #leaveRetirement(action: ClusterAction): Promise<void> {
+    const { chain, uploader, lease, hooks, node } = this.#context;
+    const state = this.#state;
+    expectState(state, 'retired');
+    let verdict = this.#verdictOf(action);
+    if (state.cause === 'unreachable') verdict ??= { kind: 'unreachable', writer: node.cluster()! };
+    // If the objects were deleted meanwhile, this log may be the last copy.
+    let isSaved = (await state.isSaved) && !chain.missing;
+    if (hasUnsavedTail(state) && !isSaved) {
+      const mayUpload = action.kind === 'promote' && (chain.head?.cluster ?? node.cluster()) === node.cluster();
+      if (!mayUpload) hooks.onWritesLost?.();
+      else if (await lease.withHeartbeats(uploader.upload({ isFailover: true })))
+        verdict = { kind: 'vacant', after: uploader.head!.hash };
+      isSaved = mayUpload && uploader.isComplete;
+    }
+    await this.#probe.end();
+    if (this.#isStopping) return;
+    const startsAnew = action.kind === 'probe' && !verdict;
+    this.#restart(startsAnew ? { name: 'reading' } : { name: 'standby', verdict }, isSaved);
+  }
+
+  #verdictOf({ kind }: ClusterAction): Verdict | undefined {
+    const { head } = this.#context.chain;
+    if (kind === 'promote') return { kind: 'vacant', after: head?.hash };
+    return kind === 'request-handover' ? { kind: 'unreachable', writer: head!.cluster } : undefined;
+  }
+
+  #restart(state: Restart['state'], isSaved: boolean): void {
+    expectState(this.#state, 'claiming', 'retired');
+    assert(this.#context.group.requests.state !== 'open', 'a node stops serving before it is replaced');
+    this.#context.tasks.stop();
+    const { isNetworkProven } = this.#context.hosts;
+    this.#options.onRestart({ state, isSaved, isNetworkProven, isNewProcess: this.#isNewProcess });
+  }
+
+  #enter(state: FailoverState): void {
+    const { localNode, changes } = this.#context;
+    this.#state = state;
+    // A standby that claims stays unannounced until it has won.
+    if (state.name !== 'claiming') localNode.announce();
+    changes.notify();
+  }
+}

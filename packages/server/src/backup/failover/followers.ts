@@ -1,0 +1,44 @@
+import { formatAddress } from '@dcache/base';
+import { announcementOf } from '../../members/announcement.js';
+import type { BackupContext } from '../backup-context.js';
+import { type Follower, type LeaderReport, unknownSuccessor } from '../lease/possible-successors.js';
+import { isExpectedToFailOver } from '../policy/failover-rule.js';
+
+type Context = Pick<BackupContext, 'group' | 'localNode'>;
+
+/** The other members, as the `WriterLease` of their leader sees them. Includes those that have left. */
+export function followersOf({ group, localNode }: Context): Follower[] {
+  const { id: selfId, progress, confState } = group.log.status();
+  const gossip = new Map(localNode.serf.members().map((member) => [announcementOf(member).raftId, member]));
+  const own = announcementOf(localNode.serf.localMember());
+  const ids = new Set([...progress.map(({ id }) => id), ...gossip.keys()]);
+  return [...ids].flatMap((id): Follower[] => {
+    if (id === undefined || id === selfId) return [];
+    const member = gossip.get(id);
+    const address = member && formatAddress(member.address, member.port);
+    if (member?.status === 'left') return [{ id, address: undefined, isAccountedFor: true, mayFailOver: false }];
+    const isActive = progress.find((follower) => follower.id === id)?.isActive;
+    if (isActive === undefined) return [];
+    const mayFailOver = !member || isExpectedToFailOver(announcementOf(member), own, confState.voters.length);
+    const name = group.nameOf(id);
+    const isAccountedFor = isActive && name !== undefined && group.links.ensureConnected(id, name);
+    return [{ id, address, isAccountedFor, mayFailOver }];
+  });
+}
+
+/** What this follower learns from gossip about the lease of its leader. Undefined unless it reaches one. */
+export function leaderReportOf({ group, localNode }: Context): LeaderReport | undefined {
+  const alive = localNode.membersOf(localNode.openLog.cluster).map(announcementOf);
+  const leader = alive.find(({ raftId }) => raftId === group.log.leader());
+  if (!leader || !group.reachesLeader) return undefined;
+  const { voters, learners } = group.log.status().confState;
+  const expected = new Set(
+    alive.filter((member) => isExpectedToFailOver(member, leader, voters.length)).map(({ raftId }) => raftId),
+  );
+  const hasExpired = leader.storeAccess === 'expired' || leader.storeAccess === 'confirming';
+  const missing = leader.missing ?? (hasExpired ? [unknownSuccessor] : []);
+  return {
+    missing: missing.filter((id) => id !== group.log.id),
+    alive: [...voters, ...learners].filter((id) => expected.has(id)),
+  };
+}

@@ -1,0 +1,81 @@
+import { EntryType } from '@dcache/raft';
+import type { BackupContext } from '../backup-context.js';
+import { reasons } from '../policy/failover-policy.js';
+import type { RetirementCause } from '../policy/failover-state.js';
+import { ForeignBackupError } from '../upload/uploader.js';
+import type { Handover } from './handover.js';
+
+type Context = Pick<
+  BackupContext,
+  'group' | 'localNode' | 'machine' | 'chain' | 'uploader' | 'node' | 'hooks' | 'logger'
+>;
+
+/**
+ * Stops Raft for good, and returns whether the backup has all writes of this node. The process and its ports stay: if
+ * the process exited, its supervisor would restart it, and it would request the backup as a new instance.
+ */
+export async function stopCluster(
+  context: Context,
+  handover: Handover,
+  cause: RetirementCause,
+  isNewProcess: boolean,
+): Promise<boolean> {
+  const { group, localNode } = context;
+  group.requests.close(cause === 'failed-over' ? reasons.failingOver : reasons.replaced);
+  group.rest();
+  if (cause === 'failed-over') return stopForFailover(context);
+  if (cause !== 'unreachable') return stopReplaced(context, handover, isNewProcess);
+  const isEmpty = !localNode.openLog.hasHistory;
+  await group.stop();
+  return isEmpty;
+}
+
+async function stopReplaced(context: Context, handover: Handover, isNewProcess: boolean): Promise<boolean> {
+  const { group, chain, node, hooks, logger } = context;
+  // Followers poll the object store only after a seal. It also binds a later leader that cannot reach the store.
+  if (group.log.isLeader) await handover.seal().catch(() => {});
+  const isSaved = hasSavedAll(context, handover.isSealed);
+  const { message } = chain.newerFormat ?? new ForeignBackupError(chain.archive.url, chain.head!, node.cluster()!);
+  // A record has the revisions of its latest predecessors only.
+  const isCertain = !isNewProcess || chain.head?.predecessors.includes(node.cluster()!);
+  const lost = isSaved ? '' : `; the last writes of this cluster ${isCertain ? 'are not' : 'may not be'} in the backup`;
+  const next = isNewProcess
+    ? 'This node does not use the outdated data in its directory'
+    : 'This node enters standby: it refuses all requests until it can join or replace the other cluster';
+  logger.warn({}, `${message}${lost}. ${next}`);
+  hooks.onHandedOver?.();
+  if (!isSaved) hooks.onWritesLost?.();
+  await group.stop();
+  return isSaved;
+}
+
+/**
+ * The node applies the tail of its log, as a new leader would: the old leader may have acknowledged entries whose
+ * commit this node has not heard of. So the survivor of two voters has every acknowledged write.
+ */
+async function stopForFailover({ group, localNode, machine, chain, node, logger }: Context): Promise<boolean> {
+  const { storage, hasHistory } = localNode.openLog;
+  const { head } = chain;
+  logger.warn({}, `cluster ${node.cluster()} has no leader, and none answers through the backup; this node fails over`);
+  const from = group.log.status().appliedIndex + 1;
+  const end = storage.lastIndex() + 1;
+  const tail = (from < end && storage.entries(from, end, Number.POSITIVE_INFINITY)) || [];
+  // Copies, because the log frees its memory when it stops.
+  const writes = tail
+    .filter(({ type, data }) => type === EntryType.normal && data.length > 0)
+    .map(({ index, data }) => ({ index, data: new Uint8Array(data) }));
+  await group.stop();
+  for (const entry of writes) if (entry.index > machine.buffer.last.index) machine.apply(entry);
+  return !hasHistory || (head?.isReleased === true && head.position.revision >= machine.revision);
+}
+
+/** If in doubt, false: a needless event is better than a silent loss. */
+function hasSavedAll({ group, machine, chain, uploader, node }: Context, isSealed: boolean): boolean {
+  if (!chain.head) return false;
+  const { cluster, predecessors, revisions, sequence } = chain.head;
+  const { appliedIndex, lastIndex } = group.log.status();
+  // The backup was emptied, and the other cluster has begun without any data.
+  if (cluster !== node.cluster() && sequence <= (uploader.head?.sequence ?? 0)) return false;
+  const saved = revisions?.[predecessors.indexOf(node.cluster()!)] ?? uploader.head?.position.revision ?? 0;
+  return (isSealed || appliedIndex === lastIndex) && saved >= machine.revision;
+}

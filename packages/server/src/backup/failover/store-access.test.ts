@@ -1,0 +1,72 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { HandClock } from '@dcache/testing';
+import { type Announcement, encodeTags } from '../../members/announcement.js';
+import type { LeaseState } from '../lease/writer-lease.js';
+import { StoreAccess } from './store-access.js';
+
+/** A leader and its follower. Each call of `leader.start` is one check. */
+function twoMembers() {
+  const clock = new HandClock();
+  let tags = new Map<string, string>();
+  const announce = (change: Partial<Announcement>): void => {
+    tags = new Map(Object.entries(encodeTags({ raftId: 1, ...change })));
+  };
+  const lease = { state: 'valid' as LeaseState };
+  const chain = { polls: 0 };
+  const errors = new Map<string, Error>();
+  const accessOf = (term: number | undefined): StoreAccess =>
+    new StoreAccess(
+      {
+        clock,
+        chain,
+        lease: term === undefined ? { state: 'valid' } : lease,
+        node: { leaderTerm: () => term, cluster: () => 'c' },
+        group: { log: { leader: () => 1, status: () => ({ confState: { voters: [1, 2] } }) } },
+        localNode: { membersOf: () => [{ tags }], announce },
+        tasks: { errors, repeat: (_name: string, _interval: unknown, run: () => void) => run() },
+        timing: { pollMs: 1_000, stepDownMs: 4_000 },
+      } as never,
+      () => false,
+    );
+  const leader = accessOf(1);
+  const tagAfter = (ms: number): string | undefined => {
+    clock.pass(ms);
+    leader.start();
+    return tags.get('store');
+  };
+  return { clock, lease, chain, errors, tagAfter, follower: accessOf(undefined) };
+}
+
+test('a follower has the lease state of its leader, but waits only a limited time for a confirmation', () => {
+  const { clock, lease, chain, tagAfter, follower } = twoMembers();
+  for (const state of ['confirming', 'valid', 'expired', 'confirming'] as const) {
+    lease.state = state;
+    chain.polls++;
+    assert.equal(tagAfter(0), state === 'valid' ? undefined : 'expired', 'the tag that version 0.6.0 reads');
+    assert.equal(follower.leaseState, state);
+    clock.pass(19_999);
+    assert.equal(follower.leaseState, state);
+  }
+  clock.pass(1);
+  assert.equal(follower.leaseState, 'expired');
+});
+
+test('a pause of the leader is no outage of the object store, but polls without a response are', () => {
+  const { chain, tagAfter } = twoMembers();
+  assert.deepEqual([60_000, 1_000, 1_000, 1_000].map(tagAfter), [undefined, undefined, undefined, 'failing']);
+  chain.polls++;
+  assert.equal(tagAfter(1_000), undefined);
+});
+
+test('a leader whose uploads keep failing reports that, although its polls are answered', () => {
+  const { chain, errors, tagAfter } = twoMembers();
+  errors.set('upload', new Error('access denied'));
+  const tags = [60_000, 1_000, 1_000, 1_000].map((ms) => {
+    chain.polls++;
+    return tagAfter(ms);
+  });
+  assert.deepEqual(tags, [undefined, undefined, undefined, 'failing']);
+  errors.clear();
+  assert.equal(tagAfter(1_000), undefined);
+});

@@ -1,0 +1,111 @@
+import { isFull } from '@dcache/backup';
+import { announcementOf, type PoolMember } from '../../members/announcement.js';
+import type { BackupContext } from '../backup-context.js';
+import type { LeaseState } from '../lease/writer-lease.js';
+
+type Context = Omit<BackupContext, 'settings' | 'hooks' | 'machine'>;
+
+/** A follower waits this long for the leader's next tag, which may never arrive. In milliseconds. */
+const maxConfirmingMs = 20_000;
+
+/**
+ * Moves the leadership away from a node that alone has lost the object store. The members tell each other by gossip:
+ *
+ *   failing     the leader cannot use the object store
+ *   confirming  its lease has just ended, so the requests of its followers wait, as its own do
+ *   expired     the lease was not renewed in time, so its followers must refuse requests, too
+ *   reachable   a follower has seen one of these, and has tested its own access
+ *
+ * Without that test, an outage of the object store would pass the leadership round, and reset the backup lag each time.
+ */
+export class StoreAccess {
+  readonly #context: Context;
+  readonly #isSealed: () => boolean;
+  /** The monotonic time of the last check. */
+  #checkedMs: number;
+  /** For how long this leader has had a failed task. */
+  #failedForMs = 0;
+  /** The number of answered polls, and for how long it has not grown. A request that hangs causes no error for a long time. */
+  #polls = 0;
+  #unansweredForMs = 0;
+  /** Since when this follower has seen that its leader confirms the lease. */
+  #confirmingSinceMs: number | undefined;
+
+  constructor(context: Context, isSealed: () => boolean) {
+    this.#context = context;
+    this.#isSealed = isSealed;
+    this.#checkedMs = context.clock.monotonicMs();
+  }
+
+  start(): void {
+    const { tasks, timing, node } = this.#context;
+    const intervalMs = (): number => timing.pollMs;
+    void tasks.repeat('access', intervalMs, () => (node.leaderTerm() === undefined ? this.#follow() : this.#lead()));
+  }
+
+  /** The lease of the leader. Unless it is valid, a standby may have replaced this cluster without its knowledge. */
+  get leaseState(): LeaseState {
+    const { node, lease, clock } = this.#context;
+    const tag = node.leaderTerm() === undefined ? this.#leaderTag : undefined;
+    const nowMs = clock.monotonicMs();
+    this.#confirmingSinceMs = tag === 'confirming' ? (this.#confirmingSinceMs ?? nowMs) : undefined;
+    if (this.#confirmingSinceMs === undefined) return tag === 'expired' ? tag : lease.state;
+    return nowMs - this.#confirmingSinceMs < maxConfirmingMs ? 'confirming' : 'expired';
+  }
+
+  get #leaderTag(): string | undefined {
+    const { group, localNode, node } = this.#context;
+    const leader = localNode.membersOf(node.cluster()).find((member) => raftIdOf(member) === group.log.leader());
+    return leader && announcementOf(leader).storeAccess;
+  }
+
+  async #lead(): Promise<void> {
+    const { group, localNode, node, chain, lease, tasks, timing, clock, logger } = this.#context;
+    const nowMs = clock.monotonicMs();
+    // A check is late after a pause or a long script. No response could arrive in that time, so it does not count.
+    const elapsedMs = Math.min(nowMs - this.#checkedMs, timing.pollMs);
+    this.#checkedMs = nowMs;
+    // A full bucket is full for all members.
+    const errors = [tasks.errors.get('upload'), tasks.errors.get('handover')];
+    this.#failedForMs = errors.some((error) => error && !isFull(error)) ? this.#failedForMs + elapsedMs : 0;
+    // No poll runs during the last upload of a handover.
+    this.#unansweredForMs = chain.polls === this.#polls && !this.#isSealed() ? this.#unansweredForMs + elapsedMs : 0;
+    this.#polls = chain.polls;
+    const isFailing = Math.max(this.#failedForMs, this.#unansweredForMs) >= timing.stepDownMs;
+    const { state } = lease;
+    localNode.announce({ storeAccess: state !== 'valid' ? state : isFailing ? 'failing' : undefined });
+    if (!isFailing) return;
+    const { voters } = group.log.status().confState;
+    const able = localNode
+      .membersOf(node.cluster())
+      .filter((member) => announcementOf(member).storeAccess === 'reachable');
+    const successor =
+      able.find((member) => voters.includes(raftIdOf(member))) ??
+      able.find((member) => !announcementOf(member).declinesVote);
+    if (successor && (await group.departure.transferTo(raftIdOf(successor))))
+      logger.warn({}, `this node cannot use ${chain.archive.url}, so it has made ${successor.name} the leader`);
+  }
+
+  async #follow(): Promise<void> {
+    const { group, localNode, chain, clock } = this.#context;
+    const isAsked = group.requests.state === 'open' && (this.#leaderTag ?? 'reachable') !== 'reachable';
+    const canLead = isAsked && (await this.#testAccess().catch(() => false));
+    localNode.announce({ storeAccess: canLead ? 'reachable' : undefined });
+    this.#checkedMs = clock.monotonicMs();
+    this.#failedForMs = 0;
+    this.#polls = chain.polls;
+    this.#unansweredForMs = 0;
+  }
+
+  /** Also uploads what the leader cannot. */
+  async #testAccess(): Promise<boolean> {
+    const { chain, uploader, node } = this.#context;
+    await chain.read();
+    // As the leader, this node will put its replaced cluster into standby.
+    if (chain.head?.cluster === node.cluster() && !this.#isSealed()) await uploader.upload();
+    await chain.archive.testWrite();
+    return true;
+  }
+}
+
+const raftIdOf = (member: PoolMember): number => announcementOf(member).raftId ?? Number.NaN;

@@ -1,0 +1,65 @@
+import type { DiskKind, Head, WriterHosts } from '@dcache/backup';
+import type { Group } from '../../group/group.js';
+import { announcementOf } from '../../members/announcement.js';
+import type { LocalNode } from '../../members/local-node.js';
+
+const durability = { none: 0, directory: 1, volume: 2 } as const;
+
+/** Whether a record shows that instances reach each other. A record of version 0.6.0 shows it only by its addresses. */
+export function hasNetwork({ hosts, addresses = [] }: Pick<Head, 'hosts' | 'addresses'>): boolean {
+  return hosts?.hasNetwork ?? addresses.length > 1;
+}
+
+/** Keeps the `WriterHosts` for the records of this node, and compares those of another writer with this node. */
+export class HostFacts {
+  /** Whether this process has joined another instance, or was joined from another host. It outlasts a failover. */
+  isNetworkProven: boolean;
+  readonly #group: Pick<Group, 'status'>;
+  readonly #localNode: LocalNode;
+
+  constructor(group: Pick<Group, 'status'>, localNode: LocalNode, isNetworkProven: boolean) {
+    this.#group = group;
+    this.#localNode = localNode;
+    this.isNetworkProven = isNetworkProven;
+  }
+
+  /** Looks for a member on another host. Gossip alone proves no network, because the port for replication may be blocked. */
+  checkNetwork(): void {
+    const { serf } = this.#localNode;
+    const { voters = [], learners = [] } = this.#group.status()?.confState ?? {};
+    for (const member of serf.members()) {
+      const id = announcementOf(member).raftId ?? 0;
+      // A command in the same container also joins on a platform without a network.
+      if (voters.includes(id) || learners.includes(id))
+        this.isNetworkProven ||= member.address !== serf.localMember().address;
+    }
+  }
+
+  /** For the next record. */
+  describe(): WriterHosts {
+    this.checkNetwork();
+    const { serf, discovery, diskKind, openLog } = this.#localNode;
+    const { voters = [], learners = [] } = this.#group.status()?.confState ?? {};
+    const disks: Record<string, DiskKind> = diskKind ? { [openLog.raftId]: diskKind } : {};
+    for (const { raftId, disk } of serf.members().map(announcementOf))
+      if (raftId && disk && voters.includes(raftId)) disks[raftId] = disk;
+    const hasOthers = voters.length + learners.length > 1;
+    const otherAddresses = discovery?.otherAddresses ?? [];
+    return {
+      hasNetwork: discovery !== undefined && (this.isNetworkProven || hasOthers),
+      disks,
+      ...(otherAddresses.length > 0 && { otherAddresses }),
+    };
+  }
+
+  /**
+   * Whether a missing voter of that writer has a better disk than this node. This node is then no replacement for it,
+   * but probably a one-off command. A voter that runs uploads its writes itself.
+   */
+  lacksVolumeOf({ cluster, hosts, isReleased }: Head): boolean {
+    const own = durability[this.#localNode.diskKind ?? 'none'];
+    const runs = (id: string): boolean =>
+      this.#localNode.membersOf(cluster).some((member) => announcementOf(member).raftId === Number(id));
+    return !isReleased && Object.entries(hosts?.disks ?? {}).some(([id, kind]) => durability[kind] > own && !runs(id));
+  }
+}

@@ -1,0 +1,175 @@
+import type { Head } from '@dcache/backup';
+import type { Availability } from '@dcache/redis';
+import { type BackupView, isVacant, type LastRecord } from '../../members/cluster-action.js';
+import { hasNetwork } from '../lease/writer-hosts.js';
+import type { LeaseState } from '../lease/writer-lease.js';
+import { type FollowerFacts, failsOverAutomatically } from './failover-rule.js';
+import { type FailoverState, hasUnsavedTail, isStandby } from './failover-state.js';
+
+/* Pure functions that turn measurements into the view for `decideAction`, and into what clients are told. */
+
+/** An election, also with a split vote, ends within this time. In milliseconds. */
+export const electionMs = 5_000;
+/** How long a new process tries to join a live writer, in milliseconds. A route or a firewall rule may be late. */
+export const joinMs = 15_000;
+/** Clients stay connected this long after the leader counts as lost, because it may only be slow. In milliseconds. */
+export const graceMs = 1_000;
+/** After this part of the failover timeout, the writer has missed two heartbeats, and a failover is likely. */
+const suspectPart = 0.6;
+
+export interface ProbeResult {
+  /** For how long this writer has been probed, in milliseconds. */
+  readonly probedMs: number;
+  /** For how long neither a heartbeat nor a record has arrived, in milliseconds. */
+  readonly unansweredMs: number;
+  readonly hasSeenHeartbeat: boolean;
+}
+
+export interface FailoverFacts
+  extends FollowerFacts,
+    Pick<BackupView, 'hasNewerFormat' | 'isRequested' | 'hasWritten' | 'hasDiverged' | 'leads'> {
+  readonly state: FailoverState;
+  readonly nowMs: number;
+  readonly last: (LastRecord & Pick<Head, 'hash' | 'takeoverMs' | 'addresses' | 'hosts'>) | undefined;
+  readonly probe: ProbeResult;
+  /** The failover timeout of this node. */
+  readonly takeoverMs: number;
+  /** Whether the node was given addresses to join. */
+  readonly hasPeers: boolean;
+  /** Whether gossip has another live member of the writer's cluster. */
+  readonly seesWriter: boolean;
+  readonly isNewProcess: boolean;
+  /** Whether an operator has given the lost voters up. */
+  readonly isPermitted: boolean;
+  /** See `HostFacts.lacksVolumeOf`. */
+  readonly lacksVolume: boolean;
+}
+
+const viewStates = {
+  reading: 'reading',
+  starting: 'active',
+  standby: 'standby',
+  claiming: 'claiming',
+  member: 'active',
+  retired: 'standby',
+} as const;
+
+export function viewOf(facts: FailoverFacts): BackupView {
+  return {
+    state: viewStates[facts.state.name],
+    last: facts.last,
+    hasNewerFormat: facts.hasNewerFormat,
+    isRequested: facts.isRequested,
+    isUnresponsive: untilUnresponsiveMs(facts) <= 0,
+    isDiscovering: facts.usesDiscovery && facts.isNewProcess,
+    isUnreachable: isUnreachable(facts) && !hasNetwork(facts.last!),
+    hasWritten: facts.hasWritten,
+    hasDiverged: facts.hasDiverged,
+    leads: facts.leads,
+    hasLostLeader: leaderlessMs(facts) >= electionMs,
+    mayFailOver: failsOverAutomatically(facts) || facts.isPermitted,
+  };
+}
+
+/** Why a new process neither joins nor replaces the writer. Undefined while it may still succeed without an operator. */
+export function obstacleOf(facts: FailoverFacts): 'network' | 'volume' | undefined {
+  if (!facts.isNewProcess || !facts.last) return undefined;
+  if (waitsForVolume(facts) && facts.probe.unansweredMs >= timeoutMs(facts)) return 'volume';
+  return facts.usesDiscovery && isUnreachable(facts) && hasNetwork(facts.last) ? 'network' : undefined;
+}
+
+function hasData({ state, role }: FailoverFacts): boolean {
+  return isStandby(state) ? hasUnsavedTail(state) : role !== 'none';
+}
+
+function waitsForVolume(facts: FailoverFacts): boolean {
+  return facts.lacksVolume && facts.isNewProcess && !hasData(facts) && !facts.isPermitted;
+}
+
+/** For how much longer the probe must stay unanswered. Infinite if that would prove nothing. */
+export function untilUnresponsiveMs(facts: FailoverFacts): number {
+  const { state, last, probe } = facts;
+  const verdict = state.name === 'standby' ? state.verdict : undefined;
+  if (last && verdict?.kind === 'vacant' && verdict.after === last.hash) return 0;
+  if (facts.usesDiscovery && isVacant(facts)) return 0;
+  if (waitsForVolume(facts)) return Number.POSITIVE_INFINITY;
+  // Only a node with the data can replace a backup that was emptied.
+  if (last ? !answersProbes(facts) : !hasData(facts)) return Number.POSITIVE_INFINITY;
+  // A newcomer lets the survivors go first, because they may have more than the backup.
+  const isNewcomer = !hasData(facts) && (!isStandby(state) || facts.isNewProcess);
+  const mayHaveSurvivors = facts.seesWriter || (!facts.usesDiscovery && !isStandby(state));
+  const yields = (isNewcomer && mayHaveSurvivors) || facts.logRank === 'behind';
+  return (yields ? 2 : 1) * timeoutMs(facts) - probe.unansweredMs;
+}
+
+/** An idle writer of version 0.4.0 sends no heartbeats, so only an operator can know that it is gone. */
+function answersProbes({ last, state, isPermitted }: FailoverFacts): boolean {
+  return last?.takeoverMs !== undefined || last?.isReleased === true || isPermitted || hasUnsavedTail(state);
+}
+
+/** The lease of the writer follows its own timeout, which may be longer. */
+function timeoutMs({ takeoverMs, last }: FailoverFacts): number {
+  return Math.max(takeoverMs, last?.takeoverMs ?? 0);
+}
+
+function isUnreachable(facts: FailoverFacts): boolean {
+  const { state, last, probe } = facts;
+  if (!last) return false;
+  if (state.name === 'standby' && state.verdict?.kind === 'unreachable' && state.verdict.writer === last.cluster)
+    return true;
+  const isAlive = (probe.hasSeenHeartbeat && !isSuspect(facts)) || !answersProbes(facts);
+  if (state.name === 'member') return isAlive && Math.min(probe.probedMs, leaderlessMs(facts)) >= joinMs;
+  // The writer runs without discovery.
+  if (!last.addresses && !facts.hasPeers) return true;
+  // A founder is in gossip long before it leads if it has much data to write to its disk.
+  return isAlive && probe.probedMs >= (facts.seesWriter ? 4 : 1) * joinMs;
+}
+
+function isSuspect(facts: FailoverFacts): boolean {
+  return answersProbes(facts) && facts.probe.unansweredMs >= suspectPart * timeoutMs(facts);
+}
+
+/** Negative unless the node is a member without a leader. */
+function leaderlessMs({ state, nowMs }: FailoverFacts): number {
+  return state.name === 'member' && state.leaderlessSinceMs !== undefined ? nowMs - state.leaderlessSinceMs : -1;
+}
+
+export interface ServiceFacts {
+  /** Whether clients have no other node to go to, so that they had better wait. */
+  readonly holdsClients: boolean;
+  /** False from the replacement of a node that has served until its successor is ready. */
+  readonly wasReady: boolean;
+  /** The lease of the leader, be it this node or another one. */
+  readonly lease: LeaseState;
+  readonly isStoreFailing: boolean;
+  /** Whether this node has released the backup for a new process that could not join it. */
+  readonly hasHandedOver: boolean;
+}
+
+export const reasons = {
+  replaced: 'another cluster has taken over the data of this one; ask that cluster',
+  failingOver: 'this cluster has lost its majority, and fails over through its backup; try again in a moment',
+  leaseExpired: 'this cluster does not serve until it reaches its backup, because a standby may have taken over',
+} as const;
+
+/** Whether the node can serve current data, and if not, whether its clients wait or get errors. */
+export function availabilityOf(facts: FailoverFacts, service: ServiceFacts): Availability {
+  const { state, probe } = facts;
+  const isReplaced = state.name === 'retired' && state.cause === 'replaced';
+  const isWriterAlive = (probe.hasSeenHeartbeat || isReplaced) && !isSuspect(facts) && !isVacant(facts);
+  const hasClients = service.holdsClients && !facts.isNewProcess;
+  const mayHold = hasClients && !service.isStoreFailing && !isWriterAlive;
+  const failingOver = { kind: 'failing-over', reason: reasons.failingOver } as const;
+  if (isStandby(state)) {
+    const reason = hasUnsavedTail(state) ? reasons.failingOver : reasons.replaced;
+    const canJoin = facts.usesDiscovery ? facts.last?.addresses !== undefined : facts.seesWriter;
+    const rejoins = hasClients && canJoin && !service.hasHandedOver && !facts.hasNewerFormat;
+    return { kind: mayHold || rejoins ? 'failing-over' : 'unavailable', reason };
+  }
+  if (service.lease === 'expired')
+    return { kind: hasClients ? 'failing-over' : 'unavailable', reason: reasons.leaseExpired };
+  if (hasClients && !service.wasReady) return failingOver;
+  if (service.lease === 'confirming') return { kind: 'electing' };
+  if (!mayHold || leaderlessMs(facts) < 0 || !failsOverAutomatically(facts)) return { kind: 'normal' };
+  return leaderlessMs(facts) < electionMs + graceMs ? { kind: 'electing' } : failingOver;
+}

@@ -1,0 +1,79 @@
+import { existsSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { BackupError, formatTime, type Head } from '@dcache/backup';
+import { inTime } from '@dcache/base';
+import { nodeFileSystem, replaceFile } from '@dcache/raft';
+import type { BackupContext } from '../backup-context.js';
+
+/** How long a node that can start without the object store waits for it, in milliseconds. */
+export const checkMs = 3_000;
+const markerName = 'backup-unchecked';
+
+type Context = Omit<BackupContext, 'settings' | 'timing' | 'machine' | 'node' | 'lease'>;
+
+/**
+ * Compares the data directory with the backup at the start, because it may be an old copy or have been truncated. If
+ * the object store is down, the node serves unchecked. A snapshot of the log then drops the entries that would show a
+ * difference, so a marker file remembers the missing check across restarts.
+ */
+export class DiskCheck {
+  readonly #context: Context;
+  /** Resolves when the marker is written. Undefined without one. */
+  #marked: Promise<void> | undefined;
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  /** The first read of the backup. Rejects only for a missing key, or if a node with data can never use it. */
+  async readBackup(): Promise<void> {
+    const { chain, localNode, clock, logger } = this.#context;
+    const { hasHistory, dataDir } = localNode.openLog;
+    if (dataDir !== '' && existsSync(join(dataDir, markerName))) this.#marked = Promise.resolve();
+    const late = (): Error => new BackupError('storage', `${chain.archive.url} does not answer`);
+    try {
+      await inTime(clock, checkMs, chain.poll(false), late);
+      // It has a limit of its own: it writes one key three times, and R2 takes one such write a second.
+      if (hasHistory) await inTime(clock, 2 * checkMs, chain.archive.probe(), late);
+    } catch (error) {
+      const { code, message } = error as BackupError;
+      if (code === 'unknown-key') throw error;
+      // An empty node gets its data from a leader, or meets the fault again when it restores.
+      if (!hasHistory) return;
+      if (code === 'unsupported') throw error;
+      logger.warn({}, `starts with the data of its disk, but the backup fails: ${message}`);
+    }
+  }
+
+  /** Resolves when the first upload of the only voter has compared the two, or after `checkMs`. */
+  async awaitComparison(isStandby: () => boolean): Promise<void> {
+    const { group, localNode, chain, uploader, tasks, changes } = this.#context;
+    const { dataDir } = localNode.openLog;
+    const isAlone = (): boolean => group.log.status().confState.voters.every((id) => id === group.log.id);
+    const isPending = (): boolean =>
+      chain.head !== undefined && uploader.head?.term !== group.log.leaderTerm && tasks.errors.size === 0;
+    await changes.until(() => isStandby() || !isAlone() || !isPending() || tasks.signal.aborted, checkMs);
+    // If the object store answers, the leader of several voters compares for them all.
+    if (dataDir === '' || isStandby() || uploader.head || (chain.head && !isAlone())) return;
+    // A node must also start on a full disk.
+    this.#marked ??= replaceFile(nodeFileSystem, dataDir, markerName, new Uint8Array()).catch(() => {});
+    await this.#marked;
+  }
+
+  /** The disk replaces an `unproven` record, because it has usually just outrun an outage of the object store. */
+  compared(unproven: Head | undefined): void {
+    const { localNode, hooks, logger } = this.#context;
+    if (!this.#marked) return;
+    // A marker that stays causes a needless event at most.
+    this.#marked.then(() => rm(join(localNode.openLog.dataDir, markerName))).catch(() => {});
+    this.#marked = undefined;
+    if (!unproven) return;
+    logger.warn(
+      {},
+      'this disk has run too long without its backup to be compared with it, and replaces its state; if the disk is ' +
+        `a copy or was truncated, backup-restore --at ${formatTime(unproven.timeMs)} has the missing writes`,
+    );
+    hooks.onWritesLost?.();
+  }
+}

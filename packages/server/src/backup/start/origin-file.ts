@@ -1,0 +1,49 @@
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { originOf } from '@dcache/backup';
+import { utf8 } from '@dcache/base';
+import { nodeFileSystem, replaceFile } from '@dcache/raft';
+import type { BackupContext } from '../backup-context.js';
+
+/** Has one line: `CLUSTER ORIGIN SEQUENCE`. */
+const fileName = 'backup-origin';
+
+type Context = Pick<BackupContext, 'chain' | 'localNode' | 'node'>;
+
+/**
+ * Remembers in the data directory which backup its cluster has written. A record names only the last 16 writers, so an
+ * older directory would look unrelated. If the file is missing or damaged, such a directory is refused.
+ */
+export class OriginFile {
+  /** Resolves when no write is in progress. Never rejects. */
+  saved: Promise<void> = Promise.resolve();
+  readonly #context: Context;
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  async load(): Promise<void> {
+    const { chain, localNode } = this.#context;
+    const { dataDir } = localNode.openLog;
+    if (dataDir === '') return;
+    const text = await readFile(join(dataDir, fileName), 'utf8').catch(() => '');
+    const [, cluster, origin, sequence] = /^(\S+) (\S+) (\d+)\n$/.exec(text) ?? [];
+    if (cluster && origin) chain.written = { cluster, origin, sequence: Number(sequence) };
+  }
+
+  /** Call it when the last record may have changed. Writes once for each cluster and backup. */
+  update(): void {
+    const { chain, localNode, node } = this.#context;
+    const { dataDir } = localNode.openLog;
+    const { head, written } = chain;
+    if (dataDir === '' || !head || head.cluster !== node.cluster()) return;
+    const { cluster, sequence } = head;
+    const origin = originOf(head);
+    if (written?.cluster === cluster && written.origin === origin) return;
+    chain.written = { cluster, origin, sequence };
+    const content = utf8(`${cluster} ${origin} ${sequence}\n`);
+    // A node must also run on a full disk.
+    this.saved = this.saved.then(() => replaceFile(nodeFileSystem, dataDir, fileName, content)).catch(() => {});
+  }
+}

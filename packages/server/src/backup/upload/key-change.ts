@@ -1,0 +1,64 @@
+import type { Archive, Head } from '@dcache/backup';
+import { type Clock, type Logger, settingName } from '@dcache/base';
+import type { Group } from '../../group/group.js';
+import { announcementOf } from '../../members/announcement.js';
+import type { LocalNode } from '../../members/local-node.js';
+import type { Timing } from '../timing.js';
+
+interface Context {
+  readonly archive: Archive;
+  readonly group: Group;
+  readonly localNode: LocalNode;
+  readonly timing: Timing;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/**
+ * Decides when a leader begins to write with its first key. An instance that cannot read the last record stops serving, so each
+ * member and each standby must be known to have the key. (docs/design/backup.md#encryption)
+ */
+export class KeyChange {
+  readonly #context: Context;
+  /** Until this time, there may be a standby that has not sent its first probe. */
+  #expectedUntilMs = Number.NEGATIVE_INFINITY;
+  #reported: string | undefined;
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  /** Call it after a claim if instances of the earlier writer may still run. */
+  expectStandby(): void {
+    this.#expectedUntilMs = this.#context.clock.monotonicMs() + this.#context.timing.takeoverMs;
+  }
+
+  /** Whether the record after `head` gets another key. Never rejects, because uploads go on with the present key. */
+  async isDue({ keyId }: Head): Promise<boolean> {
+    const { archive, clock, logger } = this.#context;
+    if (keyId === archive.keys.writing?.id) return false;
+    const label = archive.keys.labels![0]!;
+    const ofStandby = await archive.keyLabelsOf('standby').catch(() => null);
+    if (ofStandby === null) return false;
+    if (ofStandby) this.#expectedUntilMs = Number.NEGATIVE_INFINITY;
+    const lacking = ofStandby?.includes(label) === false ? 'a standby' : this.#memberWithout(label);
+    if (lacking && lacking !== this.#reported)
+      logger.warn(
+        {},
+        `the backup ${keyId ? `keeps the key ${keyId}` : 'stays unencrypted'}, because ${lacking} may lack the first ` +
+          `${settingName('backup-key')} of this node; that key applies when all instances have it, and run 0.8.0 or later`,
+      );
+    this.#reported = lacking;
+    return !lacking && clock.monotonicMs() >= this.#expectedUntilMs;
+  }
+
+  /** A failed member may return, and a node in gossip may be about to join. */
+  #memberWithout(label: string): string | undefined {
+    const { group, localNode } = this.#context;
+    const announced = localNode.announcements();
+    const alive = localNode.serf.members().filter(({ status }) => status === 'alive');
+    const ids = [...group.log.others(), ...alive.flatMap((member) => announcementOf(member).raftId ?? [])];
+    const id = ids.find((one) => one !== group.log.id && !announced.get(one)?.backupKeys?.includes(label));
+    return id === undefined ? undefined : `node ${group.nameOf(id) ?? id}`;
+  }
+}

@@ -1,0 +1,47 @@
+import type { CollectionsView } from '../collection/collections.js';
+import type { Settings } from '../options.js';
+import type { EntriesView } from '../records/entries.js';
+import type { Engine } from './engine.js';
+import { stateHashOf } from './state-hash.js';
+
+/** An immutable view of the state at one moment. Must be closed. */
+export interface EngineView {
+  readonly settings: Readonly<Settings>;
+  readonly nowMs: number;
+  readonly stateHash: string;
+  readonly hand: number;
+  readonly entries: EntriesView;
+  readonly segments: readonly Uint8Array[];
+  readonly timeMs: (id: number) => number;
+  readonly ghostRange: readonly [number, number];
+  readonly ghostAt: (place: number) => readonly [number, number];
+  readonly collections: CollectionsView;
+  /** Whether the store has any collection. */
+  readonly hasCollections: boolean;
+  readonly hasExpiringFields: boolean;
+  close(): void;
+}
+
+/** Opens a view of the current state. */
+export function viewOf(engine: Engine): EngineView {
+  const view = {
+    settings: { ...engine.settings },
+    nowMs: engine.nowMs,
+    stateHash: stateHashOf(engine),
+    hand: engine.eviction.hand,
+    entries: engine.entries.view(),
+    segments: engine.arena.view(),
+    timeMs: engine.expiry.view(),
+    ghostRange: engine.ghosts.range,
+    ghostAt: engine.ghosts.view(),
+    collections: engine.collections.view(),
+    hasCollections: engine.collectionCount > 0,
+    hasExpiringFields: engine.fieldExpiry.size > 0,
+  };
+  const epoch = engine.epochs.open();
+  const close = (): void => {
+    engine.epochs.close(epoch);
+    view.collections.close();
+  };
+  return { ...view, close };
+}

@@ -1,0 +1,399 @@
+import { collectionTypeOf, compareBytes } from '@dcache/base';
+import { Collections } from '../collection/collections.js';
+import { firstTimeMs, hasTimes, hasTrees, logicalBytes } from '../collection/entry-parts.js';
+import { SEGMENT_BYTES } from '../collection/page-memory.js';
+import type { StoredCollection } from '../collection/stored-collection.js';
+import type { Eviction } from '../eviction/eviction.js';
+import { createEviction } from '../eviction/eviction-versions.js';
+import { Ghosts } from '../eviction/ghosts.js';
+import { TouchSample } from '../eviction/touch-sample.js';
+import { ExpiryTree } from '../expiry/expiry-tree.js';
+import { hasExpired } from '../expiry/has-expired.js';
+import { ContentHash } from '../large/content-hash.js';
+import { overwrite, placeRecord } from '../large/overwrite.js';
+import { Epochs } from '../memory/epochs.js';
+import { SegmentPool } from '../memory/segment-pool.js';
+import { ENTRY_OVERHEAD_BYTES, type EvictionVersion, type Local, type Settings } from '../options.js';
+import { Arena, Stream } from '../records/arena.js';
+import { Compactor } from '../records/compactor.js';
+import { Bit, Entries, type Queue } from '../records/entries.js';
+import { equalAt, patchedBytes, RecordView, recordBytes, WHOLE, writeRecord } from '../records/record.js';
+import { Table } from '../records/table.js';
+import { SharedIndex } from '../sharing/shared-index.js';
+import type { GoneListener } from '../types.js';
+
+/** Maximum number of groups of keys. */
+const GROUPS = 17;
+
+/**
+ * The state of a store. The table maps the hash of a key to an id, and the row of the id in `entries` contains the position of the
+ * record in the arena. All data that influences results (order, bits, time, limits, ghosts) depends only on the applied operations.
+ * Ids, the table and positions can differ between replicas, and are not part of `stateHash`.
+ *
+ * `limits.ts` has the operations that evict entries, `rewrite.ts` those that write entries again, and `engine-memory.ts` measures and
+ * frees memory. `Store` checks the arguments, and replaces the whole engine on `clear` and `restore`.
+ */
+export class Engine {
+  readonly settings: Settings;
+  readonly local: Local;
+  nowMs: number = 0;
+  evictions: number = 0;
+  /** The evicted entries that were collections without an expiry time. */
+  lostCollections: number = 0;
+  expirations: number = 0;
+  expiredFields: number = 0;
+  /** Logical bytes. Invariant: they grow only up to `settings.maxBytes`. If a lowered limit is exceeded, they do not grow. */
+  liveBytes: number = 0;
+  /** The part of `liveBytes` in entries with an expiry time. */
+  expiringBytes: number = 0;
+  /** The highest `liveBytes` so far. Local, not replicated. */
+  peakBytes: number = 0;
+  readonly entries: Entries;
+  readonly arena: Arena;
+  readonly table: Table = new Table();
+  readonly expiry: ExpiryTree;
+  /** The hashes with expiring fields, by the earliest of their times. */
+  readonly fieldExpiry: ExpiryTree;
+  readonly ghosts: Ghosts;
+  eviction: Eviction;
+  evictionVersion: EvictionVersion = 2;
+  readonly sample: TouchSample = new TouchSample();
+  /** The index for other threads. */
+  readonly index: SharedIndex | undefined;
+  /** The number of entries of each group, and of those with an expiry time. */
+  readonly groupEntries: Int32Array = new Int32Array(GROUPS);
+  readonly groupExpiring: Int32Array = new Int32Array(GROUPS);
+  /** The hashes with expiring fields. */
+  readonly groupTimed: Int32Array = new Int32Array(GROUPS);
+  /** Called for each entry that expires or is evicted, before its removal. */
+  onGone: GoneListener | undefined;
+  /** The record that was read last. */
+  readonly record: RecordView = new RecordView();
+  readonly epochs: Epochs = new Epochs();
+  readonly collections: Collections;
+  /** One for records and pages together, if their segments have the same size. */
+  readonly pools: readonly SegmentPool[];
+  collectionCount: number = 0;
+  readonly content: ContentHash = new ContentHash(this);
+  readonly compactor: Compactor;
+  /** The entry that `lookUp` has found last, or 0, and the hash and the last byte of its key. */
+  #lastId = 0;
+  #lastHash = 0;
+  #lastByte = 0;
+
+  constructor(settings: Settings, local: Local, ghostsFrom: number = 0) {
+    this.settings = settings;
+    this.local = local;
+    this.entries = new Entries(local.segmentBytes, this.epochs);
+    this.index = local.sharing && new SharedIndex();
+    this.pools = [...new Set([local.segmentBytes, SEGMENT_BYTES])].map((bytes) => new SegmentPool(bytes));
+    this.arena = new Arena(this.pools[0]!, this.epochs, this.index);
+    this.collections = new Collections(this.epochs, this.pools.at(-1)!);
+    this.expiry = new ExpiryTree(this.epochs, (a, b) => this.#isBefore(a, b));
+    this.fieldExpiry = new ExpiryTree(this.epochs, (a, b) => this.#isBefore(a, b));
+    this.ghosts = new Ghosts(local.seed, ghostsFrom);
+    this.eviction = createEviction(settings.eviction, this.evictionVersion, this);
+    this.compactor = new Compactor(this.arena, this.entries, this.table, local.hash, this.record, this.index);
+  }
+
+  get maxBytes(): number {
+    return this.settings.maxBytes;
+  }
+
+  /** Returns the id of the entry with this key, or 0 if there is none or it has expired. */
+  find(key: Uint8Array): number {
+    const id = this.#isLast(key) ? this.#lastId : this.lookUp(key, this.local.hash(key, 0, key.length));
+    return id === 0 || this.isDue(id) ? 0 : id;
+  }
+
+  hashOfKey(key: Uint8Array): number {
+    return this.#isLast(key) ? this.#lastHash >>> 0 : this.local.hash(key, 0, key.length);
+  }
+
+  /** An update uses its key several times, and a comparison costs less than a hash. */
+  #isLast(key: Uint8Array): boolean {
+    return lastByteOf(key) === this.#lastByte && this.#lastId !== 0 && this.#hasKey(this.#lastId, key);
+  }
+
+  #hasKey(id: number, key: Uint8Array): boolean {
+    const bytes = this.read(id);
+    return this.record.keyBytes === key.length && equalAt(bytes, this.record.keyAt, key);
+  }
+
+  /** Whether there is an entry with this key, expired or not. */
+  has(key: Uint8Array, hash: number): boolean {
+    return this.lookUp(key, hash) !== 0;
+  }
+
+  /** The entry of a key that is written, or 0. Removes one that has expired. */
+  findOrExpire(key: Uint8Array, hash: number): number {
+    const id = this.lookUp(key, hash);
+    if (id === 0 || !this.isDue(id)) return id;
+    this.remove(id, hash);
+    this.expirations++;
+    return 0;
+  }
+
+  /** Whether the entry has expired, or all of its fields. It can still exist if the budget of `advance` was too small. */
+  isDue(id: number): boolean {
+    if ((this.entries.bits(id) & Bit.expires) !== 0 && this.expiry.timeMs(id) <= this.nowMs) return true;
+    return this.fieldExpiry.size > 0 && this.fieldExpiry.timeMs(id) <= this.nowMs && this.collectionOf(id)!.size === 0;
+  }
+
+  /** Undefined for a value. Sets `record`. Valid until the next change. */
+  collectionOf(id: number): StoredCollection | undefined {
+    return this.collections.open(id, this.record, this.read(id), this.nowMs);
+  }
+
+  /** The expiry time of the entry, or 0 if it does not expire. */
+  expiresAtMs(id: number): number {
+    return (this.entries.bits(id) & Bit.expires) === 0 ? 0 : this.expiry.timeMs(id);
+  }
+
+  /** Sets `record` to the record of an entry, and returns the segment that contains it. Valid until the next change. */
+  read(id: number): Uint8Array {
+    const bytes = this.arena.bytes[this.entries.segment(id)]!;
+    this.record.read(bytes, this.entries.offset(id));
+    return bytes;
+  }
+
+  sizeOf(id: number): number {
+    const bytes = this.read(id);
+    const { keyBytes, valueAt, valueBytes, flags } = this.record;
+    return keyBytes + logicalBytes(flags, bytes, valueAt, valueBytes) + ENTRY_OVERHEAD_BYTES;
+  }
+
+  /** Adds an entry whose key does not exist. Ignores the limits. */
+  insert(
+    hash: number,
+    key: Uint8Array,
+    value: Uint8Array,
+    revision: number,
+    expiresAtMs: number,
+    flags: number,
+    queue: Queue,
+  ): number {
+    const length = recordBytes(key.length, value.length, flags);
+    this.arena.reserve(length, Stream.fresh);
+    writeRecord(this.arena.bytes[this.arena.segment]!, this.arena.offset, key, value, flags);
+    const id = this.entries.take();
+    this.entries.place(id, this.arena.segment, this.arena.offset);
+    this.entries.start(id, revision, queue);
+    this.table.add(hash, id);
+    const group = this.local.groupOf(key, 0, key.length);
+    this.groupEntries[group]!++;
+    if (hasTimes(flags)) this.groupTimed[group]!++;
+    this.#setExpiry(id, expiresAtMs);
+    if (hasTimes(flags)) this.fieldExpiry.set(id, firstTimeMs(flags, value, value.length));
+    this.index?.add(hash, this.sharedId(id), this.entries.offset(id), revision, expiresAtMs);
+    this.content.add(id, length);
+    if (collectionTypeOf(flags) !== undefined) this.collectionCount++;
+    const size = key.length + logicalBytes(flags, value, 0, value.length) + ENTRY_OVERHEAD_BYTES;
+    this.#grow(size);
+    if (expiresAtMs !== 0) this.expiringBytes += size;
+    this.eviction.grew(id, size);
+    this.compactor.owe(length);
+    this.collections.owe(length);
+    return id;
+  }
+
+  delete(key: Uint8Array): boolean {
+    const hash = this.local.hash(key, 0, key.length);
+    const id = this.lookUp(key, hash);
+    if (id === 0) return false;
+    const isDue = this.isDue(id);
+    if (isDue) {
+      this.expirations++;
+      this.onGone?.('expired', key, this.entries.revision(id));
+    }
+    this.remove(id, hash);
+    this.compactor.run();
+    return !isDue;
+  }
+
+  /** Changes the revision and expiry time of an entry. A time in the past removes it. Returns false if there is none. */
+  retime(key: Uint8Array, revision: number, expiresAtMs: number): boolean {
+    const hash = this.local.hash(key, 0, key.length);
+    const id = this.lookUp(key, hash);
+    if (id === 0 || this.isDue(id)) return false;
+    if (hasExpired(expiresAtMs, this.nowMs)) {
+      this.remove(id, hash);
+      return true;
+    }
+    this.touch(id);
+    const size = this.sizeOf(id);
+    const length = this.record.end - this.entries.offset(id);
+    this.content.retime(id, length, -1);
+    this.entries.setRevision(id, revision);
+    // The revision orders equal times.
+    if (hasTimes(this.record.flags)) this.fieldExpiry.set(id, this.fieldExpiry.timeMs(id));
+    const didExpire = this.#setExpiry(id, expiresAtMs);
+    if (this.index) {
+      const [segment, offset] = [this.sharedId(id), this.entries.offset(id)];
+      this.index.change(hash, segment, offset, segment, offset, revision, expiresAtMs);
+    }
+    this.content.retime(id, length, 1);
+    this.#rewritten(id, didExpire, size, size);
+    return true;
+  }
+
+  /** Records an access. */
+  touch(id: number): void {
+    const touches = this.entries.touches(id);
+    if (touches < this.eviction.maxTouches) this.entries.setTouches(id, touches + 1);
+  }
+
+  /** Returns the id of the entry with this key, expired or not, or 0. */
+  lookUp(key: Uint8Array, hash: number): number {
+    for (let id = this.table.first(hash); id !== 0; id = this.table.next()) {
+      if (!this.#hasKey(id, key)) continue;
+      this.#lastId = id;
+      this.#lastHash = hash | 0;
+      this.#lastByte = lastByteOf(key);
+      return id;
+    }
+    return 0;
+  }
+
+  /** The number of the entry's segment in `index`. */
+  sharedId(id: number): number {
+    return this.arena.sharedIds[this.entries.segment(id)]!;
+  }
+
+  /** The hash of the key of an entry. */
+  hashOf(id: number): number {
+    const bytes = this.read(id);
+    return this.local.hash(bytes, this.record.keyAt, this.record.keyBytes);
+  }
+
+  /** Gives an entry another record. `hash` is that of the new key. With `at`, the old value stays, and `value` is written into it. */
+  replace(
+    id: number,
+    hash: number,
+    key: Uint8Array,
+    value: Uint8Array,
+    revision: number,
+    expiresAtMs: number,
+    flags: number,
+    at: number = WHOLE,
+  ): void {
+    const { entries, arena, index, record } = this;
+    const segment = entries.segment(id);
+    const offset = entries.offset(id);
+    const sharedId = index ? this.sharedId(id) : 0;
+    const oldSize = this.sizeOf(id);
+    const oldLength = record.end - offset;
+    const oldFlags = record.flags;
+    const valueBytes = patchedBytes(record.valueBytes, value, at);
+    const length = recordBytes(key.length, valueBytes, flags);
+    // This throws if the process is out of memory, so it must come before any change.
+    const isInPlace = placeRecord(arena, segment, offset, record, length, valueBytes, at !== WHOLE);
+    if (id === this.#lastId) this.#lastHash = hash | 0;
+    this.content.remove(id, oldLength);
+    index?.lock(hash);
+    overwrite(arena, arena.bytes[segment]!, record, key, value, at, flags);
+    if (!isInPlace || arena.offset !== offset) entries.place(id, arena.segment, arena.offset);
+    if (!isInPlace) {
+      arena.free(segment, offset, oldLength);
+      this.compactor.owe(length + oldLength);
+      this.collections.owe(length);
+    }
+    entries.setRevision(id, revision);
+    const didExpire = this.#setExpiry(id, expiresAtMs);
+    if (hasTimes(oldFlags) !== hasTimes(flags))
+      this.groupTimed[this.local.groupOf(key, 0, key.length)]! += hasTimes(flags) ? 1 : -1;
+    if (hasTimes(oldFlags) || hasTimes(flags)) this.fieldExpiry.set(id, firstTimeMs(flags, value, value.length));
+    index?.change(hash, sharedId, offset, this.sharedId(id), entries.offset(id), revision, expiresAtMs);
+    this.content.add(id, length);
+    if (hasTrees(oldFlags) && !hasTrees(flags)) this.collections.free(id);
+    this.collectionCount +=
+      Number(collectionTypeOf(flags) !== undefined) - Number(collectionTypeOf(oldFlags) !== undefined);
+    const growth = key.length + logicalBytes(flags, value, 0, valueBytes) + ENTRY_OVERHEAD_BYTES - oldSize;
+    this.#grow(growth);
+    this.eviction.grew(id, growth);
+    this.#rewritten(id, didExpire, oldSize, oldSize + growth);
+  }
+
+  /** The group of the key of an entry. */
+  groupOf(id: number): number {
+    const bytes = this.read(id);
+    return this.local.groupOf(bytes, this.record.keyAt, this.record.keyBytes);
+  }
+
+  /** Adds or removes an entry in the counts of its group. */
+  count(id: number, change: 1 | -1): void {
+    const group = this.groupOf(id);
+    this.groupEntries[group]! += change;
+    if ((this.entries.bits(id) & Bit.expires) !== 0) this.groupExpiring[group]! += change;
+    if (hasTimes(this.record.flags)) this.groupTimed[group]! += change;
+  }
+
+  /** Removes an entry. `hash` is that of its key. */
+  remove(id: number, hash: number): void {
+    const size = this.sizeOf(id);
+    const { flags } = this.record;
+    if (hasTrees(flags)) this.collections.free(id);
+    if (collectionTypeOf(flags) !== undefined) this.collectionCount--;
+    this.count(id, -1);
+    const segment = this.entries.segment(id);
+    const offset = this.entries.offset(id);
+    const length = this.record.end - offset;
+    this.content.remove(id, length);
+    if ((this.entries.bits(id) & Bit.expires) !== 0) {
+      this.expiry.set(id, Number.POSITIVE_INFINITY);
+      this.entries.setExpires(id, false);
+      this.expiringBytes -= size;
+    }
+    if (hasTimes(flags)) this.fieldExpiry.set(id, Number.POSITIVE_INFINITY);
+    this.eviction.leaving(id, size);
+    this.sample.forget(id);
+    this.entries.unlink(id);
+    this.table.remove(hash, id);
+    this.index?.remove(hash, this.sharedId(id), offset);
+    this.entries.give(id);
+    this.#lastId = 0;
+    this.arena.free(segment, offset, length);
+    this.liveBytes -= size;
+    this.compactor.owe(length);
+  }
+
+  /** Call it after a write of an entry that existed. */
+  #rewritten(id: number, didExpire: boolean, oldSize: number, size: number): void {
+    const expires = (this.entries.bits(id) & Bit.expires) !== 0;
+    this.expiringBytes += (expires ? size : 0) - (didExpire ? oldSize : 0);
+    if (expires !== didExpire) this.eviction.retimed(id);
+  }
+
+  /** Returns whether the entry had an expiry time. */
+  #setExpiry(id: number, expiresAtMs: number): boolean {
+    const expires = (this.entries.bits(id) & Bit.expires) !== 0;
+    if (expires || expiresAtMs !== 0) this.expiry.set(id, expiresAtMs === 0 ? Number.POSITIVE_INFINITY : expiresAtMs);
+    if (expires === (expiresAtMs !== 0)) return expires;
+    this.entries.setExpires(id, !expires);
+    this.groupExpiring[this.groupOf(id)]! += expires ? -1 : 1;
+    return expires;
+  }
+
+  /** Orders two entries with the same expiry time. */
+  #isBefore(a: number, b: number): boolean {
+    const difference = this.entries.revision(a) - this.entries.revision(b);
+    if (difference !== 0) return difference < 0;
+    const keyOfA = this.keyView(a);
+    return compareBytes(keyOfA, this.keyView(b)) < 0;
+  }
+
+  /** The key of an entry. Valid until the next change. */
+  keyView(id: number): Uint8Array {
+    const bytes = this.read(id);
+    return bytes.subarray(this.record.keyAt, this.record.keyAt + this.record.keyBytes);
+  }
+
+  #grow(bytes: number): void {
+    this.liveBytes += bytes;
+    if (this.liveBytes > this.peakBytes) this.peakBytes = this.liveBytes;
+  }
+}
+
+function lastByteOf(key: Uint8Array): number {
+  return key.length === 0 ? 0 : key[key.length - 1]!;
+}

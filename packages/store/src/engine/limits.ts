@@ -1,0 +1,177 @@
+import { collectionTypeOf } from '@dcache/base';
+import { createEviction } from '../eviction/eviction-versions.js';
+import { hasExpired } from '../expiry/has-expired.js';
+import { canBeFull, ENTRY_OVERHEAD_BYTES, type EvictionPolicy, type EvictionVersion } from '../options.js';
+import { Queue } from '../records/entries.js';
+import { patchedBytes, WHOLE } from '../records/record.js';
+import type { SetResult } from '../types.js';
+import type { Engine } from './engine.js';
+
+// Operations that keep the store within its limits of memory and time.
+
+/** Number of additional entries that a write evicts while the store exceeds a lowered limit. */
+const TRIM_STEP = 16;
+
+/** See `Store.set`, and `Store.patch` for `at`. */
+export function set(
+  engine: Engine,
+  key: Uint8Array,
+  value: Uint8Array,
+  revision: number,
+  expiresAtMs: number,
+  flags: number,
+  at: number = WHOLE,
+): SetResult {
+  const { maxBytes, maxKeyBytes, maxValueBytes, eviction } = engine.settings;
+  const valueBytes = at === WHOLE ? value.length : patchedBytes(valueBytesOf(engine, key), value, at);
+  const size = key.length + valueBytes + ENTRY_OVERHEAD_BYTES;
+  if (key.length > maxKeyBytes || valueBytes > maxValueBytes || size > maxBytes) return 'too-large';
+  const hash = engine.hashOfKey(key);
+  let id = engine.findOrExpire(key, hash);
+  if (hasExpired(expiresAtMs, engine.nowMs)) {
+    if (id !== 0) engine.remove(id, hash);
+  } else {
+    const oldSize = id === 0 ? 0 : engine.sizeOf(id);
+    if (canBeFull(eviction) && keptBytes(engine) - keptSizeOf(engine, id) + size > maxBytes) return 'full';
+    if (eviction !== 'none') {
+      if (id !== 0) engine.touch(id);
+      // A store can exceed a lowered limit for a while. A write must not increase the size further.
+      const ceiling = Math.max(maxBytes, engine.liveBytes);
+      while (engine.liveBytes - (id === 0 ? 0 : oldSize) + size > ceiling) {
+        const victim = engine.eviction.victim();
+        if (victim === id && at !== WHOLE) value = patchedCopy(engine, id, value, at);
+        evict(engine, victim);
+        if (victim === id) id = 0;
+      }
+    }
+    if (id !== 0) engine.replace(id, hash, key, value, revision, expiresAtMs, flags, at);
+    else engine.insert(hash, key, value, revision, expiresAtMs, flags, queueFor(engine, key, expiresAtMs));
+    trim(engine, TRIM_STEP);
+  }
+  engine.compactor.run();
+  return 'stored';
+}
+
+function valueBytesOf(engine: Engine, key: Uint8Array): number {
+  engine.read(engine.find(key));
+  return engine.record.valueBytes;
+}
+
+function patchedCopy(engine: Engine, id: number, bytes: Uint8Array, at: number): Uint8Array {
+  const source = engine.read(id);
+  const { valueAt, valueBytes, end } = engine.record;
+  const value = new Uint8Array(patchedBytes(valueBytes, bytes, at));
+  value.set(source.subarray(valueAt, end));
+  value.set(bytes, at);
+  return value;
+}
+
+/** See `Store.makeRoom`: evicts entries until `growth` more bytes fit. */
+export function makeRoom(engine: Engine, growth: number): SetResult {
+  const { maxBytes } = engine.settings;
+  if (growth > maxBytes) return 'too-large';
+  if (keptBytes(engine) + growth > maxBytes) return 'full';
+  // As in `set`.
+  const ceiling = Math.max(maxBytes, engine.liveBytes);
+  while (engine.liveBytes + growth > ceiling) evict(engine);
+  trim(engine, TRIM_STEP);
+  return 'stored';
+}
+
+/** Logical bytes of the entries that the policy does not evict. */
+export function keptBytes({ settings: { eviction }, liveBytes, expiringBytes }: Engine): number {
+  return eviction === 'none' ? liveBytes : eviction === 'volatile' ? liveBytes - expiringBytes : 0;
+}
+
+/** The part of an entry in `keptBytes`. The id 0 has none. */
+export function keptSizeOf(engine: Engine, id: number): number {
+  const { eviction } = engine.settings;
+  const isKept = id !== 0 && (eviction === 'none' || (eviction === 'volatile' && engine.expiresAtMs(id) === 0));
+  return isKept ? engine.sizeOf(id) : 0;
+}
+
+/** See `Store.setEviction`. */
+export function setEviction(engine: Engine, policy: EvictionPolicy): void {
+  if (policy === engine.settings.eviction) return;
+  engine.settings.eviction = policy;
+  engine.eviction = createEviction(policy, engine.evictionVersion, engine, engine.eviction);
+}
+
+/** See `Store.setEvictionVersion`. It keeps the hand, because a restored engine gets its version after its state. */
+export function setEvictionVersion(engine: Engine, version: EvictionVersion): void {
+  const earlier = engine.eviction;
+  engine.evictionVersion = version;
+  engine.eviction = createEviction(engine.settings.eviction, version, engine, earlier);
+  engine.eviction.hand = earlier.hand;
+}
+
+/** See `Store.advance`. */
+export function advance(engine: Engine, nowMs: number, budget: number): number {
+  engine.nowMs = Math.max(engine.nowMs, nowMs);
+  if (engine.index?.listener) engine.local.sharing!.nowMs = engine.nowMs;
+  let count = 0;
+  for (; count < budget && engine.expiry.firstMs <= engine.nowMs; count++) {
+    const id = engine.expiry.first;
+    engine.onGone?.('expired', engine.keyView(id), engine.entries.revision(id));
+    engine.remove(id, engine.hashOf(id));
+  }
+  engine.expirations += count;
+  trim(engine, budget - count);
+  engine.compactor.run();
+  return count;
+}
+
+/** See `Store.setMaxBytes`. */
+export function setMaxBytes(engine: Engine, maxBytes: number, budget: number): number {
+  engine.settings.maxBytes = maxBytes;
+  const count = trim(engine, budget);
+  engine.compactor.run();
+  return count;
+}
+
+/** Evicts at most `budget` entries, until the store is within a lowered limit. */
+function trim(engine: Engine, budget: number): number {
+  let count = 0;
+  for (; count < budget && engine.liveBytes > engine.settings.maxBytes; count++) {
+    if (keptBytes(engine) === engine.liveBytes) break;
+    evict(engine);
+  }
+  return count;
+}
+
+function evict(engine: Engine, id: number = engine.eviction.victim()): void {
+  const key = engine.keyView(id);
+  const isLost = collectionTypeOf(engine.record.flags) !== undefined && engine.expiresAtMs(id) === 0;
+  if (isLost) engine.lostCollections++;
+  engine.onGone?.('evicted', key, engine.entries.revision(id), isLost);
+  const hash = engine.hashOf(id);
+  if (engine.eviction.hasGhosts && engine.entries.queue(id) === Queue.small) {
+    // One call with a resizable buffer would make the hash slower for all others.
+    const isCopied = engine.arena.isOwn(engine.entries.segment(id));
+    const view = isCopied ? new DataView(key.slice().buffer) : engine.arena.views[engine.entries.segment(id)]!;
+    engine.ghosts.push(
+      view,
+      isCopied ? 0 : engine.record.keyAt,
+      key.length,
+      Math.floor((engine.entries.count - 1) * 0.9),
+    );
+  }
+  engine.remove(id, hash);
+  engine.evictions++;
+}
+
+/** The queue for a new entry. */
+export function queueFor(engine: Engine, key: Uint8Array, expiresAtMs: number): Queue {
+  if (engine.settings.eviction === 'volatile') return expiresAtMs === 0 ? Queue.small : Queue.main;
+  if (!engine.eviction.hasGhosts) return Queue.main;
+  const view = new DataView(key.buffer, key.byteOffset, key.length);
+  return engine.ghosts.take(view, 0, key.length) ? Queue.main : Queue.small;
+}
+
+/** Notes that other threads have read keys with these hashes. */
+export function noteReads(engine: Engine, hashes: Uint32Array): void {
+  if (engine.eviction.maxTouches === 0) return;
+  for (const hash of hashes)
+    for (let id = engine.table.first(hash); id !== 0; id = engine.table.next())
+      if (engine.eviction.needsTouch(id)) engine.sample.note(id);
+}

@@ -1,0 +1,24 @@
+import { assert, LargeValue } from '@dcache/base';
+import type { Engine } from './engine.js';
+
+/** The value of an entry. Its record can move meanwhile, so each read finds it again. */
+export class StoredLargeValue extends LargeValue {
+  readonly #engine: Engine;
+  readonly #id: number;
+  readonly #revision: number;
+
+  constructor(engine: Engine, id: number, length: number) {
+    super(length);
+    this.#engine = engine;
+    this.#id = id;
+    this.#revision = engine.entries.revision(id);
+  }
+
+  copyTo(target: Uint8Array, from: number): void {
+    const engine = this.#engine;
+    assert(engine.entries.revision(this.#id) === this.#revision, 'a value was read after its entry had changed');
+    const bytes = engine.read(this.#id);
+    const at = engine.record.valueAt + from;
+    target.set(bytes.subarray(at, at + target.length));
+  }
+}

@@ -1,0 +1,92 @@
+/** The algorithm of each policy, and the algorithms of version 1. Old logs are applied again, so these must never change. */
+
+import type { EvictionPolicy, EvictionVersion } from '../options.js';
+import { Bit, Queue } from '../records/entries.js';
+import { Eviction, type EvictionHost, Fifo, MAX_STEPS, S3Fifo, VolatileClock } from './eviction.js';
+
+/** `earlier` is the policy that the store had until now. Its entries stay in their queues, so a change takes constant time. */
+export function createEviction(
+  policy: EvictionPolicy,
+  version: EvictionVersion,
+  host: EvictionHost,
+  earlier?: Eviction,
+): Eviction {
+  const Policy = {
+    1: { sieve: Sieve, s3fifo: FirstS3Fifo, volatile: VolatileSieve, fifo: Fifo, none: Fifo },
+    2: { sieve: S3Fifo, s3fifo: S3Fifo, volatile: VolatileClock, fifo: Fifo, none: Fifo },
+  }[version][policy];
+  return new Policy(host, earlier?.smallBytes ?? 0);
+}
+
+/**
+ * Zhang, Yang, Yue, Vigfusson, Rashmi: SIEVE is Simpler than LRU, NSDI 2024, algorithm 1. A hand moves from old to new
+ * entries. It resets the access bit of each entry that has one, and evicts the first entry without it. The next search
+ * starts after this entry. Entries never move.
+ */
+class Sieve extends Eviction {
+  readonly maxTouches = 1;
+
+  victim(): number {
+    this.adopt();
+    const { entries } = this.host;
+    let id = this.hand === 0 ? entries.oldest[Queue.main] : this.hand;
+    for (let step = 0; step < MAX_STEPS && entries.touches(id) !== 0; step++) {
+      entries.setTouches(id, 0);
+      const newer = entries.newer(id);
+      id = newer === 0 ? entries.oldest[Queue.main] : newer;
+    }
+    this.hand = id;
+    return id;
+  }
+}
+
+/**
+ * SIEVE among the entries that have an expiry time. The others are in the small queue, so the hand does not visit them, however many
+ * there are. After a change of the policy, the hand moves them there when it meets them. If it finds no victim within its steps, the
+ * entry that expires next is evicted.
+ */
+class VolatileSieve extends VolatileClock {
+  override readonly maxTouches = 1;
+
+  override victim(): number {
+    const { entries, expiry } = this.host;
+    for (let step = 0; step <= MAX_STEPS; step++) {
+      const id = this.hand === 0 ? entries.oldest[Queue.main] : this.hand;
+      if (id === 0) break;
+      this.hand = id;
+      if ((entries.bits(id) & Bit.expires) === 0) this.move(id, Queue.small);
+      else if (entries.touches(id) === 0 || step === MAX_STEPS) return id;
+      else {
+        entries.setTouches(id, 0);
+        this.hand = entries.newer(id);
+      }
+    }
+    return expiry.first;
+  }
+}
+
+/** S3-FIFO with the constants of its paper: the small queue has a tenth of the memory, and two accesses promote an entry. */
+class FirstS3Fifo extends Eviction {
+  readonly maxTouches = 3;
+  override readonly hasGhosts = true;
+
+  victim(): number {
+    const { entries, maxBytes } = this.host;
+    let step = 0;
+    if (entries.counts[Queue.main] === 0 || this.smallBytes * 10 >= maxBytes) {
+      for (let id = entries.oldest[Queue.small]; id !== 0; id = entries.oldest[Queue.small]) {
+        if (entries.touches(id) < 2 || step++ >= MAX_STEPS) return id;
+        this.move(id, Queue.main);
+        entries.setTouches(id, 0);
+      }
+    }
+    for (;;) {
+      const id = entries.oldest[Queue.main];
+      const touches = entries.touches(id);
+      if (touches === 0 || step++ >= MAX_STEPS) return id;
+      entries.setTouches(id, touches - 1);
+      entries.unlink(id);
+      entries.push(id, Queue.main);
+    }
+  }
+}

@@ -1,0 +1,166 @@
+import type { ExpiryTree } from '../expiry/expiry-tree.js';
+import { Bit, type Entries, Queue } from '../records/entries.js';
+
+/**
+ * Maximum number of accessed entries that a write skips before it evicts the next one. In the papers, a write can visit
+ * the whole queue if all entries were accessed. 4,096 steps take less than a millisecond, and the limit is rarely
+ * reached.
+ */
+export const MAX_STEPS = 4096;
+
+/** Number of entries that one eviction takes from the second queue of an earlier policy. */
+const ADOPTED = 64;
+
+/** The parts of the engine that a policy uses. */
+export interface EvictionHost {
+  readonly entries: Entries;
+  readonly maxBytes: number;
+  readonly liveBytes: number;
+  readonly expiringBytes: number;
+  readonly expiry: Pick<ExpiryTree, 'first'>;
+  /** Logical bytes of an entry. */
+  sizeOf(id: number): number;
+}
+
+/**
+ * Chooses the entries to evict. The choice depends only on the entries, their order and their bits, which are
+ * replicated state. The engine removes them.
+ */
+export abstract class Eviction {
+  /** Maximum number of accesses that an entry counts. */
+  abstract readonly maxTouches: number;
+  /** Whether new keys start in the small queue, and those that are evicted from it are remembered. */
+  readonly hasGhosts: boolean = false;
+  /** The next entry that SIEVE checks, or 0 for the oldest. Replicated state. */
+  hand = 0;
+  /** Logical bytes of the entries in the small queue. */
+  smallBytes: number;
+  protected readonly host: EvictionHost;
+
+  constructor(host: EvictionHost, smallBytes: number) {
+    this.host = host;
+    this.smallBytes = smallBytes;
+  }
+
+  /** Returns the entry to evict. There must be one that the policy may evict. May move others and reset their access counts. */
+  abstract victim(): number;
+
+  /** Whether another access would change when the entry is evicted. Only such reads are worth a place in the log. */
+  needsTouch(id: number): boolean {
+    return this.host.entries.touches(id) < this.maxTouches;
+  }
+
+  /** Must be called before an entry is removed. */
+  leaving(id: number, bytes: number): void {
+    if (this.hand === id) this.hand = this.host.entries.newer(id);
+    this.grew(id, -bytes);
+  }
+
+  /** Must be called when an entry was added or its size has changed by `bytes`. */
+  grew(id: number, bytes: number): void {
+    if ((this.host.entries.bits(id) & Bit.small) !== 0) this.smallBytes += bytes;
+  }
+
+  /** Must be called when an entry has got or lost its expiry time. */
+  retimed(_id: number): void {}
+
+  /** Makes an entry the newest one of a queue. */
+  protected move(id: number, queue: Queue): void {
+    const bytes = this.host.sizeOf(id);
+    this.leaving(id, bytes);
+    this.host.entries.unlink(id);
+    this.host.entries.push(id, queue);
+    this.grew(id, bytes);
+  }
+
+  /**
+   * After a switch from SIEVE, continues where its hand has stopped. The entries behind the hand are the oldest and have lost
+   * their access counts, so they would be evicted first, although they were in use.
+   */
+  protected continueAtHand(): void {
+    if (this.hand === 0) return;
+    this.host.entries.rotateTo(this.hand);
+    this.hand = 0;
+  }
+
+  /** For policies with one queue: takes over some entries that an earlier policy has left in the other one. */
+  protected adopt(): void {
+    const { oldest } = this.host.entries;
+    for (let step = 0; step < ADOPTED && oldest[Queue.small] !== 0; step++) this.move(oldest[Queue.small], Queue.main);
+  }
+}
+
+/** Evicts the oldest entry. Also used for `none`, which evicts nothing. */
+export class Fifo extends Eviction {
+  readonly maxTouches = 0;
+
+  victim(): number {
+    this.adopt();
+    return this.host.entries.oldest[Queue.main];
+  }
+}
+
+/**
+ * Yang, Zhang, Qiu, Yue, Rashmi: FIFO Queues are All You Need for Cache Eviction, SOSP 2023, algorithm 1. A new entry
+ * starts in the small queue. If it is accessed there, it moves to the main queue. Otherwise it is evicted, and the engine
+ * remembers its key (`Ghosts`). An entry with a remembered key starts in the main queue. In the main queue, each access
+ * keeps an entry for another round.
+ *
+ * The small queue has a quarter of the memory, and one access promotes. The paper's tenth and two accesses lose sessions,
+ * which no client writes again after a miss (docs/design/store.md#eviction).
+ */
+export class S3Fifo extends Eviction {
+  readonly maxTouches = 3;
+  override readonly hasGhosts = true;
+
+  victim(): number {
+    this.continueAtHand();
+    const { entries, maxBytes } = this.host;
+    for (let step = 0; ; step++) {
+      const isSmall = entries.counts[Queue.main] === 0 || this.smallBytes * 4 > maxBytes;
+      const id = entries.oldest[isSmall ? Queue.small : Queue.main];
+      const touches = entries.touches(id);
+      if (touches === 0 || step === MAX_STEPS) return id;
+      this.move(id, Queue.main);
+      entries.setTouches(id, isSmall ? 0 : touches - 1);
+    }
+  }
+
+  override needsTouch(id: number): boolean {
+    const { entries } = this.host;
+    return entries.touches(id) < (entries.queue(id) === Queue.small ? 1 : this.maxTouches);
+  }
+}
+
+/**
+ * CLOCK among the entries that have an expiry time: each access keeps an entry for another round of the main queue. The other
+ * entries are in the small queue, so they cost no steps. After a change of the policy, both queues have both kinds, and evictions
+ * sort them. If there is no victim within the steps, the entry that expires next is evicted.
+ */
+export class VolatileClock extends Eviction {
+  readonly maxTouches: number = 3;
+
+  victim(): number {
+    this.continueAtHand();
+    const { entries, expiry, liveBytes, expiringBytes } = this.host;
+    for (let step = 0; step <= MAX_STEPS; step++) {
+      const hasExpiringInSmall = liveBytes - this.smallBytes < expiringBytes;
+      const isSmall = entries.counts[Queue.main] === 0 || (hasExpiringInSmall && step < MAX_STEPS / 2);
+      const id = entries.oldest[isSmall ? Queue.small : Queue.main];
+      const touches = entries.touches(id);
+      if ((entries.bits(id) & Bit.expires) === 0) this.move(id, Queue.small);
+      else if (touches === 0 || step === MAX_STEPS) return id;
+      else {
+        this.move(id, Queue.main);
+        entries.setTouches(id, touches - 1);
+      }
+    }
+    return expiry.first;
+  }
+
+  override retimed(id: number): void {
+    const { entries } = this.host;
+    const queue = (entries.bits(id) & Bit.expires) === 0 ? Queue.small : Queue.main;
+    if (entries.queue(id) !== queue) this.move(id, queue);
+  }
+}

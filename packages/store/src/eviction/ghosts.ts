@@ -1,0 +1,144 @@
+import { Digest } from '../hashing/digest.js';
+import { scramble } from '../hashing/hash.js';
+import { Table } from '../records/table.js';
+
+const CHUNK_SHIFT = 12;
+const CHUNK_PLACES = 1 << CHUNK_SHIFT;
+/**
+ * The ids in the table are between 1 and this number. The id of a place is its number modulo this one. The places in
+ * use span a much smaller range.
+ */
+const ID_SPAN = 0xffff_ffff;
+
+/**
+ * Remembers the keys that S3-FIFO has evicted from its small queue, as 64-bit fingerprints in numbered places, oldest
+ * first. If a key returns, its place becomes empty, but still counts until it is the oldest one. The fingerprints have
+ * no seed, because the remembered keys are replicated state. The table that finds them has one.
+ *
+ * Chunks of places are shared with views, and copied before a change.
+ */
+export class Ghosts {
+  readonly digest: Digest = new Digest();
+  readonly #fingerprint: Digest = new Digest();
+  readonly #seed: number;
+  readonly #table: Table = new Table();
+  /** The places from `#chunksFrom` on, with two words each. 0, 0 is an empty place. */
+  #chunks: Uint32Array[] = [];
+  #isShared: boolean[] = [];
+  #chunksFrom = 0;
+  #from = 0;
+  #to = 0;
+
+  constructor(seed: number, from: number = 0) {
+    this.#seed = seed;
+    this.#from = from;
+    this.#to = from;
+    this.#chunksFrom = Math.floor(from / CHUNK_PLACES) * CHUNK_PLACES;
+  }
+
+  /** The numbers of the oldest place and of the next new one. */
+  get range(): readonly [number, number] {
+    return [this.#from, this.#to];
+  }
+
+  get size(): number {
+    return this.#to - this.#from;
+  }
+
+  get allocatedBytes(): number {
+    return this.#chunks.length * CHUNK_PLACES * 8 + this.#table.allocatedBytes;
+  }
+
+  /**
+   * Remembers the key of `length` bytes at `at`, and then forgets the oldest ones until at most `max` places are left.
+   */
+  push(view: DataView, at: number, length: number, max: number): void {
+    const [a, b] = this.#fingerprint.ofBytes(view, at, length, 0, 0).term;
+    this.append(a === 0 && b === 0 ? 1 : a, b);
+    while (this.size > max) this.#shift();
+  }
+
+  /** Adds a place from a snapshot. 0, 0 is an empty one. */
+  append(a: number, b: number): void {
+    const at = this.#to - this.#chunksFrom;
+    if (at >>> CHUNK_SHIFT === this.#chunks.length) {
+      this.#chunks.push(new Uint32Array(CHUNK_PLACES * 2));
+      this.#isShared.push(false);
+    }
+    const chunk = this.#chunks[at >>> CHUNK_SHIFT]!;
+    chunk[(at & (CHUNK_PLACES - 1)) * 2] = a;
+    chunk[(at & (CHUNK_PLACES - 1)) * 2 + 1] = b;
+    if (a !== 0 || b !== 0) {
+      this.digest.ofNumbers(this.#to, a, b).add();
+      this.#table.add(this.#hash(a, b), idOf(this.#to));
+    }
+    this.#to++;
+  }
+
+  /**
+   * Returns whether the key is remembered, and empties its oldest place. A key that has returned under another policy can have
+   * several, and their order in the table differs between replicas.
+   */
+  take(view: DataView, at: number, length: number): boolean {
+    if (this.size === 0) return false;
+    let [a, b] = this.#fingerprint.ofBytes(view, at, length, 0, 0).term;
+    if (a === 0 && b === 0) a = 1;
+    let oldest = this.#to;
+    for (let id = this.#table.first(this.#hash(a, b)); id !== 0; id = this.#table.next()) {
+      const place = this.#from + ((id - idOf(this.#from) + ID_SPAN) % ID_SPAN);
+      if (this.#word(place, 0) === a && this.#word(place, 1) === b) oldest = Math.min(oldest, place);
+    }
+    if (oldest === this.#to) return false;
+    this.#empty(oldest);
+    return true;
+  }
+
+  /** The current places, for a snapshot, as a function from the number of a place to its two words. */
+  view(): (place: number) => readonly [number, number] {
+    this.#isShared.fill(true);
+    const chunks = this.#chunks.slice();
+    const chunksFrom = this.#chunksFrom;
+    return (place) => {
+      const at = place - chunksFrom;
+      const chunk = chunks[at >>> CHUNK_SHIFT]!;
+      return [chunk[(at & (CHUNK_PLACES - 1)) * 2]!, chunk[(at & (CHUNK_PLACES - 1)) * 2 + 1]!];
+    };
+  }
+
+  #word(place: number, word: 0 | 1): number {
+    const at = place - this.#chunksFrom;
+    return this.#chunks[at >>> CHUNK_SHIFT]![(at & (CHUNK_PLACES - 1)) * 2 + word]!;
+  }
+
+  #empty(place: number): void {
+    const a = this.#word(place, 0);
+    const b = this.#word(place, 1);
+    if (a === 0 && b === 0) return;
+    this.digest.ofNumbers(place, a, b).subtract();
+    this.#table.remove(this.#hash(a, b), idOf(place));
+    const number = (place - this.#chunksFrom) >>> CHUNK_SHIFT;
+    if (this.#isShared[number]) {
+      this.#chunks[number] = this.#chunks[number]!.slice();
+      this.#isShared[number] = false;
+    }
+    const at = ((place - this.#chunksFrom) & (CHUNK_PLACES - 1)) * 2;
+    this.#chunks[number]![at] = 0;
+    this.#chunks[number]![at + 1] = 0;
+  }
+
+  #shift(): void {
+    this.#empty(this.#from++);
+    if (this.#from - this.#chunksFrom < CHUNK_PLACES) return;
+    this.#chunks.shift();
+    this.#isShared.shift();
+    this.#chunksFrom += CHUNK_PLACES;
+  }
+
+  #hash(a: number, b: number): number {
+    return scramble(a ^ scramble(b ^ this.#seed)) >>> 0;
+  }
+}
+
+function idOf(place: number): number {
+  return (place % ID_SPAN) + 1;
+}

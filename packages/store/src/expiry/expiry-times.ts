@@ -1,0 +1,130 @@
+import type { Epochs } from '../memory/epochs.js';
+
+const PAGE_SHIFT = 10;
+const PAGE_IDS = 1 << PAGE_SHIFT;
+/** Marks an id without an expiry time in a compact page. */
+const NO_OFFSET = 0xffff_ffff;
+/** Maximum difference between the times in a compact page, in milliseconds: 24.8 days. */
+const MAX_SPAN_MS = 2 ** 31;
+
+/** The times of 1,024 ids: either `offsets` from `baseMs`, or `whole` times if they differ too much. */
+interface Page {
+  baseMs: number;
+  offsets: Uint32Array | undefined;
+  /** Infinity for an id without an expiry time. */
+  whole: Float64Array | undefined;
+  /** The number of ids with an expiry time. */
+  count: number;
+  birth: number;
+}
+
+/**
+ * The expiry times of the entries, by their ids. A page needs 4 bytes per id if its times lie within about 25 days, and
+ * 8 bytes otherwise. Pages are allocated when they are needed, and copied before a change if an open view sees them.
+ *
+ * Changing the base or the format of a page takes one pass over its 1,024 ids. After that, times must advance by 12
+ * days before the next one.
+ */
+export class ExpiryTimes {
+  readonly #epochs: Epochs;
+  readonly #pages: (Page | undefined)[] = [];
+  #allocatedBytes = 0;
+
+  constructor(epochs: Epochs) {
+    this.#epochs = epochs;
+  }
+
+  get allocatedBytes(): number {
+    return this.#allocatedBytes;
+  }
+
+  /** In milliseconds. Infinity if there is none. */
+  read(id: number): number {
+    return timeOf(this.#pages[id >>> PAGE_SHIFT], id & (PAGE_IDS - 1));
+  }
+
+  /** Sets an expiry time and returns the previous one. Infinity means none. */
+  write(id: number, timeMs: number): number {
+    const number = id >>> PAGE_SHIFT;
+    const at = id & (PAGE_IDS - 1);
+    const page = this.#own(number, timeMs);
+    const before = timeOf(page, at);
+    if (page.offsets !== undefined && timeMs !== Number.POSITIVE_INFINITY) {
+      const offset = timeMs - page.baseMs;
+      if (offset < 0 || offset >= NO_OFFSET) {
+        page.offsets[at] = NO_OFFSET;
+        this.#widen(page, timeMs);
+      }
+    }
+    if (page.offsets !== undefined)
+      page.offsets[at] = timeMs === Number.POSITIVE_INFINITY ? NO_OFFSET : timeMs - page.baseMs;
+    else page.whole![at] = timeMs;
+    page.count += Number(before === Number.POSITIVE_INFINITY) - Number(timeMs === Number.POSITIVE_INFINITY);
+    // Without times, the page can become compact again.
+    if (page.count === 0 && page.whole !== undefined) {
+      this.#pages[number] = undefined;
+      this.#allocatedBytes -= page.whole.byteLength;
+    }
+    return before;
+  }
+
+  /** The current times, as a function of the id. */
+  view(): (id: number) => number {
+    const pages = this.#pages.slice();
+    return (id) => timeOf(pages[id >>> PAGE_SHIFT], id & (PAGE_IDS - 1));
+  }
+
+  #own(number: number, timeMs: number): Page {
+    const page = this.#pages[number];
+    if (page !== undefined && page.birth > this.#epochs.newestView) return page;
+    while (this.#pages.length < number) this.#pages.push(undefined);
+    const birth = this.#epochs.current;
+    const owned: Page =
+      page !== undefined
+        ? { ...page, offsets: page.offsets?.slice(), whole: page.whole?.slice(), birth }
+        : { baseMs: baseFor(timeMs, timeMs), offsets: newOffsets(), whole: undefined, count: 0, birth };
+    if (page === undefined) this.#allocatedBytes += PAGE_IDS * 4;
+    this.#pages[number] = owned;
+    return owned;
+  }
+
+  /** Changes the page so that it can store a time outside of its range. */
+  #widen(page: Page, timeMs: number): void {
+    const whole = new Float64Array(PAGE_IDS).fill(Number.POSITIVE_INFINITY);
+    let [min, max] = [timeMs, timeMs];
+    for (let at = 0; at < PAGE_IDS; at++) {
+      const time = timeOf(page, at);
+      whole[at] = time;
+      if (time === Number.POSITIVE_INFINITY) continue;
+      min = Math.min(min, time);
+      max = Math.max(max, time);
+    }
+    if (max - min > MAX_SPAN_MS) {
+      page.offsets = undefined;
+      page.whole = whole;
+      this.#allocatedBytes += PAGE_IDS * 4;
+      return;
+    }
+    page.baseMs = baseFor(min, max);
+    const offsets = page.offsets!;
+    for (let at = 0; at < PAGE_IDS; at++)
+      offsets[at] = whole[at] === Number.POSITIVE_INFINITY ? NO_OFFSET : whole[at]! - page.baseMs;
+  }
+}
+
+/** The base that leaves equal space below and above the times. */
+function baseFor(minMs: number, maxMs: number): number {
+  if (minMs === Number.POSITIVE_INFINITY) return 0;
+  return Math.max(0, minMs - Math.floor((NO_OFFSET - (maxMs - minMs)) / 2));
+}
+
+function newOffsets(): Uint32Array {
+  return new Uint32Array(PAGE_IDS).fill(NO_OFFSET);
+}
+
+function timeOf(page: Page | undefined, at: number): number {
+  if (page === undefined) return Number.POSITIVE_INFINITY;
+  if (page.offsets === undefined) return page.whole![at]!;
+  const offset = page.offsets[at]!;
+  return offset === NO_OFFSET ? Number.POSITIVE_INFINITY : page.baseMs + offset;
+}

@@ -1,0 +1,174 @@
+import type { Epochs } from '../memory/epochs.js';
+import { ExpiryTimes } from './expiry-times.js';
+
+const FAN_SHIFT = 5;
+const FAN = 1 << FAN_SHIFT;
+const CHUNK_SHIFT = 8;
+const CHUNK_NODES = 1 << CHUNK_SHIFT;
+const NEVER: number = Number.POSITIVE_INFINITY;
+
+/** The nodes of one level. Each contains the entry that expires first among the 32 below it, and its time. */
+class Level {
+  readonly times: Float64Array[] = [];
+  readonly winners: Uint32Array[] = [];
+
+  reach(node: number): void {
+    while (this.times.length <= node >>> CHUNK_SHIFT) {
+      this.times.push(new Float64Array(CHUNK_NODES).fill(NEVER));
+      this.winners.push(new Uint32Array(CHUNK_NODES));
+    }
+  }
+}
+
+/**
+ * Finds the entry that expires next: a tournament tree (Knuth, TAOCP 3, §5.4.1) over the ids, with 32 children per
+ * node. Each node contains the winner of its children, so the root contains the entry that expires next.
+ *
+ * ```
+ * level 2 one node: the winner of all, by time, then by `isBefore`
+ * level 1 a node for each 1,024 ids
+ * level 0 a node for each 32 ids
+ * times 4 bytes an id (`ExpiryTimes`)
+ * ```
+ *
+ * The order is total, so it does not depend on the ids or on earlier operations. An entry needs 4.4 bytes.
+ *
+ * A change that does not affect the winner of its 32 ids ends at level 0 after one comparison. This is the usual case,
+ * for example if all entries have the same TTL. In the worst case, a change needs 32 comparisons on each level, with 7
+ * levels for 2^32 ids.
+ *
+ * Rejected (docs/design/store.md#expiry): a hierarchical timer wheel and a heap.
+ */
+export class ExpiryTree {
+  readonly #times: ExpiryTimes;
+  readonly #isBefore: (a: number, b: number) => boolean;
+  /** Invariant: the last level has one node in use, number 0. */
+  readonly #levels: Level[] = [new Level()];
+  #size = 0;
+  /** The root covers the ids below this one. */
+  #reached = 0;
+
+  /** `isBefore` orders two entries with the same time. The order must be total. */
+  constructor(epochs: Epochs, isBefore: (a: number, b: number) => boolean) {
+    this.#times = new ExpiryTimes(epochs);
+    this.#isBefore = isBefore;
+    this.#levels[0]!.reach(0);
+  }
+
+  /** The number of entries with an expiry time. */
+  get size(): number {
+    return this.#size;
+  }
+
+  get allocatedBytes(): number {
+    const chunks = this.#levels.reduce((sum, level) => sum + level.times.length, 0);
+    return this.#times.allocatedBytes + chunks * CHUNK_NODES * 12;
+  }
+
+  /** The entry that expires next, or 0. */
+  get first(): number {
+    return this.#levels.at(-1)!.winners[0]![0]!;
+  }
+
+  /** The earliest expiry time, or Infinity. */
+  get firstMs(): number {
+    return this.#levels.at(-1)!.times[0]![0]!;
+  }
+
+  /** The expiry time of an entry, or Infinity. */
+  timeMs(id: number): number {
+    return this.#times.read(id);
+  }
+
+  /**
+   * Sets the expiry time of an entry. Infinity removes it. Must also be called when the data that `isBefore` compares
+   * has changed.
+   */
+  set(id: number, timeMs: number): void {
+    const before = this.#times.write(id, timeMs);
+    if (before === NEVER && timeMs === NEVER) return;
+    this.#size += Number(before === NEVER) - Number(timeMs === NEVER);
+    if (id >= this.#reached) this.#reach(id);
+    this.#play(id, before, timeMs);
+  }
+
+  /** The current times, for a snapshot, as a function of the id. */
+  view(): (id: number) => number {
+    return this.#times.view();
+  }
+
+  /** Adds nodes and levels for all ids up to this one. Nodes are allocated in chunks. */
+  #reach(id: number): void {
+    const last = (id | (FAN * CHUNK_NODES - 1)) >>> 0;
+    let node = last >>> FAN_SHIFT;
+    for (let height = 0; ; height++, node >>>= FAN_SHIFT) {
+      if (height === this.#levels.length) {
+        const level = new Level();
+        level.reach(0);
+        level.winners[0]![0] = this.first;
+        level.times[0]![0] = this.firstMs;
+        this.#levels.push(level);
+      }
+      this.#levels[height]!.reach(node);
+      if (node === 0 && height === this.#levels.length - 1) break;
+    }
+    this.#reached = last + 1;
+  }
+
+  /** Updates the nodes above an id whose time has changed, up to the first one that stays the same. */
+  #play(id: number, beforeMs: number, timeMs: number): void {
+    let node = id >>> FAN_SHIFT;
+    let challenger = timeMs === NEVER ? 0 : id;
+    let challengerMs = timeMs;
+    for (let height = 0; height < this.#levels.length; height++, node >>>= FAN_SHIFT) {
+      const level = this.#levels[height]!;
+      const times = level.times[node >>> CHUNK_SHIFT]!;
+      const at = node & (CHUNK_NODES - 1);
+      const winnerMs = times[at]!;
+      // The winner has the time of its node. An id whose old and new times are later does not affect it.
+      if (beforeMs > winnerMs && challengerMs > winnerMs) return;
+      const winners = level.winners[node >>> CHUNK_SHIFT]!;
+      const winner = winners[at]!;
+      if (winner === id && !(challenger === id && challengerMs < winnerMs)) {
+        challenger = height === 0 ? this.#bestId(node) : this.#bestNode(this.#levels[height - 1]!, node);
+        challengerMs = challenger === 0 ? NEVER : this.#times.read(challenger);
+      } else if (winner !== id && winner !== 0 && !this.#goesFirst(challenger, challengerMs, winner, winnerMs)) return;
+      winners[at] = challenger;
+      times[at] = challengerMs;
+    }
+  }
+
+  /** The id that expires first among the 32 ids of a node of level 0, or 0. */
+  #bestId(node: number): number {
+    let best = 0;
+    let bestMs = NEVER;
+    const end = (node + 1) * FAN;
+    for (let id = node * FAN; id < end; id++) {
+      const timeMs = this.#times.read(id);
+      if (timeMs > bestMs || timeMs === NEVER || !this.#goesFirst(id, timeMs, best, bestMs)) continue;
+      best = id;
+      bestMs = timeMs;
+    }
+    return best;
+  }
+
+  /** The id that expires first among the 32 nodes below a node of a higher level, or 0. */
+  #bestNode(below: Level, node: number): number {
+    const from = (node * FAN) & (CHUNK_NODES - 1);
+    const times = below.times[(node * FAN) >>> CHUNK_SHIFT]!;
+    const winners = below.winners[(node * FAN) >>> CHUNK_SHIFT]!;
+    let best = 0;
+    let bestMs = NEVER;
+    for (let at = from; at < from + FAN; at++) {
+      const timeMs = times[at]!;
+      if (timeMs > bestMs || timeMs === NEVER || !this.#goesFirst(winners[at]!, timeMs, best, bestMs)) continue;
+      best = winners[at]!;
+      bestMs = timeMs;
+    }
+    return best;
+  }
+
+  #goesFirst(a: number, aMs: number, b: number, bMs: number): boolean {
+    return aMs < bMs || (aMs === bMs && a !== b && this.#isBefore(a, b));
+  }
+}

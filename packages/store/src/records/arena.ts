@@ -1,0 +1,267 @@
+import { markReusable } from '@dcache/base';
+import type { Epochs } from '../memory/epochs.js';
+import { OwnBuffers } from '../memory/mapped-bytes.js';
+import type { SegmentOwner, SegmentPool } from '../memory/segment-pool.js';
+import type { SharedIndex } from '../sharing/shared-index.js';
+import { PRIVATE } from '../sharing/shared-layout.js';
+import { maxSegments } from './entry-row.js';
+import { markDead } from './record.js';
+
+/**
+ * The stream of a record: newly written, or moved by compaction. They use different segments, so that long-lived
+ * records stay together.
+ */
+export const Stream = { fresh: 0, moved: 1 } as const;
+export type Stream = (typeof Stream)[keyof typeof Stream];
+
+const noBytes = new Uint8Array(0);
+const noView = new DataView(noBytes.buffer);
+const NONE = -1;
+/** Free bytes before a record with its own buffer, so that its value can stay in place if its key becomes longer. */
+const HEAD_ROOM_BYTES = 256;
+
+/**
+ * Stores records in large buffers outside the garbage-collected heap. A segment is filled from its start. It is only
+ * overwritten in place by `Engine`, with a record of the same size that no view sees. Freeing a record only changes
+ * counters. A segment without live records is reused. A record larger than a quarter of a segment gets its own buffer,
+ * in which it can also grow.
+ *
+ * Invariant: the sum of `live` is `liveBytes`; `live[s] <= used[s] <= bytes[s].length`.
+ */
+export class Arena implements SegmentOwner {
+  readonly segmentBytes: number;
+  /** By segment number. Empty if the number is unused. */
+  readonly bytes: Uint8Array[] = [];
+  /** The same memory as `DataView`s. */
+  readonly views: DataView[] = [];
+  readonly #isOwn: boolean[] = [];
+  readonly #used: number[] = [];
+  readonly #live: number[] = [];
+  readonly #births: number[] = [];
+  /** Changes each time a segment number is reused. 0 while the number is unused. */
+  readonly #serials: number[] = [];
+  #lastSerial = 0;
+  readonly #freeNumbers: number[] = [];
+  /** Free segments that other threads know. */
+  readonly #spare: Uint8Array[] = [];
+  /** Segments without records that a view may still read, with their epochs. */
+  readonly #retired: (readonly [bytes: Uint8Array, birth: number, end: number])[] = [];
+  readonly #pool: SegmentPool;
+  readonly #active: [number, number] = [NONE, NONE];
+  readonly #epochs: Epochs;
+  readonly #index: SharedIndex | undefined;
+  /** The numbers of the segments in `#index`. Empty without one. */
+  readonly sharedIds: number[] = [];
+  /** Number of segments of the common size that contain records. */
+  #shared = 0;
+  #sharedLiveBytes = 0;
+  #ownBytes = 0;
+  #ownCount = 0;
+  /** The sum of `used` for the buffers of single records. */
+  #ownUsedBytes = 0;
+  readonly #ownBuffers = new OwnBuffers();
+  /** The position of the record that `reserve` has placed. */
+  segment: number = 0;
+  offset: number = 0;
+
+  /** With `index`, other threads can read the segments, except those of a single record. */
+  constructor(pool: SegmentPool, epochs: Epochs, index?: SharedIndex) {
+    this.segmentBytes = pool.segmentBytes;
+    this.#pool = pool;
+    this.#epochs = epochs;
+    this.#index = index;
+  }
+
+  get liveBytes(): number {
+    return this.#sharedLiveBytes + this.#ownBytes;
+  }
+
+  get allocatedBytes(): number {
+    return (this.#shared + this.#spare.length) * this.segmentBytes + this.#ownUsedBytes;
+  }
+
+  /** The size of the common segments divided by their live bytes. 1 if there are too few segments to matter. */
+  get spread(): number {
+    const bytes = (this.#shared - 3) * this.segmentBytes;
+    return bytes <= this.#sharedLiveBytes ? 1 : bytes / this.#sharedLiveBytes;
+  }
+
+  /** Whether the buffer contains a single record. */
+  isOwn(segment: number): boolean {
+    return this.#isOwn[segment]!;
+  }
+
+  /** The size of the used part of a segment, in bytes. */
+  usedOf(segment: number): number {
+    return this.#used[segment]!;
+  }
+
+  /** A number that changes when the segment is emptied or used again. */
+  serialOf(segment: number): number {
+    return this.#serials[segment]!;
+  }
+
+  /**
+   * Finds space for a record, and sets `segment` and `offset` to its position. Throws a RangeError if the process has
+   * no memory.
+   */
+  reserve(length: number, stream: Stream): void {
+    if (length > this.segmentBytes / 4) {
+      const { bytes, touchedBytes } = this.#ownBuffers.take(HEAD_ROOM_BYTES + length, this.#ownCount);
+      this.segment = this.#open(bytes, true);
+      this.offset = HEAD_ROOM_BYTES;
+      this.#fill(this.segment, length, Math.max(touchedBytes, HEAD_ROOM_BYTES + length));
+      this.#ownCount++;
+      return;
+    }
+    let active = this.#active[stream];
+    if (active === NONE || this.#used[active]! + length > this.segmentBytes) {
+      const opened = this.#open(this.#allocate(), false);
+      this.#shared++;
+      this.#active[stream] = opened;
+      if (active !== NONE && this.#live[active] === 0) this.#release(active);
+      active = opened;
+    }
+    this.segment = active;
+    this.offset = this.#used[active]!;
+    this.#used[active] = this.offset + length;
+    this.#live[active]! += length;
+    this.#sharedLiveBytes += length;
+  }
+
+  /** Gives the record of an own buffer another position and length in it. Returns false if that is not possible. */
+  resize(segment: number, offset: number, length: number): boolean {
+    const fits = offset >= 0 && offset < this.segmentBytes && offset + length <= this.bytes[segment]!.length;
+    if (!fits || !this.#isOwn[segment] || this.isSeen(segment)) return false;
+    this.#fill(segment, length, Math.max(this.#used[segment]!, offset + length));
+    return true;
+  }
+
+  /** Counts the record of an own buffer. */
+  #fill(segment: number, liveBytes: number, usedBytes: number): void {
+    this.#ownBytes += liveBytes - this.#live[segment]!;
+    this.#ownUsedBytes += usedBytes - this.#used[segment]!;
+    this.#live[segment] = liveBytes;
+    this.#used[segment] = usedBytes;
+  }
+
+  /** Frees a record and marks it as dead. */
+  free(segment: number, offset: number, length: number): void {
+    markDead(this.bytes[segment]!, offset);
+    if (this.#isOwn[segment]) {
+      if (!this.isSeen(segment))
+        this.#ownBuffers.give({ bytes: this.bytes[segment]!, touchedBytes: this.#used[segment]! });
+      this.#fill(segment, 0, 0);
+      this.#ownCount--;
+      this.#drop(segment);
+      return;
+    }
+    const live = this.#live[segment]! - length;
+    this.#live[segment] = live;
+    this.#sharedLiveBytes -= length;
+    if (live > 0) return;
+    if (segment !== this.#active[0] && segment !== this.#active[1]) this.#release(segment);
+    else if (!this.isSeen(segment)) this.#used[segment] = 0;
+  }
+
+  /** Whether an open view may read the segment. Then it must not be overwritten. */
+  isSeen(segment: number): boolean {
+    return this.#epochs.isSeen(this.#births[segment]!);
+  }
+
+  /**
+   * The full segment with the fewest live bytes, or -1 if emptying it would free less than an eighth of it. Visits all
+   * segments. Called once for each segment that compaction empties.
+   */
+  emptiest(): number {
+    let best = NONE;
+    let bestLive = this.segmentBytes * 0.875;
+    for (let segment = 0; segment < this.bytes.length; segment++) {
+      if (this.#live[segment]! >= bestLive || this.#isOwn[segment] || this.bytes[segment] === noBytes) continue;
+      if (segment === this.#active[0] || segment === this.#active[1] || this.isSeen(segment)) continue;
+      best = segment;
+      bestLive = this.#live[segment]!;
+    }
+    return best;
+  }
+
+  /** References to all current segments. */
+  view(): readonly Uint8Array[] {
+    return this.bytes.slice();
+  }
+
+  get canMove(): boolean {
+    return this.#epochs.newestView < 0 && this.#retired.length === 0;
+  }
+
+  moved(segment: number, bytes: Uint8Array): void {
+    this.bytes[segment] = bytes;
+    this.views[segment] = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  }
+
+  /** Frees unused buffers, without waiting for the garbage collector. Call it between operations. */
+  tidy(): void {
+    this.#ownBuffers.tidy();
+    this.#freeUnseen();
+  }
+
+  /** Frees the segments that only a closed view has seen. */
+  #freeUnseen(): void {
+    if (this.#retired.length === 0) return;
+    for (const one of this.#retired.splice(0)) {
+      const [bytes, birth, end] = one;
+      if (this.#epochs.wasSeen(birth, end)) this.#retired.push(one);
+      else this.#pool.give(bytes);
+    }
+  }
+
+  /** The number that the next segment gets. Throws a RangeError if there is none. */
+  #nextNumber(): number {
+    const segment = this.#freeNumbers.at(-1) ?? this.bytes.length;
+    if (segment >= maxSegments(this.segmentBytes))
+      throw new RangeError(`a store has at most ${segment} segments of ${this.segmentBytes} bytes`);
+    return segment;
+  }
+
+  #open(bytes: Uint8Array, isOwn: boolean): number {
+    const segment = this.#nextNumber();
+    this.#freeNumbers.pop();
+    this.moved(segment, bytes);
+    this.#isOwn[segment] = isOwn;
+    this.#used[segment] = 0;
+    this.#live[segment] = 0;
+    this.#births[segment] = this.#epochs.current;
+    this.#serials[segment] = ++this.#lastSerial;
+    if (this.#index) this.sharedIds[segment] = isOwn ? PRIVATE : this.#index.idOf(bytes);
+    return segment;
+  }
+
+  #allocate(): Uint8Array {
+    if (this.#index) return this.#spare.pop() ?? this.#index.newSegment(this.segmentBytes);
+    this.#freeUnseen();
+    return this.#pool.take(this, this.#nextNumber());
+  }
+
+  /** The buffer is not used again while a view sees it. */
+  #release(segment: number): void {
+    const bytes = this.bytes[segment]!;
+    const isSeen = this.isSeen(segment);
+    this.#shared--;
+    this.#drop(segment);
+    if (!this.#index) {
+      if (isSeen) this.#retired.push([bytes, this.#births[segment]!, this.#epochs.current]);
+      else this.#pool.give(bytes);
+    } else if (!isSeen && this.#spare.length < 2 + this.#shared / 32) {
+      markReusable(bytes);
+      this.#spare.push(bytes);
+    } else this.#index.dropSegment(bytes);
+  }
+
+  #drop(segment: number): void {
+    this.bytes[segment] = noBytes;
+    this.views[segment] = noView;
+    this.#used[segment] = 0;
+    this.#serials[segment] = 0;
+    this.#freeNumbers.push(segment);
+  }
+}

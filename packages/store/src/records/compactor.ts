@@ -1,0 +1,140 @@
+import { assert, copyBytes } from '@dcache/base';
+import type { KeyHash } from '../hashing/hash.js';
+import type { SharedIndex } from '../sharing/shared-index.js';
+import { type Arena, Stream } from './arena.js';
+import type { Entries } from './entries.js';
+import type { RecordView } from './record.js';
+import type { Table } from './table.js';
+
+/** Compaction begins at this ratio of segment size to live bytes. */
+const BEGIN = 1.15;
+/** Compaction runs at full speed from this ratio on. */
+const FULL = 1.5;
+/** Number of bytes that are visited or moved for each byte written or freed, at full speed. */
+const FULL_PACE = 32;
+/** Maximum size of one step, in bytes. It limits the pause after a large write. */
+const MAX_STEP_BYTES = 1 << 20;
+/** A step of an idle store does as much work as a write of this size, in bytes. */
+const IDLE_BYTES = 32_768;
+/** The cost of skipping a dead record, in moved bytes. */
+const DEAD_COST = 16;
+const LIVE_COST = 128;
+
+/**
+ * Frees the memory of overwritten and deleted records. It selects the segment with the fewest live bytes, moves its
+ * live records to other segments, and then selects the next one.
+ *
+ * Each write does a part of this work, in proportion to the bytes written and freed. The speed increases with the
+ * square of the wasted space. With more waste, each freed segment needs less work, so under constant load the memory
+ * stays near 1.25 times the live bytes. (The cleaner of log-structured storage: Rosenblum, Ousterhout, SOSP 1991;
+ * Rumble et al., FAST 2014 for memory.)
+ *
+ * A record does not contain the id of its entry, which saves 4 bytes. The hash of its key leads to the candidates, and
+ * the entry is the one whose row points to the record. A segment that a view sees is not compacted, because this would
+ * free nothing.
+ */
+export class Compactor {
+  readonly #arena: Arena;
+  readonly #entries: Entries;
+  readonly #table: Table;
+  readonly #hash: KeyHash;
+  readonly #record: RecordView;
+  readonly #index: SharedIndex | undefined;
+  #debtBytes = 0;
+  /** Bytes that must be written or freed before the next search for a segment. */
+  #restBytes = 0;
+  #isIdle = false;
+  #victim = -1;
+  #serial = 0;
+  #at = 0;
+
+  constructor(
+    arena: Arena,
+    entries: Entries,
+    table: Table,
+    hash: KeyHash,
+    record: RecordView,
+    index: SharedIndex | undefined,
+  ) {
+    this.#arena = arena;
+    this.#entries = entries;
+    this.#table = table;
+    this.#hash = hash;
+    this.#record = record;
+    this.#index = index;
+  }
+
+  /** Notes that a record of this length was written or freed. */
+  owe(length: number): void {
+    this.#isIdle = false;
+    this.#debtBytes += length;
+    this.#restBytes -= length;
+  }
+
+  /**
+   * Does one step while there are no writes. Otherwise the memory of deleted entries would only be freed by the next
+   * write.
+   */
+  idle(): void {
+    const isIdle = this.#isIdle;
+    this.#isIdle = true;
+    if (!isIdle) return;
+    this.#restBytes = 0;
+    this.#debtBytes = Math.max(this.#debtBytes, IDLE_BYTES);
+    this.run();
+  }
+
+  /** Does the pending work, up to the size of one step. */
+  run(): void {
+    const urgency = Math.min(1, Math.max(0, (this.#arena.spread - BEGIN) / (FULL - BEGIN)));
+    const pace = FULL_PACE * urgency ** 2;
+    const budget = Math.min(MAX_STEP_BYTES, this.#debtBytes * pace);
+    let left = budget;
+    while (left > 0 && this.#hasVictim()) left -= this.#step();
+    this.#debtBytes = left > 0 || pace === 0 ? 0 : this.#debtBytes - budget / pace;
+  }
+
+  #hasVictim(): boolean {
+    const arena = this.#arena;
+    if (this.#victim >= 0 && arena.serialOf(this.#victim) === this.#serial && !arena.isSeen(this.#victim)) return true;
+    this.#victim = -1;
+    if (this.#restBytes > 0 || arena.spread <= BEGIN) return false;
+    this.#victim = arena.emptiest();
+    if (this.#victim < 0) {
+      this.#restBytes = arena.segmentBytes / 8;
+      return false;
+    }
+    this.#serial = arena.serialOf(this.#victim);
+    this.#at = 0;
+    return true;
+  }
+
+  /** Visits one record of the selected segment, and moves it if it is live. Returns the cost. */
+  #step(): number {
+    const arena = this.#arena;
+    const from = this.#victim;
+    const at = this.#at;
+    if (at >= arena.usedOf(from)) assert(false, `segment ${from} has no more records, but counts live ones`);
+    const bytes = arena.bytes[from]!;
+    this.#record.read(bytes, at);
+    const length = this.#record.end - at;
+    this.#at = this.#record.end;
+    if (this.#record.isDead) return DEAD_COST;
+    const hash = this.#hash(bytes, this.#record.keyAt, this.#record.keyBytes);
+    const id = this.#ownerOf(from, at, hash);
+    if (id === 0) assert(false, `the live record at ${at} of segment ${from} has no owner`);
+    arena.reserve(length, Stream.moved);
+    copyBytes(bytes, at, arena.bytes[arena.segment]!, arena.offset, length);
+    this.#entries.place(id, arena.segment, arena.offset);
+    this.#index?.change(hash, arena.sharedIds[from]!, at, arena.sharedIds[arena.segment]!, arena.offset);
+    arena.free(from, at, length);
+    return LIVE_COST + length;
+  }
+
+  #ownerOf(segment: number, offset: number, hash: number): number {
+    let id = this.#table.first(hash);
+    while (id !== 0 && (this.#entries.offset(id) !== offset || this.#entries.segment(id) !== segment))
+      id = this.#table.next();
+    return id;
+  }
+}

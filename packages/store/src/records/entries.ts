@@ -1,0 +1,261 @@
+import { Digest } from '../hashing/digest.js';
+import type { Epochs } from '../memory/epochs.js';
+import { Pages, pageOf } from '../memory/pages.js';
+import { bitsOf, NEWER, OLDER, RowLayout, revisionOf, STRIDE, setBits, setRevision } from './entry-row.js';
+
+/** The bits of an entry. A row has space for four. */
+export const Bit = {
+  /** Two bits: the number of accesses, up to the limit of the policy. */
+  touches: 0b0011,
+  /** The entry is in the small queue. */
+  small: 0b0100,
+  /** The entry has an expiry time. */
+  expires: 0b1000,
+} as const;
+
+/** The bits on which the digest depends. */
+const hashedBits = Bit.touches | Bit.small;
+
+/** The queues of the eviction policies. Only S3-FIFO and `volatile` put entries into the second one. */
+export const Queue = { main: 0, small: 1 } as const;
+export type Queue = (typeof Queue)[keyof typeof Queue];
+
+/**
+ * A row of 20 bytes for each entry (`entry-row.ts`): the position of its record, its revision, and its neighbours in
+ * the eviction queue. Rows are addressed by id. Ids start at 1, are local to this store, and are reused. 0 means none.
+ *
+ * The queues are doubly linked lists from the oldest to the newest entry. Their order and the bits are replicated
+ * state. `digest` has a term for each entry, with its revision, the revision of the next newer entry, and its bits, so
+ * it determines the order. Each change of a link, a bit or a revision removes the terms that depend on it, and adds the
+ * new ones.
+ */
+export class Entries {
+  readonly digest: Digest = new Digest();
+  readonly oldest: [number, number] = [0, 0];
+  readonly newest: [number, number] = [0, 0];
+  readonly counts: [number, number] = [0, 0];
+  readonly #layout: RowLayout;
+  readonly #pages: Pages;
+  /** The highest id that was ever used. */
+  #highest = 0;
+  /** The first free id. Free ids are linked by NEWER. */
+  #free = 0;
+
+  /** `segmentBytes` is at most 64 MiB. */
+  constructor(segmentBytes: number, epochs: Epochs) {
+    this.#layout = new RowLayout(segmentBytes);
+    this.#pages = new Pages(STRIDE, epochs);
+  }
+
+  get count(): number {
+    return this.counts[0] + this.counts[1];
+  }
+
+  get allocatedBytes(): number {
+    return this.#pages.allocatedBytes;
+  }
+
+  /** Returns an unused id. The caller must fill its row with `place` and `push`. */
+  take(): number {
+    if (this.#free === 0) return ++this.#highest;
+    const id = this.#free;
+    this.#free = this.newer(id);
+    return id;
+  }
+
+  /** Frees an id that is in no queue. */
+  give(id: number): void {
+    const page = this.#pages.write(id);
+    page[this.#pages.at(id) + NEWER] = this.#free;
+    // `StoredLargeValue` notices this.
+    setRevision(page, this.#pages.at(id), 0);
+    this.#free = id;
+  }
+
+  offset(id: number): number {
+    return this.#layout.offset(this.#pages.read(id), this.#pages.at(id));
+  }
+
+  segment(id: number): number {
+    return this.#layout.segment(this.#pages.read(id), this.#pages.at(id));
+  }
+
+  bits(id: number): number {
+    return bitsOf(this.#pages.read(id), this.#pages.at(id));
+  }
+
+  touches(id: number): number {
+    return this.bits(id) & Bit.touches;
+  }
+
+  queue(id: number): Queue {
+    return (this.bits(id) & Bit.small) === 0 ? Queue.main : Queue.small;
+  }
+
+  revision(id: number): number {
+    return revisionOf(this.#pages.read(id), this.#pages.at(id));
+  }
+
+  older(id: number): number {
+    return this.#pages.read(id)[this.#pages.at(id) + OLDER]!;
+  }
+
+  newer(id: number): number {
+    return this.#pages.read(id)[this.#pages.at(id) + NEWER]!;
+  }
+
+  /** Sets the position of the record. */
+  place(id: number, segment: number, offset: number): void {
+    this.#layout.setPlace(this.#pages.write(id), this.#pages.at(id), segment, offset);
+  }
+
+  /** Sets whether the entry has an expiry time. The digest does not depend on it. */
+  setExpires(id: number, expires: boolean): void {
+    const bits = this.bits(id);
+    setBits(this.#pages.write(id), this.#pages.at(id), expires ? bits | Bit.expires : bits & ~Bit.expires);
+  }
+
+  setTouches(id: number, touches: number): void {
+    this.#term(id).subtract();
+    setBits(this.#pages.write(id), this.#pages.at(id), (this.bits(id) & ~Bit.touches) | touches);
+    this.#term(id).add();
+  }
+
+  /** Every write of an entry passes here, so each row is read only once. */
+  setRevision(id: number, revision: number): void {
+    const page = this.#pages.write(id);
+    const at = this.#pages.at(id);
+    const before = revisionOf(page, at);
+    const older = page[at + OLDER]!;
+    const newer = page[at + NEWER]!;
+    setRevision(page, at, revision);
+    const next = newer === 0 ? -1 : this.revision(newer);
+    const bits = bitsOf(page, at) & hashedBits;
+    this.digest.ofNumbers(before, next, bits).subtract();
+    this.digest.ofNumbers(revision, next, bits).add();
+    if (older === 0) return;
+    const olderRevision = this.revision(older);
+    const olderBits = this.bits(older) & hashedBits;
+    this.digest.ofNumbers(olderRevision, before, olderBits).subtract();
+    this.digest.ofNumbers(olderRevision, revision, olderBits).add();
+  }
+
+  /** Fills the row of a new entry without accesses and expiry, and adds it to a queue as the newest entry. */
+  start(id: number, revision: number, queue: Queue): void {
+    const page = this.#pages.write(id);
+    const at = this.#pages.at(id);
+    setBits(page, at, 0);
+    setRevision(page, at, revision);
+    this.push(id, queue);
+  }
+
+  /** Adds an entry to a queue as the newest one. It must not be in a queue. */
+  push(id: number, queue: Queue): void {
+    const before = this.newest[queue];
+    if (before !== 0) this.#term(before).subtract();
+    const page = this.#pages.write(id);
+    const at = this.#pages.at(id);
+    page[at + OLDER] = before;
+    page[at + NEWER] = 0;
+    const bits = bitsOf(page, at);
+    setBits(page, at, queue === Queue.small ? bits | Bit.small : bits & ~Bit.small);
+    if (before === 0) this.oldest[queue] = id;
+    else {
+      this.#pages.write(before)[this.#pages.at(before) + NEWER] = id;
+      this.#term(before).add();
+    }
+    this.newest[queue] = id;
+    this.counts[queue]++;
+    this.#term(id).add();
+  }
+
+  /** Removes an entry from its queue. */
+  unlink(id: number): void {
+    const queue = this.queue(id);
+    const older = this.older(id);
+    const newer = this.newer(id);
+    this.#term(id).subtract();
+    if (older !== 0) this.#term(older).subtract();
+    if (newer === 0) this.newest[queue] = older;
+    else this.#pages.write(newer)[this.#pages.at(newer) + OLDER] = older;
+    if (older === 0) this.oldest[queue] = newer;
+    else {
+      this.#pages.write(older)[this.#pages.at(older) + NEWER] = newer;
+      this.#term(older).add();
+    }
+    this.counts[queue]--;
+  }
+
+  /** Makes an entry the oldest of its queue. The older ones become the newest, in their order. */
+  rotateTo(id: number): void {
+    const last = this.older(id);
+    if (last === 0) return;
+    const queue = this.queue(id);
+    this.#link(this.newest[queue], this.oldest[queue]);
+    this.#link(last, 0);
+    this.#pages.write(id)[this.#pages.at(id) + OLDER] = 0;
+    this.oldest[queue] = id;
+    this.newest[queue] = last;
+  }
+
+  /** The current rows, for a snapshot. */
+  view(): EntriesView {
+    return new EntriesView(this.#pages.view(), this.#pages, this.#layout, this.oldest, this.counts);
+  }
+
+  #link(id: number, newer: number): void {
+    this.#term(id).subtract();
+    this.#pages.write(id)[this.#pages.at(id) + NEWER] = newer;
+    if (newer !== 0) this.#pages.write(newer)[this.#pages.at(newer) + OLDER] = id;
+    this.#term(id).add();
+  }
+
+  #term(id: number): Digest {
+    const newer = this.newer(id);
+    const bits = this.bits(id) & hashedBits;
+    return this.digest.ofNumbers(this.revision(id), newer === 0 ? -1 : this.revision(newer), bits);
+  }
+}
+
+/** The rows at the time when the view was created. */
+export class EntriesView {
+  readonly oldest: readonly [number, number];
+  readonly counts: readonly [number, number];
+  readonly #pages: readonly (Uint32Array | undefined)[];
+  readonly #places: Pages;
+  readonly #layout: RowLayout;
+
+  constructor(
+    pages: readonly (Uint32Array | undefined)[],
+    places: Pages,
+    layout: RowLayout,
+    oldest: readonly [number, number],
+    counts: readonly [number, number],
+  ) {
+    this.#pages = pages;
+    this.#places = places;
+    this.#layout = layout;
+    this.oldest = [...oldest];
+    this.counts = [...counts];
+  }
+
+  offset(id: number): number {
+    return this.#layout.offset(pageOf(this.#pages, id), this.#places.at(id));
+  }
+
+  segment(id: number): number {
+    return this.#layout.segment(pageOf(this.#pages, id), this.#places.at(id));
+  }
+
+  bits(id: number): number {
+    return bitsOf(pageOf(this.#pages, id), this.#places.at(id));
+  }
+
+  newer(id: number): number {
+    return pageOf(this.#pages, id)[this.#places.at(id) + NEWER]!;
+  }
+
+  revision(id: number): number {
+    return revisionOf(pageOf(this.#pages, id), this.#places.at(id));
+  }
+}

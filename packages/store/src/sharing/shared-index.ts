@@ -1,0 +1,251 @@
+import { mappedBytes } from '../memory/mapped-bytes.js';
+import {
+  DIRECTORY_BITS,
+  directoryPlace,
+  EMPTY,
+  HEAD_WORDS,
+  Head,
+  homeOf,
+  MAX_NUMBER,
+  NO_NUMBERS,
+  PRIVATE,
+  SHARD_WORDS,
+  SHARDS_OF_SLAB,
+  SLOT_WORDS,
+  SLOTS,
+  Slot,
+} from './shared-layout.js';
+
+/** Number of used slots above which a shard is divided. */
+const MAX_USED = 820;
+/** The limit for a shard that cannot be divided. Searches need some empty slots. */
+const MAX_FULL = 960;
+
+/** The readers of an index must know of its memory before they find a reference to it. */
+export interface IndexListener {
+  slab(buffer: SharedArrayBuffer): void;
+  segment(id: number, buffer: SharedArrayBuffer): void;
+  dropped(id: number): void;
+}
+
+/**
+ * The index through which other threads read the entries of an engine: extendible hashing with a sequence lock for each
+ * shard (`shared-layout.ts`). It contains the position, revision and expiry time of each entry again, in about 45
+ * bytes. So the engine's own tables need no locks.
+ *
+ * Only one thread writes. It updates the index before it overwrites memory to which the index referred. So if a shard
+ * has not changed during a read, the data is valid.
+ */
+export class SharedIndex {
+  readonly directory: Uint32Array = new Uint32Array(new SharedArrayBuffer(4 * 2 ** DIRECTORY_BITS));
+  readonly slabs: Int32Array[] = [];
+  /** The segments that readers may read, with the numbers by which slots refer to them. */
+  readonly segments: Map<Uint8Array, number> = new Map();
+  listener: IndexListener | undefined;
+  /** The number of leading hash bits that the entries of each shard share. */
+  readonly #depths: number[] = [];
+  #lastSegment = PRIVATE;
+  /** The current shard. */
+  #words: Int32Array = new Int32Array(0);
+  #base = 0;
+
+  constructor() {
+    this.#addShard(0);
+  }
+
+  get allocatedBytes(): number {
+    return this.directory.byteLength + this.slabs.length * SHARDS_OF_SLAB * SHARD_WORDS * 4;
+  }
+
+  /** Creates a segment that readers can read. */
+  newSegment(bytes: number): Uint8Array {
+    const segment = mappedBytes(SharedArrayBuffer, bytes, this.segments.size);
+    const id = ++this.#lastSegment;
+    this.segments.set(segment, id);
+    this.listener?.segment(id, segment.buffer as SharedArrayBuffer);
+    return segment;
+  }
+
+  /** The number of a segment in slots. */
+  idOf(segment: Uint8Array): number {
+    return this.segments.get(segment) ?? PRIVATE;
+  }
+
+  /** The segment will not be used again. */
+  dropSegment(segment: Uint8Array): void {
+    const id = this.segments.get(segment);
+    if (id === undefined) return;
+    this.segments.delete(segment);
+    this.listener?.dropped(id);
+  }
+
+  /** Makes readers of this hash wait until the next `change`. Needed before a record is overwritten in place. */
+  lock(hash: number): void {
+    this.#select(hash);
+    this.#begin();
+  }
+
+  add(hash: number, segment: number, offset: number, revision: number, expiresAtMs: number): void {
+    this.#select(hash);
+    while (this.#words[this.#base + Head.slots]! >= MAX_USED && this.#split(hash)) this.#select(hash);
+    this.#begin();
+    if (this.#words[this.#base + Head.slots]! >= MAX_FULL) this.#words[this.#base + Head.omitted]!++;
+    else {
+      const at = this.#place(hash, segment, offset);
+      this.#setNumbers(at, revision, expiresAtMs);
+    }
+    this.#end();
+  }
+
+  /** Updates the position, revision and expiry time of an entry. Ends a `lock`. */
+  change(
+    hash: number,
+    segment: number,
+    offset: number,
+    toSegment: number,
+    toOffset: number,
+    revision?: number,
+    expiresAtMs = 0,
+  ): void {
+    this.#select(hash);
+    this.#begin();
+    const at = this.#find(hash, segment, offset);
+    if (at !== -1) {
+      this.#words[at + Slot.segment] = toSegment;
+      this.#words[at + Slot.offset] = toOffset;
+      if (revision !== undefined) this.#setNumbers(at, revision, expiresAtMs);
+    }
+    this.#end();
+  }
+
+  remove(hash: number, segment: number, offset: number): void {
+    this.#select(hash);
+    this.#begin();
+    const at = this.#find(hash, segment, offset);
+    if (at === -1) this.#words[this.#base + Head.omitted]!--;
+    else this.#clear(at);
+    this.#end();
+  }
+
+  #select(hash: number): void {
+    const shard = this.directory[directoryPlace(hash)]!;
+    this.#words = this.slabs[Math.floor(shard / SHARDS_OF_SLAB)]!;
+    this.#base = (shard % SHARDS_OF_SLAB) * SHARD_WORDS;
+  }
+
+  /**
+   * The load after the store prevents that the processor writes to the shard before its sequence is odd. A store of
+   * `Atomics` only orders operations before it.
+   */
+  #begin(): void {
+    const at = this.#base + Head.sequence;
+    const sequence = this.#words[at]!;
+    if ((sequence & 1) === 0) Atomics.store(this.#words, at, sequence + 1);
+    Atomics.load(this.#words, at);
+  }
+
+  #end(): void {
+    const at = this.#base + Head.sequence;
+    Atomics.store(this.#words, at, this.#words[at]! + 1);
+  }
+
+  /** Returns the position of the slot, or -1 if the entry has none. */
+  #find(hash: number, segment: number, offset: number): number {
+    const words = this.#words;
+    const first = this.#base + HEAD_WORDS;
+    for (let slot = homeOf(hash); ; slot = (slot + 1) & (SLOTS - 1)) {
+      const at = first + slot * SLOT_WORDS;
+      if (words[at + Slot.segment] === EMPTY) return -1;
+      if (words[at] === (hash | 0) && words[at + Slot.segment] === segment && words[at + Slot.offset] === offset)
+        return at;
+    }
+  }
+
+  /** Allocates an empty slot and returns its position. */
+  #place(hash: number, segment: number, offset: number): number {
+    const words = this.#words;
+    const first = this.#base + HEAD_WORDS;
+    let slot = homeOf(hash);
+    while (words[first + slot * SLOT_WORDS + Slot.segment] !== EMPTY) slot = (slot + 1) & (SLOTS - 1);
+    const at = first + slot * SLOT_WORDS;
+    words[at + Slot.hash] = hash;
+    words[at + Slot.segment] = segment;
+    words[at + Slot.offset] = offset;
+    words[this.#base + Head.slots]!++;
+    return at;
+  }
+
+  #setNumbers(at: number, revision: number, expiresAtMs: number): void {
+    const words = this.#words;
+    if (revision >= MAX_NUMBER || expiresAtMs >= MAX_NUMBER) {
+      words[at + Slot.high] = NO_NUMBERS;
+      return;
+    }
+    words[at + Slot.revision] = revision;
+    words[at + Slot.expiry] = expiresAtMs;
+    words[at + Slot.high] = (Math.floor(revision / 2 ** 32) << 16) | Math.floor(expiresAtMs / 2 ** 32);
+  }
+
+  /**
+   * Empties a slot. Moves later slots back if a search would no longer find them (Knuth, TAOCP 3, §6.4, algorithm R).
+   */
+  #clear(at: number): void {
+    const words = this.#words;
+    const first = this.#base + HEAD_WORDS;
+    let hole = (at - first) / SLOT_WORDS;
+    for (let slot = (hole + 1) & (SLOTS - 1); ; slot = (slot + 1) & (SLOTS - 1)) {
+      const from = first + slot * SLOT_WORDS;
+      if (words[from + Slot.segment] === EMPTY) break;
+      const home = homeOf(words[from + Slot.hash]!);
+      if (((slot - home) & (SLOTS - 1)) < ((slot - hole) & (SLOTS - 1))) continue;
+      words.copyWithin(first + hole * SLOT_WORDS, from, from + SLOT_WORDS);
+      hole = slot;
+    }
+    words[first + hole * SLOT_WORDS + Slot.segment] = EMPTY;
+    words[this.#base + Head.slots]!--;
+  }
+
+  /** Moves half of the current shard to a new one. Returns false if its entries have too many hash bits in common. */
+  #split(hash: number): boolean {
+    const shard = this.directory[directoryPlace(hash)]!;
+    const depth = this.#depths[shard]!;
+    const [words, base] = [this.#words, this.#base];
+    if (depth === DIRECTORY_BITS) return false;
+    const added = this.#addShard(depth + 1);
+    this.#depths[shard] = depth + 1;
+    this.#begin();
+    const first = base + HEAD_WORDS;
+    const slots = words.slice(first, first + SLOTS * SLOT_WORDS);
+    words.fill(0, first, first + SLOTS * SLOT_WORDS);
+    words[base + Head.slots] = 0;
+    const addedWords = this.slabs[Math.floor(added / SHARDS_OF_SLAB)]!;
+    const addedBase = (added % SHARDS_OF_SLAB) * SHARD_WORDS;
+    for (let at = 0; at < slots.length; at += SLOT_WORDS) {
+      if (slots[at + Slot.segment] === EMPTY) continue;
+      const isMoved = ((slots[at]! >>> (31 - depth)) & 1) === 1;
+      this.#words = isMoved ? addedWords : words;
+      this.#base = isMoved ? addedBase : base;
+      const to = this.#place(slots[at]!, slots[at + Slot.segment]!, slots[at + Slot.offset]!);
+      for (let word = Slot.revision; word < SLOT_WORDS; word++) this.#words[to + word] = slots[at + word]!;
+    }
+    const span = 2 ** (DIRECTORY_BITS - depth);
+    const from = Math.floor(directoryPlace(hash) / span) * span;
+    // Must happen before the lock ends: a reader that does not find an entry in the old shard then searches the new
+    // one. With a plain store, a reader on arm64 could see the new shard before its slots.
+    for (let place = from + span / 2; place < from + span; place++) Atomics.store(this.directory, place, added);
+    [this.#words, this.#base] = [words, base];
+    this.#end();
+    return true;
+  }
+
+  #addShard(depth: number): number {
+    const shard = this.#depths.length;
+    if (shard % SHARDS_OF_SLAB === 0) {
+      const slab = new Int32Array(new SharedArrayBuffer(SHARDS_OF_SLAB * SHARD_WORDS * 4));
+      this.slabs.push(slab);
+      this.listener?.slab(slab.buffer as SharedArrayBuffer);
+    }
+    this.#depths.push(depth);
+    return shard;
+  }
+}

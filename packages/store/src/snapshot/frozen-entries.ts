@@ -1,0 +1,49 @@
+import type { EngineView } from '../engine/engine-view.js';
+import { Bit, Queue } from '../records/entries.js';
+import { RecordView } from '../records/record.js';
+import type { Entry } from '../types.js';
+
+/** Its key, value and collection are valid until the entries are closed, and must not be changed. */
+export interface FrozenEntry extends Entry {
+  readonly key: Uint8Array;
+}
+
+/** All entries at one moment, also expired ones that were not removed yet. Later writes do not change them. */
+export interface FrozenEntries extends Iterable<FrozenEntry> {
+  /** Whether any hash has fields with an expiry time. */
+  readonly hasExpiringFields: boolean;
+  /** Releases the memory that only these entries use. Required. Can be called twice. */
+  close(): void;
+}
+
+export function frozenEntries(view: EngineView): FrozenEntries {
+  let isClosed = false;
+  return {
+    hasExpiringFields: view.hasExpiringFields,
+    *[Symbol.iterator]() {
+      for (const queue of [Queue.small, Queue.main] as const)
+        for (let id = view.entries.oldest[queue]; id !== 0; id = view.entries.newer(id)) yield entryOf(view, id);
+    },
+    close() {
+      if (!isClosed) view.close();
+      isClosed = true;
+    },
+  };
+}
+
+function entryOf({ entries, segments, timeMs, collections, nowMs }: EngineView, id: number): FrozenEntry {
+  const record = new RecordView();
+  const bytes = segments[entries.segment(id)]!;
+  record.read(bytes, entries.offset(id));
+  const { keyAt, valueAt, valueBytes, end, flags } = record;
+  const collection = collections.open(id, record, bytes, nowMs);
+  return {
+    key: bytes.subarray(keyAt, valueAt),
+    value: bytes.subarray(valueAt, collection ? valueAt : end),
+    collection,
+    revision: entries.revision(id),
+    expiresAtMs: (entries.bits(id) & Bit.expires) === 0 ? 0 : timeMs(id),
+    flags,
+    valueBytes,
+  };
+}

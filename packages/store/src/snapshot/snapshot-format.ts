@@ -1,0 +1,144 @@
+import { crc32 } from 'node:zlib';
+import { ByteReader, BytesError } from '@dcache/base';
+import { StoreError } from '../errors.js';
+import type { EvictionPolicy } from '../options.js';
+
+/**
+ * A snapshot is a sequence of frames. It can be divided into chunks at any position.
+ *
+ * ```
+ * u32 length of the payload, at most MAX_PAYLOAD_BYTES
+ * u8 kind
+ * bytes payload
+ * u32 CRC-32 of kind and payload
+ * ```
+ *
+ * The order is: one `header`, the entries in the order of their queues (small before main, oldest first), the ghosts
+ * (oldest first), and `end` with the state hash, which verifies the restored state.
+ *
+ * ```
+ * header u32 'dcst', u8 version, u8 policy, varint maxBytes, maxKeyBytes, maxValueBytes, nowMs,
+ *         varint entries, varint number of the oldest ghost's place
+ * entry u8 EntryBit, varint revision, [varint expiry], [varint flags], varint-length key,
+ *         varint value length, and the value unless it comes in parts
+ * part the next bytes of the value of the entry before, or of a large item
+ * items the next items of the entry before, whose value only describes them: see `entry-parts.ts`. Each part begins a frame
+ * largeItem varint length of an item that follows in parts
+ * ghost u32, u32
+ * end text: the state hash
+ * ```
+ *
+ * Append only: these numbers are the format. Another layout needs another version. A snapshot without collections has version 1, so
+ * that earlier versions of the program can read it.
+ */
+export const MAGIC = 0x64637374;
+export const VERSION = 1;
+/** With collections. */
+export const COLLECTIONS_VERSION = 2;
+/** With expiring fields. */
+export const FIELDS_VERSION = 3;
+export const FrameKind = { header: 1, entries: 2, part: 3, ghosts: 4, end: 5, items: 6, largeItem: 7 } as const;
+export type FrameKind = (typeof FrameKind)[keyof typeof FrameKind];
+export const EntryBit = {
+  touches: 0x03,
+  small: 0x04,
+  hand: 0x08,
+  expires: 0x10,
+  flags: 0x20,
+  parts: 0x40,
+  /** Must be 0. */
+  unknown: 0x80,
+} as const;
+/** The index of a policy is its number in the snapshot. */
+export const POLICIES: readonly EvictionPolicy[] = ['none', 'fifo', 'sieve', 's3fifo', 'volatile'];
+
+/** Maximum size of a payload, in bytes. Writers stay far below it, unless a key exceeds its limit: see `Damage`. */
+const MAX_PAYLOAD_BYTES = 65 << 20;
+/** Values up to this size are in the payload of their entry. Larger ones follow in parts. */
+export const MAX_WHOLE_VALUE_BYTES: number = 64 * 1024;
+/**
+ * Approximate size of a chunk, in bytes. A chunk is written and read without interruption, so a larger one with
+ * thousands of small entries would block the event loop for milliseconds.
+ */
+export const CHUNK_BYTES: number = 16 * 1024;
+const HEAD_BYTES = 5;
+const TAIL_BYTES = 4;
+
+/** Creates a frame with a payload. */
+export function encodeFrame(kind: FrameKind, payload: Uint8Array): Uint8Array {
+  const frame = new Uint8Array(HEAD_BYTES + payload.length + TAIL_BYTES);
+  const view = new DataView(frame.buffer);
+  view.setUint32(0, payload.length);
+  frame[4] = kind;
+  frame.set(payload, HEAD_BYTES);
+  view.setUint32(HEAD_BYTES + payload.length, crc32(frame.subarray(4, HEAD_BYTES + payload.length)));
+  return frame;
+}
+
+/** Reads frames from chunks of any size. Stores at most one frame. */
+export class SnapshotFrameReader {
+  #held: Uint8Array = new Uint8Array(HEAD_BYTES + TAIL_BYTES);
+  #length = 0;
+  #at = 0;
+
+  /** Whether the last frame is incomplete. */
+  get isInside(): boolean {
+    return this.#length > 0;
+  }
+
+  /** Calls `take` for each frame that is complete with `bytes`. The payload is valid only during the call. */
+  write(bytes: Uint8Array, take: (kind: number, payload: Uint8Array) => void): void {
+    for (let from = 0; from < bytes.length; ) {
+      const needed = this.#length < HEAD_BYTES ? HEAD_BYTES : this.#frameBytes();
+      const part = bytes.subarray(from, from + needed - this.#length);
+      this.#held.set(part, this.#length);
+      this.#length += part.length;
+      from += part.length;
+      this.#at += part.length;
+      if (this.#length === HEAD_BYTES) this.#reserve();
+      else if (this.#length > HEAD_BYTES && this.#length === this.#frameBytes()) {
+        this.#check();
+        const payload = this.#held.subarray(HEAD_BYTES, this.#length - TAIL_BYTES);
+        this.#length = 0;
+        take(this.#held[4]!, payload);
+      }
+    }
+  }
+
+  #frameBytes(): number {
+    return HEAD_BYTES + new DataView(this.#held.buffer).getUint32(0) + TAIL_BYTES;
+  }
+
+  #reserve(): void {
+    const bytes = this.#frameBytes();
+    if (bytes > HEAD_BYTES + MAX_PAYLOAD_BYTES + TAIL_BYTES)
+      throw corrupt(`a frame before byte ${this.#at} claims ${bytes} bytes, at most 65 MiB are allowed`);
+    if (bytes <= this.#held.length) return;
+    const grown = new Uint8Array(Math.min(MAX_PAYLOAD_BYTES + HEAD_BYTES + TAIL_BYTES, bytes * 2));
+    grown.set(this.#held.subarray(0, HEAD_BYTES));
+    this.#held = grown;
+  }
+
+  #check(): void {
+    const end = this.#length - TAIL_BYTES;
+    if (new DataView(this.#held.buffer).getUint32(end) !== crc32(this.#held.subarray(4, end)))
+      throw corrupt(`the checksum of the frame that ends at byte ${this.#at} is wrong`);
+  }
+}
+
+/** Runs `read` on a payload once, or repeatedly until the end. It must read the whole payload. */
+export function readPayload(payload: Uint8Array, repeat: boolean, read: (reader: ByteReader) => void): void {
+  const reader = new ByteReader(payload);
+  try {
+    if (!repeat) read(reader);
+    else while (reader.remaining > 0) read(reader);
+    reader.end();
+  } catch (cause) {
+    if (!(cause instanceof BytesError)) throw cause;
+    throw corrupt(`the content of a frame does not match its kind: ${cause.message}`, cause);
+  }
+}
+
+export function corrupt(message: string, cause?: unknown): StoreError {
+  return new StoreError('corrupt-snapshot', `the snapshot is damaged: ${message}`, { cause });
+}

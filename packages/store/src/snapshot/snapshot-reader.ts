@@ -1,0 +1,264 @@
+import { type ByteReader, CollectionType, collectionTypeOf, equalBytes, readItem } from '@dcache/base';
+import { CollectionHeader, HEADER_BYTES } from '../collection/collection-header.js';
+import { hasTimes, hasTrees, type Part, partsOf, TAIL_BYTES } from '../collection/entry-parts.js';
+import { checkPacked } from '../collection/packed-items.js';
+import { append, noRoots } from '../collection/stored-collection.js';
+import { TreeItems } from '../collection/tree-items.js';
+import { Engine } from '../engine/engine.js';
+import { deleteDuplicates } from '../engine/rewrite.js';
+import { stateHashOf } from '../engine/state-hash.js';
+import { StoreError } from '../errors.js';
+import { type Local, MAX_KEY_BYTES, MAX_VALUE_BYTES } from '../options.js';
+import { Queue } from '../records/entries.js';
+import type { DamageListener, StoreRestorer } from '../types.js';
+import {
+  corrupt,
+  EntryBit,
+  FIELDS_VERSION,
+  FrameKind,
+  MAGIC,
+  POLICIES,
+  readPayload,
+  SnapshotFrameReader,
+} from './snapshot-format.js';
+
+/** A value or item of which only a part has arrived. */
+interface Partial {
+  readonly value: Uint8Array;
+  received: number;
+  /** Called when it is complete. */
+  readonly done: (value: Uint8Array) => void;
+}
+
+/** A part of a collection whose items are in trees. */
+interface ExpectedPart {
+  /** Its `CollectionHeader` in the value of the entry. */
+  readonly header: Uint8Array;
+  /** The items that have arrived. */
+  readonly items: TreeItems;
+}
+
+/**
+ * Creates a new engine from the bytes of a snapshot. `finish()` returns it only if the number of entries and the state
+ * hash are correct.
+ */
+export class SnapshotReader implements StoreRestorer {
+  readonly #local: Local;
+  readonly #install: (engine: Engine) => void;
+  readonly #onDamage: DamageListener | undefined;
+  readonly #frames: SnapshotFrameReader = new SnapshotFrameReader();
+  #engine: Engine | undefined;
+  #entriesLeft = 0;
+  #version = 0;
+  #hasDuplicates = false;
+  #partial: Partial | undefined;
+  /** The entry whose items are expected next. Its packed parts are undefined. */
+  #collection: { readonly id: number; readonly parts: readonly (ExpectedPart | undefined)[] } | undefined;
+  #stage: FrameKind | 'failed' | 'over' | 'empty' = 'empty';
+
+  constructor(local: Local, install: (engine: Engine) => void, onDamage?: DamageListener) {
+    this.#onDamage = onDamage;
+    this.#local = local;
+    this.#install = install;
+  }
+
+  write(chunk: Uint8Array): void {
+    this.#mustBeOpen();
+    try {
+      this.#frames.write(chunk, (kind, payload) => this.#take(kind, payload));
+    } catch (error) {
+      this.abort();
+      this.#stage = 'failed';
+      throw error;
+    }
+  }
+
+  finish(): void {
+    this.#mustBeOpen();
+    const engine = this.#engine;
+    const isWhole = this.#stage === FrameKind.end && !this.#frames.isInside;
+    this.abort();
+    if (!isWhole || engine === undefined) throw corrupt('it ends before its last frame');
+    // The state hash includes them.
+    if (this.#hasDuplicates) deleteDuplicates(engine, this.#onDamage);
+    this.#install(engine);
+  }
+
+  abort(): void {
+    this.#engine = undefined;
+    this.#partial = undefined;
+    this.#collection = undefined;
+    this.#stage = 'over';
+  }
+
+  #mustBeOpen(): void {
+    if (this.#stage === 'failed') throw new StoreError('closed', 'this restore has failed; begin another');
+    if (this.#stage === 'over') throw new StoreError('closed', 'this restore is over; begin another');
+  }
+
+  #take(kind: number, payload: Uint8Array): void {
+    if (this.#stage === 'empty') {
+      if (kind !== FrameKind.header) throw corrupt(`it begins with a frame of kind ${kind}`);
+      readPayload(payload, false, (reader) => this.#readHeader(reader));
+    } else if (kind === FrameKind.part) {
+      this.#takePart(payload);
+      return;
+    } else {
+      if (this.#partial !== undefined) throw corrupt(`a value ends in the middle, before a frame of kind ${kind}`);
+      if (this.#collection && (kind === FrameKind.items || kind === FrameKind.largeItem)) {
+        const part = this.#collection.parts.find(
+          (one) => one && one.items.size < CollectionHeader.read(one.header, 0).count,
+        );
+        if (!part) throw corrupt('a collection does not have the items that it should');
+        this.#takeItems(part.items, payload, kind === FrameKind.largeItem);
+        return;
+      }
+      this.#endCollection();
+      if (kind === FrameKind.header || kind < Number(this.#stage) || this.#stage === FrameKind.end)
+        throw corrupt(`a frame of kind ${kind} comes after one of kind ${this.#stage}`);
+      if (kind === FrameKind.entries) readPayload(payload, true, (reader) => this.#readEntry(reader));
+      else if (kind === FrameKind.ghosts)
+        readPayload(payload, true, (reader) => this.#engine!.ghosts.append(reader.u32(), reader.u32()));
+      else if (kind === FrameKind.end) readPayload(payload, false, (reader) => this.#readEnd(reader));
+      else
+        throw new StoreError(
+          'unsupported-snapshot',
+          `the snapshot has a frame of kind ${kind}; this version knows 1 to 7`,
+        );
+    }
+    this.#stage = kind as FrameKind;
+  }
+
+  #readHeader(reader: ByteReader): void {
+    const magic = reader.u32();
+    if (magic !== MAGIC) throw corrupt(`it begins with 0x${magic.toString(16)}, not with 0x${MAGIC.toString(16)}`);
+    const version = reader.u8();
+    if (version < 1 || version > FIELDS_VERSION)
+      throw new StoreError(
+        'unsupported-snapshot',
+        `the snapshot has format ${version}; this version reads formats 1 to ${FIELDS_VERSION}`,
+      );
+    this.#version = version;
+    const policy = reader.u8();
+    const eviction = POLICIES[policy];
+    if (eviction === undefined)
+      throw new StoreError(
+        'unsupported-snapshot',
+        `the snapshot has eviction policy ${policy}; this version knows 0 to ${POLICIES.length - 1}`,
+      );
+    const settings = {
+      eviction,
+      maxBytes: reader.varint(),
+      maxKeyBytes: reader.varint(),
+      maxValueBytes: reader.varint(),
+    };
+    if (settings.maxKeyBytes > MAX_KEY_BYTES || settings.maxValueBytes > MAX_VALUE_BYTES)
+      throw corrupt(`its limits are ${settings.maxKeyBytes} bytes a key and ${settings.maxValueBytes} a value`);
+    const nowMs = reader.varint();
+    this.#entriesLeft = reader.varint();
+    this.#engine = new Engine(settings, this.#local, reader.varint());
+    this.#engine.nowMs = nowMs;
+  }
+
+  #readEntry(reader: ByteReader): void {
+    if (this.#partial !== undefined) throw corrupt('an entry follows one whose value is missing');
+    if (this.#collection !== undefined) throw corrupt('an entry follows one whose items are missing');
+    const bits = reader.u8();
+    if ((bits & EntryBit.unknown) !== 0) throw corrupt(`an entry has the bits 0x${bits.toString(16)}`);
+    const revision = reader.varint();
+    const expiresAtMs = (bits & EntryBit.expires) === 0 ? 0 : reader.varint();
+    const flags = (bits & EntryBit.flags) === 0 ? 0 : reader.varint();
+    const key = reader.bytes();
+    const valueBytes = reader.varint();
+    const { maxKeyBytes, maxValueBytes } = this.#engine!.settings;
+    if (key.length > maxKeyBytes) this.#onDamage?.({ kind: 'long-key', key, revision });
+    if (valueBytes > maxValueBytes || flags > 0xffff_ffff)
+      throw corrupt(`an entry has a key of ${key.length} bytes, a value of ${valueBytes} and flags ${flags}`);
+    if ((bits & EntryBit.parts) === 0) {
+      this.#add(bits, key, reader.raw(valueBytes), revision, expiresAtMs, flags);
+      return;
+    }
+    const ownKey = key.slice();
+    const done = (value: Uint8Array): void => this.#add(bits, ownKey, value, revision, expiresAtMs, flags);
+    this.#partial = { value: new Uint8Array(valueBytes), received: 0, done };
+  }
+
+  #takePart(payload: Uint8Array): void {
+    const partial = this.#partial;
+    if (partial === undefined || partial.received + payload.length > partial.value.length)
+      throw corrupt('there is an unexpected part of a value');
+    partial.value.set(payload, partial.received);
+    partial.received += payload.length;
+    if (partial.received < partial.value.length) return;
+    this.#partial = undefined;
+    partial.done(partial.value);
+  }
+
+  #takeItems(items: TreeItems, payload: Uint8Array, isLarge: boolean): void {
+    if (!isLarge) return readPayload(payload, true, (reader) => append(items, readItem(reader, items.type)));
+    readPayload(payload, false, (reader) => {
+      const done = (value: Uint8Array): void =>
+        readPayload(value, false, (whole) => append(items, readItem(whole, items.type)));
+      const length = reader.varint();
+      if (length > MAX_VALUE_BYTES) throw corrupt(`an item has ${length} bytes`);
+      this.#partial = { value: new Uint8Array(length), received: 0, done };
+    });
+  }
+
+  /** Checks the items of the last entry. The state hash only covers their description in its value. */
+  #endCollection(): void {
+    if (this.#collection === undefined) return;
+    const { id, parts } = this.#collection;
+    this.#collection = undefined;
+    if (parts.some((part) => part && !equalBytes(part.items.header.encode(), part.header)))
+      throw corrupt('a collection does not have the items that it should');
+    this.#engine!.collections.setRoots(id, parts[0]?.items.roots ?? noRoots, parts[1]?.items.roots);
+  }
+
+  #add(bits: number, key: Uint8Array, value: Uint8Array, revision: number, expiresAtMs: number, flags: number): void {
+    const engine = this.#engine!;
+    const hash = this.#local.hash(key, 0, key.length);
+    const touches = bits & EntryBit.touches;
+    if (this.#entriesLeft-- === 0) throw corrupt('it has more entries than its header says');
+    this.#hasDuplicates ||= engine.has(key, hash);
+    const queue = (bits & EntryBit.small) === 0 ? Queue.main : Queue.small;
+    this.#checkCollection(value, flags);
+    const id = engine.insert(hash, key, value, revision, expiresAtMs, flags, queue);
+    if (touches !== 0) engine.entries.setTouches(id, touches);
+    if ((bits & EntryBit.hand) !== 0) engine.eviction.hand = id;
+    if (!hasTrees(flags)) return;
+    const expect = ({ type, at, end }: Part): ExpectedPart => ({
+      header: value.slice(at, end),
+      items: new TreeItems(engine.collections.tree, type, new CollectionHeader()),
+    });
+    const parts = partsOf(flags, value, 0, value.length).map((part) => (part?.isInTrees ? expect(part) : undefined));
+    this.#collection = { id, parts };
+  }
+
+  #checkCollection(value: Uint8Array, flags: number): void {
+    const type = collectionTypeOf(flags);
+    if (type === undefined) return;
+    if (type > CollectionType.stream)
+      throw new StoreError(
+        'unsupported-snapshot',
+        `the snapshot has a collection of type ${type}; this version knows 1 to 5`,
+      );
+    const parts = hasTimes(flags) && value.length < TAIL_BYTES ? undefined : partsOf(flags, value, 0, value.length);
+    if (!parts || parts[0].end < 0) throw corrupt(`the times of a hash do not fit into its ${value.length} bytes`);
+    for (const part of parts) {
+      const bytes = value.subarray(part!.at, part!.end);
+      if (!part!.isInTrees) readPayload(bytes, false, (reader) => checkPacked(part!.type, reader));
+      else if (bytes.length !== HEADER_BYTES)
+        throw corrupt(`the description of a collection has ${bytes.length} bytes`);
+    }
+  }
+
+  #readEnd(reader: ByteReader): void {
+    const wanted = reader.text();
+    if (this.#entriesLeft !== 0) throw corrupt(`${this.#entriesLeft} entries are missing`);
+    if ((this.#version === FIELDS_VERSION) !== this.#engine!.fieldExpiry.size > 0)
+      throw corrupt(`its hashes do not fit its format ${this.#version}`);
+    const got = stateHashOf(this.#engine!);
+    if (got !== wanted) throw corrupt(`its state hash is ${wanted}, and that of the restored state is ${got}`);
+  }
+}

@@ -1,0 +1,170 @@
+import { ByteWriter, writeItem } from '@dcache/base';
+import { hasTrees } from '../collection/entry-parts.js';
+import type { StoredCollection } from '../collection/stored-collection.js';
+import { TreeItems } from '../collection/tree-items.js';
+import type { EngineView } from '../engine/engine-view.js';
+import { StoreError } from '../errors.js';
+import { Bit, Queue } from '../records/entries.js';
+import { RecordView } from '../records/record.js';
+import type { StoreSnapshot } from '../types.js';
+import {
+  CHUNK_BYTES,
+  COLLECTIONS_VERSION,
+  EntryBit,
+  encodeFrame,
+  FIELDS_VERSION,
+  FrameKind,
+  MAGIC,
+  MAX_WHOLE_VALUE_BYTES,
+  POLICIES,
+  VERSION,
+} from './snapshot-format.js';
+
+/** Maximum number of items that are read at once. */
+const MAX_SLICE_ITEMS = 128;
+
+/**
+ * Writes a view as a snapshot, one chunk for each `next()`. Later writes do not change the view (see `Epochs`), so it
+ * can follow the queues. It needs memory for one chunk, and keeps the segments and rows alive that existed when the
+ * view was opened.
+ */
+export class SnapshotWriter implements StoreSnapshot {
+  readonly #view: EngineView;
+  readonly #writer: ByteWriter = new ByteWriter(CHUNK_BYTES + MAX_WHOLE_VALUE_BYTES);
+  /** The collection of the last entry, if it has trees. */
+  #collection: StoredCollection | undefined;
+  #isUsed = false;
+  #isClosed = false;
+
+  constructor(view: EngineView) {
+    this.#view = view;
+  }
+
+  close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#view.close();
+  }
+
+  *chunks(): Generator<Uint8Array, void, undefined> {
+    if (this.#isUsed || this.#isClosed)
+      throw new StoreError('closed', 'the chunks of a snapshot can be read once, and not after close()');
+    this.#isUsed = true;
+    try {
+      for (const chunk of this.#frames()) {
+        yield chunk;
+        if (this.#isClosed) throw new StoreError('closed', 'the snapshot was closed while its chunks were read');
+      }
+    } finally {
+      this.close();
+    }
+  }
+
+  *#frames(): Generator<Uint8Array, void, undefined> {
+    const writer = this.#writer;
+    this.#writeHeader();
+    yield this.#frame(FrameKind.header);
+    for (const queue of [Queue.small, Queue.main] as const) {
+      for (let id = this.#view.entries.oldest[queue]; id !== 0; id = this.#view.entries.newer(id)) {
+        const value = this.#writeEntry(id);
+        if (this.#collection) {
+          yield this.#frame(FrameKind.entries);
+          for (const part of [this.#collection, this.#collection.times])
+            if (part?.items instanceof TreeItems) yield* this.#items(part.items);
+          continue;
+        }
+        if (value === undefined && writer.length < CHUNK_BYTES) continue;
+        yield this.#frame(FrameKind.entries);
+        if (value === undefined) continue;
+        yield* partFrames(value);
+      }
+    }
+    if (writer.length > 0) yield this.#frame(FrameKind.entries);
+    const [from, to] = this.#view.ghostRange;
+    for (let place = from; place < to; place++) {
+      const [a, b] = this.#view.ghostAt(place);
+      writer.u32(a).u32(b);
+      if (writer.length >= CHUNK_BYTES) yield this.#frame(FrameKind.ghosts);
+    }
+    if (writer.length > 0) yield this.#frame(FrameKind.ghosts);
+    writer.text(this.#view.stateHash);
+    yield this.#frame(FrameKind.end);
+  }
+
+  /** The items of an entry, whose pages do not change while the view is open. */
+  *#items(items: TreeItems): Generator<Uint8Array, void, undefined> {
+    const { type } = items;
+    const writer = this.#writer;
+    const slice = Math.ceil(Math.min(MAX_SLICE_ITEMS, (CHUNK_BYTES * items.size) / items.bytes));
+    for (let rank = 0; rank < items.size; rank += slice) {
+      for (const one of items.range(rank, slice)) {
+        if (one.member.length + one.value.length > MAX_WHOLE_VALUE_BYTES) {
+          if (writer.length > 0) yield this.#frame(FrameKind.items);
+          writeItem(writer, type, one);
+          const large = writer.copy();
+          writer.reset();
+          writer.varint(large.length);
+          yield this.#frame(FrameKind.largeItem);
+          yield* partFrames(large);
+          continue;
+        }
+        writeItem(writer, type, one);
+        if (writer.length >= CHUNK_BYTES) yield this.#frame(FrameKind.items);
+      }
+    }
+    if (writer.length > 0) yield this.#frame(FrameKind.items);
+  }
+
+  #frame(kind: FrameKind): Uint8Array {
+    const frame = encodeFrame(kind, this.#writer.finish());
+    this.#writer.reset();
+    return frame;
+  }
+
+  #writeHeader(): void {
+    const { settings, nowMs, entries, ghostRange, hasCollections, hasExpiringFields } = this.#view;
+    this.#writer
+      .u32(MAGIC)
+      .u8(hasExpiringFields ? FIELDS_VERSION : hasCollections ? COLLECTIONS_VERSION : VERSION)
+      .u8(POLICIES.indexOf(settings.eviction));
+    this.#writer.varint(settings.maxBytes).varint(settings.maxKeyBytes).varint(settings.maxValueBytes);
+    this.#writer
+      .varint(nowMs)
+      .varint(entries.counts[0] + entries.counts[1])
+      .varint(ghostRange[0]);
+  }
+
+  /** Returns the value if it is too large for the payload of its entry. */
+  #writeEntry(id: number): Uint8Array | undefined {
+    const { entries, segments, hand, timeMs, collections } = this.#view;
+    const record = new RecordView();
+    const bytes = segments[entries.segment(id)]!;
+    record.read(bytes, entries.offset(id));
+    const bits = entries.bits(id);
+    const expires = (bits & Bit.expires) !== 0;
+    const inParts = record.valueBytes > MAX_WHOLE_VALUE_BYTES;
+    this.#writer
+      .u8(
+        (bits & Bit.touches) |
+          ((bits & Bit.small) === 0 ? 0 : EntryBit.small) |
+          (id === hand ? EntryBit.hand : 0) |
+          (expires ? EntryBit.expires : 0) |
+          (record.flags === 0 ? 0 : EntryBit.flags) |
+          (inParts ? EntryBit.parts : 0),
+      )
+      .varint(entries.revision(id));
+    if (expires) this.#writer.varint(timeMs(id));
+    if (record.flags !== 0) this.#writer.varint(record.flags);
+    const value = bytes.subarray(record.valueAt, record.end);
+    this.#collection = hasTrees(record.flags) ? collections.open(id, record, bytes, 0) : undefined;
+    this.#writer.bytes(bytes.subarray(record.keyAt, record.valueAt)).varint(record.valueBytes);
+    if (inParts) return value;
+    this.#writer.raw(value);
+    return undefined;
+  }
+}
+
+function* partFrames(value: Uint8Array): Generator<Uint8Array, void, undefined> {
+  for (let at = 0; at < value.length; at += CHUNK_BYTES)
+    yield encodeFrame(FrameKind.part, value.subarray(at, at + CHUNK_BYTES));
+}
