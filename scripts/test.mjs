@@ -8,6 +8,8 @@
 // - `npm test -- integration`: the tests of whole clusters
 // - `npm test -- install`: packing and installing
 //
+// The suffix of a file says to which group it belongs: see `kindOf`.
+//
 // With `--list`, it only prints the chosen files. Other flags are passed to `node --test`.
 //
 // The list of files is made from the sources, because `tsc -b` keeps the output of deleted files. The files are passed
@@ -20,62 +22,13 @@ import { availableParallelism, getPriority, setPriority, tmpdir } from 'node:os'
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { packWorkspace } from './interop/packed.mjs';
-import { testsFor } from './test/test-choice.mjs';
+import { kindOf, testsFor } from './test/test-choice.mjs';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
 const wanted = process.argv.slice(2).filter((arg) => !arg.startsWith('-'));
 const passedOn = process.argv.slice(2).filter((arg) => arg.startsWith('-'));
 /** How many of the slowest files are printed. */
 const slowestFiles = 20;
-
-/** The fast and medium tests: these whole-cluster tests, and all tests of the packages except `*.long.test.ts`. */
-const soonOfSystem = ['smoke.test.ts', 'cluster/cluster.test.ts', 'deploy/start.test.ts'];
-const medium = readFileSync(join(root, 'scripts/test/medium-tests.txt'), 'utf8').match(/^[^#\s]+/gm);
-
-/**
- * The fast tests of a package run in one process, because loading their modules takes longer than running them. A file runs
- * alone if it has hooks, which would also apply to the other files, or if it observes or changes the whole process.
- */
-const needsOwnProcess =
-  /^(before|after)(Each)?\(|heapGrowth|globalThis|node:(v8|worker_threads|async_hooks|diagnostics_channel)|mock\.(timers|method\((Date|performance))|syncBuiltinESMExports|#test\/node\.js|\(process,|process\.(?!execPath|platform|pid)\w/m;
-
-/**
- * Long tests that only compute. They have no sockets and no time limits, so they run beside the others with a low priority, and
- * use the processor time that is left.
- */
-const computing = [
-  'raft/disk/crash-states.long.test.ts',
-  'serf/test/simulation/pool.long.test.ts',
-  'sim/bcache/deployment.long.test.ts',
-  'sim/bcache/story.long.test.ts',
-  'sim/capacity/run.long.test.ts',
-  'sim/cache/run.long.test.ts',
-  'sim/nodes/all-faults.long.test.ts',
-  'sim/nodes/deployment.long.test.ts',
-  'sim/nodes/mutations.long.test.ts',
-  'sim/nodes/run.long.test.ts',
-  'sim/raft/run.long.test.ts',
-  'sim/failover/run.long.test.ts',
-];
-
-/** Long tests that mostly wait for timeouts: `time` shows at most a third of a processor. One of them runs beside the others. */
-const waiting = [
-  'bcache/reporter.long.test.ts',
-  'integration/cluster/address-reuse.test.ts',
-  'integration/cluster/downtime.test.ts',
-  'integration/security/fuzz.test.ts',
-  'integration/cluster/many-nodes.test.ts',
-  'integration/cluster/voters.test.ts',
-  'raft/disk/recovery.long.test.ts',
-  'raft/durable.long.test.ts',
-  'raft/full-disk.long.test.ts',
-  'serf/conflict.long.test.ts',
-  'serf/seeker.long.test.ts',
-  'serf/test/interop/interop.long.test.ts',
-  'server/node/bootstrap-expect.long.test.ts',
-  'server/node/failed-entry.long.test.ts',
-  'server/node/server.long.test.ts',
-];
 
 /** Returns all `*.test.ts` files below `dir`, relative to it. */
 function testsBelow(dir) {
@@ -89,17 +42,15 @@ function testsBelow(dir) {
 const suites = [
   ...readdirSync(join(root, 'packages')).flatMap((name) => {
     const folder = join(root, 'packages', name);
-    const isSoon = (file) => !file.endsWith('.long.test.ts');
     return [
-      { name, source: join(folder, 'src'), built: join(folder, 'dist'), isSoon },
-      { name: `${name}/test`, source: join(folder, 'test'), built: join(folder, 'test/dist'), isSoon },
+      { name, source: join(folder, 'src'), built: join(folder, 'dist') },
+      { name: `${name}/test`, source: join(folder, 'test'), built: join(folder, 'test/dist') },
     ];
   }),
   ...['integration', 'install'].map((name) => ({
     name,
     source: join(root, 'test', name),
     built: join(root, 'test', 'dist', name),
-    isSoon: (file) => soonOfSystem.includes(file),
     usesPacked: true,
   })),
 ];
@@ -107,22 +58,19 @@ const suites = [
 const tests = suites.flatMap((suite) =>
   testsBelow(suite.source).map((file) => ({
     suite,
-    isSoon: suite.isSoon(file),
+    kind: kindOf(file),
     name: `${suite.name}/${file}`,
     file: relative(root, join(suite.built, file.replace(/\.ts$/, '.js'))),
     source: join(suite.source, file),
   })),
 );
-/** Files that need their own process are medium tests, because loading their modules again takes long. */
-const isFast = ({ name, isSoon, source }) =>
-  isSoon && !medium.includes(name) && !needsOwnProcess.test(readFileSync(source, 'utf8'));
 /** The names for groups of tests. */
 const named = new Map([
   ['all', () => true],
-  ['rest', (one) => !isFast(one)],
-  ['medium', (one) => one.isSoon && !isFast(one)],
-  ['computing', ({ name }) => computing.includes(name)],
-  ['processes', ({ name, isSoon }) => !isSoon && !computing.includes(name)],
+  ['rest', ({ kind }) => kind !== 'fast'],
+  ['medium', ({ kind }) => kind === 'medium'],
+  ['computing', ({ kind }) => kind === 'computing'],
+  ['processes', ({ kind }) => kind === 'long' || kind === 'waiting'],
 ]);
 /** npm runs this script in the root, and names the folder of its user in INIT_CWD. */
 const bases = [process.env.INIT_CWD ?? process.cwd(), root];
@@ -138,12 +86,7 @@ function testsOfPlace(word) {
   );
   process.exit(2);
 }
-const gone = [...medium, ...computing, ...waiting].filter((listed) => !tests.some(({ name }) => name === listed));
-if (gone.length > 0) {
-  console.error(`scripts/test.mjs or scripts/test/medium-tests.txt lists tests that do not exist: ${gone.join(', ')}`);
-  process.exit(2);
-}
-const chosen = tests.filter((one) => (wanted.length === 0 ? isFast(one) : asked.has(one)));
+const chosen = tests.filter((one) => (wanted.length === 0 ? one.kind === 'fast' : asked.has(one)));
 if (passedOn.includes('--list')) {
   await print(chosen.map(({ source }) => `${relative(root, source)}\n`).join(''));
   process.exit();
@@ -194,13 +137,14 @@ process.exit(code);
 /** Returns the files to run. A new file imports all tests that run together, after the seed for their properties. */
 function grouped(tests) {
   const groups = new Map();
-  for (const { suite, name, file, isSoon, source } of tests) {
-    const isAlone = !isSoon || suite.usesPacked || needsOwnProcess.test(readFileSync(source, 'utf8'));
+  for (const { suite, name, file, kind } of tests) {
+    const isAlone = kind !== 'fast' || suite.usesPacked;
     // One process for the whole server would outlast all others.
     const ofPackage = name.startsWith('server/api/') ? 'server/api' : suite.name;
     const shared = wanted.length === 0 ? ofPackage : dirname(name);
     // These run the same code, and optimizing it again would take a large part of their time in the gate.
-    const runsNodes = process.env.FULL_TESTS !== '1' && /^sim\/(capacity|failover|nodes)\/.*long/.test(name);
+    const runsNodes =
+      process.env.FULL_TESTS !== '1' && kind === 'computing' && /^sim\/(capacity|failover|nodes)\//.test(name);
     const key = runsNodes ? 'simulated-nodes' : isAlone ? name : shared;
     groups.set(key, [...(groups.get(key) ?? []), file]);
   }
@@ -220,17 +164,17 @@ function grouped(tests) {
 /** Runs the kinds of tests at the same time, and prints their reports one after the other. Resolves with the exit code. */
 async function runAll(tests) {
   const processors = Math.max(2, availableParallelism());
-  const among = (names) => tests.filter(({ name }) => names.includes(name));
-  const others = tests.filter(({ name }) => !computing.includes(name) && !waiting.includes(name));
+  const among = (...wantedKinds) => tests.filter(({ kind }) => wantedKinds.includes(kind));
+  const others = among('fast', 'medium', 'long');
   const kinds = [
     // The fast tests spend half of their time waiting, and the others a third.
     {
       title: 'general tests',
       tests: others,
-      atOnce: Math.floor((others.every(({ isSoon }) => isSoon) ? 2 : 1.5) * processors),
+      atOnce: Math.floor((among('long').length === 0 ? 2 : 1.5) * processors),
     },
-    { title: 'tests that wait', tests: among(waiting), atOnce: processors >> 1 },
-    { title: 'tests that compute', tests: among(computing), atOnce: processors, hasLowPriority: true },
+    { title: 'tests that wait', tests: among('waiting'), atOnce: processors >> 1 },
+    { title: 'tests that compute', tests: among('computing'), atOnce: processors, hasLowPriority: true },
   ].filter((kind) => kind.tests.length > 0);
   const runs = kinds.map((kind, at) => run(kind, at === 0));
   if (runs.length === 1) return (await runs[0]).code;

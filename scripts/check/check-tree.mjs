@@ -1,9 +1,11 @@
-// Checks rules that the linter does not cover: which package and folder may import which, the size of folders, no deep
+// Checks rules that the linter does not cover: which package and directory may import which, no deep
 // imports, no test support among the sources, no Math.random in the pure cores, and no second copy of some rules. Prints
 // each line that breaks a rule, and exits with 1.
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, relative, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { kindOf } from '../test/test-choice.mjs';
+import { againstOrder, unorderedDirectories } from './import-order.mjs';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '../..');
 
@@ -62,15 +64,6 @@ const entries = {
   'dcache/embedding/worker': ['embedded'],
   '@dcache/state/testing': ['redis', 'server'],
 };
-/** The folders of a package. Each may import only from those before it. Tests and the files beside the folders may import all. */
-const folderOrders = {
-  redis: 'node syntax shared command execution types rdb scripts admin connection rest'.split(' '),
-  server:
-    'settings security log peers messages members lease watch near group capacity backup observe page context api lifecycle admin io engine solo node cli embedding'.split(
-      ' ',
-    ),
-};
-const maxFolderFiles = 40;
 /**
  * Rules of connections that exist once, for the main thread and for I/O threads: the constructor of what applies them, and the
  * only file that may call it.
@@ -128,36 +121,14 @@ const single = [
 const helpers = '@dcache/testing';
 /** Names of test support, which belongs in the folder `test` of its package. */
 const support = /(^|\/)(tests?|testing)\/|\.test\.(?!ts$)|\.helpers?\./;
+/** What would also affect the other fast tests, which run in the same process. */
+const affectsProcess = /^(before|after)(Each)?\(|^mock\.timers|syncBuiltinESMExports/;
 const ours = new Set([...Object.values(arrows).flat(), '@dcache/client', helpers]);
 const faults = [];
 
 /** Returns the folders in `src` that a package does not publish: "!dist/build" in `files` excludes src/build. */
 function unpublished({ files = [] }) {
   return files.map((pattern) => /^!dist\/([\w-]+)$/.exec(pattern)?.[1]).filter((folder) => folder !== undefined);
-}
-
-/** Why a file must not import a relative path. Undefined if it may. */
-function againstOrder(name, file, target) {
-  const order = folderOrders[name] ?? [];
-  const [from, to] = [file, join(dirname(file), target)].map((path) => path.split(sep)[0]);
-  const isLater = order.includes(from) && order.indexOf(to) > order.indexOf(from);
-  return isLater ? `${from} may import only from the folders before it in: ${order.join(', ')}` : undefined;
-}
-
-function checkFolders(name, source) {
-  const counts = new Map();
-  for (const file of readdirSync(source, { recursive: true }).map(String))
-    if (file.endsWith('.ts') && !file.includes('.test.'))
-      counts.set(dirname(file), (counts.get(dirname(file)) ?? 0) + 1);
-  for (const [folder, count] of counts) {
-    const place = relative(root, join(source, folder));
-    if (count > maxFolderFiles)
-      faults.push(`${place} has ${count} source files: divide a folder above ${maxFolderFiles}`);
-    if (folder !== '.' && folderOrders[name]?.includes(folder.split(sep)[0]) === false)
-      faults.push(
-        `${place} has no place in the order of folders: add it to ARCHITECTURE.md and scripts/check/check-tree.mjs`,
-      );
-  }
 }
 
 for (const name of readdirSync(join(root, 'packages')))
@@ -171,7 +142,7 @@ for (const [name, allowed] of Object.entries(arrows)) {
   if (helpers in (manifest.dependencies ?? {}))
     faults.push(`packages/${name}/package.json has ${helpers} among its dependencies: move it to the devDependencies`);
   const forTests = unpublished(manifest);
-  checkFolders(name, source);
+  faults.push(...unorderedDirectories(name, source));
   for (const file of readdirSync(source, { recursive: true }).map(String)) {
     if (!file.endsWith('.ts')) continue;
     const path = join(source, file);
@@ -199,6 +170,8 @@ for (const [name, allowed] of Object.entries(arrows)) {
         }
         const against = target?.startsWith('.') && !isForTests && againstOrder(name, file, target);
         if (against) faults.push(`${place}:${at + 1} imports ${target}: ${against}`);
+        if (file.endsWith('.test.ts') && kindOf(file) === 'fast' && affectsProcess.test(line))
+          faults.push(`${place}:${at + 1} would affect other fast tests: give the file the suffix .medium.test.ts`);
         const owner = owners[/\bnew (\w+)\(/.exec(line)?.[1]];
         if (
           ['server', 'embedded', 'redis'].includes(name) &&

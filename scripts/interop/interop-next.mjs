@@ -84,7 +84,7 @@ let passed = 0;
 try {
   folder = installPacked('next', common, ['next@16', 'react@19', 'react-dom@19']);
   if (!isInstallOnly) {
-    const test = [join(recipe, '../../../scripts/test.mjs'), 'packages/bcache/src/adapters/next-isr.test.ts'];
+    const test = [join(recipe, '../../../scripts/test.mjs'), 'packages/bcache/src/adapters/next-isr.medium.test.ts'];
     run(process.execPath, test, folder, { NEXT_DIR: folder, NODE_TEST_CONTEXT: undefined });
   }
   const chosen = process.argv.includes('--quick') ? { recipe: apps.recipe } : apps;

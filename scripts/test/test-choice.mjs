@@ -2,6 +2,13 @@
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { basename, dirname, join, relative, resolve, sep } from 'node:path';
 
+const suffix = /(?:\.(medium|long|waiting|computing))?\.test\.ts$/;
+
+/** When a test file runs, by its suffix: `fast` without one. CONTRIBUTING.md describes the kinds. */
+export function kindOf(file) {
+  return suffix.exec(file)?.[1] ?? 'fast';
+}
+
 /**
  * Returns the tests for the name of a package or of a folder in it, or for a path. `why` explains a choice that is not obvious. A
  * relative path begins at one of `bases`.
@@ -15,15 +22,14 @@ export function testsFor(word, tests, bases) {
   if (statSync(path, { throwIfNoEntry: false })?.isDirectory())
     return { found: tests.filter(({ source }) => isBelow(source, path)) };
   if (!path.endsWith('.ts')) return { found: [] };
-  const stem = path.slice(0, -'.ts'.length);
-  const own = tests.filter(({ source }) => [path, `${stem}.test.ts`, `${stem}.long.test.ts`].includes(source));
+  const own = tests.filter(({ source }) => source === path || source.replace(suffix, '.ts') === path);
   if (own.length > 0 || path.endsWith('.test.ts')) return { found: own };
 
   const importing = tests.filter(({ source }) => imports(source, path));
   if (importing.length > 0) return { found: importing, why: `${word} has no test of its own. These import it` };
   const { source: top } = tests.find(({ suite }) => isBelow(path, suite.source))?.suite ?? {};
   for (let folder = dirname(path); top !== undefined && isBelow(folder, top); folder = dirname(folder)) {
-    const near = tests.filter(({ source, isSoon }) => isSoon && dirname(source) === folder);
+    const near = tests.filter(({ source, kind }) => ['fast', 'medium'].includes(kind) && dirname(source) === folder);
     if (near.length > 0) return { found: near, why: `${word} has no test of its own. These are nearest to it` };
   }
   return { found: [] };

@@ -9,7 +9,7 @@ export interface Content {
  * A place with named objects. A name has the form `folder/file` or `file`. A written object is complete, durable and visible at once.
  * All methods reject with a `BackupError`.
  *
- * Every implementation passes the tests in `storage.test.ts`.
+ * Every implementation passes the tests in `storage.medium.test.ts`.
  */
 export interface ObjectStorage {
   /** The place, for messages. It contains no secret. */

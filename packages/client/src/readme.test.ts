@@ -13,10 +13,10 @@ function membersOf(source: string, union: string): string[] {
 
 test('the README lists every error code and reason, and every environment variable of the command line', () => {
   const readme = textOf('../README.md');
-  const codes = membersOf('./errors/errors.ts', 'ClientErrorCode');
-  const reasons = membersOf('./errors/connect-fault.ts', 'ClientErrorReason');
+  const codes = membersOf('../src/errors/errors.ts', 'ClientErrorCode');
+  const reasons = membersOf('../src/errors/connect-fault.ts', 'ClientErrorReason');
   assert.ok(codes.length > 10 && reasons.length > 10);
-  const variables = [...textOf('./command-line/command-line.ts').matchAll(/\.env\('(\w+)'\)/g)].map(
+  const variables = [...textOf('../src/command-line/command-line.ts').matchAll(/\.env\('(\w+)'\)/g)].map(
     ([, name]) => name!,
   );
   assert.deepEqual(variables, ['DCACHE_CLIENT_ADDR', 'DCACHE_TOKEN']);

@@ -71,7 +71,7 @@ export class ArrayCollection implements CollectionDraft, KeptCollection {
     return { items: this.range(0, this.size), next: 0 };
   }
 
-  /** `fields.test.ts` of `@dcache/state` has a model of expiry times. */
+  /** `fields.medium.test.ts` of `@dcache/state` has a model of expiry times. */
   readonly expiring = 0;
   readonly firstExpiryMs = 0;
   readonly hidden = 0;

@@ -1,5 +1,5 @@
 /**
- * A thread with a near cache at the level `lease`, for `near.test.ts`. It blocks repeatedly, and then reads before it
+ * A thread with a near cache at the level `lease`, for `near.long.test.ts`. It blocks repeatedly, and then reads before it
  * has processed pending invalidations. Only so can it detect a hit that is older than a value that others have read.
  */
 import { workerData } from 'node:worker_threads';

@@ -2,6 +2,7 @@ import { type CompletedCommand, completionScript, completionShells, withoutSecre
 import { databaseCount, ReadLevel } from '@dcache/protocol';
 import { Command, Option } from 'commander';
 import type { ConditionOptions } from '../options/write-options.js';
+import type { SaveLevel } from '../output/format.js';
 import { addBackupCommands, type BackupAction } from './command-backup.js';
 import {
   addExportCommand,
@@ -66,9 +67,6 @@ export type Action =
       readonly readPercent: number;
       readonly level: ReadLevel | undefined;
     };
-
-/** The consistency levels for a snapshot. */
-export type SaveLevel = Extract<ReadLevel, 'linearizable' | 'local'>;
 
 export interface Request {
   readonly connection: Connection;

@@ -1,6 +1,8 @@
 import { isUtf8 } from 'node:buffer';
-import type { NodeStatus, SavedMoment, ServerInfo } from '@dcache/protocol';
-import type { SaveLevel } from '../command-line/command-line.js';
+import type { NodeStatus, ReadLevel, SavedMoment, ServerInfo } from '@dcache/protocol';
+
+/** The consistency levels for a snapshot. */
+export type SaveLevel = Extract<ReadLevel, 'linearizable' | 'local'>;
 
 /** Formats a server as protobuf text in one line, without false and empty fields. */
 export function formatServer(server: ServerInfo): string {

@@ -17,16 +17,18 @@ const here = dirname(fileURLToPath(import.meta.url));
 /** Test files whose expectations are the same with and without an engine. */
 const suites = [
   ...[
-    'protocols/abilities',
-    'protocols/default-ttl',
-    'protocols/grpc',
-    'protocols/idempotency',
-    'redis/pubsub',
-    'redis/redis-differential',
-    'redis/redis-waiting',
+    'protocols/abilities.long',
+    'protocols/default-ttl.long',
+    'protocols/grpc.long',
+    'protocols/idempotency.long',
+    'redis/pubsub.long',
+    'redis/redis-differential.long',
+    'redis/redis-waiting.long',
   ],
   // These test clients more than the engine.
-  ...(isFullRun ? ['client/client', 'client/command-line', 'redis/redis-clients', 'redis/redis-libraries'] : []),
+  ...(isFullRun
+    ? ['client/client.long', 'client/command-line.long', 'redis/redis-clients.long', 'redis/redis-libraries.long']
+    : []),
 ];
 
 /** Runs a test file with an empty engine, and returns the number of tests that have passed. */

@@ -1,4 +1,4 @@
-/** This takes as long as all of `run.long.test.ts`, so it has its own file, and can use another processor. */
+/** This takes as long as all of `run.computing.test.ts`, so it has its own file, and can use another processor. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -21,15 +21,17 @@ const listed = (word: string, folder?: string): string[] =>
   npmTest([word, '--list'], folder).text.match(/^\S+\.test\.ts$/gm) ?? [];
 
 test('a source, its test and their built files choose the same test, wherever the path begins', () => {
-  const expected = ['packages/testing/src/until.test.ts'];
-  for (const word of ['src/until.ts', 'src/until.test.ts', 'dist/until.test.js'])
+  const expected = ['packages/testing/src/until.medium.test.ts'];
+  for (const word of ['src/until.ts', 'src/until.medium.test.ts', 'dist/until.medium.test.js'])
     assert.deepEqual(listed(`packages/testing/${word}`), expected, word);
   assert.deepEqual(listed(join(root, 'packages/testing/src/until.ts')), expected);
   assert.deepEqual(listed('./until.ts', 'packages/testing/src'), expected);
 });
 
 test('a file without a test chooses the tests that import it, or else those of its folder', () => {
-  assert.ok(listed('packages/client/test/fake-server.ts').includes('packages/client/src/errors/final-error.test.ts'));
+  assert.ok(
+    listed('packages/client/test/fake-server.ts').includes('packages/client/src/errors/final-error.medium.test.ts'),
+  );
   assert.deepEqual(listed('packages/testing/src/workspace-copy.ts'), listed('testing'));
   assert.deepEqual(listed('packages/testing'), listed('testing'));
 });
@@ -57,7 +59,10 @@ test('a path without tests is an error', () => {
 test('the chosen tests run, and the slowest files are named', () => {
   const { status, text } = npmTest(['packages/testing/src/until.ts', 'packages/testing/src/turn.ts']);
   assert.equal(status, 0, text);
-  assert.match(text, /The slowest files:\n(\s+\d+\.\d s {2}packages\/testing\/dist\/(until|turn)\.test\.js\n){2}/);
+  assert.match(
+    text,
+    /The slowest files:\n(\s+\d+\.\d s {2}packages\/testing\/dist\/(until\.medium|turn)\.test\.js\n){2}/,
+  );
 });
 
 test('a skipped test fails the check of CI, unless it is listed or has run in another step', (t) => {

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { counted, hold, runApart } from '#test/runs.js';
 import { simulateDriver } from './run.js';
 
-// Longer runs and more seeds are in `run.long.test.ts`.
+// Longer runs and more seeds are in `run.computing.test.ts`.
 test('complete nodes keep their guarantees in a short run, with pipelines and messages', async () => {
   const summaries = await hold(1, { size: 7, hasPipelines: true, durationMs: 5_000 });
   assert.ok(counted(summaries, 'pipeline checked') > 0);

@@ -12,21 +12,21 @@ import { eventually, freePort, noThreads as skip } from '@dcache/testing';
 import { dcacheBin, http } from '../support/harness.js';
 
 const suites = {
-  'gRPC calls': 'protocols/grpc',
-  'the client of this repository': 'client/client',
-  'near caches': 'client/near',
-  watches: 'protocols/watch',
-  'publish and subscribe': 'redis/pubsub',
-  'client-side caching': 'redis/tracking',
-  'rights and tracking of each command': 'redis/redis-keys',
-  'transactions and scripts': 'redis/resp',
-  'the same replies as Redis': 'redis/redis-differential',
-  'the same results on every path': 'redis/redis-paths',
-  'the debugger for scripts': 'redis/redis-debugger',
-  'the busiest keys': 'redis/redis-hot-keys',
-  'certificates and tokens, also replaced ones': 'security/secure',
-  'clients that send bad input': 'security/bad-input',
-  'nodes without a vote': ['cluster/voters', 'without a vote|--voter=false'],
+  'gRPC calls': 'protocols/grpc.long',
+  'the client of this repository': 'client/client.long',
+  'near caches': 'client/near.long',
+  watches: 'protocols/watch.long',
+  'publish and subscribe': 'redis/pubsub.long',
+  'client-side caching': 'redis/tracking.long',
+  'rights and tracking of each command': 'redis/redis-keys.long',
+  'transactions and scripts': 'redis/resp.long',
+  'the same replies as Redis': 'redis/redis-differential.long',
+  'the same results on every path': 'redis/redis-paths.long',
+  'the debugger for scripts': 'redis/redis-debugger.long',
+  'the busiest keys': 'redis/redis-hot-keys.long',
+  'certificates and tokens, also replaced ones': 'security/secure.long',
+  'clients that send bad input': 'security/bad-input.long',
+  'nodes without a vote': ['cluster/voters.waiting', 'without a vote|--voter=false'],
 } as const;
 
 describe('with two I/O threads in each node', { skip }, () => {

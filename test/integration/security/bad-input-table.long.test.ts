@@ -2,16 +2,16 @@
  * Wrong input, and the tests which check that it is refused with a clear message and the right status, without loss of
  * data:
  *
- *   a key or a value above its limit                    here, by HTTP and gRPC; `bad-input.test.ts`
- *   a body with a wrong length                          here; `bad-input.test.ts` if it is too short
- *   an unknown flag, a wrong value                      `bad-input.test.ts`
+ *   a key or a value above its limit                    here, by HTTP and gRPC; `bad-input.long.test.ts`
+ *   a body with a wrong length                          here; `bad-input.long.test.ts` if it is too short
+ *   an unknown flag, a wrong value                      `bad-input.long.test.ts`
  *   an unknown key, a broken file, in seven formats     here
- *   a data directory of another node, or in use         `durable.test.ts`
- *   a data directory of another cluster                 `server.test.ts` of the server, and here with the exit code
- *   a second --bootstrap                                `server.test.ts` of the server
- *   a wrong token, an expired certificate               `secure.test.ts`, `client-secure.test.ts`
+ *   a data directory of another node, or in use         `durable.long.test.ts`
+ *   a data directory of another cluster                 `server.waiting.test.ts` of the server, and here with the exit code
+ *   a second --bootstrap                                `server.waiting.test.ts` of the server
+ *   a wrong token, an expired certificate               `secure.long.test.ts`, `client-secure.long.test.ts`
  *   a clock that is set back by an hour                 here
- *   random bytes                                        `fuzz.test.ts`
+ *   random bytes                                        `fuzz.waiting.test.ts`
  */
 
 import assert from 'node:assert/strict';
