@@ -232,6 +232,7 @@ const { outside } = bundleTypes({
     dcache: index('server'),
     bcache: index('bcache'),
     'dcache/embedding/application': built('server/dist/embedding/application.d.ts'),
+    '@dcache/grpc/client': built('grpc/dist/client/index.d.ts'),
     '@dcache/redis/thread': built('redis/dist/thread.d.ts'),
     '@dcache/protocol/commands': built('protocol/dist/commands.d.ts'),
     ...Object.fromEntries(

@@ -45,7 +45,7 @@ const arrows = {
     '@dcache/backup',
     'dcache',
   ],
-  client: ['@dcache/base', '@dcache/protocol', '@dcache/backup'],
+  client: ['@dcache/base', '@dcache/grpc', '@dcache/protocol', '@dcache/backup'],
   bcache: ['@dcache/base', '@dcache/serf'],
   all: ['dcache', '@dcache/client', 'bcache'],
   sim: ['@dcache/base', '@dcache/raft', '@dcache/store', '@dcache/protocol', 'bcache', 'dcache', '@dcache/client'],
@@ -53,6 +53,7 @@ const arrows = {
 /** Entry points other than the index, and the packages that may import each of them. */
 const entries = {
   'dcache/simulation': ['sim'],
+  '@dcache/grpc/client': ['client'],
   '@dcache/client/simulation': ['sim'],
   '@dcache/protocol/commands': ['state', 'backup', 'redis', 'server', 'embedded'],
   '@dcache/base/local-nodes': ['embedded', 'client'],

@@ -16,8 +16,9 @@ import { decompress, maxUnpackedBytes } from './compression.js';
 import { u32 } from './core/frame.js';
 import type { Stream } from './core/stream.js';
 import { afterDueTimers, type Dated } from './deadlines.js';
-import { type Message, MessageReader } from './message-reader.js';
+import type { Message } from './message-reader.js';
 import type { CallMetadata } from './metadata.js';
+import { RequestReader } from './request-reader.js';
 import { RequestStream, type RequestStreamHost } from './request-stream.js';
 import { type Postponed, ResponsePostponed } from './response-budget.js';
 import type { Route } from './service.js';
@@ -41,7 +42,7 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
   readonly #route: Route;
   readonly #metadata: CallMetadata;
   readonly encoding: string | undefined;
-  #reader: MessageReader | undefined;
+  #reader: RequestReader | undefined;
   /** The request, if the method expects a single one. */
   #request: Message | undefined;
   /** The memory of a request that was compressed. The client has not sent these bytes, so flow control does not limit them. */
@@ -241,7 +242,7 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
   /** Returns the messages that these bytes complete, or undefined if they are invalid and the call has failed. */
   read(bytes: Buffer): readonly Message[] | undefined {
     const { maxMessageBytes, budget } = this.#host;
-    this.#reader ??= new MessageReader(maxMessageBytes, budget, () =>
+    this.#reader ??= new RequestReader(maxMessageBytes, budget, () =>
       this.fail(faultStatus('no-room', maxMessageBytes)),
     );
     const messages = this.#reader.read(bytes);

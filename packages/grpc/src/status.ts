@@ -1,13 +1,19 @@
-/** The gRPC status codes that the transport itself uses (gRPC over HTTP/2, numbers of `status.proto`). */
+/** The gRPC status codes that the transport and its users need (gRPC over HTTP/2, numbers of `status.proto`). */
 export const Status = {
   ok: 0,
   cancelled: 1,
   unknown: 2,
+  invalidArgument: 3,
   deadlineExceeded: 4,
+  notFound: 5,
+  permissionDenied: 7,
   resourceExhausted: 8,
+  failedPrecondition: 9,
   unimplemented: 12,
   internal: 13,
   unavailable: 14,
+  dataLoss: 15,
+  unauthenticated: 16,
 } as const;
 
 /**
@@ -85,4 +91,10 @@ function percentEncode(text: string): string {
         ? String.fromCharCode(byte)
         : `%${byte.toString(16).toUpperCase().padStart(2, '0')}`;
   return encoded;
+}
+
+/** Decodes `grpc-message`. Invalid escapes are kept, and invalid UTF-8 becomes U+FFFD, so that no message is lost. */
+export function percentDecode(encoded: string): string {
+  const bytes = encoded.replace(/%([0-9a-f]{2})/gi, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)));
+  return Buffer.from(bytes, 'latin1').toString();
 }

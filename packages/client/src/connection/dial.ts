@@ -1,66 +1,79 @@
-import { type ChannelOptions, experimental } from '@grpc/grpc-js';
+import dns from 'node:dns';
+import { setMaxListeners } from 'node:events';
+import { isIP } from 'node:net';
+import type { ClientSession } from '@dcache/grpc/client';
+import { ConnectError, noAnswer, socketFault, unknownHost } from '../errors/connect-fault.js';
+import { handshake, type Route } from './handshake.js';
 
-const scheme = 'dcache';
-const signalOption = 'dcache.signal';
-/** Longer than the operating system tries to connect. `LinkCredentials` closes established connections. */
-const attemptMs = 180_000;
+/** Time after which the next address of a name is tried as well, in milliseconds (RFC 8305 §5). */
+const nextAddressMs = 250;
+/** Time limit for a connection with all its steps, in milliseconds. It can outlast the call that has started it. */
+const dialMs = 20_000;
 
 /**
- * The target and options of a channel whose connection attempts end with `signal`. grpc-js cannot cancel a connection
- * attempt, so a host that drops packets would keep the process alive for minutes after `close`.
+ * Connects to a server. Its name is resolved each time, and the first address that completes the handshake wins. Rejects
+ * with a `ConnectError`, also if `signal` ends the attempt.
  */
-export function abortableTarget(address: string, signal: AbortSignal): { target: string; options: ChannelOptions } {
-  experimental.registerResolver(scheme, AbortableResolver);
-  // A function, because grpc-js serializes the options for its log.
-  return { target: `${scheme}:${address}`, options: { [signalOption]: () => signal } };
-}
-
-/** Follows `signal` for one attempt. A socket never removes its listener, so `signal` would keep each closed socket. */
-function attemptSignal(signal: AbortSignal): AbortSignal {
-  const attempt = new AbortController();
-  const abort = (): void => {
-    clearTimeout(timer);
-    attempt.abort();
-  };
-  const timer = setTimeout(() => signal.removeEventListener('abort', abort), attemptMs).unref();
-  signal.addEventListener('abort', abort, { once: true });
-  return attempt.signal;
-}
-
-/** Adds the signal to each address of the DNS resolver. grpc-js passes an address to `net.connect` as its options. */
-class AbortableResolver implements experimental.Resolver {
-  readonly #dns: experimental.Resolver;
-
-  constructor(target: experimental.GrpcUri, listener: experimental.ResolverListener, options: ChannelOptions) {
-    const signal = (options[signalOption] as () => AbortSignal)();
-    const withSignal = ({ addresses }: experimental.Endpoint): experimental.Endpoint => ({
-      addresses: addresses.map((address) => ({
-        ...address,
-        get signal() {
-          // `net.connect` reports a signal that is already aborted, but still connects.
-          signal.throwIfAborted();
-          return attemptSignal(signal);
+export function dial(
+  route: Route,
+  signal: AbortSignal,
+  onClose: (session: ClientSession) => void,
+): Promise<ClientSession> {
+  return new Promise((resolve, reject) => {
+    const over = new AbortController();
+    setMaxListeners(0, over.signal);
+    const errors: ConnectError[] = [];
+    let nextTimer: NodeJS.Timeout | undefined;
+    const end = (): void => {
+      clearTimeout(limitTimer);
+      clearTimeout(nextTimer);
+      signal.removeEventListener('abort', giveUp);
+      over.abort();
+    };
+    const giveUp = (): void => {
+      reject(errors.length > 0 ? mostUseful(errors) : new ConnectError(noAnswer));
+      end();
+    };
+    const tryNext = (untried: string[], count: number): void => {
+      clearTimeout(nextTimer);
+      const ip = untried.shift();
+      if (ip === undefined || over.signal.aborted) return;
+      if (untried.length > 0) nextTimer = setTimeout(tryNext, nextAddressMs, untried, count).unref();
+      handshake(ip, route, over.signal, onClose).then(
+        (session) => {
+          if (over.signal.aborted) return session.close();
+          resolve(session);
+          end();
         },
-      })),
+        (error: Error) => {
+          errors.push(error instanceof ConnectError ? error : new ConnectError(socketFault(error), error));
+          if (errors.length === count) giveUp();
+          else tryNext(untried, count);
+        },
+      );
+    };
+    const limitTimer = setTimeout(giveUp, dialMs).unref();
+    signal.addEventListener('abort', giveUp);
+    const { host } = route.proxy ?? route.target;
+    if (isIP(host) !== 0) return tryNext([host], 1);
+    dns.lookup(host, { all: true }, (error, addresses) => {
+      if (!error && addresses.length > 0) return tryNext(alternateFamilies(addresses), addresses.length);
+      errors.push(new ConnectError(unknownHost, error ?? undefined));
+      giveUp();
     });
-    this.#dns = experimental.createResolver(
-      { ...target, scheme: 'dns' },
-      // A result after `close` would make the channel connect again.
-      (result, ...rest) =>
-        signal.aborted || listener(result.ok ? { ok: true, value: result.value.map(withSignal) } : result, ...rest),
-      options,
-    );
-  }
+  });
+}
 
-  static getDefaultAuthority(target: experimental.GrpcUri): string {
-    return target.path;
-  }
+/** One family may not work at all (RFC 8305 §4). */
+function alternateFamilies(addresses: readonly dns.LookupAddress[]): string[] {
+  const first = addresses.filter(({ family }) => family === addresses[0]!.family);
+  const others = addresses.filter(({ family }) => family !== addresses[0]!.family);
+  return addresses.flatMap((_, at) => [first[at], others[at]].flatMap((one) => one?.address ?? []));
+}
 
-  updateResolution(): void {
-    this.#dns.updateResolution();
-  }
-
-  destroy(): void {
-    this.#dns.destroy();
-  }
+/** The error of the address that came closest to a connection. */
+function mostUseful(errors: readonly ConnectError[]): ConnectError {
+  const rank = ({ fault }: ConnectError): number =>
+    fault.isLasting ? 3 : fault.reason === 'unreachable' ? 0 : fault.reason === 'refused' ? 1 : 2;
+  return errors.reduce((best, error) => (rank(error) > rank(best) ? error : best));
 }

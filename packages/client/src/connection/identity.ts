@@ -6,7 +6,7 @@ export interface Identity {
   /** Empty if the node belongs to no cluster. */
   readonly cluster: string;
   readonly node: string;
-  readonly connection: symbol | undefined;
+  readonly connection: object | undefined;
 }
 
 const connectMs = 2_000;

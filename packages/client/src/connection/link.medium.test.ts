@@ -1,14 +1,12 @@
 import assert from 'node:assert/strict';
-import { getEventListeners, once } from 'node:events';
+import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 import { pipeline } from 'node:stream';
 import { afterEach, test } from 'node:test';
 import { cacheServiceV1, v1GetRequest } from '@dcache/protocol';
 import { eventually, freePort } from '@dcache/testing';
-import { credentials, Client as GrpcClient } from '@grpc/grpc-js';
 import { FakeServer } from '#test/fake-server.js';
 import { Client } from '../client.js';
-import { abortableTarget } from './dial.js';
 import { Link } from './link.js';
 
 const started: { stop(): Promise<void> }[] = [];
@@ -69,9 +67,10 @@ test('an aborted attempt was not sent while connections fail, but may have been 
     });
   const kindAfterAbort = () => {
     const aborting = new AbortController();
-    // At this time, gRPC has the call, and has not reported its result.
-    setImmediate(() => aborting.abort());
-    return get(aborting.signal).catch(({ failure }) => `${failure.error.code}, ${failure.kind}`);
+    const result = get(aborting.signal).catch(({ failure }) => `${failure.error.code}, ${failure.kind}`);
+    // At this time, the link has the call, and has not reported its result.
+    aborting.abort();
+    return result;
   };
   await assert.rejects(get(), /ECONNREFUSED/);
   assert.equal(await kindAfterAbort(), 'aborted, undone');
@@ -83,22 +82,4 @@ test('an aborted attempt was not sent while connections fail, but may have been 
   proxy.listen(port, '127.0.0.1');
   await eventually('it connects', () => get().then(() => true));
   assert.equal(await kindAfterAbort(), 'aborted, unknown');
-});
-
-test('a link does not keep the sockets of its earlier connections', async (t) => {
-  const port = await freePort();
-  const server = createServer().listen(port, '127.0.0.1');
-  t.after(() => server.close());
-  await once(server, 'listening');
-  t.mock.timers.enable({ apis: ['setTimeout'] });
-  const { signal } = new AbortController();
-  const { target, options } = abortableTarget(`127.0.0.1:${port}`, signal);
-  const client = new GrpcClient(target, credentials.createInsecure(), options);
-  client.getChannel().getConnectivityState(true);
-  const [socket] = await once(server, 'connection');
-  socket.destroy();
-  client.close();
-  assert.notEqual(getEventListeners(signal, 'abort').length, 0);
-  t.mock.timers.tick(600_000);
-  assert.equal(getEventListeners(signal, 'abort').length, 0);
 });

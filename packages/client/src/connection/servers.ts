@@ -2,7 +2,7 @@ import type { Caller, CallOptions } from './caller.js';
 import type { Link } from './link.js';
 
 /** The functions of one server that a watch and a near cache need. */
-export type ServerLink = Pick<Link, 'address' | 'download' | 'talk'>;
+export type ServerLink = Pick<Link, 'address' | 'download' | 'duplexStream'>;
 
 /** The functions of all servers that they need. Implemented by `Caller`, and by a simulation. */
 export interface Servers extends Pick<Caller, 'isClosed' | 'call' | 'limit' | 'pause'> {

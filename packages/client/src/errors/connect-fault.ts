@@ -1,4 +1,5 @@
 import type { PeerCertificate } from 'node:tls';
+import { type Address, formatAddress } from '@dcache/base';
 
 /**
  * The reason why there is no response, if it is known. It supplements the code of a `ClientError`:
@@ -46,14 +47,35 @@ export interface ConnectFault {
   readonly isGuess?: boolean;
 }
 
-/** Parses the errors of `node:net` and `node:dns`, which grpc-js passes on as text. Undefined for other errors. */
-export function socketFault(details: string): ConnectFault | undefined {
-  if (/Name resolution failed|getaddrinfo/.test(details))
-    return passing('unknown-host', 'has a name that no resolver knows');
-  const code = /\bconnect (E[A-Z]{3,})\b/.exec(details)?.[1];
-  if (code === undefined) return undefined;
+/** There is no connection to a server, so nothing was sent. */
+export class ConnectError extends Error {
+  override readonly name = 'ConnectError';
+  readonly fault: ConnectFault;
+
+  constructor(fault: ConnectFault, cause?: unknown) {
+    super(`the server ${fault.text}`, cause === undefined ? {} : { cause });
+    this.fault = fault;
+  }
+}
+
+/** Converts an error of `net.connect`. */
+export function socketFault({ code, message }: NodeJS.ErrnoException): ConnectFault {
   if (code === 'ECONNREFUSED') return passing('refused', `refuses connections, ${code}`);
-  return passing('unreachable', `cannot be reached, ${code}`);
+  return passing('unreachable', `cannot be reached, ${code ?? message}`);
+}
+
+/** The proxy opens no tunnel. `what` is what it does instead. */
+export function proxyFault(what: string): ConnectFault {
+  return passing('unreachable', `cannot be reached: the proxy ${what}`);
+}
+
+/** Adds the proxy to a fault, because few users know that a variable of their environment applies here. */
+export function throughProxy(fault: ConnectFault, proxy: Address & { readonly variable: string }): ConnectFault {
+  const where = `the proxy ${formatAddress(proxy.host, proxy.port)} from the environment variable ${proxy.variable}`;
+  // Only the proxy is resolved and connected to.
+  const isOfProxy = fault.reason === 'unknown-host' || fault.reason === 'refused';
+  const what = isOfProxy ? proxyFault(fault.text).text : fault.text;
+  return { ...fault, text: `${what}; the client uses ${where}, unless no_proxy lists the host` };
 }
 
 /** Converts an error of `node:tls`. `name` is the expected name in the certificate. */
@@ -94,6 +116,7 @@ export const silenceAtCertificate: ConnectFault = {
 export const wantsTls: ConnectFault = lasting('wants-tls', 'speaks TLS, and this client does not');
 export const speaksNoTls: ConnectFault = lasting('no-tls', 'does not speak TLS, and this client does');
 export const notGrpc: ConnectFault = lasting('not-grpc', 'answers, but does not speak gRPC');
+export const unknownHost: ConnectFault = passing('unknown-host', 'has a name that no resolver knows');
 export const noAnswer: ConnectFault = passing('no-answer', 'does not answer in time');
 
 /** OpenSSL's error codes for untrusted certificates, as named by Node. (`X509_V_ERR_…`) */

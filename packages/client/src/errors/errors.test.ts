@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { CallFailure } from '@dcache/grpc/client';
 import { Metadata, type ServiceError, status } from '@grpc/grpc-js';
 import { toFailure } from './errors.js';
 import { finalError } from './final-error.js';
@@ -11,46 +12,37 @@ function failure(code: status, details: string, told?: string) {
   return [kind, error.code, isLinkDown];
 }
 
-test('a call counts as not done only if the library says that it was not sent', () => {
-  const refused = 'No connection established. Last error: connect ECONNREFUSED. Resolution note: ';
-  assert.deepEqual(failure(status.UNAVAILABLE, refused), ['undone', 'unavailable', true]);
-  assert.deepEqual(failure(status.UNAVAILABLE, 'Name resolution failed for target dns:h:1'), [
-    ...['undone', 'unavailable', true],
-  ]);
-  assert.deepEqual(failure(status.UNAVAILABLE, 'Connection dropped'), ['unknown', 'unavailable', true]);
-  const late = 'Deadline exceeded after 1.0s,name resolution: 0.001s,metadata filters: 0.002s,';
-  for (const waiting of ['Waiting for LB pick', 'waiting for name resolution'])
-    assert.deepEqual(failure(status.DEADLINE_EXCEEDED, late + waiting), ['undone', 'unavailable', true], waiting);
-  assert.deepEqual(failure(status.DEADLINE_EXCEEDED, `${late}time to current attempt start: 0.1s,remote_addr=h:1`), [
-    ...['unknown', 'timeout', true],
-  ]);
+test('a call counts as not done only if the transport knows that it was not processed', () => {
+  const outcome = (code: status, isUnprocessed: boolean): unknown[] => {
+    const { kind, error, isLinkDown } = toFailure({ code, details: 'x', isUnprocessed }, 'h:1');
+    return [kind, error.code, isLinkDown];
+  };
+  assert.deepEqual(outcome(status.UNAVAILABLE, true), ['undone', 'unavailable', false]);
+  assert.deepEqual(outcome(status.UNAVAILABLE, false), ['unknown', 'unavailable', true]);
+  assert.deepEqual(outcome(status.DEADLINE_EXCEEDED, true), ['undone', 'timeout', true]);
+  assert.deepEqual(outcome(status.DEADLINE_EXCEEDED, false), ['unknown', 'timeout', true]);
   for (const code of [status.CANCELLED, status.INTERNAL, status.UNKNOWN])
-    assert.deepEqual(failure(code, 'Received RST_STREAM'), ['unknown', 'internal', false]);
+    assert.deepEqual(outcome(code, false), ['unknown', 'internal', false]);
+  // A gRPC proxy may pass on the words of its own library.
+  assert.deepEqual(failure(status.UNAVAILABLE, 'No connection established'), ['unknown', 'unavailable', true]);
 });
 
 test('a response that no gRPC server would send has the reason not-grpc, but temporary errors of a proxy do not', () => {
-  const reason = (details: string, code = status.INTERNAL, contentType?: string): unknown[] => {
-    const error = { code, details, metadata: new Metadata() } as ServiceError;
-    const { kind, isUnreached, fault } = toFailure(error, 'h:1', undefined, contentType);
+  const reason = (httpStatus: number, code = status.UNKNOWN, contentType?: string): unknown[] => {
+    const error: CallFailure = { code, details: 'x', http: { status: httpStatus, contentType } };
+    const { kind, isUnreached, fault } = toFailure(error, 'h:1');
     return [kind, isUnreached ?? false, fault?.reason, fault?.isLasting];
   };
-  assert.deepEqual(reason('Received HTTP status code 404', status.UNIMPLEMENTED), ['undone', true, 'not-grpc', true]);
-  assert.deepEqual(reason('Received HTTP status code 401', status.UNAUTHENTICATED), ['undone', true, 'not-grpc', true]);
-  const page = 'Received RST_STREAM with code 0 (Call ended without gRPC status)';
-  assert.deepEqual(reason(page), ['unknown', true, 'not-grpc', true]);
-  for (const http of [301, 302, 307])
-    assert.deepEqual(reason(`Received HTTP status code ${http}`, status.UNKNOWN), ['undone', true, 'not-grpc', true]);
-  const empty = 'Received HTTP status code 200';
-  for (const details of [page, empty]) {
-    for (const type of ['text/html', 'text/plain; charset=utf-8', 'application/json'])
-      assert.deepEqual(reason(details, status.INTERNAL, type), ['undone', true, 'not-grpc', true], type);
-    for (const type of ['application/grpc', 'application/grpc+proto', undefined])
-      assert.deepEqual(reason(details, status.INTERNAL, type), ['unknown', true, 'not-grpc', true], type);
-  }
-  for (const http of [408, 429, 502])
-    assert.equal(reason(`Received HTTP status code ${http}`, status.UNAVAILABLE, 'text/html')[2], undefined, `${http}`);
+  assert.deepEqual(reason(404, status.UNIMPLEMENTED), ['undone', true, 'not-grpc', true]);
+  assert.deepEqual(reason(401, status.UNAUTHENTICATED), ['undone', true, 'not-grpc', true]);
+  for (const http of [301, 302, 307]) assert.deepEqual(reason(http), ['undone', true, 'not-grpc', true]);
+  for (const type of ['text/html', 'text/plain; charset=utf-8', 'application/json'])
+    assert.deepEqual(reason(200, status.UNKNOWN, type), ['undone', true, 'not-grpc', true], type);
+  for (const type of ['application/grpc', 'application/grpc+proto', undefined])
+    assert.deepEqual(reason(200, status.UNKNOWN, type), ['unknown', true, 'not-grpc', true], type);
   for (const http of [408, 429, 502, 503, 504])
-    assert.equal(reason(`Received HTTP status code ${http}`, status.UNAVAILABLE)[2], undefined, `${http}`);
+    for (const type of ['text/html', undefined])
+      assert.deepEqual(reason(http, status.UNAVAILABLE, type), ['unknown', false, undefined, undefined], `${http}`);
 });
 
 test("the server's own error code has priority over the status", () => {

@@ -1,3 +1,4 @@
+import { type CallFailure, Status } from '@dcache/grpc/client';
 import {
   type ErrorCode,
   errorMetadata,
@@ -6,8 +7,7 @@ import {
   isUnknownOutcome,
   reasonMetadata,
 } from '@dcache/protocol';
-import { type ServiceError, status } from '@grpc/grpc-js';
-import { type ClientErrorReason, type ConnectFault, noAnswer, notGrpc, socketFault } from './connect-fault.js';
+import { type ClientErrorReason, type ConnectFault, notGrpc } from './connect-fault.js';
 
 /**
  * The error codes. A write may have been applied only after `unknown-outcome`. `timeout` and `internal` occur only for
@@ -80,23 +80,20 @@ const earlierTexts = {
 };
 
 const statuses: Partial<Record<number, ClientErrorCode>> = {
-  [status.NOT_FOUND]: 'not-found',
-  [status.INVALID_ARGUMENT]: 'bad-argument',
-  [status.FAILED_PRECONDITION]: 'precondition-failed',
-  [status.RESOURCE_EXHAUSTED]: 'busy',
-  [status.UNAUTHENTICATED]: 'unauthenticated',
-  [status.PERMISSION_DENIED]: 'forbidden',
+  [Status.notFound]: 'not-found',
+  [Status.invalidArgument]: 'bad-argument',
+  [Status.failedPrecondition]: 'precondition-failed',
+  [Status.resourceExhausted]: 'busy',
+  [Status.unauthenticated]: 'unauthenticated',
+  [Status.permissionDenied]: 'forbidden',
 };
 
-/**
- * Converts the error of a call to `address`. `seen` is the result of its last connection, and `contentType` that of a
- * response that had started.
- */
-export function toFailure(error: ServiceError, address: string, seen?: ConnectFault, contentType?: string): Failure {
+/** Converts the error of a call to `address`. */
+export function toFailure(error: CallFailure, address: string): Failure {
   const told = error.metadata?.get(errorMetadata)[0];
   if (typeof told === 'string' && Object.hasOwn(errorTable, told)) return fromServer(told as ErrorCode, error, address);
-  const { details } = error;
-  const foreign = ofOtherHttp(details, contentType ?? error.metadata?.get('content-type')[0]?.toString());
+  const { details, isUnprocessed } = error;
+  const foreign = error.http && ofOtherHttp(error.http);
   if (foreign) return noConnection(address, error, foreign.fault, foreign.kind);
   const fail = (kind: Failure['kind'], code: ClientErrorCode, isLinkDown: boolean, message = details): Failure => ({
     kind,
@@ -104,25 +101,20 @@ export function toFailure(error: ServiceError, address: string, seen?: ConnectFa
     error: new ClientError(code, `${address}: ${message}`, { cause: error }),
   });
   switch (error.code) {
-    case status.UNAVAILABLE:
-      // The library reports this if there was no connection. In all other cases, the request may have been sent.
-      if (/^No connection established|^Name resolution failed/.test(details))
-        return noConnection(address, error, socketFault(details) ?? (/Protocol error/.test(details) ? notGrpc : seen));
-      return fail('unknown', 'unavailable', true);
-    case status.DEADLINE_EXCEEDED:
-      // The last step for which the call waited is at the end of the text. Earlier steps may be listed before it.
-      return /(Waiting for LB pick|waiting for name resolution)$/.test(details)
-        ? noConnection(address, error, seen ?? noAnswer)
-        : fail('unknown', 'timeout', true, 'no response in time');
-    case status.CANCELLED:
-    case status.UNKNOWN:
-    case status.INTERNAL:
-    case status.DATA_LOSS:
+    case Status.unavailable:
+      // A working server or proxy also refuses calls, when it replaces a connection.
+      return isUnprocessed ? fail('undone', 'unavailable', false) : fail('unknown', 'unavailable', true);
+    case Status.deadlineExceeded:
+      return fail(isUnprocessed ? 'undone' : 'unknown', 'timeout', true, 'no response in time');
+    case Status.cancelled:
+    case Status.unknown:
+    case Status.internal:
+    case Status.dataLoss:
       return fail('unknown', 'internal', false);
-    case status.RESOURCE_EXHAUSTED:
+    case Status.resourceExhausted:
       if (/larger than max/.test(details) || earlierTexts.tooLarge.test(details)) return tooLarge(error, address);
       return fail('final', 'busy', false);
-    case status.UNIMPLEMENTED:
+    case Status.unimplemented:
       return fail(
         'final',
         'unsupported',
@@ -147,15 +139,17 @@ function unknownMethod(details: string): string {
  * through a gRPC proxy, have a content type. (gRPC over HTTP/2, Responses) Without a type, or if the response is
  * incomplete, the outcome is unknown.
  */
-function ofOtherHttp(
-  details: string,
-  contentType: string | undefined,
-): { readonly fault: ConnectFault; readonly kind: Failure['kind'] } | undefined {
-  const http = /^Received HTTP status code ([34]\d\d)$/.exec(details)?.[1];
-  // These statuses mean "try again later". They come from a proxy and concern a server behind it.
-  if (http !== undefined && http !== '408' && http !== '429')
-    return { fault: { ...notGrpc, text: `answers with HTTP status ${http}, and does not speak gRPC` }, kind: 'undone' };
-  if (!/Call ended without gRPC status|^Received HTTP status code 200$/.test(details)) return undefined;
+function ofOtherHttp({
+  status,
+  contentType,
+}: NonNullable<CallFailure['http']>): { readonly fault: ConnectFault; readonly kind: Failure['kind'] } | undefined {
+  // 408 and 429 mean "try again later". They come from a proxy and concern a server behind it.
+  if (status >= 300 && status < 500 && status !== 408 && status !== 429)
+    return {
+      fault: { ...notGrpc, text: `answers with HTTP status ${status}, and does not speak gRPC` },
+      kind: 'undone',
+    };
+  if (status !== 200) return undefined;
   const isOfAnother = contentType !== undefined && !/^application\/grpc\b/i.test(contentType);
   return { fault: notGrpc, kind: isOfAnother ? 'undone' : 'unknown' };
 }
@@ -163,21 +157,21 @@ function ofOtherHttp(
 /** The failure if there was no connection. Nothing was sent, unless `kind` says otherwise. */
 export function noConnection(
   address: string,
-  cause: Error,
-  fault: ConnectFault | undefined,
+  cause: unknown,
+  fault: ConnectFault,
   kind: Failure['kind'] = 'undone',
 ): Failure {
-  const message = fault ? `${address} ${fault.text}` : `${address}: no connection could be made`;
-  const error = new ClientError('unavailable', message, { cause, reason: fault?.reason });
+  const message = `${address} ${fault.text}`;
+  const error = new ClientError('unavailable', message, { cause, reason: fault.reason });
   return { kind, isLinkDown: true, isUnreached: true, fault, error };
 }
 
 /** What the server tells in addition to the code. */
 function factsOf(
   code: ErrorCode,
-  { metadata, details }: ServiceError,
+  { metadata, details }: CallFailure,
 ): { readonly isLeaderless: boolean; readonly stated?: Failure['stated'] } {
-  const reason = metadata.get(reasonMetadata)[0] as FailureReason | undefined;
+  const reason = metadata?.get(reasonMetadata)[0] as FailureReason | undefined;
   if (isUnknownOutcome(code))
     return { isLeaderless: false, stated: reason || earlierTexts.doubt.test(details) ? 'unknown' : undefined };
   if (code !== 'timeout') return { isLeaderless: code === 'no-leader' };
@@ -187,7 +181,7 @@ function factsOf(
   return { isLeaderless, stated: isUndone ? 'undone' : undefined };
 }
 
-function fromServer(code: ErrorCode, error: ServiceError, address: string): Failure {
+function fromServer(code: ErrorCode, error: CallFailure, address: string): Failure {
   const { isLeaderless, stated } = factsOf(code, error);
   const fail = (kind: Failure['kind'], ours: ClientErrorCode): Failure => ({
     kind,
@@ -212,15 +206,15 @@ function fromServer(code: ErrorCode, error: ServiceError, address: string): Fail
     return { ...fail('final', 'unsupported'), error: unsupported(unknownMethod(error.details), error, address) };
   if (code === 'overloaded') return fail('final', 'busy');
   // A message far above the limit is refused before it is read, with another code.
-  if (code === 'too-large' && error.code === status.RESOURCE_EXHAUSTED) return tooLarge(error, address);
+  if (code === 'too-large' && error.code === Status.resourceExhausted) return tooLarge(error, address);
   return fail('final', code);
 }
 
-function unsupported(message: string, cause: ServiceError, address: string): ClientError {
+function unsupported(message: string, cause: CallFailure, address: string): ClientError {
   return new ClientError('unsupported', `${address}: ${message}`, { cause });
 }
 
-function tooLarge(cause: ServiceError, address: string): Failure {
+function tooLarge(cause: CallFailure, address: string): Failure {
   const message = `${address}: the request is too large: ${cause.details} (--max-value-bytes)`;
   return { kind: 'final', isLinkDown: false, error: new ClientError('too-large', message, { cause }) };
 }

@@ -46,16 +46,16 @@ export class NearLease {
     const ends = AbortSignal.any([signal, silence.signal]);
     let stop = (): void => {};
     try {
-      await leader.talk(cacheServiceV1.near, ends, (send) => {
-        const talk = new LeaseRequests(near, (ask, forgotten) => send(v1NearRequest({ ask, forgotten })));
+      await leader.duplexStream(cacheServiceV1.near, ends, (send) => {
+        const requests = new LeaseRequests(near, (ask, forgotten) => send(v1NearRequest({ ask, forgotten })));
         stop = this.#clock.every(askMs, () => {
-          if (!talk.ask()) silence.abort(new Error('the server sends nothing'));
+          if (!requests.ask()) silence.abort(new Error('the server sends nothing'));
         });
-        talk.ask();
+        requests.ask();
         return (response) => {
           const news = fromV1NearResponse(response);
           if (news.cache !== 0) this.#cache = news.cache;
-          talk.hear(news);
+          requests.hear(news);
         };
       });
     } finally {

@@ -5,11 +5,19 @@ import type { Stream } from './stream.js';
 
 /** Handles the frames that concern the whole connection: SETTINGS, PING and GOAWAY (RFC 9113 §6.5, §6.7, §6.8). */
 export class ControlFrames<Owner> {
+  /** Whether the first SETTINGS of the peer have arrived. */
+  hasSettings = false;
+  /** The peer's limit for the streams that this side opens. */
+  maxStreams: number = Number.POSITIVE_INFINITY;
+  /** Number of SETTINGS and PING frames that were acknowledged. */
+  acknowledgements = 0;
+  readonly #isClient: boolean;
   readonly #sender: Sender<Owner>;
   readonly #open: () => Iterable<Stream<Owner>>;
 
   /** `open` returns the open streams. */
-  constructor(sender: Sender<Owner>, open: () => Iterable<Stream<Owner>>) {
+  constructor(role: 'client' | 'server', sender: Sender<Owner>, open: () => Iterable<Stream<Owner>>) {
+    this.#isClient = role === 'client';
     this.#sender = sender;
     this.#open = open;
   }
@@ -19,10 +27,13 @@ export class ControlFrames<Owner> {
     const length = end - start;
     if ((flags & Flag.ack) !== 0) {
       if (length !== 0) throw wrongSize('SETTINGS with ACK', length);
+      if (!this.hasSettings) throw broken('the first SETTINGS frame is an acknowledgement');
       return;
     }
     if (length % 6 !== 0) throw wrongSize('SETTINGS', length);
     for (let at = start; at < end; at += 6) this.#onSetting((bytes[at]! << 8) | bytes[at + 1]!, u32(bytes, at + 2));
+    this.hasSettings = true;
+    this.acknowledgements++;
     this.#sender.acknowledgeSettings();
     this.#sender.flushAll();
   }
@@ -30,11 +41,12 @@ export class ControlFrames<Owner> {
   onPing(flags: number, id: number, payload: Uint8Array): void {
     if (id !== 0) throw broken('a PING on a stream');
     if (payload.length !== 8) throw wrongSize('PING', payload.length);
-    if ((flags & Flag.ack) === 0) this.#sender.ping(Flag.ack, payload);
+    if ((flags & Flag.ack) !== 0) return;
+    this.acknowledgements++;
+    this.#sender.ping(Flag.ack, payload);
   }
 
-  /** The client only announces that it accepts no new streams. A server opens none, so there is nothing to do. */
-  onGoAway(id: number, length: number): void {
+  checkGoAway(id: number, length: number): void {
     if (id !== 0) throw broken('a GOAWAY on a stream');
     if (length < 8) throw wrongSize('GOAWAY', length);
   }
@@ -45,6 +57,10 @@ export class ControlFrames<Owner> {
         return this.#sender.setTableLimit(value);
       case Setting.enablePush:
         if (value > 1) throw broken(`SETTINGS_ENABLE_PUSH is ${value}; it must be 0 or 1`);
+        if (value === 1 && this.#isClient) throw broken('a server must not set SETTINGS_ENABLE_PUSH to 1');
+        return;
+      case Setting.maxConcurrentStreams:
+        this.maxStreams = value;
         return;
       case Setting.initialWindowSize:
         return this.#sender.setStreamWindow(value, this.#open());

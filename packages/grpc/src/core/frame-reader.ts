@@ -13,11 +13,13 @@ export type OnFrame = (bytes: Uint8Array, at: number, start: number, end: number
  */
 export class Http2FrameReader {
   readonly #onFrame: OnFrame;
-  #prefaceBytes = 0;
+  #prefaceBytes: number;
   /** An incomplete frame, or an incomplete frame header. */
   #part: { bytes: Uint8Array; length: number } | undefined;
 
-  constructor(onFrame: OnFrame) {
+  /** Only a server expects the preface. */
+  constructor(expectsPreface: boolean, onFrame: OnFrame) {
+    this.#prefaceBytes = expectsPreface ? 0 : clientPreface.length;
     this.#onFrame = onFrame;
   }
 

@@ -1,7 +1,7 @@
 import { defaultTableBytes } from './frame.js';
 
 /**
- * A header that many responses share. It is sent in full once per connection, and afterwards as one byte. Create it
+ * A header that many messages share. It is sent in full once per connection, and afterwards as one byte. Create it
  * once for all connections. The name must be in lower case.
  */
 export interface FixedHeader {
@@ -57,7 +57,7 @@ export class HeaderEncoder {
     this.#limit = bytes;
   }
 
-  /** Encodes a block. `status` is the HTTP status, or 0 for trailers. The caller must not modify the result. */
+  /** Encodes a block. `status` is the HTTP status, or 0 for requests and trailers. The caller must not modify the result. */
   encode(status: number, fixed: readonly FixedHeader[], others: readonly string[] = []): readonly number[] {
     const isPlain = others.length === 0 && this.#smallest === undefined;
     const last = status === 0 ? this.#lastTrailers : this.#lastAnswer;

@@ -41,3 +41,9 @@ export function wrongSize(what: string, length: number): Http2Error {
 export function windowTooLarge(): Http2Error {
   return new Http2Error(ErrorCode.flowControlError, 'a window above 2^31 - 1');
 }
+
+/** The name of an error code as in RFC 9113 §7, such as `REFUSED_STREAM`. */
+export function errorName(code: number): string {
+  const name = Object.entries(ErrorCode).find(([, value]) => value === code)?.[0];
+  return name?.replace('11', '_1_1').replace(/[A-Z]/g, '_$&').toUpperCase() ?? `the error code ${code}`;
+}

@@ -1,11 +1,13 @@
 import { type HeaderList, tooLong } from './header-decoder.js';
 
-/** The request headers that HTTP/2 itself evaluates. */
+/** The headers of a request or response that HTTP/2 itself evaluates. */
 export interface MessageHead {
-  /** Why the request is malformed (RFC 9113 §8.1.1). Its stream is reset, and no handler is called. */
+  /** Why the message is malformed (RFC 9113 §8.1.1). Its stream is reset, and no handler is called. */
   readonly fault?: string;
   /** The length of the body according to content-length, if there is one. */
   readonly bodyBytes?: number;
+  /** The status of a response. */
+  readonly status?: number;
 }
 
 /** Lower-case `token` of RFC 9110 §5.6.2 (RFC 9113 §8.2.1). */
@@ -32,6 +34,19 @@ const noFault: MessageHead = {};
 export function requestHead(headers: HeaderList): MessageHead {
   // The list was not stored, so it cannot be checked. The request is refused anyway.
   if (headers === tooLong) return noFault;
+  return evaluate(headers, pseudoFault);
+}
+
+/** Evaluates the headers of a response (RFC 9113 §8.3.2). HTTP/2 has no status 101 (§8.6). */
+export function responseHead(headers: HeaderList): MessageHead {
+  const head = evaluate(headers, (pseudo) => {
+    if (!/^(?!101)[1-9]\d\d$/.test(pseudo.get(':status') ?? '')) return ':status is missing or invalid';
+    return pseudo.size > 1 ? 'a response has other pseudo-headers than :status' : undefined;
+  });
+  return head.fault === undefined ? { ...head, status: Number(headers[1]) } : head;
+}
+
+function evaluate(headers: HeaderList, checkPseudo: typeof pseudoFault): MessageHead {
   const pseudo = new Map<string, string>();
   let host: string | undefined;
   let bodyBytes: number | undefined;
@@ -56,7 +71,7 @@ export function requestHead(headers: HeaderList): MessageHead {
       bodyBytes = Number(value);
     }
   }
-  const fault = pseudoFault(pseudo, host);
+  const fault = checkPseudo(pseudo, host);
   if (fault !== undefined) return { fault };
   return bodyBytes === undefined ? noFault : { bodyBytes };
 }

@@ -1,5 +1,5 @@
 import { tailOf } from '@dcache/base';
-import { defaultFrameBytes, defaultWindow, Flag, FrameType, maxWindow } from './frame.js';
+import { clientPreface, defaultFrameBytes, defaultWindow, Flag, FrameType, maxWindow } from './frame.js';
 import { type FixedHeader, HeaderEncoder } from './header-encoder.js';
 import { broken, ErrorCode, Http2Error, windowTooLarge } from './http2-error.js';
 import { Output } from './output.js';
@@ -10,14 +10,14 @@ const largeBytes = 32_768;
 
 /** Callbacks of a sender. */
 export interface SenderEvents<Owner> {
-  /** The complete response was sent. */
+  /** The complete message was sent. */
   ended(stream: Stream<Owner>): void;
-  /** All waiting data was sent, and the response continues. */
+  /** All waiting data was sent, and the message continues. */
   drained(stream: Stream<Owner>): void;
 }
 
 /**
- * Creates the output for a client: control frames at once, and responses within the limits of its windows and settings
+ * Creates the output for the peer: control frames at once, and messages within the limits of its windows and settings
  * (RFC 9113 §5.2, §6).
  */
 export class Sender<Owner> {
@@ -42,7 +42,7 @@ export class Sender<Owner> {
     return this.#out.isEmpty;
   }
 
-  /** Size of the response data that waits for flow control. */
+  /** Size of the body data that waits for flow control. */
   get waitingBytes(): number {
     return this.#waitingBytes;
   }
@@ -59,6 +59,10 @@ export class Sender<Owner> {
 
   take(): readonly Uint8Array[] {
     return this.#out.take();
+  }
+
+  preface(): void {
+    this.#out.small(clientPreface);
   }
 
   settings(settings: readonly (readonly [setting: number, value: number])[]): void {
@@ -96,7 +100,7 @@ export class Sender<Owner> {
     this.#out.small(text);
   }
 
-  /** Sets the size of the client's header table. See `HeaderEncoder`. */
+  /** Sets the size of the peer's header table. See `HeaderEncoder`. */
   setTableLimit(bytes: number): void {
     this.#encoder.setTableLimit(bytes);
   }
@@ -187,27 +191,29 @@ export class Sender<Owner> {
     if (stream.sendWindow > 0) this.#blocked.add(stream);
   }
 
-  /** Like `data` for both, in one frame if it can be sent now. The prefix is copied. */
-  prefixed(stream: Stream<Owner>, prefix: Uint8Array, bytes: Uint8Array): void {
+  /** Like `data` for both, in one frame if it can be sent now. The prefix is copied. `isEnd` ends the message. */
+  prefixed(stream: Stream<Owner>, prefix: Uint8Array, bytes: Uint8Array, isEnd: boolean): void {
     const length = prefix.length + bytes.length;
     if (stream.waitingBytes === 0 && length <= Math.min(this.#window, stream.sendWindow, this.#frameBytes)) {
-      this.#dataHead(stream, length);
+      this.#dataHead(stream, length, isEnd ? Flag.endStream : 0);
       this.#out.small(prefix);
       this.#out.bytes(bytes);
+      if (isEnd) this.#events.ended(stream);
       return;
     }
     if (length >= largeBytes) {
       this.data(stream, prefix.slice());
       this.data(stream, bytes);
-      return;
+    } else {
+      const joined = new Uint8Array(length);
+      joined.set(prefix);
+      joined.set(bytes, prefix.length);
+      this.data(stream, joined);
     }
-    const joined = new Uint8Array(length);
-    joined.set(prefix);
-    joined.set(bytes, prefix.length);
-    this.data(stream, joined);
+    if (isEnd) this.trailers(stream, noTrailers);
   }
 
-  /** Ends the response after all waiting data. */
+  /** Ends the message after all waiting data. */
   trailers(stream: Stream<Owner>, trailers: Trailers): void {
     if (stream.waitingBytes > 0) {
       stream.trailers = trailers;
@@ -228,15 +234,15 @@ export class Sender<Owner> {
   }
 
   #dataFrame(stream: Stream<Owner>, bytes: Uint8Array): void {
-    this.#dataHead(stream, bytes.length);
+    this.#dataHead(stream, bytes.length, 0);
     this.#out.bytes(bytes);
   }
 
-  #dataHead(stream: Stream<Owner>, length: number): void {
+  #dataHead(stream: Stream<Owner>, length: number, flags: number): void {
     this.#window -= length;
     stream.sendWindow -= length;
     stream.sentBytes += length;
-    this.#out.frame(length, FrameType.data, 0, stream.id);
+    this.#out.frame(length, FrameType.data, flags, stream.id);
   }
 
   #flush(stream: Stream<Owner>): void {
@@ -246,7 +252,7 @@ export class Sender<Owner> {
       const length = Math.min(first.length, this.#window, stream.sendWindow, this.#frameBytes);
       if (length <= 0) {
         this.#blocked.delete(stream);
-        // Moves this stream to the end, so that one large response does not delay the others.
+        // Moves this stream to the end, so that one large message does not delay the others.
         if (stream.sendWindow > 0) this.#blocked.add(stream);
         return;
       }

@@ -15,3 +15,9 @@ export function parseTimeout(value: string): number | undefined {
   const parts = /^(\d{1,8})([HMSmun])$/.exec(value);
   return parts ? Number(parts[1]) * unitMs[parts[2]!]! : undefined;
 }
+
+/** Formats a `grpc-timeout`. It is rounded up, so that the server does not give up before the client. */
+export function formatTimeout(ms: number): string {
+  if (ms <= 99_999_999) return `${Math.max(1, Math.ceil(ms))}m`;
+  return `${Math.min(99_999_999, Math.ceil(ms / 1_000))}S`;
+}

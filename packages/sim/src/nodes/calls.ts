@@ -126,7 +126,7 @@ export class ClientCalls implements Servers {
       signal?.aborted || this.isClosed
         ? new AttemptError({ kind: 'unknown', isLinkDown: false, error: stopped(signal) })
         : new AttemptError(toFailure(error, address));
-    const talk: ServerLink['talk'] = (method, signal, begin) =>
+    const duplexStream: ServerLink['duplexStream'] = (method, signal, begin) =>
       new Promise((resolve, reject) => {
         const send = this.#streams.open(member, 'near', method, undefined, signal, {
           hear: (response) => {
@@ -142,7 +142,7 @@ export class ClientCalls implements Servers {
     const streams = this.#streams;
     return {
       address,
-      talk,
+      duplexStream,
       async *download(method, request, signal) {
         type Response = ReturnType<typeof method.responseDeserialize>;
         const heard: Response[] = [];

@@ -73,7 +73,7 @@ export class Streams {
     signal.addEventListener('abort', abort, { once: true });
     if (signal.aborted) stream.end(cancelled);
     if (process === undefined || node === undefined || this.#isOffline()) {
-      stream.toClient(() => stream.end(unavailable('No connection established')));
+      stream.toClient(() => stream.end({ ...unavailable('No connection established'), isUnprocessed: true }));
       return () => {};
     }
     note(`a client opens ${name} at ${id}`);
@@ -222,7 +222,7 @@ export function delayMs({ scheduler, quality }: StreamWorld): number {
   return scheduler.between(minDelayMs, maxDelayMs) * (scheduler.chance(stragglers) ? 10 : 1);
 }
 
-/** The errors of `@grpc/grpc-js`. */
+/** The errors of the client's transport. */
 const cancelled = { code: 1, details: 'Cancelled on client' } as ServiceError;
 
 function unavailable(details: string): ServiceError {

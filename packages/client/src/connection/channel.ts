@@ -1,0 +1,132 @@
+import type { ClientSession } from '@dcache/grpc/client';
+import {
+  ConnectError,
+  type ConnectFault,
+  noAnswer,
+  speaksNoTls,
+  throughProxy,
+  wantsTls,
+} from '../errors/connect-fault.js';
+import { splitAddress } from '../options/address.js';
+import { secureContext, type TlsOptions } from '../options/tls.js';
+import { dial } from './dial.js';
+import type { Route } from './handshake.js';
+import { answersHttp2, answersTls } from './probe.js';
+import { proxyFor } from './proxy.js';
+
+/** Pause after a failed connection, in milliseconds. It grows up to the second value. */
+const firstBackoffMs = 100;
+const lastBackoffMs = 2_000;
+const backoffFactor = 1.6;
+/** Time limit for the test connection to an address. */
+const probeMs = 1_000;
+
+/** The connections to one server: one for new calls, and earlier ones whose calls are still running. */
+export class Channel {
+  readonly #route: Route;
+  readonly #closing = new AbortController();
+  readonly #sessions = new Set<ClientSession>();
+  /** The callbacks of the calls that wait for the current connection attempt. */
+  readonly #waiting = new Set<() => void>();
+  #current: ClientSession | undefined;
+  #isDialing = false;
+  /** Why the last attempt has failed. Undefined after a connection. */
+  #error: ConnectError | undefined;
+  #backoffMs = 0;
+  #retryAtMs = 0;
+  /** The result of the test connection, after a connection was closed without an answer. */
+  #probing: Promise<ConnectFault | undefined> | undefined;
+
+  /** Throws the error of OpenSSL for an invalid certificate or key. */
+  constructor(address: string, tls: TlsOptions | undefined) {
+    const target = splitAddress(address);
+    const name = tls?.serverName ?? target.host;
+    this.#route = {
+      target,
+      proxy: proxyFor(target.host),
+      tls: tls && { context: secureContext(tls), name, hasCertificate: tls.cert !== undefined },
+    };
+  }
+
+  get isClosed(): boolean {
+    return this.#closing.signal.aborted;
+  }
+
+  /** The connection that accepts calls now, if there is one. */
+  get session(): ClientSession | undefined {
+    return this.#current?.isUsable ? this.#current : undefined;
+  }
+
+  /**
+   * Waits for a connection until `byMs` on the clock of `performance.now()`. Rejects with a `ConnectError`, at once during
+   * the pause after a failure. If the time is over or `signal` aborts, the attempt continues for a later call.
+   */
+  async connect(byMs: number, signal: AbortSignal | undefined): Promise<ClientSession> {
+    if (!this.isClosed && !signal?.aborted) {
+      if (!this.#isDialing && performance.now() >= this.#retryAtMs) this.#dial();
+      if (this.#isDialing) await this.#dialed(byMs, signal);
+    }
+    // A server may refuse calls as soon as it has accepted the connection. The session then reports that.
+    if (this.#current) return this.#current;
+    const { fault, cause } = this.#error ?? new ConnectError(noAnswer);
+    const known = fault.isGuess && !this.isClosed && !signal?.aborted ? await this.#probe(byMs, signal) : undefined;
+    const { proxy } = this.#route;
+    throw new ConnectError(proxy ? throughProxy(known ?? fault, proxy) : (known ?? fault), cause);
+  }
+
+  /** Ends all calls, connections and connection attempts. */
+  close(): void {
+    this.#closing.abort();
+    for (const session of this.#sessions) session.close();
+  }
+
+  #dial(): void {
+    this.#isDialing = true;
+    this.#current = undefined;
+    const onConnected = (session: ClientSession): void => {
+      this.#sessions.add(session);
+      this.#current = session;
+      this.#error = undefined;
+      this.#probing = undefined;
+      this.#backoffMs = 0;
+      if (this.isClosed) session.close();
+    };
+    const onFailed = (error: ConnectError): void => {
+      this.#error = error;
+      this.#backoffMs = Math.min(lastBackoffMs, Math.max(firstBackoffMs, this.#backoffMs * backoffFactor));
+      // The jitter separates clients that have lost their server at the same time.
+      this.#retryAtMs = performance.now() + this.#backoffMs * (0.8 + 0.4 * Math.random());
+    };
+    void dial(this.#route, this.#closing.signal, (session) => this.#sessions.delete(session))
+      .then(onConnected, onFailed)
+      .then(() => {
+        this.#isDialing = false;
+        for (const wake of this.#waiting) wake();
+      });
+  }
+
+  #dialed(byMs: number, signal: AbortSignal | undefined): Promise<void> {
+    return new Promise((resolve) => {
+      const wake = (): void => {
+        clearTimeout(timer);
+        signal?.removeEventListener('abort', wake);
+        this.#waiting.delete(wake);
+        resolve();
+      };
+      const timer = setTimeout(wake, Math.min(Math.max(0, Math.ceil(byMs - performance.now())), 2 ** 31 - 1));
+      signal?.addEventListener('abort', wake);
+      this.#waiting.add(wake);
+    });
+  }
+
+  /** Checks whether only one side uses TLS. Uses one test connection, and another only after a working one. */
+  #probe(byMs: number, signal: AbortSignal | undefined): Promise<ConnectFault | undefined> {
+    const { target, tls } = this.#route;
+    const ms = Math.min(probeMs, byMs - performance.now());
+    const ends = signal ? AbortSignal.any([signal, this.#closing.signal]) : this.#closing.signal;
+    this.#probing ??= tls
+      ? answersHttp2(target, ms, ends).then((does) => (does ? speaksNoTls : undefined))
+      : answersTls(target, ms, ends).then((does) => (does ? wantsTls : undefined));
+    return this.#probing;
+  }
+}

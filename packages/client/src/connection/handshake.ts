@@ -1,0 +1,107 @@
+import { connect, isIP, type Socket } from 'node:net';
+import { checkServerIdentity, type SecureContext, connect as tlsConnect } from 'node:tls';
+import type { Address } from '@dcache/base';
+import { ClientSession } from '@dcache/grpc/client';
+import {
+  ConnectError,
+  type ConnectFault,
+  notGrpc,
+  silence,
+  silenceAtCertificate,
+  socketFault,
+  tlsFault,
+} from '../errors/connect-fault.js';
+import { type HttpProxy, openTunnel } from './proxy.js';
+
+/** How to reach one server. */
+export interface Route {
+  readonly target: Address;
+  readonly proxy: HttpProxy | undefined;
+  readonly tls: RouteTls | undefined;
+}
+
+interface RouteTls {
+  readonly context: SecureContext;
+  /** The expected name in the server's certificate. */
+  readonly name: string;
+  /** Whether the client has a certificate. */
+  readonly hasCertificate: boolean;
+}
+
+/** Far above the largest response of a server, which has 32 MiB of values. */
+const maxMessageBytes = 256 * 1_048_576;
+
+/**
+ * Connects to one IP address of the server, or of its proxy: TCP, the tunnel, TLS, and the server's HTTP/2 settings. No
+ * call is sent before these. Rejects with a `ConnectError`. `signal` ends the attempt, but not the resulting session.
+ */
+export async function handshake(
+  ip: string,
+  { target, proxy, tls }: Route,
+  signal: AbortSignal,
+  onClose: (session: ClientSession) => void,
+): Promise<ClientSession> {
+  // The timers of the waiting calls keep the process alive.
+  const plain = connect({ host: ip, port: (proxy ?? target).port, noDelay: true }).unref();
+  let socket = plain;
+  const destroy = (): void => {
+    socket.destroy();
+    plain.destroy();
+  };
+  signal.addEventListener('abort', destroy);
+  try {
+    await reached(plain, 'connect', socketFault);
+    if (proxy) await openTunnel(plain, proxy, target);
+    if (tls) {
+      socket = encrypt(plain, tls);
+      await reached(socket, 'secureConnect', (error) => tlsFault(error, tls.name, tls.hasCertificate));
+    }
+    return await startSession(socket, tls, onClose);
+  } catch (error) {
+    destroy();
+    throw error;
+  } finally {
+    signal.removeEventListener('abort', destroy);
+  }
+}
+
+/** The listener for errors remains, because a socket without one would end the process. */
+function reached(socket: Socket, event: string, faultOf: (error: Error) => ConnectFault): Promise<void> {
+  return new Promise((resolve, reject) => {
+    socket.once(event, resolve);
+    socket.on('error', (cause) => reject(new ConnectError(faultOf(cause), cause)));
+    socket.once('close', () => reject(new ConnectError(silence)));
+  });
+}
+
+/** An IP address is not sent as the server name (RFC 6066 §3). */
+function encrypt(socket: Socket, { context, name }: RouteTls): Socket {
+  return tlsConnect({
+    socket,
+    secureContext: context,
+    ALPNProtocols: ['h2'],
+    ...(isIP(name) === 0 ? { servername: name } : {}),
+    checkServerIdentity: (_, certificate) => checkServerIdentity(name, certificate),
+  });
+}
+
+function startSession(
+  socket: Socket,
+  tls: RouteTls | undefined,
+  onClose: (session: ClientSession) => void,
+): Promise<ClientSession> {
+  return new Promise((resolve, reject) => {
+    // In TLS 1.3, a server may refuse the client's certificate after the client has completed the handshake.
+    if (tls)
+      socket.on('error', (cause) => reject(new ConnectError(tlsFault(cause, tls.name, tls.hasCertificate), cause)));
+    const session: ClientSession = new ClientSession(socket, {
+      maxMessageBytes,
+      onReady: () => resolve(session),
+      onClose: (violation) => {
+        const closed = tls?.hasCertificate ? silenceAtCertificate : { ...silence, isGuess: !tls };
+        reject(new ConnectError(violation ? notGrpc : closed, violation));
+        onClose(session);
+      },
+    });
+  });
+}

@@ -1,0 +1,96 @@
+import { BlockList, isIP, isIPv4, type Socket } from 'node:net';
+import { type Address, formatAddress, isLoopback, isUnspecified } from '@dcache/base';
+import { ConnectError, proxyFault } from '../errors/connect-fault.js';
+
+/** An HTTP proxy from the environment. */
+export interface HttpProxy extends Address {
+  /** The environment variable that names it. */
+  readonly variable: string;
+  /** `user:password`, if its URL has them. */
+  readonly credentials: string | undefined;
+}
+
+/** The variables of gRPC libraries. The first one that is set applies. */
+const proxyVariables = ['grpc_proxy', 'https_proxy', 'http_proxy'];
+
+/** Maximum size of the proxy's response to CONNECT. */
+const maxHeadBytes = 16_384;
+
+/** The variables whose invalid value was reported. */
+const reported = new Set<string>();
+
+/** The proxy for connections to `host`, if there is one. A proxy cannot reach the loopback of this machine. */
+export function proxyFor(host: string, env: NodeJS.ProcessEnv = process.env): HttpProxy | undefined {
+  const variable = proxyVariables.find((name) => env[name]);
+  if (variable === undefined || isThisMachine(host.toLowerCase())) return undefined;
+  const exceptions = env['no_grpc_proxy'] || env['no_proxy'] || undefined;
+  if (exceptions?.split(',').some((entry) => host.endsWith(entry) || isInSubnet(host, entry))) return undefined;
+  const url = URL.canParse(env[variable]!) ? new URL(env[variable]!) : undefined;
+  if (url?.protocol !== 'http:') {
+    // The value may contain a password.
+    if (!reported.has(variable))
+      process.emitWarning(`the dcache client ignores ${variable} and connects directly; it takes http://host:port`);
+    reported.add(variable);
+    return undefined;
+  }
+  const user = url.password ? `${url.username}:${url.password}` : url.username;
+  const credentials = url.username ? unescaped(user) : undefined;
+  return { variable, host: url.hostname.replace(/^\[|\]$/g, ''), port: Number(url.port || 80), credentials };
+}
+
+/**
+ * Asks the proxy at the other end of `socket` for a tunnel to `target` (RFC 9110 §9.3.6), and leaves the socket paused.
+ * Rejects with a `ConnectError`.
+ */
+export function openTunnel(socket: Socket, { credentials }: HttpProxy, target: Address): Promise<void> {
+  const authority = formatAddress(target.host, target.port);
+  const lines = [`CONNECT ${authority} HTTP/1.1`, `Host: ${authority}`];
+  if (credentials !== undefined)
+    lines.push(`Proxy-Authorization: Basic ${Buffer.from(credentials).toString('base64')}`);
+  socket.write(`${lines.join('\r\n')}\r\n\r\n`);
+  return new Promise((resolve, reject) => {
+    let received = Buffer.alloc(0);
+    const fail = (what: string): void => reject(new ConnectError(proxyFault(what)));
+    const onClose = (): void => fail('closes the connection');
+    const onData = (chunk: Buffer): void => {
+      received = Buffer.concat([received, chunk]);
+      const end = received.indexOf('\r\n\r\n');
+      if (end === -1 && received.length <= maxHeadBytes) return;
+      socket.pause().off('data', onData).off('close', onClose);
+      const status = /^HTTP\/1\.[01] (\d{3})\b/.exec(received.toString('latin1', 0, 16))?.[1];
+      if (end === -1 || status === undefined) return fail('does not answer with HTTP');
+      if (!status.startsWith('2')) return fail(`answers with HTTP status ${status}`);
+      // A server may send its settings first.
+      if (end + 4 < received.length) socket.unshift(received.subarray(end + 4));
+      resolve();
+    };
+    socket.on('data', onData).once('close', onClose);
+  });
+}
+
+function isThisMachine(host: string): boolean {
+  if (isIP(host) === 0) return isLoopback(host) || /(^|\.)localhost\.?$/.test(host);
+  // An IPv6 address has many spellings, and can contain an IPv4 address.
+  const loopback = new BlockList();
+  loopback.addSubnet('127.0.0.0', 8);
+  loopback.addAddress('::1', 'ipv6');
+  return isUnspecified(host) || loopback.check(host, isIPv4(host) ? 'ipv4' : 'ipv6');
+}
+
+/** Whether `entry` is an IPv4 subnet such as `10.0.0.0/8` that contains `host`. */
+function isInSubnet(host: string, entry: string): boolean {
+  const [, network = '', bits] = /^([\d.]+)\/(\d+)\s*$/.exec(entry) ?? [];
+  if (!isIPv4(host) || !isIPv4(network) || Number(bits) > 32) return false;
+  const subnet = new BlockList();
+  subnet.addSubnet(network, Number(bits));
+  return subnet.check(host);
+}
+
+/** A `%` that begins no escape stands for itself. */
+function unescaped(text: string): string {
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    return text;
+  }
+}

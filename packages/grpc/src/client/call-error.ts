@@ -1,0 +1,73 @@
+import type { HeaderList } from '../core/header-decoder.js';
+import { CallMetadata } from '../metadata.js';
+import { percentDecode, Status } from '../status.js';
+
+/** A response that has no gRPC status. */
+export interface HttpResponseHead {
+  readonly status: number;
+  readonly contentType: string | undefined;
+}
+
+/** Why a call of a client has failed. */
+export interface CallFailure {
+  /** The gRPC status. */
+  readonly code: number;
+  readonly details: string;
+  /** The trailers. */
+  readonly metadata?: { get(name: string): readonly unknown[] } | undefined;
+  /** True only if no handler can have seen the call: it was not sent, or the server refused its stream (RFC 9113 §8.7). */
+  readonly isUnprocessed?: boolean | undefined;
+  /** Set if the response had no gRPC status. It may come from a proxy or a web server. */
+  readonly http?: HttpResponseHead | undefined;
+}
+
+export class CallError extends Error implements CallFailure {
+  override readonly name = 'CallError';
+  readonly code: number;
+  readonly details: string;
+  readonly metadata: CallMetadata;
+  readonly isUnprocessed: boolean;
+  readonly http: HttpResponseHead | undefined;
+
+  constructor(
+    code: number,
+    details: string,
+    facts: Pick<CallFailure, 'isUnprocessed' | 'http'> & { readonly trailers?: HeaderList } = {},
+  ) {
+    super(`gRPC status ${code}: ${details}`);
+    this.code = code;
+    this.details = details;
+    this.metadata = new CallMetadata(facts.trailers ?? []);
+    this.isUnprocessed = facts.isUnprocessed ?? false;
+    this.http = facts.http;
+  }
+}
+
+export function headerValue(headers: HeaderList, name: string): string | undefined {
+  for (let i = 0; i < headers.length; i += 2) if (headers[i] === name) return headers[i + 1];
+  return undefined;
+}
+
+/** The error of trailers whose `grpc-status` is `status`. */
+export function statusError(status: string, trailers: HeaderList): CallError {
+  const code = /^([1-9]|1[0-6])$/.test(status) ? Number(status) : Status.unknown;
+  return new CallError(code, percentDecode(headerValue(trailers, 'grpc-message') ?? ''), { trailers });
+}
+
+/** From gRPC's "HTTP to gRPC Status Code Mapping". */
+const httpStatuses: Readonly<Record<number, number>> = {
+  400: Status.internal,
+  401: Status.unauthenticated,
+  403: Status.permissionDenied,
+  404: Status.unimplemented,
+  429: Status.unavailable,
+  502: Status.unavailable,
+  503: Status.unavailable,
+  504: Status.unavailable,
+};
+
+/** The error of a response without `grpc-status`. */
+export function httpError(http: HttpResponseHead): CallError {
+  const details = `the response has the HTTP status ${http.status} and no gRPC status`;
+  return new CallError(httpStatuses[http.status] ?? Status.unknown, details, { http });
+}

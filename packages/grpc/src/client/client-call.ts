@@ -1,0 +1,201 @@
+import type { ClientConnection } from '../core/client-connection.js';
+import type { HeaderList } from '../core/header-decoder.js';
+import type { FixedHeader } from '../core/header-encoder.js';
+import { ErrorCode, errorName } from '../core/http2-error.js';
+import type { Stream } from '../core/stream.js';
+import { formatTimeout } from '../core/timeout.js';
+import type { Dated } from '../deadlines.js';
+import { Status } from '../status.js';
+import { CallError, headerValue, httpError, statusError } from './call-error.js';
+import { ResponseReader } from './response-reader.js';
+
+/** What a call needs of its session. */
+export interface ClientCallHost {
+  readonly connection: ClientConnection<ClientCall>;
+  readonly maxMessageBytes: number;
+  /** Whether the socket is full. If so, `call.onDrain()` is called when it has room again. */
+  waitsForDrain(call: ClientCall): boolean;
+  callOver(call: ClientCall): void;
+}
+
+export interface CallListener {
+  /** A message of the response. Its bytes never change. If this throws, the call fails. */
+  message(bytes: Buffer): void;
+  /** Called once, and last. */
+  end(error: CallError | undefined): void;
+  /** After `send` has returned false, there is room for more. */
+  drained?(): void;
+}
+
+export interface CallLimits {
+  /** According to `Clock.monotonicMs`. Default: no deadline. */
+  readonly deadlineMs?: number | undefined;
+  readonly signal?: AbortSignal | undefined;
+}
+
+const prefix = new Uint8Array(5);
+const noHeaders: readonly string[] = [];
+const grpcType = /^application\/grpc\b/i;
+
+/** One call of a client, of any kind: messages as bytes in both directions, and a status (gRPC over HTTP/2). */
+export class ClientCall implements Dated {
+  readonly deadlineMs: number;
+  readonly #host: ClientCallHost;
+  readonly #headers: readonly FixedHeader[];
+  readonly #listener: CallListener;
+  readonly #signal: AbortSignal | undefined;
+  readonly #onAbort: (() => void) | undefined;
+  /** Undefined while the call waits for a stream. Until then, nothing was sent. */
+  #stream: Stream<ClientCall> | undefined;
+  #unsent: Uint8Array[] | undefined;
+  #isRequestEnded = false;
+  #contentType: string | undefined;
+  #reader: ResponseReader | undefined;
+  #isPaused = false;
+  /** Bytes that have arrived during a pause. */
+  #unconsumedBytes = 0;
+  #isOver = false;
+
+  constructor(host: ClientCallHost, headers: readonly FixedHeader[], limits: CallLimits, listener: CallListener) {
+    this.deadlineMs = limits.deadlineMs ?? Number.POSITIVE_INFINITY;
+    this.#host = host;
+    this.#headers = headers;
+    this.#listener = listener;
+    this.#signal = limits.signal;
+    if (this.#signal) {
+      this.#onAbort = () => this.cancel();
+      this.#signal.addEventListener('abort', this.#onAbort, { once: true });
+    }
+  }
+
+  /** Sends a message, whose bytes must not change afterwards. Returns false if the sender should wait for `drained`. */
+  send(message: Uint8Array, isLast = false): boolean {
+    if (this.#isOver) return true;
+    this.#isRequestEnded ||= isLast;
+    if (!this.#stream) {
+      this.#unsent ??= [];
+      this.#unsent.push(message);
+      return false;
+    }
+    const { length } = message;
+    prefix[1] = length >>> 24;
+    prefix[2] = length >>> 16;
+    prefix[3] = length >>> 8;
+    prefix[4] = length;
+    const isSent = this.#host.connection.sendPrefixed(this.#stream, prefix, message, isLast);
+    return isSent && (isLast || !this.#host.waitsForDrain(this));
+  }
+
+  /** Ends the request after its messages. */
+  endRequest(): void {
+    this.#isRequestEnded = true;
+    if (this.#stream) this.#host.connection.end(this.#stream);
+  }
+
+  /** The server may send only the rest of the stream's window until `resume`. */
+  pause(): void {
+    this.#isPaused = true;
+  }
+
+  resume(): void {
+    this.#isPaused = false;
+    if (this.#stream) this.#host.connection.consume(this.#stream, this.#unconsumedBytes);
+    this.#unconsumedBytes = 0;
+  }
+
+  /** Has no effect on a call that has ended. */
+  cancel(): void {
+    this.fail(Status.cancelled, 'the call was cancelled');
+  }
+
+  expire(): void {
+    this.fail(Status.deadlineExceeded, 'the deadline of the call has passed');
+  }
+
+  /** Ends the call from this side. */
+  fail(code: number, details: string): void {
+    if (!this.#isOver) this.#end(new CallError(code, details, { isUnprocessed: !this.#stream }));
+  }
+
+  /** Sends the headers, and the messages that have waited for a stream. */
+  open(nowMs: number): void {
+    const leftMs = this.deadlineMs - nowMs;
+    const timeout = leftMs === Number.POSITIVE_INFINITY ? noHeaders : ['grpc-timeout', formatTimeout(leftMs)];
+    this.#stream = this.#host.connection.request(this, this.#headers, timeout);
+    const unsent = this.#unsent;
+    this.#unsent = undefined;
+    if (!unsent) return this.#isRequestEnded ? this.endRequest() : undefined;
+    let hasRoom = true;
+    for (const [at, message] of unsent.entries())
+      hasRoom = this.send(message, this.#isRequestEnded && at === unsent.length - 1);
+    if (hasRoom) this.onDrain();
+  }
+
+  onDrain(): void {
+    if (!this.#isOver && this.#stream?.waitingBytes === 0) this.#listener.drained?.();
+  }
+
+  onResponse(status: number, headers: HeaderList, isEnd: boolean): void {
+    const type = headerValue(headers, 'content-type');
+    this.#contentType = type;
+    const isGrpc = status === 200 && (type === 'application/grpc' || type === undefined || grpcType.test(type));
+    // The body of another protocol is not read. A proxy may still report a gRPC status beside its error page.
+    if (isEnd || !isGrpc) this.onTrailers(headers, status);
+  }
+
+  onData(bytes: Uint8Array, start: number, end: number, isEnd: boolean): void {
+    const { connection, maxMessageBytes } = this.#host;
+    try {
+      this.#reader ??= new ResponseReader(maxMessageBytes);
+      const part = Buffer.from(bytes.buffer, bytes.byteOffset + start, end - start);
+      const messages = this.#reader.read(part);
+      if (messages === 'too-large') throw new Error(`a message is larger than ${maxMessageBytes} bytes`);
+      if (messages === 'malformed' && this.#contentType === undefined) return this.onTrailers(noHeaders);
+      if (typeof messages === 'string') throw new Error('a message begins with neither 0 nor 1');
+      for (const { bytes: message, isCompressed } of messages) {
+        if (isCompressed) throw new Error('a message is compressed, although this client accepts no compression');
+        // A view would keep all the data of one socket read in memory.
+        this.#listener.message(message.buffer === part.buffer ? Buffer.from(message) : message);
+        if (this.#isOver) return;
+      }
+    } catch (error) {
+      return this.fail(Status.internal, `the response is invalid: ${(error as Error).message}`);
+    }
+    if (isEnd) this.onTrailers(noHeaders);
+    else if (this.#isPaused) this.#unconsumedBytes += end - start;
+    else connection.consume(this.#stream!, end - start);
+  }
+
+  onTrailers(trailers: HeaderList, httpStatus = 200): void {
+    const status = headerValue(trailers, 'grpc-status');
+    if (status === undefined) this.#end(httpError({ status: httpStatus, contentType: this.#contentType }));
+    else if (status !== '0') this.#end(statusError(status, trailers));
+    else if (this.#reader?.isInside) this.fail(Status.internal, 'the response ended in the middle of a message');
+    else this.#end(undefined);
+  }
+
+  /** `fault` is set if this side has reset the stream. Only REFUSED_STREAM promises that nothing was done. */
+  onReset(code: number, fault: string | undefined): void {
+    if (fault !== undefined) this.fail(Status.internal, `the response violates HTTP/2: ${fault}`);
+    else if (code === ErrorCode.refusedStream)
+      this.#end(
+        new CallError(Status.unavailable, 'the server refused the call', { isUnprocessed: !this.#stream?.hasHeaders }),
+      );
+    else
+      this.fail(
+        code === ErrorCode.cancel ? Status.cancelled : Status.internal,
+        `the server reset the stream with ${errorName(code)}`,
+      );
+  }
+
+  #end(error: CallError | undefined): void {
+    if (this.#isOver) return;
+    this.#isOver = true;
+    this.#unsent = undefined;
+    this.#reader = undefined;
+    if (this.#onAbort) this.#signal?.removeEventListener('abort', this.#onAbort);
+    if (this.#stream) this.#host.connection.reset(this.#stream, ErrorCode.cancel);
+    this.#host.callOver(this);
+    this.#listener.end(error);
+  }
+}

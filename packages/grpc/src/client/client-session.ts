@@ -1,0 +1,226 @@
+import type { Socket } from 'node:net';
+import { type Clock, SocketWriter, systemClock } from '@dcache/base';
+import { ClientConnection } from '../core/client-connection.js';
+import type { ClientEvents } from '../core/connection-events.js';
+import type { FixedHeader } from '../core/header-encoder.js';
+import { ErrorCode, errorName, type Http2Error } from '../core/http2-error.js';
+import { Deadlines } from '../deadlines.js';
+import { Status } from '../status.js';
+import { type CallLimits, type CallListener, ClientCall, type ClientCallHost } from './client-call.js';
+import { ClientKeepalive } from './client-keepalive.js';
+
+export interface ClientSessionOptions {
+  /** Maximum size of a received message in bytes. Default 4 MiB, as in other gRPC implementations. */
+  readonly maxMessageBytes?: number;
+  readonly clock?: Clock;
+  /** The id of the first stream. Tests begin near the last one. Default 1. */
+  readonly firstStream?: number;
+  /** The server has sent its settings, so it speaks HTTP/2. */
+  readonly onReady?: () => void;
+  /** The socket is closed, and all calls have ended. `violation` is set if the server has violated HTTP/2. */
+  readonly onClose?: (violation: Http2Error | undefined) => void;
+}
+
+/** A server that does not read may send this many PING and SETTINGS frames. Each one adds a reply to the output. */
+const maxUnreadAcknowledgements = 10_000;
+
+/**
+ * One connection of a client: connects the socket, the HTTP/2 state and the calls. It never sends a call twice. It keeps
+ * the process alive only while it has calls.
+ */
+export class ClientSession implements ClientCallHost {
+  readonly connection: ClientConnection<ClientCall>;
+  readonly maxMessageBytes: number;
+  readonly #socket: Socket;
+  readonly #options: ClientSessionOptions;
+  readonly #clock: Clock;
+  readonly #writer: SocketWriter;
+  readonly #deadlines: Deadlines;
+  readonly #keepalive: ClientKeepalive;
+  /** Calls that wait for a stream, in order: the server limits streams, or does not read. */
+  readonly #queued = new Set<ClientCall>();
+  readonly #waitForDrain = new Set<ClientCall>();
+  #calls = 0;
+  #receivedBytes = 0;
+  #isFlushing = false;
+  /** The number of acknowledgements when the socket became full. Undefined while it has room. */
+  #fullSince: number | undefined;
+  /** Why calls fail if the connection ends now. */
+  #endReason = 'the connection was closed';
+  #endStatus: number = Status.unavailable;
+
+  /** Takes over a connected socket. It may be paused. */
+  constructor(socket: Socket, options: ClientSessionOptions = {}) {
+    this.#socket = socket;
+    this.#options = options;
+    this.#clock = options.clock ?? systemClock;
+    this.maxMessageBytes = options.maxMessageBytes ?? 4_194_304;
+    this.#writer = new SocketWriter(socket);
+    this.#deadlines = new Deadlines(this.#clock);
+    this.connection = new ClientConnection(this.#events(), {}, options.firstStream);
+    this.#keepalive = new ClientKeepalive(this.#clock, {
+      hasCalls: () => this.#calls > 0,
+      receivedBytes: () => this.#receivedBytes,
+      ping: () => this.connection.ping(),
+      onDead: () => this.#abandon('the server does not answer a PING'),
+      onUnused: () => this.close(),
+    });
+    socket.on('data', (chunk: Buffer) => this.#onChunk(chunk));
+    socket.on('drain', () => this.#onDrain());
+    socket.on('error', (error) => this.#abandon(`the connection failed: ${error.message}`));
+    socket.on('end', () => this.#abandon(this.#endReason));
+    socket.on('close', () => {
+      this.#abandon(this.#endReason);
+      options.onClose?.(this.#violation);
+    });
+    socket.unref();
+    socket.resume();
+    this.#flush();
+  }
+
+  /** Whether new calls can be sent. Once false after `onReady`, it stays false, and running calls may still complete. */
+  get isUsable(): boolean {
+    return this.connection.isReady && !this.connection.isDraining;
+  }
+
+  /** Starts a call. `headers` is a result of `requestHeaders`. The listener may be called before this returns. */
+  start(headers: readonly FixedHeader[], limits: CallLimits, listener: CallListener): ClientCall {
+    const call = new ClientCall(this, headers, limits, listener);
+    if (this.#calls++ === 0 && !this.connection.isClosed) this.#socket.ref();
+    if (limits.signal?.aborted) call.cancel();
+    else if (this.connection.isDraining) this.#refuse(call);
+    else {
+      const nowMs = this.#clock.monotonicMs();
+      this.#keepalive.onCall();
+      if (limits.deadlineMs !== undefined) this.#deadlines.add(call, nowMs);
+      if (this.#queued.size === 0 && this.#canOpen) call.open(nowMs);
+      else this.#queued.add(call);
+    }
+    return call;
+  }
+
+  /** Cancels all calls, and closes the connection at once. */
+  close(): void {
+    this.#endStatus = Status.cancelled;
+    this.#endReason = 'the client has closed the connection';
+    this.connection.close(ErrorCode.noError, '');
+    this.#flush();
+  }
+
+  waitsForDrain(call: ClientCall): boolean {
+    // A sender that never waits for the event loop would not see the socket become full.
+    if (this.#fullSince === undefined && this.connection.outputBytes < this.#socket.writableHighWaterMark) return false;
+    this.#waitForDrain.add(call);
+    return true;
+  }
+
+  callOver(call: ClientCall): void {
+    this.#deadlines.delete(call);
+    if (this.#waitForDrain.size > 0) this.#waitForDrain.delete(call);
+    if (--this.#calls === 0) this.#socket.unref();
+    if (this.#queued.size === 0 && !this.connection.isDraining) return;
+    this.#queued.delete(call);
+    this.#flushSoon();
+  }
+
+  #events(): ClientEvents<ClientCall> {
+    return {
+      response: (stream, status, headers, isEnd) => stream.owner!.onResponse(status, headers, isEnd),
+      data: (stream, bytes, start, end, isEnd) => stream.owner!.onData(bytes, start, end, isEnd),
+      trailers: (stream, headers) => stream.owner!.onTrailers(headers),
+      reset: (stream, code, fault) =>
+        this.connection.isClosed ? this.#failWithConnection(stream.owner!) : stream.owner!.onReset(code, fault),
+      drained: (stream) => {
+        if (!this.waitsForDrain(stream.owner!)) stream.owner!.onDrain();
+      },
+      goAway: (code, reason) => {
+        if (code === ErrorCode.noError) return;
+        this.#endReason = `the server closed the connection with ${errorName(code)}${reason && `: ${reason}`}`;
+      },
+      output: () => this.#flushSoon(),
+    };
+  }
+
+  get #canOpen(): boolean {
+    return this.#fullSince === undefined && this.connection.canRequest;
+  }
+
+  get #violation(): Http2Error | undefined {
+    const { error } = this.connection;
+    return error?.code === ErrorCode.noError ? undefined : error;
+  }
+
+  #refuse(call: ClientCall): void {
+    if (this.connection.isClosed) this.#failWithConnection(call);
+    else call.fail(Status.unavailable, 'the connection accepts no new calls');
+  }
+
+  #failWithConnection(call: ClientCall): void {
+    const violation = this.#violation;
+    if (violation) call.fail(Status.unavailable, `the server violates HTTP/2: ${violation.message}`);
+    else call.fail(this.#endStatus, this.#endReason);
+  }
+
+  #onChunk(chunk: Buffer): void {
+    const { connection } = this;
+    const wasReady = connection.isReady;
+    this.#receivedBytes += chunk.length;
+    connection.receive(chunk);
+    if (this.#fullSince !== undefined && connection.acknowledgements - this.#fullSince > maxUnreadAcknowledgements)
+      connection.close(ErrorCode.enhanceYourCalm, 'it sends PING or SETTINGS frames without reading the replies');
+    if (connection.isDraining) this.#flushSoon();
+    if (!wasReady && connection.isReady && !connection.isClosed) this.#options.onReady?.();
+  }
+
+  /** All output of one turn of the event loop is written at once. */
+  #flushSoon(): void {
+    if (this.#isFlushing) return;
+    this.#isFlushing = true;
+    process.nextTick(this.#flush);
+  }
+
+  readonly #flush = (): void => {
+    const { connection } = this;
+    if (this.#queued.size > 0) this.#openQueued();
+    this.#isFlushing = false;
+    if (connection.isDraining && this.#calls === 0) connection.close(ErrorCode.noError, '');
+    const output = connection.takeOutput();
+    if (output.length > 0 && !this.#socket.destroyed && !this.#writer.write(output))
+      this.#fullSince ??= connection.acknowledgements;
+    if (connection.isClosed) this.#abandon(this.#endReason);
+    else if (this.#fullSince === undefined && this.#waitForDrain.size > 0) this.#wakeSenders();
+  };
+
+  #openQueued(): void {
+    for (const call of this.#queued) {
+      if (this.connection.isDraining) this.#refuse(call);
+      else if (!this.#canOpen) return;
+      else {
+        this.#queued.delete(call);
+        call.open(this.#clock.monotonicMs());
+      }
+    }
+  }
+
+  #onDrain(): void {
+    if (!this.#writer.flush()) return;
+    this.#fullSince = undefined;
+    this.#flushSoon();
+  }
+
+  #wakeSenders(): void {
+    const waiting = [...this.#waitForDrain];
+    this.#waitForDrain.clear();
+    for (const call of waiting) call.onDrain();
+  }
+
+  /** Ends all calls and closes the socket, without waiting for the server. */
+  #abandon(reason: string): void {
+    if (!this.connection.isClosed) this.#endReason = reason;
+    this.connection.abandon();
+    this.#openQueued();
+    this.#deadlines.close();
+    this.#keepalive.stop();
+    this.#socket.destroy();
+  }
+}

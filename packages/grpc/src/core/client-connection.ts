@@ -1,0 +1,118 @@
+import type { ClientEvents, ConnectionLimits } from './connection-events.js';
+import { Endpoint } from './endpoint.js';
+import { maxStreamId } from './frame.js';
+import type { BlockHead } from './header-block.js';
+import { type HeaderList, tooLong } from './header-decoder.js';
+import type { FixedHeader } from './header-encoder.js';
+import { broken, ErrorCode, Http2Error } from './http2-error.js';
+import { type MessageHead, responseHead } from './message-head.js';
+import { Stream } from './stream.js';
+
+/** Longer debug data of a GOAWAY is truncated. */
+const maxReasonBytes = 200;
+
+/** The client side of an HTTP/2 connection (RFC 9113): it opens streams, and reads their responses. */
+export class ClientConnection<Owner> extends Endpoint<Owner> {
+  readonly #events: ClientEvents<Owner>;
+  #nextStream: number;
+  #hasGoAway = false;
+  /** The last header list that began a response, and its evaluation. The next list is usually the same. */
+  #lastList: HeaderList | undefined;
+  #lastHead: MessageHead = {};
+
+  /** `firstStream` is an odd id. Tests begin near the last one. */
+  constructor(events: ClientEvents<Owner>, limits: Partial<ConnectionLimits> = {}, firstStream = 1) {
+    super('client', events, limits);
+    this.#events = events;
+    this.#nextStream = firstStream;
+  }
+
+  /** Whether the settings of the server have arrived. */
+  get isReady(): boolean {
+    return this.control.hasSettings;
+  }
+
+  /** No stream can be opened any more: after a GOAWAY, an error, or the last stream id (RFC 9113 §5.1.1, §6.8). */
+  get isDraining(): boolean {
+    return this.#hasGoAway || this.#nextStream > maxStreamId || this.isClosed;
+  }
+
+  /** Whether `request` may be called now (RFC 9113 §5.1.2). */
+  get canRequest(): boolean {
+    return this.isReady && !this.isDraining && this.streams.size < this.control.maxStreams;
+  }
+
+  /** Number of SETTINGS and PING frames that were acknowledged. */
+  get acknowledgements(): number {
+    return this.control.acknowledgements;
+  }
+
+  /** Opens a stream for a request with a body. `fixed` must begin with the pseudo-headers. */
+  request(owner: Owner, fixed: readonly FixedHeader[], others: readonly string[]): Stream<Owner> {
+    const stream = new Stream<Owner>(this.#nextStream, this.sender.streamWindow, this.limits.streamWindow);
+    stream.owner = owner;
+    this.lastStream = stream.id;
+    this.#nextStream += 2;
+    this.streams.add(stream);
+    this.sender.headers(stream, 0, fixed, others, false);
+    this.noteOutput();
+    return stream;
+  }
+
+  /** Ends all streams, and leaves a GOAWAY in the output. */
+  close(code: ErrorCode, reason: string): void {
+    if (!this.isClosed) this.fail(new Http2Error(code, reason));
+  }
+
+  protected onHeaderList({ stream: id, isEnd, dependsOn }: BlockHead, headers: HeaderList): void {
+    const stream = this.streams.get(id);
+    if (!stream) {
+      if (this.isIdle(id)) throw broken(`HEADERS on stream ${id}, which was never opened`);
+    } else if (dependsOn === id) this.breakMessage(stream, 'a stream that depends on itself');
+    else if (headers === tooLong) this.breakMessage(stream, `a header list above ${this.limits.maxListBytes} bytes`);
+    else if (!stream.hasHeaders) this.#onResponse(stream, headers, isEnd);
+    else if (this.endWithTrailers(stream, headers, isEnd)) this.#events.trailers(stream, headers);
+  }
+
+  #onResponse(stream: Stream<Owner>, headers: HeaderList, isEnd: boolean): void {
+    if (headers !== this.#lastList) {
+      this.#lastHead = responseHead(headers);
+      this.#lastList = headers;
+    }
+    const { fault, status = 0, bodyBytes } = this.#lastHead;
+    if (fault !== undefined) return this.breakMessage(stream, fault);
+    // Any number of interim responses may precede the final one (RFC 9113 §8.1).
+    if (status < 200) return isEnd ? this.breakMessage(stream, 'an interim response ends the stream') : undefined;
+    stream.missingBytes = status === 204 || status === 304 ? undefined : bodyBytes;
+    if (isEnd && (stream.missingBytes ?? 0) > 0)
+      return this.breakMessage(stream, 'the response has a content-length but no body');
+    stream.hasHeaders = true;
+    stream.isRemoteEnded = isEnd;
+    if (isEnd) this.onRemoteEnd(stream);
+    this.#events.response(stream, status, headers, isEnd);
+  }
+
+  /** The server may have sent the frame before it received a reset. Discarding is allowed for all closed streams (RFC 9113 §5.1). */
+  protected onLateFrame(): void {}
+
+  /** The stream stays open for the response. */
+  protected onLocalEnd(): void {}
+
+  /** After the complete response, the rest of the request is of no use (RFC 9113 §8.1). */
+  protected override onRemoteEnd(stream: Stream<Owner>): void {
+    if (!stream.isLocalEnded || stream.waitingBytes > 0) this.sender.resetStream(stream.id, ErrorCode.cancel);
+    this.giveUp(stream);
+  }
+
+  /** The server has not processed the streams above `lastStream`, and will not (RFC 9113 §6.8). */
+  protected override onGoAway(lastStream: number, code: number, debugData: Uint8Array): void {
+    this.#hasGoAway = true;
+    const reason = String.fromCharCode(...debugData.subarray(0, maxReasonBytes));
+    this.#events.goAway(code, reason.replace(/[^\x20-\x7e]/g, '?'));
+    for (const stream of this.streams.all()) {
+      if (stream.id <= lastStream || stream.isClosed) continue;
+      this.giveUp(stream);
+      this.#events.reset(stream, ErrorCode.refusedStream);
+    }
+  }
+}

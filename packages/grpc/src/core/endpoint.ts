@@ -1,0 +1,390 @@
+import { type ConnectionLimits, defaultConnectionLimits, type StreamEvents } from './connection-events.js';
+import { ControlFrames } from './control-frames.js';
+import { defaultTableBytes, defaultWindow, Flag, FrameType, maxStreamId, maxWindow, Setting, u32 } from './frame.js';
+import { Http2FrameReader } from './frame-reader.js';
+import { type BlockHead, HeaderBlocks } from './header-block.js';
+import { HeaderDecoder, type HeaderList } from './header-decoder.js';
+import { broken, ErrorCode, Http2Error, wrongSize } from './http2-error.js';
+import { trailersFault } from './message-head.js';
+import { Sender } from './sender.js';
+import { noTrailers, type Stream, type Trailers } from './stream.js';
+import { StreamTable } from './stream-table.js';
+
+/**
+ * What both sides of an HTTP/2 connection do (RFC 9113): frames, header tables and flow control. `Connection` adds the
+ * role of a server, and `ClientConnection` that of a client. It is pure: it consumes and produces bytes, and uses neither
+ * sockets nor time. Server push and priorities are not supported. Padding is accepted, but never sent.
+ *
+ * Memory is bounded for every input: there are limits for streams, header blocks and header lists, and flow control for
+ * bodies. Each control frame produces a response. The user must therefore limit the input while the output is not
+ * consumed.
+ */
+export abstract class Endpoint<Owner> {
+  protected readonly limits: ConnectionLimits;
+  protected readonly sender: Sender<Owner>;
+  protected readonly control: ControlFrames<Owner>;
+  protected readonly streams: StreamTable<Owner> = new StreamTable();
+  /** The highest stream that the client has opened. */
+  protected lastStream = 0;
+  readonly #isClient: boolean;
+  readonly #events: StreamEvents<Owner>;
+  readonly #blocks: HeaderBlocks;
+  readonly #reader: Http2FrameReader;
+  /** Bytes received on all streams since the last WINDOW_UPDATE for the connection. */
+  #consumed = 0;
+  /** The last trailers that were checked. The next ones are usually the same. */
+  #validTrailers: HeaderList | undefined;
+  #error: Http2Error | undefined;
+  #isClosed = false;
+  #wasEmpty = false;
+
+  constructor(role: 'client' | 'server', events: StreamEvents<Owner>, limits: Partial<ConnectionLimits>) {
+    this.#isClient = role === 'client';
+    this.#events = events;
+    this.limits = { ...defaultConnectionLimits, ...limits };
+    const { maxStreams, streamWindow, connectionWindow, maxBlockBytes, maxListBytes } = this.limits;
+    const decoder = new HeaderDecoder(defaultTableBytes, maxListBytes);
+    // Decode a block even if it is not needed: it can change the HPACK table for the next one.
+    this.#blocks = new HeaderBlocks(maxBlockBytes, (head, block, start, end) =>
+      this.onHeaderList(head, decoder.decode(block, start, end)),
+    );
+    this.#reader = new Http2FrameReader(!this.#isClient, (bytes, at, start, end) => {
+      this.#onFrame(bytes, at, start, end);
+      // The handler may have closed the connection.
+      return !this.#isClosed;
+    });
+    this.sender = new Sender({
+      ended: (stream) => this.onLocalEnd(stream),
+      drained: (stream) => events.drained(stream),
+    });
+    this.control = new ControlFrames(role, this.sender, () => this.streams.all());
+    if (this.#isClient) this.sender.preface();
+    this.sender.settings([
+      this.#isClient ? [Setting.enablePush, 0] : [Setting.maxConcurrentStreams, maxStreams],
+      [Setting.initialWindowSize, streamWindow],
+      [Setting.maxHeaderListSize, maxListBytes],
+    ]);
+    this.sender.windowUpdate(0, connectionWindow - defaultWindow);
+  }
+
+  /** A complete header block has arrived. */
+  protected abstract onHeaderList(head: BlockHead, headers: HeaderList): void;
+  /** DATA or HEADERS have arrived on a closed stream. */
+  protected abstract onLateFrame(id: number, isEnd: boolean): void;
+  /** This side has sent the end of its message. */
+  protected abstract onLocalEnd(stream: Stream<Owner>): void;
+  protected onRemoteEnd(_stream: Stream<Owner>): void {}
+  /** One side has closed a stream on which the peer had not finished. */
+  protected onEarlyClose(_id: number, _by: 'local' | 'remote'): void {}
+  protected onPingAck(_payload: Uint8Array): void {}
+  protected onGoAway(_lastStream: number, _code: number, _debugData: Uint8Array): void {}
+
+  /** The protocol error that has closed the connection, if any. */
+  get error(): Http2Error | undefined {
+    return this.#error;
+  }
+
+  /** The connection reads no more input. The remaining output tells the peer the reason. */
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
+  /** Bytes of bodies that wait for flow control. */
+  get waitingBytes(): number {
+    return this.sender.waitingBytes;
+  }
+
+  /** Bytes of output that `takeOutput` has not returned yet. */
+  get outputBytes(): number {
+    return this.sender.outputBytes;
+  }
+
+  /** Number of open streams. */
+  get size(): number {
+    return this.streams.size;
+  }
+
+  /** Processes input from the socket. A protocol error closes the connection with a GOAWAY in the output. */
+  receive(chunk: Uint8Array): void {
+    if (this.#isClosed) return;
+    try {
+      this.#reader.read(chunk);
+    } catch (error) {
+      if (!(error instanceof Http2Error)) throw error;
+      this.fail(error);
+    }
+    this.noteOutput();
+  }
+
+  /** Returns the output to send now, in order. */
+  takeOutput(): readonly Uint8Array[] {
+    this.#wasEmpty = true;
+    return this.sender.take();
+  }
+
+  /**
+   * Sends a part of the body. The caller must not modify the bytes afterwards. Returns false if some wait for flow
+   * control.
+   */
+  send(stream: Stream<Owner>, bytes: Uint8Array): boolean {
+    if (!this.isOpen(stream)) return true;
+    this.sender.data(stream, bytes);
+    this.noteOutput();
+    return stream.waitingBytes === 0;
+  }
+
+  /** Like `send` for both, in one frame if flow control allows it. The caller may modify the prefix afterwards. */
+  sendPrefixed(stream: Stream<Owner>, prefix: Uint8Array, bytes: Uint8Array, isEnd = false): boolean {
+    if (!this.isOpen(stream)) return true;
+    stream.isLocalEnded = isEnd;
+    this.sender.prefixed(stream, prefix, bytes, isEnd);
+    this.noteOutput();
+    return stream.waitingBytes === 0;
+  }
+
+  /** Ends the message after the waiting data, with a second header block if there are trailers. */
+  end(stream: Stream<Owner>, trailers: Trailers = noTrailers): void {
+    if (!this.isOpen(stream)) return;
+    stream.isLocalEnded = true;
+    this.sender.trailers(stream, trailers);
+    this.noteOutput();
+  }
+
+  /** Resets a stream. */
+  reset(stream: Stream<Owner>, code: ErrorCode): void {
+    if (stream.isClosed) return;
+    this.sender.resetStream(stream.id, code);
+    this.giveUp(stream);
+    this.noteOutput();
+  }
+
+  /** The user has processed `bytes` of the stream, so the peer may send as many again. */
+  consume(stream: Stream<Owner>, bytes: number): void {
+    stream.consumed += bytes;
+    if (stream.isRemoteEnded || stream.consumed * 2 < this.limits.streamWindow) return;
+    if (stream.isClosed) return;
+    this.sender.windowUpdate(stream.id, stream.consumed);
+    stream.receiveWindow += stream.consumed;
+    stream.consumed = 0;
+    this.noteOutput();
+  }
+
+  /** Sends a PING. Any byte from the peer counts as an answer. */
+  ping(): void {
+    this.sender.ping(0, new Uint8Array(8));
+    this.noteOutput();
+  }
+
+  protected isOpen(stream: Stream<Owner>): boolean {
+    return !stream.isLocalEnded && !stream.isClosed;
+  }
+
+  protected noteOutput(): void {
+    if (!this.#wasEmpty || this.sender.isEmpty) return;
+    this.#wasEmpty = false;
+    this.#events.output();
+  }
+
+  /** The socket is closed: ends all streams. */
+  abandon(): void {
+    this.#isClosed = true;
+    this.#dropStreams(ErrorCode.cancel);
+  }
+
+  /** Closes the connection with a GOAWAY in the output. It names the last stream that the peer has opened. */
+  protected fail(error: Http2Error): void {
+    this.#isClosed = true;
+    this.#error = error;
+    this.sender.goAway(this.#isClient ? 0 : this.lastStream, error.code, error.message);
+    this.#dropStreams(error.code);
+  }
+
+  #dropStreams(code: ErrorCode): void {
+    for (const stream of this.streams.clear()) {
+      stream.isClosed = true;
+      this.sender.forget(stream);
+      this.#events.reset(stream, code);
+    }
+  }
+
+  #onFrame(bytes: Uint8Array, at: number, start: number, end: number): void {
+    const type = bytes[at + 3]!;
+    const flags = bytes[at + 4]!;
+    const id = u32(bytes, at + 5) & maxStreamId;
+    if (!this.control.hasSettings && type !== FrameType.settings) throw broken('the first frame is not SETTINGS');
+    const { stream: unfinished } = this.#blocks;
+    if (unfinished !== 0 && (type !== FrameType.continuation || id !== unfinished))
+      throw broken('a header block is interrupted by another frame');
+    switch (type) {
+      case FrameType.data:
+        return this.#onData(flags, id, bytes, start, end);
+      case FrameType.headers:
+        if (id % 2 === 0) throw broken(`HEADERS on stream ${id}: a client's streams have odd numbers`);
+        return this.#blocks.onHeaders(flags, id, bytes, start, end);
+      case FrameType.continuation:
+        return this.#blocks.onContinuation(flags, id, bytes.subarray(start, end));
+      case FrameType.settings:
+        return this.control.onSettings(flags, id, bytes, start, end);
+      case FrameType.windowUpdate:
+        return this.#onWindowUpdate(id, bytes, start, end);
+      case FrameType.ping:
+        return this.#onPing(flags, id, bytes.subarray(start, end));
+      case FrameType.resetStream:
+        return this.#onReset(id, bytes, start, end);
+      case FrameType.priority:
+        return this.#onPriority(id, bytes, start, end);
+      case FrameType.goAway:
+        this.control.checkGoAway(id, end - start);
+        return this.onGoAway(u32(bytes, start) & maxStreamId, u32(bytes, start + 4), bytes.subarray(start + 8, end));
+      case FrameType.pushPromise:
+        throw broken(
+          this.#isClient ? 'PUSH_PROMISE, although push is disabled' : 'a client must not send PUSH_PROMISE',
+        );
+      default:
+        // Unknown types are to be ignored (RFC 9113 §4.1).
+        return;
+    }
+  }
+
+  #onData(flags: number, id: number, bytes: Uint8Array, start: number, end: number): void {
+    const stream = this.streams.get(id);
+    if (!stream && this.isIdle(id)) throw broken(`DATA on stream ${id}, which was never opened`);
+    const from = (flags & Flag.padded) === 0 ? start : start + 1;
+    const to = (flags & Flag.padded) === 0 ? end : end - bytes[start]!;
+    if (from > to || from > end) throw broken('the padding is longer than the frame');
+    // Flow control includes padding (RFC 9113 §6.1).
+    const length = end - start;
+    this.giveWindow(length);
+    const isEnd = (flags & Flag.endStream) !== 0;
+    if (!stream) return this.onLateFrame(id, isEnd);
+    if (stream.isRemoteEnded)
+      return this.#breakStream(stream, ErrorCode.streamClosed, 'DATA after the end of the stream');
+    if (!stream.hasHeaders) return this.breakMessage(stream, 'DATA before the headers');
+    stream.receiveWindow -= length;
+    if (stream.receiveWindow < 0)
+      return this.#breakStream(stream, ErrorCode.flowControlError, 'more DATA than the window allows');
+    if (!this.#fitsLength(stream, to - from, isEnd)) return;
+    if (to - from !== length) this.consume(stream, length - (to - from));
+    stream.isRemoteEnded = isEnd;
+    if (isEnd) this.onRemoteEnd(stream);
+    this.#events.data(stream, bytes, from, to, isEnd);
+  }
+
+  /**
+   * Restores the window of the connection at once. The window of each stream limits the data that the user has not
+   * processed.
+   */
+  protected giveWindow(bytes: number): void {
+    this.#consumed += bytes;
+    if (this.#consumed * 2 < this.limits.connectionWindow) return;
+    this.sender.windowUpdate(0, this.#consumed);
+    this.#consumed = 0;
+  }
+
+  /** Checks the length of the body against its content-length (RFC 9113 §8.1.1). Resets the stream if it is wrong. */
+  #fitsLength(stream: Stream<Owner>, bytes: number, isEnd: boolean): boolean {
+    if (stream.missingBytes === undefined) return true;
+    stream.missingBytes -= bytes;
+    if (isEnd ? stream.missingBytes === 0 : stream.missingBytes >= 0) return true;
+    this.breakMessage(stream, 'the length of the body differs from its content-length');
+    return false;
+  }
+
+  /** Ends the peer's message with a second header block. Returns false if that is invalid; then the stream is reset. */
+  protected endWithTrailers(stream: Stream<Owner>, headers: HeaderList, isEnd: boolean): boolean {
+    if (stream.isRemoteEnded) {
+      this.#breakStream(stream, ErrorCode.streamClosed, 'HEADERS after the end of the stream');
+      return false;
+    }
+    if (!isEnd || headers !== this.#validTrailers) {
+      const fault = isEnd ? trailersFault(headers) : 'a second header block that does not end the stream';
+      if (fault !== undefined) {
+        this.breakMessage(stream, fault);
+        return false;
+      }
+      this.#validTrailers = headers;
+    }
+    if (!this.#fitsLength(stream, 0, true)) return false;
+    stream.isRemoteEnded = true;
+    this.onRemoteEnd(stream);
+    return true;
+  }
+
+  /** Whether no stream with this id was opened yet. Servers open no streams, so a client knows no even id. */
+  protected isIdle(id: number): boolean {
+    return id === 0 || id > this.lastStream || (this.#isClient && id % 2 === 0);
+  }
+
+  /** Priorities are ignored (RFC 9113 §5.3.2), but a stream must not depend on itself (RFC 7540 §5.3.1). */
+  #onPriority(id: number, bytes: Uint8Array, start: number, end: number): void {
+    if (id === 0) throw broken('a PRIORITY frame without a stream');
+    const stream = this.streams.get(id);
+    if (end - start !== 5) {
+      if (!stream) throw wrongSize('PRIORITY', end - start);
+      return this.#breakStream(stream, ErrorCode.frameSizeError, `PRIORITY of ${end - start} bytes`);
+    }
+    if ((u32(bytes, start) & maxStreamId) !== id) return;
+    if (stream) return this.breakMessage(stream, 'a stream that depends on itself');
+    // An idle stream cannot be reset.
+    if (this.isIdle(id)) throw broken(`stream ${id} depends on itself`);
+  }
+
+  #onWindowUpdate(id: number, bytes: Uint8Array, start: number, end: number): void {
+    if (end - start !== 4) throw wrongSize('WINDOW_UPDATE', end - start);
+    const more = u32(bytes, start) & maxWindow;
+    if (id === 0) {
+      if (more === 0) throw broken('a WINDOW_UPDATE of 0');
+      this.sender.openWindow(more);
+      return;
+    }
+    const stream = this.streams.get(id);
+    if (!stream) {
+      if (this.isIdle(id)) throw broken(`WINDOW_UPDATE on stream ${id}, which was never opened`);
+      return;
+    }
+    if (more === 0) return this.#breakStream(stream, ErrorCode.protocolError, 'a WINDOW_UPDATE of 0');
+    if (!this.sender.openStreamWindow(stream, more))
+      this.#breakStream(stream, ErrorCode.flowControlError, 'a window above 2^31 - 1');
+  }
+
+  #onPing(flags: number, id: number, payload: Uint8Array): void {
+    this.control.onPing(flags, id, payload);
+    if ((flags & Flag.ack) !== 0) this.onPingAck(payload);
+  }
+
+  #onReset(id: number, bytes: Uint8Array, start: number, end: number): void {
+    if (end - start !== 4) throw wrongSize('RST_STREAM', end - start);
+    const stream = this.streams.get(id);
+    if (!stream) {
+      if (this.isIdle(id)) throw broken(`RST_STREAM on stream ${id}, which was never opened`);
+      return;
+    }
+    this.#forget(stream);
+    this.onEarlyClose(id, 'remote');
+    this.#events.reset(stream, u32(bytes, start));
+  }
+
+  /** Handles a stream error (RFC 9113 §5.4.2). */
+  #breakStream(stream: Stream<Owner>, code: ErrorCode, fault: string): void {
+    this.sender.resetStream(stream.id, code);
+    this.giveUp(stream);
+    this.#events.reset(stream, code, fault);
+  }
+
+  protected breakMessage(stream: Stream<Owner>, fault: string): void {
+    this.#events.malformed?.(fault);
+    this.#breakStream(stream, ErrorCode.protocolError, fault);
+  }
+
+  /** Closes a stream from this side. The peer may continue to send until it learns of it. */
+  protected giveUp(stream: Stream<Owner>): void {
+    this.#forget(stream);
+    if (!stream.isRemoteEnded) this.onEarlyClose(stream.id, 'local');
+  }
+
+  #forget(stream: Stream<Owner>): void {
+    stream.isClosed = true;
+    this.streams.delete(stream);
+    this.sender.forget(stream);
+  }
+}

@@ -1,0 +1,77 @@
+import { lendBuffer, returnBuffer, type Share, type SharedBudget } from '@dcache/base';
+import { MessageReader } from './message-reader.js';
+
+/** An incomplete message reserves memory in steps of this size, in bytes. */
+const stepBytes = 65_536;
+
+/** Initial buffer for an incomplete message. It doubles as data arrives, because the stated length can be false. */
+const firstBytes = 4_096;
+
+/** Reads the messages of a request. The buffer of an incomplete one grows in the memory that all clients share. */
+export class RequestReader extends MessageReader {
+  readonly #budget: SharedBudget;
+  readonly #evict: () => void;
+  /** Set while there is an incomplete message. */
+  #share: Share | undefined;
+
+  /** `evict` must end the call. It is called if the client sends nothing while others wait for memory. */
+  constructor(maxBytes: number, budget: SharedBudget, evict: () => void) {
+    super(maxBytes);
+    this.#budget = budget;
+    this.#evict = evict;
+  }
+
+  /** Set while the client cannot send the rest, because other requests are processed first. */
+  set isPaused(isPaused: boolean) {
+    if (this.#share) this.#share.isPaused = isPaused;
+  }
+
+  /** Calls `run` when there is memory for the whole message. It must be incomplete, and its size known. */
+  reserve(run: () => void): void {
+    const share = this.#share!;
+    const needed = this.neededBytes!;
+    const missing = needed - this.held.length;
+    const grow = (): void => {
+      this.held = grown(this.held, this.heldBytes, needed);
+      run();
+    };
+    if (share.take(missing)) return grow();
+    void share.wait(missing).then((isTaken) => {
+      // Otherwise the call has ended.
+      if (isTaken) grow();
+    });
+  }
+
+  /** Calls `run` when there is memory for more of the message. */
+  whenRoom(run: () => void): void {
+    const share = this.#share;
+    if (!share || share.fits(0)) return run();
+    void share.wait(stepBytes).then((isTaken) => {
+      if (!isTaken) return;
+      share.give(stepBytes);
+      run();
+    });
+  }
+
+  override release(): void {
+    this.#share?.close();
+    this.#share = undefined;
+    super.release();
+  }
+
+  protected makeRoom(length: number, needed: number): void {
+    this.#share ??= this.#budget.open(this.#evict);
+    this.#share.moved();
+    if (length <= this.held.length) return;
+    const capacity = Math.max(length, Math.min(needed, Math.max(firstBytes, this.held.length * 2)));
+    this.#share.hold(capacity - this.held.length);
+    this.held = grown(this.held, this.heldBytes, capacity);
+  }
+}
+
+function grown(bytes: Buffer, length: number, capacity: number): Buffer {
+  const larger = lendBuffer(capacity);
+  bytes.copy(larger, 0, 0, length);
+  returnBuffer(bytes);
+  return larger;
+}
