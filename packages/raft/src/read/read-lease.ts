@@ -77,8 +77,6 @@ export class ReadLease {
   readonly #counted: { readonly index: number; readonly end: () => void }[] = [];
   /** Entries up to this index may not be counted. A lease opens only when they are applied. */
   #uncounted = 0;
-  /** A leader of version 0.6.0 would answer each report with an append. */
-  #leaderTakesReports = false;
 
   constructor(options: ReadLeaseOptions) {
     this.#options = options;
@@ -91,7 +89,7 @@ export class ReadLease {
 
   /** Whether the leader may be waiting to hear that this follower has counted its entries. */
   get reportsCounts(): boolean {
-    return this.#leaderTakesReports && this.#counted.length > 0;
+    return this.#counted.length > 0;
   }
 
   /** Asks for a lease, unless this node has one that is in its first half. */
@@ -126,7 +124,6 @@ export class ReadLease {
     const request = this.#requests.find((one) => one.context === context);
     if (!request || (leaseIndex === undefined && this.#options.core().role !== Role.leader)) return;
     request.index = Math.max(index, leaseIndex ?? 0);
-    this.#leaderTakesReports = Boolean(leaseIndex);
   }
 
   /** Call it before the entries are stored, acknowledged or sent. */

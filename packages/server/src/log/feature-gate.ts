@@ -1,8 +1,8 @@
 import { type Command, DcacheError, latestLevel, levelOf } from '@dcache/protocol/commands';
 import type { ConfState } from '@dcache/raft';
 
-/** The feature level of version 0.6.0, from which a cluster can be upgraded node by node. Earlier versions are refused. */
-export const oldestLevel = 10;
+/** The feature level of version 0.8.0, from which a cluster can be upgraded node by node. Earlier versions are refused. */
+export const oldestLevel = 11;
 
 /** What the members of the cluster can read. */
 export interface MemberFeatures {

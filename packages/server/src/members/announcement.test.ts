@@ -36,7 +36,7 @@ const golden: readonly [Partial<Announcement>, Record<string, string>][] = [
   [{ founder: 'asks' }, { founder: 'asks' }],
   [{ storeAccess: 'failing' }, { store: 'failing' }],
   [{ storeAccess: 'expired' }, { store: 'expired' }],
-  [{ storeAccess: 'confirming' }, { store: 'expired', confirms: 'yes' }],
+  [{ storeAccess: 'confirming' }, { confirms: 'yes' }],
   [{ missing: [0, 2 ** 48] }, { missing: '0,2rrvthnxts' }],
   [{ hasLostQuorum: true }, { quorum: 'lost' }],
   [{ leads: true }, { leads: 'yes' }],

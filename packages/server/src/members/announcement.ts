@@ -30,7 +30,7 @@ export interface Announcement {
   readonly declinesVote: boolean;
   readonly isStandalone: boolean;
   readonly usesDiscovery: boolean;
-  /** Whether the backup votes for one of two voters. Version 0.7.0 gives no vote to a second member with discovery. */
+  /** Whether the backup votes for one of two voters. Only version 0.8.0 reads it, and takes a leader without it for an older one. */
   readonly hasWitness: boolean;
   /** The `BackupKeys.labels` of a node that has a key. */
   readonly backupKeys: readonly string[] | undefined;
@@ -122,9 +122,9 @@ const codecs: { readonly [Field in keyof Announcement]: Codec<Announcement[Field
   claim: text('claim'),
   backs: text('backs'),
   founder: choice('founder', 'asks', 'founds', 'founded'),
-  // Version 0.6.0 does not know `confirming`, and must refuse requests then. So that state is `expired` with a second tag.
+  // The state `confirming` has its own tag.
   storeAccess: {
-    encode: (state) => (state === 'confirming' ? { ...store.encode('expired'), confirms: 'yes' } : store.encode(state)),
+    encode: (state) => (state === 'confirming' ? { confirms: 'yes' } : store.encode(state)),
     decode: (tags) => (tags.has('confirms') ? 'confirming' : store.decode(tags)),
   },
   missing: tag<readonly number[]>(

@@ -11,9 +11,10 @@ import { SimulatedNode } from '../platform/simulated-node.js';
 import { slowFileSystem } from '../platform/slow-disk.js';
 import { settle } from '../platform/turn.js';
 import { Scheduler } from '../scheduler.js';
-import { type NodeVersion, type ScriptedNode, startReleased } from './released-node.js';
+import type { NodeVersion } from './released-node.js';
 
 const timeLimitMs = 120_000;
+const thisVersion: NodeVersion = { SimulatedNode, DiskStorage, LocalLog, LeaseView };
 
 export interface ScriptedOptions {
   /** The one-way delay between nodes. */
@@ -84,7 +85,7 @@ export class ScriptedMember {
   /** The duration of the syncs that begin from now on. */
   syncMs: number;
   process!: VirtualProcess;
-  node!: ScriptedNode;
+  node!: SimulatedNode;
   readonly #cluster: ScriptedCluster;
   readonly #disk: SimulatedDisk;
   #find!: (key: Uint8Array) => unknown;
@@ -97,7 +98,7 @@ export class ScriptedMember {
     this.#disk = new SimulatedDisk({ random: new SeededRandom(id) });
   }
 
-  async start(version?: NodeVersion, isFounder = false): Promise<void> {
+  async start(version: NodeVersion = thisVersion, isFounder = false): Promise<void> {
     const { id, name } = this;
     const { scheduler, connections, pool, options } = this.#cluster;
     const { jitter = 0, rewrite = (message) => message } = options;
@@ -112,7 +113,7 @@ export class ScriptedMember {
     const files = { directory: 'log', nodeId: id, segmentBytes: 2 ** 18, fileSystem, clock, random };
     const isInMemory = options.syncMs === 0;
     this.process = process;
-    const disk = isInMemory ? undefined : await (version?.DiskStorage ?? DiskStorage).open(files);
+    const disk = isInMemory ? undefined : await version.DiskStorage.open(files);
     const storage = disk ?? new MemoryStorage();
     const nodeOptions: SimulatedNodeOptions = {
       name,
@@ -128,17 +129,17 @@ export class ScriptedMember {
         eviction: 'none',
         readConsistency: options.readsAtLease ? ReadLevel.lease : ReadLevel.linearizable,
       },
-      openLog: async () => new LocalLog(storage, id, disk, '', !isInMemory),
+      openLog: async () => new version.LocalLog(storage, id, disk, '', !isInMemory),
       connections: () => connections,
       watch: (transport) => ({ ...transport, send: (to, messages) => transport.send(to, messages.map(rewrite)) }),
       onFatal: (error) => {
         if (!process.isEnded) throw error;
       },
     };
-    this.node = version ? await startReleased(version, nodeOptions, id, storage) : new SimulatedNode(nodeOptions);
-    if (this.node instanceof SimulatedNode) await this.node.supervisor.start();
+    this.node = new version.SimulatedNode(nodeOptions);
+    await this.node.supervisor.start();
     const { leaseTable, log } = this.node.group;
-    this.#find = new (version?.LeaseView ?? LeaseView)(leaseTable.memory, clock, () => log.renewLease()).guard(
+    this.#find = new version.LeaseView(leaseTable.memory, clock, () => log.renewLease()).guard(
       () => undefined,
       () => 0,
     );

@@ -43,7 +43,7 @@ test('a follower has the lease state of its leader, but waits only a limited tim
   for (const state of ['confirming', 'valid', 'expired', 'confirming'] as const) {
     lease.state = state;
     chain.polls++;
-    assert.equal(tagAfter(0), state === 'valid' ? undefined : 'expired', 'the tag that version 0.6.0 reads');
+    assert.equal(tagAfter(0), state === 'expired' ? state : undefined);
     assert.equal(follower.leaseState, state);
     clock.pass(19_999);
     assert.equal(follower.leaseState, state);
