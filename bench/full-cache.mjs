@@ -7,7 +7,7 @@
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { gunzipSync } from 'node:zlib';
-import { cacheWorkloads, exactLru, hitPercent } from '@dcache/testing';
+import { cacheWorkloads, exactLru, hitPercent, lateReadWorkloads } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { Bench, optionsOf } from './cluster.mjs';
 import { startRedis } from './redis.mjs';
@@ -21,6 +21,7 @@ const mixedBytes = [20, 40, 80, 160, 300, 700, 2_200];
 const workloads = cacheWorkloads(capacity, Number(options.turnovers));
 workloads['sessions, mixed sizes'] = workloads.sessions;
 workloads['prefixes, mixed sizes'] = workloads['new key prefixes'];
+Object.assign(workloads, lateReadWorkloads(capacity, Number(options.turnovers)));
 if (options.trace)
   workloads.trace = String(gunzipSync(readFileSync(options.trace)))
     .trim()

@@ -4,7 +4,8 @@
 //   npm run bench -- hitratio [DIR]        (default CONFORMANCE_DIR/traces)
 //
 // A trace is a gzip file with one key per line. The policies are those of @dcache/store, used as the server does: a
-// read of an existing key is a touch, and a miss is followed by a set. All entries have the same size. The cache holds
+// read of an existing key is a touch, and a miss is followed by a set. Misses change the size of the small queue every
+// 100 requests. All entries have the same size. The cache holds
 // 1, 5 and 20 % of the distinct keys of the trace.
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
@@ -34,13 +35,16 @@ function hitsOfStore(eviction, trace, places) {
   const store = new Store({ eviction, maxBytes: places * (key.length + ENTRY_OVERHEAD_BYTES), seed: 1 });
   let hits = 0;
   let revision = 0;
-  for (const number of trace) {
+  for (const [at, number] of trace.entries()) {
     new DataView(key.buffer).setUint32(0, number);
-    if (store.getInto(key, value) < 0) store.set(key, value, { revision: ++revision, expiresAtMs: 1 });
-    else {
+    if (store.getInto(key, value) < 0) {
+      store.noteMiss(key);
+      store.set(key, value, { revision: ++revision, expiresAtMs: 1 });
+    } else {
       hits++;
       store.touch(key);
     }
+    if (at % 100 === 0) store.resizeSmallQueue(store.takeMissedBytes());
   }
   return hits;
 }

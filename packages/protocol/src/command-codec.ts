@@ -30,13 +30,14 @@ import { readUpdate, updateBytes, writeUpdate } from './update-codec.js';
  *
  *   present    bit 0: a condition follows, bit 1: a session stamp, bit 2 (set and delete): an idempotency stamp,
  *              bit 3: a transaction ends with `atomic`, an update with newTtlMs:varint, a swap has `checksKeys`,
- *              a configure has `only`, bit 4: the checks of a transaction are compact, bit 5: the session stamp has `after`
+ *              a configure has `only`, a touch has `missedBytes`,
+ *              bit 4: the checks of a transaction are compact, bit 5: the session stamp has `after`
  *   condition, checks  see `check-codec.ts`
  *   session    session:varint | sequence:varint | lowestUnanswered:varint | [after:varint]
  *   idempotency  key:16 raw bytes | fingerprint:16 raw bytes
  *   set        key:bytes | value:bytes | ttlMs:varint | flags:varint
  *   delete     key:bytes
- *   touch      count:varint | count x key:bytes
+ *   touch      count:varint | count x key:bytes | [isNegative:u8 | missedBytes:varint]
  *   setMany    count:varint | count x entry
  *   load       count:varint | count x entry
  *   clear, renew  nothing
@@ -117,13 +118,17 @@ const definitions: { readonly [Type in CommandType]: Definition<Extract<Command,
     bytes: ({ key }) => key.length + overheadBytes,
   },
   [CommandType.touch]: {
-    allows: 0,
-    write(writer, { keys }) {
+    allows: isExtended,
+    write(writer, { keys, missedBytes }) {
       writer.varint(keys.length);
       for (const key of keys) writer.bytes(key);
+      if (missedBytes !== undefined) writer.u8(Number(missedBytes < 0)).varint(Math.abs(missedBytes));
     },
-    read(reader) {
-      return { type: CommandType.touch, keys: reader.many(() => reader.bytes()) };
+    read(reader, _condition, _session, _idempotency, present) {
+      const keys = reader.many(() => reader.bytes());
+      if ((present & isExtended) === 0) return { type: CommandType.touch, keys };
+      const sign = reader.u8() === 0 ? 1 : -1;
+      return { type: CommandType.touch, keys, missedBytes: sign * reader.varint() };
     },
     bytes: ({ keys }) => keys.reduce((sum, key) => sum + key.length + 4, overheadBytes),
   },
@@ -337,6 +342,7 @@ function hasExtension(command: Command): boolean {
   if (command.type === CommandType.update) return command.newTtlMs !== undefined;
   if (command.type === CommandType.transaction) return command.atomic !== undefined;
   if (command.type === CommandType.configure) return command.only !== undefined;
+  if (command.type === CommandType.touch) return command.missedBytes !== undefined;
   return command.type === CommandType.swap && command.checksKeys === true;
 }
 

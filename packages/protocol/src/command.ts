@@ -116,6 +116,8 @@ export interface DeleteCommand extends WriteHead {
 export interface TouchCommand {
   readonly type: typeof CommandType.touch;
   readonly keys: readonly Uint8Array[];
+  /** By how much the misses of a node change the size of the small queue of S3-FIFO: see `Store.takeMissedBytes`. An integer. */
+  readonly missedBytes?: number | undefined;
 }
 
 export interface OpenSessionCommand {

@@ -24,8 +24,10 @@ const sealLevel = 9;
 export const messageStreamLevel = 10;
 /** Feature level from which the store evicts by version 2 of its policies. It is that of version 0.8.0. */
 export const evictionLevel = 11;
+/** Feature level for `TouchCommand.missedBytes`. It is that of version 0.9.0. */
+export const missesLevel = 12;
 /** The highest feature level that this version knows. */
-export const latestLevel: number = 11;
+export const latestLevel: number = 12;
 
 /** The feature level for a key that a command writes. `first` is that of a key of database 0. */
 function levelOfKey(key: Uint8Array, first: number): number {
@@ -66,6 +68,8 @@ export function levelOf(command: Command): number {
       return command.checksKeys ? atomicLevel : databasesLevel;
     case CommandType.configure:
       return command.only || command.eviction === 'volatile' ? atomicLevel : 1;
+    case CommandType.touch:
+      return command.missedBytes === undefined ? 1 : missesLevel;
     case CommandType.renew:
       return renewalLevel;
     case CommandType.raise:

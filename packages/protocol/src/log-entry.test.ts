@@ -83,6 +83,11 @@ const command: fc.Arbitrary<Command> = fc.oneof(
   set,
   record({ type: fc.constant(CommandType.delete), key: bytes, condition, session, idempotency }),
   record({ type: fc.constant(CommandType.touch), keys: fc.array(bytes, { maxLength: 4 }) }),
+  record({
+    type: fc.constant(CommandType.touch),
+    keys: fc.array(bytes, { maxLength: 4 }),
+    missedBytes: fc.maxSafeInteger(),
+  }),
   record({ type: fc.constant(CommandType.openSession), ttlMs: number }),
   record({ type: fc.constant(CommandType.closeSession), id: number }),
   record({ type: fc.constant(CommandType.setMany), sets: entries, session }),
@@ -325,6 +330,7 @@ test('an unknown format, entry type, command or bit causes an error and is not s
 });
 
 const extensible: readonly CommandType[] = [
+  CommandType.touch,
   CommandType.transaction,
   CommandType.swap,
   CommandType.update,

@@ -69,6 +69,7 @@ function render(overview, atMs) {
   showCharts(atMs);
   showMembers(overview);
   showMemory(overview);
+  showMemoryHint(overview);
   showBackup(overview);
   showSlowest(overview.slowest);
   showErrors(by('errors'), overview.errorKinds);
@@ -192,6 +193,16 @@ function showMemory({ store, memory, uptimeSeconds, connections, version }) {
       row.append(track);
       return row;
     }),
+  );
+}
+
+/** Says so if at least one read in a hundred has missed a recently evicted key. */
+function showMemoryHint({ store: { evictedMisses }, hits, misses }) {
+  const share = Math.min(1, evictedMisses / Math.max(1, hits + misses));
+  by('memory-hint').hidden = !(share >= 0.01);
+  say(
+    'memory-hint',
+    `More memory would have helped: since this node started, ${percent(share)} of its reads have missed recently evicted keys.`,
   );
 }
 

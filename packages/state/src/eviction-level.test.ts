@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
-import { type Command, CommandType, evictionLevel } from '@dcache/protocol/commands';
+import { type Command, CommandType, evictionLevel, incrementCommand, keepExpiry } from '@dcache/protocol/commands';
 import { cut, Machine, set } from '#test/state-machine.js';
 
 for (const policy of ['sieve', 's3fifo', 'volatile'] as const)
@@ -16,6 +16,8 @@ for (const policy of ['sieve', 's3fifo', 'volatile'] as const)
       if (step === 1) commands.unshift({ type: CommandType.configure, maxBytes: 2_000, eviction: policy });
       if (step === 120) for (const machine of [running, restored]) machine.inner.store.clear();
       if (step === 310) commands.push({ type: CommandType.raise, level: evictionLevel });
+      if (step > 400 && step % 10 === 0)
+        commands.push({ type: CommandType.touch, keys: [], missedBytes: step % 30 === 0 ? -300 : 500 });
       assert.deepEqual(restored.apply(...commands), running.apply(...commands));
       assert.equal(restored.inner.stateHash(), running.inner.stateHash(), `step ${step}`);
       if (step % 50 !== 0) continue;
@@ -23,4 +25,24 @@ for (const policy of ['sieve', 's3fifo', 'volatile'] as const)
       await restored.inner.restore(cut(running.bytes()));
     }
     assert.ok(running.inner.store.stats().evictions > 100);
+    assert.ok(restored.inner.store.extraSmallBytes > 0);
   });
+
+test('the state hash covers the size of the small queue', () => {
+  const hashes = [100, 200].map((missedBytes) => {
+    const machine = new Machine();
+    machine.apply({ type: CommandType.touch, keys: [], missedBytes });
+    return machine.inner.stateHash();
+  });
+  assert.notEqual(hashes[0], hashes[1]);
+});
+
+test('only the reads of clients count as misses, not the lookups of writes', () => {
+  const machine = new Machine();
+  machine.apply({ type: CommandType.configure, maxBytes: 2_000, eviction: 's3fifo' });
+  for (let key = 0; key < 50; key++) machine.apply(set(`key${key}`, 'value'));
+  machine.apply(incrementCommand(utf8('key5'), 1n, keepExpiry));
+  assert.equal(machine.inner.store.stats().evictedMisses, 0);
+  machine.inner.read(utf8('key6'));
+  assert.equal(machine.inner.store.stats().evictedMisses, 1);
+});

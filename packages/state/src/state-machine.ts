@@ -5,6 +5,7 @@ import {
   decodeLogEntry,
   type Found,
   latestLevel,
+  missesLevel,
   type Reply,
   ReplyType,
   type SessionStamp,
@@ -37,7 +38,8 @@ import { readSnapshotStream, writeSnapshotStream } from './snapshot-stream.js';
 
 /**
  * Format 2 added the idempotency keys, and format 3 the level. Format 3 is written only after the log has used a
- * feature that needs it. So nodes of earlier versions can read snapshots during an upgrade.
+ * feature that needs it. So nodes of earlier versions can read snapshots during an upgrade. From `missesLevel` on, the size
+ * of the small queue follows the level.
  */
 const snapshotFormat = 3;
 
@@ -232,7 +234,7 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     this.directory.write(header);
     this.#sessions.write(header);
     this.#idempotency.write(header);
-    if (this.#content.level > 1) header.u8(this.#content.level);
+    this.#writeLevel(header);
     const stored = this.store.snapshot();
     const bytes = header.copy();
     return {
@@ -281,8 +283,12 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
       throw new BytesError(
         `snapshot of level ${level}; this version knows ${latestLevel}, so a newer version wrote it: start that version`,
       );
+    const extraSmallBytes = level >= missesLevel ? reader.f64() : 0;
+    if (!Number.isFinite(extraSmallBytes))
+      throw new BytesError(`the snapshot's small queue has ${extraSmallBytes} bytes`);
     reader.end();
     restorer.finish();
+    this.store.resizeSmallQueue(extraSmallBytes);
     const content = this.#content;
     content.setLevel(level);
     content.revision = revision;
@@ -304,8 +310,15 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     this.directory.write(rest);
     this.#sessions.write(rest);
     this.#idempotency.write(rest);
-    if (this.#content.level > 1) rest.u8(this.#content.level);
+    this.#writeLevel(rest);
     return `${this.store.stateHash()}-${fnv1a(rest.finish()).toString(16).padStart(8, '0')}`;
+  }
+
+  /** Writes the level, and the state that exists only from some level on. */
+  #writeLevel(writer: ByteWriter): void {
+    const { level } = this.#content;
+    if (level > 1) writer.u8(level);
+    if (level >= missesLevel) writer.f64(this.store.extraSmallBytes);
   }
 
   #applyOne(command: Command): Reply {
@@ -325,6 +338,10 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     switch (command.type) {
       case CommandType.touch:
         for (const key of command.keys) this.store.touch(key);
+        if (command.missedBytes !== undefined) {
+          if (content.level < missesLevel) content.setLevel(missesLevel);
+          this.store.resizeSmallQueue(command.missedBytes);
+        }
         return ok(content.revision);
       case CommandType.openSession:
         this.#sessions.open(++content.revision, command.ttlMs, content.stampMs);

@@ -25,8 +25,13 @@ export function unlessExpired<Entry extends Pick<Found, 'expiresAtMs' | 'collect
 }
 
 /** The view of a key for a fast path. With `nowMs`, an entry that has expired by the clock of this node is missing. */
-export function viewIn(store: Pick<Store, 'view'>, key: Uint8Array, nowMs?: () => number): ReturnType<FindView> {
+export function viewIn(
+  store: Pick<Store, 'view' | 'noteMiss'>,
+  key: Uint8Array,
+  nowMs?: () => number,
+): ReturnType<FindView> {
   const found = store.view(key);
+  if (!found) store.noteMiss(key);
   if (found && collectionTypeOf(found.flags) !== undefined) return 'ask';
   return nowMs ? unlessExpired(found, nowMs) : found;
 }

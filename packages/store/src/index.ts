@@ -19,6 +19,7 @@
  */
 export { orderingScores } from './collection/score-order.js';
 export { StoreError, type StoreErrorCode } from './errors.js';
+export type { SharedMisses } from './eviction/miss-sample.js';
 export { hasExpired } from './expiry/has-expired.js';
 export type { KeyHash } from './hashing/hash.js';
 export {

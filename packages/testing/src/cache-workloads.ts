@@ -10,12 +10,13 @@ export interface MeasuredCache {
   get(key: number): boolean;
 }
 
+const times = <T>(count: number, make: (i: number) => T): T[] => Array.from({ length: count }, (_, i) => make(i));
+
 /** The requests of each workload for a cache of `capacity` keys, which they fill at least `turnovers` times. */
 export function cacheWorkloads(capacity: number, turnovers: number = 20): Record<string, CacheRequest[]> {
   const random = new SeededRandom(1);
   const length = turnovers * capacity;
   const zipf = (count: number): number => Math.floor(count ** random.next()) - 1;
-  const times = <T>(count: number, make: (i: number) => T): T[] => Array.from({ length: count }, (_, i) => make(i));
   const steps = (step: (i: number) => CacheRequest[]): CacheRequest[] => times(length, step).flat();
   /** A login, and reads of earlier sessions. `ages` are shares of the capacity. Every third visitor never returns. */
   const login = (i: number, ages: number[]): CacheRequest[] => {
@@ -34,6 +35,42 @@ export function cacheWorkloads(capacity: number, turnovers: number = 20): Record
       times(5, () => fetch(5 * capacity * Math.floor(i / (2.5 * capacity)) + zipf(5 * capacity))),
     ),
     'pages and a crawler': steps((i) => [fetch(i), fetch(length + zipf(length))]),
+  };
+}
+
+/**
+ * Workloads in which much is written before its first read. In the first three, nobody writes a key again after a miss. The others
+ * refill their misses, and are the worst cases of S3-FIFO.
+ */
+export function lateReadWorkloads(capacity: number, turnovers: number = 20): Record<string, CacheRequest[]> {
+  const random = new SeededRandom(1);
+  const length = turnovers * capacity;
+  /** Each key is read once, when a share of the capacity has been written after it. */
+  const readOnce = (kind: 'get' | 'fetch', share: () => number): CacheRequest[] => {
+    const steps = times(length, (key): CacheRequest[] => [['set', key]]);
+    for (let key = 0; key < length; key++) steps[key + Math.ceil(share() * capacity)]?.push([kind, key]);
+    // The cache is already full of keys that were read, and are now abandoned.
+    const abandoned = times(capacity, (i): CacheRequest[] => [
+      ['set', length + i],
+      ['get', length + i],
+    ]);
+    return [...abandoned, ...steps].flat();
+  };
+  /** Each round takes new keys for a share of the capacity, and passes over all of them once for each kind. */
+  const rounds = (share: number, kinds: readonly CacheRequest[0][]): CacheRequest[] => {
+    const size = Math.round(share * capacity);
+    // An even number, so that the measured half consists of whole rounds.
+    return times(2 * Math.ceil(length / size / 2), (round) =>
+      kinds.flatMap((kind) => times(size, (i): CacheRequest => [kind, round * size + i])),
+    ).flat();
+  };
+  return {
+    files: readOnce('get', () => 0.4),
+    batches: rounds(0.5, ['set', 'get']),
+    tokens: readOnce('get', () => -0.25 * Math.log(1 - random.next())),
+    'warm-up': rounds(0.6, ['set', 'fetch', 'fetch', 'fetch']),
+    loop: rounds(0.7, ['fetch', 'fetch', 'fetch']),
+    'refilled files': readOnce('fetch', () => 0.4),
   };
 }
 

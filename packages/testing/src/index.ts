@@ -12,7 +12,14 @@
  */
 
 export { boundaryIntegers, boundaryTexts } from './boundaries.js';
-export { type CacheRequest, cacheWorkloads, exactLru, hitPercent, type MeasuredCache } from './cache-workloads.js';
+export {
+  type CacheRequest,
+  cacheWorkloads,
+  exactLru,
+  hitPercent,
+  lateReadWorkloads,
+  type MeasuredCache,
+} from './cache-workloads.js';
 export { FakeS3, type S3Call, type S3Fault, type S3Server, s3Env } from './fake-s3.js';
 export { type FreePortOptions, freePort } from './free-port.js';
 export { isFullRun, onlyInFullRun, paceLoad, seedCount } from './full-run.js';

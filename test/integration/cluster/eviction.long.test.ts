@@ -2,9 +2,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Client } from '@dcache/client';
-import { eventually } from '@dcache/testing';
+import { eventually, noThreads } from '@dcache/testing';
 import { Redis } from 'ioredis';
-import { Cluster, ofCluster } from '../support/harness.js';
+import { Batches } from '../support/batches.js';
+import { Cluster, http, ofCluster } from '../support/harness.js';
 import { Sessions } from '../support/sessions.js';
 
 const value = 'x'.repeat(50_000);
@@ -89,3 +90,63 @@ test('a full cluster keeps its active sessions through the kill of its leader', 
   assert.ok(before >= 97 && after >= 97, `${before}% before, ${after}% after`);
   await cluster.converged();
 });
+
+test(
+  'a full cluster keeps a batch that is read at a follower, also after the kill of its leader',
+  ofCluster,
+  async (t) => {
+    const cluster = await Cluster.start(3, Batches.flags);
+    t.after(() => cluster.destroy());
+    const leader = await cluster.leader();
+    const follower = cluster.nodes.find((node) => node !== leader)!;
+    const batches = new Batches();
+    await eventually('the small queue has grown', async () => (await batches.run(follower, 4)) >= 96);
+    await leader.kill();
+    await cluster.leader();
+    const after = await batches.run(follower, 2);
+    assert.ok(after >= 96, `${after}%`);
+    await cluster.converged();
+  },
+);
+
+for (const threads of [[], ['--io-threads', '1', '--io-threads-mode', 'always', '--read-consistency', 'lease']])
+  test(`misses of evicted keys count in each protocol and in scripts, ${threads.length > 0 ? 'with' : 'without'} I/O threads`, {
+    ...ofCluster,
+    skip: threads.length > 0 && noThreads,
+  }, async (t) => {
+    const cluster = await Cluster.start(1, ['--grpc', '--resp', '--max-bytes', '4mb', ...threads]);
+    const node = cluster.nodes[0]!;
+    const redis = new Redis({ port: node.rpcPort });
+    const client = new Client({ address: [`127.0.0.1:${node.rpcPort}`] });
+    t.after(async () => {
+      redis.disconnect();
+      await client.close();
+      await cluster.destroy();
+    });
+    const reads: Record<string, (key: string) => Promise<unknown>> = {
+      get: (key) => redis.get(key),
+      mget: (key) => redis.mget(key),
+      hgetall: (key) => redis.hgetall(key),
+      getdel: (key) => redis.getdel(key),
+      script: (key) => redis.eval(`return redis.call('GET', KEYS[1])`, 1, key),
+      transaction: (key) => redis.multi().set('other', '1').get(key).exec(),
+      http: (key) => node.get(key),
+      grpc: (key) => client.get(key),
+    };
+    const counted = async (): Promise<number> =>
+      Number(/^store_evicted_misses_total (\d+)$/m.exec((await http(node.rpcPort, 'GET', '/-/metrics')).text)![1]);
+    // A new cluster remembers evicted keys only a moment after its first eviction.
+    let round = 0;
+    await eventually('a miss counts', async () => {
+      round++;
+      for (let key = 0; key < 120; key++) await redis.set(`file${round}-${key}`, value);
+      await redis.get(`file${round}-70`);
+      return (await counted()) > 0;
+    });
+    const before = await counted();
+    for (const [at, [name, read]] of Object.entries(reads).entries()) {
+      await read('never-written');
+      await read(`file${round}-${71 + at}`);
+      assert.equal(await counted(), before + at + 1, name);
+    }
+  });

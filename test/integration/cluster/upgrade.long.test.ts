@@ -9,18 +9,26 @@ import { pathToFileURL } from 'node:url';
 import { SeededRandom } from '@dcache/base';
 import { Client } from '@dcache/client';
 import { encodeLogEntry } from '@dcache/protocol';
-import { type Command, CommandType, ExpireOnly, ExpiryType, type Update, UpdateType } from '@dcache/protocol/commands';
+import {
+  type Command,
+  CommandType,
+  ExpireOnly,
+  ExpiryType,
+  evictionLevel,
+  type Update,
+  UpdateType,
+} from '@dcache/protocol/commands';
 import { type NodeVersion, RandomWrites, simulateHolderCrash } from '@dcache/sim';
 import { eventually, freePort, onlyInFullRun, paceLoad } from '@dcache/testing';
 import { CacheStateMachine } from 'dcache';
 import { embedRedis } from 'dcache/embedded';
 import { Redis } from 'ioredis';
+import { Batches } from '../support/batches.js';
 import { Cluster, clientBin, dcacheBin, http, Node, run } from '../support/harness.js';
 import { Load } from '../support/load.js';
 import { RedisLoad } from '../support/redis-load.js';
 import { buildReleased, type Released, released, whyNotReleased } from '../support/released.js';
 import { RespWire } from '../support/resp-wire.js';
-import { Sessions } from '../support/sessions.js';
 
 const addressOf = (node: Node): string => `127.0.0.1:${node.rpcPort}`;
 const folder = mkdtempSync(join(tmpdir(), 'dcache-upgrade-'));
@@ -153,7 +161,7 @@ test('a full cluster of the released version regains its hit ratio when its last
   t.after(() => cluster.destroy());
   for (const name of ['full1', 'full2', 'full3']) {
     const node = await Node.create(name, [
-      ...Sessions.flags,
+      ...Batches.flags,
       '--grpc',
       '--in-memory=false',
       '--data-dir',
@@ -166,16 +174,16 @@ test('a full cluster of the released version regains its hit ratio when its last
   }
   await cluster.formed(3);
   const [first, second, third] = cluster.nodes as [Node, Node, Node];
-  const sessions = new Sessions();
+  const batches = new Batches();
   const replace = async (node: Node, bin: string): Promise<void> => {
     await node.stop();
     node.bin = bin;
     node.start();
     await cluster.formed(3);
-    await sessions.run(node, 2);
+    await batches.run(node, 1);
     await cluster.converged();
   };
-  await sessions.run(first, 40);
+  await batches.run(first, 4);
   await replace(first, dcacheBin);
   await replace(second, dcacheBin);
   await eventually('the new version leads', async () => {
@@ -185,10 +193,10 @@ test('a full cluster of the released version regains its hit ratio when its last
   // A node can still go back.
   await replace(first, old.server);
   await replace(first, dcacheBin);
-  const collapsed = await sessions.run(first, 10);
-  assert.ok(collapsed < 50, `${collapsed}%`);
+  const collapsed = await batches.run(first, 3);
+  assert.ok(collapsed < 60, `${collapsed}%`);
   await replace(third, dcacheBin);
-  await eventually('the hit ratio recovers', async () => (await sessions.run(first, 10)) >= 97);
+  await eventually('the hit ratio recovers', async () => (await batches.run(first, 2)) >= 96);
   await cluster.converged();
 
   // From now on, the way back is a snapshot file.
@@ -200,7 +208,12 @@ test('a full cluster of the released version regains its hit ratio when its last
   await new Cluster([earlier.start('--bootstrap')]).formed(1);
   const restored = await run(process.execPath, [old.client, '--addr', addressOf(earlier), 'snapshot-restore', file]);
   assert.equal(restored.code, 0, restored.stderr);
-  assert.equal(await sessions.run(earlier, 1), 100);
+  const sizes = [first, earlier].map(async ({ rpcPort }) => {
+    const wire = new RespWire(rpcPort);
+    t.after(() => wire.close());
+    return wire.send('DBSIZE');
+  });
+  assert.equal(await sizes[1], await sizes[0]);
 });
 
 test('the released version opens a data directory that this version has created', {
@@ -256,7 +269,9 @@ test('a log has the same replies, changes and states as in the released version'
       return { machine, changes };
     });
     for (let index = 1; index <= 3_000; index++) {
-      const data = encodeLogEntry({ stampMs: 5 * index, commands: [random.command(), random.command()] });
+      const commands = [random.command(), random.command()];
+      if (index === 1_500) commands.push({ type: CommandType.raise, level: evictionLevel });
+      const data = encodeLogEntry({ stampMs: 5 * index, commands });
       const [now, before] = replicas.map(({ machine, changes }) => [
         machine.apply({ index, data }),
         changes.splice(0),
@@ -427,17 +442,17 @@ test('tokens can be given to a running cluster node by node, and then each node 
   }
 });
 
-test('version 0.5.0 is refused with the way to upgrade it', {
+test('version 0.7.0 is refused with the way to upgrade it', {
   skip: onlyInFullRun || whyNotReleased(),
 }, async () => {
   const cluster = await Cluster.start(1);
   const [first] = cluster.nodes as [Node];
   const old = await Node.create('old');
   try {
-    old.bin = (await builtRelease(released.at(-7))).server;
+    old.bin = (await builtRelease(released.at(-9))).server;
     old.start('--join', first.serfAddress);
     await eventually('it is refused', () =>
-      /old runs a version before 0\.6\.0; upgrade every node to 0\.6\.0 first/.test(first.output),
+      /old runs a version before 0\.8\.0; upgrade every node to 0\.8\.0 first/.test(first.output),
     );
     assert.equal((await first.set('a', '1')).status, 200);
   } finally {
@@ -516,7 +531,10 @@ test('read leases stay safe with the released version as leader, follower or hol
   skip: whyNotReleased(),
 }, async () => {
   const packages = new URL('../..', pathToFileURL((await builtRelease()).server));
-  const files = ['raft/dist/index.js', 'server/dist/simulation.js', 'sim/dist/nodes/cache-node.js'];
+  // The gossip agents of both versions share one simulated network, so they must have the same class.
+  const pool = new URL('platform/pool.js', import.meta.resolve('@dcache/sim'));
+  writeFileSync(new URL('sim/dist/platform/pool.js', packages), `export * from '${pool.href}';`);
+  const files = ['raft/dist/index.js', 'server/dist/simulation.js', 'sim/dist/platform/simulated-node.js'];
   const modules = await Promise.all(files.map((file) => import(new URL(file, packages).href)));
   const old: NodeVersion = Object.assign({}, ...modules);
   for (const ids of [[], [1], [2], [3], [1, 2], [2, 3]])

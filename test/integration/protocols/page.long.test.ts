@@ -171,6 +171,27 @@ test('the page shows the period of the hit ratio, and does not call a removed me
   assert.deepEqual(faults, []);
 });
 
+test('the page says when more memory would have helped', { skip, timeout: 120_000 }, async (context) => {
+  const small = await Cluster.start(1, ['--max-bytes', '1mb']);
+  context.after(() => small.destroy());
+  const node = small.nodes[0]!;
+  const { page, faults } = await open(context, screens[0]![1]);
+  for (let key = 0; key < 30; key++) await node.set(`file:${key}`, 'x'.repeat(50_000));
+  await node.get('never-written');
+  await page.goto(`http://127.0.0.1:${node.rpcPort}/-/`);
+  await holds(page, `/%$/.test(document.getElementById('ratio').textContent)`);
+  assert.ok(await page.locator('#memory-hint').isHidden());
+  let round = 0;
+  await eventually('the hint appears', async () => {
+    round++;
+    for (let key = 0; key < 30; key++) await node.set(`file:${round}:${key}`, 'x'.repeat(50_000));
+    await node.get(`file:${round}:20`);
+    return page.locator('#memory-hint').isVisible();
+  });
+  assert.match(await text(page, 'memory-hint'), /^More memory would have helped: .*\d% of its reads/);
+  assert.deepEqual(faults, []);
+});
+
 test('the charts show the last hour, also from before the page was opened', {
   skip,
   timeout: 120_000,

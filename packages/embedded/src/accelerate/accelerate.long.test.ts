@@ -159,6 +159,29 @@ test('at a full cache, reads stay in this thread, and keep their keys from evict
   assert.equal(await client.get('unread'), null);
 });
 
+test('a miss of an evicted key in this thread reaches the node', async (t) => {
+  const { redis, client, plain } = await start(t, { maxBytes: 2_000_000, eviction: 'sieve' });
+  const counted = (): Promise<number> => metric(redis, 'store_evicted_misses_total');
+  // A new cluster remembers evicted keys only a moment after its first eviction.
+  let round = 0;
+  await eventually('a miss counts', async () => {
+    round++;
+    for (let key = 0; key < 60; key++) await plain.set(`file ${round} ${key}`, 'x'.repeat(50_000));
+    await plain.get(`file ${round} 40`);
+    return (await counted()) > 0;
+  });
+  await plain.set('key', 'value');
+  await getsLocal(client);
+  let misses = await counted();
+  await eventually('a miss stays in this thread', () =>
+    isLocal(client, async () => {
+      misses++;
+      assert.equal(await client.get(`file ${round} 40`), null);
+    }),
+  );
+  await eventually('all are counted', async () => (await counted()) === misses);
+});
+
 test('reads go on after a broken connection, end with the node, and let timers run', async (t) => {
   const { redis, client, plain } = await start(t);
   await getsLocal(client);

@@ -113,7 +113,7 @@ export class ApplicationCache {
   takeReport(): ApplicationReport {
     const counts = this.#counts ?? noCounts();
     this.#counts = undefined;
-    return { ...counts, reads: this.#reader.takeReads() };
+    return { ...counts, reads: this.#reader.takeReads(), missedKeys: this.#reader.takeMisses() };
   }
 
   #beginCounts(): ReturnType<typeof noCounts> {

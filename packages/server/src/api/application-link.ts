@@ -75,7 +75,7 @@ export class ApplicationLink {
     this.#context.port.postMessage(message, moved);
   }
 
-  #count({ calls, sent, hits, misses, reads }: ApplicationReport): void {
+  #count({ calls, sent, hits, misses, reads, missedKeys }: ApplicationReport): void {
     const { metrics, resp, group } = this.#context;
     for (const [name, count] of calls) {
       // Measuring such a read would take a good part of its time, which is far below the first bound.
@@ -87,5 +87,6 @@ export class ApplicationLink {
     metrics.hits += hits;
     metrics.misses += misses;
     if (reads) group.stateMachine.store.noteReads(reads);
+    if (missedKeys) group.stateMachine.store.noteMisses(missedKeys);
   }
 }

@@ -30,6 +30,7 @@ export class EngineStats {
     allocatedBytes: 0,
     evictions: 0,
     lostCollections: 0,
+    evictedMisses: 0,
     expirations: 0,
     expiredFields: 0,
   };
@@ -82,6 +83,7 @@ export class EngineStats {
         allocatedBytes: sum('used_memory'),
         evictions: sum('evicted_keys'),
         lostCollections: 0,
+        evictedMisses: 0,
         expirations: sum('expired_keys'),
         expiredFields: sum('expired_subkeys'),
       };

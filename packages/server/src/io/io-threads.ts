@@ -204,6 +204,7 @@ export class IoThreads implements ClientPort {
     for (const slow of report.slow) metrics.slow.add(slow);
     resp?.add(report.resp.commands, report.resp.errors);
     if (report.reads) group.stateMachine.store.noteReads(report.reads);
+    if (report.missedKeys) group.stateMachine.store.noteMisses(report.missedKeys);
   }
 
   /** Gives the threads what they need to know without asking. */

@@ -2,7 +2,7 @@ import type { MessagePort } from 'node:worker_threads';
 import type { MuxStats } from '@dcache/mux';
 import type { ErrorCode, Found, ReadLevel } from '@dcache/protocol';
 import type { PlainState, RespThreadCounts } from '@dcache/redis/thread';
-import type { SharingStart } from '@dcache/store';
+import type { SharedMisses, SharingStart } from '@dcache/store';
 import type { RequestCounts } from '../observe/metrics-requests.js';
 import type { SlowRequest } from '../observe/slow-log.js';
 import type { PeerCertificate } from '../security/tls.js';
@@ -73,6 +73,8 @@ export interface ThreadReport {
   readonly requests: RequestCounts;
   readonly slow: readonly SlowRequest[];
   readonly resp: RespThreadCounts;
+  /** The result of `SharedReader.takeMisses`. */
+  readonly missedKeys: SharedMisses | undefined;
   /** The result of `SharedReader.takeReads`. */
   readonly reads: Uint32Array | undefined;
 

@@ -164,6 +164,7 @@ export class ThreadServer {
       slow: this.#slow.take(),
       resp: this.#resp.takeCounts(),
       reads: this.#reader.takeReads(),
+      missedKeys: this.#reader.takeMisses(),
       port: this.#mux.stats(),
       connections: this.#http.size + this.#grpc.connections + this.#resp.connections,
     };

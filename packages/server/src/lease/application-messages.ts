@@ -1,5 +1,5 @@
 import type { MessagePort } from 'node:worker_threads';
-import type { SharingStart } from '@dcache/store';
+import type { SharedMisses, SharingStart } from '@dcache/store';
 
 /* What the thread of an application and that of its embedded node exchange, so that the application can read the store itself. */
 
@@ -22,6 +22,8 @@ export interface ApplicationReport {
   readonly sent: number;
   readonly hits: number;
   readonly misses: number;
+  /** The result of `SharedReader.takeMisses`. */
+  readonly missedKeys: SharedMisses | undefined;
   /** The result of `SharedReader.takeReads`. */
   readonly reads: Uint32Array | undefined;
 }

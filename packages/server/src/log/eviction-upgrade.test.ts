@@ -1,10 +1,17 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
-import { type Command, CommandType, encodeLogEntry, evictionLevel } from '@dcache/protocol/commands';
+import {
+  type Command,
+  CommandType,
+  encodeLogEntry,
+  evictionLevel,
+  levelOf,
+  missesLevel,
+} from '@dcache/protocol/commands';
 import { CacheStateMachine } from '@dcache/state';
 import type { EvictionPolicy } from '@dcache/store';
-import { HandClock } from '@dcache/testing';
+import { HandClock, turn } from '@dcache/testing';
 import { evictionUpgrade } from './eviction-upgrade.js';
 
 const entryOf = (command: Command) => ({ data: encodeLogEntry({ stampMs: 1, commands: [command] }) });
@@ -16,10 +23,19 @@ const set = (key: number): Command => ({
   flags: 0,
 });
 
-function isUpgraded(eviction: EvictionPolicy, writes: number, sinceBackupMs?: number): boolean {
+/** The level after these writes, in a cluster whose oldest member has `memberLevel`. */
+async function levelAfter(
+  eviction: EvictionPolicy,
+  writes: number,
+  sinceBackupMs?: number,
+  memberLevel = missesLevel,
+): Promise<number> {
   const stateMachine = new CacheStateMachine({ maxBytes: 1_000, eviction });
   const clock = new HandClock();
-  const append = async (command: Command) => stateMachine.apply(entryOf(command));
+  const append = async (command: Command) => {
+    if (levelOf(command) > memberLevel) throw new Error('a member cannot read it');
+    stateMachine.apply(entryOf(command));
+  };
   const poll = evictionUpgrade({
     stateMachine,
     isLeader: () => true,
@@ -29,18 +45,31 @@ function isUpgraded(eviction: EvictionPolicy, writes: number, sinceBackupMs?: nu
   });
   for (let key = 0; key < writes; key++) stateMachine.apply(entryOf(set(key)));
   clock.pass(sinceBackupMs ?? 0);
-  poll();
-  return stateMachine.level === evictionLevel;
+  for (let polls = 0; polls < 3; polls++) {
+    poll();
+    await turn();
+  }
+  return stateMachine.level;
 }
 
-test('only a cache that has evicted by a changed policy gives up its downgrade', () => {
-  for (const policy of ['sieve', 's3fifo', 'volatile'] as const)
-    assert.deepEqual([isUpgraded(policy, 5), isUpgraded(policy, 20)], [false, true]);
-  assert.deepEqual([isUpgraded('fifo', 20), isUpgraded('none', 20)], [false, false]);
+test('only a cache that has evicted by a changed policy gives up its downgrade', async () => {
+  const levels = [
+    ['sieve', missesLevel],
+    ['s3fifo', missesLevel],
+    ['volatile', evictionLevel],
+    ['fifo', 1],
+    ['none', 1],
+  ] as const;
+  for (const [policy, level] of levels)
+    assert.deepEqual([await levelAfter(policy, 5), await levelAfter(policy, 20)], [1, level], policy);
 });
 
-test('a deployment through the backup can be rolled back for ten minutes', () => {
-  assert.deepEqual([isUpgraded('sieve', 20, 599_000), isUpgraded('sieve', 20, 600_000)], [false, true]);
+test('a member of version 0.8.0 does not keep the cluster on SIEVE', async () => {
+  assert.equal(await levelAfter('sieve', 20, undefined, evictionLevel), evictionLevel);
+});
+
+test('a deployment through the backup can be rolled back for ten minutes', async () => {
+  assert.deepEqual([await levelAfter('sieve', 20, 599_000), await levelAfter('sieve', 20, 600_000)], [1, missesLevel]);
 });
 
 test('a replica from a snapshot evicts as its source does, before and after the upgrade', async () => {

@@ -1,9 +1,19 @@
 import type { Clock } from '@dcache/base';
-import { type Command, CommandType, evictionLevel } from '@dcache/protocol/commands';
+import { type Command, CommandType, evictionLevel, missesLevel } from '@dcache/protocol/commands';
 import type { CacheStateMachine } from '@dcache/state';
+import type { EvictionPolicy } from '@dcache/store';
 
 /** After a start from a backup, the deployment may still be rolled back to an instance that is no member, but reads that backup. */
 const rollbackMs = 600_000;
+
+/** The feature level from which each policy has its current algorithm. */
+const levels: Readonly<Record<EvictionPolicy, number>> = {
+  sieve: missesLevel,
+  s3fifo: missesLevel,
+  volatile: evictionLevel,
+  fifo: 1,
+  none: 1,
+};
 
 interface UpgradeContext {
   readonly stateMachine: CacheStateMachine;
@@ -15,7 +25,7 @@ interface UpgradeContext {
 }
 
 /**
- * Returns the periodic task that switches a cluster to the current eviction algorithms. Version 0.7.0 cannot read the log
+ * Returns the periodic task that switches a cluster to the current eviction algorithms. Earlier versions cannot read the log
  * afterwards, so the leader waits until the cache has evicted a key (docs/design/store.md#eviction).
  */
 export function evictionUpgrade({ stateMachine, isLeader, append, isFromBackup, clock }: UpgradeContext): () => void {
@@ -26,9 +36,11 @@ export function evictionUpgrade({ stateMachine, isLeader, append, isFromBackup, 
   };
   return () => {
     const { level, eviction, store } = stateMachine;
-    if (level >= evictionLevel || eviction === 'fifo' || eviction === 'none') return;
+    const wanted = levels[eviction];
+    if (level >= wanted) return;
     if (isUnderWay || !isLeader() || clock.monotonicMs() < earliestMs || store.stats().evictions === 0) return;
     isUnderWay = true;
-    append({ type: CommandType.raise, level: evictionLevel }).then(done, done);
+    // A member of version 0.8.0 prevents only the second step.
+    append({ type: CommandType.raise, level: level < evictionLevel ? evictionLevel : wanted }).then(done, done);
   };
 }

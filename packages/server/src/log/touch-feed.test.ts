@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fromUtf8, SeededRandom, utf8 } from '@dcache/base';
 import { type Command, CommandType, encodeLogEntry } from '@dcache/protocol';
+import { evictionLevel, missesLevel } from '@dcache/protocol/commands';
 import { CacheStateMachine } from '@dcache/state';
 import { Store } from '@dcache/store';
 import { HandClock, turn } from '@dcache/testing';
@@ -66,6 +67,21 @@ test('touches in the log increase the hit ratio, and the replicas remain equal',
   }
 });
 
+test('misses reach the log only from their feature level on, and then enlarge the small queue of all replicas', async () => {
+  for (const level of [evictionLevel, missesLevel]) {
+    const replicas = new Replicas(3, 100, 'sieve', true);
+    const [first, second] = replicas.machines as [CacheStateMachine, CacheStateMachine];
+    replicas.apply({ type: CommandType.raise, level });
+    for (let key = 0; key < 75; key++) for (const _ of [1, 2]) replicas.set(`old${key}`);
+    for (let key = 0; key < 70; key++) replicas.set(`new${key}`);
+    assert.equal(second.read(utf8('new10')), undefined);
+    replicas.clock.pass(touchIntervalMs);
+    await turn();
+    assert.deepEqual([first.level, first.store.extraSmallBytes > 0], [level, level === missesLevel]);
+    assert.equal(first.stateHash(), second.stateHash());
+  }
+});
+
 test('with an eviction policy that ignores reads, there are no touches in the log', async () => {
   const replicas = new Replicas(1, 500, 'fifo', true);
   await hitRatio(replicas);
@@ -85,7 +101,7 @@ function slowFeed(): { clock: HandClock; store: Store; feed: TouchFeed; batches:
       answer = () => reject(new Error('the leader was lost'));
     });
   };
-  return { clock, store, feed: new TouchFeed({ store }, write, clock), batches, answer: () => answer() };
+  return { clock, store, feed: new TouchFeed({ store, level: 1 }, write, clock), batches, answer: () => answer() };
 }
 
 test('one batch is written at a time, a lost one does not stop the feed, and stop does', async () => {

@@ -1,5 +1,6 @@
 import type { Clock } from '@dcache/base';
-import { type Command, CommandType } from '@dcache/protocol/commands';
+import { type Command, CommandType, missesLevel } from '@dcache/protocol/commands';
+import type { Store } from '@dcache/store';
 
 /** Interval at which reads are written to the log, in milliseconds. */
 export const touchIntervalMs = 100;
@@ -14,7 +15,9 @@ export const touchBatchBytes = 65_536;
  * The methods of the store that the feed needs. They are looked up each time, because a snapshot can replace the store.
  */
 export interface TouchSource {
-  readonly store: { takeTouched(limit: number): Uint8Array[]; stats(): { readonly evictions: number } };
+  readonly store: Pick<Store, 'takeTouched' | 'takeMissedBytes' | 'stats'>;
+  /** The feature level of the log. */
+  readonly level: number;
 }
 
 /**
@@ -26,6 +29,8 @@ export interface TouchSource {
  * touch would change something. So if the popular keys are already marked, there are no touches, and the policies
  * `fifo` and `none` never have any. One batch is written at a time. If the log is slow, newer reads replace older ones
  * in the sample, and nothing is queued. A lost batch only reduces the hit ratio slightly, so it is not repeated.
+ *
+ * A batch also has one number for the misses of this node, which sets the size of the small queue.
  */
 export class TouchFeed {
   readonly #source: TouchSource;
@@ -47,12 +52,15 @@ export class TouchFeed {
   #send(): void {
     if (this.#isUnderWay) return;
     const keys = this.#take();
-    if (keys.length === 0) return;
+    const taken = this.#source.store.takeMissedBytes();
+    // Until `evictionUpgrade` has raised the level, misses are dropped, and the cluster can still be downgraded.
+    const missedBytes = taken !== 0 && this.#source.level >= missesLevel ? taken : undefined;
+    if (keys.length === 0 && missedBytes === undefined) return;
     this.#isUnderWay = true;
     const done = (): void => {
       this.#isUnderWay = false;
     };
-    this.#write({ type: CommandType.touch, keys }).then(done, done);
+    this.#write({ type: CommandType.touch, keys, missedBytes }).then(done, done);
   }
 
   #take(): Uint8Array[] {

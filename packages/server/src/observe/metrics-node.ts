@@ -269,6 +269,11 @@ function storeFamilies({ store, unevictableBytes = 0 }: NodeStats): Family[] {
       'Evicted collections that had no TTL, such as queues.',
       store.lostCollections,
     ),
+    counter(
+      'store_evicted_misses_total',
+      'Misses of keys that were recently evicted before their first read. More memory would have kept them.',
+      store.evictedMisses,
+    ),
     counter('store_expirations_total', 'Entries whose time was over.', store.expirations),
   ];
 }

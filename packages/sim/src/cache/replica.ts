@@ -95,6 +95,10 @@ export class CacheReplica {
     if (this.#machine?.read(key) !== undefined && this.#is('touch-by-own-reads')) this.#machine.store.touch(key);
   }
 
+  takeMissedBytes(): number {
+    return this.#machine?.store.takeMissedBytes() ?? 0;
+  }
+
   /** The keys that were read here. They affect the eviction order when they are in the log. */
   takeTouched(limit: number): Uint8Array[] {
     return this.#machine?.store.takeTouched(limit) ?? [];

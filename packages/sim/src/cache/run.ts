@@ -192,8 +192,10 @@ class CacheRun {
         this.#announced.push(one);
         commands[at] = { type: CommandType.prepare, key: one.key, update: one.update };
       }
-      const touched = scheduler.pick(this.#replicas).takeTouched(20);
-      if (touched.length > 0) commands.push({ type: CommandType.touch, keys: touched });
+      const reader = scheduler.pick(this.#replicas);
+      const keys = reader.takeTouched(20);
+      const missedBytes = reader.takeMissedBytes() || undefined;
+      if (keys.length > 0 || missedBytes) commands.push({ type: CommandType.touch, keys, missedBytes });
       for (const replica of this.#replicas) if (replica.node?.status().role === 'leader') replica.propose(commands);
     });
   }

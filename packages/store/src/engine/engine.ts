@@ -6,6 +6,7 @@ import type { StoredCollection } from '../collection/stored-collection.js';
 import type { Eviction } from '../eviction/eviction.js';
 import { createEviction } from '../eviction/eviction-versions.js';
 import { Ghosts } from '../eviction/ghosts.js';
+import { MissSample } from '../eviction/miss-sample.js';
 import { TouchSample } from '../eviction/touch-sample.js';
 import { ExpiryTree } from '../expiry/expiry-tree.js';
 import { hasExpired } from '../expiry/has-expired.js';
@@ -40,6 +41,8 @@ export class Engine {
   evictions: number = 0;
   /** The evicted entries that were collections without an expiry time. */
   lostCollections: number = 0;
+  /** See `StoreStats.evictedMisses`. */
+  evictedMisses: number = 0;
   expirations: number = 0;
   expiredFields: number = 0;
   /** Logical bytes. Invariant: they grow only up to `settings.maxBytes`. If a lowered limit is exceeded, they do not grow. */
@@ -57,7 +60,10 @@ export class Engine {
   readonly ghosts: Ghosts;
   eviction: Eviction;
   evictionVersion: EvictionVersion = 2;
+  /** What the small queue of S3-FIFO may have beyond a quarter of the memory: see `small-queue.ts`. */
+  extraSmallBytes: number = 0;
   readonly sample: TouchSample = new TouchSample();
+  readonly missSample: MissSample = new MissSample();
   /** The index for other threads. */
   readonly index: SharedIndex | undefined;
   /** The number of entries of each group, and of those with an expiry time. */

@@ -1,5 +1,7 @@
 import { collectionTypeOf } from '@dcache/base';
 import { createEviction } from '../eviction/eviction-versions.js';
+import { fingerprintOf } from '../eviction/ghosts.js';
+import { decaySmallQueue, resizeSmallQueue } from '../eviction/small-queue.js';
 import { hasExpired } from '../expiry/has-expired.js';
 import { canBeFull, ENTRY_OVERHEAD_BYTES, type EvictionPolicy, type EvictionVersion } from '../options.js';
 import { Queue } from '../records/entries.js';
@@ -124,6 +126,7 @@ export function advance(engine: Engine, nowMs: number, budget: number): number {
 /** See `Store.setMaxBytes`. */
 export function setMaxBytes(engine: Engine, maxBytes: number, budget: number): number {
   engine.settings.maxBytes = maxBytes;
+  resizeSmallQueue(engine, 0);
   const count = trim(engine, budget);
   engine.compactor.run();
   return count;
@@ -140,6 +143,7 @@ function trim(engine: Engine, budget: number): number {
 }
 
 function evict(engine: Engine, id: number = engine.eviction.victim()): void {
+  const bytes = engine.sizeOf(id);
   const key = engine.keyView(id);
   const isLost = collectionTypeOf(engine.record.flags) !== undefined && engine.expiresAtMs(id) === 0;
   if (isLost) engine.lostCollections++;
@@ -149,13 +153,11 @@ function evict(engine: Engine, id: number = engine.eviction.victim()): void {
     // One call with a resizable buffer would make the hash slower for all others.
     const isCopied = engine.arena.isOwn(engine.entries.segment(id));
     const view = isCopied ? new DataView(key.slice().buffer) : engine.arena.views[engine.entries.segment(id)]!;
-    engine.ghosts.push(
-      view,
-      isCopied ? 0 : engine.record.keyAt,
-      key.length,
-      Math.floor((engine.entries.count - 1) * 0.9),
-    );
+    const fingerprint = fingerprintOf(view, isCopied ? 0 : engine.record.keyAt, key.length);
+    engine.ghosts.push(fingerprint, bytes, Math.floor((engine.entries.count - 1) * 0.9));
+    if (engine.index?.listener) engine.local.sharing!.ghostsEnd = engine.ghosts.range[1];
   }
+  decaySmallQueue(engine, bytes);
   engine.remove(id, hash);
   engine.evictions++;
 }
@@ -164,8 +166,7 @@ function evict(engine: Engine, id: number = engine.eviction.victim()): void {
 export function queueFor(engine: Engine, key: Uint8Array, expiresAtMs: number): Queue {
   if (engine.settings.eviction === 'volatile') return expiresAtMs === 0 ? Queue.small : Queue.main;
   if (!engine.eviction.hasGhosts) return Queue.main;
-  const view = new DataView(key.buffer, key.byteOffset, key.length);
-  return engine.ghosts.take(view, 0, key.length) ? Queue.main : Queue.small;
+  return engine.ghosts.take(key) ? Queue.main : Queue.small;
 }
 
 /** Notes that other threads have read keys with these hashes. */

@@ -17,6 +17,7 @@ export interface EvictionHost {
   readonly maxBytes: number;
   readonly liveBytes: number;
   readonly expiringBytes: number;
+  readonly extraSmallBytes: number;
   readonly expiry: Pick<ExpiryTree, 'first'>;
   /** Logical bytes of an entry. */
   sizeOf(id: number): number;
@@ -107,7 +108,7 @@ export class Fifo extends Eviction {
  * keeps an entry for another round.
  *
  * The small queue has a quarter of the memory, and one access promotes. The paper's tenth and two accesses lose sessions,
- * which no client writes again after a miss (docs/design/store.md#eviction).
+ * which no client writes again after a miss (docs/design/store.md#eviction). `small-queue.ts` adds to that quarter.
  */
 export class S3Fifo extends Eviction {
   readonly maxTouches = 3;
@@ -115,9 +116,9 @@ export class S3Fifo extends Eviction {
 
   victim(): number {
     this.continueAtHand();
-    const { entries, maxBytes } = this.host;
+    const { entries, maxBytes, extraSmallBytes } = this.host;
     for (let step = 0; ; step++) {
-      const isSmall = entries.counts[Queue.main] === 0 || this.smallBytes * 4 > maxBytes;
+      const isSmall = entries.counts[Queue.main] === 0 || (this.smallBytes - extraSmallBytes) * 4 > maxBytes;
       const id = entries.oldest[isSmall ? Queue.small : Queue.main];
       const touches = entries.touches(id);
       if (touches === 0 || step === MAX_STEPS) return id;

@@ -1,5 +1,5 @@
 import type { IndexListener, SharedIndex } from './shared-index.js';
-import { HEADER_BYTES, HEADER_INDEX, HEADER_NOW_MS, HEADER_SEQUENCE } from './shared-layout.js';
+import { HEADER_BYTES, HEADER_GHOSTS_END, HEADER_INDEX, HEADER_NOW_MS, HEADER_SEQUENCE } from './shared-layout.js';
 
 /** Messages to a reader about the memory of the store, in this order. */
 export type SharingMessage =
@@ -64,6 +64,11 @@ export class StoreSharing implements IndexListener {
   /** Log time, as set by `Store.advance`. */
   set nowMs(nowMs: number) {
     this.#numbers[HEADER_NOW_MS] = nowMs;
+  }
+
+  /** The end of `Ghosts.range`, for `SharedMisses`. */
+  set ghostsEnd(place: number) {
+    this.#numbers[HEADER_GHOSTS_END] = place;
   }
 
   /**

@@ -1,0 +1,31 @@
+/** Number of misses that are examined one by one between two calls of `restart`. */
+const EXACT_MISSES = 1024;
+/** One of this many further misses is examined. It is a prime, so that it does not follow the pattern of a pipeline. */
+const STRIDE = 17;
+
+/**
+ * Chooses the misses for which the evicted keys are searched. The search costs as much as the miss itself, so a busy node
+ * estimates from a sample.
+ */
+export class MissSample {
+  #count = 0;
+
+  /** Returns the number of misses that the next one represents, or 0 if it is not in the sample. */
+  nextWeight(): number {
+    if (++this.#count <= EXACT_MISSES) return 1;
+    if (this.#count < EXACT_MISSES + STRIDE) return 0;
+    this.#count = EXACT_MISSES;
+    return STRIDE;
+  }
+
+  restart(): void {
+    this.#count = 0;
+  }
+}
+
+/**
+ * The misses of another thread. Each has four numbers: the two words of `fingerprintOf`, the end of `Ghosts.range` at that time, and
+ * the result of `MissSample.nextWeight`.
+ */
+export type SharedMisses = Float64Array;
+export const MISS_NUMBERS = 4;

@@ -1,0 +1,33 @@
+import assert from 'node:assert/strict';
+import { eventually } from '@dcache/testing';
+import type { Node } from './harness.js';
+import { RespWire } from './resp-wire.js';
+
+const value = 'x'.repeat(4_000);
+/** About 250 results fit. */
+const resultsPerBatch = 125;
+
+/** A job fills half of a full cache with results. Each one is read once, and nobody writes it again after a miss. */
+export class Batches {
+  static readonly flags: readonly string[] = ['--resp', '--max-bytes', '1mb'];
+  #batch = 0;
+
+  /** Returns the share of the results of the last batch that were found, in percent. */
+  async run(node: Node, batches: number): Promise<number> {
+    const wire = new RespWire(node.rpcPort);
+    let hits = 0;
+    try {
+      for (const end = this.#batch + batches; this.#batch < end; this.#batch++) {
+        const keys = Array.from({ length: resultsPerBatch }, (_, at) => `result:${this.#batch}:${at}`);
+        assert.equal(await wire.send('MSET', ...keys.flatMap((key) => [key, value])), '+OK\r\n');
+        const { appliedIndex } = await node.status();
+        const replies = await wire.pipeline(keys.map((key) => ['GET', key]));
+        hits = replies.filter((reply) => reply.includes(value)).length;
+        await eventually('the reads are in the log', async () => (await node.status()).appliedIndex > appliedIndex);
+      }
+    } finally {
+      wire.close();
+    }
+    return (100 * hits) / resultsPerBatch;
+  }
+}
