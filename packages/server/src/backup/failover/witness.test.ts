@@ -6,14 +6,18 @@ import { Witness } from './witness.js';
 
 const leaseMs = 9_000;
 const record = { cluster: 'one', term: 3, leader: 'partner', position: { index: 10 }, isReleased: false };
-const usual = { leaderlessMs: 100, isSteady: true, voteMs: 0, losesRace: false, voters: [1, 2] };
+const usual = { leaderlessMs: 100, isSteady: true, voteMs: 0, losesRace: false, voters: [1, 2], isAtomic: true };
 
 /** What a voter does that has lost its leader. Its log ends at index 10 of term 3. */
 async function stepsOf(head: Partial<typeof record>, facts: Partial<typeof usual> = {}): Promise<string> {
-  const { leaderlessMs, isSteady, voteMs, losesRace, voters } = { ...usual, ...facts };
+  const { leaderlessMs, isSteady, voteMs, losesRace, voters, isAtomic } = { ...usual, ...facts };
   const clock = new HandClock();
   const steps: string[] = [];
-  const chain = { head: { ...record, ...head }, read: async () => {}, archive: { probe: async () => {} } };
+  const objects = new Set<string>();
+  const create = async (name: string) => !isAtomic || (!objects.has(name) && objects.add(name) && true);
+  const archive = { probe: async () => {}, storage: { create, delete: async () => {} } };
+  const chain = { head: { ...record, ...head }, read: async () => {}, archive };
+  const warn = (_: object, text: string) => /not atomic.*Upgrade the object store/.test(text) && steps.push('warns');
   const vote = async (): Promise<boolean> => {
     steps.push('asks');
     clock.pass(voteMs);
@@ -27,7 +31,7 @@ async function stepsOf(head: Partial<typeof record>, facts: Partial<typeof usual
   };
   let ask!: () => Promise<void>;
   const context = {
-    ...{ clock, chain, logger: silentLogger, timing: { leaseMs }, node: { cluster: () => 'one' } },
+    ...{ clock, chain, logger: { ...silentLogger, warn }, timing: { leaseMs }, node: { cluster: () => 'one' } },
     group: { log, hasLeader: false },
     uploader: { id: 'self', vote },
     lease: { isSteady, regain: (append: typeof vote) => append() },
@@ -36,6 +40,7 @@ async function stepsOf(head: Partial<typeof record>, facts: Partial<typeof usual
   new Witness(context as never, () => true).start();
   clock.pass(leaderlessMs);
   await ask();
+  if (!isAtomic) await ask();
   return steps.join(' ');
 }
 
@@ -45,6 +50,11 @@ test('the backup votes only for one of two voters whose log reaches its last rec
   for (const head of [{ term: 4 }, { position: { index: 11 } }, { cluster: 'two' }, { isReleased: true }])
     assert.equal(await stepsOf(head), '', JSON.stringify(head));
   assert.equal(await stepsOf({}, { voters: [1, 2, 3] }), '');
+});
+
+test('an object store without an atomic condition gets no vote, and causes one warning, also with one voter', async () => {
+  assert.equal(await stepsOf({}, { isAtomic: false }), 'warns');
+  assert.equal(await stepsOf({}, { isAtomic: false, voters: [1] }), 'warns');
 });
 
 test('a vote that is lost, or that outlasts the lease, makes no leader', async () => {

@@ -1,3 +1,4 @@
+import { hasAtomicCondition } from '@dcache/backup';
 import { pause } from '@dcache/base';
 import type { BackupContext } from '../backup-context.js';
 
@@ -13,7 +14,8 @@ const stuckMs = 1_500;
 
 /**
  * Lets the backup vote for one of two voters. A record with the candidate's term counts as the vote of its lost partner,
- * and the conditional creation of that record lets only one of them win. (docs/design/failover.md#two-instances)
+ * and the conditional creation of that record lets only one of them win. So the backup does not vote if that condition is
+ * not atomic. (docs/design/failover.md#two-instances)
  */
 export class Witness {
   readonly #context: BackupContext;
@@ -21,6 +23,8 @@ export class Witness {
   #leaderChangedMs: number;
   /** A process that has just been paused may be about to die, so it lets its partner ask first. */
   #wasPaused = false;
+  /** Undefined until the object store is tested. */
+  #isAtomic: boolean | undefined;
   /** The end of the partner's log, and since when it has been behind there. */
   #lag: { readonly index: number; readonly sinceMs: number } | undefined;
 
@@ -39,7 +43,9 @@ export class Witness {
       this.check();
     });
     const isUrgent = (): boolean =>
-      this.#isInPair() && (!group.hasLeader || this.#hasLostPartner() || this.#lag !== undefined);
+      this.#isAtomic !== false &&
+      this.#isInPair() &&
+      (!group.hasLeader || this.#hasLostPartner() || this.#lag !== undefined);
     const intervalMs = (): number => (isUrgent() && !tasks.errors.has('vote') ? checkMs : timing.pollMs);
     void tasks.repeat('vote', intervalMs, () => this.#ask());
   }
@@ -51,9 +57,9 @@ export class Witness {
 
   async #ask(): Promise<void> {
     const { group, chain, uploader, lease, timing, clock, logger } = this.#context;
-    if (!this.#isInPair()) return;
-    // It takes four requests, once. They must not delay the vote.
-    await chain.archive.probe();
+    // This runs at the start, so that it does not delay a vote.
+    this.#isAtomic ??= await this.#testObjectStore();
+    if (!this.#isAtomic || !this.#isInPair()) return;
     if (!this.#hasLostPartner() || !this.#wouldWin()) return;
     const { node } = group.log;
     const askedMs = clock.monotonicMs();
@@ -74,6 +80,20 @@ export class Witness {
         return;
       }
     }
+  }
+
+  async #testObjectStore(): Promise<boolean> {
+    const { chain, logger } = this.#context;
+    await chain.archive.probe();
+    if (await hasAtomicCondition(chain.archive.storage)) return true;
+    logger.warn(
+      {},
+      `${chain.archive.url}: the conditional write (If-None-Match) of this object store is not atomic: several simultaneous ` +
+        'writes have succeeded. Backups continue, but the backup does not vote, so the failure of one of two instances stops the ' +
+        'other for the failover timeout. If two clusters start or fail over at the same moment, both can serve, and writes can be ' +
+        'lost. Upgrade the object store, or use another one (docs/hosts.md#object-stores)',
+    );
+    return false;
   }
 
   #isInPair(): boolean {
