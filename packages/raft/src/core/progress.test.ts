@@ -90,6 +90,6 @@ test('a new member counts as active until the first quorum check', () => {
   const tracker = new Tracker(8, 1000);
   tracker.switchTo({ configuration: { ...emptyConfiguration, voters: [1, 2, 3] }, left: new Set() }, 0);
   assert.equal(tracker.isQuorumActive(), true);
-  for (const member of tracker.members) member.recentActive = member.id === 1;
+  for (const member of tracker.members) member.isExcused = member.id === 1;
   assert.equal(tracker.isQuorumActive(), false);
 });

@@ -117,8 +117,10 @@ export interface PeerStatus {
   readonly isPaused: boolean;
   /** Index of the snapshot that is being sent, else 0. */
   readonly pendingSnapshot: number;
-  /** Whether a message arrived since the last quorum check. */
+  /** Whether a response arrived since the last quorum check. */
   readonly recentActive: boolean;
+  /** Also true for a new member, and while a large message is in transit. It is no evidence of a response. */
+  readonly mayBeActive: boolean;
   /** Whether no message arrived for at least an election timeout, as seen by the quorum checks. */
   readonly isSilent: boolean;
   /** Whether its disk has room for more log. Undefined until its first heartbeat response of this term. */

@@ -60,8 +60,8 @@ export class Tracker implements MatchIndexes {
       let member = left.has(id) ? undefined : this.#progress.get(id);
       if (member === undefined) {
         member = new Progress(id, Math.max(lastIndex, 1), false, this.#maxInflight, this.#maxInflightBytes);
-        // A new member counts as active. Otherwise the next quorum check could depose the leader.
-        member.recentActive = true;
+        // Otherwise the next quorum check could depose the leader.
+        member.isExcused = true;
       }
       member.isLearner = learners.has(id);
       member.hasSource &&= member.isLearner;
@@ -108,7 +108,7 @@ export class Tracker implements MatchIndexes {
   /** Whether a quorum was active since the last check. */
   isQuorumActive(): boolean {
     const active = new Map<NodeId, boolean>();
-    for (const member of this.#sorted) if (this.mayLead(member)) active.set(member.id, member.recentActive);
+    for (const member of this.#sorted) if (this.mayLead(member)) active.set(member.id, member.mayBeActive);
     return this.voteResult(active) === 'won';
   }
 

@@ -16,8 +16,10 @@ export interface ApplierOptions<Reply> {
   readonly stateMachine: StateMachine<Reply>;
   readonly clock: Clock;
   readonly sliceMs: number;
-  /** Called before an entry that can take long, and after one that has: the followers then begin to apply it. */
-  readonly onLongEntry?: () => void;
+  /** Called before an entry that can take long. */
+  readonly beforeLongEntry?: () => void;
+  /** Called after such an entry, and after any other that has taken long. */
+  readonly afterLongEntry?: (durationMs: number) => void;
   /** Applies the change in the core. */
   readonly applyConfEntry: (entry: Entry) => ConfState;
   /**
@@ -130,12 +132,13 @@ export class Applier<Reply> {
   }
 
   #applyLarge(entry: Entry): Reply {
-    const { clock, onLongEntry } = this.#options;
+    const { clock, beforeLongEntry, afterLongEntry } = this.#options;
     const isLarge = entry.data.length >= largeEntryBytes;
-    if (isLarge) onLongEntry?.();
+    if (isLarge) beforeLongEntry?.();
     const startMs = clock.monotonicMs();
     const reply = this.#applyData(entry);
-    if (isLarge || clock.monotonicMs() - startMs >= longEntryMs) onLongEntry?.();
+    const durationMs = clock.monotonicMs() - startMs;
+    if (isLarge || durationMs >= longEntryMs) afterLongEntry?.(durationMs);
     return reply;
   }
 

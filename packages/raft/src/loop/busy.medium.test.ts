@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { systemClock, utf8 } from '@dcache/base';
 import { until } from '@dcache/testing';
-import { TestCluster } from '#test/cluster.js';
+import { TestCluster, TextMap } from '#test/cluster.js';
 import { MessageType } from '../core/message.js';
 import { largeEntryBytes } from './busy.js';
 
@@ -10,13 +10,15 @@ import { largeEntryBytes } from './busy.js';
 const longSilence = 40;
 const heartbeatMs = 30;
 
+type Time = { heldMs?: number; aheadMs: number };
+
 /** A cluster in which some nodes can fall silent while their connections stay open. */
 class QuietCluster extends TestCluster {
-  readonly #time: { heldMs?: number };
+  readonly #time: Time;
 
   constructor() {
-    const time: { heldMs?: number } = {};
-    super({ clock: { ...systemClock, monotonicMs: () => time.heldMs ?? systemClock.monotonicMs() } });
+    const time: Time = { aheadMs: 0 };
+    super({ clock: { ...systemClock, monotonicMs: () => time.aheadMs + (time.heldMs ?? systemClock.monotonicMs()) } });
     this.#time = time;
   }
 
@@ -40,7 +42,7 @@ class QuietCluster extends TestCluster {
   }
 
   pass(ms: number): void {
-    this.#time.heldMs! += ms;
+    this.#time.aheadMs += ms;
   }
 }
 
@@ -48,10 +50,12 @@ test('a leader that has announced its work is not replaced while it is silent, b
   await using cluster = new QuietCluster();
   const leader = await cluster.found(3);
   const { term } = leader.status();
-  leader.announceBusy();
+  const release = leader.holdBusy();
   await cluster.silence([1], longSilence);
   assert.ok(cluster.isLedByFounder);
   assert.equal(cluster.node(2).status().term, term);
+  // The followers do not get the end of the work.
+  release();
   cluster.pass(10_000);
   await until('the others elect a leader', () => cluster.node(2).status().term > term);
 });
@@ -66,9 +70,15 @@ test('a leader that has announced its work is replaced when its connections clos
   await cluster.leader([2, 3]);
 });
 
-test('a leader does not step down while its followers may be applying a large entry', async () => {
+test('a leader does not step down while its followers may be applying a large entry', async (t) => {
   await using cluster = new QuietCluster();
   const leader = await cluster.found(3);
+  const { apply } = TextMap.prototype;
+  // The leader applies the entry first, and expects its followers to take up to three times as long.
+  t.mock.method(TextMap.prototype, 'apply').mock.mockImplementationOnce(function (this: TextMap, entry) {
+    cluster.pass(900);
+    return apply.call(this, entry);
+  });
   await leader.propose(utf8(`key=${'x'.repeat(largeEntryBytes)}`));
   await cluster.silence([2, 3], longSilence);
   assert.ok(cluster.isLedByFounder);

@@ -1,58 +1,64 @@
+/*
+ * Work that blocks the event loop for longer than an election timeout, and that a leader announces (docs/design/scripts.md#time-limits).
+ * During the work, followers do not campaign while their connection to the leader is open, and the leader does not step
+ * down. This only delays elections. Votes, leases and the record of who has answered do not depend on it.
+ *
+ *   announcement   a heartbeat with `reject`, and the number of the work in `rejectHint`
+ *   its end        a heartbeat without `reject`, and the same number
+ *
+ * Both overtake other messages, and can arrive twice on different connections. So an ordinary heartbeat does not prove
+ * that the work has ended, and only the numbers tell the order. Version 0.8.0 sends the number 0 and no end, and takes an
+ * end for an ordinary heartbeat.
+ */
 import type { Clock } from '@dcache/base';
-import { type Message, MessageType, makeMessage, noNode, Role } from '../core/message.js';
-import type { RawNode } from '../core/raw-node.js';
+import { type Message, MessageType } from '../core/message.js';
 
-/** An announcement lasts for this many election timeouts. Peers close a connection that is silent for longer. */
-const announcedTimeouts = 10;
+/** An announcement without an end lasts for this many election timeouts. Peers close a connection that is silent for longer. */
+export const announcedTimeouts = 10;
 
-/** A leader announces its work before it applies this many bytes of one entry. */
+/** A node announces its work before it applies this many bytes of one entry. */
 export const largeEntryBytes = 2_097_152;
 
-/**
- * Work that blocks the event loop for longer than an election timeout, and that a node announces (docs/design/scripts.md#time-limits). For some time, its
- * silence then does not count: followers do not campaign while their connection to the leader is open, and a leader does not step
- * down. This only delays elections. Votes and leases do not depend on it.
- *
- * The announcement of a leader is a heartbeat with `reject`, which earlier versions take as a plain one. That of a follower is the
- * response to a heartbeat.
- */
-export class BusyTime {
-  readonly #clock: Pick<Clock, 'monotonicMs'>;
-  readonly #durationMs: number;
+export type MonotonicClock = Pick<Clock, 'monotonicMs'>;
+
+/** A garbage collection often follows long work. It gets as much time as the work took, up to two election timeouts. */
+export function aftermathMs(workMs: number, electionTimeoutMs: number): number {
+  return Math.min(workMs, 2 * electionTimeoutMs);
+}
+
+/** What a follower knows of the long work of its leader. */
+export class LeaderWork {
+  readonly #clock: MonotonicClock;
+  readonly #timeoutMs: number;
   #term = 0;
+  #number = 0;
+  #hasEnded = false;
+  #startMs = 0;
   #untilMs = 0;
 
-  constructor(clock: Pick<Clock, 'monotonicMs'>, electionTimeoutMs: number) {
+  constructor(clock: MonotonicClock, electionTimeoutMs: number) {
     this.#clock = clock;
-    this.#durationMs = announcedTimeouts * electionTimeoutMs;
+    this.#timeoutMs = electionTimeoutMs;
   }
 
-  /** Whether this node or the leader of this term has announced work that may still last. */
-  covers(term: number): boolean {
+  /** Whether the leader of this term has announced work that may still last. */
+  mayLast(term: number): boolean {
     return term === this.#term && this.#clock.monotonicMs() < this.#untilMs;
   }
 
   /** Call it for each message of the current leader. */
-  hear({ type, reject, term }: Message): void {
-    if (type === MessageType.heartbeat && reject) this.#begin(term);
-  }
-
-  /** Returns the messages for an announcement. They carry no commit index and confirm no read, so they may overtake others. */
-  announce(core: RawNode, isFull: boolean): readonly Message[] {
-    const { id: from, role, leader, term } = core;
-    this.#begin(term);
-    if (role !== Role.leader)
-      return leader === noNode
-        ? []
-        : [makeMessage(MessageType.heartbeatResponse, leader, { from, term, reject: isFull })];
-    const { voters, votersOutgoing, learners } = core.status().confState;
-    return [...new Set([...voters, ...votersOutgoing, ...learners])]
-      .filter((id) => id !== from)
-      .map((to) => makeMessage(MessageType.heartbeat, to, { from, term, reject: true }));
-  }
-
-  #begin(term: number): void {
-    this.#term = term;
-    this.#untilMs = this.#clock.monotonicMs() + this.#durationMs;
+  onMessage({ type, reject, rejectHint: number, term }: Message): void {
+    if (type !== MessageType.heartbeat || (!reject && number === 0)) return;
+    const nowMs = this.#clock.monotonicMs();
+    if (term !== this.#term || number > this.#number) {
+      this.#term = term;
+      this.#number = number;
+      this.#hasEnded = false;
+      this.#startMs = nowMs;
+    }
+    if (number < this.#number || this.#hasEnded) return;
+    this.#hasEnded = !reject;
+    const timeoutMs = this.#timeoutMs;
+    this.#untilMs = nowMs + (reject ? announcedTimeouts * timeoutMs : aftermathMs(nowMs - this.#startMs, timeoutMs));
   }
 }

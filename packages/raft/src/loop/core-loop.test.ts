@@ -142,7 +142,7 @@ async function makeFollower(storage: LogStorage, clock: Clock = systemClock, lea
     onSnapshotNeeded: nothing,
     onLeaderLost: nothing,
     isBacklogged: () => false,
-    onTurnDone: nothing,
+    onTurnDone: () => 0,
     onFailure: (error) => assert.fail(String(error)),
   };
   const loop = new CoreLoop(options, storage, 1, handler);

@@ -7,6 +7,7 @@ import {
   localApplyThread,
   type Message,
   MessageType,
+  makeMessage,
   type NodeId,
   noNode,
   type ReadState,
@@ -23,9 +24,10 @@ import { successionTurn } from '../members/succession.js';
 import type { ResolvedOptions } from '../options.js';
 import { VotePromise } from '../read/lease.js';
 import { LeaseGrants } from '../read/lease-grants.js';
-import { BusyTime } from './busy.js';
+import { LeaderWork } from './busy.js';
 import { coalesce } from './coalesce.js';
 import { Outbox } from './outbox.js';
+import { OwnWork } from './own-work.js';
 import { countedTicks, overduePart } from './pace.js';
 
 /** Callbacks of the loop. */
@@ -46,8 +48,8 @@ export interface CoreLoopHandler {
   onLeaderLost(): void;
   /** Whether too many entries wait to be applied, so that the log should not grow. */
   isBacklogged(): boolean;
-  /** Called when all output of this turn has been processed. */
-  onTurnDone(): void;
+  /** Called when all output of this turn has been processed. Returns the index of the last applied entry. */
+  onTurnDone(): number;
   /** The node cannot continue. */
   onFailure(error: unknown): void;
 }
@@ -84,7 +86,8 @@ export class CoreLoop {
   readonly #handler: CoreLoopHandler;
   readonly #electionTimeoutMs: number;
   readonly #outbox: Outbox;
-  readonly #busy: BusyTime;
+  readonly #leaderWork: LeaderWork;
+  readonly #ownWork: OwnWork;
   /** The leader, if its connection broke or it requested a vote after its last message as leader. */
   #lostLeader: NodeId = noNode;
   /** Number of ticks since the vote promise to it expired. */
@@ -109,12 +112,14 @@ export class CoreLoop {
     this.#electionTimeoutMs = options.electionTicks * options.tickMs;
     this.#lastTickMs = options.clock.monotonicMs();
     this.promise = new VotePromise(options.clock, this.#electionTimeoutMs);
-    this.#busy = new BusyTime(options.clock, this.#electionTimeoutMs);
+    this.#leaderWork = new LeaderWork(options.clock, this.#electionTimeoutMs);
     // Before a restart, the node may have heard a leader until a moment ago. A new node, or one that has just created
     // its cluster, has heard none.
     if (log.initialState().hardState.term > 1) this.promise.renew();
     this.core = makeCore(options, log, applied);
     const { core, promise } = this;
+    const sendAtOnce = (message: Message): void => options.transport.sendAtOnce?.(message);
+    this.#ownWork = new OwnWork(options.clock, this.#electionTimeoutMs, core, sendAtOnce);
     const run = (work: () => void): void => this.run(work);
     this.grants = new LeaseGrants({ clock: options.clock, core, promise, maxMs: options.followerLeaseMs, run });
     this.#outbox = new Outbox({
@@ -232,15 +237,35 @@ export class CoreLoop {
     // The message is from the leader of the current term, unless the core knows a later term.
     if (!isOfLeader(message) || message.term !== this.core.term) return;
     this.promise.renew();
-    this.#busy.hear(message);
+    this.#leaderWork.onMessage(message);
     this.#lostLeader = noNode;
   }
 
-  /** Tells other nodes at once that this one is alive, but may not answer for some seconds. It can be called during a turn. */
+  /** See `RaftNode.announceBusy`. It can be called during a turn. */
   announceBusy(): void {
     if (this.#isStopped) return;
     const { transport, storage } = this.#options;
-    for (const message of this.#busy.announce(this.core, storage.isFull)) transport.sendAtOnce?.(message);
+    const { id: from, role, leader, term } = this.core;
+    if (role === Role.leader) {
+      this.#ownWork.announce();
+      // The end of a turn ends the announcement.
+      this.schedule();
+    } else if (leader !== noNode)
+      transport.sendAtOnce?.(
+        makeMessage(MessageType.heartbeatResponse, leader, { from, term, reject: storage.isFull }),
+      );
+  }
+
+  /** See `RaftNode.holdBusy`. */
+  holdBusy(): () => void {
+    this.announceBusy();
+    return this.#ownWork.hold();
+  }
+
+  /** Applying an entry has taken `durationMs`. On the leader, the followers now do the same work. */
+  onLongEntry(durationMs: number): void {
+    this.announceBusy();
+    if (this.core.role === Role.leader) this.#ownWork.onLongEntry(durationMs);
   }
 
   /** Messages to the node `id` were dropped, or its connection is closed. */
@@ -281,10 +306,10 @@ export class CoreLoop {
     // A campaign includes the vote of this node.
     if (core.role !== Role.leader && this.promise.lentMs > 0) return;
     if (counted === 0 || this.#isSucceeding()) return;
-    const isBusy = this.#busy.covers(core.term);
-    if (isBusy && isConnected) return;
-    // The followers may be applying the same large entry.
-    if (isBusy) core.excuseSilence();
+    if (isConnected && this.#leaderWork.mayLast(core.term)) return;
+    const isBusy = this.#ownWork.excusesSilence;
+    core.setSilenceExcused(isBusy);
+    this.#ownWork.tick();
     core.tick(counted);
     // A leader that was paused for longer than its followers wait has been replaced, or will be. Its own tick count
     // does not show this. Let it check its quorum twice without responses in between, so that it steps down. Followers
@@ -320,7 +345,7 @@ export class CoreLoop {
     while (this.core.hasReady()) this.#handle(this.core.ready());
     this.#outbox.send();
     this.counts.messagesSent = this.#outbox.sent;
-    this.#handler.onTurnDone();
+    this.#ownWork.onTurnDone(this.#handler.onTurnDone());
     if (this.core.hasOtherMembers) this.#options.storage.noteOtherMembers?.();
     else if (this.core.isAlone) this.#options.storage.noteAlone?.();
     if (this.core.hasReady()) this.schedule();

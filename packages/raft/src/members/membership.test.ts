@@ -17,6 +17,7 @@ function peer(id: number, fields: Partial<PeerStatus> = {}): PeerStatus {
     isPaused: false,
     pendingSnapshot: 0,
     recentActive: true,
+    mayBeActive: true,
     isSilent: false,
     hasRoom: true,
     inflight: 0,

@@ -99,7 +99,6 @@ function lagRefusal(id: NodeId, status: Status, maxLag: number): RaftError | und
   const lag = status.lastIndex - (peer?.matchIndex ?? 0);
   if (peer === undefined || lag > maxLag)
     return new RaftError('not-caught-up', `learner ${id} is ${lag} entries behind; ${maxLag} are allowed`);
-  // A new member counts as active before its first response. The state `replicate` shows that there was one.
   if (!peer.recentActive || peer.state !== 'replicate')
     return new RaftError('not-caught-up', `learner ${id} has not received the log yet: it is in state ${peer.state}`);
   return undefined;

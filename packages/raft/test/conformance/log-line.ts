@@ -16,7 +16,7 @@ const progressNames = ['probe', 'replicate', 'snapshot'] as const;
 
 /** The progress, with its state as a name. */
 export function viewOf(progress: Progress): string {
-  const { matchIndex, nextIndex, isLearner, isPaused, pendingSnapshot, recentActive, inflights } = progress;
+  const { matchIndex, nextIndex, isLearner, isPaused, pendingSnapshot, mayBeActive, inflights } = progress;
   return progressText({
     state: progressNames[progress.state],
     matchIndex,
@@ -24,7 +24,7 @@ export function viewOf(progress: Progress): string {
     isLearner,
     isPaused,
     pendingSnapshot,
-    recentActive,
+    mayBeActive,
     inflight: inflights.count,
     isInflightFull: inflights.isFull,
   });

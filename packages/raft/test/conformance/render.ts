@@ -124,7 +124,7 @@ export interface ProgressView {
   readonly isLearner: boolean;
   readonly isPaused: boolean;
   readonly pendingSnapshot: number;
-  readonly recentActive: boolean;
+  readonly mayBeActive: boolean;
   readonly inflight: number;
   readonly isInflightFull: boolean;
 }
@@ -135,7 +135,7 @@ export function progressText(progress: ProgressView): string {
   if (progress.isLearner) text += ' learner';
   if (progress.isPaused) text += ' paused';
   if (pendingSnapshot > 0) text += ` pendingSnap=${pendingSnapshot}`;
-  if (!progress.recentActive) text += ' inactive';
+  if (!progress.mayBeActive) text += ' inactive';
   if (inflight > 0) text += ` inflight=${inflight}${progress.isInflightFull ? '[full]' : ''}`;
   return text;
 }

@@ -46,6 +46,7 @@ function leader(): {
     append: (command) => groupCommit.append(command),
     logTimeMs: async () => machine.nowMs,
     announceBusy: () => log.push('busy'),
+    holdBusy: () => () => {},
     defer: setImmediate,
     clock: { monotonicMs: () => performance.now(), after },
   });
@@ -116,25 +117,51 @@ test('a write of many small items is announced before it enters the log', async 
   assert.deepEqual([...log.slice(0, 3), ...log.slice(-2)], ['few', 'busy', 'prepare many', 'busy', 'many']);
 });
 
-test('the announcement is repeated while such a write is prepared', async () => {
+test('the announcement is held while such a write is prepared', async () => {
   const clock = new HandClock();
   const { machine } = leader();
-  let [announcements, fail] = [0, (): void => {}];
+  let [holds, fail] = [0, (): void => {}];
   const longWrites = new LongWrites({
     state: machine.inner,
     append: () => new Promise((_, reject) => (fail = reject)),
     logTimeMs: async () => machine.nowMs,
-    announceBusy: () => announcements++,
+    announceBusy: () => {},
+    holdBusy: () => {
+      holds++;
+      return () => holds--;
+    },
     defer: setImmediate,
     clock,
   });
   const delay = longWrites.delay(add('many', ...Array<string>(manyItems).fill('a')));
-  clock.pass(3_500);
-  assert.equal(announcements, 4);
+  assert.equal(holds, 1);
   fail();
   await delay;
-  clock.pass(3_500);
-  assert.equal(announcements, 4);
+  assert.equal(holds, 0);
+});
+
+test('an entry with many items is announced right before it is proposed, also if a script has computed it', async () => {
+  const log: string[] = [];
+  const { machine } = leader();
+  const longWrites = new LongWrites({
+    state: machine.inner,
+    append: () => assert.fail('nothing is prepared'),
+    logTimeMs: async () => machine.nowMs,
+    announceBusy: () => log.push('busy'),
+    holdBusy: () => assert.fail('nothing is prepared'),
+    defer: setImmediate,
+    clock: new HandClock(),
+  });
+  const propose = async (data: Uint8Array) => {
+    log.push('entry');
+    return machine.inner.apply({ data });
+  };
+  const time = { stamp: () => machine.nowMs } as ConstructorParameters<typeof GroupCommit>[1];
+  const beforeEntry = (commands: readonly Command[]) => longWrites.beforeEntry(commands);
+  const groupCommit = new GroupCommit(propose, time, 2 ** 30, { beforeEntry });
+  await groupCommit.appendComputed(() => add('few', 'a'));
+  await groupCommit.appendComputed(() => add('many', ...Array<string>(manyItems).fill('a')));
+  assert.deepEqual(log, ['entry', 'busy', 'entry']);
 });
 
 const names = Array.from({ length: 25_000 }, (_, at) => `member ${at}`);

@@ -22,9 +22,6 @@ const slowerPart = 0.15;
 /** A TTL of fields counts from the start of their preparation. It must last this long for each field, so that it ends after it. */
 const minTtlMsPerField = 0.05;
 
-/** Interval between the announcements during a preparation, in milliseconds. Each lasts for some seconds. */
-const announcementMs = 1_000;
-
 export interface LongWritesContext {
   /** Do not keep the store: it can be replaced. */
   readonly state: { readonly store: Store; readonly preparations: Preparations };
@@ -34,6 +31,8 @@ export interface LongWritesContext {
   readonly logTimeMs: () => Promise<number>;
   /** Tells the followers that this node may not answer for some seconds. */
   readonly announceBusy: () => void;
+  /** The same until the returned function is called. */
+  readonly holdBusy: () => () => void;
   /** Calls a function in the next turn of the event loop. */
   readonly defer: (run: () => void) => void;
   readonly clock: Pick<Clock, 'monotonicMs' | 'after'>;
@@ -82,6 +81,13 @@ export class LongWrites {
     const updates = this.#longUpdates(command);
     if (updates.length === 0) return undefined;
     return this.#current?.ended.then(() => command) ?? this.#prepare(command, updates);
+  }
+
+  /** Call it right before an entry is encoded and proposed. The announcement then lasts until the entry is applied. */
+  beforeEntry(commands: readonly Command[]): void {
+    let items = 0;
+    for (const command of commands) items += itemCount(command);
+    if (items >= manyItems) this.#context.announceBusy();
   }
 
   /** Resolves when the present update is in the log. Undefined unless the command changes one of its keys. */
@@ -133,7 +139,8 @@ export class LongWrites {
     };
     this.#current = current;
     const startMs = clock.monotonicMs();
-    const stopAnnouncing = itemCount(command) >= manyItems ? this.#keepAnnouncing() : undefined;
+    // While the nodes hold very many items, a garbage collection can take as long as an election timeout.
+    const stopAnnouncing = itemCount(command) >= manyItems ? this.#context.holdBusy() : undefined;
     try {
       const first = updates[0]!;
       if (command.type === CommandType.update && fieldTtlMs(first.update) !== undefined) {
@@ -150,17 +157,6 @@ export class LongWrites {
     stopAnnouncing?.();
     this.#prepared.add(command);
     return command;
-  }
-
-  /** While the nodes hold very many items, a garbage collection can take as long as an election timeout. Returns the function that stops. */
-  #keepAnnouncing(): () => void {
-    const { clock, announceBusy } = this.#context;
-    const again = (): void => {
-      announceBusy();
-      cancel = clock.after(announcementMs, again);
-    };
-    let cancel = clock.after(announcementMs, again);
-    return () => cancel();
   }
 
   #work(): void {

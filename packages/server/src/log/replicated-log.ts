@@ -89,6 +89,11 @@ export class RaftReplicatedLog implements ReplicatedLog {
     return this.#leader !== 0 && this.#leader === this.id;
   }
 
+  /** See `RaftNode.holdBusy`. */
+  holdBusy(): () => void {
+    return this.#node?.holdBusy() ?? (() => {});
+  }
+
   /** See `RaftNode.announceBusy`. */
   announceBusy(): void {
     this.#node?.announceBusy();

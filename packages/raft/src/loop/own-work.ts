@@ -1,0 +1,119 @@
+import { type Message, MessageType, makeMessage, Role } from '../core/message.js';
+import type { RawNode } from '../core/raw-node.js';
+import { aftermathMs, announcedTimeouts, type MonotonicClock } from './busy.js';
+
+/** The leader waits for followers that take this many times as long as itself to apply an entry. */
+const slowerFollowers = 3;
+
+interface Work {
+  readonly term: number;
+  /** Since when announced work blocks the event loop. Undefined once a turn has ended. */
+  blockedSinceMs: number | undefined;
+  /** The time of the last announcement. */
+  readonly announcedMs: number;
+  /** The end of the log in the turn after the last announcement. Applying these entries belongs to the work. */
+  lastIndex: number;
+}
+
+/** The long work of this node while it leads. `busy.ts` describes the messages. */
+export class OwnWork {
+  readonly #clock: MonotonicClock;
+  readonly #timeoutMs: number;
+  readonly #core: RawNode;
+  readonly #send: (message: Message) => void;
+  #number = 0;
+  #work: Work | undefined;
+  /** The term of the last work, and until when its followers may be silent. */
+  #term = 0;
+  #excusedUntilMs = 0;
+  /** The number of callers of `hold` whose work continues. */
+  #holds = 0;
+
+  /** `send` must write at once. The messages carry no commit index and confirm no read, so they may overtake others. */
+  constructor(clock: MonotonicClock, electionTimeoutMs: number, core: RawNode, send: (message: Message) => void) {
+    this.#clock = clock;
+    this.#timeoutMs = electionTimeoutMs;
+    this.#core = core;
+    this.#send = send;
+  }
+
+  /**
+   * Whether the leader may have missed the responses of its followers, or they may still work on a large entry. The wait
+   * for a commit is no excuse, because the follower may have failed.
+   */
+  get excusesSilence(): boolean {
+    return this.#leads && (this.#isBlockedInTime || this.#clock.monotonicMs() < this.#excusedUntilMs);
+  }
+
+  /** After the expiry of the announcement, another leader may exist. */
+  get #isBlockedInTime(): boolean {
+    const work = this.#work;
+    if (work?.blockedSinceMs === undefined) return false;
+    return this.#clock.monotonicMs() - work.announcedMs < announcedTimeouts * this.#timeoutMs;
+  }
+
+  get #leads(): boolean {
+    return this.#core.role === Role.leader && this.#core.term === this.#term;
+  }
+
+  /** Begins or extends the announcement. Call it only on the leader. */
+  announce(): void {
+    const { term } = this.#core;
+    const running = this.#work?.term === term ? this.#work : undefined;
+    if (running === undefined) this.#number++;
+    if (this.#term !== term) this.#excusedUntilMs = 0;
+    this.#term = term;
+    const announcedMs = this.#clock.monotonicMs();
+    this.#work = { term, announcedMs, blockedSinceMs: running?.blockedSinceMs ?? announcedMs, lastIndex: 0 };
+    this.#broadcast(true);
+  }
+
+  /** Keeps the announcement running until the returned function is called. */
+  hold(): () => void {
+    let isHeld = true;
+    this.#holds++;
+    return () => {
+      if (isHeld) this.#holds--;
+      isHeld = false;
+    };
+  }
+
+  /** This leader has applied a long entry in `durationMs`. Its followers begin with it only now. */
+  onLongEntry(durationMs: number): void {
+    this.#excuseFor(Math.min(this.#timeoutMs + slowerFollowers * durationMs, announcedTimeouts * this.#timeoutMs));
+  }
+
+  /** Call it at the end of each turn, with the index of the last applied entry. Ends the announcement if the work is done. */
+  onTurnDone(appliedIndex: number): void {
+    const work = this.#work;
+    if (work === undefined) return;
+    if (work.blockedSinceMs !== undefined) {
+      // The responses that have arrived meanwhile are still unread.
+      const blockedMs = this.#clock.monotonicMs() - work.blockedSinceMs;
+      if (this.#isBlockedInTime) this.#excuseFor(this.#timeoutMs + aftermathMs(blockedMs, this.#timeoutMs));
+      work.blockedSinceMs = undefined;
+      work.lastIndex = this.#core.basicStatus().lastIndex;
+    }
+    if (this.#leads && (this.#holds > 0 || appliedIndex < work.lastIndex)) return;
+    this.#work = undefined;
+    if (this.#leads) this.#broadcast(false);
+  }
+
+  /** Renews an announcement that is held. Repeats the end of the last one, because a full send queue drops it. */
+  tick(): void {
+    if (this.#holds > 0 && this.#core.role === Role.leader) this.announce();
+    else if (this.#work === undefined && this.excusesSilence) this.#broadcast(false);
+  }
+
+  #excuseFor(durationMs: number): void {
+    this.#excusedUntilMs = Math.max(this.#excusedUntilMs, this.#clock.monotonicMs() + durationMs);
+  }
+
+  #broadcast(isRunning: boolean): void {
+    const { id: from, term } = this.#core;
+    const { voters, votersOutgoing, learners } = this.#core.status().confState;
+    const fields = { from, term, reject: isRunning, rejectHint: this.#number };
+    for (const to of new Set([...voters, ...votersOutgoing, ...learners]))
+      if (to !== from) this.#send(makeMessage(MessageType.heartbeat, to, fields));
+  }
+}
