@@ -102,7 +102,7 @@ describe('a node with a backup', { concurrency: 3 }, () => {
     await assert.rejects(site.start('blue', { ...disk, backup: site.s3.url('other') }), /nothing was changed/);
     const blue = await site.start('blue', disk);
     assert.equal(await blue.redis.get('k'), 'p');
-    assert.match(blue.log, /is now in \S+replaced-/);
+    assert.match(blue.log, /is now in \S+replaced-.*To get them back.*replaced-data\.md/);
   });
 
   test('withdraws its handover request if its start is interrupted', async (t) => {

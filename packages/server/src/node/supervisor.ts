@@ -8,6 +8,11 @@ import { maxOutageMs } from './outage.js';
 import type { Platform } from './platform.js';
 import { ServerNode } from './server-node.js';
 
+/** For a log that was set aside, although the backup may lack a part of it. */
+const recoveryAdvice =
+  'It may have acknowledged writes that the present cluster lacks. To get them back, start a separate server on a copy of that ' +
+  'directory, and copy the keys that you need (docs/runbooks/replaced-data.md)';
+
 /** Interval of the check whether a former standby is ready, in milliseconds. */
 const readyMs = 20;
 /** Longer than hosts wait between SIGTERM and SIGKILL, in milliseconds. It ends, because an application may go on after a signal. */
@@ -125,7 +130,9 @@ export class Supervisor {
     if (this.#isStopping) return;
     if (!settings.inMemory && old.member.localNode.openLog.cluster !== undefined) {
       const folder = await this.#platform.setLogAside(settings.dataDir, restart.isSaved, clock.wallMs());
-      logger[restart.isSaved ? 'info' : 'warn']({}, `the data of the replaced cluster is now in ${folder}`);
+      const moved = `the data of the replaced cluster is now in ${folder}`;
+      if (restart.isSaved) logger.info({}, moved);
+      else logger.warn({}, `${moved}. ${recoveryAdvice}`);
     }
     if (this.#isStopping) return;
     this.#node = this.#newNode({ ...this.#nodeContext, settings: kept }, restart);
