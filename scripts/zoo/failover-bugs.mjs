@@ -165,4 +165,83 @@ export const failoverBugs = [
     file: 'redis/dist/connection/moved-connection.js',
     edits: [['of watched.values())', 'of [])']],
   },
+  {
+    name: 'moves-to-database-zero',
+    story: 'a connection forgets its database when it moves to the next node',
+    episode: 'isolated voter',
+    case: { database: '1' },
+    file: 'redis/dist/connection/moved-connection.js',
+    edits: [
+      [
+        'Object.assign(client, { name, libraryName, libraryVersion, database,',
+        'Object.assign(client, { name, libraryName, libraryVersion,',
+      ],
+    ],
+  },
+  {
+    name: 'moves-to-resp2',
+    story: 'a connection forgets its protocol when it moves to the next node',
+    episode: 'isolated voter',
+    case: { protocol: '3' },
+    check: 'protocol',
+    file: 'redis/dist/connection/moved-connection.js',
+    edits: [['client.writer.version = version;', '']],
+  },
+  {
+    name: 'busy-leader-counts-the-dead',
+    story: 'after its announcement, a leader counts a dead voter as active, and the living one loses its vote',
+    episode: 'shutdown beside a dead voter',
+    case: { work: 'ended script' },
+    file: 'raft/dist/core/raw-node.js',
+    edits: [
+      [
+        'this.#state.isSilenceExcused = isExcused;',
+        'if (isExcused) for (const member of this.#state.tracker.members) member.recentActive = true;',
+      ],
+    ],
+  },
+  {
+    name: 'announcement-outlasts-its-work',
+    story: 'the host of a leader fails just after a large value, and its followers wait for five seconds',
+    episode: 'one fault',
+    case: { size: '2', role: 'leader', fault: 'isolation', sequel: 'none', work: 'large value' },
+    file: 'raft/dist/loop/busy.js',
+    edits: [['(!reject && number === 0)', '!reject']],
+  },
+  {
+    name: 'counts-a-change-twice',
+    story: 'between two slices of a batch, the end of a joint configuration is both applied and pending',
+    episode: 'changes of slow voters',
+    file: 'raft/dist/core/membership.js',
+    edits: [
+      [
+        'Math.max(log.applied, state.appliedChangeIndex, state.restoredIndex)',
+        'Math.max(log.applied, state.restoredIndex)',
+      ],
+    ],
+  },
+  {
+    name: 'compacts-between-slices',
+    story: 'the log is compacted between two slices of a batch, and the next election timeout ends the node',
+    episode: 'backlog at the crash of the leader',
+    case: { disk: 'false' },
+    file: 'raft/dist/snapshot/compactor.js',
+    edits: [['batchEnd?.() ?? upTo', 'upTo']],
+  },
+  {
+    name: 'trusts-the-log-of-one-of-two',
+    story: 'a voter has served alone and restarts empty, and its partner continues with its stale log',
+    episode: 'one fault',
+    case: {
+      network: 'peers',
+      disk: 'false',
+      size: '2',
+      role: 'leader',
+      fault: 'partition',
+      sequel: 'restart',
+      work: 'none',
+    },
+    file: 'server/dist/members/recovery-plan.js',
+    edits: [['view.hasWitness &&', 'false &&']],
+  },
 ].map((bug) => ({ ...bug, simulation: 'backups' }));

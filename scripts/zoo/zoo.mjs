@@ -45,6 +45,13 @@ const quick = new Set([
   ...['follows-an-old-leader', 'leader-counts-itself-at-once', 'snapshot-forgets-the-sessions'],
   ...['message-overtakes-a-write', 'takes-the-leaders-word'],
   ...['each-term-has-a-new-lease', 'invites-a-repetition', 'closes-under-a-watch'],
+  ...[
+    'busy-leader-counts-the-dead',
+    'announcement-outlasts-its-work',
+    'counts-a-change-twice',
+    'compacts-between-slices',
+  ],
+  ...['moves-to-database-zero', 'moves-to-resp2', 'trusts-the-log-of-one-of-two'],
   ...['commits-without-a-holder', 'counts-no-keys', 'task-returns-its-arguments'],
 ]);
 /** A bug can cause an endless loop. A seed that takes longer than this counts as such; in milliseconds. */

@@ -44,6 +44,6 @@ export type { RespRole } from './shared/roles.js';
 export type { SubscriptionKind } from './shared/subscriptions.js';
 export { textOf, word } from './syntax/arguments.js';
 export { type Argument, parseSyntax } from './syntax/command-syntax.js';
-export { keysIn, withKeys } from './syntax/key-places.js';
+export { keysIn, withKeys, withStoredKeys } from './syntax/key-places.js';
 export { checkSize } from './syntax/sizes.js';
 export { Stream } from './types/stream-data.js';

@@ -18,6 +18,7 @@ export {
   type RespCommand,
   type RespServer,
   runCommand,
+  withStoredKeys,
 } from '@dcache/redis';
 export type { Member as GossipMember } from '@dcache/serf';
 export type { Change } from '@dcache/state';

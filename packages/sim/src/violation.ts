@@ -22,6 +22,8 @@ export type Check =
   | 'lost-watch'
   | 'partial-reply'
   | 'disturbed'
+  | 'long-wait'
+  | 'protocol'
   | 'watch'
   | 'near'
   | 'expiry'

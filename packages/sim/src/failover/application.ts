@@ -12,6 +12,9 @@ export interface ApplicationWorld {
   readonly scheduler: Scheduler;
   readonly period: Period;
   readonly isIdle: boolean;
+  /** What the clients select in their handshake. */
+  readonly database: number;
+  readonly protocol: 2 | 3;
   /** For each publisher, the numbers of its confirmed messages. */
   readonly published: Map<string, number[]>;
   newId(): number;
@@ -47,13 +50,17 @@ export class Application {
   readonly #pending = new Set<{ readonly sentMs: number; readonly commands: readonly Words[] }>();
   readonly #pauses = new Set<() => void>();
   #messages = 0;
+  #longestWaitMs = 0;
+  #waitsSinceMs = 0;
 
   constructor(world: ApplicationWorld, { id, node, process, mayBeStale }: Host) {
     this.#world = world;
     this.#process = process;
     this.#name = `${id}.${world.newId()}`;
     this.#mayBeStale = mayBeStale;
-    const connect = (library: Library): RedisClient => new RedisClient(world.scheduler, { node, process }, library);
+    const { database } = world;
+    const connect = (library: Library, protocol = world.protocol): RedisClient =>
+      new RedisClient(world.scheduler, { node, process }, library, { database, protocol });
     const shared = connect('ioredis');
     const watching = connect('ioredis');
     const other = connect('node-redis');
@@ -64,7 +71,7 @@ export class Application {
     this.#repeat(() => this.#publish(shared));
     this.#repeat(() => this.#deposit(watching));
     this.#repeat(() => world.scheduler.pick([this.#push, this.#countOrLock, this.#deposit]).call(this, other));
-    this.#subscribe(connect(world.scheduler.pick(['ioredis', 'node-redis'])));
+    this.#subscribe(connect(world.scheduler.pick(['ioredis', 'node-redis']), 2));
   }
 
   /** Without the subscriber, for which the end of its connection is the notice of lost messages. */
@@ -75,6 +82,20 @@ export class Application {
   /** When the oldest unanswered request was sent. */
   get waitingSinceMs(): number {
     return Math.min(...[...this.#pending].map(({ sentMs }) => sentMs));
+  }
+
+  /** The longest time that a request has waited since `resetWaits`, also if it still waits. */
+  get longestWaitMs(): number {
+    return Math.max(this.#longestWaitMs, this.#waitedMs(this.waitingSinceMs));
+  }
+
+  resetWaits(): void {
+    this.#longestWaitMs = 0;
+    this.#waitsSinceMs = this.#world.scheduler.nowMs;
+  }
+
+  #waitedMs(sentMs: number): number {
+    return this.#world.scheduler.nowMs - Math.max(sentMs, this.#waitsSinceMs);
   }
 
   describe(): string {
@@ -210,6 +231,7 @@ export class Application {
     this.#pending.add(request);
     const outcome = await client.send(...commands);
     this.#pending.delete(request);
+    this.#longestWaitMs = Math.max(this.#longestWaitMs, this.#waitedMs(request.sentMs));
     world.count(`${client.library} request`);
     const error =
       typeof outcome === 'string' ? outcome : outcome.flat().find((reply) => reply instanceof ServerError)?.message;

@@ -6,6 +6,7 @@ import type { Connections } from '../platform/connections.js';
 import type { Pool } from '../platform/pool.js';
 import { VirtualProcess } from '../platform/process.js';
 import { SimulatedNode } from '../platform/simulated-node.js';
+import { slowMachine } from '../platform/slow-machine.js';
 import { Application, type ApplicationWorld } from './application.js';
 import { DataDirectory } from './data-directory.js';
 
@@ -49,6 +50,8 @@ export interface InstanceOptions {
   readonly lacksVolume?: boolean;
   readonly expect?: number;
   readonly wallAheadMs?: number;
+  /** A small number lets a short backlog reach the compaction of the log. */
+  readonly trailingEntries?: number;
   readonly folder?: DataDirectory;
   /** The options that become stored settings. With them, the story writes all data, and no `Application` runs. */
   readonly settings?: StoredSettings;
@@ -64,6 +67,8 @@ export class Instance implements BucketUser {
   reach: Reach = 'good';
   recordMs = 0;
   answersHeldUntilMs = 0;
+  /** Applying an entry takes up to this time, as on a machine whose processors are busy. In milliseconds. */
+  maxApplyMs = 0;
   /** When the last write that it has acknowledged was sent. */
   servedMs = 0;
   folder: DataDirectory;
@@ -184,6 +189,7 @@ export class Instance implements BucketUser {
     const world = this.#world;
     const usesDiscovery = world.usesDiscovery && !this.isAlone;
     const hasPeers = !this.isAlone && !usesDiscovery;
+    const { trailingEntries } = this.#options;
     const emptyFolder = (): void => {
       this.folder = this.#emptyFolder();
     };
@@ -204,6 +210,7 @@ export class Instance implements BucketUser {
         backupTakeoverMs: takeoverMs,
         backupMaxAgeMs: world.maxAgeMs,
         ...(usesDiscovery && { removeFailedAfterMs: 10_000 }),
+        ...(trailingEntries !== undefined && { trailingEntries }),
         ...this.settings,
       },
       context: {
@@ -225,6 +232,10 @@ export class Instance implements BucketUser {
         if (!this.#isDurable) emptyFolder();
         return this.folder.open(world.scheduler, process, this.isAlone ? 'everysec' : 'always');
       },
+      extendMachine: (Machine) =>
+        slowMachine(Machine, () => {
+          if (this.maxApplyMs > 0) process.spend(world.scheduler.between(0, this.maxApplyMs));
+        }),
       setLogAside: emptyFolder,
       successorsFile: {
         read: async () => this.folder.successors,

@@ -1,8 +1,9 @@
 import { Violation } from '../violation.js';
+import { runSlowScript } from './busy.js';
 import type { Episode } from './episodes.js';
 import { takeoverMs } from './instance.js';
-import { expectUndisturbed, follow } from './one-fault.js';
-import { isolate, leaderOf, scaleTo, seamless, withoutVote } from './steps.js';
+import { follow } from './one-fault.js';
+import { expectUndisturbed, isolate, leaderOf, scaleTo, seamless, withoutVote } from './steps.js';
 
 /** Episodes in which only the writer's lease keeps two clusters from serving, or in which it must not disturb one. */
 export const leaseEpisodes: Readonly<Record<string, Episode>> = {
@@ -53,8 +54,7 @@ export const leaseEpisodes: Readonly<Record<string, Episode>> = {
     // As in a script that outlasts the lease. The followers expect the pause, and the object store is slow after it.
     site.bucket.latencyMs = 100;
     await site.rush();
-    log.announceBusy();
-    leader.process!.pause(takeoverMs);
+    runSlowScript(leader, takeoverMs);
     // Each script waits behind the one before it, so some begin during the confirmation.
     const follower = all.find((one) => one !== leader)!;
     for (let left = 12; left > 0; left--) {

@@ -1,14 +1,15 @@
 import { Violation } from '../violation.js';
+import { announcedMs, beBusy, kindsOfWork } from './busy.js';
 import type { Loss } from './episodes.js';
 import { type Instance, takeoverMs } from './instance.js';
 import { startNearCaches } from './near-caches.js';
 import type { Site } from './site.js';
-import { isolate, leaderOf, scaleTo } from './steps.js';
+import { expectUndisturbed, expectWaits, failoverMs, isolate, keepServing, leaderOf, scaleTo } from './steps.js';
 
 /** Longer than any episode, in milliseconds. */
 const foreverMs = 1_000_000;
-/** The other instances serve within this time after a fault, in milliseconds. The requests to the object store add to it. */
-const failoverMs = 3_500;
+/** After a restart as the second fault, the backup may have to be restored within this time, in milliseconds. */
+const restoreMs = 10_000 + 4 * takeoverMs;
 
 type Fault = (victim: Instance, site: Site) => unknown;
 
@@ -39,7 +40,7 @@ const ofDisk: Readonly<Record<string, Fault>> = {
 };
 
 /**
- * One fault at one of one to three instances. From two instances on, the others keep serving on the same connections,
+ * One fault at one of one to three instances, which are idle or busy. From two instances on, the others keep serving on the same connections,
  * and nothing is lost. While the fault lasts, a restart or an election may follow.
  */
 export async function oneFault(site: Site): Promise<Loss> {
@@ -49,6 +50,7 @@ export async function oneFault(site: Site): Promise<Loss> {
   const role = site.choose('role', size > 1 ? ['leader', 'follower'] : ['leader']);
   const fault = site.choose('fault', Object.keys(faults));
   const sequel = site.choose('sequel', size > 1 ? ['none', 'restart', 'election'] : ['none', 'restart']);
+  const work = site.choose('work', kindsOfWork);
   const all = await scaleTo(site, size);
   site.bucket.latencyMs = site.choose('storeMs', [0, 100]);
   const victim = role === 'leader' ? leaderOf(site) : all.find((one) => one !== leaderOf(site))!;
@@ -59,16 +61,22 @@ export async function oneFault(site: Site): Promise<Loss> {
   const { writer } = ledger;
   ledger.leased = writer;
   await site.sleep(scheduler.between(1_000, 2_000));
+  await beBusy(site, work);
   await site.rush();
+  for (const { application } of all) application!.resetWaits();
   site.note(`fault: ${fault} at ${victim.id}`);
   faults[fault]!(victim, site);
   // If both of two instances reach the object store, either may get its vote.
   const isTie = size === 2 && (fault === 'partition' || fault === 'deafness');
-  if (size > 1) others = await keepServing(site, isTie ? all : others, size - 1);
+  // The followers cannot tell a leader that has failed during its script from one that still runs it.
+  const unfinishedMs = work === 'running script' ? announcedMs : 0;
+  const maxWaitMs = failoverMs + 5 * site.bucket.latencyMs + unfinishedMs;
+  if (size > 1) others = await keepServing(site, isTie ? all : others, size - 1, maxWaitMs);
   await site.sleep(scheduler.between(0, takeoverMs));
   if (sequel === 'none') expectUndisturbed(others);
   else await follow(site, sequel, size > 1 ? others : all);
   await site.sleep(scheduler.between(0, 3 * takeoverMs));
+  expectWaits(others, sequel === 'restart' ? restoreMs : maxWaitMs);
   if (size === 1 && victim.isStopping && victim.process)
     await site.until('the only instance has stopped', 3 * takeoverMs, () => !victim.process);
   if (!victim.process) victim.start();
@@ -89,24 +97,4 @@ export async function follow(
   if (sequel === 'election') return leader.hearOfLaterTerm();
   leader.kill();
   leader.start();
-}
-
-/** Returns those that serve, as soon as there are `count`. */
-async function keepServing(site: Site, instances: readonly Instance[], count: number): Promise<Instance[]> {
-  const sinceMs = site.scheduler.nowMs + 50;
-  const serves = ({ servedMs, application }: Instance): boolean =>
-    servedMs > sinceMs && application!.waitingSinceMs > sinceMs;
-  await site.until(
-    'the other instances serve',
-    failoverMs + 5 * site.bucket.latencyMs,
-    () => instances.filter(serves).length >= count,
-  );
-  return instances.filter(serves);
-}
-
-export function expectUndisturbed(instances: readonly Instance[]): void {
-  for (const { id, application } of instances) {
-    if (application!.disconnects > 0) throw new Violation('disturbed', `${id} has closed a connection`);
-    if (application!.errors.length > 0) throw new Violation('disturbed', application!.errors[0]!);
-  }
 }

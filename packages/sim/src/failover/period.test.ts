@@ -13,7 +13,7 @@ async function judge(jobs: readonly string[]): Promise<string | undefined> {
     const step = { f: 'add', key: keys.jobs, amount: 1 } as const;
     history.ok(history.invoke('client', keys.jobs, [step]), [{ ...step, sum: 1 }]);
     for (const job of jobs) await ask(node.connect(), 'rpush', keys.jobs, job);
-    await site.period.judge(node, false);
+    await site.period.judge(node, 0, false);
   });
   return violation?.check;
 }

@@ -24,18 +24,22 @@ export class Period {
   }
 
   /** Reads the final state from `node`. Throws a `Violation`. */
-  async judge(node: SimulatedNode, mayHaveLost: boolean): Promise<void> {
+  async judge(node: SimulatedNode, database: number, mayHaveLost: boolean): Promise<void> {
     const { history } = this;
+    const client = node.connect();
+    if (database !== 0 && (await ask(client, 'exists', ...Object.values(this.keys))) !== 0)
+      throw new Violation('protocol', `a client of database ${database} has written to database 0`);
+    await ask(client, 'select', String(database));
     const { jobs, ...strings } = this.keys;
     const length = history.invoke('last', jobs, [{ f: 'get', key: jobs }]);
-    const pushed = ((await ask(node.connect(), 'lrange', jobs, '0', '-1')) as Uint8Array[]).map((job) => textOf(job));
+    const pushed = ((await ask(client, 'lrange', jobs, '0', '-1')) as Uint8Array[]).map((job) => textOf(job));
     const repeated = pushed.find((job, at) => pushed.indexOf(job) !== at);
     if (repeated) throw new Violation('repeated-command', `the job ${repeated} was pushed twice`);
     if (mayHaveLost) return;
     history.ok(length, [{ f: 'get', key: jobs, value: String(pushed.length || 'nil') }]);
     for (const key of Object.values(strings)) {
       const read = history.invoke('last', key, [{ f: 'get', key }]);
-      history.ok(read, [{ f: 'get', key, value: textOf(await ask(node.connect(), 'get', key)) }]);
+      history.ok(read, [{ f: 'get', key, value: textOf(await ask(client, 'get', key)) }]);
     }
     const fault = judgeCache(history.operations(), (key) => Object.values(this.keys).includes(key));
     if (fault) throw new Violation('linearizability', fault.message);

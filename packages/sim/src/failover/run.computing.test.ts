@@ -9,6 +9,8 @@ import { episodes } from './run.js';
 const drawn = [
   'maxAgeMs',
   'readsAtLease',
+  'database',
+  'protocol',
   ...(isFullRun ? [] : ['network', 'expect', 'storeMs', 'knowsCommit', 'losesPower', 'gossipsAcross']),
 ];
 /** These episodes are only possible on some sites. */
@@ -61,23 +63,32 @@ test('with a backup, somebody serves, one history goes on, and no write is lost 
 });
 
 test('one fault at any of one to three instances keeps the promises', async () => {
-  await playAll('one fault', {}, isFullRun ? [] : ['sequel']);
-  await playAll('one fault', { network: 'peers', ...(!isFullRun && { size: '2', fault: 'kill', sequel: 'none' }) });
+  await playAll('one fault', {}, isFullRun ? ['work'] : ['work', 'sequel']);
+  const peers = { network: 'peers', ...(!isFullRun && { size: '2', fault: 'kill', sequel: 'none' }) };
+  await playAll('one fault', peers, ['work']);
+});
+
+test('one fault at a busy instance keeps the promises', async () => {
+  const site = { sequel: 'none', ...(!isFullRun && { disk: 'false', size: '2', fault: 'pause' }) };
+  await playAll('one fault', site, ['storeMs']);
 });
 
 for (const episode of Object.keys(episodes).filter((name) => name !== 'one fault'))
   test(`the promises hold in the episode "${episode}"`, () => playAll(episode, sites[episode]));
 
 test('a client does not continue without its WATCH at a node that shuts down', async () => {
-  const given = { disk: 'false', size: '2', role: 'leader' };
-  const { violation, choices } = await apart('simulateFailover', { seed: 807, episode: 'one fault', case: given });
-  assert.equal(choices.find(({ name }) => name === 'fault')?.value, 'stop');
+  const given = { disk: 'false', size: '2', role: 'leader', fault: 'stop' };
+  const { violation } = await apart('simulateFailover', { seed: 807, episode: 'one fault', case: given });
   assert.equal(violation, undefined);
 });
 
 test('an instance does not continue with its stale log when its partner has served alone and restarts empty', async () => {
   const given = { network: 'peers', disk: 'false', size: '2', role: 'leader', fault: 'partition', sequel: 'restart' };
-  const { violation, summary } = await apart('simulateFailover', { seed: 333, episode: 'one fault', case: given });
+  const { violation, summary } = await apart('simulateFailover', {
+    seed: 1,
+    episode: 'one fault',
+    case: { ...given, work: 'none' },
+  });
   assert.equal(violation, undefined);
   assert.ok(summary.counts.has('resumed'), 'it restores the backup');
 });

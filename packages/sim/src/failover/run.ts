@@ -4,6 +4,7 @@ import { settle } from '../platform/turn.js';
 import { Scheduler } from '../scheduler.js';
 import { TraceLog } from '../trace.js';
 import { Violation } from '../violation.js';
+import { busyEpisodes } from './busy.js';
 import { type Case, type Choice, Choices } from './choices.js';
 import { withDiscovery } from './discovery-episodes.js';
 import { type Episode, type Loss, ordinary, special, storm } from './episodes.js';
@@ -18,7 +19,12 @@ import { voteEpisodes } from './vote-episodes.js';
 const servesMs = 10_000 + 4 * takeoverMs;
 
 /** These begin with one new instance that has a network, so random histories do not contain them. */
-const staged: Readonly<Record<string, Episode>> = { 'one fault': oneFault, ...leaseEpisodes, ...voteEpisodes };
+const staged: Readonly<Record<string, Episode>> = {
+  'one fault': oneFault,
+  ...busyEpisodes,
+  ...leaseEpisodes,
+  ...voteEpisodes,
+};
 export const episodes: Readonly<Record<string, Episode>> = {
   ...ordinary,
   ...special,
@@ -120,7 +126,9 @@ async function recover(site: Site, loss: Loss, wasStorm: boolean): Promise<void>
   site.isIdle = false;
   site.rewrite = undefined;
   for (const one of site.instances) {
-    [one.reach, one.recordMs] = ['good', 0];
+    one.reach = 'good';
+    one.recordMs = 0;
+    one.maxApplyMs = 0;
     if (one.folder.disk) one.folder.disk.capacityBytes = Number.POSITIVE_INFINITY;
     one.process?.resume();
   }
@@ -155,7 +163,7 @@ async function recover(site: Site, loss: Loss, wasStorm: boolean): Promise<void>
   await site.until('all applications have their replies, and get messages', servesMs, () => site.serving.every(works));
   const { period } = site;
   site.period = new Period(scheduler, site.newId());
-  await period.judge(scheduler.pick(site.serving).server!, loss === 'tail' && ledger.isLossTold);
+  await period.judge(scheduler.pick(site.serving).server!, site.database, loss === 'tail' && ledger.isLossTold);
   await ledger.checkData(scheduler.pick(site.serving), loss === 'tail');
   ledger.leased = undefined;
 }

@@ -32,6 +32,8 @@ export class Site implements World {
   readonly usesDiscovery: boolean;
   readonly maxAgeMs: number;
   readonly readsAtLease: boolean;
+  readonly database: number;
+  readonly protocol: 2 | 3;
   readonly choose: Choices['choose'];
   readonly published: Map<string, number[]> = new Map();
   period: Period;
@@ -60,6 +62,8 @@ export class Site implements World {
     this.usesDiscovery = network === 'discovery';
     this.maxAgeMs = this.choose('maxAgeMs', [0, 0, 0, 3_000]);
     this.readsAtLease = this.choose('readsAtLease', [false, true]);
+    this.database = this.choose('database', [0, 1]);
+    this.protocol = this.choose('protocol', [2, 3]);
     this.period = new Period(scheduler, 0);
     this.ledger = new Ledger(this);
     this.note(`${this.isDurable ? 'on disk' : 'in memory'}, ${this.hasPeers ? 'with' : 'without'} peers`);

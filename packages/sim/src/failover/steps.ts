@@ -3,6 +3,9 @@ import type { Episode } from './episodes.js';
 import { type Instance, takeoverMs } from './instance.js';
 import type { Site } from './site.js';
 
+/** The other instances serve within this time after a fault, in milliseconds. The requests to the object store add to it. */
+export const failoverMs = 3_500;
+
 export async function startReady(site: Site, count: number): Promise<Instance[]> {
   const started = Array.from({ length: count }, () => site.start());
   await site.until('the new instances are ready', 10 * takeoverMs, () => started.every(({ isReady }) => isReady));
@@ -45,4 +48,34 @@ export function isolate(site: Site, instances: readonly Instance[]): void {
 export async function withoutVote(site: Site, { node }: Instance): Promise<void> {
   node!.localNode.announce({ declinesVote: true });
   await site.until('it is a learner', 10_000, () => node!.group.log.status().confState.voters.length === 1);
+}
+
+/** Returns those that serve, as soon as there are `count`. Throws a `Violation` after `withinMs`. */
+export async function keepServing(
+  site: Site,
+  instances: readonly Instance[],
+  count: number,
+  withinMs: number,
+): Promise<Instance[]> {
+  const sinceMs = site.scheduler.nowMs + 50;
+  const serves = ({ servedMs, application }: Instance): boolean =>
+    servedMs > sinceMs && application!.waitingSinceMs > sinceMs;
+  await site.until('the other instances serve', withinMs, () => instances.filter(serves).length >= count);
+  return instances.filter(serves);
+}
+
+export function expectUndisturbed(instances: readonly Instance[]): void {
+  for (const { id, application } of instances) {
+    if (application!.disconnects > 0) throw new Violation('disturbed', `${id} has closed a connection`);
+    if (application!.errors.length > 0) throw new Violation('disturbed', application!.errors[0]!);
+  }
+}
+
+/** No request of these instances may have waited for longer since `Application.resetWaits`. */
+export function expectWaits(instances: readonly Instance[], maxMs: number): void {
+  for (const { id, application } of instances) {
+    const waitMs = Math.round(application?.longestWaitMs ?? 0);
+    if (waitMs > maxMs)
+      throw new Violation('long-wait', `a request at ${id} has waited ${waitMs} ms; ${maxMs} are allowed`);
+  }
 }

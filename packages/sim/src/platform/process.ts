@@ -3,6 +3,8 @@ import type { Scheduler } from '../scheduler.js';
 
 /** Maximum number of events that wait for a paused process. Sockets and timers of a real one are limited too. */
 const maxBacklog = 20_000;
+/** A timer of the scheduler can end this much before its time, in milliseconds. */
+const roundingMs = 1e-6;
 
 /**
  * A simulated process: an event loop with its own clocks. It can be paused, as by SIGSTOP or in a virtual machine
@@ -23,6 +25,9 @@ export class VirtualProcess {
   /** The time at which it started or last resumed. */
   #awakeSinceMs: number;
   #backlog: (() => void)[] = [];
+  /** The end of the computation that `spend` has begun, and the events that wait for it. */
+  #computesUntilMs = 0;
+  #delayed: (() => void)[] = [];
   readonly #onEnd = new Set<() => void>();
 
   /** `rate` is the speed of its clocks. 1 is correct. */
@@ -49,7 +54,7 @@ export class VirtualProcess {
   readonly clock: Clock = {
     monotonicMs: () => this.#monotonicMs(),
     // The time of day comes from other machines, so the clock rate does not affect it.
-    wallMs: () => 1_700_000_000_000 + this.#scheduler.nowMs + this.#wallOffsetMs,
+    wallMs: () => 1_700_000_000_000 + this.#nowMs + this.#wallOffsetMs,
     after: (delayMs, run) => this.#scheduler.after(delayMs / this.#rate, () => this.post(run)),
     every: (intervalMs, run) => {
       let cancel = (): void => {};
@@ -83,8 +88,37 @@ export class VirtualProcess {
   /** Adds an event for the process. */
   post(run: () => void): void {
     if (this.#isEnded) return;
-    if (!this.#isPaused) run();
-    else if (this.#backlog.length < maxBacklog) this.#backlog.push(run);
+    if (this.#isPaused) {
+      if (this.#backlog.length < maxBacklog) this.#backlog.push(run);
+    } else if (this.#isComputing || this.#delayed.length > 0) {
+      if (this.#delayed.push(run) === 1) this.#runDelayed();
+    } else run();
+  }
+
+  /** The present turn takes this much longer. The clocks show that at once, and the next events wait. */
+  spend(durationMs: number): void {
+    this.#computesUntilMs = this.#nowMs + durationMs;
+  }
+
+  get #isComputing(): boolean {
+    return this.#computesUntilMs > this.#scheduler.nowMs;
+  }
+
+  get #nowMs(): number {
+    return Math.max(this.#scheduler.nowMs, this.#computesUntilMs);
+  }
+
+  /** Runs the delayed events in their order, each in its own turn. */
+  #runDelayed(): void {
+    this.#scheduler.after(this.#nowMs - this.#scheduler.nowMs, () => {
+      if (this.#isEnded) return;
+      // A promise can compute between two events.
+      if (this.#computesUntilMs - this.#scheduler.nowMs > roundingMs) return this.#runDelayed();
+      const run = this.#delayed.shift()!;
+      if (this.#delayed.length > 0) this.#runDelayed();
+      if (this.#isPaused) this.post(run);
+      else run();
+    });
   }
 
   pause(durationMs: number): void {
@@ -117,12 +151,12 @@ export class VirtualProcess {
   /** Changes the speed of its clocks. */
   setRate(rate: number): void {
     this.#sinceMs = this.#monotonicMs();
-    this.#sinceVirtualMs = this.#scheduler.nowMs;
+    this.#sinceVirtualMs = this.#nowMs;
     this.#rate = rate;
   }
 
   #monotonicMs(): number {
-    return this.#sinceMs + (this.#scheduler.nowMs - this.#sinceVirtualMs) * this.#rate;
+    return this.#sinceMs + (this.#nowMs - this.#sinceVirtualMs) * this.#rate;
   }
 
   /** Sets the wall clock ahead of the real time by `aheadMs`. */

@@ -1,6 +1,7 @@
-import { encodeRespReply } from '@dcache/protocol';
+import { encodeRespReply, RespVerbatim } from '@dcache/protocol';
 import { ReplyReader, type ServerReply } from 'dcache/simulation';
 import type { Scheduler } from '../scheduler.js';
+import { Violation } from '../violation.js';
 import { ClientSocket, type SocketTarget } from './client-socket.js';
 import type { VirtualProcess } from './process.js';
 
@@ -8,6 +9,15 @@ export type Library = 'ioredis' | 'node-redis';
 export type Words = readonly string[];
 /** The replies to a batch, or why the library has rejected it when its connection ended. */
 export type Outcome = readonly ServerReply[] | 'unanswered' | 'partly answered';
+
+/** What a client selects on each new connection. */
+export interface Handshake {
+  readonly database: number;
+  readonly protocol: 2 | 3;
+}
+
+/** RESP3 has another null. */
+const nullOfResp2 = /(^|\n)[$*]-1\r\n/;
 
 interface Batch {
   readonly commands: readonly Words[];
@@ -27,6 +37,7 @@ interface Batch {
 export class RedisClient {
   readonly library: Library;
   disconnects = 0;
+  readonly #handshake: Handshake;
   readonly #scheduler: Scheduler;
   readonly #target: SocketTarget & { readonly process: VirtualProcess };
   #subscription: { readonly channel: string; readonly hear: (message: string) => void } | undefined;
@@ -36,8 +47,14 @@ export class RedisClient {
   #queued: Batch[] | undefined = [];
   #attempts = 0;
 
-  constructor(scheduler: Scheduler, target: SocketTarget & { readonly process: VirtualProcess }, library: Library) {
+  constructor(
+    scheduler: Scheduler,
+    target: SocketTarget & { readonly process: VirtualProcess },
+    library: Library,
+    handshake: Handshake = { database: 0, protocol: 2 },
+  ) {
     this.library = library;
+    this.#handshake = handshake;
     this.#scheduler = scheduler;
     this.#target = target;
     target.process.defer(() => this.#connect());
@@ -60,19 +77,29 @@ export class RedisClient {
   #connect(): void {
     const reader = new ReplyReader();
     const { process } = this.#target;
+    const { database, protocol } = this.#handshake;
     const replies: ServerReply[] = [];
+    let hasResp2 = false;
     const receive = (chunk: Uint8Array): void => {
-      reader.push(Buffer.from(chunk));
+      const bytes = Buffer.from(chunk);
+      hasResp2 ||= nullOfResp2.test(bytes.toString('latin1'));
+      reader.push(bytes);
       for (let reply = reader.next(); reply !== undefined; reply = reader.next()) replies.push(reply);
     };
     let isOpen = true;
     const read = (): void => {
       if (!isOpen) return;
+      if (protocol === 3 && hasResp2) throw new Violation('protocol', 'a client of RESP3 gets a reply in RESP2');
       for (const reply of replies.splice(0)) this.#take(reply);
       isOpen = !this.#socket.isLost;
       if (!isOpen) this.#reconnect();
     };
     this.#socket = new ClientSocket(this.#scheduler, this.#target, receive, () => process.defer(read));
+    const commands = [
+      ...(protocol === 3 ? [['HELLO', '3']] : []),
+      ...(database > 0 ? [['SELECT', `${database}`]] : []),
+    ];
+    if (commands.length > 0) this.#write({ commands, replies: [], resolve: () => {} });
     if (this.library === 'ioredis') this.#checkReady();
     else this.#ready();
   }
@@ -80,7 +107,7 @@ export class RedisClient {
   #checkReady(): void {
     const { disconnects } = this;
     const resolve = ([info]: Outcome): void => {
-      if (info instanceof Uint8Array && !Buffer.from(info).includes('\nloading:1')) this.#ready();
+      if (textOfInfo(info)?.includes('\nloading:1') === false) this.#ready();
       else this.#target.process.clock.after(1_000, () => disconnects === this.disconnects && this.#checkReady());
     };
     this.#write({ commands: [['INFO', 'persistence']], replies: [], resolve });
@@ -125,4 +152,10 @@ export class RedisClient {
     }
     this.#target.process.clock.after(Math.min(50 * ++this.#attempts, 2_000), () => this.#connect());
   }
+}
+
+/** Undefined for an error. */
+function textOfInfo(reply: ServerReply | undefined): string | undefined {
+  if (reply instanceof RespVerbatim) return reply.text;
+  return reply instanceof Uint8Array ? Buffer.from(reply).toString() : undefined;
 }

@@ -205,8 +205,9 @@ export class SimulatedNode {
 function loggerOf(onLog: SimulatedNodeOptions['onLog'], onException: (error: Error) => void): Logger {
   const log = (fields: object, message: string): void => {
     onLog?.(message);
-    // `InputGuard` names the source of the input.
-    if ('source' in fields && 'err' in fields && fields.err instanceof Error) onException(fields.err);
+    // `InputGuard` names the source of the input, and the backup its task.
+    if (('source' in fields || 'task' in fields) && 'err' in fields && fields.err instanceof Error)
+      onException(fields.err);
   };
   return { debug: () => {}, info: log, warn: log, error: log };
 }
