@@ -1,3 +1,5 @@
+import { QueueMap } from './queue-map.js';
+
 /** V8 takes the length of a longer string as its hash, so a `Map` needs quadratic time for such keys. */
 const maxHashedLength = 16_383;
 
@@ -22,7 +24,7 @@ interface LongText {
 
 /** Like a `Map`, for keys that clients choose. An access takes time in proportion to the key, however long the keys are. */
 export class TextMap<Value> {
-  readonly #values = new Map<string | LongText, Value>();
+  readonly #values = new QueueMap<string | LongText, Value>();
   /** The long keys by their hash. Undefined before the first one. */
   #long: Map<number, readonly LongText[]> | undefined;
 
@@ -76,6 +78,12 @@ export class TextMap<Value> {
     for (const key of this.#values.keys()) yield typeof key === 'string' ? key : key.text;
   }
 
+  /** Takes constant time, unlike the first step of `keys`. */
+  oldestKey(): string | undefined {
+    const key = this.#values.oldestKey();
+    return typeof key === 'object' ? key.text : key;
+  }
+
   /** The text itself if it is short or missing. */
   #keyOf(text: string): string | LongText {
     if (text.length <= maxHashedLength) return text;
@@ -97,6 +105,10 @@ export class TextSet {
 
   has(text: string): boolean {
     return this.#texts.has(text);
+  }
+
+  oldest(): string | undefined {
+    return this.#texts.oldestKey();
   }
 
   add(text: string): this {

@@ -1,3 +1,4 @@
+import { QueueSet } from '@dcache/base';
 import type { Policy } from '../core/policy.js';
 import type { Slots } from '../core/slots.js';
 import { SlotList } from './list.js';
@@ -18,7 +19,7 @@ export class S3FifoPolicy implements Policy {
   readonly #small: SlotList;
   readonly #main: SlotList;
   /** Hashes of evicted keys, oldest first. There are at most as many as entries in the main queue. */
-  readonly #ghosts = new Set<number>();
+  readonly #ghosts = new QueueSet<number>();
 
   constructor(slots: Slots) {
     this.#slots = slots;
@@ -78,6 +79,6 @@ export class S3FifoPolicy implements Policy {
   #remember(hash: number, max: number): void {
     this.#ghosts.delete(hash);
     this.#ghosts.add(hash);
-    while (this.#ghosts.size > Math.max(1, max)) this.#ghosts.delete(this.#ghosts.values().next().value!);
+    this.#ghosts.trim(Math.max(1, max));
   }
 }

@@ -1,4 +1,4 @@
-import type { Clock } from '@dcache/base';
+import { type Clock, QueueMap } from '@dcache/base';
 import { fullKey } from '../core/space.js';
 
 /** An expired value within its grace. */
@@ -33,7 +33,7 @@ export interface RetriesOptions {
  */
 export class Retries {
   readonly #options: RetriesOptions;
-  readonly #failures = new Map<string, Failure>();
+  readonly #failures = new QueueMap<string, Failure>();
 
   constructor(options: RetriesOptions) {
     this.#options = options;
@@ -88,6 +88,6 @@ export class Retries {
     const name = fullKey(space, key);
     this.#failures.delete(name);
     this.#failures.set(name, failure);
-    if (this.#failures.size > maxFailures) this.#failures.delete(this.#failures.keys().next().value!);
+    if (this.#failures.size > maxFailures) this.#failures.delete(this.#failures.oldestKey()!);
   }
 }

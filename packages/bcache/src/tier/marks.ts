@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter } from '@dcache/base';
+import { ByteReader, ByteWriter, QueueMap } from '@dcache/base';
 import { type Change, ChangeKind, noBytes, noTags, prefixOf, prefixTag } from '../core/change.js';
 import { Prefixes } from '../core/prefixes.js';
 import { fullKey } from '../core/space.js';
@@ -15,7 +15,7 @@ const oldSign = '~';
  */
 export class Marks {
   /** By namespace and tag, or by namespace alone if all of it was cleared. Oldest first. */
-  readonly #marks = new Map<string, Change>();
+  readonly #marks = new QueueMap<string, Change>();
   readonly #prefixes = new Map<string, Prefixes>();
   readonly old: OldMarks = new OldMarks();
   /** All entries up to this stamp count as deleted. */
@@ -85,7 +85,7 @@ export class Marks {
   }
 
   #forgetOldest(): void {
-    const [name, change] = this.#marks.entries().next().value!;
+    const [name, change] = this.#marks.fromOldest().next().value!;
     this.#marks.delete(name);
     const prefix = prefixOf(change.key);
     if (prefix !== undefined) this.#prefixesOf(change.space).delete(prefix);

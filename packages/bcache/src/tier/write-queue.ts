@@ -1,3 +1,4 @@
+import { QueueMap, QueueSet } from '@dcache/base';
 import { type Change, ChangeKind, noBytes } from '../core/change.js';
 import { isCounter } from '../core/counter.js';
 import type { Host } from '../host.js';
@@ -32,12 +33,12 @@ const overheadBytes = 200;
  */
 export class WriteQueue {
   readonly #options: QueueOptions;
-  readonly #waiting = new Map<string, Waiting>();
+  readonly #waiting = new QueueMap<string, Waiting>();
   /** Writes whose values both the queue and the cache hold. */
-  readonly #copies = new Set<string>();
+  readonly #copies = new QueueSet<string>();
   /** Writes whose values only the queue holds. */
-  readonly #own = new Set<string>();
-  readonly #deletions = new Set<string>();
+  readonly #own = new QueueSet<string>();
+  readonly #deletions = new QueueSet<string>();
   #bytes = 0;
 
   constructor(options: QueueOptions) {
@@ -53,7 +54,7 @@ export class WriteQueue {
   }
 
   all(): IterableIterator<[name: string, waiting: Waiting]> {
-    return this.#waiting.entries();
+    return this.#waiting.fromOldest();
   }
 
   add(name: string, change: Change, { refusals = 0, isAlone = false }: Partial<Waiting> = {}): void {
@@ -130,11 +131,11 @@ export class WriteQueue {
 
   #shrink(): void {
     while (this.#bytes > this.#options.host.options.maxQueueBytes) {
-      const [copy] = this.#copies;
-      const [own] = this.#own;
+      const copy = this.#copies.oldest();
+      const own = this.#own.oldest();
       if (copy !== undefined) this.#dropCopy(copy);
       else if (own !== undefined) this.#lose(own);
-      else this.#dropDeletion(this.#deletions.values().next().value!);
+      else this.#dropDeletion(this.#deletions.oldest()!);
     }
   }
 

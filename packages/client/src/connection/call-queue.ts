@@ -1,3 +1,4 @@
+import { QueueSet } from '@dcache/base';
 import { ClientError } from '../errors/errors.js';
 import type { CallLimit } from './caller.js';
 import { stopped } from './link.js';
@@ -23,7 +24,7 @@ const waitingShare = 0.75;
 export class CallQueue {
   readonly #maxRunning: number;
   readonly #closing: AbortSignal;
-  readonly #waiting = new Set<Waiting>();
+  readonly #waiting = new QueueSet<Waiting>();
   #running = 0;
 
   constructor(maxRunning: number, closing: AbortSignal) {
@@ -41,7 +42,7 @@ export class CallQueue {
     try {
       return await send();
     } finally {
-      const [next] = this.#waiting;
+      const next = this.#waiting.oldest();
       // The next call starts immediately.
       if (next) next.begin();
       else this.#running--;

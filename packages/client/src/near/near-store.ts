@@ -1,4 +1,5 @@
 import { isUtf8 } from 'node:buffer';
+import { QueueMap } from '@dcache/base';
 
 /** A cached value. */
 export interface NearEntry {
@@ -24,7 +25,7 @@ const spanMs = 50;
  */
 export class NearStore {
   readonly #maxBytes: number;
-  readonly #entries = new Map<string, NearEntry>();
+  readonly #entries = new QueueMap<string, NearEntry>();
   readonly #answers = new Map<string, Promise<Uint8Array>>();
   /** The names by the time span in which they expire. */
   readonly #expiring = new Map<number, Set<string>>();
@@ -99,7 +100,9 @@ export class NearStore {
   }
 
   #evict(): void {
-    for (const [name, entry] of this.#entries) {
+    for (;;) {
+      const name = this.#entries.oldestKey()!;
+      const entry = this.#entries.get(name)!;
       if (!entry.isUsed) return this.drop(name);
       entry.isUsed = false;
       // Moves the entry to the end.

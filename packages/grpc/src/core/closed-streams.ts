@@ -1,3 +1,5 @@
+import { QueueMap } from '@dcache/base';
+
 /** Why a stream is not open. */
 export type ClosedBy =
   /** A later stream was opened first, so this one can no longer be opened (RFC 9113 §5.1.1). */
@@ -26,7 +28,7 @@ const maxGaps = 64;
  * not end normally on both sides.
  */
 export class ClosedStreams {
-  readonly #closed = new Map<number, ClosedBy>();
+  readonly #closed = new QueueMap<number, ClosedBy>();
   /** Ranges of skipped streams. Each has the opened streams on both sides of the gap. */
   readonly #gaps: (readonly [below: number, above: number])[] = [];
 
@@ -40,11 +42,7 @@ export class ClosedStreams {
 
   remember(id: number, by: ClosedBy): void {
     this.#closed.set(id, by);
-    if (this.#closed.size <= maxRemembered) return;
-    for (const oldest of this.#closed.keys()) {
-      this.#closed.delete(oldest);
-      return;
-    }
+    if (this.#closed.size > maxRemembered) this.#closed.delete(this.#closed.oldestKey()!);
   }
 
   /** The client has finished a stream that the server had closed before. */

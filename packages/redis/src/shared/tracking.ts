@@ -1,4 +1,4 @@
-import { hostLimits, TextMap, TextSet } from '@dcache/base';
+import { hostLimits, QueueSet, TextMap, TextSet } from '@dcache/base';
 import {
   type Command,
   CommandType,
@@ -50,7 +50,7 @@ export interface ClientTracking extends TrackingOptions {
    */
   writing: number;
   held: Held[];
-  readonly own: Set<number>;
+  readonly own: QueueSet<number>;
   /** Changed keys by their prefix. Each prefix gets a message at the end of this turn, as in Redis. */
   readonly batches: Map<string, TextSet>;
 }
@@ -112,7 +112,7 @@ export class Tracking {
   }
 
   start(client: TrackedClient, options: TrackingOptions): void {
-    const fresh = { caching: undefined, writing: 0, held: [], own: new Set<number>(), batches: new Map() };
+    const fresh = { caching: undefined, writing: 0, held: [], own: new QueueSet<number>(), batches: new Map() };
     client.tracking = { ...fresh, ...client.tracking, ...options };
     this.#trackers.add(client);
     // Changes cost nothing if no client uses tracking.
@@ -156,7 +156,7 @@ export class Tracking {
     tracking.writing++;
     return (revisions) => {
       for (const revision of revisions) tracking.own.add(revision);
-      for (const oldest of tracking.own) if (tracking.own.size > maxOwn) tracking.own.delete(oldest);
+      tracking.own.trim(maxOwn);
       if (--tracking.writing > 0) return;
       const { held } = tracking;
       tracking.held = [];
@@ -183,8 +183,9 @@ export class Tracking {
 
   /** Invalidates the oldest keys above the limits. */
   #trim(): void {
-    for (const oldest of this.#readers.keys()) {
-      if (this.#bytes <= maxTableBytes && (this.#maxKeys === 0 || this.#readers.size <= this.#maxKeys)) break;
+    while (this.#bytes > maxTableBytes || (this.#maxKeys > 0 && this.#readers.size > this.#maxKeys)) {
+      const oldest = this.#readers.oldestKey();
+      if (oldest === undefined) break;
       this.#invalidate({ name: oldest, revision: 0 });
     }
   }

@@ -1,9 +1,10 @@
+import { QueueMap } from '@dcache/base';
 import type { IncomingQuery } from '../query.js';
 
 /** Received queries that were passed to clients, by the number that they use to respond. */
 export class QueryRegister {
   static readonly #maxQueries = 4096;
-  readonly #byId = new Map<number, IncomingQuery>();
+  readonly #byId = new QueueMap<number, IncomingQuery>();
   readonly #idByQuery = new WeakMap<IncomingQuery, number>();
   #nextId = 1;
 
@@ -14,7 +15,7 @@ export class QueryRegister {
     this.#idByQuery.set(query, id);
     this.#byId.set(id, query);
     // Removes the oldest query, which has most likely expired.
-    if (this.#byId.size > QueryRegister.#maxQueries) this.#byId.delete(this.#byId.keys().next().value!);
+    if (this.#byId.size > QueryRegister.#maxQueries) this.#byId.delete(this.#byId.oldestKey()!);
     return id;
   }
 

@@ -1,4 +1,4 @@
-import { type ByteReader, BytesError, type ByteWriter } from '@dcache/base';
+import { type ByteReader, BytesError, type ByteWriter, QueueMap } from '@dcache/base';
 import {
   type IdempotencyStamp,
   idempotencyBytes,
@@ -34,7 +34,7 @@ interface Kept {
  */
 export class IdempotencyTable {
   /** By the hash of the key as a Latin-1 string, oldest first. A key has the time of its first write. */
-  readonly #keys = new Map<string, Kept>();
+  readonly #keys = new QueueMap<string, Kept>();
 
   get size(): number {
     return this.#keys.size;
@@ -60,7 +60,7 @@ export class IdempotencyTable {
 
   /** Deletes the keys whose time has passed. */
   expire(nowMs: number): void {
-    for (const [key, { atMs }] of this.#keys) {
+    for (const [key, { atMs }] of this.#keys.fromOldest()) {
       if (nowMs - atMs <= idempotencyWindowMs) return;
       this.#keys.delete(key);
     }
@@ -91,7 +91,7 @@ export class IdempotencyTable {
   }
 
   #makeRoom(nowMs: number): boolean {
-    const [oldest] = this.#keys;
+    const [oldest] = this.#keys.fromOldest();
     if (!oldest || nowMs - oldest[1].atMs < idempotencyLeastMs) return false;
     return this.#keys.delete(oldest[0]);
   }

@@ -1,4 +1,4 @@
-import { type ByteReader, BytesError, type ByteWriter } from '@dcache/base';
+import { type ByteReader, BytesError, type ByteWriter, QueueMap } from '@dcache/base';
 import { type Reply, ReplyType, readReply, type SessionStamp, writeReply } from '@dcache/protocol/commands';
 import { keptReply, replyBytes } from './kept-reply.js';
 import { SessionReplies } from './session-replies.js';
@@ -32,7 +32,7 @@ interface Session {
  */
 export class SessionTable {
   /** By id, least recently used first. */
-  readonly #sessions = new Map<number, Session>();
+  readonly #sessions = new QueueMap<number, Session>();
   /** The last entry of `#sessions`, if known. It need not be moved when it is used again. */
   #newest: Session | undefined;
   /** The number of replies in all sessions. */
@@ -96,7 +96,7 @@ export class SessionTable {
 
   /** Deletes the sessions that were not used for their time to live. */
   expire(nowMs: number): void {
-    for (const [id, session] of this.#sessions) {
+    for (const [id, session] of this.#sessions.fromOldest()) {
       if (nowMs - session.lastUsedMs <= session.ttlMs) return;
       this.#drop(id, session);
     }
@@ -149,7 +149,7 @@ export class SessionTable {
   }
 
   #dropOldest(): void {
-    const [oldest] = this.#sessions;
+    const [oldest] = this.#sessions.fromOldest();
     if (oldest) this.#drop(...oldest);
   }
 

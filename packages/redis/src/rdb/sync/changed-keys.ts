@@ -10,8 +10,6 @@ const overheadBytes = 64;
 /** The keys that have changed since a copy got them, oldest first. A key waits once, however often it changes. */
 export class ChangedKeys {
   readonly #names = new TextSet();
-  /** Continues where the last one was taken. A new iterator would pass all deleted names again. */
-  readonly #oldest = this.#names[Symbol.iterator]();
   #bytes = 0;
   #fault: string | undefined;
   /** Called at each change. */
@@ -31,9 +29,8 @@ export class ChangedKeys {
   /** Undefined if none waits. Throws a `CopyEnded` if only a new copy can be correct. */
   take(): Uint8Array | undefined {
     if (this.#fault) throw new CopyEnded(this.#fault);
-    // The iterator must not reach its end, because it would stay there.
-    if (this.#names.size === 0) return undefined;
-    const name = this.#oldest.next().value!;
+    const name = this.#names.oldest();
+    if (name === undefined) return undefined;
     this.#names.delete(name);
     this.#bytes -= name.length + overheadBytes;
     return Buffer.from(name, 'latin1');

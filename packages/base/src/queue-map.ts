@@ -1,0 +1,88 @@
+// V8 leaves a hole for each deleted entry of a `Map` or `Set` until it rebuilds the table. A new iterator begins at the
+// front and passes all holes. So `map.keys().next()` takes time in proportion to the size, if the oldest entries are
+// the ones that are deleted. These classes keep one iterator instead.
+
+/** Finds the oldest key of a collection. It must be told of each deletion. */
+class Front<Key> {
+  #keys: Iterator<Key> | undefined;
+  #oldest: Key | undefined;
+  #deletions = 0;
+
+  oldest(collection: { readonly size: number; keys(): Iterator<Key> }): Key | undefined {
+    // An iterator that has reached its end would stay there.
+    if (collection.size === 0) return undefined;
+    if (this.#oldest === undefined) {
+      this.#keys ??= collection.keys();
+      this.#oldest = this.#keys.next().value;
+      this.#deletions = 0;
+    }
+    return this.#oldest;
+  }
+
+  deleted(key: Key, size: number): void {
+    if (this.#keys === undefined) return;
+    if (key === this.#oldest) this.#oldest = undefined;
+    // An iterator that does not advance retains all earlier tables with their values. These deletions pay for a new one.
+    if (++this.#deletions > 8 + size / 8) this.reset();
+  }
+
+  reset(): void {
+    this.#keys = undefined;
+    this.#oldest = undefined;
+  }
+}
+
+/** A `Map` that finds its oldest entry in amortized constant time. */
+export class QueueMap<Key extends string | number | object, Value> extends Map<Key, Value> {
+  readonly #front = new Front<Key>();
+
+  oldestKey(): Key | undefined {
+    return this.#front.oldest(this);
+  }
+
+  /** Like `entries`, for a loop that usually deletes the entry that it gets, or ends. */
+  *fromOldest(): Generator<[Key, Value], void> {
+    for (let key = this.oldestKey(); key !== undefined; key = this.oldestKey()) {
+      yield [key, this.get(key)!];
+      if (this.oldestKey() !== key) continue;
+      for (const entry of this) if (entry[0] !== key) yield entry;
+      return;
+    }
+  }
+
+  override delete(key: Key): boolean {
+    if (!super.delete(key)) return false;
+    this.#front.deleted(key, this.size);
+    return true;
+  }
+
+  override clear(): void {
+    super.clear();
+    this.#front.reset();
+  }
+}
+
+/** A `Set` that finds its oldest item in amortized constant time. */
+export class QueueSet<Item extends string | number | object> extends Set<Item> {
+  readonly #front = new Front<Item>();
+
+  oldest(): Item | undefined {
+    return this.#front.oldest(this);
+  }
+
+  /** Deletes the oldest items above this size. */
+  trim(maxSize: number): void {
+    while (this.size > maxSize) this.delete(this.oldest()!);
+  }
+
+  override delete(item: Item): boolean {
+    if (!super.delete(item)) return false;
+    this.#front.deleted(item, this.size);
+    return true;
+  }
+
+  override clear(): void {
+    super.clear();
+    this.#front.reset();
+  }
+}
