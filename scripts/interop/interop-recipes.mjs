@@ -2,7 +2,7 @@
 // recipe for Next.js runs in interop-next.mjs, because Next.js is large. Exits 1 if a recipe fails.
 // `--quick` runs only those that need no other framework than Express.
 import { spawn } from 'node:child_process';
-import { cpSync, readFileSync } from 'node:fs';
+import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { dirname, join, resolve } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
@@ -22,6 +22,7 @@ const packages = [
     'pm2@6',
     'jest@30',
     'vitest@4',
+    'vite@8.4.6',
     'mocha@11',
     'ioredis@6',
   ],
@@ -50,7 +51,12 @@ cpSync(join(root, 'examples'), join(examples, '..'), { recursive: true });
 const children = new Set();
 /** Sends one request after the other on its connection. */
 const busyProxy = { begin: 'GET / HTTP/1.1\r\nHost: a\r\n', rest: '\r\n', isBusy: true };
-const recipes = { express, cluster, kubernetes, ...(!isQuick && { fastify, nestjs, pm2, jest, vitest, redisTests }) };
+const recipes = {
+  express,
+  cluster,
+  kubernetes,
+  ...(!isQuick && { fastify, nestjs, pm2, jest, vite, vitest, redisTests }),
+};
 let failed = 0;
 for (const [name, recipe] of Object.entries(recipes)) {
   try {
@@ -170,6 +176,23 @@ async function kubernetes() {
 
 async function jest() {
   run('npx', ['jest', '--rootDir', join(examples, 'jest')], folder);
+}
+
+async function vite() {
+  const edit = (name, from, to) => {
+    const path = join(examples, 'vite', name);
+    writeFileSync(path, readFileSync(path, 'utf8').replace(from, to));
+  };
+  const [one, two] = await pair('vite/server.mjs');
+  for (const server of [one, two]) await shows(server, '/', /^Hello, visitor \d+$/);
+  edit('page.mjs', 'Hello', 'Welcome');
+  edit('cache.mjs', /$/, "cache.increment('visits', 1000);\n");
+  await shows(one, '/', /^Welcome, visitor \d{4}$/);
+  // The increment of the other server arrives as well.
+  await shows(two, '/', /^Welcome, visitor [2-9]\d{3}$/);
+  // Without the recipe, the error leads to it.
+  edit('cache.mjs', '??=', '=');
+  await shows(one, '/', /see "Vite and other development servers" in docs\/recipes.md/);
 }
 
 async function vitest() {

@@ -8,6 +8,9 @@ const remedies: Readonly<Record<string, string>> = {
   address: 'the host has to be an address of this machine, or 0.0.0.0 for all',
 };
 
+const reloadAdvice =
+  '. If a development server has reloaded your module, the earlier cache still has the address: see "Vite and other development servers" in docs/recipes.md';
+
 /** The error of `createCache` for an error of the sockets. Any other error is returned as it is. */
 export function startFault(
   error: Error & { readonly code?: unknown },
@@ -20,6 +23,6 @@ export function startFault(
   const remedy =
     remedies[code] ?? (code === 'io' ? remedies[(error.cause as NodeJS.ErrnoException)?.code ?? ''] : undefined);
   const why = code === 'EADDRNOTAVAIL' ? remedy : remedy === undefined ? message : `${message}; ${remedy}`;
-  const text = `cannot listen on ${listen}${streams}: ${why}`;
+  const text = `cannot listen on ${listen}${streams}: ${why}${isTaken ? reloadAdvice : ''}`;
   return new CacheError(isTaken ? 'address-in-use' : 'cannot-listen', text, { cause: error });
 }
