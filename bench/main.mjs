@@ -31,6 +31,7 @@ const benchmarks = {
   bcache: 'How fast and how large is bcache, beside other libraries?',
   'bcache-rows': 'What do get, set and memory cost for query results, beside lru-cache and bentocache?',
   'bcache-hitratio': 'Which hit ratios do the eviction policies of bcache reach?',
+  'bcache-policies': 'What does a set cost with each policy of bcache, and which policy suits a full pool?',
   store: 'How fast and how large is the store, beside Map and lru-cache?',
   hitratio: 'Which hit ratios do the eviction policies of the store reach?',
   'full-cache': 'Which hit ratios do full servers reach, beside the LRU and LFU of Redis?',

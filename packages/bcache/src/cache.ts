@@ -21,6 +21,8 @@ export interface CacheStats extends NamespaceStats, ReplicatorStats, BusStats {
   readonly tombstones: number;
   /** Updates that were older than what this node had. */
   readonly late: number;
+  /** Values that this node has refused because it may have forgotten a newer version. Each can cause a miss. */
+  readonly uncertain: number;
   readonly members: number;
   /** Values from the second tier, and keys that it did not have. */
   readonly storeHits: number;
@@ -79,6 +81,7 @@ export class Cache<V = unknown> extends Namespace<V> {
       fillsInFlight: loader.inFlight,
       tombstones: store.tombstones,
       late: store.late,
+      uncertain: store.uncertain,
       members: this.members().length,
       storeHits: tier?.hits ?? 0,
       storeMisses: tier?.misses ?? 0,

@@ -1,7 +1,7 @@
 import { SeededRandom } from '@dcache/base';
-import { HandClock, turn } from '@dcache/testing';
 import type { Cache, createCache } from 'bcache';
 import { DiscoveryHub } from '#src/bcache/discovery-hub.js';
+import { VirtualTime } from './virtual-time.js';
 
 type Create = typeof createCache;
 
@@ -11,13 +11,13 @@ interface Server {
 }
 
 const roomForAll = 10_000;
-const stepMs = 20;
 const fillMs = 1_000;
 
 /** Whole caches under virtual time, with generated lists of peers, limits, slow nodes and orders of restarts. */
 export class Deployment {
   readonly #random: SeededRandom;
-  readonly #clock = new HandClock();
+  readonly #time = new VirtualTime();
+  readonly #clock = this.#time.clock;
   readonly #hub: DiscoveryHub;
   readonly #create: Create;
   readonly #servers: Server[] = [];
@@ -37,19 +37,19 @@ export class Deployment {
     const count = 2 + this.#random.below(4);
     await this.#bootstrap(count, released);
     this.#write(0, 300);
-    await this.#pass(1_000);
+    await this.#time.pass(1_000);
     for (const address of this.#shuffled(count)) {
       this.#slowOne();
-      await this.#finish(this.#caches[address]!.close());
-      await this.#pass(this.#random.below(3_000));
+      await this.#time.finish(this.#caches[address]!.close());
+      await this.#time.pass(this.#random.below(3_000));
       this.#slowOne();
       await this.#start(address);
       // The released version passes nothing on when it closes.
-      if (released) await this.#finish(this.#caches[address]!.ready({ members: count }));
+      if (released) await this.#time.finish(this.#caches[address]!.ready({ members: count }));
       if (address < 2) this.#write(address, this.#random.below(2) * 10);
-      if (released) await this.#pass(3_000);
+      if (released) await this.#time.pass(3_000);
     }
-    await this.#pass(25_000);
+    await this.#time.pass(25_000);
     for (const address of this.#servers.keys()) this.#check(address, 'after the restarts');
     return this.#faults;
   }
@@ -59,7 +59,7 @@ export class Deployment {
     await this.#bootstrap(3 + this.#random.below(3));
     for (const maxKeys of [150, roomForAll]) {
       this.#write(0, 300);
-      await this.#pass(6_000);
+      await this.#time.pass(6_000);
       const address = this.#servers.length;
       this.#servers.push({ peers: [this.#random.below(address)], maxKeys });
       for (const large of [0, 1]) this.#hub.slow(large, this.#random.below(4_000));
@@ -90,7 +90,7 @@ export class Deployment {
         if (result !== (isBroken ? error : 1)) this.#faults.push(`${cache.peerId} got ${result}`);
         if (tookMs > 3.3 * fillMs) this.#faults.push(`${cache.peerId} waited ${tookMs} ms`);
       };
-      await this.#finish(Promise.all(this.#caches.map(read)));
+      await this.#time.finish(Promise.all(this.#caches.map(read)));
       if (brokenCount === 1 && calls !== 2) this.#faults.push(`one failure caused ${calls} fills`);
     }
     return this.#faults;
@@ -111,7 +111,7 @@ export class Deployment {
       if (direction < 2) this.#servers[b]!.peers.push(a);
     }
     for (const address of order) await this.#start(address, create);
-    await this.#finish(Promise.all(this.#caches.map((cache) => cache.ready({ members: count }))));
+    await this.#time.finish(Promise.all(this.#caches.map((cache) => cache.ready({ members: count }))));
   }
 
   async #start(address: number, create = this.#create): Promise<void> {
@@ -119,9 +119,9 @@ export class Deployment {
     const random = new SeededRandom(this.#random.below(2 ** 31));
     const logger = { debug() {}, info() {}, warn() {}, error() {} };
     const bus = this.#hub.bus(address, peers);
-    const cache = await this.#finish(create<number>({ bus, maxKeys, clock: this.#clock, random, logger }));
+    const cache = await this.#time.finish(create<number>({ bus, maxKeys, clock: this.#clock, random, logger }));
     this.#caches[address] = cache;
-    await this.#finish(cache.ready());
+    await this.#time.finish(cache.ready());
   }
 
   #write(address: number, count: number): void {
@@ -154,25 +154,5 @@ export class Deployment {
     const order: number[] = [];
     for (let i = 0; i < count; i++) order.splice(this.#random.below(i + 1), 0, i);
     return order;
-  }
-
-  async #pass(ms: number): Promise<void> {
-    for (let passedMs = 0; passedMs < ms; passedMs += stepMs) {
-      this.#clock.pass(stepMs);
-      await turn(1);
-    }
-  }
-
-  /** Lets time pass until the promise has settled. */
-  async #finish<T>(promise: Promise<T>): Promise<T> {
-    let isSettled = false;
-    void Promise.allSettled([promise]).then(() => {
-      isSettled = true;
-    });
-    for (let ms = 0; !isSettled; ms += stepMs) {
-      if (ms > 40_000) throw new Error('a call has not returned within 40 s');
-      await this.#pass(stepMs);
-    }
-    return promise;
   }
 }

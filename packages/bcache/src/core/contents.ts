@@ -5,7 +5,6 @@ import { type Change, ChangeKind } from './change.js';
 import { higherFloor, isCounter } from './counter.js';
 import { tagTombstoneTag, tombstoneTag } from './hashed-tombstones.js';
 import type { LocalStore } from './store.js';
-import type { Version } from './version.js';
 
 /**
  * All records for another node, deletions first. If a record changes during the iteration, it may be missing or
@@ -28,13 +27,6 @@ export function* recordsOf(store: LocalStore, origin: string): Generator<Change>
   for (const slot of entries.all()) if (entries.originAt(slot) === origin) yield store.recordAt(slot);
 }
 
-export function* replicatedKeys({ entries }: LocalStore): Generator<readonly [space: string, key: string]> {
-  for (const slot of entries.all()) {
-    const space = entries.spaceAt(slot);
-    if (space.mode === 'replicate') yield [space.name, entries.slots.keyAt(slot)!];
-  }
-}
-
 /** Whether the store holds a value or a deletion of the key, tag or namespace of a record. */
 export function holds(store: LocalStore, change: Change): boolean {
   const space = store.space(change.space);
@@ -44,19 +36,13 @@ export function holds(store: LocalStore, change: Change): boolean {
   return isCounter(change.tags) || space.index.find(change.key) >= 0 || space.tombstones.has(change.key);
 }
 
-/** Removes a value if its version `isSeen` by a node that no longer has it. */
-export function removeIf(store: LocalStore, space: string, key: string, isSeen: (version: Version) => boolean): void {
-  const { entries, counters } = store;
-  const slot = store.space(space).index.find(key);
-  // For a counter, the deletions that the node has sent determine what remains.
-  if (slot >= 0 && !counters.has(slot) && isSeen(entries.versionAt(slot))) entries.remove(slot, 'delete');
+/** Removes the values that stay on one node. This node may have missed the writes that invalidated them. */
+export function removeLocal({ entries, spaces }: LocalStore): void {
+  for (const space of spaces.all())
+    if (space.mode === 'invalidate') for (const slot of entries.all(space)) entries.remove(slot, 'delete');
 }
 
-/**
- * Removes values that are older than the hashed tombstones of their keys or tags. They arrived before the tombstones
- * did. Also removes all values of the namespaces whose values stay on one node: this node may have missed the writes
- * that invalidated them.
- */
+/** Removes values that are older than the hashed tombstones of their keys or tags. They arrived before the tombstones did. */
 export function removeOutdated(store: LocalStore): void {
   const { entries, counters, deletions } = store;
   const { hashedTombstones } = deletions;
@@ -69,8 +55,7 @@ export function removeOutdated(store: LocalStore): void {
       counters.hides(space, entries.slots.keyAt(slot)!, entries.stampAt(slot), () => entries.storedAt(slot).value);
     const isOutdated = (tag: number): boolean =>
       hashedTombstones.knowsNewer(tag, entries.stampAt(slot), entries.rankAt(slot));
-    if (space.mode === 'invalidate') entries.remove(slot, 'delete');
-    else if (counters.has(slot)) {
+    if (counters.has(slot)) {
       const floor = tags.map((tag) => hashedTombstones.versionOf(tag)).reduce(higherFloor);
       if (floor.stamp > 0) counters.cut(space, slot, floor);
     } else if (tags.some(isOutdated) || isHidden()) entries.remove(slot, 'delete');

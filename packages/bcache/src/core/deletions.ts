@@ -5,9 +5,12 @@
 
 import { type Change, ChangeKind, noBytes, noTags, prefixOf, prefixTag } from './change.js';
 import { type Floor, higherFloor } from './counter.js';
-import { HashedTombstones, tagTombstoneTag, tombstoneTag } from './hashed-tombstones.js';
+import { freedTombstoneTag, HashedTombstones, tagTombstoneTag, tombstoneTag } from './hashed-tombstones.js';
 import type { Space } from './space.js';
 import { compareVersions, rankOf, type Tombstone, type Version } from './version.js';
+
+/** Most invalidated tags of a namespace that are kept for a slow fill. */
+const maxTagsForFills = 65_536;
 
 /**
  * The versions of what is gone, so that nothing older comes back. Each deletion of a key, a namespace, a tag or a
@@ -31,10 +34,12 @@ export class Deletions {
   covers(space: Space, key: string, version: Version, tags: readonly string[], isCertain = false): boolean {
     if (space.cleared !== undefined && !beats(version, space.cleared)) return true;
     if (space.floor.stamp >= version.stamp && higherFloor(space.floor, floorOf(version)) === space.floor) return true;
+    const mayBeHashed = version.stamp <= this.hashedTombstones.lastGroupStamp;
+    if (mayBeHashed && this.#isOutdated(freedTombstoneTag(space.name), version, isCertain)) return true;
     const isInvalidated = (tag: string): boolean => {
       const invalidated = space.invalidated.get(tag);
       if (invalidated !== undefined && !beats(version, invalidated)) return true;
-      return this.#isOutdated(tagTombstoneTag(space.name, tag), version, isCertain);
+      return mayBeHashed && this.#isOutdated(tagTombstoneTag(space.name, tag), version, isCertain);
     };
     return someTag(space, key, tags, isInvalidated);
   }
@@ -47,6 +52,12 @@ export class Deletions {
     const tombstone = space.tombstones.get(key);
     if (tombstone !== undefined && !beats(version, tombstone)) return true;
     return this.#isOutdated(tombstoneTag(space.name, key), version, isCertain);
+  }
+
+  /** Whether one of these hashes is that of a record's key, its tags, its prefixes or its namespace. */
+  concerns(hashes: ReadonlySet<number>, space: Space, { key, tags }: Change): boolean {
+    if (hashes.has(tombstoneTag(space.name, key)) || hashes.has(freedTombstoneTag(space.name))) return true;
+    return someTag(space, key, tags, (tag) => hashes.has(tagTombstoneTag(space.name, tag)));
   }
 
   /** Whether a key was deleted at a stamp or later, by itself or with a tag, a prefix or its namespace. */
@@ -119,18 +130,22 @@ export class Deletions {
 
   /** Old tombstones become hashed tombstones. */
   tick(space: Space): void {
-    const before = this.beforeMs;
+    const { hashedTombstones, beforeMs: before } = this;
     for (const [key, tombstone] of space.tombstones) {
       if (tombstone.atMs > before) break;
       space.tombstones.delete(key);
-      this.#hash(tombstoneTag(space.name, key), tombstone);
+      hashedTombstones.add(tombstoneTag(space.name, key), tombstone.stamp, rankOf(tombstone.origin));
     }
+    let fillStart: number | undefined;
     for (const [tag, tombstone] of space.invalidated) {
       if (tombstone.atMs > before) break;
+      // The tags of a fill are known only at its end.
+      fillStart ??= hashedTombstones.fills.oldestStart();
+      if (tombstone.stamp >= fillStart && space.invalidated.size <= maxTagsForFills) break;
       space.invalidated.delete(tag);
       const prefix = prefixOf(tag);
       if (prefix !== undefined) space.prefixes.retire(prefix, tombstone);
-      this.#hash(tagTombstoneTag(space.name, tag), tombstone);
+      hashedTombstones.addGroup(tagTombstoneTag(space.name, tag), tombstone.stamp, rankOf(tombstone.origin));
     }
   }
 
@@ -141,10 +156,6 @@ export class Deletions {
     for (const [prefix, tombstone] of space.prefixes.retired)
       yield deadRecord(ChangeKind.invalidate, space, prefixTag(prefix), tombstone);
     for (const [key, tombstone] of space.tombstones) yield deadRecord(ChangeKind.delete, space, key, tombstone);
-  }
-
-  #hash(tag: number, { stamp, origin }: Version): void {
-    this.hashedTombstones.add(tag, stamp, rankOf(origin));
   }
 
   #tombstone({ stamp, dot, origin }: Change): Tombstone {

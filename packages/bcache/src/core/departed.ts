@@ -50,7 +50,7 @@ function forwardRest(state: ReplicatorState, position: Position): void {
     for (const change of changesOf(batch)) add(change);
   for (const change of recordsOf(state.store, origin)) add(change);
   for (const change of [...rest.values()].sort((a, b) => a.dot - b.dot)) forward(state, change);
-  early.clear();
+  state.positions.dropEarly(position);
   position.latest = seen;
   position.hasAside = false;
 }

@@ -6,7 +6,7 @@ export interface Effects {
   /** `to` is undefined for a message to every peer. */
   readonly messages: readonly { readonly to: string | undefined; readonly bytes: Uint8Array }[];
   readonly events: readonly ReplicatorEvent[];
-  /** Another node waits for more of the full state. Call `pump` in a later turn to make the next chunks. */
+  /** The transfer of a full state can continue. Call `pump` in a later turn. */
   readonly hasMore: boolean;
 }
 

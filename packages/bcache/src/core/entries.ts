@@ -134,6 +134,20 @@ export class Entries {
     return this.#count;
   }
 
+  /** Number of entries that are kept for longer than this time. Takes a millisecond for a million entries. */
+  countLasting(forMs: number): number {
+    const { deadlines, highWater } = this.slots;
+    const untilMs = this.#now() + forMs;
+    let count = this.#count;
+    for (let slot = 0; slot < highWater; slot++)
+      if (deadlines[slot]! <= untilMs && deadlines[slot]! + this.#graceAt(slot) <= untilMs) count--;
+    return count;
+  }
+
+  #graceAt(slot: number): number {
+    return (this.slots.marks[slot]! & extraBit) === 0 ? 0 : this.#extras.graceAt(slot);
+  }
+
   /** Size of their keys, tags and values. */
   get bytes(): number {
     return this.#bytes;
@@ -306,21 +320,39 @@ export class Entries {
     this.remove(slot, 'evict', true, cause);
   }
 
-  /** Without a reason, `onRemove` is not called. `keepsVersion`: nothing older than the entry may come back. */
-  remove(slot: number, reason: RemoveReason | undefined, keepsVersion = true, cause?: EvictReason): void {
-    const { slots } = this;
+  /** `keepsVersion`: nothing older than the entry may come back. */
+  remove(slot: number, reason: RemoveReason, keepsVersion = true, cause?: EvictReason): void {
     const space = this.spaceAt(slot);
-    const key = slots.keyAt(slot)!;
-    this.#untag(space, slot);
+    const key = this.slots.keyAt(slot)!;
     space.index.remove(key, slot);
+    this.#free({ slot, space, key, reason, cause, keepsVersion });
+    if (space.index.size === 0) this.#options.onLast(space);
+  }
+
+  /** Deletes the entries of a namespace that match, and keeps no versions. A new index is faster than many removals. */
+  clear(space: Space, matches: (slot: number) => boolean): void {
+    if (space.index.size === 0) return;
+    const kept: number[] = [];
+    for (const slot of this.all(space)) {
+      const key = this.slots.keyAt(slot)!;
+      if (matches(slot)) this.#free({ slot, space, key, reason: 'delete', cause: undefined, keepsVersion: false });
+      else kept.push(slot);
+    }
+    space.index.release();
+    for (const slot of kept) space.index.add(this.slots.keyAt(slot)!, slot);
+    if (kept.length === 0) this.#options.onLast(space);
+  }
+
+  #free(removal: Removal): void {
+    const { slot, space } = removal;
+    this.#untag(space, slot);
     space.budget!.policy.removed(slot);
     space.budget!.count--;
-    this.#resize(space, -slots.sizes[slot]!);
+    this.#resize(space, -this.slots.sizes[slot]!);
     this.#count--;
-    if (reason !== undefined) this.#options.onRemove({ slot, space, key, reason, cause, keepsVersion });
+    this.#options.onRemove(removal);
     this.#extras.free(slot);
-    slots.give(slot);
-    if (space.index.size === 0) this.#options.onLast(space);
+    this.slots.give(slot);
   }
 
   #resize(space: Space, bytes: number): void {
@@ -332,7 +364,8 @@ export class Entries {
   /** Removes everything. From then on each access throws the error that `fault` makes. */
   release(fault: () => Error): void {
     this.#released = fault;
-    for (const slot of this.all()) this.remove(slot, undefined);
+    this.#count = 0;
+    this.#bytes = 0;
     this.slots.release();
     this.#extras.release();
     this.#shared = this.#budget(this.#options);
@@ -376,7 +409,7 @@ export class Entries {
 
   #expireIfDue(slot: number): void {
     if (this.#renew(slot)) return;
-    if (this.slots.deadlines[slot]! + this.extraAt(slot).graceMs > this.#now()) return;
+    if (this.slots.deadlines[slot]! + this.#graceAt(slot) > this.#now()) return;
     this.spaceAt(slot).expirations++;
     this.remove(slot, 'expire');
   }

@@ -28,7 +28,7 @@ export class Extras {
   at(slot: number): Extra {
     return {
       dot: this.#dots[slot] ?? 0,
-      graceMs: this.#graces[slot] ?? 0,
+      graceMs: this.graceAt(slot),
       fillMs: this.#fillTimes[slot] ?? 0,
       tags: this.tagsAt(slot),
     };
@@ -37,6 +37,10 @@ export class Extras {
   tagsAt(slot: number): readonly string[] {
     const tags = this.#tags[slot] ?? noTags;
     return typeof tags === 'string' ? [tags] : tags;
+  }
+
+  graceAt(slot: number): number {
+    return this.#graces[slot] ?? 0;
   }
 
   begunAt(slot: number): number {

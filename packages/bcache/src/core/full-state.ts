@@ -2,13 +2,14 @@
 // requests. Example: b joins and asks a for its state. A value that b gets meanwhile from c stays, if it is newer than
 // that in the state. `send.ts` requests the state, and `state-transfer.ts` has its format.
 
+import { witnessOf } from './certainty.js';
 import { type Change, ChangeKind } from './change.js';
 import { holds } from './contents.js';
 import { MessageType, type PositionEntry, statusEntry, statusOf } from './message.js';
 import { covers } from './positions.js';
 import { advanceReadiness, becomeReady } from './readiness.js';
 import { receiveRecord } from './receive-updates.js';
-import { isClearlyMore, refillMs } from './refill.js';
+import { isClearlyMore, minSurplus, refillMs } from './refill.js';
 import { askAllPositions, flush, sendPositions } from './send.js';
 import type { ReplicatorState } from './state.js';
 import { StateDonor, type StatePart, type StateReceiver } from './state-transfer.js';
@@ -33,7 +34,7 @@ export function receiveStateRequest(state: ReplicatorState, from: string, id: nu
   const entries: PositionEntry[] = [];
   for (const { origin, seen, dot } of state.positions.all()) entries.push({ origin, seen, dot, reach: 0 });
   for (const [origin, { seen, dot }] of state.positions.last()) entries.push({ origin, seen, dot, reach: isGoneMark });
-  entries.push(statusEntry(state.status));
+  entries.push(statusEntry({ ...state.status, vouchesSince: state.receivedSince }));
   state.donors.push(new StateDonor(id, from, state.store, state.monotonicMs));
   state.send(from, { type: MessageType.stateBegin, id, entries });
 }
@@ -56,6 +57,17 @@ export function sendChunks(state: ReplicatorState): void {
   }
 }
 
+/**
+ * Asks for one more chunk in each turn of the event loop. If the node asked at once, the next chunk would arrive while it
+ * still reads the socket, and the application would wait for dozens of chunks.
+ */
+export function askForChunk(state: ReplicatorState): void {
+  const { receiver } = state;
+  if (receiver === undefined || receiver.unconfirmed === 0) return;
+  receiver.unconfirmed--;
+  state.send(receiver.from, { type: MessageType.stateMore, id: receiver.id });
+}
+
 /** The receiver of a state is ready for another chunk. */
 export function receiveStateMore(state: ReplicatorState, from: string, id: number): void {
   state.donors.find((donor) => donor.to === from && donor.id === id)?.more(state.monotonicMs);
@@ -71,7 +83,7 @@ export function receiveStatePart(state: ReplicatorState, from: string, index: nu
   if (receiver === undefined) return;
   receiver.heardAtMs = state.monotonicMs;
   for (const part of receiver.due(index, message)) {
-    if (part.type === MessageType.stateBegin) receiver.begin(state.store, part.entries);
+    if (part.type === MessageType.stateBegin) receiver.begin(state.store, part.entries, witnessOf(state, part.entries));
     else if (part.type === MessageType.stateChunk) takeChunk(state, receiver, part);
     else finish(state, receiver);
   }
@@ -79,14 +91,18 @@ export function receiveStatePart(state: ReplicatorState, from: string, index: nu
 
 type StateChunk = Extract<StatePart, { readonly type: typeof MessageType.stateChunk }>;
 
-function takeChunk(state: ReplicatorState, receiver: StateReceiver, { id, body }: StateChunk): void {
+function takeChunk(state: ReplicatorState, receiver: StateReceiver, { body }: StateChunk): void {
   const { store, time } = state;
   const restores = isRestoring(state, receiver);
   receiver.read(
     body,
     (change) => {
-      if (receiver.isRefill ? restores && change.kind === ChangeKind.set : isNews(state, change))
-        receiveRecord(state, change);
+      if (!(receiver.isRefill ? restores && change.kind === ChangeKind.set : isNews(state, change))) return;
+      const { size } = store.entries;
+      receiveRecord(state, change, receiver.witness);
+      state.positions.cameAhead(change.origin, change.dot);
+      if (receiver.isRefill && state.positions.hasSeen(change.origin, change.dot))
+        receiver.keysGained += store.entries.size - size;
     },
     (tombstone) => {
       receiver.hasHashedTombstones = true;
@@ -95,7 +111,7 @@ function takeChunk(state: ReplicatorState, receiver: StateReceiver, { id, body }
       store.deletions.hashedTombstones.addFromPeer(tombstone);
     },
   );
-  state.send(receiver.from, { type: MessageType.stateMore, id });
+  receiver.unconfirmed++;
 }
 
 /**
@@ -120,7 +136,11 @@ function isPartial({ peerReports }: ReplicatorState, receiver: StateReceiver): b
 function finishRefill(state: ReplicatorState, receiver: StateReceiver): void {
   const refill = state.refill!;
   refill.taken.add(receiver.from);
-  refill.hasGained = isClearlyMore(state.store.entries.size, receiver.keysBefore);
+  const { size } = state.store.entries;
+  refill.hasGained = isClearlyMore(size, size - receiver.keysGained);
+  // Version 0.8.0, which does not vouch, also counts the keys that have expired since its last sweep.
+  const expired = receiver.witness === undefined ? size / 10 : 0;
+  if (!refill.hasGained) refill.surplus = Math.max(refill.surplus * 2, minSurplus, 2 * receiver.surplus, expired);
   if (isRestoring(state, receiver) && !isPartial(state, receiver)) state.refill = undefined;
 }
 
@@ -130,6 +150,7 @@ function adopt(state: ReplicatorState, receiver: StateReceiver): void {
   receiver.end(state.store);
   for (const { origin, seen, dot, reach } of receiver.positions) {
     if (origin === own.origin) continue;
+    if (seen > positions.seen(origin)) state.receivedSince = Math.max(state.receivedSince, dot + 1);
     if (reach === isGoneMark) positions.raiseLast(origin, seen, dot);
     else positions.raise(origin, seen, dot);
   }
@@ -142,6 +163,7 @@ function adopt(state: ReplicatorState, receiver: StateReceiver): void {
     // A later state has skipped the records that the earlier state counted as seen.
     taken: new Set(state.refill === undefined ? [receiver.from] : []),
     hasGained: true,
+    surplus: 0,
     endMs: state.monotonicMs + refillMs,
   };
 }

@@ -3,14 +3,18 @@
 // Example: b has evicted k at version 7. A message of a with version 5 of k was delayed, and arrives now. b finds the
 // hash of k with version 7 and ignores the message. Otherwise b would have an older value than a.
 
+import { Overflow } from './overflow.js';
+import { RunningFills } from './running-fills.js';
+
 /**
  * Remembers the versions of keys and tags that this node no longer stores: keys that were evicted, have expired, or
  * were deleted so long ago that their tombstones are gone, and tags that were invalidated as long ago. Older versions
  * that arrive late are refused.
  *
  * It is a four-way associative table. If a row is full, its oldest entry is dropped, and the row keeps the stamp of
- * that entry as its floor: keys unknown to the row are refused up to this stamp. An update that arrives after some
- * 65,536 evictions can therefore be refused wrongly. The result is a miss, never an outdated value.
+ * that entry as its floor: keys unknown to the row are refused up to this stamp. An old record can therefore be refused
+ * wrongly. The result is a miss, never an outdated value. Joins and fills bring old records, and avoid the floors by
+ * `overflow.ts`, `running-fills.ts` and `certainty.ts`.
  *
  * 20 bytes for each entry and 8 for each row, at most 1.4 MiB.
  */
@@ -23,6 +27,12 @@ export class HashedTombstones {
   #size = 0;
   /** Whether there can be any tombstones of counts. Most caches have none. */
   hasCounts = false;
+  /** Number of tombstones that have become floors. */
+  forgotten = 0;
+  /** No tombstone of a tag, a prefix or a namespace has a higher stamp. Floors do not concern the tags of later records. */
+  lastGroupStamp = 0;
+  readonly fills: RunningFills = new RunningFills();
+  #overflow: Overflow | undefined;
 
   constructor(entries: number) {
     this.#allocate(2 ** Math.ceil(Math.log2(Math.max(4, entries) / 4)));
@@ -31,6 +41,7 @@ export class HashedTombstones {
   /** Frees nearly all memory. */
   release(): void {
     this.#size = 0;
+    this.#overflow = undefined;
     this.#allocate(1);
   }
 
@@ -46,12 +57,47 @@ export class HashedTombstones {
     return this.#size;
   }
 
+  get rows(): number {
+    return this.#rows;
+  }
+
+  /** From now on, tombstones that do not fit their row are kept, and raise no floor. */
+  keepOverflow(): void {
+    this.#overflow ??= new Overflow();
+  }
+
+  get isOverflowFull(): boolean {
+    return this.#overflow?.isFull === true;
+  }
+
+  /** Ends `keepOverflow`. The tombstones that were kept become floors. */
+  dropOverflow(): void {
+    this.#overflow?.forEach((tag, stamp) => {
+      this.#forget(tag, stamp);
+    });
+    this.#overflow = undefined;
+  }
+
+  #forget(tag: number, stamp: number): void {
+    const row = tag % this.#rows;
+    this.#floors[row] = Math.max(this.#floors[row]!, stamp);
+    this.forgotten++;
+  }
+
+  /** Adds one of a tag, a prefix or a namespace. */
+  addGroup(tag: number, stamp: number, rank: number): void {
+    this.lastGroupStamp = Math.max(this.lastGroupStamp, stamp);
+    this.add(tag, stamp, rank);
+  }
+
   /**
    * Adds one of another node. It takes no place of this node's own ones, because the other node may have far more of
    * them.
    */
   addFromPeer([tag, stamp, rank]: HashedTombstone): void {
+    // The hash does not tell its kind.
     this.hasCounts = true;
+    this.lastGroupStamp = Math.max(this.lastGroupStamp, stamp);
     this.add(tag, stamp, rank, true);
   }
 
@@ -68,6 +114,7 @@ export class HashedTombstones {
   add(tag: number, stamp: number, rank: number, isFromPeer = false): void {
     // 0 marks a free place, and no version is older.
     if (stamp <= 0) return;
+    this.fills.removed(tag, stamp);
     const row = (tag % this.#rows) * 4;
     let oldest = row;
     for (let at = row; at < row + 4; at++) {
@@ -82,7 +129,9 @@ export class HashedTombstones {
     if (held === 0) this.#size++;
     else if (this.#tags[oldest] !== tag) {
       if (isFromPeer) return;
-      this.#floors[row / 4] = Math.max(this.#floors[row / 4]!, Math.min(held, stamp));
+      const droppedTag = stamp < held ? tag : this.#tags[oldest]!;
+      const droppedStamp = Math.min(held, stamp);
+      if (this.#overflow?.add(droppedTag, droppedStamp) !== true) this.#forget(droppedTag, droppedStamp);
       if (stamp < held) return;
     }
     this.#tags[oldest] = tag;
@@ -93,13 +142,15 @@ export class HashedTombstones {
   /** Whether a version newer than this one was held, or may have been. */
   outdates(tag: number, stamp: number, rank: number): boolean {
     const at = this.#find(tag);
-    return at < 0 ? stamp <= this.#floors[tag % this.#rows]! : this.#isAbove(at, stamp, rank);
+    if (at >= 0) return this.#isAbove(at, stamp, rank);
+    if (this.#overflow !== undefined && stamp <= this.#overflow.stampOf(tag)) return true;
+    return stamp <= this.#floors[tag % this.#rows]! && !this.fills.isUnchangedSince(tag, stamp);
   }
 
   /** Whether a version newer than this one was certainly held: the floors of the rows do not count. */
   knowsNewer(tag: number, stamp: number, rank: number): boolean {
     const at = this.#find(tag);
-    return at >= 0 && this.#isAbove(at, stamp, rank);
+    return at >= 0 ? this.#isAbove(at, stamp, rank) : stamp < (this.#overflow?.stampOf(tag) ?? 0);
   }
 
   /** The version that is remembered. Its stamp is 0 if there is none. */
@@ -137,6 +188,11 @@ export function tombstoneTag(space: string, key: string): number {
 /** The same for a tag. It differs from that of the key with the same name. */
 export function tagTombstoneTag(space: string, tag: string): number {
   return hash52(space, tagMark, tag);
+}
+
+/** The same for the deletions of a namespace that was freed. No tag of a user begins with this character. */
+export function freedTombstoneTag(space: string): number {
+  return tagTombstoneTag(space, '\0freed');
 }
 
 /** The same for the counts of a key. */

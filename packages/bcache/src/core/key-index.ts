@@ -91,7 +91,7 @@ export class KeyIndex {
     table[hole] = 0;
   }
 
-  /** Frees all memory. It finds nothing after this. */
+  /** Removes all keys, and frees their memory. */
   release(): void {
     this.#table = new Int32Array(16);
     this.#mask = 15;

@@ -71,3 +71,22 @@ test('origins that are gone leave a last position, and the number of last positi
   assert.equal(positions.hasSeen('n0/1', 10), false);
   assert.equal(positions.get('n4/1').seen, 1);
 });
+
+test('the first available number is right after any additions, and a full log does not visit all batches for it', () => {
+  const log = new UpdateLog(2_000 * (10 + 128));
+  const held: number[] = [];
+  let visits = 0;
+  for (let i = 0; i < 6_000; i++) {
+    // Pairs arrive in the wrong order, and every 2,500th batch is lost.
+    const first = 1 + (i ^ 1);
+    if (first % 2_500 === 0) continue;
+    log.add(Object.defineProperty(batch('a/1', first, 1), 'count', { get: () => Math.sign(++visits) }));
+    if (held.push(first) > 2_000) held.shift();
+    if (i % 20 !== 1) continue;
+    const numbers = new Set(held);
+    let reach = i + 2;
+    while (numbers.has(reach - 1)) reach--;
+    assert.equal(log.reach('a/1', i + 1), reach);
+  }
+  assert.ok(visits < 30_000, `${visits} visits`);
+});

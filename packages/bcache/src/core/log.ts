@@ -23,10 +23,9 @@ export interface Batch {
  */
 export class UpdateLog {
   readonly #maxBytes: number;
-  readonly #batches = new Map<string, Batch[]>();
-  /** In the order of arrival. Batches before `#head` were dropped. */
-  #arrivals: Batch[] = [];
-  #head = 0;
+  readonly #origins = new Map<string, OriginLog>();
+  /** In the order of arrival. */
+  #arrivals = new BatchList();
   #bytes = 0;
 
   constructor(maxBytes: number) {
@@ -38,38 +37,46 @@ export class UpdateLog {
   }
 
   add(batch: Batch): void {
-    const batches = this.#batches.get(batch.origin) ?? [];
-    this.#batches.set(batch.origin, batches);
-    const at = indexFrom(batches, batch.first);
+    const log = this.#origins.get(batch.origin) ?? { batches: new BatchList(), runFrom: 0, runEnd: 0 };
+    this.#origins.set(batch.origin, log);
+    const at = indexFrom(log.batches, batch.first);
+    const next = log.batches.at(at);
     // The same batch can arrive from two peers.
-    if (batches[at] !== undefined && batches[at].first === batch.first && batches[at].count >= batch.count) return;
-    batches.splice(at, 0, batch);
-    this.#arrivals.push(batch);
+    if (next?.first === batch.first && next.count >= batch.count) return;
+    log.batches.insert(at, batch);
+    this.#arrivals.insert(this.#arrivals.length, batch);
     this.#bytes += batch.bytes.length + overheadBytes;
-    while (this.#bytes > this.#maxBytes && this.#head < this.#arrivals.length) this.#dropOldest();
+    while (this.#bytes > this.#maxBytes && this.#arrivals.length > 0) this.#dropOldest();
   }
 
   /** Lowest number from which all updates up to `seen` are available; `seen + 1` if there is none. */
   reach(origin: string, seen: number): number {
-    const batches = this.#batches.get(origin);
-    if (batches === undefined) return seen + 1;
+    const log = this.#origins.get(origin);
     let reach = seen + 1;
-    for (let i = batches.length - 1; i >= 0; i--) {
-      const batch = batches[i]!;
-      if (batch.first + batch.count < reach) break;
-      if (batch.first < reach) reach = batch.first;
+    if (log === undefined) return reach;
+    const { batches, runFrom, runEnd } = log;
+    for (let i = indexFrom(batches, reach) - 1; i >= 0; i--) {
+      const { first, count } = batches.at(i)!;
+      if (first + count < reach) break;
+      reach = Math.min(reach, first);
+      if (reach > runFrom && reach <= runEnd) {
+        reach = runFrom;
+        i = indexFrom(batches, reach);
+      }
     }
+    log.runFrom = reach;
+    log.runEnd = seen + 1;
     return reach;
   }
 
   /** Batches with the numbers from `from` to `to`: at most `maxBytes`, but at least one batch. */
   range(origin: string, from: number, to: number, maxBytes: number): Batch[] {
-    const batches = this.#batches.get(origin) ?? [];
+    const batches = this.#origins.get(origin)?.batches ?? new BatchList();
     const found: Batch[] = [];
     let bytes = 0;
-    let at = Math.max(0, indexFrom(batches, from) - 1);
-    for (; at < batches.length && batches[at]!.first <= to; at++) {
-      const batch = batches[at]!;
+    for (let at = Math.max(0, indexFrom(batches, from) - 1); at < batches.length; at++) {
+      const batch = batches.at(at)!;
+      if (batch.first > to) break;
       if (batch.first + batch.count <= from) continue;
       if (found.length > 0 && bytes + batch.bytes.length > maxBytes) break;
       found.push(batch);
@@ -80,33 +87,69 @@ export class UpdateLog {
 
   /** Frees all memory. */
   release(): void {
-    this.#batches.clear();
-    this.#arrivals = [];
-    this.#head = 0;
+    this.#origins.clear();
+    this.#arrivals = new BatchList();
     this.#bytes = 0;
   }
 
   /** Drops the updates of an origin. */
   forget(origin: string): void {
-    const batches = this.#batches.get(origin);
-    if (batches === undefined) return;
-    const gone = new Set(batches);
-    for (const batch of batches) this.#bytes -= batch.bytes.length + overheadBytes;
-    this.#batches.delete(origin);
-    this.#arrivals = this.#arrivals.slice(this.#head).filter((batch) => !gone.has(batch));
-    this.#head = 0;
+    if (!this.#origins.delete(origin)) return;
+    const arrivals = this.#arrivals;
+    this.#arrivals = new BatchList();
+    for (let at = 0; at < arrivals.length; at++) {
+      const batch = arrivals.at(at)!;
+      if (batch.origin === origin) this.#bytes -= batch.bytes.length + overheadBytes;
+      else this.#arrivals.insert(this.#arrivals.length, batch);
+    }
   }
 
   #dropOldest(): void {
-    const batch = this.#arrivals[this.#head++]!;
-    const batches = this.#batches.get(batch.origin)!;
-    batches.splice(batches.indexOf(batch), 1);
-    if (batches.length === 0) this.#batches.delete(batch.origin);
+    const batch = this.#arrivals.at(0)!;
+    this.#arrivals.remove(0);
+    const log = this.#origins.get(batch.origin)!;
+    let at = indexFrom(log.batches, batch.first);
+    while (log.batches.at(at) !== batch) at++;
+    log.batches.remove(at);
+    log.runFrom = Math.max(log.runFrom, batch.first + batch.count);
+    if (log.batches.length === 0) this.#origins.delete(batch.origin);
     this.#bytes -= batch.bytes.length + overheadBytes;
-    if (this.#head > 1024 && this.#head * 2 > this.#arrivals.length) {
-      this.#arrivals = this.#arrivals.slice(this.#head);
-      this.#head = 0;
-    }
+  }
+}
+
+interface OriginLog {
+  /** In the order of their numbers. */
+  readonly batches: BatchList;
+  /** The numbers from `runFrom` to before `runEnd` have no gap. `reach` has found this, and need not visit them again. */
+  runFrom: number;
+  runEnd: number;
+}
+
+/** An array whose first item is removed in constant time. `Array.shift` moves all items of a large array. */
+class BatchList {
+  #items: (Batch | undefined)[] = [];
+  #head = 0;
+
+  get length(): number {
+    return this.#items.length - this.#head;
+  }
+
+  at(index: number): Batch | undefined {
+    return this.#items[this.#head + index];
+  }
+
+  insert(index: number, batch: Batch): void {
+    if (index === this.length) this.#items.push(batch);
+    else this.#items.splice(this.#head + index, 0, batch);
+  }
+
+  /** Takes time in proportion to the index. */
+  remove(index: number): void {
+    for (let at = this.#head + index; at > this.#head; at--) this.#items[at] = this.#items[at - 1];
+    this.#items[this.#head++] = undefined;
+    if (this.#head < 1024 || this.#head < this.length) return;
+    this.#items = this.#items.slice(this.#head);
+    this.#head = 0;
   }
 }
 
@@ -120,14 +163,14 @@ export function* changesOf({ origin, bytes, runAt, count }: Batch): Generator<Ch
 const overheadBytes = 128;
 
 /** Index of the first batch whose `first` is at or above `sequence`. */
-function indexFrom(batches: readonly Batch[], sequence: number): number {
+function indexFrom(batches: BatchList, sequence: number): number {
   let low = 0;
   let high = batches.length;
   // Nearly always the batch belongs at the end.
-  if (high > 0 && batches[high - 1]!.first < sequence) return high;
+  if (high > 0 && batches.at(high - 1)!.first < sequence) return high;
   while (low < high) {
     const middle = (low + high) >>> 1;
-    if (batches[middle]!.first < sequence) low = middle + 1;
+    if (batches.at(middle)!.first < sequence) low = middle + 1;
     else high = middle;
   }
   return low;

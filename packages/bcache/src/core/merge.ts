@@ -12,18 +12,24 @@ import type { Space } from './space.js';
 import type { LocalStore } from './store.js';
 
 /**
+ * Tells which updates the sender of a record had not seen, although this node has: the hashes of their tombstones.
+ * Undefined if that is unknown for a record with this stamp (`certainty.ts`).
+ */
+export type Witness = (stamp: number) => ReadonlySet<number> | undefined;
+
+/**
  * Merges a record into a store. True if the record was news.
  *
  * The record with the higher version wins (`version.ts`), in whatever order the records arrive. A deletion removes
  * every value with a lower version. It is remembered, so that no older value comes back. Counters are merged part by
  * part instead (`counter.ts`).
  */
-export function merge(store: LocalStore, change: Change): boolean {
+export function merge(store: LocalStore, change: Change, witness?: Witness): boolean {
   const space = store.space(change.space);
   switch (change.kind) {
     case ChangeKind.set:
       try {
-        return mergeSet(store, space, change);
+        return mergeSet(store, space, change, witness);
       } catch (error) {
         if (!(error instanceof UnreadableValue)) throw error;
         return mergeUnreadable(store, space, change, error);
@@ -37,7 +43,7 @@ export function merge(store: LocalStore, change: Change): boolean {
   }
 }
 
-function mergeSet(store: LocalStore, space: Space, change: Change): boolean {
+function mergeSet(store: LocalStore, space: Space, change: Change, witness: Witness | undefined): boolean {
   const { key, stamp, origin, dot, graceMs, tags } = change;
   const slot = space.index.find(key);
   if (!store.spaces.hasRoom(space)) {
@@ -48,12 +54,7 @@ function mergeSet(store: LocalStore, space: Space, change: Change): boolean {
     const merged = store.counters.merge(space, change, slot);
     if (merged === 'late') store.late++;
     if (merged !== 'replace') return merged === 'merged';
-  } else if (!store.wins(space, key, change, tags)) {
-    // If only a tag, prefix or namespace was deleted since, values that are older than this one are outdated too.
-    if (store.isNewest(space, key, change)) store.outdate(space, change.key, change, 'delete');
-    else store.late++;
-    return false;
-  }
+  } else if (!store.wins(space, key, change, tags) && refuses(store, space, change, witness)) return false;
   const { codec, now } = store.options;
   const deadlineMs = store.deadlineOf(change);
   const isUseless =
@@ -71,9 +72,23 @@ function mergeSet(store: LocalStore, space: Space, change: Change): boolean {
   return true;
 }
 
+/** Handles a value that is outdated, or may be. Returns false if the witness shows that it is not. */
+function refuses(store: LocalStore, space: Space, change: Change, witness: Witness | undefined): boolean {
+  const { key, stamp, tags } = change;
+  if (store.wins(space, key, change, tags, true)) {
+    const unseen = witness?.(stamp);
+    if (unseen !== undefined && !store.deletions.concerns(unseen, space, change)) return false;
+    store.refuseUncertain(space, key, change);
+  } else if (store.isNewest(space, key, change, true)) {
+    // Only a tag, prefix or namespace was deleted since. Values that are older than this one are outdated too.
+    store.outdate(space, key, change, 'delete');
+  } else store.late++;
+  return true;
+}
+
 /** The value counts as missing on this node. It replaces an older one nevertheless. */
 function mergeUnreadable(store: LocalStore, space: Space, change: Change, error: UnreadableValue): boolean {
-  if (!store.wins(space, change.key, change, change.tags)) return false;
+  if (!store.wins(space, change.key, change, change.tags, true)) return false;
   store.outdate(space, change.key, change, 'delete');
   store.options.onUnreadable?.(space.name, change.key, error);
   return true;
@@ -82,7 +97,7 @@ function mergeUnreadable(store: LocalStore, space: Space, change: Change, error:
 function mergeDelete(store: LocalStore, space: Space, change: Change): boolean {
   const slot = space.index.find(change.key);
   const isCounted = slot >= 0 && store.counters.has(slot);
-  if (isCounted ? !cutCounter(store, space, slot, change) : !store.wins(space, change.key, change, noTags)) {
+  if (isCounted ? !cutCounter(store, space, slot, change) : !store.wins(space, change.key, change, noTags, true)) {
     store.late++;
     return false;
   }
@@ -93,7 +108,10 @@ function mergeDelete(store: LocalStore, space: Space, change: Change): boolean {
 
 function mergeClear(store: LocalStore, space: Space, change: Change): boolean {
   if (!store.deletions.clear(space, change)) return false;
-  for (const slot of store.entries.all(space)) removeOlder(store, space, slot, change);
+  const { entries, counters } = store;
+  // The values leave no hashed tombstones, because the namespace remembers the deletion.
+  entries.clear(space, (slot) => !counters.has(slot) && store.beats(change, slot));
+  for (const slot of entries.all(space)) removeOlder(store, space, slot, change);
   store.options.onMark?.(change);
   return true;
 }

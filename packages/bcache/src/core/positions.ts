@@ -32,6 +32,8 @@ export interface LastPosition {
 }
 
 const maxEarly = 65_536;
+/** Stands for all origins that do not fit a list. No node has seen any of its updates. */
+const otherOrigins = '/';
 
 /** The node that an origin is an incarnation of. */
 export function nodeOf(origin: string): string {
@@ -53,6 +55,7 @@ export function covers(positions: readonly NamedPosition[], wanted: readonly Nam
 export class Positions {
   readonly #table = new Map<string, Position>();
   readonly #last = new Map<string, LastPosition>();
+  readonly #ahead = new Map<string, number>();
   readonly #maxLast: number;
   /** The highest dot of a last position that was dropped. */
   #droppedDot = 0;
@@ -109,7 +112,25 @@ export class Positions {
    * record.
    */
   cameAside(origin: string, dot: number): void {
+    this.cameAhead(origin, dot);
     if (this.#of(origin) !== undefined && !this.hasSeen(origin, dot)) this.get(origin).hasAside = true;
+  }
+
+  /** A record was merged without its update: from a full state, with a lease, or from the second tier. */
+  cameAhead(origin: string, dot: number): void {
+    if (this.hasSeen(origin, dot)) return;
+    const name = this.#ahead.size < this.#maxLast || this.#ahead.has(origin) ? origin : otherOrigins;
+    if (dot > (this.#ahead.get(name) ?? 0)) this.#ahead.set(name, dot);
+  }
+
+  /** For each origin, the highest dot of the merged records that its position does not count yet. */
+  ahead(): ReadonlyMap<string, number> {
+    this.pruneAhead();
+    return this.#ahead;
+  }
+
+  pruneAhead(): void {
+    for (const [origin, dot] of this.#ahead) if (this.hasSeen(origin, dot)) this.#ahead.delete(origin);
   }
 
   /** Marks one update as seen. False if it was seen before, or if there is no room to remember it. */
@@ -144,8 +165,16 @@ export class Positions {
     else if (seen > this.seen(origin)) this.#keep(origin, { seen, dot });
   }
 
+  /** No longer counts the updates above a gap as seen. */
+  dropEarly({ origin, early }: Position): void {
+    for (const dot of early.values()) this.cameAhead(origin, dot);
+    early.clear();
+  }
+
   /** Removes an origin and keeps its last position. */
-  retire({ origin, seen, dot }: Position): void {
+  retire(position: Position): void {
+    const { origin, seen, dot } = position;
+    this.dropEarly(position);
     this.#table.delete(origin);
     this.#keep(origin, { seen, dot });
   }

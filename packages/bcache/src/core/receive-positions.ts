@@ -1,6 +1,7 @@
 // Two nodes compare how many updates they have seen of each node. Example: a has seen 9 updates of c, and b only 7. b
 // asks a for 8 and 9, although c is gone.
 
+import { witnessOf } from './certainty.js';
 import { clockErrorMs } from './cluster-time.js';
 import { type Message, type MessageType, type PositionEntry, Readiness, statusOf } from './message.js';
 import { nodeOf } from './positions.js';
@@ -22,6 +23,8 @@ export function receivePositions(state: ReplicatorState, from: string, message: 
   if (echoMs > 0) state.emit({ type: 'answered', peer: from });
   const own = entries[0]?.origin;
   if (own !== undefined && nodeOf(own) === from) state.peerOrigins.set(from, own);
+  const witness = witnessOf(state, entries, own);
+  if (witness !== undefined) state.vouchers.set(from, { origin: entries[0]!.origin, dot: entries[0]!.dot, witness });
   let needsState = state.isStale;
   for (const entry of entries) if (compare(state, from, entry)) needsState = true;
   const readiness = entries[0]?.readiness ?? Readiness.ready;

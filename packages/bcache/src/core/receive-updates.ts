@@ -4,23 +4,36 @@
 import { ByteReader } from '@dcache/base';
 import { type Change, unwrapForwarded } from './change.js';
 import { type Run, readChange } from './change-codec.js';
-import { merge } from './merge.js';
+import { merge, type Witness } from './merge.js';
 import { MessageType, readBatch } from './message.js';
-import type { Position } from './positions.js';
+import { nodeOf, type Position } from './positions.js';
 import { flush, pull } from './send.js';
 import type { ReplicatorState } from './state.js';
 
 /** Merges a record that another node has made. All records take this path, however they arrive. */
-export function receiveRecord(state: ReplicatorState, change: Change): void {
+export function receiveRecord(state: ReplicatorState, change: Change, witness?: Witness): void {
   const record = unwrapForwarded(change);
   // First the time: it decides how long the value still lives, and the stamp of this node's next write.
   state.time.observe(change.dot);
-  if (merge(state.store, record)) state.stats.applied++;
+  // A node forwards a record whether or not it is outdated.
+  if (merge(state.store, record, record === change ? witness : undefined)) state.stats.applied++;
+}
+
+/** The witness for a record whose origin has vouched for it. Only a fill has a stamp that is older than its dot. */
+function voucherFor({ vouchers, positions }: ReplicatorState, { origin, stamp, dot }: Change): Witness | undefined {
+  const voucher = stamp === dot ? undefined : vouchers.get(nodeOf(origin));
+  if (voucher?.origin !== origin || voucher.dot >= dot) return undefined;
+  return (asked) => {
+    // A later record of the origin itself may have outdated this one.
+    const position = positions.get(origin);
+    const isLast = position.early.size === 0 && Math.max(position.dot, positions.ahead().get(origin) ?? 0) <= dot;
+    return isLast ? voucher.witness(asked) : undefined;
+  };
 }
 
 /** Takes a record outside its origin's sequence, for example the value that a node filled for all. */
 export function receiveAside(state: ReplicatorState, change: Change): void {
-  receiveRecord(state, change);
+  receiveRecord(state, change, voucherFor(state, change));
   state.positions.cameAside(change.origin, change.dot);
 }
 
@@ -39,7 +52,7 @@ export function receiveUpdates(state: ReplicatorState, from: string, bytes: Uint
     if (!positions.mark(position, batch.first + i, change.dot)) continue;
     isNews = true;
     state.stats.received++;
-    receiveRecord(state, change);
+    receiveRecord(state, change, voucherFor(state, change));
   }
   reader.end();
   if (isNews) state.log.add(batch);

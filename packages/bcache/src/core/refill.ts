@@ -9,17 +9,24 @@ import type { ReplicatorState } from './state.js';
 
 export const refillMs = 100_000;
 
+/** After a transfer that added no keys, a peer needs at least this many more keys for another one. */
+export const minSurplus = 16;
+
 /** Whether a number of keys exceeds another by more than concurrent writes and expirations explain. */
 export function isClearlyMore(keys: number, otherKeys: number): boolean {
   return keys > otherKeys * 1.01;
 }
 
 /** Whether the report of a peer suggests that it has keys that this node lacks and has room for. */
-export function offersKeys({ refill, peerReports, store }: ReplicatorState, peer: string): boolean {
+export function offersKeys(state: ReplicatorState, peer: string): boolean {
+  const { refill, peerReports, positions, store } = state;
   const report = peerReports.get(peer);
   if (refill === undefined || refill.taken.has(peer) || report?.hasData !== true || store.entries.isFull) return false;
-  const { status, readiness } = report;
-  if (status !== undefined && status.keys > store.entries.size) return true;
+  const { status, readiness, entries } = report;
+  // Each update that is still on its way to this node can add a key.
+  const pending = entries.reduce((sum, { origin, seen }) => sum + Math.max(0, seen - positions.seen(origin)), 0);
+  const reachable = state.lastingKeys + pending + refill.surplus;
+  if (status !== undefined && isClearlyMore(status.keys, reachable)) return true;
   return readiness === Readiness.ready && (status?.isPartial !== true || refill.hasGained);
 }
 

@@ -41,8 +41,26 @@ export function askAllPositions(state: ReplicatorState): void {
   for (const peer of state.peers) askPositions(state, peer);
 }
 
+/**
+ * Call it before the result of a filler is published. `updatesBefore` is `state.updates` at the start of the filler. If
+ * many updates have followed, peers may have dropped their tombstones, and need the positions of this node to accept the
+ * result (`certainty.ts`). After updates for a sixteenth of the rows, one row in 100 million has dropped one of them.
+ */
+export function vouch(state: ReplicatorState, updatesBefore: number): void {
+  const many = state.store.deletions.hashedTombstones.rows / 16;
+  if (state.updates - Math.max(updatesBefore, state.vouchedAt) < many) return;
+  state.vouchedAt = state.updates;
+  for (const peer of state.peers) sendPositions(state, peer, false, 0, true);
+}
+
 /** `echoMs`: the sender's time in the message that this one answers; 0 for none. */
-export function sendPositions(state: ReplicatorState, to: string, wantsAnswer: boolean, echoMs: number): void {
+export function sendPositions(
+  state: ReplicatorState,
+  to: string,
+  wantsAnswer: boolean,
+  echoMs: number,
+  vouches = false,
+): void {
   // Adds the published updates to the log, because the positions already count them.
   flush(state);
   const { positions, log, time } = state;
@@ -55,7 +73,8 @@ export function sendPositions(state: ReplicatorState, to: string, wantsAnswer: b
   // A closing peer must stay for the refill.
   const readiness = mayNeed(state, to) ? Readiness.waiting : state.readiness;
   entries[0] = { ...entries[0]!, dot, readiness };
-  entries.push(...someLastPositions(state), statusEntry(state.status));
+  const status = vouches ? { ...state.status, vouchesSince: state.receivedSince } : state.status;
+  entries.push(...someLastPositions(state), statusEntry(status));
   state.send(to, { type: MessageType.positions, wantsAnswer, nowMs: time.nowMs, echoMs, entries });
 }
 
@@ -108,6 +127,7 @@ export function requestState(state: ReplicatorState, peer: string, isRefill = fa
   if (state.receiver !== undefined || (!isRefill && putsOff(state, peer))) return;
   const id = state.nextRequest++;
   state.receiver = new StateReceiver(id, peer, state.monotonicMs, isRefill);
+  state.store.deletions.hashedTombstones.keepOverflow();
   state.stats.states++;
   state.emit({ type: 'sync-start', peer });
   state.send(peer, { type: MessageType.stateRequest, id, isStale: state.isStale });
@@ -119,7 +139,7 @@ const putOffMs = 5_000;
 /** A full state removes the values that its sender has evicted, so that of a smaller peer is the last resort. */
 function putsOff(state: ReplicatorState, peer: string): boolean {
   const status = state.peerReports.get(peer)?.status;
-  const isSmaller = status?.isPartial === true && isClearlyMore(state.store.entries.size, status.keys);
+  const isSmaller = status?.isPartial === true && isClearlyMore(state.lastingKeys, status.keys);
   if (!isSmaller || !state.isReady || state.peers.length < 2) return false;
   if (state.monotonicMs - state.putOffAtMs > putOffMs * 12) {
     state.putOffAtMs = state.monotonicMs;

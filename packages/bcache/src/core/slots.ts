@@ -71,6 +71,7 @@ export class Slots {
     this.pairs[slot * 2] = undefined;
     this.pairs[slot * 2 + 1] = undefined;
     this.marks[slot] = 0;
+    this.deadlines[slot] = Infinity;
     this.links[slot * 2] = this.#free;
     this.#free = slot;
   }

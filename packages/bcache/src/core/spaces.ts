@@ -5,15 +5,13 @@
 
 import { ArgumentError } from '@dcache/base';
 import { higherFloor } from './counter.js';
-import { type HashedTombstones, tagTombstoneTag } from './hashed-tombstones.js';
+import { freedTombstoneTag, type HashedTombstones } from './hashed-tombstones.js';
 import type { KeyIndex } from './key-index.js';
 import { type Figures, Space } from './space.js';
 import { rankOf } from './version.js';
 
 /** An entry has 12 bits for the number of its namespace. */
 const maxNumbers = 4096;
-/** The tag under which the deletions of a namespace that was freed are remembered. No tag of a user begins so. */
-const freedTag = '\0freed';
 
 /**
  * The namespaces of a node. A namespace with values has a number. A namespace without values that no program uses is
@@ -46,7 +44,7 @@ export class Spaces {
     let space = this.#byName.get(name);
     if (space === undefined) {
       space = new Space(name, this.#createIndex());
-      space.floor = this.#hashed.versionOf(tagTombstoneTag(name, freedTag));
+      space.floor = this.#hashed.versionOf(freedTombstoneTag(name));
       this.#byName.set(name, space);
     }
     return space;
@@ -97,7 +95,7 @@ export class Spaces {
     for (const { stamp, origin } of [...(cleared === undefined ? [] : [cleared]), ...prefixes.retired.values()])
       floor = higherFloor(floor, { stamp, rank: rankOf(origin) });
     // This also refuses writes that are older than the deletion of any prefix. Such writes would arrive very late.
-    if (floor.stamp > 0) this.#hashed.add(tagTombstoneTag(space.name, freedTag), floor.stamp, floor.rank);
+    if (floor.stamp > 0) this.#hashed.addGroup(freedTombstoneTag(space.name), floor.stamp, floor.rank);
     this.#remove(space);
   }
 
@@ -111,6 +109,10 @@ export class Spaces {
   release(): void {
     for (const space of this.all()) {
       space.index.release();
+      space.tagged.clear();
+      space.bytes = 0;
+      space.id = -1;
+      space.budget = undefined;
       space.tombstones.clear();
       space.invalidated.clear();
       this.#remove(space);
@@ -122,7 +124,7 @@ export class Spaces {
   /** Hashed tombstones of another node have arrived. */
   raiseFloors(): void {
     for (const space of this.all())
-      space.floor = higherFloor(space.floor, this.#hashed.versionOf(tagTombstoneTag(space.name, freedTag)));
+      space.floor = higherFloor(space.floor, this.#hashed.versionOf(freedTombstoneTag(space.name)));
   }
 
   /** The figures of all namespaces since the start. */

@@ -5,14 +5,15 @@ import { ByteReader, BytesError, ByteWriter } from '@dcache/base';
 import type { Change } from './change.js';
 import { readChange, writeChange } from './change-codec.js';
 import { latestStamp } from './cluster-time.js';
-import { allRecords, removeIf, removeOutdated, replicatedKeys } from './contents.js';
+import { allRecords, removeLocal, removeOutdated } from './contents.js';
 import type { HashedTombstone } from './hashed-tombstones.js';
-import type { Message, MessageType, PositionEntry } from './message.js';
-import { fullKey } from './space.js';
+import type { Witness } from './merge.js';
+import { type Message, type MessageType, type PositionEntry, statusOf } from './message.js';
 import type { LocalStore } from './store.js';
 
-/** Bytes of one chunk. Making or merging one must not delay the event loop by more than a fraction of a millisecond. */
+/** Limits of one chunk. Making or merging it must not delay the event loop by more than a few milliseconds. */
 const chunkBytes = 64 * 1024;
+const chunkRecords = 1024;
 /** Chunks that are sent before the receiver has to ask for more. */
 const window = 8;
 const maxOrigins = 100_000;
@@ -65,7 +66,7 @@ export class StateDonor {
       if (next.done) break;
       writer.u8(part.hashedTombstone).f64(next.value[0]).varint(next.value[1]).u32(next.value[2]);
     }
-    while (writer.length < chunkBytes) {
+    for (let count = 0; count < chunkRecords && writer.length < chunkBytes; count++) {
       const next = this.#records.next();
       if (next.done) break;
       writer.u8(part.change);
@@ -100,14 +101,23 @@ export class StateReceiver {
   positions: readonly PositionEntry[] = [];
   heardAtMs: number;
   records = 0;
+  /** Chunks that were merged, and for which this node has not asked for another one yet. */
+  unconfirmed = 0;
   /** The records only add to an earlier state (`refill.ts`). */
   readonly isRefill: boolean;
   hasHashedTombstones = false;
-  /** Number of keys of this node when the state began. */
-  keysBefore = 0;
+  witness: Witness | undefined;
+  /** How many more keys than this node the sender had when the state began. */
+  surplus = 0;
+  /** By how many keys a refill has made this node grow, without those that updates would have brought anyway. */
+  keysGained = 0;
+  /** The store that this state replaces. Undefined for a refill or a file, which remove nothing. */
+  #store: LocalStore | undefined;
+  /** Whether hashed tombstones have arrived that this node has not compared with its values yet. */
+  #hasNewTombstones = false;
   readonly #origins: string[] = [];
-  /** Keys that this node held at the beginning and that the sender has not named so far. */
-  readonly #unnamed = new Map<string, readonly [space: string, key: string]>();
+  /** 1 for each slot that was in use at the beginning, and whose key the sender has not named so far. */
+  #unnamed = new Uint8Array(0);
   /** Number of the next part. Later parts wait for it. */
   #next = 0;
   readonly #early = new Map<number, StatePart>();
@@ -131,11 +141,17 @@ export class StateReceiver {
     }
   }
 
-  begin(store: LocalStore, positions: readonly PositionEntry[]): void {
+  begin(store: LocalStore, positions: readonly PositionEntry[], witness: Witness | undefined): void {
+    const { entries, deletions } = store;
     this.positions = positions;
-    this.keysBefore = store.entries.size;
+    this.surplus = (statusOf(positions)?.keys ?? 0) - entries.size;
+    this.witness = witness;
+    // The witness reads the log now, while few updates are missing at the sender.
+    if (deletions.hashedTombstones.forgotten > 0) witness?.(latestStamp);
     if (this.isRefill) return;
-    for (const name of replicatedKeys(store)) this.#unnamed.set(fullKey(...name), name);
+    this.#store = store;
+    this.#unnamed = new Uint8Array(entries.slots.highWater);
+    for (const slot of entries.all()) this.#unnamed[slot] = 1;
   }
 
   /** Passes each record of a chunk to `take`, and each hashed tombstone to `takeTombstone`. */
@@ -143,23 +159,43 @@ export class StateReceiver {
     const reader = new ByteReader(body);
     while (reader.remaining > 0) {
       const kind = reader.u8();
-      if (kind === part.hashedTombstone) takeTombstone(readTombstone(reader));
-      else if (kind === part.change) {
+      if (kind === part.hashedTombstone) {
+        takeTombstone(readTombstone(reader));
+        this.#hasNewTombstones = true;
+      } else if (kind === part.change) {
+        this.#applyTombstones();
         const origin = this.#readOrigin(reader);
         const change = readChange(reader, { dot: 0, space: undefined }, origin);
-        this.#unnamed.delete(fullKey(change.space, change.key));
         this.records++;
         take(change);
+        this.#name(change);
       } else throw new BytesError(`a full state contains a part of the unknown kind ${kind}`);
     }
   }
 
+  #name({ space, key }: Change): void {
+    if (this.#store === undefined || this.#unnamed.length === 0) return;
+    const slot = this.#store.space(space).index.find(key);
+    if (slot >= 0 && slot < this.#unnamed.length) this.#unnamed[slot] = 0;
+  }
+
+  /** The hashed tombstones precede the records. A new node has few values at that time, so this is short. */
+  #applyTombstones(): void {
+    if (this.#hasNewTombstones && this.#store !== undefined) removeOutdated(this.#store);
+    this.#hasNewTombstones = false;
+  }
+
   /** Removes what the sender has seen and no longer holds. It was deleted, however long ago. */
   end(store: LocalStore): void {
+    const { entries, counters } = store;
     const seen = new Map(this.positions.map(({ origin, dot }) => [origin, dot]));
-    for (const [space, key] of this.#unnamed.values())
-      removeIf(store, space, key, ({ origin, dot }) => dot <= (seen.get(origin) ?? 0));
-    removeOutdated(store);
+    this.#applyTombstones();
+    removeLocal(store);
+    for (let slot = this.#unnamed.indexOf(1); slot >= 0; slot = this.#unnamed.indexOf(1, slot + 1)) {
+      // For a counter, the deletions that the sender has sent determine what remains.
+      if (entries.slots.keyAt(slot) === undefined || counters.has(slot)) continue;
+      if (entries.dotAt(slot) <= (seen.get(entries.originAt(slot)) ?? 0)) entries.remove(slot, 'delete');
+    }
   }
 
   #readOrigin(reader: ByteReader): string {

@@ -5,6 +5,7 @@ import type { Random } from '@dcache/base';
 import { ClusterTime } from './cluster-time.js';
 import type { Effects, ReplicatorEvent, ReplicatorStats } from './effects.js';
 import { UpdateLog } from './log.js';
+import type { Witness } from './merge.js';
 import { encodeMessage, type Message, type PositionEntry, Readiness, type Status } from './message.js';
 import { Outbox } from './outbox.js';
 import { type Position, Positions } from './positions.js';
@@ -36,6 +37,13 @@ export interface PeerReport {
   readonly isSource: boolean;
 }
 
+/** A peer has vouched for the records that it issues after `dot`. */
+export interface Voucher {
+  readonly origin: string;
+  readonly dot: number;
+  readonly witness: Witness;
+}
+
 /** What a node remembers after it has taken a partial state. */
 export interface Refill {
   /** The positions of that state. A peer that is behind them may hold values that were deleted or overwritten. */
@@ -44,9 +52,19 @@ export interface Refill {
   readonly taken: Set<string>;
   /** Whether the last transfer added keys. If not, peers of the same size are not worth a transfer. */
   hasGained: boolean;
+  /**
+   * How many more keys than this node a peer may report without being worth a transfer. A transfer that adds no keys
+   * shows this: its sender counts keys that have expired, or that do not fit their namespace here.
+   */
+  surplus: number;
   /** Monotonic time at which the node stops waiting for further peers. */
   readonly endMs: number;
 }
+
+/** A status does not count the keys that expire within this time. They would be gone before a peer has taken them. */
+const lastingMs = 2_000;
+/** The count visits all keys. It is reused for this time, unless the store has grown or shrunk. */
+const recountMs = 200;
 
 export class ReplicatorState {
   readonly stats: ReplicatorStats = {
@@ -112,6 +130,16 @@ export class ReplicatorState {
   readonly requests: Map<string, number> = new Map();
   nextRequest: number;
 
+  /** This node has received each update from this dot on itself. A full state has replaced some earlier ones. */
+  receivedSince = 1;
+  /** The number of updates that this node had seen when it last vouched for its records. */
+  vouchedAt: number = Number.NEGATIVE_INFINITY;
+  readonly vouchers: Map<string, Voucher> = new Map();
+  /** Monotonic time when this node last took a state or had no peer; -1 before the first tick. */
+  unsettledAtMs = -1;
+  /** The last result of `lastingKeys`, with the size of the store and the monotonic time at that moment. */
+  #counted = { keys: 0, size: 0, atMs: Number.NEGATIVE_INFINITY };
+
   #messages: { to: string | undefined; bytes: Uint8Array }[] = [];
   #events: ReplicatorEvent[] = [];
 
@@ -134,7 +162,23 @@ export class ReplicatorState {
 
   get status(): Status {
     const isPartial = this.store.hasDropped || this.refill !== undefined;
-    return { keys: this.store.entries.size, isPartial, isClosing: this.handover !== undefined };
+    // Peers compare the number only if this node is partial.
+    const keys = isPartial ? this.lastingKeys : this.store.entries.size;
+    return { keys, isPartial, isClosing: this.handover !== undefined };
+  }
+
+  /** Number of keys that do not expire soon. */
+  get lastingKeys(): number {
+    const { entries } = this.store;
+    const { size, atMs } = this.#counted;
+    if (this.monotonicMs - atMs > recountMs || Math.abs(entries.size - size) > size / 1000)
+      this.#counted = { keys: entries.countLasting(lastingMs), size: entries.size, atMs: this.monotonicMs };
+    return this.#counted.keys;
+  }
+
+  /** Number of updates that this node has issued or received. */
+  get updates(): number {
+    return this.own.seen + this.stats.received;
   }
 
   randomPeer(): string | undefined {
@@ -158,7 +202,7 @@ export class ReplicatorState {
     const effects = {
       messages: this.#messages,
       events: this.#events,
-      hasMore: this.donors.some((donor) => donor.mayGive),
+      hasMore: this.donors.some((donor) => donor.mayGive) || (this.receiver?.unconfirmed ?? 0) > 0,
     };
     this.#messages = [];
     this.#events = [];

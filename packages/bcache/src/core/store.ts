@@ -57,7 +57,9 @@ export class LocalStore {
   readonly options: StoreOptions;
   /** Number of records that were older than what this node had. */
   late = 0;
-  /** Whether a replicated value was ever evicted or too large. Other nodes may still hold it. */
+  /** Number of values that were refused because this node may have forgotten a newer version. */
+  uncertain = 0;
+  /** Whether a replicated value was ever evicted, too large or uncertain. Other nodes may still hold it. */
   hasDropped = false;
 
   constructor(options: StoreOptions) {
@@ -174,6 +176,13 @@ export class LocalStore {
     this.hasDropped = true;
     this.options.onTooLarge?.(space.name, key, bytes);
     return false;
+  }
+
+  /** Refuses a value that may be outdated. It still replaces the older value of its key. */
+  refuseUncertain(space: Space, key: string, version: Version): void {
+    this.uncertain++;
+    this.hasDropped = true;
+    this.outdate(space, key, version, 'delete');
   }
 
   /** Removes the value of a key and remembers the version of a record that replaces it without being kept. */

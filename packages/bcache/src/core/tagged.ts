@@ -17,6 +17,10 @@ export class Tagged {
     else held.add(slot);
   }
 
+  clear(): void {
+    this.#byTag.clear();
+  }
+
   remove(tag: string, slot: number): void {
     const held = this.#byTag.get(tag);
     if (typeof held === 'object') held.delete(slot);

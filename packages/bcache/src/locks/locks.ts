@@ -1,4 +1,4 @@
-import type { Clock } from '@dcache/base';
+import { type Clock, QueueMap } from '@dcache/base';
 import { fullKey } from '../core/space.js';
 import type { PeerWatch } from './peer-watch.js';
 
@@ -23,11 +23,13 @@ export interface LocksOptions<C extends Claim> {
   readonly onExpired?: (claim: C) => void;
   /** Called when a claim has had the lock for three quarters of its time. */
   readonly onSlow?: (claim: C) => void;
+  /** Called when a claim no longer has the lock. */
+  readonly onEnd?: (claim: C) => void;
 }
 
 /** The claims for one key, in the order of their arrival. The first one has the lock. */
 interface Queue<C> {
-  claims: Map<string, C>;
+  claims: QueueMap<string, C>;
   /** Ends the timers of the present holder. */
   cancel: () => void;
 }
@@ -65,7 +67,7 @@ export class Locks<C extends Claim> {
     const id = idOf(claim.peer, claim.id);
     const queue = this.#queues.get(name);
     if (queue === undefined) {
-      const started: Queue<C> = { claims: new Map([[id, claim]]), cancel: () => {} };
+      const started: Queue<C> = { claims: new QueueMap([[id, claim]]), cancel: () => {} };
       this.#queues.set(name, started);
       this.#grant(name, started, claim);
     } else if (!queue.claims.has(id)) queue.claims.set(id, claim);
@@ -77,12 +79,13 @@ export class Locks<C extends Claim> {
     const name = fullKey(claim.space, claim.key);
     const queue = this.#queues.get(name)!;
     queue.cancel();
-    queue.claims = new Map([[idOf(claim.peer, claim.id), claim], ...[...queue.claims].slice(1)]);
+    queue.claims = new QueueMap([[idOf(claim.peer, claim.id), claim], ...[...queue.claims].slice(1)]);
     this.#grant(name, queue, claim);
   }
 
   holder(space: string, key: string): C | undefined {
-    return this.#queues.get(fullKey(space, key))?.claims.values().next().value;
+    const queue = this.#queues.get(fullKey(space, key));
+    return queue?.claims.get(holderOf(queue)!);
   }
 
   /** The claims that wait for the lock, in order. */
@@ -129,13 +132,13 @@ export class Locks<C extends Claim> {
     queue.claims.delete(id);
     if (!wasHolder) return;
     queue.cancel();
-    const [next] = queue.claims.values();
+    const [next] = queue.claims.fromOldest();
     if (next === undefined) this.#queues.delete(name);
-    else this.#grant(name, queue, next);
+    else this.#grant(name, queue, next[1]);
   }
 
   #grant(name: string, queue: Queue<C>, claim: C): void {
-    const { node, clock, watch, grant, onExpired, onSlow } = this.#options;
+    const { node, clock, watch, grant, onExpired, onSlow, onEnd } = this.#options;
     const { peer, leaseMs } = claim;
     const remove = (): void => this.#remove(name, idOf(peer, claim.id));
     const timers: (() => void)[] = [];
@@ -147,13 +150,14 @@ export class Locks<C extends Claim> {
     if (onSlow !== undefined) timers.push(clock.after(Math.min(leaseMs * 0.75, longestMs), () => onSlow(claim)));
     queue.cancel = () => {
       for (const cancel of timers) cancel();
+      onEnd?.(claim);
     };
     grant(claim);
   }
 }
 
 function holderOf({ claims }: Queue<unknown>): string | undefined {
-  return claims.keys().next().value;
+  return claims.oldestKey();
 }
 
 /** Identifies a claim: each node numbers its own. */

@@ -1,4 +1,4 @@
-import { pause } from '@dcache/base';
+import { pause, QueueSet } from '@dcache/base';
 import type { Change } from '../core/change.js';
 import { isCounter } from '../core/counter.js';
 import type { Loader } from '../fill/loader.js';
@@ -7,6 +7,7 @@ import { type Claim, idOf, Locks } from '../locks/locks.js';
 import { ownerOf } from '../locks/owner.js';
 import type { PeerWatch } from '../locks/peer-watch.js';
 import { Requests } from '../locks/requests.js';
+import type { RunningFill } from '../replica.js';
 import type { Tier } from '../tier/tier.js';
 import { withTimeout } from '../wait.js';
 import { type Candidates, candidatesOf } from './candidates.js';
@@ -66,7 +67,9 @@ export class Coordinator {
   readonly #requests: Requests<Answer>;
   /** The locks that this node requests or has. */
   readonly #used = new Set<number>();
-  readonly #written = new Set<string>();
+  readonly #written = new QueueSet<string>();
+  /** The updates whose locks this node has granted, by their claims. */
+  readonly #running = new Map<string, RunningFill>();
   /** The members that can coordinate. Undefined after a change of the members. */
   #candidates: Candidates | undefined;
   #nextId: number;
@@ -84,7 +87,11 @@ export class Coordinator {
         reporter.report(error, { namespace: claim.space, key: claim.key });
       });
     };
-    this.#locks = new Locks({ node, clock, watch, grant });
+    const onEnd = ({ peer, id }: UpdateClaim): void => {
+      this.#running.get(idOf(peer, id))?.end();
+      this.#running.delete(idOf(peer, id));
+    };
+    this.#locks = new Locks({ node, clock, watch, grant, onEnd });
     this.#requests = new Requests({ node, clock, watch });
     // A restarted node must not use the numbers of its last run.
     this.#nextId = 1 + random.below(2 ** 40);
@@ -245,6 +252,7 @@ export class Coordinator {
     if (tier !== undefined && store.entries.findFresh(space, key) < 0) await tier.written(name, key);
     if (!this.#locks.isHeldBy(name, key, peer, id)) return;
     replicator.observe(known);
+    if (!this.#running.has(idOf(peer, id))) this.#running.set(idOf(peer, id), this.#host.replica.beginFill(space, key));
     // A node that was away for long sends no values before it has taken a state: they may have been deleted.
     const held = replicator.isSyncing ? undefined : store.recordOf(space, key);
     const isKnown = held?.stamp === known && !isCounter(held.tags);
@@ -258,11 +266,12 @@ export class Coordinator {
   #onWrite(from: string, { id, space, key, record }: Extract<UpdateMessage, { type: 50 }>): void {
     const name = idOf(from, id);
     if (record !== undefined && this.#locks.isHeldBy(space, key, from, id) && this.#coordinates(record)) {
+      this.#running.get(name)?.vouch();
       this.#host.replica.issue(record);
       // The next node that gets the lock must have this record before.
       this.#host.flush();
       this.#written.add(name);
-      if (this.#written.size > maxWritten) this.#written.delete(this.#written.values().next().value!);
+      this.#written.trim(maxWritten);
     }
     if (record !== undefined) this.#send(from, { type: UpdateType.written, id, isWritten: this.#written.has(name) });
     this.#locks.release(space, key, from, id);

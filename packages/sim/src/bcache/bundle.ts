@@ -1,9 +1,10 @@
-import { mkdtempSync, rmSync } from 'node:fs';
+import assert from 'node:assert/strict';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
+import { fileURLToPath, pathToFileURL } from 'node:url';
 import type * as bcache from 'bcache';
-import { type BuildOptions, build } from 'esbuild';
+import { type BuildOptions, build, type PluginBuild } from 'esbuild';
 
 export type Bcache = typeof bcache;
 
@@ -17,4 +18,25 @@ export async function importBundle(prepare: (directory: string) => BuildOptions)
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }
+}
+
+/** This version, with pieces of its code replaced. Each piece must occur once. */
+export async function bcacheWith(
+  ...changes: readonly (readonly [code: string, replacement: string])[]
+): Promise<Bcache> {
+  const replaced: string[] = [];
+  const setup = (plugin: PluginBuild): void =>
+    plugin.onLoad({ filter: /bcache.dist.*\.js$/ }, ({ path }) => {
+      let contents = readFileSync(path, 'utf8');
+      for (const [code, replacement] of changes)
+        contents = contents.replaceAll(code, () => {
+          replaced.push(code);
+          return replacement;
+        });
+      return { contents };
+    });
+  const entryPoints = [fileURLToPath(import.meta.resolve('bcache'))];
+  const variant = await importBundle(() => ({ entryPoints, plugins: [{ name: 'replace', setup }] }));
+  assert.deepEqual(replaced.sort(), changes.map(([code]) => code).sort());
+  return variant;
 }

@@ -1,12 +1,9 @@
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { fileURLToPath } from 'node:url';
 import { seedCount } from '@dcache/testing';
 import { createCache } from 'bcache';
-import type { PluginBuild } from 'esbuild';
 import { Deployment } from '#test/bcache-deployment.js';
-import { type Bcache, importBundle } from './bundle.js';
+import { bcacheWith } from './bundle.js';
 import { hasReleased, releasedBcache } from './released.js';
 
 for (const [story, seeds, name] of [
@@ -32,21 +29,6 @@ test('a pool of the released version upgrades node by node without losing a key'
     assert.deepEqual(await new Deployment(seed, createCache).restart(released.createCache), [], `seed ${seed}`);
 });
 
-/** This version, with a piece of its code replaced. */
-async function planted(right: string, wrong: string): Promise<Bcache> {
-  let places = 0;
-  const setup = (build: PluginBuild): void =>
-    build.onLoad({ filter: /bcache.dist.*\.js$/ }, ({ path }) => {
-      const parts = readFileSync(path, 'utf8').split(right);
-      places += parts.length - 1;
-      return { contents: parts.join(wrong) };
-    });
-  const entryPoints = [fileURLToPath(import.meta.resolve('bcache'))];
-  const variant = await importBundle(() => ({ entryPoints, plugins: [{ name: 'plant', setup }] }));
-  assert.equal(places, 1, right);
-  return variant;
-}
-
 for (const [bug, story, right, wrong] of [
   ['a closing node leaves at once', 'restart', '!replicator.isHandedOver', 'false'],
   ['a closing node takes a slow node as absent', 'restart', '!state.isSearching && staying', 'staying'],
@@ -57,7 +39,7 @@ for (const [bug, story, right, wrong] of [
   ['one failure lets all nodes fill', 'fill', 'if (claim.hasSeenFailure)', 'if (true)'],
 ] as const)
   test(`the simulation finds a planted bug: ${bug}`, async () => {
-    const variant = await planted(right, wrong);
+    const variant = await bcacheWith([right, wrong]);
     for (let seed = 0; seed < 200; seed++)
       if ((await new Deployment(seed, variant.createCache)[story]()).length > 0) return;
     assert.fail('no seed has found it');

@@ -24,6 +24,8 @@ export class DiscoveryHub {
   readonly #random: Random;
   readonly #running = new Map<number, Process>();
   readonly #slowUntilMs = new Map<number, number>();
+  /** Addresses that receive nothing. */
+  readonly #deaf = new Set<number>();
   #starts = 0;
 
   constructor(clock: Clock, random: Random) {
@@ -33,6 +35,12 @@ export class DiscoveryHub {
 
   slow(address: number, forMs: number): void {
     this.#slowUntilMs.set(address, this.#clock.monotonicMs() + forMs);
+  }
+
+  /** Messages to an address are lost until the returned function is called. */
+  deafen(address: number): () => void {
+    this.#deaf.add(address);
+    return () => void this.#deaf.delete(address);
   }
 
   bus(address: number, peers: readonly number[]): Bus {
@@ -45,7 +53,8 @@ export class DiscoveryHub {
       lastAtMs = Math.max(lastAtMs, nowMs + this.#delayMs(address));
       const copy = bytes.slice();
       this.#clock.after(lastAtMs - nowMs, () => {
-        for (const to of receivers) if (to.pool.has(own)) to.handlers.message(id, copy.slice());
+        for (const to of receivers)
+          if (to.pool.has(own) && !this.#deaf.has(to.address)) to.handlers.message(id, copy.slice());
       });
     };
     return {

@@ -15,6 +15,8 @@ export interface WorldOptions {
   readonly skewMs: number;
   /** The class of each start of a node. Default: `Replica` of this version. */
   readonly replicaOf?: (node: SimNode) => typeof Replica;
+  /** Further options for each start of a node. */
+  readonly optionsOf?: (node: SimNode) => Partial<ConstructorParameters<typeof Replica>[0]>;
 }
 
 /** A record as a replica writes it to the second tier. */
@@ -97,6 +99,7 @@ export class World {
       deletionDelayMs: this.#options.deletionDelayMs,
       isShared: true,
       onWrite: (change) => this.#store(change),
+      ...this.#options.optionsOf?.(node),
     });
     this.#advance(node);
   }

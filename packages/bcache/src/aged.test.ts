@@ -1,0 +1,84 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Pool } from '#test/pool.js';
+import { createCache } from './cache.js';
+import { HashedTombstones } from './core/hashed-tombstones.js';
+
+const forgetful = { hashedTombstones: 8, deletionDelayMs: 2_000 };
+
+/** Lets keys come and go on a node, until each row of its table has dropped some. */
+function churn(pool: Pool, node: string): void {
+  for (let i = 0; i < 100; i++) pool.set(node, `seen:${i}`, true, 10);
+  pool.pass(400);
+}
+
+test('a small cache keeps the result of a filler during which it has evicted many times its size', async () => {
+  await using cache = await createCache({ maxKeys: 10 });
+  const filler = (key: string): string => {
+    if (key === 'overwritten') cache.set(key, 'newer');
+    for (let i = 0; i < 10_000; i++) cache.set(`other:${i}`, i);
+    return 'filled';
+  };
+  await cache.getOrSet('kept', filler, { tags: ['pages'] });
+  assert.equal(cache.get('kept'), 'filled');
+  await cache.getOrSet('overwritten', filler);
+  assert.equal(cache.get('overwritten'), undefined);
+  assert.equal(cache.stats().uncertain, 1);
+});
+
+test('a value from before the forgotten tombstones is refused and counted, if its sender has not seen them', () => {
+  const pool = new Pool(['a', 'b'], forgetful);
+  pool.pass(3_000);
+  pool.loses = () => true;
+  pool.set('a', 'k', 'old');
+  pool.pass(200);
+  churn(pool, 'b');
+  pool.loses = () => false;
+  pool.pass(3_000);
+  assert.deepEqual(pool.values('k'), ['old', undefined]);
+  assert.deepEqual([pool.get('a').store.uncertain, pool.get('b').store.uncertain], [0, 1]);
+});
+
+test('a cleared value does not return after the namespace was freed and its tombstone was dropped', () => {
+  const pool = new Pool(['a', 'b'], forgetful);
+  const a = pool.now('a');
+  a.set(a.store.space('tenant'), 'k', 'old', { ttlMs: Infinity });
+  const late = a.store.recordOf(a.store.space('tenant'), 'k')!;
+  a.clear(a.store.space('tenant'));
+  pool.pass(3_000);
+  churn(pool, 'a');
+  const { store, replicator } = pool.now('b');
+  replicator.takeAside(late);
+  assert.equal(store.entries.get(store.space('tenant'), 'k'), undefined);
+});
+
+test('a table that keeps its overflow refuses exactly the outdated versions, and afterwards at least those', () => {
+  const table = new HashedTombstones(8);
+  table.keepOverflow();
+  for (let tag = 0; tag < 1_000; tag++) table.add(tag * 2 ** 31 + tag, 100 + tag, 0);
+  const refused = (): number[] => {
+    const tags = Array.from({ length: 1_000 }, (_, tag) => tag);
+    const older = tags.filter((tag) => table.outdates(tag * 2 ** 31 + tag, 99 + tag, 0));
+    return [older.length, tags.filter((tag) => table.outdates(2 ** 50 + tag, 1, 0)).length];
+  };
+  assert.deepEqual(refused(), [1_000, 0]);
+  table.dropOverflow();
+  assert.deepEqual(refused(), [1_000, 1_000]);
+});
+
+test('a new node asks for one chunk of a state in each turn of its event loop', () => {
+  const pool = new Pool(['a'], { maxKeys: 20_000 });
+  for (let i = 0; i < 20_000; i++) pool.set('a', `k${i}`, i);
+  pool.collect();
+  const { replicator, store } = pool.add('b', { maxKeys: 20_000 });
+  pool.meet();
+  pool.connect('b', 'a');
+  while (store.entries.size === 0) {
+    pool.collect();
+    for (const { from, to, bytes } of pool.wire.splice(0)) pool.now(to).replicator.step(from, bytes);
+  }
+  assert.equal(store.entries.size, 8 * 1_024);
+  assert.equal(replicator.take().messages.length, 0);
+  replicator.pump();
+  assert.equal(replicator.take().messages.length, 1);
+});

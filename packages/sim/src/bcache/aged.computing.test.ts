@@ -1,0 +1,65 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { seedCount } from '@dcache/testing';
+import { AgedPool, smallTable } from '#test/bcache-aged-pool.js';
+import { bcacheWith } from './bundle.js';
+import { runForgetting } from './forgetting.js';
+import { hasReleased, releasedBcache } from './released.js';
+
+for (const [story, seeds, name] of [
+  ['deploy', 2, 'a deployment of ten aged nodes under traffic loses no key, and each join takes at most two states'],
+  ['join', 4, 'a node that joins an aged node under traffic is ready with all keys'],
+  ['handOver', 4, 'an aged node hands all keys over to a node that has been busy alone'],
+  ['catchUp', 3, 'an aged node that has missed more than the history gets all keys again'],
+  ['fill', 3, 'all aged nodes keep the result of a slow filler or update, unless its key has changed'],
+] as const)
+  test(name, async () => {
+    const { createCache } = await bcacheWith(smallTable);
+    for (let seed = 0; seed < seedCount(seeds); seed++)
+      assert.deepEqual(await new AgedPool(seed, createCache)[story](), [], `seed ${seed}`);
+  });
+
+test('an aged pool of the released version upgrades under traffic without losing a key', {
+  skip: !hasReleased() && 'the released version is not in the history of this clone: run git fetch --unshallow',
+}, async () => {
+  const { createCache } = await bcacheWith(smallTable);
+  const released = await releasedBcache();
+  for (let seed = 0; seed < seedCount(1); seed++)
+    assert.deepEqual(await new AgedPool(seed, createCache).deploy(released.createCache), [], `seed ${seed}`);
+});
+
+const noOverflow = ['this.#overflow ??= new Overflow()', ''] as const;
+const noWitness = ['change, receiver.witness)', 'change)'] as const;
+const anySurplus = ['isClearlyMore(status.keys, reachable)', 'status.keys > store.entries.size'] as const;
+const allKeys = ['entries.countLasting(lastingMs)', 'entries.size'] as const;
+
+for (const [bug, story, fault, ...changes] of [
+  ['a joining node drops tombstones', 'join', /lacks .* when it is ready/, noOverflow],
+  ['a node that is alone drops tombstones', 'handOver', /lacks/, noOverflow],
+  ['one key more is worth a state', 'deploy', /full states/, anySurplus, allKeys],
+  ['a donor does not vouch', 'catchUp', /lacks/, noWitness],
+  ['a filler does not watch its key', 'fill', /lacks/, ['!this.fills.isUnchangedSince(tag, stamp)', 'true']],
+  ['a filler does not vouch', 'fill', /lacks/, ['replicator.vouch(updates)', '{}']],
+  ['a filler forgets writes of its key', 'fill', /outdated/, ['this.fills.removed(tag, stamp)', '']],
+] as const)
+  test(`the simulation of aged pools finds a planted bug: ${bug}`, async () => {
+    const { createCache } = await bcacheWith(smallTable, ...changes);
+    for (let seed = 0; seed < 20; seed++)
+      if ((await new AgedPool(seed, createCache)[story]()).some((found) => fault.test(found))) return;
+    assert.fail('no seed has found it');
+  });
+
+test('a node that forgets its tombstones never takes an outdated value, on any network', () => {
+  for (let seed = 0; seed < seedCount(12); seed++) assert.deepEqual(runForgetting(seed), [], `seed ${seed}`);
+});
+
+for (const [bug, ...changes] of [
+  ['updates that the sender has not seen are ignored', ['this.tags.add(tagOf(change))', '']],
+  ['updates that have left the history are ignored', ['stamp > unseen.unknownUpTo', 'true']],
+  ['the overflow raises no floors', ['this.#forget(tag, stamp);', '']],
+] as const)
+  test(`the simulation of forgetting nodes finds a planted bug: ${bug}`, async () => {
+    const { Replica } = await bcacheWith(...changes);
+    for (let seed = 0; seed < 100; seed++) if (runForgetting(seed, Replica).length > 0) return;
+    assert.fail('no seed has found it');
+  });
