@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { fingerprintOfKey, Ghosts } from './ghosts.js';
+import { fingerprintOf, fingerprintOfKey, Ghosts } from './ghosts.js';
 
 test('a key that is remembered twice loses its oldest place, whatever the layout of the table', () => {
   const keys = Array.from({ length: 100 }, (_, number) => new Uint8Array(Uint32Array.of(number).buffer));
@@ -12,4 +12,13 @@ test('a key that is remembered twice loses its oldest place, whatever the layout
       assert.deepEqual(ghosts.view()(2 * number), [0, 0]);
     }
   }
+});
+
+test('a key of any length has the fingerprint of its bytes in a segment', () => {
+  const segment = Uint8Array.from({ length: 300 }, (_, at) => at);
+  for (let length = 200; length >= 0; length--)
+    assert.deepEqual(
+      fingerprintOfKey(segment.subarray(3, 3 + length)),
+      fingerprintOf(new DataView(segment.buffer), 3, length),
+    );
 });

@@ -13,6 +13,9 @@ const ID_SPAN = 0xffff_ffff;
 const MISSED = 0x80;
 
 const hasher = new Digest();
+/** Short keys are copied here, because a `DataView` for each would cost more than its hash. */
+const scratch = new Uint8Array(128);
+const scratchView = new DataView(scratch.buffer);
 
 /** Two words that identify the key of `length` bytes at `at`. They are never both 0. */
 export function fingerprintOf(view: DataView, at: number, length: number): readonly [number, number] {
@@ -21,7 +24,10 @@ export function fingerprintOf(view: DataView, at: number, length: number): reado
 }
 
 export function fingerprintOfKey(key: Uint8Array): readonly [number, number] {
-  return fingerprintOf(new DataView(key.buffer, key.byteOffset, key.length), 0, key.length);
+  const { length } = key;
+  if (length > scratch.length) return fingerprintOf(new DataView(key.buffer, key.byteOffset, length), 0, length);
+  for (let at = 0; at < length; at++) scratch[at] = key[at]!;
+  return fingerprintOf(scratchView, 0, length);
 }
 
 /**
