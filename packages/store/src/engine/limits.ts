@@ -1,13 +1,13 @@
 import { collectionTypeOf } from '@dcache/base';
 import { createEviction } from '../eviction/eviction-versions.js';
 import { fingerprintOf } from '../eviction/ghosts.js';
-import { decaySmallQueue, resizeSmallQueue } from '../eviction/small-queue.js';
 import { hasExpired } from '../expiry/has-expired.js';
 import { canBeFull, ENTRY_OVERHEAD_BYTES, type EvictionPolicy, type EvictionVersion } from '../options.js';
 import { Queue } from '../records/entries.js';
 import { patchedBytes, WHOLE } from '../records/record.js';
 import type { SetResult } from '../types.js';
 import type { Engine } from './engine.js';
+import { decaySmallQueue, resizeSmallQueue } from './small-queue.js';
 
 // Operations that keep the store within its limits of memory and time.
 

@@ -3,10 +3,10 @@
  * with each eviction (docs/design/store.md#the-size-of-the-small-queue).
  */
 
-import type { Engine } from '../engine/engine.js';
+import { fingerprintOfKey } from '../eviction/ghosts.js';
+import { MISS_NUMBERS, type SharedMisses } from '../eviction/miss-sample.js';
 import { Queue } from '../records/entries.js';
-import { fingerprintOfKey } from './ghosts.js';
-import { MISS_NUMBERS, type SharedMisses } from './miss-sample.js';
+import type { Engine } from './engine.js';
 
 /** The small queue has a quarter of the memory, and at most this share in addition. Logs depend on this number. */
 const MAX_EXTRA_SHARE = 0.7;
