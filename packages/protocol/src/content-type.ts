@@ -1,4 +1,4 @@
-import { concatBytes } from '@dcache/base';
+import { concatBytes, equalBytes } from '@dcache/base';
 import { DcacheError } from './errors.js';
 
 /*
@@ -104,9 +104,18 @@ export function hasTypePrefix(flags: number): boolean {
 /** Separates a stored value from the type before it. The value is a view. */
 export function splitTyped(stored: Uint8Array): { readonly contentType: string; readonly value: Uint8Array } {
   const length = stored[0] ?? 0;
-  const contentType = String.fromCharCode(...stored.subarray(1, length + 1));
+  return { contentType: decodeType(stored.subarray(1, length + 1)), value: stored.subarray(length + 1) };
+}
+
+/** The last decoded type. Most values of an application have the same one. */
+let last = { bytes: new Uint8Array(0), text: types[0]! };
+
+function decodeType(bytes: Uint8Array): string {
+  if (equalBytes(bytes, last.bytes)) return last.text;
+  const text = String.fromCharCode(...bytes);
   // A restored file can contain anything. An invalid type must not get into a header.
-  return { contentType: headerText.test(contentType) ? contentType : types[0]!, value: stored.subarray(length + 1) };
+  last = { bytes: new Uint8Array(bytes), text: headerText.test(text) ? text : types[0]! };
+  return last.text;
 }
 
 /**

@@ -9,6 +9,7 @@ import {
   ReplyType,
   type RequestOptions,
   type ServerInfo,
+  typedValue,
 } from '@dcache/protocol';
 import type { FindView } from '@dcache/state';
 import type { ScannedCache } from '#src/api/key-pages.js';
@@ -99,7 +100,8 @@ export function viewOf(cache: FakeCache): FindView {
   return (key) => {
     const found = cache.values.get(Buffer.from(key).toString('latin1'));
     if (found === undefined) return undefined;
-    const { value, flags, expiresAtMs, revision } = found;
+    const { expiresAtMs, revision } = found;
+    const { value, flags } = found.contentType === undefined ? found : typedValue(found.contentType, found.value);
     return {
       bytes: Buffer.concat([Buffer.alloc(3), value]),
       at: 3,

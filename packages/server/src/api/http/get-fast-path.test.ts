@@ -30,7 +30,11 @@ test('the fast path and the general path give the same answer to a read', async 
   cache.values.set('json', { value, revision: 8, flags: 3, expiresAtMs: 0 });
   cache.values.set('short', { value, revision: 9, flags: 0, expiresAtMs: 5_000 });
   cache.values.set('empty', { value: Buffer.alloc(0), revision: 1, flags: 0, expiresAtMs: 0 });
-  for (const key of ['k', 'json', 'short', 'empty', 'none', 'k?consistency=local']) {
+  // These types are stored before the value. The first one is that of `fetch`.
+  const typed = { value, revision: 2, flags: 0, expiresAtMs: 0 };
+  cache.values.set('fetched', { ...typed, contentType: 'text/plain;charset=UTF-8' });
+  cache.values.set('latin', { ...typed, contentType: 'text/x-\xe4', value: Buffer.alloc(0), expiresAtMs: 5_000 });
+  for (const key of ['k', 'json', 'short', 'empty', 'fetched', 'latin', 'fetched', 'none', 'k?consistency=local']) {
     const before = reads.length;
     // An escaped key takes the general path.
     const escaped = `%${key.charCodeAt(0).toString(16)}${key.slice(1)}`;

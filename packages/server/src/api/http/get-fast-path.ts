@@ -1,4 +1,4 @@
-import { type HttpHeaders, hasTypePrefix, ReadLevel } from '@dcache/protocol/commands';
+import { type HttpHeaders, ReadLevel } from '@dcache/protocol/commands';
 import type { FindView } from '@dcache/state';
 import { hasExpired } from '@dcache/store';
 import type { RequestSeries } from '../../observe/metrics-requests.js';
@@ -153,7 +153,7 @@ export class HttpGetFastPath {
       this.#count(false, startMs, key);
       return noSuchKeyAnswer(this.#options.ending);
     }
-    if (found === 'ask' || hasTypePrefix(found.flags) || found.length > joinedBytes) return undefined;
+    if (found === 'ask' || found.length > joinedBytes) return undefined;
     const { expiresAtMs } = found;
     const now = expiresAtMs === 0 ? 0 : nowMs();
     // Only the log may expire an entry, and the reader may have to wait for that.

@@ -1,4 +1,12 @@
-import { contentTypeOf, type ErrorCode, formatEtag, noSuchKey, ttlLeft } from '@dcache/protocol/commands';
+import {
+  contentTypeOf,
+  type ErrorCode,
+  formatEtag,
+  hasTypePrefix,
+  noSuchKey,
+  splitTyped,
+  ttlLeft,
+} from '@dcache/protocol/commands';
 import type { StoredValue } from '@dcache/store';
 import type { ResponseHeaders } from './exchange.js';
 
@@ -53,13 +61,15 @@ export function writtenAnswer(revision: number, ending: string): string {
   return head + dateHeader() + ending;
 }
 
-/** The complete answer to a read of a small value without its own content type. See `httpFoundHeaders`. */
+/** The complete answer to a read of a small value. See `httpFoundHeaders`. */
 export function foundAnswer(found: StoredValue, nowMs: number, ending: string): string {
   const { bytes, at, length, flags, revision, expiresAtMs } = found;
+  const own = hasTypePrefix(flags) ? splitTyped(bytes.subarray(at, at + length)) : undefined;
+  const valueBytes = own ? own.value.length : length;
   const ttl = expiresAtMs === 0 ? '' : `dcache-ttl: ${ttlLeft(expiresAtMs, nowMs)}\r\n`;
-  const safety = (flags & 0xff) === 0 ? '' : typed;
-  const head = `HTTP/1.1 200 OK\r\ncontent-type: ${contentTypeOf(flags)}\r\ncontent-length: ${length}\r\netag: ${formatEtag(revision)}\r\n`;
-  return head + ttl + safety + dateHeader() + ending + storedText(bytes, at, length);
+  const safety = own || (flags & 0xff) !== 0 ? typed : '';
+  const head = `HTTP/1.1 200 OK\r\ncontent-type: ${own?.contentType ?? contentTypeOf(flags)}\r\ncontent-length: ${valueBytes}\r\netag: ${formatEtag(revision)}\r\n`;
+  return head + ttl + safety + dateHeader() + ending + storedText(bytes, at + length - valueBytes, valueBytes);
 }
 
 /** The memory of the store, as buffers. A new one for each value would cost more than the copy of a small value. */
