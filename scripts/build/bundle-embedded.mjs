@@ -28,11 +28,6 @@ const unused = {
     onLoad({ filter: onAnySystem(/server\/dist\/api\/grpc\/health\.js$/) }, () => ({
       contents: 'export class GrpcHealth { addTo() {} leave() {} stop() {} } export function addReflection() {}',
     }));
-    // Our gRPC server only reads the metadata of an error. The class of grpc-js would bring half a megabyte of code with it.
-    onResolve({ filter: /^@grpc\/grpc-js$/ }, ({ path }) => ({ path, namespace: 'metadata' }));
-    onLoad({ filter: /./, namespace: 'metadata' }, () => ({
-      contents: 'export class Metadata extends Map { getMap() { return Object.fromEntries(this); } }',
-    }));
     onResolve({ filter: /^@opentelemetry\/api$|\/io\/io-threads\.js$/ }, ({ path, kind }) =>
       kind === 'dynamic-import' ? { path: `node:unused/${path}`, external: true } : undefined,
     );

@@ -118,8 +118,11 @@ const common = {
   minifySyntax: true,
   legalComments: 'none',
   external,
-  // Its main file loads its modules in a way that bundlers cannot follow.
-  alias: { 'jsonc-parser': 'jsonc-parser/lib/esm/main.js' },
+  alias: {
+    // Its main file loads its modules in a way that bundlers cannot follow.
+    'jsonc-parser': 'jsonc-parser/lib/esm/main.js',
+    '@grpc/grpc-js': join(root, 'scripts/build/grpc-for-reflection.js'),
+  },
   plugins: [moved, versions],
   logLevel: 'warning',
   outdir: lib,

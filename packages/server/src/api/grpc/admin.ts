@@ -1,5 +1,5 @@
 import { type Clock, inTime, type Logger } from '@dcache/base';
-import type { StreamCall } from '@dcache/grpc';
+import type { Answer, Implementation, StreamCall } from '@dcache/grpc';
 import {
   adminService,
   consistencyMetadata,
@@ -15,12 +15,6 @@ import {
   type RestoreResult,
   type SavedMoment,
 } from '@dcache/protocol';
-import type {
-  handleClientStreamingCall,
-  handleServerStreamingCall,
-  sendUnaryData,
-  UntypedServiceImplementation,
-} from '@grpc/grpc-js';
 import { version } from '../../version.js';
 import type { HoldToken } from '../access.js';
 import type { Diagnostics } from '../http/internal.js';
@@ -62,9 +56,6 @@ export interface RestoreIntake {
 
 type Admin = typeof adminService;
 type Request<Method> = Method extends { requestSerialize: (message: infer Message) => Buffer } ? Message : never;
-type Response<Method> = Method extends { responseSerialize: (message: infer Message) => Buffer } ? Message : never;
-type Save = handleServerStreamingCall<Request<Admin['snapshotSave']>, Response<Admin['snapshotSave']>>;
-type Restore = handleClientStreamingCall<Request<Admin['snapshotRestore']>, Response<Admin['snapshotRestore']>>;
 
 /**
  * A call fails if its client sends or reads nothing for this time, in milliseconds. The time is long, because a client
@@ -73,22 +64,17 @@ type Restore = handleClientStreamingCall<Request<Admin['snapshotRestore']>, Resp
 const stallMs = 300_000;
 
 /** Service `dcache.v1.Admin`. */
-export function adminCalls(
-  admin: AdminHandler,
-  clock: Clock,
-  logger: Logger,
-  hold?: HoldToken,
-): UntypedServiceImplementation {
-  const saveCall: Save = (call) => {
+export function adminCalls(admin: AdminHandler, clock: Clock, logger: Logger, hold?: HoldToken): Implementation {
+  const saveCall = (call: StreamCall): void => {
     save(call, admin, clock).then(
       () => call.end(),
       (thrown) => call.emit('error', toServiceError(thrown, logger)),
     );
   };
-  const restoreCall: Restore = (call, callback) => {
+  const restoreCall = (call: StreamCall, answer: Answer): void => {
     restore(call, admin, clock).then(
-      (result) => callback(null, grpcRestored(result)),
-      (thrown) => (callback as sendUnaryData<unknown>)(toServiceError(thrown, logger)),
+      (result) => answer(null, grpcRestored(result)),
+      (thrown) => answer(toServiceError(thrown, logger)),
     );
   };
   return {
@@ -112,9 +98,9 @@ export function adminCalls(
   };
 }
 
-async function save(call: Parameters<Save>[0], admin: AdminHandler, clock: Clock): Promise<void> {
+async function save(call: StreamCall, admin: AdminHandler, clock: Clock): Promise<void> {
   const metadata = call.metadata.get(consistencyMetadata)[0]?.toString();
-  const snapshot = await admin.saveSnapshot(grpcSaveLevel(call.request, metadata));
+  const snapshot = await admin.saveSnapshot(grpcSaveLevel(call.request as Request<Admin['snapshotSave']>, metadata));
   try {
     let moment: SavedMoment | undefined = snapshot.moment;
     for (const chunk of snapshot.chunks) {
@@ -131,7 +117,7 @@ async function save(call: Parameters<Save>[0], admin: AdminHandler, clock: Clock
 }
 
 /** Resolves when the client has accepted the data that was written. Rejects if it disconnects or stops reading. */
-function drained(call: Parameters<Save>[0], clock: Clock): Promise<void> {
+function drained(call: StreamCall, clock: Clock): Promise<void> {
   return new Promise((resolve, reject) => {
     const done = (settle: () => void): void => {
       cancelTimer();
@@ -143,9 +129,9 @@ function drained(call: Parameters<Save>[0], clock: Clock): Promise<void> {
     const onCancelled = (): void => done(() => reject(gone()));
     let cancelTimer = (): void => {};
     const watch = (): void => {
-      const before = progressOf(call);
+      const before = call.progress;
       cancelTimer = clock.after(stallMs, () => {
-        if (progressOf(call) !== before) return watch();
+        if (call.progress !== before) return watch();
         done(() =>
           reject(new DcacheError('busy', `the client read nothing for ${stallMs} ms; the snapshot was not saved`)),
         );
@@ -157,12 +143,7 @@ function drained(call: Parameters<Save>[0], clock: Clock): Promise<void> {
   });
 }
 
-/** The calls of our server have the API of grpc-js, and in addition their progress. */
-function progressOf(call: object): number {
-  return (call as StreamCall).progress;
-}
-
-async function restore(call: Parameters<Restore>[0], admin: AdminHandler, clock: Clock): Promise<RestoreResult> {
+async function restore(call: StreamCall, admin: AdminHandler, clock: Clock): Promise<RestoreResult> {
   const intake = admin.restoreSnapshot();
   try {
     let replace: boolean | undefined;

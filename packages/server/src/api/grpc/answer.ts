@@ -1,15 +1,21 @@
 import { type Logger, utf8 } from '@dcache/base';
-import { type Answer, ResponsePostponed, type UnaryCall } from '@dcache/grpc';
+import {
+  type Answer,
+  CallMetadata,
+  type Implementation,
+  ResponsePostponed,
+  type StatusError,
+  type UnaryCall,
+} from '@dcache/grpc';
 import { type DcacheError, type GrpcMethod, type Reply, toDcacheError } from '@dcache/protocol';
 import type { WriteReceiver } from '@dcache/protocol/commands';
-import { type handleUnaryCall, Metadata, type ServiceError, type UntypedServiceImplementation } from '@grpc/grpc-js';
 import type { RequestDetails, RequestMetrics, RequestSeries } from '../../observe/metrics-requests.js';
 import { errorTrailers } from './failure.js';
 import { WriteCall } from './write-call.js';
 
 /** The context of a call. */
 export interface CallOf {
-  readonly metadata: Metadata;
+  readonly metadata: CallMetadata;
   /** The time at which the client stops waiting, by `Clock.monotonicMs`. Infinite without a deadline. */
   readonly deadlineMs: number;
   /** As in `ReadOptions`. Every read that returns values must pass it on. */
@@ -40,11 +46,11 @@ class RunningCall implements RequestDetails, WriteReceiver {
   readonly id: number | undefined;
   error: DcacheError | undefined = undefined;
   readonly #unary: Unary;
-  readonly #call: { readonly request: unknown; readonly metadata: Metadata };
+  readonly #call: { readonly request: unknown; readonly metadata: CallMetadata };
   readonly #answer: Answer;
   readonly #startMs: number;
 
-  constructor(unary: Unary, call: { readonly request: unknown; readonly metadata: Metadata }, answer: Answer) {
+  constructor(unary: Unary, call: { readonly request: unknown; readonly metadata: CallMetadata }, answer: Answer) {
     const { metrics } = unary;
     this.#unary = unary;
     this.#call = call;
@@ -53,7 +59,7 @@ class RunningCall implements RequestDetails, WriteReceiver {
     this.id = metrics?.nextId();
   }
 
-  get headers(): Metadata {
+  get headers(): CallMetadata {
     return this.#call.metadata;
   }
 
@@ -78,7 +84,7 @@ class RunningCall implements RequestDetails, WriteReceiver {
 
   reject(thrown: unknown): void {
     // The read will be repeated, and counts once.
-    if (thrown instanceof ResponsePostponed) return void this.#answer(thrown as unknown as ServiceError);
+    if (thrown instanceof ResponsePostponed) return void this.#answer(thrown);
     this.#answer(toServiceError(thrown, this.#unary.logger));
     if (this.#unary.metrics) this.error = toDcacheError(thrown);
     this.#done();
@@ -95,15 +101,15 @@ export function unary<Request, Response>(
   run: Run<Request, Response> | WriteCall<Request, Response>,
   logger: Logger,
   timed?: { readonly metrics: RequestMetrics; readonly verb: string } | undefined,
-): handleUnaryCall<Request, Response> {
+): (call: UnaryCall & { readonly request: Request }, answer: Answer) => void {
   const method: Unary = {
     logger,
     metrics: timed?.metrics,
     series: timed?.metrics.of('grpc', timed.verb),
     toResponse: run instanceof WriteCall ? run.toResponse : undefined,
   };
-  return (call, callback) => {
-    const running = new RunningCall(method, call, callback as Answer);
+  return (call, answer) => {
+    const running = new RunningCall(method, call, answer);
     if (run instanceof WriteCall) run.start(call.request, running, ofGrpc(call));
     else
       started(run, call).then(
@@ -118,7 +124,7 @@ export function unaryCalls<Methods>(
   calls: UnaryCalls<Methods>,
   logger: Logger,
   metrics?: RequestMetrics | undefined,
-): UntypedServiceImplementation {
+): Implementation {
   return Object.fromEntries(
     Object.entries(calls).map(([name, run]) => {
       const verb = name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
@@ -133,16 +139,14 @@ export function unaryCalls<Methods>(
  */
 const aheadMs = 10;
 
-/** The calls of our server have the API of grpc-js, and in addition a deadline and a limit for the response. */
-function ofGrpc(call: object): CallOf {
-  const { metadata, deadlineMs } = call as CallOf;
-  return { metadata, deadlineMs: deadlineMs - aheadMs, admit: (bytes) => (call as UnaryCall).admit(bytes) };
+function ofGrpc(call: UnaryCall): CallOf {
+  return { metadata: call.metadata, deadlineMs: call.deadlineMs - aheadMs, admit: (bytes) => call.admit(bytes) };
 }
 
 /** Rejects if `run` throws. */
 function started<Request, Response>(
   run: (request: Request, call: CallOf) => Promise<Response>,
-  call: { readonly request: Request; readonly metadata: Metadata },
+  call: UnaryCall & { readonly request: Request },
 ): Promise<Response> {
   try {
     return run(call.request, ofGrpc(call));
@@ -155,11 +159,10 @@ function started<Request, Response>(
 export function toServiceError(
   thrown: unknown,
   logger: Logger,
-): Pick<ServiceError, 'code' | 'details' | 'metadata'> & Error {
+): StatusError & { readonly metadata: CallMetadata } & Error {
   const error = toDcacheError(thrown);
   if (error.code === 'internal') logger.error({ err: thrown }, 'a call failed');
-  const metadata = new Metadata();
   // While its client is connected, a handler gives up only the wait for a leader. The gRPC server ends all other waits.
-  for (const [name, value] of Object.entries(errorTrailers(error.code, 'no-leader'))) metadata.set(name, value);
+  const metadata = new CallMetadata(Object.entries(errorTrailers(error.code, 'no-leader')).flat());
   return Object.assign(new Error(error.message), { code: error.grpcStatus, details: error.message, metadata });
 }

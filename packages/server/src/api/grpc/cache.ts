@@ -1,3 +1,4 @@
+import type { CallMetadata } from '@dcache/grpc';
 import {
   addressesMetadata,
   type CommandHandler,
@@ -36,7 +37,6 @@ import {
   v1TouchCommand,
   v1TouchResponse,
 } from '@dcache/protocol';
-import type { Metadata } from '@grpc/grpc-js';
 import type { KeyScan } from '../key-pages.js';
 import type { UnaryCalls } from './answer.js';
 import { submitTo, WriteCall } from './write-call.js';
@@ -110,7 +110,7 @@ function emptyResponse(reply: Reply): ReturnType<typeof grpcEmpty> {
   return grpcEmpty();
 }
 
-function textOf(metadata: Metadata, name: string): string | undefined {
+function textOf(metadata: CallMetadata, name: string): string | undefined {
   const value = metadata.get(name)[0];
   return value === undefined ? undefined : String(value);
 }

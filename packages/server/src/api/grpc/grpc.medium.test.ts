@@ -255,7 +255,7 @@ test('a handler stops waiting before the deadline of its call', async () => {
   const handle = unary(async (_request, { deadlineMs }) => void heard.push(deadlineMs), silentLogger);
   for (const deadlineMs of [100, 60_000, Number.POSITIVE_INFINITY]) {
     const call: unknown = { deadlineMs, metadata: new Metadata() };
-    await new Promise((resolve) => handle(call as Parameters<typeof handle>[0], resolve));
+    await new Promise((resolve) => handle(call as Parameters<typeof handle>[0], resolve as never));
   }
   // Timers have a precision of one millisecond, so the margin must be larger.
   assert.ok(heard[0]! <= 98 && heard[1]! <= 59_998, heard.join());

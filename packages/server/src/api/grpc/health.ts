@@ -1,9 +1,11 @@
 import type { Clock } from '@dcache/base';
 import type { GrpcServer, Implementation, Service, StreamCall } from '@dcache/grpc';
 import { grpcFileDescriptors } from '@dcache/protocol';
-import type { Server } from '@grpc/grpc-js';
 import { ReflectionService } from '@grpc/reflection';
 import { HealthImplementation, service as healthService } from 'grpc-health-check';
+
+/** The type of the server that the libraries expect. */
+type Server = Parameters<HealthImplementation['addToServer']>[0];
 
 /** Interval at which readiness is checked, in milliseconds. */
 const pollIntervalMs = 200;
@@ -89,11 +91,11 @@ export function addReflection(server: GrpcServer): void {
   new ReflectionService({
     ours: described(grpcFileDescriptors()),
     health: described(health['Check']!.requestType.fileDescriptorProtos),
-  }).addToServer(asGrpcJs(server));
+  }).addToServer(asLibraryServer(server));
 }
 
-/** These libraries only call `addService`, which both servers have. */
-function asGrpcJs(server: GrpcServer): Server {
+/** These libraries only call `addService`. */
+function asLibraryServer(server: GrpcServer): Server {
   const addService = (service: Service, calls: Implementation): void =>
     server.addService(withShortRequests(service), calls);
   return { addService } as unknown as Server;

@@ -1,4 +1,5 @@
 import type { Logger } from '@dcache/base';
+import type { StreamCall } from '@dcache/grpc';
 import {
   type cacheServiceV1,
   DcacheError,
@@ -9,13 +10,9 @@ import {
   v1Keys,
   v1NearResponse,
 } from '@dcache/protocol';
-import type { handleBidiStreamingCall } from '@grpc/grpc-js';
 import type { NearCache } from '../../near/near-cache.js';
 import type { NearCaches } from '../../near/near-caches.js';
 import { type Run, toServiceError } from './answer.js';
-
-type Handler<Method> =
-  Method extends GrpcMethod<infer Request, infer Response> ? handleBidiStreamingCall<Request, Response> : never;
 
 type GetNear =
   (typeof cacheServiceV1)['getNear'] extends GrpcMethod<infer Request, infer Response> ? Run<Request, Response> : never;
@@ -24,7 +21,7 @@ type GetNear =
 const maxUnread = 1_000;
 
 /** `dcache.v1.Cache/Near`. */
-export function nearCall(near: NearCaches | undefined, logger: Logger): Handler<(typeof cacheServiceV1)['near']> {
+export function nearCall(near: NearCaches | undefined, logger: Logger): (call: StreamCall) => void {
   return (call) => {
     const end = (thrown: unknown): void => void call.emit('error', toServiceError(thrown, logger));
     if (!near) {
