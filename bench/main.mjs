@@ -28,6 +28,7 @@ const benchmarks = {
   replay: 'How much processor time does an embedded node spend on a BullMQ job, and on a GET?',
   testing: 'How soon does the server for tests start and stop, beside redis-server?',
   client: 'How fast is the near cache beside lru-cache, and what does it cost writers?',
+  'client-cost': 'How much CPU time does a call of the client cost an application, beside ioredis?',
   bcache: 'How fast and how large is bcache, beside other libraries?',
   'bcache-rows': 'What do get, set and memory cost for query results, beside lru-cache and bentocache?',
   'bcache-hitratio': 'Which hit ratios do the eviction policies of bcache reach?',
@@ -38,7 +39,7 @@ const benchmarks = {
   raft: 'How many durable writes does Raft alone commit?',
   snapshot: 'How long does a snapshot block the event loop?',
 };
-const usesBundle = ['application', 'zones', 'commands', 'embedded', 'footprint', 'replay', 'one-caller'];
+const usesBundle = ['application', 'zones', 'commands', 'embedded', 'footprint', 'replay', 'one-caller', 'client-cost'];
 const collectsGarbage = ['bcache', 'bcache-rows', 'snapshot'];
 
 function run(command, args, cwd) {

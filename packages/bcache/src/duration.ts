@@ -1,4 +1,4 @@
-import { ArgumentError, durationMs, parseSize, show } from '@dcache/base';
+import { ArgumentError, looksLikeSeconds, parseSize, show, toDurationMs } from '@dcache/base';
 
 /** Milliseconds, or a number with a unit: `'250ms'`, `'30s'`, `'5m'`, `'2h'`, `'1d'`, `'1w'`. */
 export type Duration = number | string;
@@ -8,36 +8,8 @@ const longestTimerMs = 2 ** 31 - 1;
 /** Times are sent as integers below 2^53, after adding the time of day. This limit is 31,700 years. */
 const longestMs = 1e15;
 
-/**
- * Converts a duration to milliseconds. Throws an `ArgumentError` that names the option, its value and what is allowed.
- */
-function toMs(duration: Duration, option: string): number {
-  if (typeof duration === 'number' && !Number.isNaN(duration)) return duration;
-  const ms = typeof duration === 'string' ? durationMs(duration) : undefined;
-  // Some libraries read such a text as seconds.
-  if (ms !== undefined && ms !== 0 && /^[-\s\d.]+$/.test(duration as string))
-    throw new ArgumentError(
-      `${option} takes a number of milliseconds, or a string with a unit such as '60s', got ${show(duration)}`,
-    );
-  if (ms === undefined) {
-    const isDate = Object.prototype.toString.call(duration) === '[object Date]';
-    const got = isDate ? 'a Date; for a point in time, pass date - Date.now()' : show(duration);
-    throw new ArgumentError(`${option} takes milliseconds or a string such as '30s', '5 min' or '1h30m', got ${got}`);
-  }
-  return ms;
-}
-
 /** Called with a number of milliseconds that was probably meant in seconds, the unit of the Go library. */
 export type OnSeconds = (option: string, ms: number) => void;
-
-/** Whether a number is usual in seconds and unusual in milliseconds: 30, 300 or 86400, but not 250 or 60000. */
-export function looksLikeSeconds(duration: Duration): duration is number {
-  if (typeof duration !== 'number' || !Number.isInteger(duration) || duration <= 0) return false;
-  if (duration < 100) return true;
-  if (duration < 7_200) return duration % 60 === 0 && duration % 500 !== 0;
-  if (duration % 86_400 === 0) return duration % 60_000 !== 0;
-  return duration % 3_600 === 0 && duration % 1_000 !== 0;
-}
 
 /** A duration from a library whose unit is known. It causes no warning. */
 export function exactMs(ms: number): Duration {
@@ -47,20 +19,20 @@ export function exactMs(ms: number): Duration {
 /** Converts a time to live. It can be negative, or Infinity for no expiry. */
 export function toTtlMs(duration: Duration, option: string, onSeconds: OnSeconds): number {
   if (looksLikeSeconds(duration)) onSeconds(option, duration);
-  const ms = toMs(duration, option);
+  const ms = toDurationMs(duration, option);
   return ms > longestMs ? Number.POSITIVE_INFINITY : ms;
 }
 
 /** Converts a duration of at least `minMs`. Longer ones than thousands of years are shortened. */
 export function toSpanMs(duration: Duration, option: string, minMs = 0): number {
-  const ms = toMs(duration, option);
+  const ms = toDurationMs(duration, option);
   if (ms < minMs) throw new ArgumentError(`${option} takes ${minMs} ms or more, got ${show(duration)}`);
   return Math.min(ms, longestMs);
 }
 
 /** Converts a duration for a timer: `minMs` to 24.8 days, or Infinity if that is allowed. */
 export function toTimerMs(duration: Duration, option: string, minMs: number, mayBeInfinite: boolean): number {
-  const ms = toMs(duration, option);
+  const ms = toDurationMs(duration, option);
   if ((ms >= minMs && ms <= longestTimerMs) || (mayBeInfinite && ms === Number.POSITIVE_INFINITY)) return ms;
   const end = `${longestTimerMs} ms (24 days)${mayBeInfinite ? ', or Infinity' : ''}`;
   throw new ArgumentError(`${option} takes ${minMs} to ${end}, got ${show(duration)}`);

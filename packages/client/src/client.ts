@@ -43,9 +43,11 @@ import {
   type EntryOptions,
   knownOfEntry,
   type SetManyEntry,
+  type TtlOptions,
   toCondition,
   toInit,
   toTtl,
+  ttlOptions,
 } from './options/write-options.js';
 
 export type { Bytes } from './options/argument.js';
@@ -57,17 +59,15 @@ export interface ReadOptions extends CallOptions {
 
 export type SetOptions = CallOptions & EntryOptions;
 
-export interface IncrementOptions extends CallOptions {
-  /** Time to live of a new entry in milliseconds, as for a write. An existing entry keeps its own. */
-  readonly ttlMs?: number | undefined;
-}
+/** The time to live applies to a new entry. An existing entry keeps its own. */
+export interface IncrementOptions extends CallOptions, TtlOptions {}
 
 export type DeleteOptions = CallOptions & DeleteCondition;
 
 const knownOfRead: Known<ReadOptions> = readOptions;
 const knownOfDelete: Known<DeleteOptions> = { ...conditionOptions, ...callOptions };
-const knownOfIncrement: Known<IncrementOptions> = { ttlMs: true, ...callOptions };
-const knownOfSet: Known<SetOptions> = { ttlMs: true, ifAbsent: true, ...conditionOptions, ...callOptions };
+const knownOfIncrement: Known<IncrementOptions> = { ...ttlOptions, ...callOptions };
+const knownOfSet: Known<SetOptions> = { ...ttlOptions, ifAbsent: true, ...conditionOptions, ...callOptions };
 
 /** Maximum number of concurrent reads. Further ones wait for their turn. */
 const maxPendingReads = 250;
@@ -111,7 +111,7 @@ export class Client {
    * Returns the value of a key, or undefined if there is none. Rejects with a `ClientError`. For an invalid argument or
    * option, rejects with an `ArgumentError` before anything is sent, like all calls.
    */
-  get(key: Bytes, options?: ReadOptions): Promise<Uint8Array | undefined> {
+  get(key: Bytes, options?: ReadOptions): Promise<Buffer | undefined> {
     return (options === undefined ? this.#near?.answer(key) : undefined) ?? this.#getValue(key, options);
   }
 
@@ -136,7 +136,7 @@ export class Client {
   /** Writes one key and returns its new revision. */
   async set(key: Bytes, value: Bytes, options: SetOptions = {}): Promise<number> {
     checkCall('set', options, knownOfSet);
-    const init = toInit({ ...options, key, value });
+    const init = toInit(key, value, options);
     const response = await this.#write(cacheServiceV1.set, [init.key], (stamp) => v1SetRequest(init, stamp), options);
     return Number(response.revision);
   }
@@ -148,7 +148,7 @@ export class Client {
     const inits = Array.from(entries, (entry, at) => {
       const name = `entries[${at}]`;
       checkKnown(name, entry, knownOfEntry);
-      return toInit(entry, `${name}.`);
+      return toInit(entry.key, entry.value, entry, `${name}.`);
     });
     const response = await this.#write(
       cacheServiceV1.setMany,
@@ -183,19 +183,23 @@ export class Client {
     checkCall('increment', options, knownOfIncrement);
     const bytes = toBytes('key', key);
     const by = toInteger64('amount', amount);
-    const ttlMs = toTtl(options.ttlMs);
+    const ttlMs = toTtl(options);
     const toRequest = (stamp: SessionStamp) => v1IncrementRequest(bytes, by, ttlMs, stamp);
     const { value } = await this.#write(cacheServiceV1.increment, [bytes], toRequest, options);
     return typeof amount === 'bigint' ? value : Number(value);
   }
 
-  /** Sets the remaining time to live of a key. `Infinity` means no limit. Returns whether the key existed. */
-  async touch(key: Bytes, ttlMs: number, options: CallOptions = {}): Promise<boolean> {
+  /**
+   * Sets the remaining time to live of a key: milliseconds, or a string such as `'1h'`. `Infinity` means no limit. Returns
+   * whether the key existed.
+   */
+  async touch(key: Bytes, ttl: number | string, options: CallOptions = {}): Promise<boolean> {
     checkCall('touch', options);
     const bytes = toBytes('key', key);
-    if (ttlMs === undefined) throw new ArgumentError('ttlMs is undefined; it takes milliseconds, or Infinity');
-    const ttl = toTtl(ttlMs);
-    const toRequest = (stamp: SessionStamp) => v1TouchRequest(bytes, ttl, stamp);
+    if (ttl === undefined)
+      throw new ArgumentError("ttlMs is undefined; it takes milliseconds, a string such as '1h', or Infinity");
+    const ttlMs = toTtl(typeof ttl === 'string' ? { ttl } : { ttlMs: ttl });
+    const toRequest = (stamp: SessionStamp) => v1TouchRequest(bytes, ttlMs, stamp);
     return (await this.#write(cacheServiceV1.touch, [bytes], toRequest, options)).touched;
   }
 
@@ -277,7 +281,7 @@ export class Client {
     await this.close();
   }
 
-  async #getValue(key: Bytes, options: ReadOptions = {}): Promise<Uint8Array | undefined> {
+  async #getValue(key: Bytes, options: ReadOptions = {}): Promise<Buffer | undefined> {
     return (await this.#getEntry('get', key, options))?.value;
   }
 

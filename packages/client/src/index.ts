@@ -5,15 +5,15 @@
  * import { Client } from '@dcache/client';
  *
  * const client = new Client({ address: 'localhost:9200' });
- * const revision = await client.set('hello', 'this is the value', { ttlMs: 60_000 });
+ * const revision = await client.set('hello', 'this is the value', { ttl: '1m' });
  * await client.set('hello', 'the next one', { ifRevision: revision });
- * console.log(await client.get('hello')); // bytes, or undefined for a miss
+ * console.log(await client.get('hello')); // a Buffer, or undefined for a miss
  * await client.close();
  * ```
  *
  * Read next: `client.ts`, then `caller.ts` (selects servers and repeats calls), `session.ts` (ensures that a write is
- * applied once), `topology.ts`, `link.ts` (one gRPC channel), `connect-fault.ts` (reasons for failed connections),
- * `admin.ts`, and `main.ts` (the command line).
+ * applied once), `topology.ts`, `link.ts` (calls to one server), `channel.ts` (its connections), `connect-fault.ts`
+ * (reasons for failed connections), `admin.ts`, and `main.ts` (the command line).
  */
 
 export { ArgumentError } from '@dcache/base';

@@ -14,8 +14,8 @@
  * createServer({ noDelay: true }, (socket) => grpc.accept(socket)).listen(50051, '127.0.0.1');
  * ```
  *
- * Reading order: `server.ts`, `session.ts` (one connection), `active-call.ts` (one call), `core/connection.ts`
- * (HTTP/2 without sockets), `core/header-decoder.ts` (HPACK).
+ * Reading order: `server.ts`, `session.ts` (one connection), `active-call.ts` (one call), `core/connection.ts` and
+ * `core/endpoint.ts` (HTTP/2 without sockets), `core/header-decoder.ts` (HPACK). The client is in `client/index.ts`.
  */
 
 export { SocketWriter } from '@dcache/base';

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { createCache } from 'dcache/bcache';
+import { Client } from 'dcache/client';
 import { embedRedis } from 'dcache/embedded';
 import { startRedis } from 'dcache/testing';
 import { Redis } from 'ioredis';
@@ -63,6 +64,19 @@ if (!process.versions.deno) {
 }
 
 await use(await startRedis(), async (client) => assert.equal(await client.eval('return 7', 0), 7));
+
+// The process must end although this client is not closed.
+const grpc = await startRedis({ grpc: true });
+const client = new Client({ address: `localhost:${grpc.port}` });
+await Promise.all(values.map((value, at) => client.set(`value:${at}`, value, { ttl: '1h' })));
+const read = await Promise.all(values.map((_, at) => client.get(`value:${at}`)));
+assert.ok(Buffer.concat(read).equals(Buffer.concat(values)));
+for await (const { key } of client.watch({ onStart: () => client.set('changed', '') })) {
+  assert.equal(String(key), 'changed');
+  break;
+}
+await grpc.stop();
+await assert.rejects(client.get('changed', { timeoutMs: 500 }), { code: 'unavailable' });
 
 const listen = `127.0.0.1:${await freePort()}`;
 const a = await createCache({ listen });

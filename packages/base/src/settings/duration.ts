@@ -1,3 +1,5 @@
+import { ArgumentError, show } from './argument.js';
+
 const unitMs: Readonly<Record<string, number>> = { ms: 1, s: 1e3, m: 6e4, h: 36e5, d: 864e5, w: 6048e5 };
 /** Accepted names of the units. */
 const words: Readonly<Record<string, string>> = {
@@ -46,4 +48,32 @@ export function missingUnitWarning(name: string, text: string, usualMs: number):
   const number = Number(text);
   if (!(number > 0 && number < usualMs / 10)) return undefined;
   return `${name} has no unit, so it means ${number} milliseconds; write ${number}s for seconds, or ${number}ms`;
+}
+
+/**
+ * Converts a duration to milliseconds. Throws an `ArgumentError` that names the option, its value and what is allowed.
+ */
+export function toDurationMs(duration: number | string, option: string): number {
+  if (typeof duration === 'number' && !Number.isNaN(duration)) return duration;
+  const ms = typeof duration === 'string' ? durationMs(duration) : undefined;
+  // Some libraries read such a text as seconds.
+  if (ms !== undefined && ms !== 0 && /^[-\s\d.]+$/.test(duration as string))
+    throw new ArgumentError(
+      `${option} takes a number of milliseconds, or a string with a unit such as '60s', got ${show(duration)}`,
+    );
+  if (ms === undefined) {
+    const isDate = Object.prototype.toString.call(duration) === '[object Date]';
+    const got = isDate ? 'a Date; for a point in time, pass date - Date.now()' : show(duration);
+    throw new ArgumentError(`${option} takes milliseconds or a string such as '30s', '5 min' or '1h30m', got ${got}`);
+  }
+  return ms;
+}
+
+/** Whether a number is usual in seconds and unusual in milliseconds: 30, 300 or 86400, but not 250 or 60000. */
+export function looksLikeSeconds(duration: number | string): duration is number {
+  if (typeof duration !== 'number' || !Number.isInteger(duration) || duration <= 0) return false;
+  if (duration < 100) return true;
+  if (duration < 7_200) return duration % 60 === 0 && duration % 500 !== 0;
+  if (duration % 86_400 === 0) return duration % 60_000 !== 0;
+  return duration % 3_600 === 0 && duration % 1_000 !== 0;
 }

@@ -41,7 +41,7 @@ const refreshTimeoutMs = 2_000;
  */
 const minMs: Readonly<Record<Repeat, number>> = { read: 1, prepare: 1, stamped: 50, once: 500 };
 /** Additional time in which a call can receive the reason for its failure, in milliseconds. */
-const lastWordsMs = 500;
+const reasonGraceMs = 500;
 /** If no leader is known, the list of servers is requested at this interval. */
 const leaderlessRefreshMs = 500;
 
@@ -63,7 +63,7 @@ export class Caller {
   /** The error for a write whose session could not be opened. Set after a failed attempt to open one. */
   #whyNoSession: (() => ClientError) | undefined;
   /** Whether any server has ever answered. */
-  #hasHeard = false;
+  #hasReachedServer = false;
 
   constructor(options: ResolvedOptions) {
     this.#options = options;
@@ -97,11 +97,11 @@ export class Caller {
     repeat: Repeat,
     limit: CallLimit,
   ): Promise<Response | typeof again> {
-    return (await this.#answer(method, request, target, repeat, limit)).response;
+    return (await this.#callWithRetries(method, request, target, repeat, limit)).response;
   }
 
   /** Sends a call. Returns the response and the server that sent it. */
-  async #answer<Request, Response>(
+  async #callWithRetries<Request, Response>(
     method: GrpcMethod<Request, Response>,
     request: Request,
     target: Target,
@@ -111,7 +111,7 @@ export class Caller {
     const { signal, deadlineMs } = limit;
     const tried = new Set<Link>();
     /** The last failure of each server that could not be reached. */
-    const unreached = new Map<Link, Failure>();
+    let unreached: Map<Link, Failure> | undefined;
     let isLeaderless = false;
     let mayBeApplied = false;
     let waitMs = firstWaitMs;
@@ -131,17 +131,18 @@ export class Caller {
       const connectByMs = isLast ? undefined : beganMs + Math.min(connectMs, (attemptMs - beganMs) / 2);
       try {
         const response = await link.call(method, request, { deadlineMs: attemptMs, signal, connectByMs });
-        this.#hasHeard = true;
+        this.#hasReachedServer = true;
         return { response, link };
       } catch (error) {
         if (!(error instanceof AttemptError)) throw error;
         const { failure } = error;
         // The time of a failed connection does not predict the response time of another server.
         const tookMs = failure.isUnreached ? 0 : performance.now() - beganMs;
-        if (!signal?.aborted && !this.isClosed) this.#hasHeard ||= !failure.isUnreached;
+        if (!signal?.aborted && !this.isClosed) this.#hasReachedServer ||= !failure.isUnreached;
+        unreached ??= new Map();
         if (failure.isUnreached) unreached.set(link, failure);
         const isInDoubt = repeat === 'once' && failure.kind === 'unknown';
-        if (!this.#hasHeard && !isInDoubt && !signal?.aborted && !this.isClosed) {
+        if (!this.#hasReachedServer && !isInDoubt && !signal?.aborted && !this.isClosed) {
           // If only a change of the configuration can help, fail at once.
           const isHopeless = !this.#topology.hasOther(new Set(unreached.keys())) && isLasting(unreached);
           const isAllTried = !this.#topology.hasOther(tried) && performance.now() - startMs >= firstContactMs;
@@ -149,7 +150,7 @@ export class Caller {
         }
         isLeaderless ||= failure.error.reason === 'no-leader';
         if (repeat === 'prepare')
-          this.#whyNoSession = () => this.#conclude(failure, link, repeat, false, isLeaderless, limit);
+          this.#whyNoSession = () => this.#toFinalError(failure, link, repeat, false, isLeaderless, limit);
         // Find the new leader before the next attempt, within the timeout of this call.
         if (failure.error.code === 'not-leader') {
           await this.#within(this.refresh(), limit);
@@ -168,20 +169,20 @@ export class Caller {
           signal?.aborted ||
           this.isClosed ||
           isLate();
-        if (isOver) throw this.#conclude(failure, link, repeat, mayBeApplied, isLeaderless, limit);
+        if (isOver) throw this.#toFinalError(failure, link, repeat, mayBeApplied, isLeaderless, limit);
         last = failure;
         if (failure.isLinkDown) void this.refresh();
       }
       if (this.#topology.hasOther(tried)) continue;
       tried.clear();
       await this.#pause(Math.min(waitMs * (0.5 + Math.random()), deadlineMs - performance.now()), signal);
-      if (isLate()) throw this.#conclude(last, link, repeat, mayBeApplied, isLeaderless, limit);
-      waitMs = Math.min(this.#hasHeard ? lastWaitMs : firstContactMs / 5, waitMs * 2);
+      if (isLate()) throw this.#toFinalError(last, link, repeat, mayBeApplied, isLeaderless, limit);
+      waitMs = Math.min(this.#hasReachedServer ? lastWaitMs : firstContactMs / 5, waitMs * 2);
     }
   }
 
   /** The error for a call that ends with `failure`. */
-  #conclude(
+  #toFinalError(
     failure: Failure,
     link: Link,
     repeat: Repeat,
@@ -195,8 +196,8 @@ export class Caller {
     const isInDoubt = mayBeApplied && (repeat === 'stamped' || repeat === 'once');
     if (isLate && !isInDoubt && needsLeader && (isLeaderless || this.#isLeaderless))
       return this.#noLeader(failure.error);
-    const told = failure.kind === 'undone' && isEnded ? { ...failure, error: stopped(signal) } : failure;
-    return finalError(told, repeat, mayBeApplied, link.address);
+    const reported = failure.kind === 'undone' && isEnded ? { ...failure, error: stopped(signal) } : failure;
+    return finalError(reported, repeat, mayBeApplied, link.address);
   }
 
   /** The limits of a call with these options that starts now. Throws a `TypeError`. */
@@ -213,7 +214,7 @@ export class Caller {
     const late = this.#pause(limit.deadlineMs - performance.now(), limit.signal, waiting.signal).then(async () => {
       // If both end at the same time, the promise will soon reject with the reason, which is more useful than a
       // timeout.
-      if (untilMs - limit.deadlineMs < 1) await this.#pause(lastWordsMs, limit.signal, waiting.signal);
+      if (untilMs - limit.deadlineMs < 1) await this.#pause(reasonGraceMs, limit.signal, waiting.signal);
       if (waiting.signal.aborted) return;
       if (limit.signal?.aborted)
         throw new ClientError('aborted', 'the call was aborted', { cause: limit.signal.reason });
@@ -234,21 +235,21 @@ export class Caller {
 
   /** Returns the servers of the cluster, as known to any server. */
   async servers(options: CallOptions): Promise<ServerInfo[]> {
-    return (await this.#hear(this.limit(options, false))).servers;
+    return (await this.#askServers(this.limit(options, false))).servers;
   }
 
   /** Returns the servers of the cluster, as known to the leader, or to another server if there is no known leader. */
   async leaderServers(limit: CallLimit): Promise<ServerInfo[]> {
     await this.#leaderLink(limit);
-    return (await this.#hear(limit, 'leader')).servers;
+    return (await this.#askServers(limit, 'leader')).servers;
   }
 
   /** Returns a server that answers. For streams, which cannot be sent again. */
   async reach(options: CallOptions): Promise<Link> {
     const limit = this.limit(options, false);
-    const { link } = await this.#hear(limit);
+    const { link } = await this.#askServers(limit);
     // The response may show that this server is no longer in the cluster. Its connection was then closed.
-    return this.#topology.holds(link) ? link : (await this.#hear(limit)).link;
+    return this.#topology.holds(link) ? link : (await this.#askServers(limit)).link;
   }
 
   /** Returns the leader, or another server if no leader can be reached. That server will refuse the request. */
@@ -258,7 +259,7 @@ export class Caller {
   }
 
   async #leaderLink(limit: CallLimit): Promise<Link | undefined> {
-    const leader = this.#options.discover ? this.#topology.servers.find((server) => server.isLeader) : undefined;
+    const leader = this.#options.discover ? this.#topology.leader : undefined;
     return leader && this.linkTo(leader.rpcAddr, limit).catch(() => undefined);
   }
 
@@ -286,14 +287,14 @@ export class Caller {
    */
   refresh(): Promise<void> {
     if (!this.#options.discover) return Promise.resolve();
-    this.#refreshing ??= this.#learn().finally(() => {
+    this.#refreshing ??= this.#refreshServers().finally(() => {
       this.#refreshing = undefined;
     });
     return this.#refreshing;
   }
 
   /** Updates the list of servers from a response. */
-  async #adopt(servers: readonly ServerInfo[], source: Link): Promise<void> {
+  async #updateServers(servers: readonly ServerInfo[], source: Link): Promise<void> {
     if (this.isClosed || servers.length === 0) return;
     this.#refreshedMs = performance.now();
     await this.#topology.learn(servers, source);
@@ -308,13 +309,12 @@ export class Caller {
   #pick(target: Target, tried: ReadonlySet<Link>): Link {
     const link = this.#topology.pick(target, tried);
     const ageMs = performance.now() - this.#refreshedMs;
-    const leader = this.#topology.servers.find((server) => server.isLeader);
-    const isElsewhere = target === 'leader' && leader?.rpcAddr !== link.address;
+    const isElsewhere = target === 'leader' && this.#topology.leader?.rpcAddr !== link.address;
     if (ageMs > (isElsewhere ? leaderlessRefreshMs : this.#options.refreshMs)) void this.refresh();
     return link;
   }
 
-  async #learn(): Promise<void> {
+  async #refreshServers(): Promise<void> {
     const tried = new Set<Link>();
     while (!this.isClosed && (tried.size === 0 || this.#topology.hasOther(tried))) {
       const link = this.#topology.pick('any', tried);
@@ -323,12 +323,12 @@ export class Caller {
         const nowMs = performance.now();
         const limit = { deadlineMs: nowMs + refreshTimeoutMs, connectByMs: nowMs + connectMs, signal: undefined };
         const response = await link.call(cacheService.getServers, grpcEmpty(), limit);
-        this.#hasHeard = true;
-        await this.#adopt(toServers(response), link);
+        this.#hasReachedServer = true;
+        await this.#updateServers(toServers(response), link);
         return;
       } catch (error) {
         if (!(error instanceof AttemptError)) throw error;
-        if (!this.isClosed) this.#hasHeard ||= !error.failure.isUnreached;
+        if (!this.isClosed) this.#hasReachedServer ||= !error.failure.isUnreached;
       }
     }
   }
@@ -340,14 +340,14 @@ export class Caller {
     return Promise.race([promise, late.then(() => undefined)]).finally(() => waiting.abort());
   }
 
-  async #hear(
+  async #askServers(
     limit: CallLimit,
     target: Target = 'any',
   ): Promise<{ readonly servers: ServerInfo[]; readonly link: Link }> {
-    const { response, link } = await this.#answer(cacheService.getServers, grpcEmpty(), target, 'read', limit);
+    const { response, link } = await this.#callWithRetries(cacheService.getServers, grpcEmpty(), target, 'read', limit);
     assert(response !== again, 'a read has no session');
     const servers = toServers(response);
-    await this.#within(this.#adopt(servers, link), limit);
+    await this.#within(this.#updateServers(servers, link), limit);
     return { servers, link };
   }
 
@@ -355,8 +355,8 @@ export class Caller {
   #noServer(unreached: ReadonlyMap<Link, Failure>, last: Failure): ClientError {
     const { addresses } = this.#options;
     // Prefer an error that persists until the configuration is changed.
-    const told = [...unreached.values()].find((one) => one.fault?.isLasting) ?? last;
-    const { error, fault } = told;
+    const mostUseful = [...unreached.values()].find((one) => one.fault?.isLasting) ?? last;
+    const { error, fault } = mostUseful;
     if (fault?.isLasting && addresses.length === 1) return error;
     const why = addresses.length === 1 && fault ? `it ${fault.text}` : error.message;
     const message = `no server answers at ${addresses.join(', ')} (${why})`;
@@ -365,9 +365,9 @@ export class Caller {
 
   /** Whether the last list of servers contained no leader. */
   get #isLeaderless(): boolean {
-    const { servers } = this.#topology;
+    const { servers, leader } = this.#topology;
     // Without discovery, the list is not kept up to date.
-    return this.#options.discover && servers.length > 0 && !servers.some((server) => server.isLeader);
+    return this.#options.discover && servers.length > 0 && leader === undefined;
   }
 
   #noLeader(cause?: ClientError): ClientError {

@@ -69,9 +69,11 @@ export class Channel {
     // A server may refuse calls as soon as it has accepted the connection. The session then reports that.
     if (this.#current) return this.#current;
     const { fault, cause } = this.#error ?? new ConnectError(noAnswer);
-    const known = fault.isGuess && !this.isClosed && !signal?.aborted ? await this.#probe(byMs, signal) : undefined;
     const { proxy } = this.#route;
-    throw new ConnectError(proxy ? throughProxy(known ?? fault, proxy) : (known ?? fault), cause);
+    // A test connection would bypass the proxy.
+    if (proxy) throw new ConnectError(throughProxy(fault, proxy), cause);
+    const known = fault.isGuess && !this.isClosed && !signal?.aborted ? await this.#probe(byMs, signal) : undefined;
+    throw new ConnectError(known ?? fault, cause);
   }
 
   /** Ends all calls, connections and connection attempts. */

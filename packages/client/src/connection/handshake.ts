@@ -42,7 +42,7 @@ export async function handshake(
   onClose: (session: ClientSession) => void,
 ): Promise<ClientSession> {
   // The timers of the waiting calls keep the process alive.
-  const plain = connect({ host: ip, port: (proxy ?? target).port, noDelay: true }).unref();
+  const plain = openSocket({ host: ip, port: (proxy ?? target).port }, tls === undefined).unref();
   let socket = plain;
   const destroy = (): void => {
     socket.destroy();
@@ -63,6 +63,22 @@ export async function handshake(
   } finally {
     signal.removeEventListener('abort', destroy);
   }
+}
+
+/** All connections without TLS read into this buffer. New memory for each read would be much of the cost of a large value. */
+let readBuffer: Buffer | undefined;
+
+/** With `sharesBuffer`, the bytes of a `data` event are valid only during that event. */
+function openSocket(address: Address, sharesBuffer: boolean): Socket {
+  if (!sharesBuffer) return connect({ ...address, noDelay: true });
+  readBuffer ??= Buffer.allocUnsafeSlow(262_144);
+  const buffer = readBuffer;
+  const callback = (length: number, bytes: Uint8Array): boolean => {
+    socket.emit('data', Buffer.from(bytes.buffer, bytes.byteOffset, length));
+    return true;
+  };
+  const socket = connect({ ...address, noDelay: true, onread: { buffer, callback } });
+  return socket;
 }
 
 /** The listener for errors remains, because a socket without one would end the process. */

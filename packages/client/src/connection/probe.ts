@@ -17,7 +17,7 @@ const hello = Buffer.concat([
  * certificate.
  */
 export function answersTls(target: Target, ms: number, signal: AbortSignal): Promise<boolean> {
-  return poll(ms, signal, (settle) => {
+  return probe(ms, signal, (settle) => {
     const socket = tlsConnect({ ...target, rejectUnauthorized: false }, () => settle(true));
     // A TLS alert is an answer too.
     socket.on('error', (error: NodeJS.ErrnoException) => settle(/^ERR_SSL_\w*ALERT/.test(error.code ?? '')));
@@ -27,7 +27,7 @@ export function answersTls(target: Target, ms: number, signal: AbortSignal): Pro
 
 /** Whether a server uses HTTP/2 without TLS. Its first frame must be SETTINGS. */
 export function answersHttp2(target: Target, ms: number, signal: AbortSignal): Promise<boolean> {
-  return poll(ms, signal, (settle) => {
+  return probe(ms, signal, (settle) => {
     const socket = connect(target, () => socket.write(hello));
     let begin = Buffer.alloc(0);
     socket.on('data', (more) => {
@@ -39,7 +39,7 @@ export function answersHttp2(target: Target, ms: number, signal: AbortSignal): P
   });
 }
 
-function poll(ms: number, signal: AbortSignal, start: (settle: (is: boolean) => void) => Socket): Promise<boolean> {
+function probe(ms: number, signal: AbortSignal, start: (settle: (is: boolean) => void) => Socket): Promise<boolean> {
   return new Promise((resolve) => {
     const settle = (is: boolean): void => {
       clearTimeout(timer);

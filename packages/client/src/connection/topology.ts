@@ -39,6 +39,7 @@ export class Topology {
   readonly #links = new Map<string, Link>();
   readonly #discovered = new Map<string, Discovered>();
   #servers: readonly ServerInfo[] = [];
+  #leader: ServerInfo | undefined;
   /** The last seed that has sent a list of servers. */
   #seed: (Identity & { readonly address: string }) | undefined;
   #identifying: Promise<void> | undefined;
@@ -53,6 +54,10 @@ export class Topology {
     return this.#servers;
   }
 
+  get leader(): ServerInfo | undefined {
+    return this.#leader;
+  }
+
   /**
    * Takes the list of servers that `source` has sent. Connections to removed servers close when their calls have ended.
    * Resolves when the cluster of the source is known.
@@ -60,6 +65,7 @@ export class Topology {
   async learn(servers: readonly ServerInfo[], source: Link): Promise<void> {
     const { seeds } = this.#options;
     this.#servers = servers.filter((server) => server.rpcAddr !== '');
+    this.#leader = this.#servers.find((server) => server.isLeader);
     const wanted = new Set([...seeds, ...this.#servers.map((server) => server.rpcAddr)]);
     for (const address of this.#links.keys()) if (!wanted.has(address)) this.#retire(address);
     for (const address of this.#discovered.keys()) if (!wanted.has(address)) this.#discovered.delete(address);
@@ -78,12 +84,12 @@ export class Topology {
   pick(target: Target, tried: ReadonlySet<Link>): Link {
     const { seeds } = this.#options;
     this.#checkAll();
-    const known = this.#usable();
-    const leader = this.#servers.find((server) => server.isLeader);
-    if (target === 'leader' && leader && known.includes(leader.rpcAddr)) {
+    const leader = target === 'leader' && this.#options.discover ? this.#leader : undefined;
+    if (leader && this.mayUse(leader.rpcAddr)) {
       const link = this.link(leader.rpcAddr);
       if (!link.isDown && !tried.has(link)) return link;
     }
+    const known = this.#usable();
     return (
       this.#round(known, (link) => !tried.has(link) && !link.isDown) ??
       this.#round(seeds, (link) => !tried.has(link) && !link.isDown) ??
@@ -148,6 +154,7 @@ export class Topology {
     this.#links.clear();
     this.#discovered.clear();
     this.#servers = [];
+    this.#leader = undefined;
   }
 
   /** A seed with another cluster than before replaces the old one, as after a restart in memory. */

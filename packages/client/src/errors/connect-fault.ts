@@ -60,13 +60,13 @@ export class ConnectError extends Error {
 
 /** Converts an error of `net.connect`. */
 export function socketFault({ code, message }: NodeJS.ErrnoException): ConnectFault {
-  if (code === 'ECONNREFUSED') return passing('refused', `refuses connections, ${code}`);
-  return passing('unreachable', `cannot be reached, ${code ?? message}`);
+  if (code === 'ECONNREFUSED') return temporary('refused', `refuses connections, ${code}`);
+  return temporary('unreachable', `cannot be reached, ${code ?? message}`);
 }
 
 /** The proxy opens no tunnel. `what` is what it does instead. */
 export function proxyFault(what: string): ConnectFault {
-  return passing('unreachable', `cannot be reached: the proxy ${what}`);
+  return temporary('unreachable', `cannot be reached: the proxy ${what}`);
 }
 
 /** Adds the proxy to a fault, because few users know that a variable of their environment applies here. */
@@ -94,7 +94,7 @@ export function tlsFault(error: NodeJS.ErrnoException, name: string, hasCertific
   if (/WRONG_VERSION_NUMBER|HTTP_REQUEST|PACKET_LENGTH_TOO_LONG|RECORD_LENGTH_MISMATCH/.test(code))
     return lasting('no-tls', 'does not speak TLS, and this client does');
   if (code === 'ECONNRESET' || code === 'EPIPE') return { ...silence, isGuess: true };
-  return passing('tls-failed', `does not finish the TLS handshake: ${reasonOf(error)}`);
+  return temporary('tls-failed', `does not finish the TLS handshake: ${reasonOf(error)}`);
 }
 
 /** The server accepted the connection and closed it. */
@@ -116,8 +116,8 @@ export const silenceAtCertificate: ConnectFault = {
 export const wantsTls: ConnectFault = lasting('wants-tls', 'speaks TLS, and this client does not');
 export const speaksNoTls: ConnectFault = lasting('no-tls', 'does not speak TLS, and this client does');
 export const notGrpc: ConnectFault = lasting('not-grpc', 'answers, but does not speak gRPC');
-export const unknownHost: ConnectFault = passing('unknown-host', 'has a name that no resolver knows');
-export const noAnswer: ConnectFault = passing('no-answer', 'does not answer in time');
+export const unknownHost: ConnectFault = temporary('unknown-host', 'has a name that no resolver knows');
+export const noAnswer: ConnectFault = temporary('no-answer', 'does not answer in time');
 
 /** OpenSSL's error codes for untrusted certificates, as named by Node. (`X509_V_ERR_…`) */
 const untrusted: ReadonlySet<string> = new Set([
@@ -131,7 +131,7 @@ function lasting(reason: ClientErrorReason, text: string): ConnectFault {
   return { reason, text, isLasting: true };
 }
 
-function passing(reason: ClientErrorReason, text: string): ConnectFault {
+function temporary(reason: ClientErrorReason, text: string): ConnectFault {
   return { reason, text, isLasting: false };
 }
 

@@ -90,10 +90,10 @@ const statuses: Partial<Record<number, ClientErrorCode>> = {
 
 /** Converts the error of a call to `address`. */
 export function toFailure(error: CallFailure, address: string): Failure {
-  const told = error.metadata?.get(errorMetadata)[0];
-  if (typeof told === 'string' && Object.hasOwn(errorTable, told)) return fromServer(told as ErrorCode, error, address);
+  const code = error.metadata?.get(errorMetadata)[0];
+  if (typeof code === 'string' && Object.hasOwn(errorTable, code)) return fromServer(code as ErrorCode, error, address);
   const { details, isUnprocessed } = error;
-  const foreign = error.http && ofOtherHttp(error.http);
+  const foreign = error.http && nonGrpcFault(error.http);
   if (foreign) return noConnection(address, error, foreign.fault, foreign.kind);
   const fail = (kind: Failure['kind'], code: ClientErrorCode, isLinkDown: boolean, message = details): Failure => ({
     kind,
@@ -139,7 +139,7 @@ function unknownMethod(details: string): string {
  * through a gRPC proxy, have a content type. (gRPC over HTTP/2, Responses) Without a type, or if the response is
  * incomplete, the outcome is unknown.
  */
-function ofOtherHttp({
+function nonGrpcFault({
   status,
   contentType,
 }: NonNullable<CallFailure['http']>): { readonly fault: ConnectFault; readonly kind: Failure['kind'] } | undefined {
@@ -150,8 +150,8 @@ function ofOtherHttp({
       kind: 'undone',
     };
   if (status !== 200) return undefined;
-  const isOfAnother = contentType !== undefined && !/^application\/grpc\b/i.test(contentType);
-  return { fault: notGrpc, kind: isOfAnother ? 'undone' : 'unknown' };
+  const hasOtherType = contentType !== undefined && !/^application\/grpc\b/i.test(contentType);
+  return { fault: notGrpc, kind: hasOtherType ? 'undone' : 'unknown' };
 }
 
 /** The failure if there was no connection. Nothing was sent, unless `kind` says otherwise. */
@@ -188,7 +188,7 @@ function fromServer(code: ErrorCode, error: CallFailure, address: string): Failu
     stated,
     // A server that stops or has no leader may soon work again. Keep its connection, but try others first.
     isLinkDown: code === 'stopping',
-    error: new ClientError(ours, isOfAll(code) ? error.details : `${address}: ${error.details}`, {
+    error: new ClientError(ours, isSameOnAllServers(code) ? error.details : `${address}: ${error.details}`, {
       cause: error,
       reason: isLeaderless ? 'no-leader' : undefined,
     }),
@@ -220,7 +220,7 @@ function tooLarge(cause: CallFailure, address: string): Failure {
 }
 
 /** Whether all servers of the cluster would give this error. Then the address of the server does not matter. */
-function isOfAll(code: ErrorCode): boolean {
+function isSameOnAllServers(code: ErrorCode): boolean {
   return ['bad-argument', 'not-found', 'precondition-failed', 'wrong-type', 'too-large', 'key-reused', 'full'].includes(
     code,
   );

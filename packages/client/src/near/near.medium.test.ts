@@ -47,7 +47,7 @@ class Told {
   }
 
   read(key: string, revision: number | undefined, ttlMs?: number): Promise<EntryView | undefined> {
-    const entry = revision === undefined ? undefined : { value: utf8('v'), revision, ttlMs };
+    const entry = revision === undefined ? undefined : { value: Buffer.from('v'), revision, ttlMs };
     return this.near.fill(key, async () => ({ entry, keep: true }));
   }
 
@@ -105,7 +105,7 @@ test('a change during a read invalidates its result, unless the read has already
         }),
     );
     await told.tell('set', 'a', 4);
-    answer({ entry: { value: utf8('v'), revision: found, ttlMs: undefined }, keep: true });
+    answer({ entry: { value: Buffer.from('v'), revision: found, ttlMs: undefined }, keep: true });
     await reading;
     assert.equal(told.revision('a'), isKept ? found : undefined);
   }
@@ -127,7 +127,7 @@ test('a client does not read cached values that it is writing, nor values from b
   assert.equal(told.revision('a'), undefined);
   await told.read('a', 1);
   done();
-  answer({ entry: { value: utf8('v'), revision: 1, ttlMs: undefined }, keep: true });
+  answer({ entry: { value: Buffer.from('v'), revision: 1, ttlMs: undefined }, keep: true });
   await reading;
   assert.equal(told.revision('a'), undefined);
   await told.read('a', 2);
@@ -205,7 +205,7 @@ test('after a pause of the process or machine, the next hit detects it; in a bur
       };
       const near = new Near({ maxBytes: 100_000, level }, follow, clock);
       const fill = (): Promise<unknown> =>
-        near.fill('a', async () => ({ entry: { value: utf8('v'), revision: 1, ttlMs: undefined }, keep: true }));
+        near.fill('a', async () => ({ entry: { value: Buffer.from('v'), revision: 1, ttlMs: undefined }, keep: true }));
       await fill();
       await fill();
       for (let i = 0; i < 1_000; i++) assert.ok(near.answer('a'));

@@ -74,8 +74,10 @@ export class Near {
   }
 
   /** Returns the cached value if it may be used now. Callers share it and must copy it. */
-  answer(key: Bytes): Promise<Uint8Array> | undefined {
-    return this.#mayUse() ? this.#store.answer(typeof key === 'string' ? key : nameOf(key)) : undefined;
+  answer(key: Bytes): Promise<Buffer> | undefined {
+    if (!this.#mayUse()) return undefined;
+    // `toHeld` creates all values of the store.
+    return this.#store.answer(typeof key === 'string' ? key : nameOf(key)) as Promise<Buffer> | undefined;
   }
 
   /** Like `answer`, but returns the whole entry. */
@@ -92,7 +94,7 @@ export class Near {
     const { value, revision, expiresAtMs } = entry;
     const isEndless = expiresAtMs === Number.POSITIVE_INFINITY;
     const leftMs = expiresAtMs - this.#clock.monotonicMs();
-    return { value, revision, ttlMs: isEndless ? undefined : Math.max(1, Math.floor(leftMs)) };
+    return { value: value as Buffer, revision, ttlMs: isEndless ? undefined : Math.max(1, Math.floor(leftMs)) };
   }
 
   /** Whether values of this key are cached. */
@@ -263,7 +265,10 @@ const systemNow: typeof Date.now | undefined = /\[native code\]/.test(Function.p
   ? Date.now
   : undefined;
 
-function toHeld({ value: received, revision, ttlMs }: EntryView, sentMs: number): NearEntry {
+function toHeld(
+  { value: received, revision, ttlMs }: EntryView,
+  sentMs: number,
+): NearEntry & { readonly value: Buffer } {
   // Copy the value, because it is a view that keeps a larger buffer in memory.
   const value = Buffer.allocUnsafeSlow(received.length);
   value.set(received);

@@ -98,12 +98,15 @@ test('text with half of a surrogate pair is refused as a key and as a value, and
 
 test('an unknown option is refused, with a list of the valid ones', async () => {
   const { fake, client } = await connected();
-  await refused(client.set('k', 'x', { ttl: '5s' }), /^set has no option "ttl"; .*ifAbsent.*; is ttlMs meant, in mill/);
+  await refused(
+    client.set('k', 'x', { timeout: 5 }),
+    /^set has no option "timeout"; .*ifAbsent.*; is timeoutMs meant, in mill/,
+  );
   await refused(client.get('k', { consistency: 'local' }), /^get has no option "consistency"; .*; is level meant\?/);
   await refused(client.set('k', 'x', { timeout: 5 }), /is timeoutMs meant/);
   await refused(client.getEntry('k', { nonsense: 1 }), /^getEntry has no option "nonsense"; it takes .*level$/);
   await refused(client.getMany(['k'], { ttlMs: 5 }), /^getMany has no option "ttlMs"/);
-  await refused(client.setMany([{ key: 'k', value: 'x', ttl: 5 }]), /^entries\[0\] has no option "ttl"; .*ttlMs meant/);
+  await refused(client.setMany([{ key: 'k', value: 'x', ex: 5 }]), /^entries\[0\] has no option "ex"; .*ttlMs/);
   await refused(client.setMany([{ key: 'k', value: 'x' }], { ttlMs: 5 }), /^setMany has no option "ttlMs"/);
   await refused(client.delete('k', { ifAbsent: true }), /^delete has no option "ifAbsent"/);
   await refused(client.set('k', 'x', { toString: 1 }), /^set has no option "toString"/);
@@ -186,3 +189,24 @@ test('any value is shown in a short form, without exceptions', () => {
 });
 
 async function* noBytes(): AsyncGenerator<Uint8Array> {}
+
+test('a time to live can be given as in bcache, in ttl or ttlMs but not in both', async (t) => {
+  const { fake, client } = await connected();
+  const warn = t.mock.method(process, 'emitWarning', () => {});
+  for (const ttl of ['1h', '1m 30s', 250, '0.2ms', Number.POSITIVE_INFINITY]) await client.set('k', 'v', { ttl });
+  assert.deepEqual(
+    fake.sets.map(({ ttlMs, noTtl }) => noTtl || Number(ttlMs)),
+    [3_600_000, 90_000, 250, 1, true],
+  );
+  await refused(client.set('k', 'v', { ttl: '1h', ttlMs: 5 }), /^both ttl and ttlMs are given/);
+  await refused(client.set('k', 'v', { ttl: '60' }), /^ttl takes a number of milliseconds, or a string with a unit/);
+  await refused(client.increment('k', 1, { ttl: 'soon' }), /^ttl takes milliseconds or a string such as/);
+  await refused(client.touch('k', '-1s'), /^ttl is "-1s"; it takes a duration above 0/);
+  await refused(client.setMany([{ key: 'k', value: 'v', ttl: 0 }]), /^entries\[0\]\.ttl is 0;/);
+  assert.equal(warn.mock.callCount(), 0);
+  for (const ttl of [60, 300]) await client.set('k', 'v', { ttl });
+  assert.deepEqual(
+    warn.mock.calls.map((call) => call.arguments[0]),
+    ["ttl: 60 means 60 milliseconds; write '60s' for seconds, or '60ms'"],
+  );
+});

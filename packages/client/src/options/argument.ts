@@ -37,8 +37,8 @@ export function checkCall(
   checkTimeout(timeoutMs);
   checkLevel(level);
   // Does not use `instanceof`, because other realms and libraries have their own classes.
-  const methods = Object(signal) as Partial<AbortSignal>;
-  if (signal !== undefined && (typeof methods.aborted !== 'boolean' || typeof methods.addEventListener !== 'function'))
+  const methods = signal as Partial<AbortSignal> | null;
+  if (signal !== undefined && (typeof methods?.aborted !== 'boolean' || typeof methods.addEventListener !== 'function'))
     throw new ArgumentError(`signal is ${show(signal)}; it takes an AbortSignal`);
 }
 
@@ -47,8 +47,9 @@ function checkTimeout(value: unknown): void {
     throw new ArgumentError(`timeoutMs is ${show(value)}; it takes a number above 0 and up to ${maxTimeoutMs}`);
 }
 
+const levels: readonly unknown[] = Object.values(ReadLevel);
+
 export function checkLevel(value: unknown): void {
-  const levels: readonly unknown[] = Object.values(ReadLevel);
   if (value !== undefined && !levels.includes(value))
     throw new ArgumentError(`level is ${show(value)}; it takes ${levels.join(', ')}`);
 }
@@ -88,7 +89,8 @@ export function toBytes(name: string, value: unknown): Uint8Array {
         `${name} is text with half of a surrogate pair at index ${value.search(/\p{Surrogate}/u)}; ` +
           'it takes text that UTF-8 can hold, or bytes',
       );
-    return utf8(value);
+    // `Buffer` takes a longer text from its pool, which is much faster than memory of its own.
+    return value.length > 64 ? Buffer.from(value) : utf8(value);
   }
   if (types.isUint8Array(value)) return value;
   throw new ArgumentError(`${name} is ${show(value)}; it takes bytes (a Uint8Array) or text`);

@@ -1,4 +1,4 @@
-import { ArgumentError, type Known } from '@dcache/base';
+import { ArgumentError, type Known, looksLikeSeconds, show, toDurationMs } from '@dcache/base';
 import { type Condition, ConditionType, maxDurationMs, noTtl, type WriteInit } from '@dcache/protocol';
 import { type Bytes, checkBoolean, checkInteger, toBytes } from './argument.js';
 
@@ -29,13 +29,18 @@ export type ConditionOptions = IfAbsent | IfPresent | IfRevision;
 /** The condition of a deletion, at most one. */
 export type DeleteCondition = Omit<IfPresent, 'ifAbsent'> | Omit<IfRevision, 'ifAbsent'>;
 
-export type EntryOptions = ConditionOptions & {
-  /**
-   * Time to live in milliseconds. `Infinity` means no limit. Default: the server's `--default-ttl`, which is no limit
-   * unless it was changed.
-   */
+/**
+ * The time to live of an entry, in one of two ways. Default: the server's `--default-ttl`, which is no limit unless it was
+ * changed.
+ */
+export interface TtlOptions {
+  /** A string such as `'30s'` or `'1h'`, or milliseconds, as in bcache. `Infinity` means no limit. */
+  readonly ttl?: number | string | undefined;
+  /** Milliseconds. `Infinity` means no limit. */
   readonly ttlMs?: number | undefined;
-};
+}
+
+export type EntryOptions = ConditionOptions & TtlOptions;
 
 /** A write of `setMany`. */
 export type SetManyEntry = EntryOptions & {
@@ -44,21 +49,22 @@ export type SetManyEntry = EntryOptions & {
 };
 
 export const conditionOptions = { ifPresent: true, ifRevision: true } as const;
+export const ttlOptions = { ttl: true, ttlMs: true } as const;
 export const knownOfEntry: Known<SetManyEntry> = {
   key: true,
   value: true,
-  ttlMs: true,
+  ...ttlOptions,
   ifAbsent: true,
   ...conditionOptions,
 };
 
 /** `of` is a prefix for the option names in error messages. */
-export function toInit(entry: SetManyEntry, of = ''): WriteInit {
+export function toInit(key: Bytes, value: Bytes, options: EntryOptions, of = ''): WriteInit {
   return {
-    key: toBytes(`${of}key`, entry.key),
-    value: toBytes(`${of}value`, entry.value),
-    ttlMs: toTtl(entry.ttlMs, of),
-    condition: toCondition(entry, of),
+    key: toBytes(`${of}key`, key),
+    value: toBytes(`${of}value`, value),
+    ttlMs: toTtl(options, of),
+    condition: toCondition(options, of),
   };
 }
 
@@ -75,8 +81,29 @@ export function toCondition({ ifAbsent, ifPresent, ifRevision }: ConditionOption
 }
 
 /** Converts to the value of the protocol: 0 for the default of the server, `noTtl` for no limit. */
-export function toTtl(ttlMs: number | undefined, of = ''): number {
-  if (ttlMs === Number.POSITIVE_INFINITY) return noTtl;
-  checkInteger(`${of}ttlMs`, ttlMs, 1, maxDurationMs);
-  return ttlMs ?? 0;
+export function toTtl({ ttl, ttlMs }: TtlOptions, of = ''): number {
+  if (ttl !== undefined && ttlMs !== undefined)
+    throw new ArgumentError(`both ${of}ttl and ${of}ttlMs are given; a write takes one of them`);
+  if (ttl === Number.POSITIVE_INFINITY || ttlMs === Number.POSITIVE_INFINITY) return noTtl;
+  if (ttl === undefined) {
+    checkInteger(`${of}ttlMs`, ttlMs, 1, maxDurationMs);
+    return ttlMs ?? 0;
+  }
+  const ms = toDurationMs(ttl, `${of}ttl`);
+  if (!(ms > 0 && ms <= maxDurationMs))
+    throw new ArgumentError(
+      `${of}ttl is ${show(ttl)}; it takes a duration above 0 and up to ${maxDurationMs / 86_400_000}d, or Infinity`,
+    );
+  if (looksLikeSeconds(ttl)) warnOfSeconds(ttl);
+  // Rounding down could give 0, which means the default of the server.
+  return Math.max(1, Math.round(ms));
+}
+
+let hasWarned = false;
+
+/** Redis clients count a TTL in seconds. */
+function warnOfSeconds(ttl: number): void {
+  if (hasWarned) return;
+  hasWarned = true;
+  process.emitWarning(`ttl: ${ttl} means ${ttl} milliseconds; write '${ttl}s' for seconds, or '${ttl}ms'`);
 }

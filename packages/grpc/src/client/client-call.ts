@@ -154,7 +154,7 @@ export class ClientCall implements Dated {
       if (typeof messages === 'string') throw new Error('a message begins with neither 0 nor 1');
       for (const { bytes: message, isCompressed } of messages) {
         if (isCompressed) throw new Error('a message is compressed, although this client accepts no compression');
-        // A view would keep all the data of one socket read in memory.
+        // The socket may use its buffer again.
         this.#listener.message(message.buffer === part.buffer ? Buffer.from(message) : message);
         if (this.#isOver) return;
       }

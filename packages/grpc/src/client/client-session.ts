@@ -49,7 +49,7 @@ export class ClientSession implements ClientCallHost {
   #endReason = 'the connection was closed';
   #endStatus: number = Status.unavailable;
 
-  /** Takes over a connected socket. It may be paused. */
+  /** Takes over a connected socket. It may be paused. The bytes of its `data` events are not used after the event. */
   constructor(socket: Socket, options: ClientSessionOptions = {}) {
     this.#socket = socket;
     this.#options = options;

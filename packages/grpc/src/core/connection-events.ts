@@ -21,7 +21,7 @@ export const defaultConnectionLimits: ConnectionLimits = {
   connectionWindow: 4_194_304,
 };
 
-/** Callbacks of both sides of a connection. The passed bytes are never modified later. */
+/** Callbacks of both sides of a connection. The passed bytes are views of the input, or copies. */
 export interface StreamEvents<Owner> {
   /** A part of the body: `bytes` from `start` to `end`. */
   data(stream: Stream<Owner>, bytes: Uint8Array, start: number, end: number, isEnd: boolean): void;

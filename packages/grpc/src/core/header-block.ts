@@ -52,7 +52,7 @@ export class HeaderBlocks {
     if (from > to) throw broken('the padding is longer than the frame');
     const head = { stream: id, isEnd: (flags & Flag.endStream) !== 0, dependsOn };
     if ((flags & Flag.endHeaders) !== 0) this.#take(head, bytes, from, to);
-    else this.#open = { head, parts: [bytes.slice(from, to)], bytes: to - from };
+    else this.#open = { head, parts: [new Uint8Array(bytes.subarray(from, to))], bytes: to - from };
   }
 
   onContinuation(flags: number, id: number, part: Uint8Array): void {
@@ -64,7 +64,8 @@ export class HeaderBlocks {
         ErrorCode.enhanceYourCalm,
         `a header block of more than ${this.#maxBytes} bytes or ${maxFrames} frames`,
       );
-    open.parts.push(part.slice());
+    // `slice` of a `Buffer` would not copy.
+    open.parts.push(new Uint8Array(part));
     if ((flags & Flag.endHeaders) === 0) return;
     this.#open = undefined;
     const joined = new Uint8Array(open.bytes);

@@ -17,6 +17,20 @@ const entryOverhead = 32;
 /** Blocks up to this size are cached, because the next one on a connection is usually the same. */
 const maxRemembered = 64;
 
+/** A short block and its list. The length is 0 if there is none, or if the table has changed since. */
+class RememberedBlock {
+  readonly bytes = new Uint8Array(maxRemembered);
+  length = 0;
+  list: HeaderList = [];
+
+  equals(bytes: Uint8Array, start: number, end: number): boolean {
+    const length = end - start;
+    if (length !== this.length || length === 0) return false;
+    for (let i = 0; i < length; i++) if (bytes[start + i] !== this.bytes[i]) return false;
+    return true;
+  }
+}
+
 /**
  * Decodes header blocks to header lists (RFC 7541). The dynamic table limits the memory of the decoder, and
  * `maxListBytes` the size of a list, even if its block is very small.
@@ -29,13 +43,12 @@ export class HeaderDecoder {
   #from = 0;
   #tableBytes = 0;
   #tableLimit: number;
-  /** The last short block and its list, unless the table has changed since. */
-  readonly #lastBlock = new Uint8Array(maxRemembered);
-  #lastLength = 0;
-  #lastList: HeaderList = [];
+  /** There are two, because the headers and trailers of responses alternate. */
+  #newer = new RememberedBlock();
+  #older = new RememberedBlock();
 
   /** The current block. */
-  #bytes: Uint8Array = this.#lastBlock;
+  #bytes: Uint8Array = this.#newer.bytes;
   #at = 0;
   #end = 0;
   #changed = false;
@@ -48,26 +61,25 @@ export class HeaderDecoder {
 
   /** Decodes `bytes[start, end)`. Throws an `Http2Error` for an invalid block, which closes the connection. */
   decode(bytes: Uint8Array, start: number, end: number): HeaderList {
-    if (this.#isLast(bytes, start, end)) return this.#lastList;
+    if (this.#newer.equals(bytes, start, end)) return this.#newer.list;
+    if (this.#older.equals(bytes, start, end)) return this.#older.list;
     this.#bytes = bytes;
     this.#at = start;
     this.#end = end;
     this.#changed = false;
     const list = this.#list();
-    if (this.#changed) this.#lastLength = 0;
-    else if (end - start <= maxRemembered && list !== tooLong) {
-      for (let i = start; i < end; i++) this.#lastBlock[i - start] = bytes[i]!;
-      this.#lastLength = end - start;
-      this.#lastList = list;
+    if (this.#changed) {
+      this.#newer.length = 0;
+      this.#older.length = 0;
+    } else if (end - start <= maxRemembered && list !== tooLong) {
+      const block = this.#older;
+      for (let i = start; i < end; i++) block.bytes[i - start] = bytes[i]!;
+      block.length = end - start;
+      block.list = list;
+      this.#older = this.#newer;
+      this.#newer = block;
     }
     return list;
-  }
-
-  #isLast(bytes: Uint8Array, start: number, end: number): boolean {
-    const length = end - start;
-    if (length !== this.#lastLength || length === 0) return false;
-    for (let i = 0; i < length; i++) if (bytes[start + i] !== this.#lastBlock[i]) return false;
-    return true;
   }
 
   #list(): HeaderList {

@@ -107,7 +107,7 @@ test('each request of a client gives the expected command on the server', () => 
 test('an entry contains its revision and remaining time, and a missing key is a normal response', () => {
   const found = { value: utf8('v'), revision: 5, expiresAtMs: 1_300, flags: 0 };
   const view = (one: typeof found | undefined, nowMs: number) => fromV1GetResponse(v1GetResponse(one, nowMs));
-  assert.deepEqual(view(found, 1_000), { value: utf8('v'), revision: 5, ttlMs: 300 });
+  assert.deepEqual(view(found, 1_000), { value: Buffer.from('v'), revision: 5, ttlMs: 300 });
   assert.equal(view(found, 9_000)?.ttlMs, 1, 'what is about to expire has not for ever');
   assert.equal(view({ ...found, expiresAtMs: 0 }, 9_000)?.ttlMs, undefined);
   assert.equal(view(undefined, 0), undefined);

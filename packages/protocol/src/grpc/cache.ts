@@ -45,16 +45,31 @@ import {
 import { checkKey, checkValueBytes, type Limits, maxManyBytes, maxManyKeys } from '../limits.js';
 import { parseReadLevel } from '../read-level.js';
 import { ttlLeft } from '../ttl.js';
+import { decodeGetResponse, decodeSetResponse, encodeGetRequest, encodeSetRequest } from './client-codec.js';
 import { encodeGetResponse } from './large-entry.js';
 import { type GrpcMethods, grpcMethods } from './method.js';
 
 /**
  * The methods of the service `dcache.v1.Cache`. These functions convert requests to commands, and replies to responses.
  */
-export const cacheServiceV1: GrpcMethods<typeof Cache> = withLargeEntries(grpcMethods(Cache));
+export const cacheServiceV1: GrpcMethods<typeof Cache> = withFastCodecs(grpcMethods(Cache));
 
-function withLargeEntries(methods: GrpcMethods<typeof Cache>): GrpcMethods<typeof Cache> {
-  return { ...methods, get: { ...methods.get, responseSerialize: encodeGetResponse } };
+function withFastCodecs(methods: GrpcMethods<typeof Cache>): GrpcMethods<typeof Cache> {
+  const { get, set } = methods;
+  return {
+    ...methods,
+    get: {
+      ...get,
+      requestSerialize: (request) => encodeGetRequest(request) ?? get.requestSerialize(request),
+      responseSerialize: encodeGetResponse,
+      responseDeserialize: (bytes) => decodeGetResponse(bytes) ?? get.responseDeserialize(bytes),
+    },
+    set: {
+      ...set,
+      requestSerialize: (request) => encodeSetRequest(request) ?? set.requestSerialize(request),
+      responseDeserialize: (bytes) => decodeSetResponse(bytes) ?? set.responseDeserialize(bytes),
+    },
+  };
 }
 
 const defaultSessionTtlMs = 300_000;

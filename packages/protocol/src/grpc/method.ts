@@ -2,7 +2,7 @@ import { type DescMessage, type DescService, fromBinary, type MessageShape, toBi
 import { configureTextEncoding, getTextEncoding } from '@bufbuild/protobuf/wire';
 import { checkFieldCount } from './field-count.js';
 
-/** A method definition for servers and clients of `@grpc/grpc-js`. Uses no sockets. */
+/** A method definition for `@dcache/grpc`, which grpc-js also accepts. Uses no sockets. */
 export interface GrpcMethod<Request, Response> {
   readonly path: string;
   readonly requestStream: boolean;
@@ -55,6 +55,7 @@ export function keepByteOrderMarks(): void {
   });
 }
 
-function asBuffer(bytes: Uint8Array): Buffer {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+/** Does not copy. */
+export function asBuffer(bytes: Uint8Array): Buffer {
+  return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }

@@ -1,4 +1,4 @@
-import { create, type MessageInitShape } from '@bufbuild/protobuf';
+import { create } from '@bufbuild/protobuf';
 import { type Condition, ConditionType, noTtl, type SessionStamp } from '../command.js';
 import type { ReadLevel } from '../command-handler.js';
 import {
@@ -24,7 +24,6 @@ import {
   type GetManyRequest,
   GetManyRequestSchema,
   type GetRequest,
-  GetRequestSchema,
   type GetResponse,
   type IncrementRequest,
   IncrementRequestSchema,
@@ -32,13 +31,14 @@ import {
   OpenSessionRequestSchema,
   type ScanRequest,
   ScanRequestSchema,
+  type SessionStamp as SessionStampMessage,
   type SetManyRequest,
   SetManyRequestSchema,
   type SetRequest,
-  SetRequestSchema,
   type TouchRequest,
   TouchRequestSchema,
 } from '../gen/dcache/v1/cache_pb.js';
+import { asBuffer } from './method.js';
 
 /** The data of a write for one key. */
 export interface WriteInit {
@@ -51,7 +51,7 @@ export interface WriteInit {
 
 /** The result of a read for one key. */
 export interface EntryView {
-  readonly value: Uint8Array;
+  readonly value: Buffer;
   readonly revision: number;
   /** Remaining time to live in milliseconds. Undefined means no limit. */
   readonly ttlMs: number | undefined;
@@ -63,8 +63,14 @@ const consistencies: Readonly<Record<ReadLevel, Consistency>> = {
   linearizable: Consistency.LINEARIZABLE,
 };
 
+// `v1GetRequest` and `v1SetRequest` do without `create`, whose reflection is a large part of the cost of a call.
+
 export function v1GetRequest(key: Uint8Array, level: ReadLevel | undefined): GetRequest {
-  return create(GetRequestSchema, { key, consistency: level ? consistencies[level] : Consistency.UNSPECIFIED });
+  return {
+    $typeName: 'dcache.v1.GetRequest',
+    key,
+    consistency: level ? consistencies[level] : Consistency.UNSPECIFIED,
+  };
 }
 
 export function v1GetManyRequest(keys: readonly Uint8Array[], level: ReadLevel | undefined): GetManyRequest {
@@ -79,7 +85,7 @@ export function fromV1GetResponse(response: Pick<GetResponse, 'entry'>): EntryVi
   const { entry } = response;
   if (!entry) return undefined;
   return {
-    value: entry.value,
+    value: asBuffer(entry.value),
     revision: Number(entry.revision),
     ttlMs: ttlOfMessage(entry.ttlMs),
   };
@@ -91,12 +97,22 @@ export function ttlOfMessage(ttlMs: bigint): number | undefined {
 }
 
 export function v1SetRequest(init: WriteInit, session: SessionStamp | undefined): SetRequest {
-  return create(SetRequestSchema, setInit(init, session));
+  const { key, value, ttlMs, condition } = init;
+  const request: SetRequest = {
+    $typeName: 'dcache.v1.SetRequest',
+    key,
+    value,
+    ttlMs: ttlMs === noTtl ? 0n : BigInt(ttlMs),
+    noTtl: ttlMs === noTtl,
+    condition: condition ? conditionInit(condition) : { case: undefined },
+  };
+  if (session) request.session = stampInit(session);
+  return request;
 }
 
 export function v1SetManyRequest(sets: readonly WriteInit[], session: SessionStamp | undefined): SetManyRequest {
   return create(SetManyRequestSchema, {
-    sets: sets.map((set) => setInit(set, undefined)),
+    sets: sets.map((set) => v1SetRequest(set, undefined)),
     ...(session ? { session: stampInit(session) } : {}),
   });
 }
@@ -170,17 +186,6 @@ export function v1SnapshotRestoreRequest(data: Uint8Array, replace: boolean): Sn
   return create(SnapshotRestoreRequestSchema, { data, replace });
 }
 
-function setInit(init: WriteInit, session: SessionStamp | undefined): MessageInitShape<typeof SetRequestSchema> {
-  const { key, value, ttlMs, condition } = init;
-  return {
-    key,
-    value,
-    ...ttlInit(ttlMs),
-    ...(condition ? { condition: conditionInit(condition) } : {}),
-    ...(session ? { session: stampInit(session) } : {}),
-  };
-}
-
 function ttlInit(ttlMs: number): { readonly noTtl: true } | { readonly ttlMs: bigint } {
   return ttlMs === noTtl ? { noTtl: true } : { ttlMs: BigInt(ttlMs) };
 }
@@ -196,8 +201,9 @@ function conditionInit(condition: Condition): SetRequest['condition'] {
   }
 }
 
-function stampInit(stamp: SessionStamp): { session: bigint; sequence: bigint; lowestUnanswered: bigint } {
+function stampInit(stamp: SessionStamp): SessionStampMessage {
   return {
+    $typeName: 'dcache.v1.SessionStamp',
     session: BigInt(stamp.session),
     sequence: BigInt(stamp.sequence),
     lowestUnanswered: BigInt(stamp.lowestUnanswered),

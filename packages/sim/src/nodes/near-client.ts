@@ -132,7 +132,7 @@ export class NearClient {
       () => this.#calls.any(),
       ({ group }) => group.router.read(Buffer.from(key), options),
     );
-    return found && { value: found.value, revision: found.revision, ttlMs: undefined };
+    return found && { value: Buffer.from(found.value), revision: found.revision, ttlMs: undefined };
   }
 
   #checkLag(key: string, revision: number): void {

@@ -1,0 +1,218 @@
+import assert from 'node:assert/strict';
+import { getEventListeners } from 'node:events';
+import { test } from 'node:test';
+import { type Frame, frame, literal, u32 } from '#test/connection.js';
+import {
+  connected,
+  grpcHead,
+  head,
+  prefixed,
+  response,
+  ScriptedServer,
+  settings,
+  trailers,
+} from '#test/scripted-server.js';
+import { Flag, FrameType, maxStreamId, Setting } from '../core/frame.js';
+import { ErrorCode } from '../core/http2-error.js';
+import { clientStreamCall, serverStreamCall } from './call-kinds.js';
+
+const { data, headers, continuation, resetStream, goAway, ping, windowUpdate } = FrameType;
+const idsOf = (frames: readonly Frame[], type: number): number[] =>
+  frames.filter((one) => one.type === type).map(({ stream }) => stream);
+const bytesOf = (frames: readonly Frame[]): number =>
+  frames.reduce((sum, one) => sum + (one.type === data ? one.payload.length : 0), 0);
+const goAwayFrame = (last: number, code: number = ErrorCode.noError, reason = ''): Buffer =>
+  frame(goAway, 0, 0, Buffer.concat([u32(last), u32(code), Buffer.from(reason)]));
+
+test('a small call is two frames, and keeps the process alive only until its response', async () => {
+  const server = await connected();
+  assert.equal(server.isReferenced, false);
+  const { signal } = new AbortController();
+  const result = server.call({ signal, deadlineMs: server.clock.monotonicMs() + 1_500 });
+  assert.equal(server.isReferenced, true);
+  const [first, second, ...rest] = await server.send();
+  assert.match(first!.payload.toString('latin1'), /grpc-timeout.1500m$/s);
+  assert.deepEqual([second!.flags, second!.payload, rest], [Flag.endStream, prefixed('request'), []]);
+  assert.deepEqual(await server.send(response(1, 'ok')), []);
+  assert.equal(await result, 'ok');
+  assert.deepEqual([server.isReferenced, getEventListeners(signal, 'abort')], [false, []]);
+});
+
+test('padding, CONTINUATION, interim responses and any division into frames and reads are accepted', async () => {
+  for (const [message, readBytes] of [
+    ['', 1],
+    ['some text', 1],
+    ['some text', 40],
+  ] as const) {
+    const server = await connected();
+    const result = server.call();
+    const padded = (bytes: Buffer): Buffer => Buffer.concat([Buffer.of(3), bytes, Buffer.alloc(3)]);
+    const bytes = Buffer.concat([
+      head(1, literal(':status', '103')),
+      frame(headers, Flag.padded, 1, padded(grpcHead.subarray(0, 5))),
+      frame(continuation, Flag.endHeaders, 1, grpcHead.subarray(5)),
+      frame(0xee, 0xff, 1, Buffer.alloc(5)),
+      ...[...prefixed(message)].map((byte) => frame(data, Flag.padded, 1, padded(Buffer.of(byte)))),
+      trailers(1),
+    ]);
+    for (let at = 0; at < bytes.length; at += readBytes) await server.send(bytes.subarray(at, at + readBytes));
+    assert.equal(await result, message);
+  }
+});
+
+test('calls above the limit of streams wait in order, and were not sent if they end there (RFC 9113 §5.1.2)', async () => {
+  const server = await connected([Setting.maxConcurrentStreams, 1]);
+  const aborting = new AbortController();
+  const limits = [{}, { signal: aborting.signal }, { deadlineMs: server.clock.monotonicMs() + 100 }, {}, {}];
+  const results = limits.map((limit) => server.call(limit));
+  assert.deepEqual(idsOf(await server.send(), headers), [1]);
+  aborting.abort();
+  server.clock.pass(100);
+  assert.match(await results[1]!, /^1 unprocessed/);
+  assert.match(await results[2]!, /^4 unprocessed/);
+  assert.deepEqual(idsOf(await server.send(response(1, 'a')), headers), [3]);
+  assert.deepEqual(idsOf(await server.send(settings([Setting.maxConcurrentStreams, 2])), headers), [5]);
+  await server.send(response(5, 'c'), response(3, 'b'));
+  assert.deepEqual(await Promise.all([results[0], results[3], results[4]]), ['a', 'b', 'c']);
+});
+
+test('a deadline resets the stream, and its late response still updates the header table', async () => {
+  const server = await connected();
+  const late = server.call({ deadlineMs: server.clock.monotonicMs() + 100 });
+  const next = server.call();
+  server.clock.pass(100);
+  assert.match(await late, /^4 unknown/);
+  assert.deepEqual(idsOf(await server.send(), resetStream), [1]);
+  const indexed = Buffer.concat([Buffer.of(0x40), literal('grpc-status', '0').subarray(1)]);
+  const body = (id: number): Buffer => Buffer.concat([head(id), frame(data, 0, id, prefixed('ok'))]);
+  await server.send(body(1), head(1, indexed, Flag.endStream), body(3), head(3, Buffer.of(0x80 + 62), Flag.endStream));
+  assert.equal(await next, 'ok');
+});
+
+test('after a GOAWAY, accepted calls complete, and the others are known to be unprocessed (RFC 9113 §6.8)', async () => {
+  const server = await connected([Setting.maxConcurrentStreams, 2]);
+  const [accepted, excluded, queued] = [server.call(), server.call(), server.call()];
+  await server.send(goAwayFrame(maxStreamId));
+  assert.equal(server.session.isUsable, false);
+  await server.send(goAwayFrame(1));
+  for (const result of [excluded, queued, server.call()]) assert.match(await result, /^14 unprocessed/);
+  assert.deepEqual(idsOf(await server.send(response(1, 'ok')), goAway), [0]);
+  assert.deepEqual([await accepted, server.socket.destroyed], ['ok', true]);
+});
+
+test('a sent call counts as unprocessed only after REFUSED_STREAM before any response (RFC 9113 §8.7)', async () => {
+  const reset = (code: number): Buffer => frame(resetStream, 0, 1, u32(code));
+  const cases: [Buffer[], RegExp][] = [
+    [[reset(ErrorCode.refusedStream)], /^14 unprocessed/],
+    [[head(1), reset(ErrorCode.refusedStream)], /^14 unknown/],
+    [[head(1), goAwayFrame(0)], /^14 unknown/],
+    [[reset(ErrorCode.cancel)], /^1 unknown/],
+    [[reset(ErrorCode.enhanceYourCalm)], /^13 unknown: .* ENHANCE_YOUR_CALM$/],
+    [[reset(ErrorCode.http11Required)], /^13 unknown: .* HTTP_1_1_REQUIRED$/],
+    [[goAwayFrame(1, ErrorCode.internalError, 'why\n')], /^14 unknown: .* INTERNAL_ERROR: why\?$/],
+    [[], /^14 unknown: the connection was closed$/],
+  ];
+  for (const [frames, expected] of cases) {
+    const server = await connected();
+    const result = server.call();
+    await server.send(...frames);
+    server.socket.push(null);
+    assert.match(await result, expected);
+  }
+});
+
+test('the connection closes after the call with the last stream id (RFC 9113 §5.1.1)', async () => {
+  const server = new ScriptedServer({ firstStream: maxStreamId - 2 });
+  await server.send(settings());
+  const results = [server.call(), server.call()];
+  assert.equal(server.session.isUsable, false);
+  assert.match(await server.call(), /^14 unprocessed/);
+  assert.deepEqual(idsOf(await server.send(), headers), [maxStreamId - 2, maxStreamId]);
+  await server.send(response(maxStreamId, 'b'), response(maxStreamId - 2, 'a'));
+  assert.deepEqual([await Promise.all(results), server.socket.destroyed], [['a', 'b'], true]);
+});
+
+test('a request stays within the windows, and an early response ends it (RFC 9113 §6.9.2, §8.1)', async () => {
+  const server = await connected([Setting.initialWindowSize, 10]);
+  const result = server.call({}, Buffer.alloc(200_000));
+  assert.equal(bytesOf(await server.send()), 10);
+  assert.equal(
+    bytesOf(await server.send(settings([Setting.initialWindowSize, 0]), frame(windowUpdate, 0, 1, u32(15)))),
+    5,
+  );
+  assert.equal(bytesOf(await server.send(frame(windowUpdate, 0, 1, u32(1_000_000)))), 65_535 - 15);
+  assert.deepEqual(idsOf(await server.send(response(1, 'enough')), resetStream), [1]);
+  assert.deepEqual([await result, server.session.connection.waitingBytes], ['enough', 0]);
+});
+
+test('a reader that does not continue gives the server no more window', async () => {
+  const server = await connected();
+  const messages = serverStreamCall(server.setup(), Buffer.alloc(0));
+  const first = messages.next();
+  const frames = Array.from({ length: 60 }, () => frame(data, 0, 1, prefixed(Buffer.alloc(16_000))));
+  assert.deepEqual(idsOf(await server.send(head(1), ...frames), windowUpdate), []);
+  await first;
+  for (let i = 1; i < frames.length; i++) await messages.next();
+  const last = messages.next();
+  assert.deepEqual(idsOf(await server.send(), windowUpdate), [1]);
+  await server.send(trailers(1));
+  assert.equal((await last).done, true);
+});
+
+test('while a server with large windows does not read, uploads and new calls wait', async () => {
+  const server = await connected([Setting.initialWindowSize, 2 ** 30]);
+  await server.send(frame(windowUpdate, 0, 0, u32(2 ** 30)));
+  server.isReading = false;
+  let taken = 0;
+  const source = async function* (): AsyncGenerator<Buffer> {
+    for (; taken < 20; taken++) yield Buffer.alloc(100_000);
+  };
+  const upload = clientStreamCall(server.setup(), source());
+  await server.send();
+  const waiting = server.call({ deadlineMs: server.clock.monotonicMs() + 100 });
+  server.clock.pass(100);
+  assert.match(await waiting, /^4 unprocessed/);
+  assert.equal(taken, 0);
+  server.resumeReading();
+  while (taken < 20) await server.send();
+  await server.send(response(1, 'ok'));
+  assert.equal(String(await upload), 'ok');
+});
+
+test('a server that sends PINGs without reading the replies is disconnected', async () => {
+  const server = await connected();
+  const result = server.call();
+  server.isReading = false;
+  const pings = Buffer.concat(Array.from({ length: 4_000 }, () => frame(ping, 0, 0, Buffer.alloc(8))));
+  for (let i = 0; i < 6; i++) await server.send(pings);
+  assert.match(await result, /^14 unknown: .*without reading the replies/);
+});
+
+test('a silent server gets a PING after 15 seconds, only during calls, and has 5 seconds to answer', async () => {
+  const server = await connected();
+  const pingsIn = async (seconds: number): Promise<number> => {
+    let count = 0;
+    for (let at = 0; at < seconds; at += 5) {
+      server.clock.pass(5_000);
+      count += idsOf(await server.send(), ping).length;
+    }
+    return count;
+  };
+  assert.equal(await pingsIn(60), 0);
+  const result = server.call();
+  assert.deepEqual(idsOf(await server.send(), ping), [0], 'the PING that was due');
+  await server.send(frame(ping, Flag.ack, 0, Buffer.alloc(8)));
+  assert.deepEqual([await pingsIn(15), await pingsIn(5), server.session.isUsable], [0, 1, true]);
+  await pingsIn(5);
+  assert.equal(await result, '14 unknown: the server does not answer a PING');
+  assert.equal(server.clock.pendingTimers, 0);
+});
+
+test('a connection without calls closes within an hour', async () => {
+  const server = await connected();
+  await Promise.all([server.call(), server.send(response(1, 'ok'))]);
+  server.clock.pass(1_800_000);
+  assert.equal(server.session.isUsable, true);
+  server.clock.pass(1_800_000);
+  assert.equal(server.socket.destroyed, true);
+});

@@ -1,0 +1,115 @@
+import { ByteReader, BytesError, ByteWriter, largeBytes } from '@dcache/base';
+import type { Entry, GetRequest, GetResponse, SetRequest, SetResponse } from '../gen/dcache/v1/cache_pb.js';
+
+/*
+ * A client's side of `Get` and `Set`, without reflection. The protobuf library would take longer than the rest of a small
+ * call. The encoders write the same bytes as the library. The decoders read only the usual encoding: known fields, once
+ * each and in order. Every function returns undefined for a message that the library must handle.
+ */
+
+/** A tag is the number of a field times eight, plus its wire type. */
+const varintTag = (field: number): number => field << 3;
+const bytesTag = (field: number): number => (field << 3) | 2;
+
+const maxNumber = BigInt(Number.MAX_SAFE_INTEGER);
+const writer = new ByteWriter(2 * largeBytes);
+const stampWriter = new ByteWriter(32);
+
+export function encodeGetRequest({ key, consistency, $unknown }: GetRequest): Buffer | undefined {
+  if ($unknown || consistency < 0) return undefined;
+  writeBytes(1, key);
+  if (consistency !== 0) writer.u8(varintTag(2)).varint(consistency);
+  return takeMessage();
+}
+
+export function encodeSetRequest(request: SetRequest): Buffer | undefined {
+  const { key, value, ttlMs, condition, session } = request;
+  if (request.$unknown || !isNumber(ttlMs) || (condition.case === 'ifRevision' && !isNumber(condition.value)))
+    return undefined;
+  if (session && (session.$unknown || ![session.session, session.sequence, session.lowestUnanswered].every(isNumber)))
+    return undefined;
+  writeBytes(1, key);
+  writeBytes(2, value);
+  writeNumber(writer, 3, ttlMs);
+  if (condition.case) writer.u8(varintTag(conditionFields[condition.case])).varint(Number(condition.value));
+  if (session) {
+    writeNumber(stampWriter, 1, session.session);
+    writeNumber(stampWriter, 2, session.sequence);
+    writeNumber(stampWriter, 3, session.lowestUnanswered);
+    writer.u8(bytesTag(7)).bytes(stampWriter.finish());
+    stampWriter.reset();
+  }
+  if (request.noTtl) writer.u8(varintTag(8)).u8(1);
+  return takeMessage();
+}
+
+const conditionFields = { ifAbsent: 4, ifPresent: 5, ifRevision: 6 } as const;
+
+/** The value is a view. */
+export function decodeGetResponse(bytes: Buffer): GetResponse | undefined {
+  const $typeName = 'dcache.v1.GetResponse';
+  if (bytes.length === 0) return { $typeName };
+  return decode(bytes, (reader) => {
+    if (reader.u8() !== bytesTag(1) || reader.varint() !== reader.remaining) return undefined;
+    const length = readField(reader, bytes, bytesTag(1));
+    const start = reader.offset;
+    reader.skip(length);
+    const entry: Entry = {
+      $typeName: 'dcache.v1.Entry',
+      value: bytes.subarray(start, start + length),
+      revision: BigInt(readField(reader, bytes, varintTag(2))),
+      ttlMs: BigInt(readField(reader, bytes, varintTag(3))),
+    };
+    return { $typeName, entry };
+  });
+}
+
+export function decodeSetResponse(bytes: Buffer): SetResponse | undefined {
+  return decode(bytes, (reader) => ({
+    $typeName: 'dcache.v1.SetResponse',
+    revision: BigInt(readField(reader, bytes, varintTag(1))),
+  }));
+}
+
+function isNumber(value: bigint): boolean {
+  return value >= 0n && value <= maxNumber;
+}
+
+/** Fields with the default value are left out. */
+function writeNumber(to: ByteWriter, field: number, value: bigint): void {
+  if (value !== 0n) to.u8(varintTag(field)).varint(Number(value));
+}
+
+function writeBytes(field: number, bytes: Uint8Array): void {
+  if (bytes.length > 0) writer.u8(bytesTag(field)).large(bytes);
+}
+
+/** Returns a copy, so that the caller may change its arrays while the message waits to be sent. */
+function takeMessage(): Buffer {
+  const message = Buffer.allocUnsafe(writer.length);
+  let at = 0;
+  for (const part of writer.parts()) {
+    message.set(part, at);
+    at += part.length;
+  }
+  writer.reset();
+  return message;
+}
+
+/** Reads the varint after `tag`. Returns 0 if another field, or none, comes next. */
+function readField(reader: ByteReader, bytes: Buffer, tag: number): number {
+  if (bytes[reader.offset] !== tag) return 0;
+  reader.u8();
+  return reader.varint();
+}
+
+function decode<Message>(bytes: Buffer, read: (reader: ByteReader) => Message | undefined): Message | undefined {
+  const reader = new ByteReader(bytes);
+  try {
+    const message = read(reader);
+    return reader.remaining === 0 ? message : undefined;
+  } catch (error) {
+    if (error instanceof BytesError) return undefined;
+    throw error;
+  }
+}

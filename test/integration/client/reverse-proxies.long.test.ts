@@ -1,0 +1,122 @@
+import assert from 'node:assert/strict';
+import { spawn, spawnSync } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Readable } from 'node:stream';
+import { after, before, test } from 'node:test';
+import { Client } from '@dcache/client';
+import { type Certificate, eventually, freePort, TestCa } from '@dcache/testing';
+import { Node } from '../support/harness.js';
+
+const directory = mkdtempSync(join(tmpdir(), 'dcache-reverse-proxies-'));
+let node: Node;
+let ca: TestCa;
+let certificate: Certificate;
+
+before(async () => {
+  ca = new TestCa(directory, 'ca');
+  certificate = ca.issue('proxy');
+  node = (await Node.create('node1')).start('--bootstrap');
+  await using client = new Client({ address: `127.0.0.1:${node.rpcPort}` });
+  await eventually('the node serves', async () => (await client.set('first', 'x')) > 0);
+});
+
+after(async () => {
+  await node?.kill();
+  rmSync(directory, { recursive: true });
+});
+
+function file(name: string, text: string): string {
+  writeFileSync(join(directory, name), text);
+  return join(directory, name);
+}
+
+/** The arguments of each proxy. All allow few streams, and nginx replaces its connections after 50 requests. */
+const proxies: Record<string, (plain: number, secure: number) => string[]> = {
+  nginx: (plain, secure) => {
+    const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${name};`);
+    const config = `daemon off; master_process off; pid nginx.pid; events {}
+      http { access_log off; ${paths.join(' ')}
+        server {
+          listen 127.0.0.1:${plain} http2; listen 127.0.0.1:${secure} ssl http2;
+          ssl_certificate ${certificate.cert}; ssl_certificate_key ${certificate.key};
+          keepalive_requests 50; http2_max_concurrent_streams 8; client_max_body_size 0;
+          location / { grpc_pass 127.0.0.1:${node.rpcPort}; }
+        }
+      }`;
+    return ['-p', directory, '-e', 'stderr', '-c', file('nginx.conf', config)];
+  },
+  nghttpx: (plain, secure) => [
+    `--conf=${file('nghttpx.conf', '')}`,
+    `--frontend=127.0.0.1,${plain};no-tls`,
+    `--frontend=127.0.0.1,${secure}`,
+    `--backend=127.0.0.1,${node.rpcPort};;proto=h2`,
+    '--single-process',
+    '--no-ocsp',
+    '--log-level=ERROR',
+    '--padding=100',
+    '--frontend-http2-max-concurrent-streams=8',
+    '--frontend-http2-window-size=4096',
+    '--frontend-http2-decoder-dynamic-table-size=0',
+    '--frontend-http2-encoder-dynamic-table-size=256',
+    certificate.key,
+    certificate.cert,
+  ],
+  haproxy: (plain, secure) => {
+    const pem = file('haproxy.pem', readFileSync(certificate.cert, 'utf8') + readFileSync(certificate.key, 'utf8'));
+    const config = [
+      'global\n maxconn 100\n tune.h2.max-concurrent-streams 8',
+      'defaults\n mode http\n timeout connect 10s\n timeout client 1m\n timeout server 1m',
+      `listen cache\n bind 127.0.0.1:${plain} proto h2\n bind 127.0.0.1:${secure} ssl crt ${pem} alpn h2`,
+      ` server node 127.0.0.1:${node.rpcPort} proto h2\n`,
+    ];
+    return ['-db', '-f', file('haproxy.cfg', config.join('\n'))];
+  },
+};
+
+for (const [program, argumentsOf] of Object.entries(proxies)) {
+  const skip = spawnSync(program, ['-v']).error !== undefined && `there is no ${program}`;
+  test(`all kinds of calls work through ${program}, and each write is applied once`, { skip }, async (t) => {
+    const [plain, secure] = [await freePort(), await freePort()];
+    const proxy = spawn(program, argumentsOf(plain, secure), { stdio: ['ignore', 'ignore', 'inherit'] });
+    const exited = once(proxy, 'exit');
+    t.after(() => proxy.kill('SIGKILL') && exited);
+    for (const tls of [undefined, { ca: readFileSync(ca.cert) }]) {
+      const options = { address: `127.0.0.1:${tls ? secure : plain}`, tls, discover: false, timeoutMs: 60_000 };
+      const prefix = `${program}:${tls ? 'secure' : 'plain'}:`;
+      await using client = new Client(options);
+      await eventually('the proxy serves', async () => (await client.servers()).length > 0);
+
+      const sums = await Promise.all(Array.from({ length: 120 }, () => client.increment(`${prefix}count`)));
+      assert.deepEqual([new Set(sums).size, Math.max(...sums)], [120, 120]);
+      const large = randomBytes(1_200_000);
+      await client.set(`${prefix}large`, large, { ttl: '1h' });
+      assert.ok((await client.get(`${prefix}large`))!.equals(large));
+      await assert.rejects(client.set(`${prefix}large`, 'x', { ifAbsent: true }), { code: 'precondition-failed' });
+
+      const onStart = (): void => void client.set(`${prefix}watched`, '');
+      for await (const { key } of client.watch({ prefix, onStart })) {
+        assert.equal(String(key), `${prefix}watched`);
+        break;
+      }
+      assert.deepEqual(await client.get(`${prefix}watched`), Buffer.alloc(0));
+
+      // A new client has a new connection, which nginx does not replace during the streams.
+      await using other = new Client({ ...options, near: { maxBytes: 100_000, level: 'lease', prefix } });
+      const chunks: Uint8Array[] = [];
+      for await (const chunk of other.admin.saveSnapshot()) chunks.push(chunk);
+      await client.delete(`${prefix}large`);
+      await other.admin.restoreSnapshot(Readable.from(chunks), { replace: true });
+      assert.equal(await client.delete(`${prefix}large`), true);
+
+      const read = () => other.get(`${prefix}count`);
+      // Only hits return the same object.
+      await eventually('the near cache has a lease', async () => Object.is(await read(), await read()));
+      await client.increment(`${prefix}count`);
+      assert.equal((await read())?.toString('utf8'), '121');
+    }
+  });
+}
