@@ -51,19 +51,17 @@ function setProxy(t: TestContext, url: string): void {
   t.after(() => delete process.env['https_proxy']);
 }
 
-test(
-  'a name works if one of its addresses does, also behind one that refuses and one that is silent',
-  { skip: onlyOnLinux },
-  async (t) => {
-    const [, port] = await fake(t);
-    const silent: Socket[] = [];
-    await listen(t, (socket) => silent.push(socket.resume()), port, '127.0.0.3');
-    resolveTo(t, ['127.0.0.2', '127.0.0.3', '127.0.0.1']);
-    await using client = new Client({ address: `cache.test:${port}`, discover: false });
-    assert.equal(await client.get('k'), undefined);
-    await until('the other attempt has ended', () => silent.length === 1 && silent[0]!.destroyed);
-  },
-);
+test('a name works if one of its addresses does, also behind one that refuses and one that is silent', {
+  skip: onlyOnLinux,
+}, async (t) => {
+  const [, port] = await fake(t);
+  const silent: Socket[] = [];
+  await listen(t, (socket) => silent.push(socket.resume()), port, '127.0.0.3');
+  resolveTo(t, ['127.0.0.2', '127.0.0.3', '127.0.0.1']);
+  await using client = new Client({ address: `cache.test:${port}`, discover: false });
+  assert.equal(await client.get('k'), undefined);
+  await until('the other attempt has ended', () => silent.length === 1 && silent[0]!.destroyed);
+});
 
 test('a name is resolved again for each connection', async (t) => {
   const [, port] = await fake(t);

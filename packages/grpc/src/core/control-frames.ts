@@ -27,7 +27,9 @@ export class ControlFrames<Owner> {
     const length = end - start;
     if ((flags & Flag.ack) !== 0) {
       if (length !== 0) throw wrongSize('SETTINGS with ACK', length);
-      if (!this.hasSettings) throw broken('the first SETTINGS frame is an acknowledgement');
+      // A client must know the limits of the server before its first stream.
+      if (this.#isClient && !this.hasSettings) throw broken('the first SETTINGS frame is an acknowledgement');
+      this.hasSettings = true;
       return;
     }
     if (length % 6 !== 0) throw wrongSize('SETTINGS', length);

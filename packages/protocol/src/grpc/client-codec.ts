@@ -86,14 +86,20 @@ function writeBytes(field: number, bytes: Uint8Array): void {
 
 /** Returns a copy, so that the caller may change its arrays while the message waits to be sent. */
 function takeMessage(): Buffer {
-  const message = Buffer.allocUnsafe(writer.length);
-  let at = 0;
-  for (const part of writer.parts()) {
-    message.set(part, at);
-    at += part.length;
+  const { length } = writer;
+  const parts = writer.parts();
+  try {
+    const message = Buffer.allocUnsafe(length);
+    let at = 0;
+    for (const part of parts) {
+      message.set(part, at);
+      at += part.length;
+    }
+    return message;
+  } finally {
+    // Also if there is no memory for this message, the next one must begin empty.
+    writer.reset();
   }
-  writer.reset();
-  return message;
 }
 
 /** Reads the varint after `tag`. Returns 0 if another field, or none, comes next. */
