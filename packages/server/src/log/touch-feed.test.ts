@@ -79,6 +79,12 @@ test('misses reach the log only from their feature level on, and then enlarge th
     await turn();
     assert.deepEqual([first.level, first.store.extraSmallBytes > 0], [level, level === missesLevel]);
     assert.equal(first.stateHash(), second.stateHash());
+    const { extraSmallBytes } = first.store;
+    second.read(utf8('new11'));
+    replicas.clock.pass(9 * touchIntervalMs);
+    assert.equal(first.store.extraSmallBytes, extraSmallBytes, 'further misses wait');
+    replicas.clock.pass(touchIntervalMs);
+    assert.equal(first.store.extraSmallBytes, 2 * extraSmallBytes);
   }
 });
 

@@ -10,6 +10,8 @@ export const touchBatchKeys = 256;
 const keysPerEviction = 4;
 /** A batch ends when its keys reach this size. The last key may exceed it. */
 export const touchBatchBytes = 65_536;
+/** Misses alone cause at most one batch in this many intervals, because a log entry costs as much as hundreds of misses. */
+const missIntervals = 10;
 
 /**
  * The methods of the store that the feed needs. They are looked up each time, because a snapshot can replace the store.
@@ -38,6 +40,9 @@ export class TouchFeed {
   readonly #cancel: () => void;
   #isUnderWay = false;
   #evictions = 0;
+  /** The sum that is not sent yet, and the intervals since the last one was sent. */
+  #missedBytes = 0;
+  #intervals = missIntervals;
 
   constructor(source: TouchSource, write: (command: Command) => Promise<unknown>, clock: Pick<Clock, 'every'>) {
     this.#source = source;
@@ -54,8 +59,12 @@ export class TouchFeed {
     const keys = this.#take();
     const taken = this.#source.store.takeMissedBytes();
     // Until `evictionUpgrade` has raised the level, misses are dropped, and the cluster can still be downgraded.
-    const missedBytes = taken !== 0 && this.#source.level >= missesLevel ? taken : undefined;
-    if (keys.length === 0 && missedBytes === undefined) return;
+    if (this.#source.level >= missesLevel) this.#missedBytes += taken;
+    const isDue = ++this.#intervals >= missIntervals && this.#missedBytes !== 0;
+    if (keys.length === 0 && !isDue) return;
+    const missedBytes = this.#missedBytes || undefined;
+    this.#missedBytes = 0;
+    if (missedBytes) this.#intervals = 0;
     this.#isUnderWay = true;
     const done = (): void => {
       this.#isUnderWay = false;

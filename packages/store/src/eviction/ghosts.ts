@@ -11,6 +11,7 @@ const CHUNK_PLACES = 1 << CHUNK_SHIFT;
 const ID_SPAN = 0xffff_ffff;
 /** The bit of a note that says that a read has missed the key. The other bits are a size: see `sizeClassOf`. */
 const MISSED = 0x80;
+const CLASS_BYTES = Uint32Array.from({ length: MISSED }, (_, sizeClass) => 2 ** (sizeClass / 4));
 
 const hasher = new Digest();
 /** Short keys are copied here, because a `DataView` for each would cost more than its hash. */
@@ -193,7 +194,7 @@ function sizeClassOf(bytes: number): number {
 }
 
 function bytesOf(sizeClass: number): number {
-  return Math.floor(2 ** (sizeClass / 4));
+  return CLASS_BYTES[sizeClass]!;
 }
 
 function idOf(place: number): number {

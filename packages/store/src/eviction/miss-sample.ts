@@ -1,7 +1,7 @@
 /** Number of misses that are examined one by one between two calls of `restart`. */
-const EXACT_MISSES = 1024;
+const EXACT_MISSES = 256;
 /** One of this many further misses is examined. It is a prime, so that it does not follow the pattern of a pipeline. */
-const STRIDE = 17;
+const STRIDE = 31;
 
 /**
  * Chooses the misses for which the evicted keys are searched. The search costs as much as the miss itself, so a busy node
