@@ -72,6 +72,19 @@ export class AgedPool {
     return this.#faults;
   }
 
+  /** The earlier of two new nodes ends its refill after 100 s, and then no longer reports that it may lack keys. */
+  async joinLater(): Promise<string[]> {
+    await this.#age(2);
+    await this.#time.finish(this.#join(2, [0]));
+    await this.#time.pass(95_000);
+    // The later node takes its states from the two old nodes.
+    this.#hub.slow(2, 2_000);
+    await this.#time.finish(this.#join(3, [0]));
+    await this.#time.pass(15_000);
+    const { states } = this.#nodes.at(-1)!;
+    return states > 2 ? [`the later node has taken ${states} full states`] : this.#faults;
+  }
+
   /** A node without peers restarts and serves traffic alone. Then the other one closes. */
   async handOver(): Promise<string[]> {
     await this.#age(2);

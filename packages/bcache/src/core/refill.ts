@@ -27,7 +27,7 @@ export function offersKeys(state: ReplicatorState, peer: string): boolean {
   const pending = entries.reduce((sum, { origin, seen }) => sum + Math.max(0, seen - positions.seen(origin)), 0);
   const reachable = state.lastingKeys + pending + refill.surplus;
   if (status !== undefined && isClearlyMore(status.keys, reachable)) return true;
-  return readiness === Readiness.ready && (status?.isPartial !== true || refill.hasGained);
+  return readiness === Readiness.ready && (status === undefined || refill.hasGained);
 }
 
 /** Whether to merge the records of a peer now. `entries` are its positions, which name only some departed origins. */

@@ -162,9 +162,7 @@ export class ReplicatorState {
 
   get status(): Status {
     const isPartial = this.store.hasDropped || this.refill !== undefined;
-    // Peers compare the number only if this node is partial.
-    const keys = isPartial ? this.lastingKeys : this.store.entries.size;
-    return { keys, isPartial, isClosing: this.handover !== undefined };
+    return { keys: this.lastingKeys, isPartial, isClosing: this.handover !== undefined };
   }
 
   /** Number of keys that do not expire soon. */

@@ -9,6 +9,7 @@ import { hasReleased, releasedBcache } from './released.js';
 for (const [story, seeds, name] of [
   ['deploy', 2, 'a deployment of ten aged nodes under traffic loses no key, and each join takes at most two states'],
   ['join', 4, 'a node that joins an aged node under traffic is ready with all keys'],
+  ['joinLater', 1, 'a new node takes no third state from a peer that joined two minutes earlier'],
   ['handOver', 4, 'an aged node hands all keys over to a node that has been busy alone'],
   ['catchUp', 3, 'an aged node that has missed more than the history gets all keys again'],
   ['fill', 3, 'all aged nodes keep the result of a slow filler or update, unless its key has changed'],
@@ -37,6 +38,12 @@ for (const [bug, story, fault, ...changes] of [
   ['a joining node drops tombstones', 'join', /lacks .* when it is ready/, noOverflow],
   ['a node that is alone drops tombstones', 'handOver', /lacks/, noOverflow],
   ['one key more is worth a state', 'deploy', /full states/, anySurplus, allKeys],
+  [
+    'a complete peer is always worth a state',
+    'joinLater',
+    /full states/,
+    ['status === undefined ||', '!status.isPartial ||'],
+  ],
   ['a donor does not vouch', 'catchUp', /lacks/, noWitness],
   ['a filler does not watch its key', 'fill', /lacks/, ['!this.fills.isUnchangedSince(tag, stamp)', 'true']],
   ['a filler does not vouch', 'fill', /lacks/, ['replicator.vouch(updates)', '{}']],
