@@ -1,5 +1,6 @@
 import { SeededRandom } from '@dcache/base';
-import { Replica, type ReplicaOptions } from '#src/replica.js';
+import { Replica } from '#src/replica.js';
+import type { ReplicaOptions } from '#src/replica-options.js';
 
 const start = Date.UTC(2026, 0, 1);
 

@@ -7,42 +7,12 @@ import { assert } from '@dcache/base';
 import { Budget, type Limits } from './budget.js';
 import { noTags } from './change.js';
 import { isOwnTag } from './counter.js';
+import type { EntriesOptions, Removal } from './entries-options.js';
 import type { EvictReason, Extra, Put, RemoveReason, Stored, ValueCodec } from './entry.js';
 import { Extras } from './extras.js';
-import type { Policy } from './policy.js';
 import { cloneBit, extraBit, partialBit, policyMask, Slots } from './slots.js';
 import { Names, type Space } from './space.js';
 import type { Version } from './version.js';
-
-export interface EntriesOptions extends Limits {
-  /** `capacity` is the greatest number of entries that the policy sees. */
-  readonly createPolicy: (slots: Slots, capacity: number) => Policy;
-  readonly codec: ValueCodec;
-  /**
-   * Monotonic milliseconds. The time is exact if `deadlineMs` is near or over, and may be a millisecond old otherwise.
-   */
-  readonly now: (deadlineMs?: number) => number;
-  readonly spaceOf: (id: number) => Space;
-  /** Called when an entry, or a part of it, has expired. Returns whether the rest is fresh. */
-  readonly renew: (slot: number) => boolean;
-  /** Called before the first entry of a namespace is added. Throws if there are too many namespaces. */
-  readonly onFirst: (space: Space) => void;
-  /** Called after the last entry of a namespace was removed. */
-  readonly onLast: (space: Space) => void;
-  /** Called before the slot of an entry is freed. */
-  readonly onRemove: (removal: Removal) => void;
-}
-
-export interface Removal {
-  readonly slot: number;
-  readonly space: Space;
-  readonly key: string;
-  readonly reason: RemoveReason;
-  /** Of an eviction. */
-  readonly cause: EvictReason | undefined;
-  /** Nothing older than the entry may come back. */
-  readonly keepsVersion: boolean;
-}
 
 const noExtra: Extra = { dot: 0, graceMs: 0, tags: noTags, fillMs: 0 };
 const sweepSlots = 8192;

@@ -1,5 +1,5 @@
 import { SeededRandom } from '@dcache/base';
-import { Replica } from 'bcache';
+import { Replica, type ReplicaOptions } from 'bcache';
 
 /** The faults of a run. All times are virtual milliseconds. */
 export interface WorldOptions {
@@ -16,7 +16,7 @@ export interface WorldOptions {
   /** The class of each start of a node. Default: `Replica` of this version. */
   readonly replicaOf?: (node: SimNode) => typeof Replica;
   /** Further options for each start of a node. */
-  readonly optionsOf?: (node: SimNode) => Partial<ConstructorParameters<typeof Replica>[0]>;
+  readonly optionsOf?: (node: SimNode) => Partial<ReplicaOptions>;
 }
 
 /** A record as a replica writes it to the second tier. */
