@@ -59,10 +59,12 @@ function toText(binary, isWhole) {
   }
 }
 
-/** The first bytes as text, with `\xff` for those that are none. */
+/** The first bytes as text, with `\xff` for those that are none, or that would change the direction of the text. */
 export function shown(binary, maxLength = 400) {
   const [start, isWhole] = [binary.slice(0, maxLength), binary.length <= maxLength];
-  const text = toText(start, isWhole) ?? start.replace(/[^ -~]/g, (one) => `\\x${toHex(one)}`);
+  const escaped = (part) => part.replace(/[^ -~]/g, (one) => `\\x${toHex(one)}`);
+  const text =
+    toText(start, isWhole)?.replace(/[\u202a-\u202e\u2066-\u2069]/g, (one) => escaped(fromText(one))) ?? escaped(start);
   return isWhole ? text : `${text}… (${bytes(binary.length)})`;
 }
 

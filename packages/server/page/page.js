@@ -90,6 +90,7 @@ function showState({ status, members, backup }) {
   const failed = members.filter(({ gossip }) => gossip !== 'alive').length;
   const full = members.filter(({ isDiskFull }) => isDiskFull).length;
   const voters = members.filter(isVoter);
+  const lost = status.faultTolerance?.lostNodes.length ?? 0;
   // The leader accepts writes only if a majority of the voters is alive and has free disk space.
   const roomy = voters.filter(({ gossip, isDiskFull }) => gossip === 'alive' && !isDiskFull);
   if (backup?.isHandedOver) tell('bad', 'Handed over');
@@ -98,6 +99,7 @@ function showState({ status, members, backup }) {
   else if (!status.isReady) tell('warn', 'Catching up');
   else if (full > 0) tell('warn', full === 1 ? '1 disk is full' : `${full} disks are full`);
   else if (failed > 0) tell('warn', `${failed} of ${members.length} not alive`);
+  else if (lost > 0) tell('warn', `${counted(lost, 'node')} lost`);
   else if (backup?.error) tell('warn', 'The backup fails');
   else tell('good', 'Healthy');
 }
@@ -145,11 +147,6 @@ function showMembers({ members, status }) {
     ...members.map((member) => {
       const { id, rpcAddr, isLeader, isSelf, gossip, lagEntries, isDiskFull } = member;
       const item = element('li');
-      const dot = element('span', 'dot');
-      dot.dataset.state = gossipState[gossip] ?? 'warn';
-      dot.title = gossip ?? 'not heard of';
-      dot.setAttribute('role', 'img');
-      dot.setAttribute('aria-label', dot.title);
       const name = element('span', 'name');
       if (isSelf) name.append(id, element('span', 'self', '  this node'));
       else if (isMounted) name.append(id);
@@ -159,7 +156,7 @@ function showMembers({ members, status }) {
         name.append(link);
       }
       const role = isLeader ? 'Leader' : isVoter(member) ? 'Follower' : 'Learner';
-      item.append(dot, name, element('span', `role ${role.toLowerCase()}`, role));
+      item.append(stateDot(gossip), name, element('span', `role ${role.toLowerCase()}`, role));
       const address = element('span', 'addr', gossip && gossip !== 'alive' ? `${rpcAddr} · ${gossip}` : rpcAddr);
       if (isDiskFull) address.append(' · ', element('span', 'full', 'disk full'));
       item.append(address);
@@ -168,7 +165,41 @@ function showMembers({ members, status }) {
         item.append(element('span', 'lag', lagEntries === 0 ? 'up to date' : `${count(lagEntries)} behind`));
       return item;
     }),
+    ...(status.faultTolerance?.lostNodes ?? []).map(lostNode),
   );
+  const tolerated = status.leader ? status.faultTolerance?.toleratedFailures : undefined;
+  by('tolerance').hidden = tolerated === undefined;
+  say(
+    'tolerance',
+    tolerated > 0
+      ? `The cluster survives ${tolerated} more ${tolerated === 1 ? 'failure' : 'failures'}.`
+      : 'The next failure of a voter stops the cluster.',
+  );
+}
+
+/** A node that has died, and is no member any more. */
+function lostNode(name) {
+  const item = element('li');
+  item.append(
+    stateDot('failed'),
+    element('span', 'name', name),
+    element('span', 'role', 'Lost'),
+    element(
+      'span',
+      'addr',
+      `Failed and removed. Start it again, add another node, or forget it: dcache-client leave ${name}`,
+    ),
+  );
+  return item;
+}
+
+function stateDot(gossip) {
+  const dot = element('span', 'dot');
+  dot.dataset.state = gossipState[gossip] ?? 'warn';
+  dot.title = gossip ?? 'not heard of';
+  dot.setAttribute('role', 'img');
+  dot.setAttribute('aria-label', dot.title);
+  return dot;
 }
 
 function showMemory({ store, memory, uptimeSeconds, connections, version }) {

@@ -127,6 +127,23 @@ test('the page shows whose disk is full, and that nothing can be written if too 
   }
 });
 
+test('the page shows how many failures the cluster survives, and is not healthy without a lost node', {
+  skip,
+}, async (context) => {
+  const { page, faults } = await open(context, { viewport: { width: 1280, height: 900 } });
+  await page.goto(`http://127.0.0.1:${cluster.nodes[0]!.rpcPort}/-/`);
+  await holds(page, `document.getElementById('tolerance').textContent === 'The cluster survives 1 more failure.'`);
+  await page.route('**/-/overview', async (route) => {
+    const overview = (await (await route.fetch()).json()) as { status: object };
+    const faultTolerance = { toleratedFailures: 0, lostNodes: ['<b>node4'] };
+    await route.fulfill({ json: { ...overview, status: { ...overview.status, faultTolerance } } });
+  });
+  await holds(page, `document.getElementById('state').textContent === '1 node lost'`);
+  assert.match(await text(page, 'members'), /<b>node4\s+Lost/);
+  assert.equal(await text(page, 'tolerance'), 'The next failure of a voter stops the cluster.');
+  assert.deepEqual(faults, []);
+});
+
 test('the page shows the period of the hit ratio, and does not call a removed member up to date', {
   skip,
   timeout: 120_000,

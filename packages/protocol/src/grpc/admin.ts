@@ -48,6 +48,13 @@ export interface NodeStatus {
   readonly maxBytes?: number;
   /** Only over gRPC, and with a continuous backup. The lag is undefined if the node cannot tell. */
   readonly backup?: { readonly lagMs: number | undefined; readonly error: string | undefined };
+  /** Missing before version 0.9.0, with an engine, and on a node that knows no members. */
+  readonly faultTolerance?: {
+    /** How many more voters can fail at the same time while the cluster keeps taking writes. */
+    readonly toleratedFailures: number;
+    /** The names of the nodes that have died, and were removed without a replacement. */
+    readonly lostNodes: readonly string[];
+  };
   /** Nodes with the same applied index have the same hash. */
   readonly stateHash: string;
   readonly servers: readonly ServerInfo[];
@@ -107,6 +114,9 @@ export function grpcStatus(status: NodeStatus, version: string): StatusResponse 
     ...(rest.backup && {
       backup: { lagMs: BigInt(Math.ceil(rest.backup.lagMs ?? -1)), error: rest.backup.error ?? '' },
     }),
+    ...(rest.faultTolerance && {
+      faultTolerance: { ...rest.faultTolerance, lostNodes: [...rest.faultTolerance.lostNodes] },
+    }),
     version,
     members: servers.map((server) => ({
       id: server.id,
@@ -135,6 +145,12 @@ export function fromGrpcStatus(message: StatusResponse): NodeStatus & { readonly
       backup: {
         lagMs: message.backup.lagMs < 0 ? undefined : Number(message.backup.lagMs),
         error: message.backup.error || undefined,
+      },
+    }),
+    ...(message.faultTolerance && {
+      faultTolerance: {
+        toleratedFailures: message.faultTolerance.toleratedFailures,
+        lostNodes: message.faultTolerance.lostNodes,
       },
     }),
     ...(message.unencryptedPeers.length > 0 && { unencryptedPeers: message.unencryptedPeers }),

@@ -1,3 +1,4 @@
+import { missingUnitWarning, usualTtlMs } from '@dcache/base';
 import { type Command, CommandType, type Condition, noTtl } from '../command.js';
 import type { Found, ReadLevel } from '../command-handler.js';
 import { contentTypeOf, typedValue } from '../content-type.js';
@@ -36,6 +37,8 @@ export type HttpRequest =
       readonly kind: 'write';
       readonly key: Uint8Array;
       readonly ttlMs: number;
+      /** Set if the time to live has no unit, and was probably meant in seconds. */
+      readonly unitWarning?: string;
       /** Stored unchanged with the value. */
       readonly contentType: string | undefined;
       readonly condition: Condition | undefined;
@@ -52,6 +55,7 @@ export type HttpRequest =
       readonly kind: 'update';
       readonly key: Uint8Array;
       readonly update: Update;
+      readonly unitWarning?: string;
       readonly condition: Condition | undefined;
       readonly idempotencyKey: string | undefined;
     }
@@ -101,6 +105,7 @@ export function parseHttpRequest(method: string, target: string, headers: HttpHe
           kind: 'update',
           key,
           update: parseUpdate(query, headers),
+          ...unitWarningOf(query),
           condition: parseWriteCondition(headers['if-match'], headers['if-none-match']),
           idempotencyKey: parseIdempotencyKey(headers['idempotency-key']),
         };
@@ -108,6 +113,7 @@ export function parseHttpRequest(method: string, target: string, headers: HttpHe
         kind: 'write',
         key,
         ttlMs: parseTtl(query.ttl),
+        ...unitWarningOf(query),
         contentType: textOf(headers['content-type']),
         condition: parseWriteCondition(headers['if-match'], headers['if-none-match']),
         idempotencyKey: parseIdempotencyKey(headers['idempotency-key']),
@@ -278,6 +284,13 @@ function checkNoParameters(path: string, query: string): void {
       'bad-argument',
       `${path.slice(0, 40)} takes no parameter ${JSON.stringify(name.slice(0, 40))}; it takes none`,
     );
+}
+
+function unitWarningOf({ ttl, touch }: Parameters): { readonly unitWarning: string } | undefined {
+  const text = touch ?? ttl;
+  const unitWarning =
+    text && missingUnitWarning(`the HTTP parameter ${touch === undefined ? 'ttl' : 'touch'}`, text, usualTtlMs);
+  return unitWarning ? { unitWarning } : undefined;
 }
 
 function parseTtl(text: string | undefined, name = 'ttl'): number {

@@ -169,6 +169,7 @@ function sectionsOf(asker: Asker): Readonly<Record<string, () => Fields>> {
       ...replicationFields(asker),
       master_repl_offset: status.commitIndex,
       dcache_role: status.role,
+      dcache_revision: status.revision,
     }),
     CPU: () => ({ used_cpu_sys: cpu.system / 1_000_000, used_cpu_user: cpu.user / 1_000_000 }),
     Errorstats: () =>

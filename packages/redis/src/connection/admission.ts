@@ -82,7 +82,9 @@ export function checked(command: RespCommand | undefined, args: Arguments, clien
   if (command.kind !== 'session' && client.server.monitors.has(client))
     throw new RespError("ERR Replica can't interact with the keyspace");
   if (client.server.isLoading && needsData(command))
-    throw new RespError('LOADING dcache is starting: the node has not joined its cluster yet, or waits for a leader');
+    throw new RespError(
+      `LOADING dcache is starting: ${client.server.whyLoading() ?? 'the node has not joined its cluster yet, or waits for a leader'}`,
+    );
   if (client.server.isolation.isOn) checkAvailable(command, client);
   if (client.role !== 'mixed') checkRole(client.role, command, args);
   // An engine can have more subcommands. In a transaction, their errors would come too late.

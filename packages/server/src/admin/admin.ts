@@ -9,6 +9,7 @@ import type { Group } from '../group/group.js';
 import type { Router } from '../group/router.js';
 import { LeaderWait } from '../log/leader-wait.js';
 import type { ReplicatedLog } from '../log/replicated-log.js';
+import type { Gossip } from '../members/gossip.js';
 import { SnapshotFileReader } from './snapshot-file.js';
 import { SnapshotRestore } from './snapshot-restore.js';
 
@@ -30,14 +31,22 @@ const leaderWaitMs = 5_000;
 export class Admin implements AdminHandler {
   readonly diagnostics: Diagnostics;
   readonly #group: Group;
+  readonly #gossip: Pick<Gossip, 'forceLeave'>;
   readonly #context: NodeContext;
   readonly #stop: () => void;
   #isSaving = false;
   #isRestoring = false;
 
   /** `stop` stops the node after it has left. */
-  constructor(group: Group, diagnostics: Diagnostics, context: NodeContext, stop: () => void) {
+  constructor(
+    group: Group,
+    gossip: Pick<Gossip, 'forceLeave'>,
+    diagnostics: Diagnostics,
+    context: NodeContext,
+    stop: () => void,
+  ) {
     this.#group = group;
+    this.#gossip = gossip;
     this.diagnostics = diagnostics;
     this.#context = context;
     this.#stop = stop;
@@ -193,15 +202,23 @@ export class Admin implements AdminHandler {
     await router.readMany([], { level: ReadLevel.linearizable });
   }
 
-  /** Removes a dead member. A live one would join again at once; it can leave by itself. */
+  /**
+   * Removes a dead member. A live one would join again at once; it can leave by itself. Gossip then reports the node as left,
+   * so no status shows it as lost. That also works after the leader has removed it.
+   */
   async #removeDead(name: string): Promise<void> {
     const { log, membership } = this.#running();
     const id = this.#memberNamed(name, log);
-    if (id === undefined) throw new DcacheError('not-found', `no member is called ${name}`);
-    const seen = membership.gossip().find((member) => member.raftId === id);
+    const { cluster } = this.diagnostics.identity();
+    const seen = membership
+      .gossip()
+      .find((one) => (id === undefined ? one.name === name && one.cluster === cluster : one.raftId === id));
+    if (id === undefined && seen?.status !== 'failed')
+      throw new DcacheError('not-found', `no member is called ${name}`);
     if (seen?.status === 'alive')
       throw new DcacheError('precondition-failed', `${name} is alive at ${seen.rpcAddr}; ask it itself to leave`);
-    await membership.remove(id, 'client');
+    if (id !== undefined) await membership.remove(id, 'client');
+    if (seen?.status === 'failed') await this.#gossip.forceLeave(name);
     this.#context.logger.info({ id: name }, 'removed at the request of a client');
   }
 

@@ -30,6 +30,7 @@ test('a founder writes its first entries before it adds a node that waits, which
       serf: { members: () => [{ name: 'old', status: 'alive', tags } as unknown as Member] },
       identity: () => identity.copy(),
       announce: nothing,
+      noClusterAdvice: undefined,
     },
     makeStateMachine: (onStamp) => new CacheStateMachine({ maxBytes: 1_048_576 }, onStamp),
     connect: () => links as unknown as Links,

@@ -18,6 +18,9 @@ const outageMs = 250;
 /** Overrides the time limit of this node for requests without a deadline. Returns undefined if that limit applies. */
 export type KeepsWaiting = () => boolean | undefined;
 
+/** Returns the reason if it is not just an election. */
+export type WhyNoLeader = () => string | undefined;
+
 /** The time until which a request may wait for a leader, and whether the client has set it. */
 export interface WaitLimit {
   readonly untilMs: number;
@@ -32,9 +35,17 @@ export class LeaderDeadline {
   readonly #timeoutMs: number;
   readonly #leaderWait: LeaderWait;
   readonly #keepsWaiting: KeepsWaiting | undefined;
+  readonly #whyNoLeader: WhyNoLeader | undefined;
 
   /** `timeoutMs` is the maximum time for which a request waits. */
-  constructor(log: ReplicatedLog, clock: Clock, timeoutMs: number, keepsWaiting?: KeepsWaiting) {
+  constructor(
+    log: ReplicatedLog,
+    clock: Clock,
+    timeoutMs: number,
+    keepsWaiting?: KeepsWaiting,
+    whyNoLeader?: WhyNoLeader,
+  ) {
+    this.#whyNoLeader = whyNoLeader;
     this.#keepsWaiting = keepsWaiting;
     this.#log = log;
     this.#clock = clock;
@@ -61,13 +72,12 @@ export class LeaderDeadline {
    */
   async next({ untilMs, isClients, hasDeadline }: WaitLimit): Promise<void> {
     const nowMs = this.#clock.monotonicMs();
-    const noLeader = (): DcacheError =>
-      isClients
-        ? new DcacheError(
-            'timeout',
-            'no leader took the request within the time that its client gave it; nothing was done',
-          )
-        : new DcacheError('no-leader', `no leader took the request within ${this.#timeoutMs} ms; nothing was done`);
+    const noLeader = (): DcacheError => {
+      const limit = isClients ? 'the time that its client gave it' : `${this.#timeoutMs} ms`;
+      const why = this.#whyNoLeader?.();
+      const message = `no leader took the request within ${limit}; nothing was done${why ? `, because ${why}` : ''}`;
+      return new DcacheError(isClients ? 'timeout' : 'no-leader', message);
+    };
     const keepsWaiting = hasDeadline ? undefined : this.#keepsWaiting?.();
     if (keepsWaiting)
       return void (await this.#leaderWait.next(nowMs + (this.#log.leader() === 0 ? outageMs : retryMs)));

@@ -92,6 +92,7 @@ export class NodeDiagnostics implements Diagnostics {
 
   #statusOf(report: NodeReport): ServerStatus {
     const raft = report.raft?.status;
+    const faultTolerance = report.faultTolerance?.();
     return {
       id: this.#nodeContext.settings.id,
       raftId: report.raftId,
@@ -111,6 +112,7 @@ export class NodeDiagnostics implements Diagnostics {
       maxBytes: report.store.maxBytes,
       stateHash: report.stateHash,
       servers: report.servers,
+      ...(faultTolerance && { faultTolerance }),
     };
   }
 

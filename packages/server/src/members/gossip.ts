@@ -13,7 +13,7 @@ const tlsByte = 0x16;
 export interface Gossip
   extends Pick<
     Serf,
-    'address' | 'localMember' | 'member' | 'members' | 'setTags' | 'start' | 'join' | 'leave' | 'stop'
+    'address' | 'localMember' | 'member' | 'members' | 'setTags' | 'start' | 'join' | 'leave' | 'forceLeave' | 'stop'
   > {
   seek(addresses: readonly string[], options?: SeekOptions): Pick<Seeker, 'start' | 'stop'>;
   on(event: `member-${'join' | 'update' | 'leave' | 'failed'}` | 'shutdown', listener: () => void): unknown;

@@ -127,7 +127,7 @@ export class ServerNode {
       isReady: () => member.isAvailable && isReady(),
       servers: () => group.requests.servers(),
       cluster: () => localNode.log?.cluster,
-      report: () => ({ ...reportOf(group, localNode), backup: backup?.stats() }),
+      report: () => ({ ...reportOf(group, localNode, backup?.witness.canVote ?? false), backup: backup?.stats() }),
       backupState: () => backup?.state(),
       store: () => group.stateMachine.store,
       apiServer: () => this.apiServer,
@@ -137,7 +137,13 @@ export class ServerNode {
     const needsNoReport = (): boolean =>
       diagnostics.isReady || (backup?.failover.view().state ?? 'active') !== 'active';
     this.#readiness = new ReadinessReporter({ ...nodeContext, localNode, group, isReady: needsNoReport });
-    const admin = new Admin(group, diagnostics, nodeContext, () => void owner.leave().then(onLeft, onFatal));
+    const admin = new Admin(
+      group,
+      localNode.serf,
+      diagnostics,
+      nodeContext,
+      () => void owner.leave().then(onLeft, onFatal),
+    );
     const watches = new WatchService({
       watches: group.changes.watches,
       clock,
@@ -168,6 +174,7 @@ export class ServerNode {
       loadsOnDemand: context.loadsOnDemand,
       canServe,
       outage: member.outage,
+      whyLoading: () => localNode.noClusterAdvice,
       disk: () => (settings.inMemory ? undefined : localNode.log),
       backup,
       forceQuorum: () => member.forceQuorum(),

@@ -1,3 +1,5 @@
+import { StartError } from '@dcache/base';
+
 /** The parts of a `pino` logger that `logFatal` needs. */
 export interface FatalLogger {
   isLevelEnabled(level: 'fatal'): boolean;
@@ -15,6 +17,8 @@ export function logFatal(
 ): void {
   const { message, name, stack } = error instanceof Error ? error : new Error(String(error));
   if (stderr.isTTY || !logger.isLevelEnabled('fatal')) stderr.write(`dcache: ${message}\n`);
+  // Such a message has the cause and the remedy, and a stack would suggest a bug.
+  else if (error instanceof StartError) logger.fatal({ code: error.code }, message);
   else logger.fatal({ err: { type: name, stack: callsOf(stack) } }, message);
 }
 

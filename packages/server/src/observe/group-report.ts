@@ -1,10 +1,12 @@
 import { type Clock, timeoutScale } from '@dcache/base';
+import type { RaftStatus } from '@dcache/raft';
 import { canBeFull } from '@dcache/store';
 import type { Group } from '../group/group.js';
 import type { LocalNode } from '../members/local-node.js';
 import { hasDeadVoter } from '../members/standing.js';
+import { toleratedFailures } from './fault-tolerance.js';
 import type { NodeReport } from './node-report.js';
-import { isReady } from './status.js';
+import { isReady, type ServerStatus } from './status.js';
 
 /**
  * How long a new member waits until a dead voter has lost its vote, in milliseconds. A leader needs ten seconds at most, but it may
@@ -52,8 +54,25 @@ function readProbeOf({ log }: Group, clock: Clock): () => boolean {
   };
 }
 
-/** What a member of a cluster knows about itself. */
-export function reportOf(group: Group, { log, rpcAddr, serf }: LocalNode): NodeReport {
+/** A leader also notices a closed connection and a full disk. Other nodes know only what gossip says. */
+function faultToleranceOf(group: Group, status: RaftStatus, backupVotes: boolean): ServerStatus['faultTolerance'] {
+  const { id: selfId, role, confState, progress, isDiskFull } = status;
+  if (confState.voters.length === 0) return undefined;
+  const { gossip, isConnected } = group.membership.standing;
+  const canCommit = (id: number): boolean => {
+    if (id === selfId) return !isDiskFull;
+    const member = gossip.find(({ raftId }) => raftId === id);
+    if (member?.status !== 'alive') return false;
+    return role !== 'leader' || (isConnected(member) && progress.find((one) => one.id === id)?.hasRoom !== false);
+  };
+  return {
+    toleratedFailures: toleratedFailures({ confState, canCommit, backupVotes }),
+    lostNodes: group.lostNodes.list(),
+  };
+}
+
+/** What a member of a cluster knows about itself. `backupVotes` as in `VoterFacts`. */
+export function reportOf(group: Group, { log, rpcAddr, serf }: LocalNode, backupVotes: boolean): NodeReport {
   const { stateMachine } = group;
   const status = group.status();
   const nameOf = (id: number): string | undefined => stateMachine.directory.get(id)?.name;
@@ -76,6 +95,7 @@ export function reportOf(group: Group, { log, rpcAddr, serf }: LocalNode): NodeR
       const { voters = [], learners = [] } = status?.confState ?? {};
       return [...voters, ...learners].filter((id) => !alive.some(({ name }) => name === group.nameOf(id)));
     },
+    faultTolerance: () => status && faultToleranceOf(group, status, backupVotes),
     sessions: stateMachine.sessionCount,
     revision: stateMachine.revision,
     stampMs: stateMachine.stampMs,

@@ -7,6 +7,8 @@ export interface NodeReport
     Pick<ServerStatus, 'raftId' | 'rpcAddr' | 'cluster' | 'role' | 'leader' | 'entries' | 'stateHash' | 'servers'> {
   /** Undefined on a node without gossip. As `gossip`, only called while the node runs. */
   readonly serf: () => NodeStats['serf'];
+  /** Undefined on a node without members. */
+  readonly faultTolerance?: () => ServerStatus['faultTolerance'];
   /** The status of each member in gossip, by name. */
   readonly gossip: () => ReadonlyMap<string, string>;
 }

@@ -136,6 +136,10 @@ export class PoolAgent extends EventEmitter implements Gossip {
     this.#announce({ tags: new Map(tags instanceof Map ? tags : Object.entries(tags)) });
   }
 
+  forceLeave(): Promise<void> {
+    return Promise.reject(new Error('no simulated operator declares a node as left'));
+  }
+
   leave(): Promise<void> {
     this.#announce({ status: 'left' });
     return new Promise((resolve) => this.process.clock.after(500, resolve));

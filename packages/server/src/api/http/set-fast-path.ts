@@ -12,9 +12,10 @@ import type { HttpExchange } from './exchange.js';
 import type { PlainRequest } from './plain-request.js';
 import { PlainLines, passes, readTarget } from './plain-target.js';
 import type { HttpService, HttpServiceOptions } from './service.js';
+import { logUnitWarning } from './unit-warning.js';
 
 export interface HttpSetOptions
-  extends Pick<HttpServiceOptions, 'handler' | 'limits' | 'authorize' | 'checkHost' | 'metrics'> {
+  extends Pick<HttpServiceOptions, 'handler' | 'limits' | 'authorize' | 'checkHost' | 'metrics' | 'logger'> {
   /** Answers the writes that fail. */
   readonly service: HttpService;
 }
@@ -50,12 +51,12 @@ export class HttpSetFastPath {
     const startMs = metrics ? performance.now() : 0;
     const parts = readTarget(target, limits.maxKeyBytes);
     if (parts === undefined) return false;
-    const ttlMs = parts.query === '' ? 0 : this.#ttlOf(parts.query);
-    if (ttlMs === undefined) return false;
     const { authorization, 'content-type': contentType } = lines.headers as Readonly<
       Record<string, string | undefined>
     >;
     if (authorize !== undefined && !passes(() => authorize(authorization, 'write'))) return false;
+    const ttlMs = parts.query === '' ? 0 : this.#ttlOf(parts.query);
+    if (ttlMs === undefined) return false;
     // The key begins after the method, a space and a slash.
     const keyStart = start + method.length + 2;
     const key = bytes.subarray(keyStart, keyStart + parts.keyBytes);
@@ -99,7 +100,9 @@ export class HttpSetFastPath {
       let ttlMs: number | undefined;
       passes(() => {
         const request = parseHttpRequest('PUT', `/k${query}`, {}, this.#options.limits);
-        if (request.kind === 'write') ttlMs = request.ttlMs;
+        if (request.kind !== 'write') return;
+        ttlMs = request.ttlMs;
+        logUnitWarning(this.#options.logger, request.unitWarning);
       });
       this.#lastQuery = { text: query, ttlMs };
     }

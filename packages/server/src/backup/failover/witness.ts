@@ -50,6 +50,11 @@ export class Witness {
     void tasks.repeat('vote', intervalMs, () => this.#ask());
   }
 
+  /** False until the object store has passed its test, and while a request to it fails. */
+  get canVote(): boolean {
+    return this.#isAtomic === true && this.#context.tasks.errors.size === 0;
+  }
+
   /** Call it when a connection ends. */
   check(): void {
     this.#context.tasks.wake('vote');

@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file dcache/v1/admin.proto.
  */
 export const file_dcache_v1_admin: GenFile = /*@__PURE__*/
-  fileDesc("ChVkY2FjaGUvdjEvYWRtaW4ucHJvdG8SCWRjYWNoZS52MSIRCg9JZGVudGlmeVJlcXVlc3QiMQoQSWRlbnRpZnlSZXNwb25zZRIPCgdjbHVzdGVyGAEgASgJEgwKBG5vZGUYAiABKAkiDwoNU3RhdHVzUmVxdWVzdCKzAwoOU3RhdHVzUmVzcG9uc2USCgoCaWQYASABKAkSDwoHcmFmdF9pZBgCIAEoBBIQCghycGNfYWRkchgDIAEoCRIPCgdjbHVzdGVyGAQgASgJEgwKBHJvbGUYBSABKAkSDAoEdGVybRgGIAEoBBIOCgZsZWFkZXIYByABKAkSDQoFcmVhZHkYCCABKAgSFAoMY29tbWl0X2luZGV4GAkgASgEEhUKDWFwcGxpZWRfaW5kZXgYCiABKAQSEAoIcmV2aXNpb24YCyABKAQSEAoIc3RhbXBfbXMYDCABKAQSDwoHZW50cmllcxgNIAEoBBISCgpsaXZlX2J5dGVzGA4gASgEEhIKCnN0YXRlX2hhc2gYDyABKAkSIgoHbWVtYmVycxgQIAMoCzIRLmRjYWNoZS52MS5NZW1iZXISDwoHdmVyc2lvbhgRIAEoCRIRCglkaXNrX2Z1bGwYEiABKAgSGQoRdW5lbmNyeXB0ZWRfcGVlcnMYFCADKAkSEQoJbWF4X2J5dGVzGBUgASgEEiYKBmJhY2t1cBgWIAEoCzIWLmRjYWNoZS52MS5CYWNrdXBTdGF0ZSIsCgtCYWNrdXBTdGF0ZRIOCgZsYWdfbXMYASABKAMSDQoFZXJyb3IYAiABKAkiXAoGTWVtYmVyEgoKAmlkGAEgASgJEhAKCHJwY19hZGRyGAIgASgJEg4KBmxlYWRlchgDIAEoCBITCgt2b3RlX3N0YXR1cxgEIAEoCRIPCgdyYWZ0X2lkGAUgASgEIicKGVRyYW5zZmVyTGVhZGVyc2hpcFJlcXVlc3QSCgoCdG8YASABKAkiLAoaVHJhbnNmZXJMZWFkZXJzaGlwUmVzcG9uc2USDgoGbGVhZGVyGAEgASgJIhoKDExlYXZlUmVxdWVzdBIKCgJpZBgBIAEoCSIPCg1MZWF2ZVJlc3BvbnNlIkIKE1NuYXBzaG90U2F2ZVJlcXVlc3QSKwoLY29uc2lzdGVuY3kYASABKA4yFi5kY2FjaGUudjEuQ29uc2lzdGVuY3kingEKDVNuYXBzaG90Q2h1bmsSDAoEZGF0YRgBIAEoDBIPCgdlbnRyaWVzGAIgASgEEhIKCmxpdmVfYnl0ZXMYAyABKAQSCgoCaWQYBCABKAkSDwoHY2x1c3RlchgFIAEoCRIVCg1hcHBsaWVkX2luZGV4GAYgASgEEhQKDGFwcGxpZWRfdGVybRgHIAEoBBIQCghzdGFtcF9tcxgIIAEoBCI3ChZTbmFwc2hvdFJlc3RvcmVSZXF1ZXN0EgwKBGRhdGEYASABKAwSDwoHcmVwbGFjZRgCIAEoCCJeChdTbmFwc2hvdFJlc3RvcmVSZXNwb25zZRIQCghyZXN0b3JlZBgBIAEoBBIPCgdleHBpcmVkGAIgASgEEg8KB3NraXBwZWQYAyABKAQSDwoHZXZpY3RlZBgEIAEoBDLSAwoFQWRtaW4SPQoGU3RhdHVzEhguZGNhY2hlLnYxLlN0YXR1c1JlcXVlc3QaGS5kY2FjaGUudjEuU3RhdHVzUmVzcG9uc2USQwoISWRlbnRpZnkSGi5kY2FjaGUudjEuSWRlbnRpZnlSZXF1ZXN0GhsuZGNhY2hlLnYxLklkZW50aWZ5UmVzcG9uc2USYQoSVHJhbnNmZXJMZWFkZXJzaGlwEiQuZGNhY2hlLnYxLlRyYW5zZmVyTGVhZGVyc2hpcFJlcXVlc3QaJS5kY2FjaGUudjEuVHJhbnNmZXJMZWFkZXJzaGlwUmVzcG9uc2USOgoFTGVhdmUSFy5kY2FjaGUudjEuTGVhdmVSZXF1ZXN0GhguZGNhY2hlLnYxLkxlYXZlUmVzcG9uc2USSgoMU25hcHNob3RTYXZlEh4uZGNhY2hlLnYxLlNuYXBzaG90U2F2ZVJlcXVlc3QaGC5kY2FjaGUudjEuU25hcHNob3RDaHVuazABEloKD1NuYXBzaG90UmVzdG9yZRIhLmRjYWNoZS52MS5TbmFwc2hvdFJlc3RvcmVSZXF1ZXN0GiIuZGNhY2hlLnYxLlNuYXBzaG90UmVzdG9yZVJlc3BvbnNlKAFiBnByb3RvMw", [file_dcache_v1_cache]);
+  fileDesc("ChVkY2FjaGUvdjEvYWRtaW4ucHJvdG8SCWRjYWNoZS52MSIRCg9JZGVudGlmeVJlcXVlc3QiMQoQSWRlbnRpZnlSZXNwb25zZRIPCgdjbHVzdGVyGAEgASgJEgwKBG5vZGUYAiABKAkiDwoNU3RhdHVzUmVxdWVzdCLnAwoOU3RhdHVzUmVzcG9uc2USCgoCaWQYASABKAkSDwoHcmFmdF9pZBgCIAEoBBIQCghycGNfYWRkchgDIAEoCRIPCgdjbHVzdGVyGAQgASgJEgwKBHJvbGUYBSABKAkSDAoEdGVybRgGIAEoBBIOCgZsZWFkZXIYByABKAkSDQoFcmVhZHkYCCABKAgSFAoMY29tbWl0X2luZGV4GAkgASgEEhUKDWFwcGxpZWRfaW5kZXgYCiABKAQSEAoIcmV2aXNpb24YCyABKAQSEAoIc3RhbXBfbXMYDCABKAQSDwoHZW50cmllcxgNIAEoBBISCgpsaXZlX2J5dGVzGA4gASgEEhIKCnN0YXRlX2hhc2gYDyABKAkSIgoHbWVtYmVycxgQIAMoCzIRLmRjYWNoZS52MS5NZW1iZXISDwoHdmVyc2lvbhgRIAEoCRIRCglkaXNrX2Z1bGwYEiABKAgSGQoRdW5lbmNyeXB0ZWRfcGVlcnMYFCADKAkSEQoJbWF4X2J5dGVzGBUgASgEEiYKBmJhY2t1cBgWIAEoCzIWLmRjYWNoZS52MS5CYWNrdXBTdGF0ZRIyCg9mYXVsdF90b2xlcmFuY2UYFyABKAsyGS5kY2FjaGUudjEuRmF1bHRUb2xlcmFuY2UiQAoORmF1bHRUb2xlcmFuY2USGgoSdG9sZXJhdGVkX2ZhaWx1cmVzGAEgASgNEhIKCmxvc3Rfbm9kZXMYAiADKAkiLAoLQmFja3VwU3RhdGUSDgoGbGFnX21zGAEgASgDEg0KBWVycm9yGAIgASgJIlwKBk1lbWJlchIKCgJpZBgBIAEoCRIQCghycGNfYWRkchgCIAEoCRIOCgZsZWFkZXIYAyABKAgSEwoLdm90ZV9zdGF0dXMYBCABKAkSDwoHcmFmdF9pZBgFIAEoBCInChlUcmFuc2ZlckxlYWRlcnNoaXBSZXF1ZXN0EgoKAnRvGAEgASgJIiwKGlRyYW5zZmVyTGVhZGVyc2hpcFJlc3BvbnNlEg4KBmxlYWRlchgBIAEoCSIaCgxMZWF2ZVJlcXVlc3QSCgoCaWQYASABKAkiDwoNTGVhdmVSZXNwb25zZSJCChNTbmFwc2hvdFNhdmVSZXF1ZXN0EisKC2NvbnNpc3RlbmN5GAEgASgOMhYuZGNhY2hlLnYxLkNvbnNpc3RlbmN5Ip4BCg1TbmFwc2hvdENodW5rEgwKBGRhdGEYASABKAwSDwoHZW50cmllcxgCIAEoBBISCgpsaXZlX2J5dGVzGAMgASgEEgoKAmlkGAQgASgJEg8KB2NsdXN0ZXIYBSABKAkSFQoNYXBwbGllZF9pbmRleBgGIAEoBBIUCgxhcHBsaWVkX3Rlcm0YByABKAQSEAoIc3RhbXBfbXMYCCABKAQiNwoWU25hcHNob3RSZXN0b3JlUmVxdWVzdBIMCgRkYXRhGAEgASgMEg8KB3JlcGxhY2UYAiABKAgiXgoXU25hcHNob3RSZXN0b3JlUmVzcG9uc2USEAoIcmVzdG9yZWQYASABKAQSDwoHZXhwaXJlZBgCIAEoBBIPCgdza2lwcGVkGAMgASgEEg8KB2V2aWN0ZWQYBCABKAQy0gMKBUFkbWluEj0KBlN0YXR1cxIYLmRjYWNoZS52MS5TdGF0dXNSZXF1ZXN0GhkuZGNhY2hlLnYxLlN0YXR1c1Jlc3BvbnNlEkMKCElkZW50aWZ5EhouZGNhY2hlLnYxLklkZW50aWZ5UmVxdWVzdBobLmRjYWNoZS52MS5JZGVudGlmeVJlc3BvbnNlEmEKElRyYW5zZmVyTGVhZGVyc2hpcBIkLmRjYWNoZS52MS5UcmFuc2ZlckxlYWRlcnNoaXBSZXF1ZXN0GiUuZGNhY2hlLnYxLlRyYW5zZmVyTGVhZGVyc2hpcFJlc3BvbnNlEjoKBUxlYXZlEhcuZGNhY2hlLnYxLkxlYXZlUmVxdWVzdBoYLmRjYWNoZS52MS5MZWF2ZVJlc3BvbnNlEkoKDFNuYXBzaG90U2F2ZRIeLmRjYWNoZS52MS5TbmFwc2hvdFNhdmVSZXF1ZXN0GhguZGNhY2hlLnYxLlNuYXBzaG90Q2h1bmswARJaCg9TbmFwc2hvdFJlc3RvcmUSIS5kY2FjaGUudjEuU25hcHNob3RSZXN0b3JlUmVxdWVzdBoiLmRjYWNoZS52MS5TbmFwc2hvdFJlc3RvcmVSZXNwb25zZSgBYgZwcm90bzM", [file_dcache_v1_cache]);
 
 /**
  * @generated from message dcache.v1.IdentifyRequest
@@ -204,6 +204,13 @@ export type StatusResponse = Message<"dcache.v1.StatusResponse"> & {
    * @generated from field: dcache.v1.BackupState backup = 22;
    */
   backup?: BackupState | undefined;
+
+  /**
+   * Missing before version 0.9.0, with an engine, and on a node that knows no members.
+   *
+   * @generated from field: dcache.v1.FaultTolerance fault_tolerance = 23;
+   */
+  faultTolerance?: FaultTolerance | undefined;
 };
 
 /**
@@ -212,6 +219,32 @@ export type StatusResponse = Message<"dcache.v1.StatusResponse"> & {
  */
 export const StatusResponseSchema: GenMessage<StatusResponse> = /*@__PURE__*/
   messageDesc(file_dcache_v1_admin, 3);
+
+/**
+ * @generated from message dcache.v1.FaultTolerance
+ */
+export type FaultTolerance = Message<"dcache.v1.FaultTolerance"> & {
+  /**
+   * How many more voters can fail at the same time while the cluster keeps taking writes.
+   *
+   * @generated from field: uint32 tolerated_failures = 1;
+   */
+  toleratedFailures: number;
+
+  /**
+   * The names of the nodes that have died, and were removed without a replacement.
+   *
+   * @generated from field: repeated string lost_nodes = 2;
+   */
+  lostNodes: string[];
+};
+
+/**
+ * Describes the message dcache.v1.FaultTolerance.
+ * Use `create(FaultToleranceSchema)` to create a new message.
+ */
+export const FaultToleranceSchema: GenMessage<FaultTolerance> = /*@__PURE__*/
+  messageDesc(file_dcache_v1_admin, 4);
 
 /**
  * @generated from message dcache.v1.BackupState
@@ -237,7 +270,7 @@ export type BackupState = Message<"dcache.v1.BackupState"> & {
  * Use `create(BackupStateSchema)` to create a new message.
  */
 export const BackupStateSchema: GenMessage<BackupState> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_admin, 4);
+  messageDesc(file_dcache_v1_admin, 5);
 
 /**
  * @generated from message dcache.v1.Member
@@ -279,7 +312,7 @@ export type Member = Message<"dcache.v1.Member"> & {
  * Use `create(MemberSchema)` to create a new message.
  */
 export const MemberSchema: GenMessage<Member> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_admin, 5);
+  messageDesc(file_dcache_v1_admin, 6);
 
 /**
  * @generated from message dcache.v1.TransferLeadershipRequest
@@ -298,7 +331,7 @@ export type TransferLeadershipRequest = Message<"dcache.v1.TransferLeadershipReq
  * Use `create(TransferLeadershipRequestSchema)` to create a new message.
  */
 export const TransferLeadershipRequestSchema: GenMessage<TransferLeadershipRequest> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_admin, 6);
+  messageDesc(file_dcache_v1_admin, 7);
 
 /**
  * @generated from message dcache.v1.TransferLeadershipResponse
@@ -317,7 +350,7 @@ export type TransferLeadershipResponse = Message<"dcache.v1.TransferLeadershipRe
  * Use `create(TransferLeadershipResponseSchema)` to create a new message.
  */
 export const TransferLeadershipResponseSchema: GenMessage<TransferLeadershipResponse> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_admin, 7);
+  messageDesc(file_dcache_v1_admin, 8);
 
 /**
  * @generated from message dcache.v1.LeaveRequest
@@ -325,7 +358,7 @@ export const TransferLeadershipResponseSchema: GenMessage<TransferLeadershipResp
 export type LeaveRequest = Message<"dcache.v1.LeaveRequest"> & {
   /**
    * The name of the member that leaves. If it is missing or the name of the called node, this node leaves and its
-   * process ends. Otherwise the leader removes the member if it is dead. Call a live member itself.
+   * process ends. Otherwise the leader removes the member if it is dead, and the cluster forgets it. Call a live member itself.
    *
    * @generated from field: string id = 1;
    */
@@ -337,7 +370,7 @@ export type LeaveRequest = Message<"dcache.v1.LeaveRequest"> & {
  * Use `create(LeaveRequestSchema)` to create a new message.
  */
 export const LeaveRequestSchema: GenMessage<LeaveRequest> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_admin, 8);
+  messageDesc(file_dcache_v1_admin, 9);
 
 /**
  * @generated from message dcache.v1.LeaveResponse
@@ -350,7 +383,7 @@ export type LeaveResponse = Message<"dcache.v1.LeaveResponse"> & {
  * Use `create(LeaveResponseSchema)` to create a new message.
  */
 export const LeaveResponseSchema: GenMessage<LeaveResponse> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_admin, 9);
+  messageDesc(file_dcache_v1_admin, 10);
 
 /**
  * @generated from message dcache.v1.SnapshotSaveRequest
@@ -370,7 +403,7 @@ export type SnapshotSaveRequest = Message<"dcache.v1.SnapshotSaveRequest"> & {
  * Use `create(SnapshotSaveRequestSchema)` to create a new message.
  */
 export const SnapshotSaveRequestSchema: GenMessage<SnapshotSaveRequest> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_admin, 10);
+  messageDesc(file_dcache_v1_admin, 11);
 
 /**
  * @generated from message dcache.v1.SnapshotChunk
@@ -431,7 +464,7 @@ export type SnapshotChunk = Message<"dcache.v1.SnapshotChunk"> & {
  * Use `create(SnapshotChunkSchema)` to create a new message.
  */
 export const SnapshotChunkSchema: GenMessage<SnapshotChunk> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_admin, 11);
+  messageDesc(file_dcache_v1_admin, 12);
 
 /**
  * @generated from message dcache.v1.SnapshotRestoreRequest
@@ -457,7 +490,7 @@ export type SnapshotRestoreRequest = Message<"dcache.v1.SnapshotRestoreRequest">
  * Use `create(SnapshotRestoreRequestSchema)` to create a new message.
  */
 export const SnapshotRestoreRequestSchema: GenMessage<SnapshotRestoreRequest> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_admin, 12);
+  messageDesc(file_dcache_v1_admin, 13);
 
 /**
  * @generated from message dcache.v1.SnapshotRestoreResponse
@@ -497,7 +530,7 @@ export type SnapshotRestoreResponse = Message<"dcache.v1.SnapshotRestoreResponse
  * Use `create(SnapshotRestoreResponseSchema)` to create a new message.
  */
 export const SnapshotRestoreResponseSchema: GenMessage<SnapshotRestoreResponse> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_admin, 13);
+  messageDesc(file_dcache_v1_admin, 14);
 
 /**
  * @generated from service dcache.v1.Admin

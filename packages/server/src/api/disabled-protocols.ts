@@ -1,0 +1,50 @@
+import type { Socket } from 'node:net';
+import { endWith, type Logger, settingName } from '@dcache/base';
+import { preface, type Route } from '@dcache/mux';
+import { refusal } from './http/responses.js';
+
+/* A client of a protocol that is switched off learns that in its own protocol, together with the flag that it needs. */
+
+/** Redis clients send each command as an array. */
+export const respArray: Route['matcher'] = preface(Buffer.from('*'));
+
+const maxReplies = 16;
+const maxOpenMs = 3_000;
+
+/**
+ * Tells a Redis client that the protocol is disabled, and closes the connection soon. Several commands get the error,
+ * because clients ignore the errors of their first ones, such as `CLIENT SETINFO`.
+ */
+export function refuseResp(socket: Socket): void {
+  const error = '-ERR this node does not serve Redis clients; start it with --resp\r\n';
+  let repliesLeft = maxReplies;
+  closeSoon(socket);
+  socket.on('end', () => socket.end());
+  socket.on('data', (chunk: Buffer) => {
+    const count = Math.min(repliesLeft, chunk.toString('latin1').match(/^\*/gm)?.length ?? 0);
+    repliesLeft -= count;
+    if (count > 0) socket.write(error.repeat(count));
+  });
+  socket.resume();
+}
+
+export function refuseHttp(socket: Socket): void {
+  socket.on('error', () => socket.destroy());
+  endWith(socket, refusal(501, 'unsupported', `this node does not serve HTTP; start it with ${settingName('http')}`));
+}
+
+export function refuseGrpc(socket: Socket, logger: Logger): void {
+  closeSoon(socket);
+  // A node without gRPC does not load it at its start.
+  import('./grpc/no-grpc.js')
+    .then(({ failAllCalls }) => {
+      if (!socket.destroyed) failAllCalls(socket, 'this node does not serve gRPC; start it with --grpc');
+    })
+    .catch((error: unknown) => logger.debug({ err: error }, 'a gRPC client could not be refused'));
+}
+
+function closeSoon(socket: Socket): void {
+  const timer = setTimeout(() => socket.destroy(), maxOpenMs).unref();
+  socket.once('close', () => clearTimeout(timer));
+  socket.on('error', () => socket.destroy());
+}

@@ -1,0 +1,14 @@
+import type { Socket } from 'node:net';
+import { GrpcServer, Status } from '@dcache/grpc';
+import { errorTrailers } from './failure.js';
+
+/** Fails each call on this connection with `details`. The code lets a client try another node, which may serve gRPC. */
+export function failAllCalls(socket: Socket, details: string): void {
+  const metadata = { getMap: () => errorTrailers('not-ready', 'unfinished') };
+  const server = new GrpcServer({
+    maxHeldBytes: 65_536,
+    otherwise: (_, call) => call.finish({ code: Status.unavailable, details, metadata }),
+  });
+  socket.once('close', () => server.close(0));
+  server.accept(socket);
+}

@@ -1,0 +1,69 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { HandClock } from '@dcache/testing';
+import { LostNodes } from './lost-nodes.js';
+import type { GossipMember } from './membership-view.js';
+
+/** A cluster of a, b and c, as a node sees it. */
+function cluster() {
+  const clock = new HandClock();
+  const gossip = new Map<string, GossipMember>();
+  const members = new Set<string>();
+  const lost = new LostNodes({ gossip: () => [...gossip.values()], members: () => [...members], clock });
+  let lastId = 0;
+  const join = (name: string): void => {
+    gossip.set(name, { name, raftId: ++lastId, status: 'alive' } as GossipMember);
+    members.add(name);
+    lost.onMembersChange();
+  };
+  const disconnect = (name: string): void => lost.onDisconnect(gossip.get(name)!.raftId);
+  const remove = (name: string, status: GossipMember['status'] = 'failed'): void => {
+    disconnect(name);
+    gossip.set(name, { ...gossip.get(name)!, status });
+    members.delete(name);
+    lost.onMembersChange();
+  };
+  for (const name of 'abc') join(name);
+  return { clock, gossip, lost, join, disconnect, remove };
+}
+
+test('a node that has failed is lost after its removal, and one that has left is not', () => {
+  const { gossip, lost, remove } = cluster();
+  gossip.set('c', { ...gossip.get('c')!, status: 'failed' });
+  assert.deepEqual(lost.list(), []);
+  remove('c');
+  remove('b', 'left');
+  assert.deepEqual(lost.list(), ['c']);
+});
+
+test('each new member replaces one lost node, and a node that returns replaces no other', () => {
+  const { lost, join, remove } = cluster();
+  join('d');
+  for (const name of 'bcd') remove(name);
+  join('c');
+  assert.deepEqual(lost.list(), ['b', 'd']);
+  join('e');
+  assert.deepEqual(lost.list(), ['d']);
+  remove('e');
+  assert.deepEqual(lost.list(), ['d', 'e']);
+});
+
+test('a replacement may join before gossip has noticed the crash', () => {
+  const { lost, join, disconnect, remove } = cluster();
+  disconnect('c');
+  join('d');
+  remove('c');
+  assert.deepEqual(lost.list(), []);
+});
+
+test('a node that only had no connection when another joined is lost if it dies later', () => {
+  const { clock, gossip, lost, join, disconnect, remove } = cluster();
+  disconnect('c');
+  join('d');
+  lost.onConnect(gossip.get('c')!.raftId);
+  disconnect('b');
+  clock.pass(30_000);
+  join('e');
+  for (const name of 'bc') remove(name);
+  assert.deepEqual(lost.list(), ['b', 'c']);
+});

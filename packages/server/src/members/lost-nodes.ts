@@ -1,0 +1,75 @@
+import type { Clock } from '@dcache/base';
+import type { GossipMember } from './membership-view.js';
+
+/** Gossip reports a crash within this time after the end of the node's connection, in milliseconds. */
+const detectionMs = 30_000;
+
+export interface LostNodesOptions {
+  /** The nodes of this cluster in gossip. */
+  readonly gossip: () => readonly GossipMember[];
+  /** The names of the members in the Raft configuration. */
+  readonly members: () => readonly string[];
+  readonly clock: Pick<Clock, 'monotonicMs'>;
+}
+
+/**
+ * The nodes that have died, and that the cluster has removed without a replacement. Gossip keeps a failed node until it
+ * returns under its name, is declared as left, or is forgotten after a day. A node that has left on purpose never
+ * counts. This class adds replacements under new names: each such member stands for one node that died before it joined.
+ */
+export class LostNodes {
+  readonly #options: LostNodesOptions;
+  /** The present and earlier members that gossip still knows. */
+  #knownNames = new Set<string>();
+  /** The Raft ids of dead nodes that have a replacement. */
+  readonly #replaced = new Set<number>();
+  /** When the connection to a node ended, by Raft id. A replacement can join before gossip has noticed the crash. */
+  readonly #disconnectedMs = new Map<number, number>();
+
+  constructor(options: LostNodesOptions) {
+    this.#options = options;
+  }
+
+  /** The names of the lost nodes. */
+  list(): string[] {
+    const members = this.#options.members();
+    const isLost = ({ name, raftId, status }: GossipMember): boolean =>
+      status === 'failed' && !members.includes(name) && !this.#replaced.has(raftId);
+    return this.#options
+      .gossip()
+      .filter(isLost)
+      .map(({ name }) => name);
+  }
+
+  onConnect(id: number): void {
+    this.#disconnectedMs.delete(id);
+    this.#replaced.delete(id);
+  }
+
+  onDisconnect(id: number): void {
+    if (this.#disconnectedMs.has(id)) return;
+    this.#disconnectedMs.set(id, this.#options.clock.monotonicMs());
+    // A node that has started from a snapshot has seen no change of the members yet.
+    if (this.#knownNames.size === 0) this.#knownNames = new Set(this.#options.members());
+  }
+
+  /** Call it after each applied change of the members. */
+  onMembersChange(): void {
+    const gossip = this.#options.gossip();
+    const members = this.#options.members();
+    const nowMs = this.#options.clock.monotonicMs();
+    const ids = new Set(gossip.map(({ raftId }) => raftId));
+    for (const known of [this.#replaced, this.#disconnectedMs])
+      for (const id of known.keys()) if (!ids.has(id)) known.delete(id);
+    const mayHaveCrashed = ({ raftId, name, status }: GossipMember): boolean =>
+      status === 'alive' &&
+      this.#knownNames.has(name) &&
+      nowMs - (this.#disconnectedMs.get(raftId) ?? Number.NEGATIVE_INFINITY) < detectionMs;
+    const dead = [...gossip.filter(({ status }) => status === 'failed'), ...gossip.filter(mayHaveCrashed)];
+    const newcomers = this.#knownNames.size === 0 ? [] : members.filter((name) => !this.#knownNames.has(name));
+    for (const { raftId } of dead.filter(({ raftId }) => !this.#replaced.has(raftId)).slice(0, newcomers.length))
+      this.#replaced.add(raftId);
+    const earlier = gossip.map(({ name }) => name).filter((name) => this.#knownNames.has(name));
+    this.#knownNames = new Set([...earlier, ...members]);
+  }
+}
