@@ -7,7 +7,7 @@ import { posix, sep } from 'node:path';
  * longest entry that contains it. `.` stands for the other files directly in `src`, which come last unless it is listed.
  */
 const orders = {
-  base: '. host bytes time settings clients values files',
+  base: '. host bytes time settings command-line clients values files',
   client: `errors options connection calls near . output redis command-line import/report import/time import/target import/comparison
     import/source import/copy import/files import/follow import/export import cli`,
   raft: 'core errors.ts histogram.ts state-machine.ts log wire net disk snapshot read write members options.ts loop',

@@ -19,7 +19,9 @@ export function show(value: unknown): string {
     case 'string': {
       // A login must be removed before its end is cut off.
       const text = withoutSecrets(value.slice(0, 1_024));
-      return JSON.stringify(text.length > shownCharacters ? `${text.slice(0, shownCharacters)}…` : text);
+      const quoted = JSON.stringify(text.length > shownCharacters ? `${text.slice(0, shownCharacters)}…` : text);
+      // These would change the direction of the rest of the message.
+      return quoted.replace(/\p{Bidi_Control}/gu, (one) => `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`);
     }
     case 'function':
       return 'a function';

@@ -43,11 +43,19 @@ export function durationMs(text: string): number | undefined {
   return parts === '' ? undefined : sign * sum;
 }
 
+/** The `usualMs` of a time to live. */
+export const usualTtlMs = 86_400_000;
+
 /** A warning for a number without a unit that is far below the usual value, and so was probably meant in seconds. */
 export function missingUnitWarning(name: string, text: string, usualMs: number): string | undefined {
   const number = Number(text);
   if (!(number > 0 && number < usualMs / 10)) return undefined;
-  return `${name} has no unit, so it means ${number} milliseconds; write ${number}s for seconds, or ${number}ms`;
+  return unitWarning(name, number);
+}
+
+/** The text of all warnings about a missing unit. A program writes the duration in a `quote`. */
+export function unitWarning(name: string, ms: number, quote = ''): string {
+  return `${name} has no unit, so it means ${ms} milliseconds; write ${quote}${ms}s${quote} for seconds, or ${quote}${ms}ms${quote}`;
 }
 
 /**

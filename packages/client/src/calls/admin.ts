@@ -95,7 +95,8 @@ export class Admin {
   }
 
   /**
-   * Makes the member `name` leave the cluster. A reachable member leaves in order. A dead one is removed by the leader.
+   * Makes the member `name` leave the cluster. A reachable member leaves in order. A dead one is removed by the leader,
+   * and is no longer shown as lost.
    * Rejects with `not-found` if there is no such member.
    */
   async leave(name: string, options: CallOptions = {}): Promise<void> {
@@ -109,10 +110,9 @@ export class Admin {
     if (servers.length === 0)
       throw new ClientError('unavailable', 'the server that answered belongs to no cluster yet; ask another');
     const member = servers.find(isMeant);
-    if (!member) throw new ClientError('not-found', `there is no member ${name}`);
     const request = v1LeaveRequest(name);
     try {
-      if (member.rpcAddr !== '') {
+      if (member && member.rpcAddr !== '') {
         await this.#direct(member.rpcAddr, adminService.leave, request, 'once', limit);
         return;
       }

@@ -1,4 +1,11 @@
-import { type CompletedCommand, completionScript, completionShells, withoutSecrets } from '@dcache/base';
+import {
+  type CompletedCommand,
+  clientCommandAdvice,
+  completionScript,
+  completionShells,
+  withFlagAdvice,
+  withoutSecrets,
+} from '@dcache/base';
 import { databaseCount, ReadLevel } from '@dcache/protocol';
 import { Command, Option } from 'commander';
 import type { ConditionOptions } from '../options/write-options.js';
@@ -13,7 +20,8 @@ import {
 } from './command-import.js';
 import { addKeyCommands, type KeyAction } from './command-keys.js';
 import { count, durationOption, levelOption, revision, size, timeToLive } from './command-values.js';
-import { similar } from './similar.js';
+import { epilogue } from './help.js';
+import { checkedArguments } from './raw-arguments.js';
 
 /** The options of every command. */
 export interface Connection extends TlsFiles {
@@ -95,49 +103,10 @@ export type ExitCode = (typeof ExitCode)[keyof typeof ExitCode];
 /** In a shorter time, a benchmark would mostly measure its own start. */
 const minBenchMs = 100;
 
-const epilogue = `
-Two flags work without a command: --get-servers prints the servers, and --key K writes standard input to the key K.
-Long flags also work with one dash, such as -addr. A time without a unit is in milliseconds.
-
-Without --addr, and without a server at its default, the client uses the embedded node of this machine that has the
-same DCACHE_SECRET, DCACHE_BACKUP, DCACHE_DATA_DIR or working directory. For a write, the secret alone is not enough.
-
-Environment variables. Flags have priority:
-  DCACHE_CLIENT_ADDR  same as --addr; the client does not read DCACHE_ADDR, which is for servers
-  DCACHE_TOKEN        same as --token
-  DCACHE_SECRET, DCACHE_SECRET_FILE  the token, if there is no other; sent only to this machine, or with TLS
-  DCACHE_BACKUP, DCACHE_BACKUP_KEY  the default location and the keys for the backup commands
-  DCACHE_SOURCE_PASSWORD, DCACHE_TARGET_PASSWORD  the password for import or export, if its URL has none
-  AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION, AWS_ENDPOINT_URL  for a backup in s3://
-
-Exit codes:
-  0  success
-  1  refused or failed; standard error contains the reason. From status: nothing can be written, because too many
-     voters have full disks
-  2  the command line is wrong, or one of its files for TLS or the token
-  3  the key, member or backup does not exist
-  4  the condition of a write was false
-  5  no server could be reached, or none responded in time; nothing was done. From status: there is no leader, or no
-     majority of the voters responds
-  6  the write may or may not have been applied
-  7  import, export: something was left out, or the two sides differ; standard output has the list
-  130, 143  ended by SIGINT or SIGTERM
-
-Examples:
-  dcache-client set greeting hello --ttl 10m
-  dcache-client get greeting
-  dcache-client increment visits && dcache-client touch visits 1h
-  dcache-client scan user: && dcache-client delete-prefix user:
-  dcache-client --key K < path/to/file
-  dcache-client status --json
-  dcache-client --db 1 redis HGETALL user:1
-  dcache-client import dump.rdb --dry-run && dcache-client import redis://old-host:6379 --follow
-  dcache-client snapshot-save backup.dcache && dcache-client snapshot-restore backup.dcache --replace`;
-
 /** Parses the command line. Throws a `CommanderError` after it has printed the help or an error. */
 export function parseCommandLine(args: readonly string[], version: string): Request {
   let action: Action | undefined;
-  const program = new Command('dcache-client')
+  const program: Command = new Command('dcache-client')
     .description('Reads, writes and manages a dcache cluster.')
     .version(version)
     .usage('[options] [command]')
@@ -147,9 +116,7 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
         .env('DCACHE_CLIENT_ADDR'),
     )
     .option('--data-dir <directory>', 'connect to the embedded node that is running in this directory')
-    .addOption(
-      durationOption('--timeout <time>', 'maximum time for a call, such as 500ms or 10s').default(10_000, '10s'),
-    )
+    .addOption(durationOption('--timeout <time>', 'maximum time for a call, such as 500ms or 10s', 10_000))
     .option('--db <number>', 'the Redis database of get, scan and redis; default 0', count(databaseCount - 1, 0))
     .option('--json', 'print JSON, with values in base64')
     .addOption(new Option('--token <token>', 'the token that the servers require').env('DCACHE_TOKEN'))
@@ -169,7 +136,7 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
     .configureOutput({
       outputError: (text, write) =>
         write(
-          withoutSecrets(text)
+          withoutSecrets(withFlagAdvice(text, program))
             .replace(/^error: /, 'dcache-client: ')
             .replace('\n(', ' ('),
         ),
@@ -184,13 +151,7 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
     })
     .action(() => {
       const [unknown] = program.args;
-      if (unknown !== undefined) {
-        const meant = similar(
-          unknown,
-          program.commands.map((one) => one.name()),
-        );
-        program.error(`error: unknown command '${unknown}'; ${meant ? `did you mean ${meant}?` : 'see --help'}`);
-      }
+      if (unknown !== undefined) program.error(`error: unknown command '${unknown}'; ${clientCommandAdvice(unknown)}`);
       const { getServers, key } = program.opts<{ getServers?: boolean; key?: string }>();
       if (getServers && key === undefined) action = { kind: 'servers' };
       else if (!getServers && key !== undefined)
@@ -250,7 +211,7 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
   ).action((to: string | undefined) => {
     action = { kind: 'transfer-leadership', to };
   });
-  command('leave <id>', 'remove a member: a live one leaves and stops, a dead one is removed by the leader').action(
+  command('leave <id>', 'remove a member: a live one leaves and stops, a dead one is removed and forgotten').action(
     (id: string) => {
       action = { kind: 'leave', id };
     },
@@ -286,7 +247,7 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
     action = asked;
   });
   command('bench', 'measure throughput and latency; writes keys with the prefix dcache-bench-, which expire')
-    .addOption(durationOption('--duration <time>', 'duration, at least 100ms', minBenchMs).default(5_000, '5s'))
+    .addOption(durationOption('--duration <time>', 'duration, at least 100ms', 5_000, minBenchMs))
     .option('--clients <count>', 'number of concurrent operations', count(10_000), 32)
     .option('--keys <count>', 'number of keys', count(10_000_000), 1_000)
     .option('--value-bytes <bytes>', 'size of a value', size(33_554_432), 100)
@@ -305,7 +266,7 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
     action = { kind: 'completion', script: completionScript(shell, completed(program)) };
   });
 
-  program.parse(normalizeArguments(withLiteralRedisCommand(args, program)), { from: 'user' });
+  program.parse(checkedArguments(args, program), { from: 'user' });
   return { connection: toConnection(program), action: action! };
 }
 
@@ -325,41 +286,6 @@ function completed(command: Command): CompletedCommand {
 interface BenchReads {
   readonly reads: number;
   readonly consistency?: ReadLevel;
-}
-
-/** Puts `--` before a Redis command, because its arguments can look like flags, as `-1` and `-inf` do. */
-function withLiteralRedisCommand(args: readonly string[], program: Command): readonly string[] {
-  const { options } = program;
-  let isRedis = false;
-  for (let index = 0; index < args.length && args[index] !== '--'; index++) {
-    const arg = args[index]!;
-    if (options.some(({ long, required }) => required && (long === arg || long === `-${arg}`))) index++;
-    else if (arg.startsWith('-')) continue;
-    else if (isRedis) {
-      refuseFlags(args.slice(index), program);
-      return args.toSpliced(index, 0, '--');
-    } else if (arg === 'redis') isRedis = true;
-    else break;
-  }
-  return args;
-}
-
-/** In `redis DEL key --db 1`, the flag may as well be a key. */
-function refuseFlags(words: readonly string[], program: Command): void {
-  const flags = ['--help', '-h', ...program.options.map(({ long }) => long)];
-  const flag = words
-    .map((word) => word.split('=')[0])
-    .find((name) => flags.includes(name) || flags.includes(`-${name}`));
-  if (flag)
-    program.error(
-      `error: ${flag} follows the Redis command, so nothing was sent; move it before ${words[0]}, or write redis -- ${words[0]} … if it is an argument`,
-    );
-}
-
-/** Accepts long flags with one dash. Arguments after `--` are not changed. */
-function normalizeArguments(args: readonly string[]): string[] {
-  const end = args.indexOf('--');
-  return args.map((arg, at) => ((end === -1 || at < end) && /^-[a-z][a-z-]/.test(arg) ? `-${arg}` : arg));
 }
 
 function toConnection(program: Command): Connection {

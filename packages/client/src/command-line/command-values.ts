@@ -1,4 +1,4 @@
-import { missingUnitWarning, parseSize } from '@dcache/base';
+import { missingUnitWarning, parseSize, usualTtlMs } from '@dcache/base';
 import { DcacheError, isInteger64, maxDurationMs, parseDuration, ReadLevel } from '@dcache/protocol';
 import { InvalidArgumentError, Option } from 'commander';
 import { hint } from '../output/output.js';
@@ -11,16 +11,23 @@ export function levelOption(): Option {
   );
 }
 
-export function durationOption(flags: string, description: string, minMs?: number): Option {
-  return new Option(flags, description).argParser(duration(minMs));
+/** `flags` is like `--timeout <time>`. */
+export function durationOption(flags: string, description: string, defaultMs: number, minMs?: number): Option {
+  const parse = durationWithWarning(flags.split(' ')[0]!, defaultMs, minMs);
+  return new Option(flags, description).argParser(parse).default(defaultMs, `${defaultMs / 1_000}s`);
 }
 
 export function timeToLive(text: string): number {
-  if (text === 'none') return Number.POSITIVE_INFINITY;
-  const ttlMs = duration()(text);
-  const warning = missingUnitWarning('the TTL', text, 86_400_000);
-  if (warning) hint(warning);
-  return ttlMs;
+  return text === 'none' ? Number.POSITIVE_INFINITY : durationWithWarning('the TTL', usualTtlMs)(text);
+}
+
+function durationWithWarning(name: string, usualMs: number, minMs?: number): (text: string) => number {
+  return (text) => {
+    const ms = duration(minMs)(text);
+    const warning = missingUnitWarning(name, text, usualMs);
+    if (warning) hint(warning);
+    return ms;
+  };
 }
 
 export function size(maxBytes: number): (text: string) => number {

@@ -372,6 +372,8 @@ export class Caller {
 
   #noLeader(cause?: ClientError): ClientError {
     const voters = this.#topology.servers.filter((server) => server.voteStatus === 'Voter').map((server) => server.id);
+    // A node without a cluster has no voters, and its own message names the remedy.
+    if (voters.length === 0 && cause?.reason === 'no-leader') return cause;
     const whose = voters.length > 0 ? ` (${voters.join(', ')})` : '';
     return new ClientError(
       'unavailable',

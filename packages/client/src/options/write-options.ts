@@ -1,4 +1,4 @@
-import { ArgumentError, type Known, looksLikeSeconds, show, toDurationMs } from '@dcache/base';
+import { ArgumentError, type Known, looksLikeSeconds, show, toDurationMs, unitWarning } from '@dcache/base';
 import { type Condition, ConditionType, maxDurationMs, noTtl, type WriteInit } from '@dcache/protocol';
 import { type Bytes, checkBoolean, checkInteger, toBytes } from './argument.js';
 
@@ -105,5 +105,5 @@ let hasWarned = false;
 function warnOfSeconds(ttl: number): void {
   if (hasWarned) return;
   hasWarned = true;
-  process.emitWarning(`ttl: ${ttl} means ${ttl} milliseconds; write '${ttl}s' for seconds, or '${ttl}ms'`);
+  process.emitWarning(unitWarning('ttl', ttl, "'"));
 }

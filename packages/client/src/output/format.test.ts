@@ -111,3 +111,10 @@ test('each key is on one line, and different keys give different lines', () => {
   assert.equal(line(bytes, true), '"\\xffa"');
   assert.equal(line(Uint8Array.of(0xff, 10)), '"\\xff\\n"');
 });
+
+test('characters that change the direction of text are escaped for people, and stay for programs', () => {
+  const key = Buffer.from('a\u202eb');
+  assert.equal(formatKey(key, true), '"a\\xe2\\x80\\xaeb"');
+  assert.equal(formatKey(key, false), 'a\u202eb');
+  assert.equal(formatValue(key).text, 'a\\xe2\\x80\\xaeb\n');
+});

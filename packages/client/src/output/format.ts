@@ -50,10 +50,24 @@ export function formatStatus(
   ];
 }
 
-/** The memory and the backup of a cluster, as its leader sees them, or else the first node. */
+/** The fault tolerance, the memory and the backup of a cluster, as its leader sees them, or else the first node. */
 export function formatSummary(views: readonly NodeStatus[]): string[] {
-  const { liveBytes = 0, maxBytes, backup } = views.find(({ role }) => role === 'leader') ?? views[0] ?? {};
-  const lines: string[] = [];
+  const {
+    liveBytes = 0,
+    maxBytes,
+    backup,
+    faultTolerance,
+  } = views.find(({ role }) => role === 'leader') ?? views[0] ?? {};
+  // A node that has started after a failure does not know of it.
+  const lost = new Set(views.flatMap((view) => view.faultTolerance?.lostNodes ?? []));
+  const lines = [...lost].map(
+    (name) =>
+      `${name} has failed and was removed: start it again, add another node, or forget it with: dcache-client leave ${name}`,
+  );
+  const tolerated = faultTolerance?.toleratedFailures;
+  if (tolerated === 0) lines.push('fault tolerance: none; the next failure of a voter stops the cluster');
+  else if (tolerated !== undefined)
+    lines.push(`fault tolerance: the cluster survives ${tolerated} more ${tolerated === 1 ? 'failure' : 'failures'}`);
   if (maxBytes)
     lines.push(
       `memory: ${formatBytes(liveBytes)} of ${formatBytes(maxBytes)} (${Math.round((100 * liveBytes) / maxBytes)}%)`,
@@ -76,10 +90,11 @@ export function formatValue(value: Uint8Array): { readonly text: string; readonl
   };
   let text: string;
   try {
-    // Control characters other than tab and line feed: C0, DEL and C1. Some of them start terminal commands.
+    // Control characters other than tab and line feed: C0, DEL and C1. Some of them start terminal commands. The others
+    // change the direction of the text that follows.
     text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
       .decode(value)
-      .replaceAll(/[^\P{Cc}\t\n]/gu, (control) => toHex(Buffer.from(control)));
+      .replaceAll(/[^\P{Cc}\t\n]|[\u202a-\u202e\u2066-\u2069]/gu, (control) => toHex(Buffer.from(control)));
   } catch {
     text = '';
     for (let at = 0; at < value.length; at++) {
@@ -95,11 +110,12 @@ export function formatValue(value: Uint8Array): { readonly text: string; readonl
 
 /**
  * Formats a key for one line. A key with control characters, or with a quote at the start, is quoted and escaped, so
- * that no two keys look alike. `forPeople` also escapes bytes that are not text.
+ * that no two keys look alike. `forPeople` also escapes bytes that are not text, and characters that change its direction.
  */
 export function formatKey(key: Uint8Array, forPeople: boolean): string | Uint8Array {
   const text = isUtf8(key) ? Buffer.from(key).toString() : undefined;
-  const hasControl = text === undefined ? key.some((byte) => byte < 32 || byte === 127) : /\p{Cc}/u.test(text);
+  const hidden = forPeople ? /[\p{Cc}\p{Bidi_Control}]/u : /\p{Cc}/u;
+  const hasControl = text === undefined ? key.some((byte) => byte < 32 || byte === 127) : hidden.test(text);
   if (!hasControl && key[0] !== 34 && (text !== undefined || !forPeople)) return text ?? key;
   const toEscapes = (bytes: Uint8Array): string =>
     Array.from(bytes, (byte) => escapes[byte] ?? `\\x${byte.toString(16).padStart(2, '0')}`).join('');
@@ -108,7 +124,7 @@ export function formatKey(key: Uint8Array, forPeople: boolean): string | Uint8Ar
       ? Array.from(key, (byte) =>
           byte >= 32 && byte < 127 && !escapes[byte] ? String.fromCharCode(byte) : toEscapes(Uint8Array.of(byte)),
         ).join('')
-      : text.replaceAll(/[\p{Cc}"\\]/gu, (character) => toEscapes(Buffer.from(character)));
+      : text.replaceAll(/[\p{Cc}\p{Bidi_Control}"\\]/gu, (character) => toEscapes(Buffer.from(character)));
   return `"${quoted}"`;
 }
 

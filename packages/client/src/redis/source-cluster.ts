@@ -1,6 +1,7 @@
 import { isIP } from 'node:net';
 import { formatAddress } from '@dcache/base';
-import { ServerError, type ServerReply } from '@dcache/protocol';
+import { hostInSlots, ServerError, type ServerReply } from '@dcache/protocol';
+import { ClientError } from '../errors/errors.js';
 import { splitAddress } from '../options/address.js';
 import { LostError, listOf, textOf } from './wire.js';
 
@@ -18,7 +19,18 @@ interface Member {
   readonly slots: readonly string[];
 }
 
-/** A server that names no host means its own. */
+/** The address of a server in the reply of `from` to `CLUSTER SLOTS`. */
+export function addressInSlots(server: readonly ServerReply[], from: string): string {
+  const host = hostInSlots(server);
+  if (host === undefined)
+    throw new ClientError(
+      'unsupported',
+      `${from} does not know the host of one of its primaries; set cluster-announce-hostname on all servers`,
+    );
+  return addressOf(host, textOf(server[1]), from);
+}
+
+/** A server that names no host means its own. A redirection to `?` names nothing better, and a wrong server redirects again. */
 export function addressOf(host: string, port: string, from: string): string {
   return formatAddress(host === '' || host === '?' ? splitAddress(from).host : host, Number(port));
 }
@@ -30,7 +42,7 @@ export function primariesIn(slots: ServerReply, nodes: ServerReply, from: string
   const usesNames = isIP(textOf(places[0]![0])) === 0;
   const withoutSlots = membersIn(nodes).filter((one) => isPrimary(one) && one.slots.every((slot) => slot[0] === '['));
   const all = [
-    ...places.map(([host, port]) => addressOf(textOf(host ?? ''), textOf(port), from)),
+    ...places.map((place) => addressInSlots(place, from)),
     ...withoutSlots.map(({ host, port, hostname }) => addressOf((usesNames && hostname) || host, port, from)),
   ];
   return [...new Set(all)].sort();

@@ -4,6 +4,7 @@ import {
   flagValues,
   loopbackNames,
   newProgram,
+  parseArguments,
   type Setting,
   variableName,
 } from 'dcache/embedding/command-line';
@@ -25,10 +26,12 @@ const flags: readonly Setting[] = [
 ];
 
 const epilogue = `
-DCACHE_SECRET has the secret of the node. During a rotation, give both secrets with a space between them.
+DCACHE_SECRET has the secret of the node. During a rotation, give both secrets
+with a space between them.
 
   dcache certificate --tls-names web > ca.pem
-  NODE_EXTRA_CA_CERTS=ca.pem REDIS_URL=rediss://:$DCACHE_SECRET@web:6379 node worker.js`;
+  NODE_EXTRA_CA_CERTS=ca.pem REDIS_URL=rediss://:$DCACHE_SECRET@web:6379 \\
+    node worker.js`;
 
 /** Runs `dcache certificate`, which prints the root certificate of each secret. Returns the exit code. */
 export async function certificate(args: readonly string[]): Promise<number> {
@@ -49,7 +52,8 @@ function rootsFor(args: readonly string[]): string {
     'Prints the CA certificate with which rediss:// clients verify an embedded node.',
   );
   addFlags(program, flags, () => 'Options:');
-  const given = flagValues(program.parse(args, { from: 'user' }), flags);
+  parseArguments(program, args);
+  const given = flagValues(program, flags);
   // The node may run elsewhere, so a secret of the environment is taken as it is.
   const hasFiles = ['dotenv', 'env-file'].some((flag) => given.has(flag) || process.env[variableName(flag)]);
   const environment = { ...process.env, ...(hasFiles && expandSettings(given, process.env, say).loaded) };

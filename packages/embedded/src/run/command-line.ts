@@ -5,6 +5,7 @@ import {
   newProgram,
   normalizeArguments,
   optionName,
+  parseArguments,
   parseSetting,
   readEnvironment,
   unitWarnings,
@@ -27,13 +28,15 @@ export interface RunLine {
 }
 
 const epilogue = `
-The command gets ${Object.keys(usualVariables).join(', ')}. DCACHE_SECRET sets the password.
-Each flag is also an environment variable, --data-dir as DCACHE_DATA_DIR. Flags win.
+The command gets ${Object.keys(usualVariables).join(', ')}.
+DCACHE_SECRET sets the password. Each flag is also an environment variable,
+--data-dir as DCACHE_DATA_DIR. Flags win.
 The exit code is that of the command; 125 if the node fails or its shutdown
 loses writes, 126 if the command cannot run, 127 if it is missing.
 
   dcache run --data-dir ./data -- node server.js
-  dcache run --backup s3://bucket/app --env 'QUEUE_BULL_REDIS_PORT={port}' -- n8n start`;
+  dcache run --backup s3://bucket/app \\
+    --env 'QUEUE_BULL_REDIS_PORT={port}' -- n8n start`;
 
 /** Throws a `TypeError`, or a `CommanderError` after it has printed the help or an error. */
 export function parseRunLine(args: readonly string[], inherited: NodeJS.ProcessEnv): RunLine {
@@ -49,7 +52,7 @@ export function parseRunLine(args: readonly string[], inherited: NodeJS.ProcessE
     .allowExcessArguments()
     .passThroughOptions();
   addFlags(program, flags, () => 'Options:');
-  program.parse(own, { from: 'user' });
+  parseArguments(program, own.some((arg) => /^-(h|-help)$/.test(arg)) ? [...own, ...command] : own);
   if (!file || program.args.length > 0)
     throw new TypeError(
       'the command is missing; give it after the options, as in: dcache run --data-dir ./data -- node server.js',

@@ -82,7 +82,7 @@ export function variablesInDotenv(): string[] {
 const isOwn = (name: string): boolean => /^DCACHE_/i.test(name);
 
 function assignmentsIn(file: string, flag: FileFlag, warn: Warn): [name: string, assignment: Assignment][] {
-  const { variables, lines, quoted } = parseDotenv(readTextFile(file, `--${flag} ${file}`));
+  const { variables, lines, quoted, warnings } = parseDotenv(readTextFile(file, `--${flag} ${file}`), file);
   const places = new Map<string | undefined, string>();
   // `--env-file` has always accepted such files.
   const refuse = (message: string): void => {
@@ -97,10 +97,9 @@ function assignmentsIn(file: string, flag: FileFlag, warn: Warn): [name: string,
     else if (name === undefined) refuse(`${place} is not NAME=value; correct it, or begin it with #`);
     else if (places.has(name)) refuse(`${place} sets ${name} again; remove one of the lines`);
     else if (variables[name]?.includes('\ufffd')) refuse(`${place} is not in UTF-8; save the file as UTF-8`);
-    else if (/^[^=]*=[^\s"'`#]*#/.test(text))
-      warn(`${place}: # begins a comment there; if it belongs to the value, add quotes`);
     places.set(name, place);
   }
+  for (const warning of warnings) warn(warning);
   return Object.entries(variables).map(([name, text]) => [
     name,
     { text, flag, isQuoted: quoted.has(name), place: places.get(name) ?? file },

@@ -14,7 +14,7 @@ import { flagNames } from '../settings/settings.js';
 import { repeatedSignalMs } from '../settings/signals.js';
 import { version } from '../version.js';
 import { tuneGarbageCollector } from './garbage-collector.js';
-import { startMessage } from './start-message.js';
+import { firstSteps, startMessage } from './start-message.js';
 
 /** Time limit for a stop, in milliseconds. Then the process ends anyway. */
 const stopTimeoutMs = 15_000;
@@ -35,6 +35,11 @@ export async function main(args: readonly string[], context: ServerContext = {})
     if (action === 'completion') {
       process.stdout.write(completion);
       return 0;
+    }
+    if (action === 'run' && effective.every(({ source }) => source === 'default')) {
+      for (const warning of warnings) process.stderr.write(`dcache: ${warning}\n`);
+      process.stderr.write(firstSteps);
+      return 1;
     }
     if (action === 'config') process.stdout.write(formatConfiguration(effective));
     const { logLevel, logFormat, ...options } = toOptions(effective);

@@ -41,6 +41,6 @@ test('for a node without a cluster, the message does not say that it serves', ()
   const does = (more: object, cluster?: string): string | undefined =>
     /n1, (.*) at/.exec(startMessage({ ...options, ...more }, '127.0.0.1:9200', '1', cluster))?.[1];
   assert.equal(does({}), 'waits for a cluster');
-  assert.equal(does({ join: ['h:9000'] }), 'serves');
+  assert.equal(does({ join: ['h:9000'] }), 'tries to join its cluster, and listens');
   assert.equal(does({ inMemory: false, dataDir: '/data' }, 'c1'), 'serves');
 });

@@ -5,6 +5,16 @@ import type { ServerOptions } from '../settings/options.js';
 import { type RedisPorts, redisPorts } from '../settings/redis-ports.js';
 import { defaultAddr } from '../settings/table.js';
 
+/** For `dcache` without any setting. */
+export const firstSteps = `dcache: no setting says what to start. To begin with:
+
+  dcache --bootstrap       start a cache for HTTP, gRPC and Redis at port 9200
+  dcache dev               start a Redis for development
+  dcache run -- COMMAND    run an application with its own Redis
+
+dcache --help lists all commands and flags. dcache-client reads and writes keys.
+`;
+
 const formatNode = ({ host, port }: Address): string => formatAddress(host, port);
 
 /**
@@ -53,7 +63,11 @@ export function startMessage(
     if (maxBytes) lines.push(['limit', formatMib(maxBytes)]);
   }
   const text = lines.map(([what, where]) => `  ${what.padEnd(7)} ${where}\n`).join('');
-  const waits = !engine && !bootstrap && join.length === 0 && cluster === undefined;
-  const does = waits ? 'waits for a cluster at' : 'serves at';
+  const serves = engine || bootstrap || cluster !== undefined;
+  const does = serves
+    ? 'serves at'
+    : join.length > 0
+      ? 'tries to join its cluster, and listens at'
+      : 'waits for a cluster at';
   return `\ndcache ${version}, node ${id}, ${does} ${rpcAddr}\n${text}\n`;
 }

@@ -1,7 +1,7 @@
 /** What `dcache run` uses to read its flags and environment variables. */
 
 export { deriveRoot, loopbackNames } from '../security/derived-certificate.js';
-export { addFlags, flagValues, newProgram, normalizeArguments } from '../settings/command-line.js';
+export { addFlags, flagValues, newProgram, normalizeArguments, parseArguments } from '../settings/command-line.js';
 export { parseDotenv } from '../settings/dotenv.js';
 export type { Effective } from '../settings/effective.js';
 export { readEnvironment, variableName } from '../settings/environment.js';

@@ -1,4 +1,12 @@
-import { type CompletedCommand, completionScript, completionShells, withoutSecrets } from '@dcache/base';
+import {
+  type CompletedCommand,
+  completionScript,
+  completionShells,
+  helpMistake,
+  serverCommandAdvice,
+  withFlagAdvice,
+  withoutSecrets,
+} from '@dcache/base';
 import { Command, Option } from 'commander';
 import type { SourceValues } from './effective.js';
 import { synonymsOf } from './names.js';
@@ -17,6 +25,8 @@ export interface CommandLine {
   readonly conf: string | undefined;
 }
 
+const ownCommands = ['config', 'completion'];
+
 const overview = `A Redis-compatible cache, replicated with Raft.
 
 Commands:
@@ -27,22 +37,27 @@ Commands:
   dcache config [options]       print the effective settings and their sources
   dcache completion SHELL       print a completion script: ${completionShells.join(', ')}
 
-dcache run --help and dcache dev --help list their own options.`;
+dcache run --help and dcache dev --help list their own options.
+dcache-client reads and writes keys, and shows the status of a cluster.`;
 
+/** Its lines fit into 80 columns. */
 const epilogue = `
-<bytes> is a number with kb, mb, gb or tb (1kb = 1024), <time> a number with ms, s, m, h, d or w; without a unit they
-are bytes and milliseconds. A flag without <...> takes --flag, --no-flag or --flag=false.
+<bytes> is a number with kb, mb, gb or tb (1kb = 1024), <time> a number with ms,
+s, m, h, d or w; without a unit they are bytes and milliseconds. A flag without
+<...> takes --flag, --no-flag or --flag=false.
 
-Each flag can also be set in the environment, --rpc-port as DCACHE_RPC_PORT, and in the file of --conf (or DCACHE_CONF)
-as rpc-port. Flags win over the environment, the environment over the file.
+Each flag can also be set in the environment, --rpc-port as DCACHE_RPC_PORT, and
+in the file of --conf (or DCACHE_CONF) as rpc-port. Flags win over the
+environment, the environment over the file.
 
-The flags --listen, --peers, --expect, --port and --stream-port of dcache run are aliases of --serf-addr, --join,
---bootstrap-expect, --redis-port and --rpc-port.
+The flags --listen, --peers, --expect, --port and --stream-port of dcache run
+are aliases of --serf-addr, --join, --bootstrap-expect, --redis-port and
+--rpc-port.
 
 Three nodes on this machine:
-  dcache --id node1 --resp --http --grpc --bootstrap
-  dcache --id node2 --resp --http --grpc --serf-addr 127.0.0.1:9001 --rpc-port 9201 --join 127.0.0.1:9000
-  dcache --id node3 --resp --http --grpc --serf-addr 127.0.0.1:9002 --rpc-port 9202 --join 127.0.0.1:9000`;
+  dcache --id node1 --bootstrap
+  dcache --id node2 --addr 127.0.0.1:9001 --rpc-port 9201 --join 127.0.0.1:9000
+  dcache --id node3 --addr 127.0.0.1:9002 --rpc-port 9202 --join 127.0.0.1:9000`;
 
 /**
  * Converts all accepted spellings to the form that the command-line library reads: `-id` and `--id`, aliases, and
@@ -66,20 +81,22 @@ export function parseCommandLine(args: readonly string[], version: string): Comm
     .version(version)
     .argument('[command]')
     .argument('[shell]')
+    .allowExcessArguments()
     .option('--conf <file>', 'a configuration file: JSON, TOML, YAML, HCL, INI, dotenv, Java properties');
   addFlags(program, settings, ({ group }) => groups[group]);
   refuseTwice(program, 'conf');
-  program.parse(normalizeArguments(args), { from: 'user' });
+  parseArguments(program, normalizeArguments(args), [...ownCommands, ...completionShells]);
   const [command, shell] = program.args;
   if (command === 'true' || command === 'false')
     program.error(`error: '${command}' follows a space; a flag takes it after =, as in --in-memory=${command}`);
-  if (command !== undefined && command !== 'config' && command !== 'completion')
-    program.error(
-      `error: unknown command '${command}'; there are: config, completion, and as the first argument run, certificate and dev`,
-    );
+  if (command !== undefined && !ownCommands.includes(command)) {
+    const all = 'there are: config, completion, and as the first argument run, certificate and dev';
+    program.error(`error: unknown command '${command}'; ${serverCommandAdvice(command) ?? all}`);
+  }
   if (command === 'completion' && !completionShells.includes(shell ?? ''))
     program.error(`error: completion takes one of ${completionShells.join(', ')}`);
-  if (command !== 'completion' && shell !== undefined) program.error(`error: '${shell}' is one argument too many`);
+  const excess = program.args[command === 'completion' ? 2 : 1];
+  if (excess !== undefined) program.error(`error: '${excess}' is one argument too many`);
   const values = flagValues(program, settings);
   return {
     action: (command ?? 'run') as CommandLine['action'],
@@ -91,13 +108,13 @@ export function parseCommandLine(args: readonly string[], version: string): Comm
 
 /** A parser that prints each error as one line without secrets, and throws instead of ending the process. */
 export function newProgram(name: string, afterHelp: string): Command {
-  return new Command(name)
+  const program: Command = new Command(name)
     .helpOption('-h, --help', 'show this help')
     .addHelpText('after', afterHelp)
     .configureOutput({
       outputError: (text, write) =>
         write(
-          `${withoutSecrets(text)
+          `${withoutSecrets(withFlagAdvice(text, program))
             .trim()
             .replace(/^error: /, 'dcache: ')
             .replaceAll('\n', ' ')}\n`,
@@ -105,6 +122,14 @@ export function newProgram(name: string, afterHelp: string): Command {
     })
     .allowExcessArguments(false)
     .exitOverride();
+  return program;
+}
+
+/** Throws a `CommanderError` after it has printed the help or an error. `commands` are the words that may stand beside `--help`. */
+export function parseArguments(program: Command, args: readonly string[], commands?: readonly string[]): void {
+  const mistake = helpMistake(args, program, commands);
+  if (mistake) program.error(mistake);
+  program.parse(args, { from: 'user' });
 }
 
 export function addFlags(program: Command, flags: readonly Setting[], headingOf: (flag: Setting) => string): void {

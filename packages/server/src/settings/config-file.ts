@@ -29,7 +29,7 @@ const parsers: Readonly<Record<string, Parser>> = {
   '.yml': parseYaml,
   '.hcl': async (text, path) => (await import('@cdktn/hcl2json')).parse(path, text).catch(explainHcl),
   '.ini': async (text) => checkedIni(text, (await import('ini')).default.parse(text)),
-  '.env': async (text) => checkedDotenv((await import('./dotenv.js')).parseDotenv(text)),
+  '.env': async (text, path) => checkedDotenv(await readDotenv(text, path)),
   '.properties': async (text) => checkedProperties(text, await import('properties-file/parser')),
 };
 
@@ -118,14 +118,14 @@ async function valuesOf(text: string, format: string, path: string): Promise<Fil
     keys
       .filter((key) => !hasPrefix(key) && settingOf(key))
       .map((key) => `--conf ${path} also has settings of other programs, so ${key} has no effect; ${where}`);
-  const quoted = format === '.env' ? (await import('./dotenv.js')).parseDotenv(text).quoted : undefined;
+  const { quoted, warnings: ofCompose = [] } = format === '.env' ? await readDotenv(text, path) : {};
   const file = { source: 'file', placeOf: () => path, variables, quoted } as const;
   if (format === '.env' && isShared(keys)) {
     const { values, warnings } = readEnvironment(variables, `--conf ${path}`);
     const hints = keys.some(hasPrefix)
       ? unused('begin it with DCACHE_ if it is meant for dcache')
       : [`--conf ${path} has no setting of dcache; check the names, and begin them with DCACHE_`];
-    return { ...file, values, warnings: [...warnings, ...hints] };
+    return { ...file, values, warnings: [...ofCompose, ...warnings, ...hints] };
   }
   const section = sectionOf(parsed);
   const hasNumbers = Object.values(section ?? parsed).some(isNumber);
@@ -143,7 +143,7 @@ async function valuesOf(text: string, format: string, path: string): Promise<Fil
       throw new TypeError(`--conf ${path} has ${key} with an invisible character beside its value`);
     if (isNumber(value)) checkAsTyped(typed?.get(key), key, value, path);
   }
-  return { ...file, values, warnings: section ? unused('move it into the section dcache') : [] };
+  return { ...file, values, warnings: section ? unused('move it into the section dcache') : ofCompose };
 }
 
 /** The section `dcache`, if the file has one. */
@@ -234,6 +234,11 @@ function checkedIni(text: string, parsed: Record<string, unknown>): Record<strin
   return parsed;
 }
 
+async function readDotenv(text: string, path: string): Promise<Dotenv> {
+  const { parseDotenv } = await import('./dotenv.js');
+  return parseDotenv(text, path, (key) => hasPrefix(key) || settingOf(key) !== undefined);
+}
+
 /** Invalid lines are errors, except those of other programs. */
 function checkedDotenv({ variables: parsed, lines }: Dotenv): Record<string, string> {
   const hasOthers = isShared(Object.keys(parsed)) && Object.keys(parsed).some(hasPrefix);
@@ -307,6 +312,8 @@ interface ParseError extends Error {
 
 /** The message of a parser with the position, if it is known. */
 function explain({ message, line, column, linePos }: ParseError): string {
+  if (/call stack size/i.test(message))
+    return 'its values are nested too deeply; a setting is a text, a number or a list of texts';
   const told = message.split('\n', 1)[0] ?? '';
   if (line !== undefined) return `line ${line}, column ${column}: ${told}`;
   const place = linePos?.[0];

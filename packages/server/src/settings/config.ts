@@ -1,6 +1,13 @@
 import { type CommandLine, parseCommandLine } from './command-line.js';
 import { readConfigFile } from './config-file.js';
-import { dataDirFault, type Effective, resolveSettings, type SourceValues, withStoredName } from './effective.js';
+import {
+  dataDirFault,
+  type Effective,
+  resolveSettings,
+  type SourceValues,
+  withDefaultProtocols,
+  withStoredName,
+} from './effective.js';
 import { readEnvironment } from './environment.js';
 import { withoutPlaceholders } from './placeholders.js';
 import { unitWarnings } from './unit-warnings.js';
@@ -42,7 +49,7 @@ export async function loadConfiguration(
     emptyKeyWarning(effective) ?? [],
     dataDirFault(effective) ?? [],
   ].flat();
-  return { action, completion, effective: withStoredName(effective), warnings: all };
+  return { action, completion, effective: withDefaultProtocols(withStoredName(effective)), warnings: all };
 }
 
 /** A template leaves the value empty if its secret is missing. */

@@ -1,4 +1,4 @@
-import { Command } from 'commander';
+import { newProgram, parseArguments } from '../settings/command-line.js';
 import { parseBytes } from '../settings/values.js';
 import { startRedis } from './redis.js';
 
@@ -7,7 +7,7 @@ const redisPort = 6379;
 
 /** Runs `dcache dev` with the arguments after `dev`. Returns the exit code if it ends at once. */
 export async function dev(args: readonly string[]): Promise<number | undefined> {
-  const command = new Command('dcache dev')
+  const command = newProgram('dcache dev', '')
     .description('A Redis server for development: a single node without replicas. Use `dcache` for a cluster.')
     .option('--port <port>', 'the port; 0 for a free one', String(redisPort))
     .option('--host <address>', 'the address', '127.0.0.1')
@@ -15,11 +15,9 @@ export async function dev(args: readonly string[]): Promise<number | undefined> 
     .option('--http', 'also serve HTTP on the port, with Redis commands under /-/redis')
     .option('--grpc', 'also serve gRPC on the port, which the dcache client uses')
     .option('--file <path>', 'keep the data in this file; by default it is lost at the end')
-    .option('--max-bytes <bytes>', 'evict entries above this size; by default, writes fail above 1gb')
-    .allowExcessArguments(false)
-    .exitOverride();
+    .option('--max-bytes <bytes>', 'evict entries above this size; by default, writes fail above 1gb');
   try {
-    command.parse(args, { from: 'user' });
+    parseArguments(command, args);
     const { port, host, password, file, maxBytes } = command.opts<Record<string, string>>();
     const { http = false, grpc = false } = command.opts<{ readonly http?: boolean; readonly grpc?: boolean }>();
     if (!/^\d{1,5}$/.test(port!) || Number(port) > 65_535)

@@ -1,5 +1,13 @@
 import { createServer, type Server, type Socket } from 'node:net';
-import { ArgumentError, formatAddress, isLoopback, type Known, StartError, warnOfUnknownOptions } from '@dcache/base';
+import {
+  ArgumentError,
+  formatAddress,
+  isLoopback,
+  type Known,
+  missingUnitWarning,
+  StartError,
+  warnOfUnknownOptions,
+} from '@dcache/base';
 import { DcacheError, defaultLimits, parseDuration, type ServerInfo } from '@dcache/protocol/commands';
 import { keyCountOf } from '@dcache/state';
 import type { Authorize } from '../api/access.js';
@@ -61,7 +69,7 @@ class SoloRedis implements TestRedis {
   }
 
   async advance(time: string | number): Promise<void> {
-    const ms = parseDuration(String(time), 'time');
+    const ms = timeMs(time);
     await this.#settle();
     this.#context.clock.advance(ms);
     await this.#settle();
@@ -90,7 +98,7 @@ class SoloRedis implements TestRedis {
   }
 
   delay(time: string | number, options?: FaultOptions): void {
-    this.#plan({ kind: 'delay', ms: parseDuration(String(time), 'time') }, options);
+    this.#plan({ kind: 'delay', ms: timeMs(time) }, options);
   }
 
   disconnect(options?: FaultOptions): void {
@@ -288,4 +296,11 @@ export async function startRedis(options: RedisOptions = {}): Promise<TestRedis>
     throw error;
   }
   return new SoloRedis({ nodes, apis, cache, clock, faults, file });
+}
+
+/** A number is in milliseconds, as for all timers. A text without a unit may have been meant in seconds. */
+function timeMs(time: string | number): number {
+  const warning = typeof time === 'string' && missingUnitWarning('time', time, 10_000);
+  if (warning) process.emitWarning(warning);
+  return parseDuration(String(time), 'time');
 }

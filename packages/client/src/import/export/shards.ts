@@ -2,7 +2,7 @@ import { isIP } from 'node:net';
 import { type RequestArguments, ServerError, type ServerReply, slotCount, slotOf } from '@dcache/protocol';
 import { ClientError } from '../../errors/errors.js';
 import { splitAddress } from '../../options/address.js';
-import { addressOf, primariesIn } from '../../redis/source-cluster.js';
+import { addressInSlots, addressOf, primariesIn } from '../../redis/source-cluster.js';
 import { type Access, type Info, infoOf, LostError, listOf, textOf, Wire } from '../../redis/wire.js';
 
 const maxRedirections = 5;
@@ -140,10 +140,8 @@ export class Shards {
       return;
     }
     const owners = new Array<string>(slotCount).fill('');
-    for (const [first, last, primary] of slots.map(listOf)) {
-      const [host, port] = listOf(primary);
-      owners.fill(addressOf(textOf(host ?? ''), textOf(port), address), Number(first), Number(last) + 1);
-    }
+    for (const [first, last, primary] of slots.map(listOf))
+      owners.fill(addressInSlots(listOf(primary), address), Number(first), Number(last) + 1);
     if (owners.includes(''))
       throw new LostError(`no server in the cluster of ${address} has the slot ${owners.indexOf('')}`);
     const primaries = primariesIn(slots, nodes!, address);

@@ -67,7 +67,7 @@ async function confirmSource(options: FinalComparison): Promise<void> {
     if (passes < maxPasses) continue;
     const text = 'the source has counted writes during the comparison';
     // These count as writes, too: those to other databases, and expiries on a replica or of fields.
-    if (mirror.hasAllDatabases && !after.isReplica && before.expiredFields === after.expiredFields)
+    if (mirror.hasAllDatabases && !after.countsExpiries && before.expiredFields === after.expiredFields)
       report.problems.add(`${text}, ${stillWriting}`);
     else if (!hasSeenAll)
       report.notes.add(`${text}. No imported key was seen to change, but a write during the last pass may be missing`);

@@ -19,7 +19,8 @@ export interface SourceOptions {
 export interface Counters {
   readonly writes: string;
   readonly expiredFields: string;
-  readonly isReplica: boolean;
+  /** Whether the expiry of a key counts as a write, as on a replica and in dcache. */
+  readonly countsExpiries: boolean;
 }
 
 /** One request reads so many keys that its reply has about this size. */
@@ -111,13 +112,16 @@ export class Source {
   async counters(): Promise<Counters | undefined> {
     const infos: Info[] = [];
     for (const address of this.primaries) infos.push(await this.infoOf(address));
-    if (infos.some((info) => !info.has('rdb_changes_since_last_save') || info.has('dcache_version'))) return undefined;
+    const counterOf = (info: Info): string =>
+      info.has('dcache_version') ? 'dcache_revision' : 'rdb_changes_since_last_save';
+    if (infos.some((info) => !info.has(counterOf(info)))) return undefined;
+    const isOfDcache = infos.some((info) => info.has('dcache_version'));
     const of = (...names: string[]): string => infos.map((info) => names.map((name) => info.get(name))).join();
     return {
       // Saving a file resets the first number.
-      writes: of('rdb_changes_since_last_save', 'rdb_last_save_time', 'rdb_saves'),
+      writes: isOfDcache ? of('dcache_revision') : of('rdb_changes_since_last_save', 'rdb_last_save_time', 'rdb_saves'),
       expiredFields: of('expired_subkeys', 'expired_fields'),
-      isReplica: of('role').includes('slave'),
+      countsExpiries: isOfDcache || of('role').includes('slave'),
     };
   }
 

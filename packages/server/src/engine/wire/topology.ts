@@ -1,4 +1,5 @@
 import type { Address } from '@dcache/base';
+import { hostInSlots } from '@dcache/protocol/commands';
 import { slotCount } from '@dcache/redis';
 import type { EngineNode } from './node.js';
 import { EngineError, type EngineReply } from './reply.js';
@@ -77,8 +78,8 @@ async function clusterFrom(node: EngineNode, nodeAt: NodeAt): Promise<Topology> 
   const firstSlots = new Map<EngineNode, number>();
   const replicas: Address[] = [];
   const addressOf = (server: EngineReply | undefined): Address => {
-    const [host, port] = server as readonly EngineReply[];
-    return redirected(textOf(host), Number(port), node);
+    const fields = server as readonly EngineReply[];
+    return redirected(hostInSlots(fields) ?? '', Number(fields[1]), node);
   };
   for (const [first, last, primary, ...others] of ranges as readonly (readonly EngineReply[])[]) {
     const owner = nodeAt(addressOf(primary));

@@ -7,14 +7,14 @@ export function similar(given: string, names: readonly string[]): string | undef
   if (beginning.length > 0) return beginning.find((name) => beginning.every((one) => one.startsWith(name)));
   const [nearest] = names
     .filter((name) => Math.abs(name.length - given.length) < name.length)
-    .map((name) => ({ name, slips: slipsBetween(given, name) }))
-    .filter(({ name, slips }) => slips <= Math.max(1, Math.floor(name.length / 3)))
-    .toSorted((a, b) => a.slips - b.slips);
+    .map((name) => ({ name, distance: editDistance(given, name) }))
+    .filter(({ name, distance }) => distance <= Math.max(1, Math.floor(name.length / 3)))
+    .toSorted((a, b) => a.distance - b.distance);
   return nearest?.name;
 }
 
 /** The number of missing, additional, wrong and swapped letters. */
-function slipsBetween(a: string, b: string): number {
+function editDistance(a: string, b: string): number {
   // rows[i][j] is the distance between the first i letters of a and the first j of b.
   const rows: number[][] = [Array.from({ length: b.length + 1 }, (_, j) => j)];
   for (let i = 1; i <= a.length; i++) {

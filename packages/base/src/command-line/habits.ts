@@ -1,0 +1,70 @@
+/* What users of Redis, of etcd and of our other program type. Tests compare the lists with the real programs. */
+
+export const serverCommands: readonly string[] = ['run', 'dev', 'certificate', 'config'];
+
+export const clientCommands: readonly string[] =
+  `get set delete increment touch scan watch delete-prefix redis ui servers status
+  transfer-leadership leave snapshot-save snapshot-restore backup-list backup-check backup-restore import export bench`.split(
+    /\s+/,
+  );
+
+/** The flags of all commands of `dcache-client`. */
+export const clientFlags: readonly string[] =
+  `addr data-dir timeout db json token token-file tls tls-ca-file tls-cert-file tls-key-file
+  tls-server-name get-servers key`.split(/\s+/);
+
+export const serverFlags: readonly string[] =
+  `serf-addr grpc http resp redis-port sentinel-port redis-cluster-port bootstrap
+  bootstrap-expect first-start-file standalone id join rpc-port lost-majority drain stop-wait apply-max-bytes max-connections
+  http-idle-timeout io-threads io-threads-mode remove-failed-after voters voter zone engine engine-replicas advertise serf-rpc
+  read-consistency max-value-bytes max-bytes eviction default-ttl request-timeout script-timeout watch-bytes client-memory
+  notify-keyspace-events data-dir in-memory fsync backup backup-key backup-interval backup-retention backup-takeover backup-max-age
+  backup-required trailing-entries skip-entry engine-tls-ca-file engine-tls-cert-file engine-tls-key-file encrypt keyring-file
+  serf-rpc-auth server-tls-cert-file server-tls-key-file server-tls-ca-file peer-tls-cert-file peer-tls-key-file peer-tls-ca-file
+  auth-token-file metrics-token insecure slow-request log-level log-format conf`.split(/\s+/);
+
+/** Flags of other programs, and ours for the same purpose. A program suggests the first one that it has. */
+export const flagHabits: readonly (readonly [theirs: string, ours: string])[] = [
+  ['maxmemory quota-backend-bytes', 'max-bytes'],
+  ['maxmemory-policy', 'eviction'],
+  ['a pass password requirepass user', 'token password auth-token-file secret-file'],
+  ['h host bind listen-peer-urls', 'host serf-addr addr'],
+  ['p port listen-client-urls', 'port rpc-port addr'],
+  ['u url endpoint endpoints', 'addr'],
+  ['n', 'db'],
+  ['dir dbfilename', 'data-dir file'],
+  ['appendonly save', 'in-memory=false data-dir file'],
+  ['appendfsync', 'fsync'],
+  ['replicaof slaveof initial-cluster', 'join peers'],
+  ['cluster-enabled', 'redis-cluster-port'],
+  ['advertise-client-urls initial-advertise-peer-urls', 'advertise'],
+  ['name', 'id'],
+  ['maxclients', 'max-connections'],
+  ['loglevel', 'log-level'],
+  ['config config-file', 'conf dotenv'],
+  ['cert cert-file', 'server-tls-cert-file tls-cert-file'],
+  ['tls-cert-file', 'server-tls-cert-file'],
+  ['key-file tls-key-file', 'server-tls-key-file tls-key-file'],
+  ['cacert trusted-ca-file tls-ca-cert-file', 'server-tls-ca-file tls-ca-file'],
+  ['w write-out', 'json'],
+  ['command-timeout dial-timeout', 'timeout'],
+  ['lease ex', 'ttl'],
+];
+
+/** Commands of `redis-cli` and `etcdctl`, and the command of `dcache-client` for the same purpose. */
+export const commandHabits: readonly (readonly [theirs: string, ours: string])[] = [
+  ['put', 'set'],
+  ['del rm remove unlink', 'delete'],
+  ['keys ls list', 'scan'],
+  ['ping info health endpoint', 'status'],
+  ['member members cluster', 'servers'],
+  ['incr incrby decr decrby', 'increment'],
+  ['expire pexpire persist', 'touch'],
+  ['snapshot save bgsave', 'snapshot-save'],
+  ['move-leader', 'transfer-leadership'],
+];
+
+/** Our words for `word`, the best one first. */
+export function oursFor(habits: typeof flagHabits, word: string): string[] {
+  return habits.flatMap(([theirs, ours]) => (theirs.split(' ').includes(word) ? ours.split(' ') : []));
+}

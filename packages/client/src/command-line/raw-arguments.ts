@@ -1,0 +1,53 @@
+import { helpMistake } from '@dcache/base';
+import type { Command } from 'commander';
+
+/** Returns the arguments in the form that the library reads. Throws a `CommanderError` after it has printed an error. */
+export function checkedArguments(args: readonly string[], program: Command): string[] {
+  const normalized = withTwoDashes(withLiteralRedisCommand(args, program), program);
+  const mistake = helpMistake(normalized, program);
+  if (mistake) program.error(mistake);
+  return normalized;
+}
+
+/** Puts `--` before a Redis command, because its arguments can look like flags, as `-1` and `-inf` do. */
+function withLiteralRedisCommand(args: readonly string[], program: Command): readonly string[] {
+  const { options } = program;
+  let isRedis = false;
+  for (let index = 0; index < args.length && args[index] !== '--'; index++) {
+    const arg = args[index]!;
+    if (options.some(({ long, required }) => required && (long === arg || long === `-${arg}`))) index++;
+    else if (arg.startsWith('-')) continue;
+    else if (isRedis) {
+      refuseFlags(args.slice(index), program);
+      return args.toSpliced(index, 0, '--');
+    } else if (arg === 'redis') isRedis = true;
+    else break;
+  }
+  return args;
+}
+
+/** In `redis DEL key --db 1`, the flag may as well be a key. */
+function refuseFlags(words: readonly string[], program: Command): void {
+  const flags = ['--help', '-h', ...program.options.map(({ long }) => long)];
+  const flag = words
+    .map((word) => word.split('=')[0])
+    .find((name) => name?.startsWith('-') && (flags.includes(name) || flags.includes(`-${name}`)));
+  if (flag)
+    program.error(
+      `error: ${flag} follows the Redis command, so nothing was sent; move it before ${words[0]}, or write redis -- ${words[0]} … if it is an argument`,
+    );
+}
+
+/** Accepts long flags with one dash. Other words, the values of flags, and the arguments after `--` stay as they are. */
+function withTwoDashes(args: readonly string[], program: Command): string[] {
+  const options = [program, ...program.commands].flatMap((command) => command.options);
+  const result = [...args];
+  for (let at = 0; at < args.length && args[at] !== '--'; at++) {
+    const arg = args[at]!;
+    const long = arg.split('=')[0]!.replace(/^--?/, '--');
+    const option = arg.startsWith('-') ? options.find((one) => one.long === long) : undefined;
+    if (option || arg === '-help') result[at] = arg.replace(/^--?/, '--');
+    if (option?.required && !arg.includes('=')) at++;
+  }
+  return result;
+}

@@ -1,0 +1,103 @@
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
+import { clientCommands, clientFlags, flagHabits, serverFlags } from '@dcache/base';
+import { Cluster, clientBin, dcacheBin, run } from '../support/harness.js';
+
+const folder = mkdtempSync(join(tmpdir(), 'dcache-habits-'));
+after(() => rmSync(folder, { recursive: true }));
+
+/** Runs a line that begins with `dcache` or `dcache-client`. */
+function shell(line: string): ReturnType<typeof run> {
+  const [program, ...args] = line.split(' ');
+  return run(process.execPath, [program === 'dcache' ? dcacheBin : clientBin, ...args], { cwd: folder });
+}
+
+test('a habit of Redis, of etcd or of the other program gets our word, and no exit code 0', async () => {
+  for (const [line, advice] of [
+    ['dcache --maxmemory 100mb', /use --max-bytes$/],
+    ['dcache --appendonly yes', /use --in-memory=false$/],
+    ['dcache --get-servers', /flag of dcache-client$/],
+    ['dcache set hello world', /dcache-client set$/],
+    ['dcache redis.conf', /follows --conf$/],
+    ['dcache -h 0.0.0.0 --bootstrap', /nothing was done; the address follows --serf-addr$/],
+    ['dcache dev --requirepass x', /use --password$/],
+    ['dcache run --bootstrap -- node', /flag of the server/],
+    ['dcache run -h localhost node', /nothing was done; the address follows --host$/],
+    ['dcache-client put a b', /did you mean set\?$/],
+    ['dcache-client GET a', /did you mean get\?$/],
+    ['dcache-client dev', /dcache dev$/],
+    ['dcache-client --endpoints=a:1 get a', /use --addr$/],
+    ['dcache-client -h localhost -p 9200 get hello', /nothing was done; the address follows --addr$/],
+    ['dcache-client set n -V', /nothing was done$/],
+    ['dcache-client set n -param', /'-param'; if it is a key or a value, put -- before it$/],
+  ] as const) {
+    const { code, stderr } = await shell(line);
+    assert.match(stderr.trim(), advice, line);
+    assert.notEqual(code, 0, line);
+  }
+});
+
+test('each help fits into 80 columns, and the advice names only flags and commands that exist', async () => {
+  const flags = new Map<string, string[]>();
+  let commands: string[] = [];
+  for (const line of [
+    'dcache',
+    'dcache run',
+    'dcache dev',
+    'dcache certificate',
+    'dcache-client',
+    'dcache-client set',
+  ]) {
+    const { code, stdout } = await shell(`${line} --help`);
+    assert.equal(code, 0, line);
+    assert.deepEqual(
+      stdout.split('\n').filter(({ length }) => length > 80),
+      [],
+    );
+    flags.set(line, stdout.match(/(?<=^ {2}--)[\w-]+/gm)!);
+    if (line === 'dcache-client') commands = /^Commands:\n(.*?)\n\n/ms.exec(stdout)![1]!.match(/(?<=^ {2})[\w-]+/gm)!;
+  }
+  assert.deepEqual(flags.get('dcache')!.sort(), serverFlags.toSorted());
+  assert.deepEqual(flags.get('dcache-client')!.sort(), clientFlags.toSorted());
+  assert.deepEqual(commands.sort(), [...clientCommands, 'completion'].sort());
+  const all = [...flags.values()].flat();
+  for (const ours of flagHabits.flatMap(([, names]) => names.split(' ')))
+    assert.ok(all.includes(ours.split('=')[0]!), ours);
+});
+
+test('ordinary words are no flags, and a key cannot turn the text of an error around', async (t) => {
+  const cluster = await Cluster.start(1, ['--resp', '--grpc']);
+  t.after(() => cluster.destroy());
+  const client = (words: string) => shell(`dcache-client --addr 127.0.0.1:${cluster.nodes[0]!.rpcPort} ${words}`);
+  assert.equal((await client('redis HSET size w 640 h 480 json h=1')).code, 0);
+  assert.equal((await client('redis HGET size h')).stdout.trim(), '480');
+  assert.equal((await client('--key -name')).code, 0);
+  assert.equal((await client('get -- -name')).code, 0);
+  assert.match((await client('get a\u202eb')).stderr, /there is no key "a\\u202eb"/);
+  assert.match((await client('--timeout 900 status')).stderr, /--timeout has no unit, so it means 900 milliseconds/);
+});
+
+test('the server and dcache run give the same warning about a dotenv file', async () => {
+  writeFileSync(join(folder, 'a.env'), 'DCACHE_MAX_BYTES=64mb#small\n');
+  const warning = /a\.env line 1: # begins a comment here, but Compose keeps it in the value/;
+  assert.match((await shell('dcache config --conf a.env')).stderr, warning);
+  assert.match((await shell(`dcache run --dotenv a.env -- node --version`)).stderr, warning);
+});
+
+test('a configuration file that is nested too deeply says so', async () => {
+  const nested = `${'['.repeat(20_000)}${']'.repeat(20_000)}`;
+  for (const [name, text] of Object.entries({
+    'a.yaml': `id: ${nested}`,
+    'a.hcl': `id = ${nested}`,
+    'a.json': `{"id":${nested}}`,
+    'a.toml': `id = ${nested}`,
+  })) {
+    writeFileSync(join(folder, name), text);
+    const { code, stderr } = await shell(`dcache config --conf ${name}`);
+    assert.equal(code, 1, name);
+    assert.match(stderr, new RegExp(`^dcache: --conf ${name} .*(nested|deep).*\n$`));
+  }
+});
