@@ -207,6 +207,6 @@ test('a time to live can be given as in bcache, in ttl or ttlMs but not in both'
   for (const ttl of [60, 300]) await client.set('k', 'v', { ttl });
   assert.deepEqual(
     warn.mock.calls.map((call) => call.arguments[0]),
-    ["ttl: 60 means 60 milliseconds; write '60s' for seconds, or '60ms'"],
+    ["ttl has no unit, so it means 60 milliseconds; write '60s' for seconds, or '60ms'"],
   );
 });

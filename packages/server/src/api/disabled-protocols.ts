@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { endWith, type Logger, settingName } from '@dcache/base';
+import { endWith, type Logger, settingAdvice, settingName } from '@dcache/base';
 import { preface, type Route } from '@dcache/mux';
 import { refusal } from './http/responses.js';
 
@@ -35,10 +35,11 @@ export function refuseHttp(socket: Socket): void {
 
 export function refuseGrpc(socket: Socket, logger: Logger): void {
   closeSoon(socket);
+  const advice = settingAdvice('grpc', (name) => `; start it with ${name}`);
   // A node without gRPC does not load it at its start.
   import('./grpc/no-grpc.js')
     .then(({ failAllCalls }) => {
-      if (!socket.destroyed) failAllCalls(socket, 'this node does not serve gRPC; start it with --grpc');
+      if (!socket.destroyed) failAllCalls(socket, `this node does not serve gRPC${advice}`);
     })
     .catch((error: unknown) => logger.debug({ err: error }, 'a gRPC client could not be refused'));
 }

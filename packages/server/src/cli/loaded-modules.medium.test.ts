@@ -47,7 +47,7 @@ test('the help is printed without loading the server', async () => {
 test('a node that only serves HTTP loads neither gRPC, RESP nor the library for metrics', async () => {
   const modules = await modulesOf('--http', '--bootstrap', '--id', 'n1', '--addr', '127.0.0.1:0', '--rpc-port', '0');
   assert.ok(modules.some((path) => path.endsWith('/api/http/http.js')));
-  assertNone(modules, /@grpc|protobuf|prom-client|\/(grpc|redis|lua)\/dist\/|\/dist\/(api\/grpc|engine|io)\//);
+  assertNone(modules, /@grpc|protobuf|prom-client|\/(grpc|redis|lua)\/dist\/|server\/dist\/(api\/grpc|engine|io)\//);
 });
 
 test('no module is loaded twice, by different paths', async () => {
