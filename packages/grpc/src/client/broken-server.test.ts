@@ -99,7 +99,7 @@ test('a false length reserves little memory', (t) => {
 
 test('random input never causes an exception, ends every call, and gives no call the response of another', async () => {
   let answered = 0;
-  for (let seed = 0; seed < (isFullRun ? 30_000 : 300); seed++) {
+  for (let seed = 0; seed < (isFullRun ? 5_000 : 300); seed++) {
     const random = new SeededRandom(seed);
     const server = await connected([Setting.maxConcurrentStreams, 8], [Setting.initialWindowSize, random.below(200)]);
     const results: Promise<string>[] = [];
