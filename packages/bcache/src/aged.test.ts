@@ -48,7 +48,7 @@ test('a cleared value does not return after the namespace was freed and its tomb
   pool.pass(3_000);
   churn(pool, 'a');
   const { store, replicator } = pool.now('b');
-  replicator.takeAside(late);
+  replicator.takeOutOfSequence(late);
   assert.equal(store.entries.get(store.space('tenant'), 'k'), undefined);
 });
 

@@ -75,7 +75,7 @@ export class Cache<V = unknown> extends Namespace<V> {
     return {
       keys: entries.size,
       bytes: entries.bytes,
-      ...store.spaces.figures(),
+      ...store.spaces.counters(),
       namespaces: Object.fromEntries(Array.from(store.spaces.all(), (space) => [space.name, statsOf(space)])),
       fills: loader.fills,
       fillsInFlight: loader.inFlight,

@@ -1,7 +1,7 @@
-import type { Figures, Space } from './core/space.js';
+import type { Space, SpaceCounters } from './core/space.js';
 
 /** The content of a namespace on one node, and counts since the start. */
-export interface NamespaceStats extends Readonly<Figures> {
+export interface NamespaceStats extends Readonly<SpaceCounters> {
   readonly keys: number;
   /** Size of keys, tags and encoded values. */
   readonly bytes: number;

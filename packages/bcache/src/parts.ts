@@ -96,7 +96,7 @@ export class Parts {
       // A node that was away for long sends no values before it has taken a state: they may have been deleted.
       recordOf: (space, key) =>
         replicator.isSyncing || space.startsWith(storedMark) ? undefined : store.recordOf(store.space(space), key),
-      take: (record) => replicator.takeAside(record),
+      take: (record) => replicator.takeOutOfSequence(record),
     });
     this.#waits = new Waits({
       node,

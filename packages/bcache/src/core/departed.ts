@@ -40,8 +40,8 @@ function isGone({ own, peers, peerOrigins }: ReplicatorState, position: Position
  * and records that came with a lease or from the second tier.
  */
 function forwardRest(state: ReplicatorState, position: Position): void {
-  const { origin, seen, latest, dot, early, hasAside } = position;
-  if (early.size === 0 && !hasAside) return;
+  const { origin, seen, latest, dot, early, hasOutOfSequence } = position;
+  if (early.size === 0 && !hasOutOfSequence) return;
   const rest = new Map<number, Change>();
   const add = (change: Change): void => void (change.dot > dot && rest.set(change.dot, change));
   // The log also contains records that were overwritten or have expired since then. Other nodes may still have older
@@ -52,5 +52,5 @@ function forwardRest(state: ReplicatorState, position: Position): void {
   for (const change of [...rest.values()].sort((a, b) => a.dot - b.dot)) forward(state, change);
   state.positions.dropEarly(position);
   position.latest = seen;
-  position.hasAside = false;
+  position.hasOutOfSequence = false;
 }

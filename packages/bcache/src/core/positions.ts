@@ -15,7 +15,7 @@ export interface Position {
   /** Highest number known to exist. */
   latest: number;
   /** Whether a record came outside the sequence, before its update. Other nodes may not have it. */
-  hasAside: boolean;
+  hasOutOfSequence: boolean;
   /** Monotonic time since when the origin is gone; -1 while it exists. */
   goneAtMs: number;
   /** Monotonic time until which a request for missing updates is under way. */
@@ -101,7 +101,7 @@ export class Positions {
       const { seen, dot } = this.#last.get(origin) ?? { seen: 0, dot: 0 };
       this.#last.delete(origin);
       const known = { origin, node: nodeOf(origin), seen, dot, early: new Map(), latest: seen };
-      position = { ...known, hasAside: false, goneAtMs: -1, pullUntilMs: 0, pulledTo: 0, pulledBytes: 0 };
+      position = { ...known, hasOutOfSequence: false, goneAtMs: -1, pullUntilMs: 0, pulledTo: 0, pulledBytes: 0 };
       this.#table.set(origin, position);
     }
     return position;
@@ -111,9 +111,9 @@ export class Positions {
    * A record was taken outside its origin's sequence. If this node has never heard of the origin, all nodes have the
    * record.
    */
-  cameAside(origin: string, dot: number): void {
+  receivedOutOfSequence(origin: string, dot: number): void {
     this.cameAhead(origin, dot);
-    if (this.#of(origin) !== undefined && !this.hasSeen(origin, dot)) this.get(origin).hasAside = true;
+    if (this.#of(origin) !== undefined && !this.hasSeen(origin, dot)) this.get(origin).hasOutOfSequence = true;
   }
 
   /** A record was merged without its update: from a full state, with a lease, or from the second tier. */

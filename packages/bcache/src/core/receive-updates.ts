@@ -32,9 +32,9 @@ function voucherFor({ vouchers, positions }: ReplicatorState, { origin, stamp, d
 }
 
 /** Takes a record outside its origin's sequence, for example the value that a node filled for all. */
-export function receiveAside(state: ReplicatorState, change: Change): void {
+export function receiveOutOfSequence(state: ReplicatorState, change: Change): void {
   receiveRecord(state, change, voucherFor(state, change));
-  state.positions.cameAside(change.origin, change.dot);
+  state.positions.receivedOutOfSequence(change.origin, change.dot);
 }
 
 /** Takes a batch of one origin's updates, from that node or any other, and asks for what is missing before it. */

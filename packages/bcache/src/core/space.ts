@@ -14,7 +14,7 @@ import { rankOf, type Tombstone } from './version.js';
 export type SpaceMode = 'replicate' | 'invalidate';
 
 /** Counts since the start. */
-export interface Figures {
+export interface SpaceCounters {
   hits: number;
   misses: number;
   evictions: number;
@@ -22,7 +22,7 @@ export interface Figures {
 }
 
 /** A namespace: its keys, and its deletions. */
-export class Space implements Figures {
+export class Space implements SpaceCounters {
   /** The number by which its entries refer to it; -1 while it has none. */
   id = -1;
   readonly name: string;

@@ -7,7 +7,7 @@ import { ArgumentError } from '@dcache/base';
 import { higherFloor } from './counter.js';
 import { freedTombstoneTag, type HashedTombstones } from './hashed-tombstones.js';
 import type { KeyIndex } from './key-index.js';
-import { type Figures, Space } from './space.js';
+import { Space, type SpaceCounters } from './space.js';
 import { rankOf } from './version.js';
 
 /** An entry has 12 bits for the number of its namespace. */
@@ -25,8 +25,8 @@ export class Spaces {
   readonly none: Space;
   readonly #hashed: HashedTombstones;
   readonly #createIndex: () => KeyIndex;
-  /** Figures of the namespaces that were freed. */
-  readonly #gone: Figures = { hits: 0, misses: 0, evictions: 0, expirations: 0 };
+  /** The counters of the namespaces that were freed. */
+  readonly #gone: SpaceCounters = { hits: 0, misses: 0, evictions: 0, expirations: 0 };
 
   constructor(hashed: HashedTombstones, createIndex: () => KeyIndex) {
     this.#hashed = hashed;
@@ -128,7 +128,7 @@ export class Spaces {
   }
 
   /** The figures of all namespaces since the start. */
-  figures(): Figures {
+  counters(): SpaceCounters {
     const sum = { ...this.#gone };
     for (const space of this.all()) for (const name of figureNames) sum[name] += space[name];
     return sum;

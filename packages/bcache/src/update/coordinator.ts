@@ -122,7 +122,7 @@ export class Coordinator {
       await pause(this.#host.options.clock, disagreementMs);
       return undefined;
     }
-    if (answer.record !== undefined) replicator.takeAside(answer.record);
+    if (answer.record !== undefined) replicator.takeOutOfSequence(answer.record);
     // A later write of this node wins over the update.
     replicator.observe(answer.stamp);
     return { owner, id, space, key, stamp: answer.stamp, floor: answer.floor };

@@ -144,9 +144,9 @@ export class Caller {
         const isInDoubt = repeat === 'once' && failure.kind === 'unknown';
         if (!this.#hasReachedServer && !isInDoubt && !signal?.aborted && !this.isClosed) {
           // If only a change of the configuration can help, fail at once.
-          const isHopeless = !this.#topology.hasOther(new Set(unreached.keys())) && isLasting(unreached);
+          const isRetryUseless = !this.#topology.hasOther(new Set(unreached.keys())) && isLasting(unreached);
           const isAllTried = !this.#topology.hasOther(tried) && performance.now() - startMs >= firstContactMs;
-          if (isHopeless || isAllTried) throw this.#noServer(unreached, failure);
+          if (isRetryUseless || isAllTried) throw this.#noServer(unreached, failure);
         }
         isLeaderless ||= failure.error.reason === 'no-leader';
         if (repeat === 'prepare')

@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter, type Clock, equalBytes, Gathering } from '@dcache/base';
+import { BatchDelay, ByteReader, ByteWriter, type Clock, equalBytes } from '@dcache/base';
 import { DcacheError, RelayTopic } from '@dcache/protocol/commands';
 import type { RespRelay, RespStream, StreamFailure } from '../node/peers.js';
 import {
@@ -45,7 +45,7 @@ interface Publication {
  */
 export class Publisher {
   readonly #context: PublisherContext;
-  readonly #gathering: Gathering;
+  readonly #batchDelay: BatchDelay;
   #waiting: Publication[] = [];
   #waitingBytes = 0;
   /** Those of the request that is on its way. */
@@ -59,7 +59,7 @@ export class Publisher {
 
   constructor(context: PublisherContext) {
     this.#context = context;
-    this.#gathering = new Gathering(context.clock);
+    this.#batchDelay = new BatchDelay(context.clock);
     if (!context.stream) return;
     context.stream.listener = {
       count: (body) => this.#countAll(body),
@@ -181,7 +181,7 @@ export class Publisher {
 
   #flush(): void {
     this.#isScheduled = false;
-    if (this.#gathering.expectsMore(this.#waiting.length)) return this.#schedule();
+    if (this.#batchDelay.expectsMore(this.#waiting.length)) return this.#schedule();
     const messages: Message[] = [];
     const [firstHold = Number.POSITIVE_INFINITY] = this.#holds;
     const sent: Publication[] = [];

@@ -34,7 +34,7 @@ export class EngineRelay implements RespRelay {
 
   async start(): Promise<void> {
     await this.#link.listener.subscribe('subscribe', questions, (_, message) => this.#asked(message));
-    await this.#link.listener.subscribe('subscribe', answersTo(this.#name), (_, message) => this.#hear(message));
+    await this.#link.listener.subscribe('subscribe', answersTo(this.#name), (_, message) => this.#onMessage(message));
   }
 
   send(): void {}
@@ -74,7 +74,7 @@ export class EngineRelay implements RespRelay {
     });
   }
 
-  #hear(message: Uint8Array): void {
+  #onMessage(message: Uint8Array): void {
     const [answer] = decodeRelayMessages(message);
     const [id, ...parts] = answer?.parts ?? [];
     const question = id && this.#open.get(textOf(id));

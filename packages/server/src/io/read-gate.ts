@@ -1,5 +1,5 @@
 import type { Clock } from '@dcache/base';
-import { Crowd } from '@dcache/base';
+import { BatchSizeEstimate } from '@dcache/base';
 import type { Requests } from '../group/requests.js';
 
 /** Longest time for which reads wait for others, in milliseconds. */
@@ -12,7 +12,7 @@ const maxWaitMs = 1;
 export class ReadGate {
   readonly #requests: Pick<Requests, 'barrier'>;
   readonly #clock: Clock;
-  readonly #crowd = new Crowd();
+  readonly #batchSize = new BatchSizeEstimate();
   #waiting: ((hasPassed: boolean) => void)[] = [];
   #reads = 0;
   #cancel: (() => void) | undefined;
@@ -26,14 +26,14 @@ export class ReadGate {
   pass(reads: number, done: (hasPassed: boolean) => void): void {
     this.#waiting.push(done);
     this.#reads += reads;
-    if (this.#crowd.isMoreThan(this.#reads)) this.#cancel ??= this.#clock.after(maxWaitMs, () => this.#open());
+    if (this.#batchSize.isMoreThan(this.#reads)) this.#cancel ??= this.#clock.after(maxWaitMs, () => this.#open());
     else this.#open();
   }
 
   #open(): void {
     this.#cancel?.();
     this.#cancel = undefined;
-    this.#crowd.note(this.#reads);
+    this.#batchSize.note(this.#reads);
     this.#reads = 0;
     const waiting = this.#waiting;
     this.#waiting = [];

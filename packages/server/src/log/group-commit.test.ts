@@ -327,7 +327,7 @@ test('a node that has lost its leadership computes nothing, and waits for none o
   const refused = assert.rejects(commit.appendComputed(assert.fail as never), NotAppendedError);
   await turn(3);
   state.isLeader = false;
-  commit.led();
+  commit.onLeaderChange();
   await refused;
 });
 

@@ -24,7 +24,7 @@ test('a new leader whose log has refused its first barrier still delivers the me
   });
   const delivered: number[] = [];
   stream.listener = { ...stream.listener, deliver: (body) => void delivered.push(...body) };
-  stream.led();
+  stream.onLeaderChange();
   await turn();
   log.isSettled = true;
   stream.applied(stream.receipt, 10);

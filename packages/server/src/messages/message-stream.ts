@@ -133,7 +133,7 @@ export class MessageStream implements RespStream {
   applied(receipt: Uint8Array, index: number): void {
     if (!equalBytes(receipt, this.receipt)) return;
     const { isSettled, leaderTerm } = this.#options.log;
-    // A busy log can refuse the barrier of `led`, and accept that of a script before `led` tries again.
+    // A busy log can refuse the barrier of `onLeaderChange`, and accept that of a script before `onLeaderChange` tries again.
     if (isSettled && leaderTerm > this.#term) this.#lead(leaderTerm);
     if (leaderTerm === this.#sequencer?.term) this.#sequencer.checkCovered();
     this.#publishingIndex = index;
@@ -163,13 +163,13 @@ export class MessageStream implements RespStream {
   }
 
   /** Call it at each change of the leader. */
-  led(): void {
+  onLeaderChange(): void {
     const { log, clock } = this.#options;
     const term = log.leaderTerm;
     if (term !== this.#sequencer?.term) this.#sequencer?.retire();
     if (log.isLeader) {
       if (log.status().forsaken.size > 0) this.#recoveryTerm = term;
-      const retry = (): void => void clock.after(tickMs, () => !this.#isStopped && this.led());
+      const retry = (): void => void clock.after(tickMs, () => !this.#isStopped && this.onLeaderChange());
       Promise.resolve(log.settled()).then(
         () => log.leaderTerm === term && term > this.#term && this.#lead(term),
         retry,

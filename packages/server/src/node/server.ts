@@ -38,12 +38,12 @@ export class Server implements CommandHandler {
 
   /** `host:port` for clients and other nodes; empty before `start`. */
   get rpcAddr(): string {
-    return this.#supervisor.shown.member.localNode.rpcAddr;
+    return this.#supervisor.reportingNode.member.localNode.rpcAddr;
   }
 
   /** The ports of `redisPort`, `redisClusterPort` and `sentinelPort`, by their roles; empty before `start`. */
   get redisPorts(): RedisPorts {
-    return this.#supervisor.shown.apiServer.redisPorts;
+    return this.#supervisor.reportingNode.apiServer.redisPorts;
   }
 
   /**
@@ -127,21 +127,21 @@ export class Server implements CommandHandler {
 
   /** Whether the node is a member with a leader, and has applied the entries that it knows to be committed. */
   get isReady(): boolean {
-    return this.#supervisor.shown.diagnostics.isReady;
+    return this.#supervisor.reportingNode.diagnostics.isReady;
   }
 
   status(): ServerStatus {
-    return this.#supervisor.shown.diagnostics.status();
+    return this.#supervisor.reportingNode.diagnostics.status();
   }
 
   /** All metrics in the Prometheus text format. */
   metrics(): Promise<{ readonly text: string; readonly type: string }> {
-    return this.#supervisor.shown.diagnostics.metrics();
+    return this.#supervisor.reportingNode.diagnostics.metrics();
   }
 
   /** The data of the overview page. */
   overview(): Overview {
-    return this.#supervisor.shown.diagnostics.overview();
+    return this.#supervisor.reportingNode.diagnostics.overview();
   }
 
   #named(error: unknown): unknown {

@@ -29,7 +29,7 @@ export class Supervisor {
   readonly #waitingClients: WaitingClients;
   #node: ServerNode;
   /** Gives addresses and diagnostics. It is the replaced node until the new one has started, which has none before. */
-  #shown: ServerNode;
+  #reportingNode: ServerNode;
   /** Resolves when the present node has started or failed. Undefined from then on. */
   #starting: Promise<unknown> | undefined;
   #hurriedUntilMs = Number.NEGATIVE_INFINITY;
@@ -44,15 +44,15 @@ export class Supervisor {
     this.#platform = platform;
     this.#waitingClients = new WaitingClients(nodeContext.clock, maxOutageMs(nodeContext.settings));
     this.#node = this.#newNode(nodeContext, undefined);
-    this.#shown = this.#node;
+    this.#reportingNode = this.#node;
   }
 
   get node(): ServerNode {
     return this.#node;
   }
 
-  get shown(): ServerNode {
-    return this.#shown;
+  get reportingNode(): ServerNode {
+    return this.#reportingNode;
   }
 
   start(): Promise<void> {
@@ -139,7 +139,7 @@ export class Supervisor {
     this.#node.member.backup?.hurry(this.#hurriedUntilMs);
     this.#node.member.localNode.announce({ declinesVote: this.#cancelDecline !== undefined });
     await this.#node.lifecycle.start();
-    this.#shown = this.#node;
+    this.#reportingNode = this.#node;
   }
 
   async #reportResumed({ diagnostics, lifecycle, member }: ServerNode, restart: Restart): Promise<void> {

@@ -112,7 +112,7 @@ export class Messages {
     const receive = (chunk: Uint8Array): void => {
       for (const line of Buffer.from(chunk).toString().split('\r\n')) {
         if (line === 'subscribe') subscription.subscribedMs = scheduler.nowMs;
-        else if (/^m\d+$/.test(line)) this.#hear(subscription, Number(line.slice(1)));
+        else if (/^m\d+$/.test(line)) this.#onMessage(subscription, Number(line.slice(1)));
         else if (line === 'unsubscribe') {
           this.#checkComplete(subscription, subscription.leavingMs);
           end('subscription ended');
@@ -128,7 +128,7 @@ export class Messages {
     });
   }
 
-  #hear(subscription: Subscription, id: number): void {
+  #onMessage(subscription: Subscription, id: number): void {
     const { heard, openedMs } = subscription;
     const message = this.#messages[id];
     this.delivered++;

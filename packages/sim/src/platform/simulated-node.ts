@@ -102,7 +102,7 @@ export class SimulatedNode {
   }
 
   get isReady(): boolean {
-    return this.supervisor.shown.diagnostics.isReady;
+    return this.supervisor.reportingNode.diagnostics.isReady;
   }
 
   get calls(): NodeCalls {

@@ -130,7 +130,7 @@ export class Replay implements LuaHost, LuaDebugger {
     if (name === 'request') writeReply(result, this.#nextRequest());
     else if (name === 'acl') writeReply(result, mayCall(args, script.allowed.isReadOnly, all()));
     else if (name === 'quote') writeReply(result, quoted(args[0]!));
-    else if (this.#hear(name, args[0] ? nameOf(args[0]) : '')) writeReply(result, undefined);
+    else if (this.#handleWithoutResult(name, args[0] ? nameOf(args[0]) : '')) writeReply(result, undefined);
     else {
       const later = (report: () => void): void => void (this.#isLive && this.reports.push(report));
       answer(name, args, result, script.source, { ...this.#entries, later });
@@ -138,7 +138,7 @@ export class Replay implements LuaHost, LuaDebugger {
   }
 
   /** Handles a function without a result. Returns false if it is unknown. */
-  #hear(name: string, text: string): boolean {
+  #handleWithoutResult(name: string, text: string): boolean {
     const output = this.#isLive ? this.output : undefined;
     if (name === 'setresp') this.#isTyped = text === '3';
     else if (name === 'breakpoint') this.#hasBreakpoint = this.#isLive;
