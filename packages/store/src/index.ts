@@ -12,9 +12,9 @@
  * store.advance(5_000); // 1: one entry has expired
  * ```
  *
- * Reading order: `types.ts`, `options.ts`, `engine.ts` (which connects the parts), then the parts:
- * `arena.ts`, `table.ts`, `entries.ts`, `eviction.ts`, `expiry-tree.ts`, `compactor.ts`, `snapshot-format.ts`. An entry can have a
- * hash, set, sorted set, list or stream instead of a value: `collection/collections.ts`, then `tree.ts`. The folder `large` has
+ * Reading order: `types.ts`, `options.ts`, `engine/engine.ts` (which connects the parts), then the parts:
+ * `records`, `eviction`, `expiry` and `snapshot`. An entry can have a
+ * hash, set, sorted set, list or stream instead of a value: `collection/collections.ts`, then `tree.ts`. The directory `large` has
  * what keeps the cost of a large value low.
  */
 export { orderingScores } from './collection/score-order.js';
