@@ -1,17 +1,19 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ByteWriter, silentLogger, systemClock } from '@dcache/base';
+import { ByteWriter, type Clock, silentLogger, systemClock, utf8 } from '@dcache/base';
 import { CommandType } from '@dcache/protocol/commands';
 import { MemoryStorage } from '@dcache/raft';
 import type { Member } from '@dcache/serf';
 import { CacheStateMachine, writeIdentity } from '@dcache/state';
+import { until } from '@dcache/testing';
 import { oldestLevel } from '../log/feature-gate.js';
 import { featureLevel } from '../peers/handshake.js';
 import { resolveOptions } from '../settings/options.js';
 import { Group } from './group.js';
 import type { Links } from './group-options.js';
 
-test('a founder writes its first entries before it adds a node that waits, which may run an earlier version', async () => {
+/** A node that will bootstrap a cluster. A node of the oldest supported version waits in gossip, unless `isAlone`. */
+function newGroup(clock: Clock, isAlone: boolean): Group {
   const identity = new ByteWriter();
   writeIdentity(identity, { name: 'founder', rpcAddr: 'founder:9200' });
   const tags = new Map(Object.entries({ raft_id: '2', cluster: 'c', rpc_addr: 'old:9200' }));
@@ -23,11 +25,11 @@ test('a founder writes its first entries before it adds a node that waits, which
     ensureConnected: () => true,
     featureOf: () => oldestLevel,
   };
-  const group = new Group({
+  return new Group({
     settings: resolveOptions({ id: 'founder', http: true }),
     localNode: {
       openLog: { storage: new MemoryStorage(), raftId: 1, cluster: 'c' },
-      serf: { members: () => [{ name: 'old', status: 'alive', tags } as unknown as Member] },
+      serf: { members: () => (isAlone ? [] : [{ name: 'old', status: 'alive', tags } as unknown as Member]) },
       identity: () => identity.copy(),
       announce: nothing,
       noClusterAdvice: undefined,
@@ -35,10 +37,14 @@ test('a founder writes its first entries before it adds a node that waits, which
     makeStateMachine: (onStamp) => new CacheStateMachine({ maxBytes: 1_048_576 }, onStamp),
     connect: () => links as unknown as Links,
     observeRead: nothing,
-    clock: systemClock,
+    clock,
     logger: silentLogger,
     onFatal: assert.ifError,
   });
+}
+
+test('a founder writes its first entries before it adds a node that waits, which may run an earlier version', async () => {
+  const group = newGroup(systemClock, false);
   try {
     await group.start(true, async () => {
       await group.router.write({ type: CommandType.clear });
@@ -51,4 +57,27 @@ test('a founder writes its first entries before it adds a node that waits, which
     group.rest();
     await group.stop();
   }
+});
+
+test('a cluster that has started from a backup keeps its eviction algorithm for ten minutes, so that it can be rolled back', async (t) => {
+  let aheadMs = 0;
+  const group = newGroup({ ...systemClock, monotonicMs: () => systemClock.monotonicMs() + aheadMs }, true);
+  t.after(() => {
+    group.rest();
+    return group.stop();
+  });
+  await group.replaceState(async () => true);
+  await group.start(true);
+  const write = (key: string) =>
+    group.router.write({ type: CommandType.set, key: utf8(key), value: new Uint8Array(100_000), ttlMs: 0, flags: 0 });
+  for (let at = 0; at < 20; at++) await write(`key ${at}`);
+  assert.ok(group.stateMachine.store.stats().evictions > 0);
+  const { level } = group.stateMachine;
+  let runs = 0;
+  group.addPeriodicTask(() => runs++);
+  await until('the periodic tasks have run', () => runs > 1);
+  await write('after their commands');
+  assert.equal(group.stateMachine.level, level);
+  aheadMs = 600_000;
+  await until('it switches', () => group.stateMachine.level > level);
 });
