@@ -101,11 +101,15 @@ test('one port serves HTTP/2 with prior knowledge', async () => {
 });
 
 test('an unknown protocol is refused at once, and a silent or endless start after its limits', async () => {
-  const { mux, port } = await start({ maxSniffBytes: 64, sniffTimeoutMs: 50, refusal: Buffer.from('no') });
+  const clock = new HandClock();
+  const { mux, port } = await start({ maxSniffBytes: 64, sniffTimeoutMs: 50, refusal: Buffer.from('no'), clock });
   assert.equal(await talk(port, '\x00\x01\x02', 1000), 'no');
   assert.equal(await talk(port, `GET /${'x'.repeat(100)}`, 1000), 'no');
   assert.equal(mux.stats().refused, 2);
+  await until('both are closed', () => mux.stats().open === 0);
   const silent = connect(port, '127.0.0.1');
+  await until('it is accepted', () => mux.stats().open === 1);
+  clock.pass(50);
   await once(silent, 'close');
   assert.equal(mux.stats().timedOut, 1);
 });
