@@ -59,8 +59,10 @@ export abstract class MessageReader {
         Math.min(needed === unknown ? prefixBytes : needed, this.#heldBytes + bytes.length - at) - this.#heldBytes;
       this.#hold(bytes.subarray(at, at + length), needed);
       at += length;
-      // An empty message is complete with its prefix, so its size may be known only now.
-      if (this.#heldBytes !== this.neededBytes) continue;
+      // The prefix may be complete only now. Check its size before a caller reserves memory for it.
+      const whole = this.#needed(this.held, 0, this.#heldBytes);
+      if (typeof whole === 'string') return whole;
+      if (this.#heldBytes !== whole) continue;
       messages.push(messageOf(this.held.subarray(0, this.#heldBytes)));
       this.release();
     }

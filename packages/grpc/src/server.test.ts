@@ -53,6 +53,22 @@ test('messages are reassembled from pieces of any size, also several from one pi
   }
 });
 
+test('a message above the maximum size is refused as soon as its prefix is complete, also from two frames', async () => {
+  const { port } = await start({ maxMessageBytes: 1_000 });
+  const session = http2(port);
+  const prefix = Buffer.concat([Buffer.of(0), u32(50_000_000)]);
+  for (const { path } of [echo, gather])
+    for (let cut = 1; cut < prefix.length; cut++) {
+      const headers = { ':method': 'POST', ':path': path, 'content-type': 'application/grpc', 'grpc-timeout': '20S' };
+      const request = session.request(headers);
+      await new Promise((resolve) => request.write(prefix.subarray(0, cut), resolve));
+      request.write(prefix.subarray(cut));
+      const [response] = await once(request, 'response');
+      request.close();
+      assert.equal(response['grpc-status'], '8', `${path}, after ${cut} bytes`);
+    }
+});
+
 test('requests, responses, or both can be streams', async () => {
   const { port } = await start();
   const one = client(port);
