@@ -73,7 +73,7 @@ test('a name is resolved again for each connection', async (t) => {
   assert.equal(await client.get('k'), undefined);
 });
 
-test('the proxy of the environment is used with and without TLS, but not for the loopback', async (t) => {
+test('the proxy of the environment is used with and without TLS, but not for the loopback, and certificates are still checked', async (t) => {
   const requests: string[] = [];
   const proxyPort = await listen(t, (socket) =>
     socket.once('data', (request) => {
@@ -102,6 +102,12 @@ test('the proxy of the environment is used with and without TLS, but not for the
   const expected = (port: number): string =>
     `CONNECT dcache.test:${port} HTTP/1.1\r\nHost: dcache.test:${port}\r\nProxy-Authorization: Basic bWU6c2VjcmV0\r\n\r\n`;
   assert.deepEqual(requests, [expected(plain), expected(secure)]);
+
+  // The proxy leads every address to the same server, whose certificate is only for dcache.test.
+  for (const host of ['other.test', '192.0.2.1']) {
+    await using client = new Client({ address: `${host}:${secure}`, tls: { ca: certificate }, discover: false });
+    await assert.rejects(client.get('k'), { reason: 'certificate-wrong-name' });
+  }
 });
 
 test('every failure behind a proxy names its variable, and never its password', async (t) => {

@@ -159,6 +159,26 @@ test('a reader that does not continue gives the server no more window', async ()
   assert.equal((await last).done, true);
 });
 
+test('the window of a stream grows only by the bytes that were read, however often the reader pauses', async () => {
+  const server = await connected();
+  const messages = serverStreamCall(server.setup(), Buffer.alloc(0));
+  const message = prefixed(Buffer.alloc(16_000));
+  let next = messages.next();
+  await server.send(head(1));
+  let grantedBytes = 0;
+  for (let sent = 1; sent <= 80; sent++) {
+    const frames = await server.send(frame(data, 0, 1, message));
+    await next;
+    next = messages.next();
+    for (const { type, stream, payload } of [...frames, ...(await server.send())])
+      if (type === windowUpdate && stream === 1) grantedBytes += payload.readUInt32BE(0);
+    assert.ok(grantedBytes <= sent * message.length, `${grantedBytes} bytes after ${sent} messages`);
+  }
+  assert.ok(grantedBytes > 0);
+  await server.send(trailers(1));
+  assert.equal((await next).done, true);
+});
+
 test('while a server with large windows does not read, uploads and new calls wait', async () => {
   const server = await connected([Setting.initialWindowSize, 2 ** 30]);
   await server.send(frame(windowUpdate, 0, 0, u32(2 ** 30)));

@@ -1,0 +1,51 @@
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createServer as createHttp2Server } from 'node:http2';
+import { type AddressInfo, createServer, type Server } from 'node:net';
+import { type TestContext, test } from 'node:test';
+import { requestHeaders } from '@dcache/grpc/client';
+import { until } from '@dcache/testing';
+import { Channel } from './channel.js';
+
+async function channelTo(t: TestContext, server: Server): Promise<Channel> {
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const channel = new Channel(`127.0.0.1:${(server.address() as AddressInfo).port}`, undefined);
+  t.after(() => {
+    channel.close();
+    server.close();
+  });
+  return channel;
+}
+
+const connect = (channel: Channel) => channel.connect(Number.POSITIVE_INFINITY, undefined);
+
+test('after a GOAWAY, new calls get a new connection, and close also ends the calls of the old one', async (t) => {
+  const server = createHttp2Server().on('stream', (stream) => stream.on('error', () => {}).session!.goaway());
+  const channel = await channelTo(t, server);
+  const old = await connect(channel);
+  const ends: (string | undefined)[] = [];
+  const call = old.start(
+    requestHeaders('h:1', false)('/s/m'),
+    {},
+    { message: () => {}, end: (error) => void ends.push(error?.details) },
+  );
+  t.after(() => call.cancel());
+  await until('the GOAWAY has arrived', () => channel.session === undefined);
+  assert.notEqual(await connect(channel), old);
+  assert.equal(ends.length, 0);
+  channel.close();
+  assert.deepEqual(ends, ['the client has closed the connection']);
+});
+
+test('calls during the pause after a failed connection open no new one', async (t) => {
+  let connections = 0;
+  const server = createServer((socket) => {
+    connections++;
+    socket.on('error', () => {}).once('data', () => socket.end('HTTP/1.1 400 Bad Request\r\n\r\n'));
+  });
+  const channel = await channelTo(t, server);
+  const startMs = performance.now();
+  for (let i = 0; i < 100; i++) await assert.rejects(connect(channel), /does not speak gRPC/);
+  // The shortest pause is 80 ms. A slow machine only allows more connections.
+  assert.ok(connections <= 1 + (performance.now() - startMs) / 80, `${connections} connections`);
+});
