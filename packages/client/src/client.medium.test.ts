@@ -295,10 +295,10 @@ test('a member can leave even if the first server does not know it yet', async (
   const client = await connect(fresh.address);
   await client.admin.leave(third.name);
   assert.deepEqual([fresh.leaves, leader.leaves, third.leaves], [0, 0, 1]);
-  await assert.rejects(client.admin.leave('nobody'), {
-    code: 'not-found',
-    message: 'there is no member nobody',
-  });
+  // A name that is not in the list may be that of a lost node, so the leader decides.
+  leader.onLeave.push('not-found');
+  await assert.rejects(client.admin.leave('nobody'), { code: 'not-found' });
+  assert.deepEqual([fresh.leaves, leader.leaves, third.leaves], [0, 1, 1]);
 });
 
 test('close ends a connection on which the server has sent nothing', async () => {
