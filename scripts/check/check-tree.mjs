@@ -123,7 +123,7 @@ const helpers = '@dcache/testing';
 /** Names of test support, which belongs in the folder `test` of its package. */
 const support = /(^|\/)(tests?|testing)\/|\.test\.(?!ts$)|\.helpers?\./;
 /** What would also affect the other fast tests, which run in the same process. */
-const affectsProcess = /^(before|after)(Each)?\(|^mock\.timers|syncBuiltinESMExports/;
+const affectsProcess = /^(test\.)?(before|after)(Each)?\(|^mock\.timers|syncBuiltinESMExports/;
 const ours = new Set([...Object.values(arrows).flat(), '@dcache/client', helpers]);
 const faults = [];
 
@@ -151,10 +151,13 @@ for (const [name, allowed] of Object.entries(arrows)) {
     const place = relative(root, path);
     if (support.test(file.replaceAll(sep, '/')))
       faults.push(`${place} is test support: move it to packages/${name}/test, as CONTRIBUTING.md describes`);
+    if (/\.[^./\\]+\.test\.ts$/.test(file) && kindOf(file) === 'fast')
+      faults.push(`${place} has an unknown suffix, and would run as a fast test: use one from CONTRIBUTING.md`);
     readFileSync(path, 'utf8')
       .split('\n')
       .forEach((line, at) => {
-        const from = /^\s*(?:import|export)\b.*\bfrom '([^']+)'|^} from '([^']+)'|\bimport\('([^']+)'\)/.exec(line);
+        const from =
+          /^\s*(?:import|export)\b.*\bfrom '([^']+)'|^} from '([^']+)'|(?:\bimport\(|^import )'([^']+)'/.exec(line);
         const target = from?.[1] ?? from?.[2] ?? from?.[3];
         if (!isForTests && (target?.startsWith('#') || target === '@dcache/state/testing'))
           faults.push(`${place}:${at + 1} imports ${target}: only tests may do that`);
