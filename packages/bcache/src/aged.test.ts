@@ -2,7 +2,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Pool } from '#test/pool.js';
 import { createCache } from './cache.js';
+import { witnessOf } from './core/certainty.js';
 import { HashedTombstones } from './core/hashed-tombstones.js';
+import { merge } from './core/merge.js';
+import { statusEntry } from './core/message.js';
+import type { Space } from './core/space.js';
+import type { Replica } from './replica.js';
 
 const forgetful = { hashedTombstones: 8, deletionDelayMs: 2_000 };
 
@@ -82,3 +87,29 @@ test('a new node asks for one chunk of a state in each turn of its event loop', 
   replicator.pump();
   assert.equal(replicator.take().messages.length, 1);
 });
+
+for (const [what, remove] of [
+  ['key', (replica, space) => replica.delete(space, 'user:1')],
+  ['tag', (replica, space) => replica.invalidate(space, 'users')],
+  ['prefix', (replica, space) => replica.deletePrefix(space, 'user:')],
+  ['namespace', (replica, space) => replica.clear(space)],
+] satisfies [string, (replica: Replica, space: Space) => unknown][])
+  test(`a sender that has not seen the deletion of a ${what} cannot vouch for its values, also in a freed namespace`, () => {
+    const pool = new Pool(['a', 'b'], forgetful);
+    pool.pass(3_000);
+    pool.loses = () => true;
+    const [a, b] = [pool.now('a'), pool.now('b')];
+    const records = ['tenant', 'other'].map((name) => {
+      a.set(a.store.space(name), 'user:1', 'old', { ttlMs: Infinity, tags: ['users'] });
+      return a.store.recordOf(a.store.space(name), 'user:1')!;
+    });
+    pool.pass(200);
+    remove(b, b.store.space('tenant'));
+    pool.pass(3_000);
+    churn(pool, 'b');
+    const witness = witnessOf(b.replicator, [statusEntry({ ...a.replicator.status, vouchesSince: 1 })]);
+    assert.deepEqual(
+      records.map((record) => merge(b.store, record, witness)),
+      [false, true],
+    );
+  });

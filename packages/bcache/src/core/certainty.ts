@@ -4,12 +4,13 @@
 // positions. They show that a has seen all updates that b has seen, except for the last three. b finds these three in
 // its log, and none of them concerns k. So b knows of no version that a did not know, and keeps the result.
 
-import { type Change, ChangeKind } from './change.js';
+import { type Change, ChangeKind, prefixOf, prefixTag } from './change.js';
 import { freedTombstoneTag, tagTombstoneTag, tombstoneTag } from './hashed-tombstones.js';
 import { changesOf, type UpdateLog } from './log.js';
 import type { Witness } from './merge.js';
 import { type PositionEntry, statusOf } from './message.js';
 import type { LastPosition, Position } from './positions.js';
+import { Prefixes } from './prefixes.js';
 import { flush } from './send.js';
 import type { ReplicatorState } from './state.js';
 
@@ -36,7 +37,7 @@ export function witnessOf(
     // A tombstone that was dropped since the last question can belong to a later update.
     if (forgotten !== hashedTombstones.forgotten) unseen.catchUp(state);
     forgotten = hashedTombstones.forgotten;
-    return stamp > unseen.unknownUpTo ? unseen.tags : undefined;
+    return stamp > unseen.unknownUpTo ? unseen : undefined;
   };
 }
 
@@ -44,6 +45,8 @@ export function witnessOf(
 class Unseen {
   /** The hashes that their tombstones have. */
   readonly tags = new Set<number>();
+  /** The prefixes that they delete in any namespace. A namespace that was freed no longer knows its own. */
+  readonly #prefixes = new Prefixes();
   /** The highest dot of those that could not be read; 0 for none. */
   unknownUpTo = 0;
   /** For each origin, the last update that the peer has seen, or that was read. */
@@ -54,6 +57,13 @@ class Unseen {
   constructor(entries: readonly PositionEntry[], except: string | undefined) {
     this.#done = new Map(entries.map((entry) => [entry.origin, entry]));
     this.#except = except;
+  }
+
+  /** Whether one of the updates is for a record's key, its tags, its prefixes or its namespace. */
+  concerns({ space, key, tags }: Change): boolean {
+    if (this.tags.has(tombstoneTag(space, key)) || this.tags.has(freedTombstoneTag(space))) return true;
+    const isInvalidated = (tag: string): boolean => this.tags.has(tagTombstoneTag(space, tag));
+    return tags.some(isInvalidated) || this.#prefixes.some(key, (prefix) => isInvalidated(prefixTag(prefix)));
   }
 
   catchUp(state: ReplicatorState): void {
@@ -82,6 +92,8 @@ class Unseen {
         if (++sequence <= done.seen) continue;
         found.add(sequence);
         this.tags.add(tagOf(change));
+        const prefix = change.kind === ChangeKind.invalidate ? prefixOf(change.key) : undefined;
+        if (prefix !== undefined) this.#prefixes.add(prefix);
       }
     }
     for (let sequence = done.seen + 1; sequence <= latest; sequence++)

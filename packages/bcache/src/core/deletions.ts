@@ -54,12 +54,6 @@ export class Deletions {
     return this.#isOutdated(tombstoneTag(space.name, key), version, isCertain);
   }
 
-  /** Whether one of these hashes is that of a record's key, its tags, its prefixes or its namespace. */
-  concerns(hashes: ReadonlySet<number>, space: Space, { key, tags }: Change): boolean {
-    if (hashes.has(tombstoneTag(space.name, key)) || hashes.has(freedTombstoneTag(space.name))) return true;
-    return someTag(space, key, tags, (tag) => hashes.has(tagTombstoneTag(space.name, tag)));
-  }
-
   /** Whether a key was deleted at a stamp or later, by itself or with a tag, a prefix or its namespace. */
   knowsSince(stamp: number, space: Space, key: string, tags: readonly string[]): boolean {
     const deletedAt = space.tombstones.get(key)?.stamp ?? 0;

@@ -12,10 +12,10 @@ import type { Space } from './space.js';
 import type { LocalStore } from './store.js';
 
 /**
- * Tells which updates the sender of a record had not seen, although this node has: the hashes of their tombstones.
- * Undefined if that is unknown for a record with this stamp (`certainty.ts`).
+ * Tells which updates the sender of a record had not seen, although this node has. Undefined if that is unknown for a
+ * record with this stamp (`certainty.ts`).
  */
-export type Witness = (stamp: number) => ReadonlySet<number> | undefined;
+export type Witness = (stamp: number) => { concerns(record: Change): boolean } | undefined;
 
 /**
  * Merges a record into a store. True if the record was news.
@@ -77,7 +77,7 @@ function refuses(store: LocalStore, space: Space, change: Change, witness: Witne
   const { key, stamp, tags } = change;
   if (store.wins(space, key, change, tags, true)) {
     const unseen = witness?.(stamp);
-    if (unseen !== undefined && !store.deletions.concerns(unseen, space, change)) return false;
+    if (unseen !== undefined && !unseen.concerns(change)) return false;
     store.refuseUncertain(space, key, change);
   } else if (store.isNewest(space, key, change, true)) {
     // Only a tag, prefix or namespace was deleted since. Values that are older than this one are outdated too.
