@@ -113,3 +113,44 @@ for (const [what, remove] of [
       [false, true],
     );
   });
+
+for (const isOverwritten of [false, true])
+  test(`a vouched fill that arrives late is ${isOverwritten ? 'refused after a later write of its node' : 'kept'}`, () => {
+    const pool = new Pool(['a', 'b'], forgetful);
+    pool.pass(3_000);
+    const a = pool.now('a');
+    const running = a.beginFill(a.store.space(''), 'k');
+    pool.set('a', 'other', 1);
+    running.vouch();
+    pool.deliver();
+    a.fill(a.store.space(''), 'k', 'filled', { ttlMs: Infinity }, running.stamp, 1);
+    running.end();
+    pool.collect();
+    const [late] = pool.wire.splice(0);
+    if (isOverwritten) pool.set('a', 'k', 'newer', 10);
+    pool.collect();
+    pool.loses = () => true;
+    pool.pass(400);
+    churn(pool, 'b');
+    const { replicator, store } = pool.now('b');
+    replicator.step('a', late!.bytes);
+    assert.deepEqual([pool.values('k')[1], store.uncertain], isOverwritten ? [undefined, 1] : ['filled', 0]);
+  });
+
+test('a sender cannot vouch against a write that this node has received outside of the history', () => {
+  const pool = new Pool(['a', 'b', 'c'], forgetful);
+  pool.pass(3_000);
+  pool.loses = () => true;
+  const [old, newer] = ['a', 'c'].map((node) => {
+    pool.pass(200);
+    pool.set(node, 'k', node, node === 'a' ? Infinity : 10);
+    const { store } = pool.get(node);
+    return store.recordOf(store.space(''), 'k')!;
+  });
+  const { replicator, store } = pool.now('b');
+  replicator.takeOutOfSequence(newer!);
+  pool.pass(400);
+  churn(pool, 'b');
+  const witness = witnessOf(replicator, [statusEntry({ ...replicator.status, vouchesSince: 1 })]);
+  assert.deepEqual([merge(store, old!, witness), store.uncertain], [false, 1]);
+});
