@@ -10,7 +10,7 @@ import { earlierForm } from './earlier-form.js';
 import { DcacheError } from './errors.js';
 import { ExpireOnly, ExpiryType } from './expiry.js';
 import { ItemsOperationType } from './items-update.js';
-import { latestLevel } from './levels.js';
+import { latestLevel, levelOf } from './levels.js';
 import { maxLimits } from './limits.js';
 import { decodeLogEntry, encodeLogEntry } from './log-entry.js';
 import { atomicOf } from './marker-checks.js';
@@ -396,4 +396,9 @@ test('any bytes give an entry or a BytesError, and a false count allocates no me
     }),
     { numRuns: 2000 },
   );
+});
+
+test('only a touch with misses needs members of version 0.9.0', () => {
+  const levels = [undefined, -64].map((missedBytes) => levelOf({ type: CommandType.touch, keys: [], missedBytes }));
+  assert.deepEqual(levels, [1, 12]);
 });

@@ -71,7 +71,7 @@ test('many misses are estimated from a sample, and their refills take back the s
   for (let key = 14_000; key < 19_000; key++) store.noteMiss(keyOf(key));
   const bytes = store.takeMissedBytes();
   assert.ok(bytes > 4_900 * entryBytes && bytes < 6_000 * entryBytes, `${bytes}`);
-  assert.ok(Math.abs(store.stats().evictedMisses - 5_000) < 31);
+  assert.ok(Math.abs(store.stats().evictedMisses - 5_000) < 61);
   write(store, 14_000, 5_000);
   assert.equal(store.takeMissedBytes(), -bytes);
 });
@@ -98,4 +98,18 @@ test('a miss in another thread counts, unless its key was evicted only afterward
   store.noteMisses(reader.takeMisses()!);
   assert.deepEqual([store.takeMissedBytes(), store.stats().evictedMisses], [entryBytes, 1]);
   assert.equal(reader.takeMisses(), undefined);
+});
+
+test('after a restore, misses in another thread count at once, and the statistics continue', () => {
+  const sharing = new StoreSharing();
+  const store = agedStore(20, { sharing });
+  const messages: SharingMessage[] = [];
+  const reader = new SharedReader(sharing.open({ postMessage: (one) => messages.push(one) }), () => messages.shift());
+  store.noteMiss(keyOf(18));
+  const restorer = store.restore();
+  for (const chunk of agedStore().snapshot().chunks()) restorer.write(chunk);
+  restorer.finish();
+  assert.equal(reader.view(keyOf(98)), undefined);
+  store.noteMisses(reader.takeMisses()!);
+  assert.deepEqual([store.takeMissedBytes(), store.stats().evictedMisses], [entryBytes, 2]);
 });

@@ -1,7 +1,7 @@
 /** Number of misses that are examined one by one between two calls of `restart`. */
-const EXACT_MISSES = 256;
+const EXACT_MISSES = 128;
 /** One of this many further misses is examined. It is a prime, so that it does not follow the pattern of a pipeline. */
-const STRIDE = 31;
+const STRIDE = 61;
 
 /**
  * Chooses the misses for which the evicted keys are searched. The search costs as much as the miss itself, so a busy node
