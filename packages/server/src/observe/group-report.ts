@@ -55,7 +55,11 @@ function readProbeOf({ log }: Group, clock: Clock): () => boolean {
 }
 
 /** A leader also notices a closed connection and a full disk. Other nodes know only what gossip says. */
-function faultToleranceOf(group: Group, status: RaftStatus, backupVotes: boolean): ServerStatus['faultTolerance'] {
+export function faultToleranceOf(
+  group: Group,
+  status: RaftStatus,
+  backupVotes: boolean,
+): ServerStatus['faultTolerance'] {
   const { id: selfId, role, confState, progress, isDiskFull } = status;
   if (confState.voters.length === 0) return undefined;
   const { gossip, isConnected } = group.membership.standing;

@@ -368,3 +368,14 @@ test('an empty backup key causes a warning', async () => {
   assert.equal(await warningsOf({ DCACHE_BACKUP_KEY: 'none' }), '');
   assert.equal(await warningsOf({}), '');
 });
+
+test('the command serves all protocols unless a flag or a variable names one, or a port for Redis clients', async () => {
+  const served = async (args: string[], environment?: NodeJS.ProcessEnv): Promise<string[]> => {
+    const options = toOptions((await load(['--bootstrap', ...args], environment)).effective);
+    return (['grpc', 'http', 'resp'] as const).filter((name) => options[name]);
+  };
+  assert.deepEqual(await served([]), ['grpc', 'http', 'resp']);
+  assert.deepEqual(await served([], { DCACHE_HTTP: 'true' }), ['http']);
+  assert.deepEqual(await served(['--no-grpc']), []);
+  for (const flag of ['--redis-port', '--redis-cluster-port']) assert.deepEqual(await served([flag, '6379']), []);
+});

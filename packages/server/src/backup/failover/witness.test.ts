@@ -35,12 +35,20 @@ async function stepsOf(head: Partial<typeof record>, facts: Partial<typeof usual
     group: { log, hasLeader: false },
     uploader: { id: 'self', vote },
     lease: { isSteady, regain: (append: typeof vote) => append() },
-    tasks: { signal: {}, wake: () => {}, repeat: (_: string, _ms: unknown, run: typeof ask) => (ask = run) },
+    tasks: {
+      signal: {},
+      errors: new Map(),
+      wake: () => {},
+      repeat: (_: string, _ms: unknown, run: typeof ask) => (ask = run),
+    },
   };
-  new Witness(context as never, () => true).start();
+  const witness = new Witness(context as never, () => true);
+  witness.start();
+  assert.equal(witness.canVote, false, 'the object store is not tested yet');
   clock.pass(leaderlessMs);
   await ask();
   if (!isAtomic) await ask();
+  assert.equal(witness.canVote, isAtomic);
   return steps.join(' ');
 }
 
