@@ -117,14 +117,15 @@ export class DcacheError extends Error {
 /** Trailing metadata of a failed gRPC call with the error code, which is more specific than the gRPC status. */
 export const errorMetadata = 'dcache-error';
 
-/** Trailing metadata with a `FailureReason`, for `timeout` and for unknown outcomes. Servers up to 0.7.0 lack it. */
+/** Trailing metadata with a `FailureReason`, for the cases that it lists. Servers up to 0.7.0 lack it. */
 export const reasonMetadata = 'dcache-reason';
 
 /**
  * `no-leader`: no leader took the call in time. `too-late`: the deadline passed before the call started. The message
- * of both says that nothing was done. `unfinished`: the call has started, and has no result.
+ * of both says that nothing was done. `unfinished`: the call has started, and has no result. `grpc-disabled`, with the
+ * code `not-ready`: this node serves only other protocols.
  */
-export type FailureReason = 'no-leader' | 'too-late' | 'unfinished';
+export type FailureReason = 'no-leader' | 'too-late' | 'unfinished' | 'grpc-disabled';
 
 /** Converts any thrown value to a `DcacheError`, with the code `internal` by default. */
 export function toDcacheError(error: unknown): DcacheError {

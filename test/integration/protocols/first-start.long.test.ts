@@ -52,9 +52,9 @@ test('a client of a protocol that is switched off learns the flag', async (t) =>
     const node = await start(t, '--standalone', ...flags);
     const { status, text } = await node.byHttp();
     assert.deepEqual([status, text], [501, 'this node does not serve HTTP; start it with --http\n']);
-    const { code, stderr } = await node.byGrpc('3s');
+    const { code, stderr } = await node.byGrpc();
     assert.equal(code, 5, 'nothing was done');
-    assert.match(stderr, /does not serve gRPC; start it with --grpc/);
+    assert.match(stderr, /does not serve gRPC; start it with --grpc; .* \[grpc-disabled\]/);
     assert.match(await node.byRedis(), flags[0] === '--resp' ? /OK/ : /start it with --resp/);
   }
 });

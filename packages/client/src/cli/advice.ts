@@ -18,6 +18,7 @@ const byReason: Readonly<Record<ClientErrorReason, string>> = {
   'certificate-refused': "--tls-cert-file takes one of an authority in the server's --server-tls-ca-file",
   'tls-failed': 'TLS 1.2 or later is spoken',
   'not-grpc': `--addr takes ${rpcPort}, not the Serf port (9000)`,
+  'grpc-disabled': 'or give another node as --addr',
   'no-leader': 'dcache-client status tells which of them answer',
 };
 

@@ -1,5 +1,6 @@
 import type { NodeStatus, ServerInfo } from '@dcache/protocol';
 import type { Client } from '../client.js';
+import type { ClientError } from '../errors/errors.js';
 import { type ClusterFault, faultOf, faultSeenBy } from './health.js';
 
 /** The status of a server, or why there is none. */
@@ -8,6 +9,8 @@ interface Unanswered {
   readonly id: string;
   readonly rpcAddr: string;
   readonly error: string;
+  /** Set if the node has refused the call because it serves only other protocols. */
+  readonly isGrpcDisabled?: true;
 }
 
 /** The output of `dcache-client status`. */
@@ -45,7 +48,12 @@ export async function statusOf(
       servers = asked.flatMap((view) => ('error' in view ? [] : [view.servers])).find((told) => told.length > 0) ?? [];
   }
   const views = servers.length === 0 && asked ? asked : await viewsOf(client, servers, signal);
-  return { views, fault: faultOf(servers, views) };
+  const fault = faultOf(servers, views);
+  const answers = views.flatMap((view) => ('error' in view ? [] : view));
+  // A node without gRPC votes and can lead, but tells no status. So only the others know whether there is a leader.
+  const isIncomplete = views.some((view) => 'isGrpcDisabled' in view);
+  const hasLeader = isIncomplete && answers.some((view) => faultSeenBy(view) === undefined);
+  return { views, fault: hasLeader && fault?.reason === 'no-leader' ? undefined : fault };
 }
 
 function viewsOf(
@@ -59,7 +67,8 @@ function viewsOf(
         return await client.admin.status(rpcAddr, { signal });
       } catch (error) {
         if (signal.aborted) throw error;
-        return { id, rpcAddr, error: (error as Error).message };
+        const { message, reason } = error as ClientError;
+        return { id, rpcAddr, error: message, ...(reason === 'grpc-disabled' && { isGrpcDisabled: true as const }) };
       }
     }),
   );

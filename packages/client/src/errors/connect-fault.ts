@@ -17,6 +17,7 @@ import { type Address, formatAddress } from '@dcache/base';
  * - `certificate-refused`: the server refused the certificate of this client
  * - `tls-failed`: the TLS handshake failed for another reason
  * - `not-grpc`: the server does not use gRPC; this may be a Serf port
+ * - `grpc-disabled`: the node runs, but serves only other protocols
  * - `no-leader`: the cluster has no leader, because a majority of its voters is missing
  */
 export type ClientErrorReason =
@@ -34,6 +35,7 @@ export type ClientErrorReason =
   | 'certificate-refused'
   | 'tls-failed'
   | 'not-grpc'
+  | 'grpc-disabled'
   | 'no-leader';
 
 /** Why a connection to a server failed. */
@@ -67,6 +69,11 @@ export function socketFault({ code, message }: NodeJS.ErrnoException): ConnectFa
 /** The proxy opens no tunnel. `what` is what it does instead. */
 export function proxyFault(what: string): ConnectFault {
   return temporary('unreachable', `cannot be reached: the proxy ${what}`);
+}
+
+/** `details` is the message of the node, which names the setting that it needs. */
+export function grpcDisabled(details: string): ConnectFault {
+  return lasting('grpc-disabled', details.replace(/^this node /, ''));
 }
 
 /** Adds the proxy to a fault, because few users know that a variable of their environment applies here. */

@@ -109,3 +109,13 @@ test('the reason in the metadata decides, and the words of a server only if it s
     assert.equal(told('unknown-outcome', details), `unknown-outcome h:1: ${doubt}`);
   assert.equal(told('timeout', 'nothing was done'), 'no-answer h:1: nothing was done');
 });
+
+test('a node without gRPC counts as unreachable for good, so that a call does not wait for its timeout', () => {
+  const metadata = new Metadata();
+  metadata.set('dcache-error', 'not-ready');
+  metadata.set('dcache-reason', 'grpc-disabled');
+  const refusal = { code: status.UNAVAILABLE, details: 'this node does not serve gRPC', metadata };
+  const { kind, isUnreached, fault, error } = toFailure(refusal as ServiceError, 'h:1');
+  assert.deepEqual([kind, isUnreached, fault?.isLasting], ['undone', true, true]);
+  assert.deepEqual([error.reason, error.message], ['grpc-disabled', 'h:1 does not serve gRPC']);
+});

@@ -7,7 +7,7 @@ import {
   isUnknownOutcome,
   reasonMetadata,
 } from '@dcache/protocol';
-import { type ClientErrorReason, type ConnectFault, notGrpc } from './connect-fault.js';
+import { type ClientErrorReason, type ConnectFault, grpcDisabled, notGrpc } from './connect-fault.js';
 
 /**
  * The error codes. A write may have been applied only after `unknown-outcome`. `timeout` and `internal` occur only for
@@ -90,6 +90,8 @@ const statuses: Partial<Record<number, ClientErrorCode>> = {
 
 /** Converts the error of a call to `address`. */
 export function toFailure(error: CallFailure, address: string): Failure {
+  if (error.metadata?.get(reasonMetadata)[0] === ('grpc-disabled' satisfies FailureReason))
+    return noConnection(address, error, grpcDisabled(error.details));
   const code = error.metadata?.get(errorMetadata)[0];
   if (typeof code === 'string' && Object.hasOwn(errorTable, code)) return fromServer(code as ErrorCode, error, address);
   const { details, isUnprocessed } = error;

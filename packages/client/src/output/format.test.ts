@@ -1,6 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { formatBytes, formatKey, formatSaved, formatServer, formatStatus, formatValue } from './format.js';
+import {
+  formatBytes,
+  formatKey,
+  formatSaved,
+  formatServer,
+  formatStatus,
+  formatSummary,
+  formatValue,
+} from './format.js';
 
 test('a server is printed in the format of protobuf text, without false and empty fields', () => {
   const server = { id: 'node1', rpcAddr: '127.0.0.1:9200', isLeader: true, voteStatus: 'Voter' as const };
@@ -117,4 +125,14 @@ test('characters that change the direction of text are escaped for people, and s
   assert.equal(formatKey(key, true), '"a\\xe2\\x80\\xaeb"');
   assert.equal(formatKey(key, false), 'a\u202eb');
   assert.equal(formatValue(key).text, 'a\\xe2\\x80\\xaeb\n');
+});
+
+test('the summary has the lost nodes of all views, and a fault tolerance only while there is a leader', () => {
+  const view = (role: string, leader: string | undefined, toleratedFailures: number, lostNodes: string[] = []) =>
+    ({ role, leader, faultTolerance: { toleratedFailures, lostNodes } }) as never;
+  assert.match(
+    formatSummary([view('follower', 'a', 0, ['c']), view('leader', 'a', 1)]).join('\n'),
+    /^c has failed and was removed.*\nfault tolerance: the cluster survives 1 more failure$/,
+  );
+  assert.deepEqual(formatSummary([view('follower', undefined, 1)]), []);
 });

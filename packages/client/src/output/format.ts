@@ -64,7 +64,8 @@ export function formatSummary(views: readonly NodeStatus[]): string[] {
     (name) =>
       `${name} has failed and was removed: start it again, add another node, or forget it with: dcache-client leave ${name}`,
   );
-  const tolerated = faultTolerance?.toleratedFailures;
+  // Without a leader, the cluster has stopped already.
+  const tolerated = views.some(({ leader }) => leader !== undefined) ? faultTolerance?.toleratedFailures : undefined;
   if (tolerated === 0) lines.push('fault tolerance: none; the next failure of a voter stops the cluster');
   else if (tolerated !== undefined)
     lines.push(`fault tolerance: the cluster survives ${tolerated} more ${tolerated === 1 ? 'failure' : 'failures'}`);

@@ -1,10 +1,15 @@
 import type { Socket } from 'node:net';
 import { GrpcServer, Status } from '@dcache/grpc';
-import { errorTrailers } from './failure.js';
+import { type ErrorCode, errorMetadata, type FailureReason, reasonMetadata } from '@dcache/protocol';
+
+const trailers = {
+  [errorMetadata]: 'not-ready' satisfies ErrorCode,
+  [reasonMetadata]: 'grpc-disabled' satisfies FailureReason,
+};
 
 /** Fails each call on this connection with `details`. The code lets a client try another node, which may serve gRPC. */
 export function failAllCalls(socket: Socket, details: string): void {
-  const metadata = { getMap: () => errorTrailers('not-ready', 'unfinished') };
+  const metadata = { getMap: () => trailers };
   const server = new GrpcServer({
     maxHeldBytes: 65_536,
     otherwise: (_, call) => call.finish({ code: Status.unavailable, details, metadata }),

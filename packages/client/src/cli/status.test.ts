@@ -1,0 +1,22 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { ClientErrorReason } from '../errors/connect-fault.js';
+import { ClientError } from '../errors/errors.js';
+import { statusOf } from './status.js';
+
+/** The fault of a cluster in which only the follower `b` tells its status. */
+async function faultWith(reason: ClientErrorReason, leader: string | undefined): Promise<string | undefined> {
+  const servers = [...'abc'].map((id) => ({ id, rpcAddr: id, voteStatus: 'Voter' }));
+  const status = async (id: string) => {
+    if (id !== 'b') throw new ClientError('unavailable', 'no status', { reason });
+    return { id, role: 'follower', leader, servers };
+  };
+  const client = { servers: async () => servers, admin: { status } };
+  return (await statusOf(client as never, ['b'], new AbortController().signal)).fault?.reason;
+}
+
+test('voters without gRPC are not taken for a lost majority while the others know a leader', async () => {
+  assert.equal(await faultWith('grpc-disabled', 'a'), undefined);
+  assert.equal(await faultWith('grpc-disabled', undefined), 'no-leader');
+  assert.equal(await faultWith('refused', 'a'), 'no-leader');
+});
