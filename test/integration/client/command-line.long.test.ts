@@ -69,7 +69,7 @@ test('servers and status show the members and the state of each node', ofCluster
   );
   const [, table] = await cli(['status']);
   assert.match(table, /^id +address +role +ready/);
-  assert.match(table, /^(.+\n){3}memory: .+ of .+\n$/);
+  assert.match(table, /^(.+\n){3}fault tolerance: none; .+\nmemory: .+ of .+\n$/);
   const [, views] = await cli(['status', '--json']);
   assert.deepEqual(
     JSON.parse(views)

@@ -8,14 +8,14 @@ import { http, Node, run } from '../support/harness.js';
 test('the bcache example in the README runs unchanged while its peer is down', async () => {
   const text = await readFile(new URL('../../../../README.md', import.meta.url), 'utf8');
   const example = /```js\n(import \{ createCache \}[\s\S]*?)```/.exec(text)?.[1] ?? '';
-  assert.ok(example.includes("from 'dcache'"));
+  assert.ok(example.includes("from 'dcache/bcache'"));
   assert.ok(example.includes("'127.0.0.1:12345'") && example.includes("'127.0.0.1:12346'"));
   const file = fileURLToPath(new URL(`./readme-bcache-${process.pid}.mjs`, import.meta.url));
   await writeFile(
     file,
     // In the workspace, the module has another name.
     example
-      .replace("'dcache'", "'bcache'")
+      .replace("'dcache/bcache'", "'bcache'")
       .replace('127.0.0.1:12345', `127.0.0.1:${await freePort()}`)
       .replace('127.0.0.1:12346', `127.0.0.1:${await freePort()}`),
   );
