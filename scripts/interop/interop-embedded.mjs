@@ -1,5 +1,6 @@
 // Runs examples/embedded and the tutorial with the installed package, and tests what only the published
 // bundles of `dcache/embedded` and `dcache/testing` have. Installs into a temporary folder. Exits with 1 if a test fails.
+// --quick leaves out the longest examples.
 // With --platform, it runs only test/programs/platform/check.mjs, with the arguments that follow.
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -61,7 +62,16 @@ if (process.argv[2] === '--platform') {
   });
   process.exit(status ?? 1);
 }
-const platformRuns = process.argv.includes('--quick')
+const isQuick = process.argv.includes('--quick');
+// The tests of `packages/embedded` cover the subjects of the second list without the example applications.
+const tests = [
+  'fake-timers',
+  'accelerate',
+  'delayed-job',
+  'tutorial',
+  ...(isQuick ? [] : ['aging', 'production', 'application']),
+];
+const platformRuns = isQuick
   ? [['deployment', 'new-killed']]
   : [[], ['--disks', '--client', 'redis'], ['--disks', '--megabytes', '200', 'deployment', 'old-killed']];
 if (spawnSync('unshare', [...ownNetwork, 'ip', 'link', 'add', 'hub', 'type', 'bridge']).status === 0)
@@ -85,7 +95,7 @@ try {
     const reply = run(process.execPath, [outfile], join(folder, 'bundled'));
     if (reply !== ':1\n') throw new Error(`the bundle ${name} has answered ${reply}`);
   }
-  for (const test of ['fake-timers', 'accelerate', 'delayed-job', 'aging', 'tutorial', 'production', 'application'])
+  for (const test of tests)
     console.log(run(process.execPath, ['--test', '--test-timeout=300000', `${test}.test.mjs`], folder));
   for (const args of platformRuns) console.log(run(...checkCommand(['--untimed', ...args]), folder));
 } catch (error) {

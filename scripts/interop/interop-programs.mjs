@@ -63,7 +63,7 @@ try {
   for (const { child } of nodes) child.kill('SIGKILL');
   // A worker of BullMQ that is closed while it reconnects connects again without end, and would keep its process alive.
   runTests('queue.test.js', 180_000, '--test-force-exit');
-  runTests('migration.test.js', 180_000);
+  if (!process.argv.includes('--quick')) runTests('migration.test.js', 180_000);
 } catch (error) {
   console.error(error.message);
   process.exit(1);

@@ -183,7 +183,7 @@ function control(folder, bug, seed) {
   return controls.get(key);
 }
 
-async function hunt(bug, { seeds }, folder) {
+async function hunt(bug, { seeds, quick: isQuick }, folder) {
   if (testBugs.includes(bug)) return huntWithTest(bug);
   if (commandBugs.includes(bug)) return huntWithCommands(bug, seeds);
   const file = join(folder, `${bug.name}.mjs`);
@@ -195,7 +195,8 @@ async function hunt(bug, { seeds }, folder) {
     // Some bugs must be found by a certain check.
     if (found.check !== (bug.check ?? found.check)) continue;
     // A failure counts only if it happens again in a new process. Otherwise the simulation did not cause it.
-    const isAgain = (await search(file, bug, found.seed, 1)) !== undefined;
+    // The quick run leaves this to the full one.
+    const isAgain = isQuick || (await search(file, bug, found.seed, 1)) !== undefined;
     if (!isAgain) console.error(`${bug.name}: seed ${found.seed} failed only once: ${found.message}`);
     const isBadAnyway = isAgain && (await control(folder, bug, found.seed)) !== undefined;
     if (isBadAnyway)

@@ -30,5 +30,8 @@ test('an application with an embedded Redis grows, restarts and shrinks without 
 
 test('the recipes run with the installed package', () => passes('interop-recipes.mjs'));
 
-test('several workers of Next.js build an app, and two servers share what they render, fetch and resize', () =>
-  passes('interop-next.mjs'));
+test(
+  'several workers of Next.js build an app, and two servers share what they render, fetch and resize',
+  { skip: onlyInFullRun },
+  () => passes('interop-next.mjs'),
+);

@@ -38,14 +38,27 @@ async function playAll(episode: string, site: Case | undefined, alsoDrawn: reado
   for (let left = seedCount(3, 1); left > 0; left--)
     await enumerate(async (given) => {
       const { violation, summary, choices } = await apart('simulateFailover', { seed: ++seed, episode, case: given });
-      const text = Object.entries(given).map((choice) => choice.join('='));
-      const replay = `npm run sim -- --backups --episode '${episode}' --case '${text}' --from ${seed} --seeds 1`;
-      if (violation) failures.push(`${violation.message}; replay: ${replay}`);
+      if (violation) failures.push(`${violation.message}; replay: ${replayOf(episode, given, seed)}`);
       played += summary.counts.get(episode) ?? 0;
       return choices.filter(({ name }) => !drawn.includes(name) && !alsoDrawn.includes(name));
     }, site);
   assert.equal(failures.length, 0, failures.join('\n'));
   assert.ok(played > 0, 'no site allows this episode');
+}
+
+/** Plays the episode with the first seed whose site allows it. */
+async function playOnce(episode: string, site: Case | undefined): Promise<void> {
+  for (let seed = 1; seed <= 20; seed++) {
+    const { violation, summary } = await apart('simulateFailover', { seed, episode, case: site });
+    assert.equal(violation, undefined, `${violation?.message}; replay: ${replayOf(episode, site ?? {}, seed)}`);
+    if (summary.counts.has(episode)) return;
+  }
+  assert.fail('no site allows this episode');
+}
+
+function replayOf(episode: string, given: Case, seed: number): string {
+  const text = Object.entries(given).map((choice) => choice.join('='));
+  return `npm run sim -- --backups --episode '${episode}' --case '${text}' --from ${seed} --seeds 1`;
 }
 
 test('with a backup, somebody serves, one history goes on, and no write is lost silently', async () => {
@@ -73,8 +86,12 @@ test('one fault at a busy instance keeps the promises', async () => {
   await playAll('one fault', site, ['storeMs']);
 });
 
+/** Only certain cases of these episodes find the bugs of the zoo, so the gate enumerates them, too. */
+const alwaysEnumerated = ['interrupted change', 'race for the vote', 'isolated voter', 'isolated majority'];
+
 for (const episode of Object.keys(episodes).filter((name) => name !== 'one fault'))
-  test(`the promises hold in the episode "${episode}"`, () => playAll(episode, sites[episode]));
+  test(`the promises hold in the episode "${episode}"`, () =>
+    (isFullRun || alwaysEnumerated.includes(episode) ? playAll : playOnce)(episode, sites[episode]));
 
 test('a client does not continue without its WATCH at a node that shuts down', async () => {
   const given = { disk: 'false', size: '2', role: 'leader', fault: 'stop' };
