@@ -138,8 +138,9 @@ describe('full disks', { skip }, () => {
     // Writes that add data are refused before the disk is full. Deletions of long keys still fill the log.
     const client = new Redis(third.rpcPort, '127.0.0.1').on('error', () => {});
     const absent = Array.from({ length: 8 }, (_, at) => String(at).repeat(60_000));
+    // Large values could fill the disk before its node has measured the new size.
     await eventually('growth is refused', async () =>
-      /no space for more data/.test((await third.set('key1', value)).text),
+      /no space for more data/.test((await third.set('probe', 'x')).text),
     );
     for (let i = 0; i < 400 && !(await isFull(second)); i++) await client.del(absent).catch(() => {});
     client.disconnect();
