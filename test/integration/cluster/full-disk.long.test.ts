@@ -136,12 +136,12 @@ describe('full disks', { skip }, () => {
     const { bsize, blocks, bfree } = statfsSync(diskOf(second.name));
     resize(second, (blocks - bfree) * bsize + mebibyte);
     // Writes that add data are refused before the disk is full. Deletions of long keys still fill the log.
-    const client = new Redis(third.rpcPort, '127.0.0.1').on('error', () => {});
     const absent = Array.from({ length: 8 }, (_, at) => String(at).repeat(60_000));
     // Large values could fill the disk before its node has measured the new size.
     await eventually('growth is refused', async () =>
       /no space for more data/.test((await third.set('probe', 'x')).text),
     );
+    const client = new Redis(third.rpcPort, '127.0.0.1').on('error', () => {});
     for (let i = 0; i < 400 && !(await isFull(second)); i++) await client.del(absent).catch(() => {});
     client.disconnect();
     const answer = await eventually('a refusal that names both', async () => {
