@@ -34,7 +34,9 @@ export class FakeServer {
   readonly sets: SetRequest[] = [];
   readonly tokens: unknown[] = [];
   cluster = 'cluster';
-  /** The token of each `Identify`. */
+  /** If set, `Identify` fails with this gRPC status, as at servers up to 0.6.0 and at other programs. */
+  identifyStatus: number | undefined;
+  /** The token of each `Identify` and `Status`. */
   readonly identifyTokens: unknown[] = [];
   gets = 0;
   sessions = 0;
@@ -100,13 +102,19 @@ export class FakeServer {
 
   /** Implements only the admin calls that tests use. */
   #addAdmin(): void {
-    const { identify, transferLeadership, leave } = adminService;
+    const { identify, status, transferLeadership, leave } = adminService;
     this.#grpc.addService(
-      { identify, transferLeadership, leave },
+      { identify, status, transferLeadership, leave },
       {
         identify: (call: { metadata: Metadata }, callback: sendUnaryData<unknown>) => {
           this.identifyTokens.push(call.metadata.get('authorization')[0]);
-          callback(null, grpcIdentity({ id: this.name, cluster: this.cluster }));
+          if (this.identifyStatus !== undefined) callback({ code: this.identifyStatus } as ServiceError);
+          else callback(null, grpcIdentity({ id: this.name, cluster: this.cluster }));
+        },
+        status: (call: { metadata: Metadata }, callback: sendUnaryData<unknown>) => {
+          this.identifyTokens.push(call.metadata.get('authorization')[0]);
+          const empty = status.responseDeserialize(Buffer.alloc(0));
+          callback(null, { ...empty, id: this.name, cluster: this.cluster });
         },
         transferLeadership: (_: unknown, callback: sendUnaryData<unknown>) => {
           this.transfers++;

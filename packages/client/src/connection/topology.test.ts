@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { type TestContext, test } from 'node:test';
 import { promisify } from 'node:util';
+import { Status } from '@dcache/grpc/client';
 import { until } from '@dcache/testing';
 import { FakeServer } from '#test/fake-server.js';
 import { Client } from '../client.js';
@@ -38,6 +39,27 @@ for (const discover of [true, false])
     assert.deepEqual(new Set(leader.identifyTokens), new Set([undefined]));
     assert.equal(seed.leaves, 1);
   });
+
+for (const refusal of ['unimplemented', 'unauthenticated'] as const) {
+  test(`a server at an announced address gets no token if it refuses the check as ${refusal}`, async (context) => {
+    const { leader, client, writesToLeader } = await start(context);
+    leader.identifyStatus = Status[refusal];
+    await client.servers();
+    await assert.rejects(client.admin.status(leader.address), /does not lead to the cluster/);
+    assert.equal(await writesToLeader(), false);
+    assert.deepEqual(new Set(leader.identifyTokens), new Set([undefined]));
+  });
+
+  test(`servers up to 0.6.0, which refuse the check as ${refusal}, are checked by their status`, async (context) => {
+    const { seed, leader, client, writesToLeader } = await start(context);
+    for (const server of [seed, leader]) server.identifyStatus = Status[refusal];
+    leader.cluster = 'another';
+    await client.servers();
+    await assert.rejects(client.admin.status(leader.address), /does not lead to the cluster/);
+    leader.cluster = seed.cluster;
+    await until('the leader is used', writesToLeader);
+  });
+}
 
 test('each connection is checked, and only a seed can introduce a new cluster', async (context) => {
   const { seed, leader, client, writesToLeader } = await start(context);

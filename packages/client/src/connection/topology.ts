@@ -160,7 +160,7 @@ export class Topology {
   /** A seed with another cluster than before replaces the old one, as after a restart in memory. */
   async #identifySeed(link: Link): Promise<void> {
     try {
-      const identity = await identify(link);
+      const identity = (await identify(link, async () => true))!;
       if (identity.cluster !== this.#seed?.cluster) for (const entry of this.#discovered.values()) entry.retryAtMs = 0;
       this.#seed = { ...identity, address: link.address };
     } catch (error) {
@@ -169,9 +169,14 @@ export class Topology {
   }
 
   async #verify(address: string, discovered: Discovered): Promise<ClientError | undefined> {
+    // The members of an old seed can only be checked with the token.
+    const isSeedOld = async (): Promise<boolean> => {
+      await this.#identifying;
+      return this.#seed?.isFromStatus === true;
+    };
     try {
-      const [identity] = await Promise.all([identify(this.link(address)), this.#identifying]);
-      if (identity.cluster === '' || identity.cluster !== this.#seed?.cluster) {
+      const [identity] = await Promise.all([identify(this.link(address), isSeedOld), this.#identifying]);
+      if (!identity?.cluster || identity.cluster !== this.#seed?.cluster) {
         const message = `${address} does not lead to the cluster of ${this.#options.seeds.join(', ')} from here; give the client an address at which it can reach this member`;
         return new ClientError('unavailable', message);
       }
