@@ -93,12 +93,6 @@ for (const episode of Object.keys(episodes).filter((name) => name !== 'one fault
   test(`the promises hold in the episode "${episode}"`, () =>
     (isFullRun || alwaysEnumerated.includes(episode) ? playAll : playOnce)(episode, sites[episode]));
 
-test('a client does not continue without its WATCH at a node that shuts down', async () => {
-  const given = { disk: 'false', size: '2', role: 'leader', fault: 'stop' };
-  const { violation } = await apart('simulateFailover', { seed: 807, episode: 'one fault', case: given });
-  assert.equal(violation, undefined);
-});
-
 test('an instance does not continue with its stale log when its partner has served alone and restarts empty', async () => {
   const given = { network: 'peers', disk: 'false', size: '2', role: 'leader', fault: 'partition', sequel: 'restart' };
   const { violation, summary } = await apart('simulateFailover', {

@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { nullArray } from '@dcache/protocol';
+import { type Outcome, RedisClient } from '../platform/redis-client.js';
 import { simulateSite } from './run.js';
+import { leaderOf, scaleTo, startReady } from './steps.js';
 
 test('a read barrier of a lost leadership does not block the last upload', async () => {
   for (let seed = 1, hasRun = false; !hasRun; seed++) {
@@ -25,4 +28,28 @@ test('a read barrier of a lost leadership does not block the last upload', async
     });
     assert.equal(violation, undefined);
   }
+});
+
+test('a client does not continue without its WATCH at a leader that shuts down', async () => {
+  let outcome: Outcome | undefined;
+  const { violation } = await simulateSite({ seed: 1, case: { network: 'discovery', disk: 'false' } }, async (site) => {
+    await startReady(site, 1);
+    await scaleTo(site, 2);
+    const leader = leaderOf(site);
+    const connect = (): RedisClient =>
+      new RedisClient(site.scheduler, { node: leader.server!, process: leader.process! }, 'ioredis');
+    const watching = connect();
+    const other = connect();
+    await watching.send(['WATCH', 'watched']);
+    await other.send(['SET', 'watched', 'changed']);
+    const stopped = leader.stop();
+    await site.until('the node closes its idle connections', 10_000, () => other.disconnects > 0 || !leader.process);
+    // After this time, ioredis would have a new connection.
+    await site.sleep(200);
+    assert.equal(watching.disconnects, 0);
+    void watching.send(['MULTI'], ['SET', 'watched', 'overwritten'], ['EXEC']).then((replies) => (outcome = replies));
+    await stopped;
+  });
+  assert.equal(violation, undefined);
+  assert.deepEqual(outcome, ['OK', 'QUEUED', nullArray]);
 });
