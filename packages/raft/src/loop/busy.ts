@@ -1,7 +1,7 @@
 /*
  * Work that blocks the event loop for longer than an election timeout, and that a leader announces (docs/design/scripts.md#time-limits).
  * During the work, followers do not campaign while their connection to the leader is open, and the leader does not step
- * down. This only delays elections. Votes, leases and the record of who has answered do not depend on it.
+ * down. This only delays elections. Votes, leases and the record of which members have responded do not depend on it.
  *
  *   announcement   a heartbeat with `reject`, and the number of the work in `rejectHint`
  *   its end        a heartbeat without `reject`, and the same number
