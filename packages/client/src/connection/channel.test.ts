@@ -1,11 +1,13 @@
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
+import { getEventListeners, once } from 'node:events';
 import { createServer as createHttp2Server } from 'node:http2';
-import { type AddressInfo, createServer, type Server } from 'node:net';
+import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { type TestContext, test } from 'node:test';
 import { requestHeaders } from '@dcache/grpc/client';
 import { until } from '@dcache/testing';
+import type { ConnectError } from '../errors/connect-fault.js';
 import { Channel } from './channel.js';
+import { dial } from './dial.js';
 
 async function channelTo(t: TestContext, server: Server): Promise<Channel> {
   await once(server.listen(0, '127.0.0.1'), 'listening');
@@ -48,4 +50,54 @@ test('calls during the pause after a failed connection open no new one', async (
   for (let i = 0; i < 100; i++) await assert.rejects(connect(channel), /does not speak gRPC/);
   // The shortest pause is 80 ms. A slow machine only allows more connections.
   assert.ok(connections <= 1 + (performance.now() - startMs) / 80, `${connections} connections`);
+});
+
+test('the reason of a failed connection is kept while the next one has no answer, and not after a success', async (t) => {
+  const http2 = createHttp2Server();
+  const sockets: Socket[] = [];
+  const server = createServer((socket) => {
+    if (sockets.push(socket.on('error', () => {})) === 1)
+      socket.once('data', () => socket.end('HTTP/1.1 400 Bad Request\r\n\r\n'));
+  });
+  t.after(() => {
+    for (const socket of sockets) socket.destroy();
+  });
+  const channel = await channelTo(t, server);
+  const reasonNow = () =>
+    channel.connect(0, undefined).then(
+      () => 'connected',
+      ({ fault }: ConnectError) => fault.reason,
+    );
+  await assert.rejects(connect(channel), /does not speak gRPC/);
+  await until('the second connection is open', async () => {
+    assert.equal(await reasonNow(), 'not-grpc');
+    return sockets.length === 2;
+  });
+  assert.equal(await reasonNow(), 'not-grpc');
+  http2.emit('connection', sockets[1]);
+  (await connect(channel)).close();
+  assert.equal(await reasonNow(), 'no-answer');
+});
+
+test('a channel does not keep its closed connections', async (t) => {
+  const channel = await channelTo(t, createHttp2Server());
+  const old = await connect(channel);
+  old.close();
+  const current = await connect(channel);
+  const close = t.mock.method(old, 'close');
+  channel.close();
+  assert.deepEqual([close.mock.callCount(), current.isUsable], [0, false]);
+});
+
+test('a connection attempt leaves no listener at the signal of its channel', async (t) => {
+  const server = createHttp2Server();
+  t.after(() => server.close());
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const target = { host: '127.0.0.1', port: (server.address() as AddressInfo).port };
+  const { signal } = new AbortController();
+  const attempt = () => dial({ target, proxy: undefined, tls: undefined }, signal, () => {});
+  (await attempt()).close();
+  server.close();
+  await assert.rejects(attempt(), /refuses connections/);
+  assert.deepEqual(getEventListeners(signal, 'abort'), []);
 });
