@@ -213,6 +213,19 @@ function testThreads(): void {
     for (const wire of wires) wire.close();
   });
 
+  test('counts the reads of all threads for OBJECT FREQ', async (t) => {
+    const node = await started({ ioThreads: 2 });
+    const wire = new Wire(portOf(node));
+    t.after(() => {
+      wire.close();
+      return node.stop();
+    });
+    await wire.send(command('SET', 'hot', 'v'), command('CONFIG', 'SET', 'track-key-frequency', 'yes'));
+    await wire.send(command('GET', 'hot'));
+    await (await fetch(`http://127.0.0.1:${portOf(node)}/hot`)).text();
+    assert.equal(await wire.send(command('OBJECT', 'FREQ', 'hot')), ':2\r\n');
+  });
+
   test('holds the commands of all clients while CLIENT PAUSE lasts', async () => {
     const wires = Array.from({ length: 8 }, () => new Wire(portOf(server)));
     for (const wire of wires) await wire.send(command('SET', 'paused', 'old'));
