@@ -87,7 +87,17 @@ test('one fault at a busy instance keeps the promises', async () => {
 });
 
 /** Only certain cases of these episodes find the bugs of the zoo, so the gate enumerates them, too. */
-const alwaysEnumerated = ['interrupted change', 'race for the vote', 'isolated voter', 'isolated majority'];
+const alwaysEnumerated = [
+  'interrupted change',
+  'race for the vote',
+  'isolated voter',
+  'isolated majority',
+  'deleted objects',
+  'route during a handover',
+  'lease that is confirmed',
+  'replaced while frozen',
+  'stale addresses',
+];
 
 for (const episode of Object.keys(episodes).filter((name) => name !== 'one fault'))
   test(`the promises hold in the episode "${episode}"`, () =>
