@@ -12,9 +12,14 @@ require('ioredis/lib/redis').defaultOptions.port = Number(port);
 /**
  * This ioredis announces a monitor before the reply to MONITOR. Its tests then send a command on another connection, which a server may
  * read first. So the events wait for the reply here, as `monitoring` does in ioredis 5.
+ * The tests also expect that the monitor does not see the INFO with which that other connection begins, so the monitor connects after it.
  */
 const monitor = `const { prototype } = require('ioredis/lib/redis');
-const { call, emit } = prototype;
+const { call, emit, monitor } = prototype;
+prototype.monitor = function (callback) {
+  if (this.status === 'ready') return monitor.call(this, callback);
+  return new Promise((resolve) => this.once('ready', resolve)).then(() => monitor.call(this, callback));
+};
 prototype.call = function (...args) {
   const reply = call.apply(this, args);
   if (args[0] === 'monitor') this.monitorReply = reply;
