@@ -1,5 +1,5 @@
 import { assert } from '@dcache/base';
-import { CommandType } from '@dcache/protocol/commands';
+import { CommandType, DcacheError } from '@dcache/protocol/commands';
 import type { BackupContext } from '../backup-context.js';
 
 type Context = Pick<
@@ -86,7 +86,9 @@ export class Handover {
     // Unlike a client, a failover must not wait for the outcome after the end of this leadership.
     let stopWatching = (): void => {};
     const termEnded = new Promise((_, reject) => {
-      stopWatching = log.onLeaderChange(() => reject(new Error('the leader has changed during the seal')));
+      stopWatching = log.onLeaderChange(() =>
+        reject(new DcacheError('not-leader', 'the leader has changed during the seal')),
+      );
     });
     await Promise.race([groupCommit.append({ type: CommandType.seal, isSealed }), termEnded]).finally(stopWatching);
   }
