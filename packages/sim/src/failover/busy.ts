@@ -26,7 +26,10 @@ export async function beBusy(site: Site, work: Work): Promise<void> {
   if (work === 'slices') for (const instance of site.running) instance.maxApplyMs = 12;
   if (work === 'large value') await site.write(leader, largeEntryBytes);
   if (work === 'ended script' || work === 'running script') runSlowScript(leader, scriptMs);
-  if (work === 'ended script') await site.sleep(scriptMs);
+  if (work !== 'ended script') return;
+  await site.sleep(scriptMs);
+  // The entries that have waited for the script belong to its work. Only after them does the leader announce the end.
+  await site.write(leader);
 }
 
 /** Writes to the leader at short intervals, so that each write has its own entry. */
