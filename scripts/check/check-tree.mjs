@@ -53,7 +53,7 @@ const arrows = {
 /** Entry points other than the index, and the packages that may import each of them. */
 const entries = {
   'dcache/simulation': ['sim'],
-  '@dcache/grpc/client': ['client'],
+  '@dcache/grpc/client': ['client', 'server'],
   '@dcache/client/simulation': ['sim'],
   '@dcache/protocol/commands': ['state', 'backup', 'redis', 'server', 'embedded'],
   '@dcache/base/local-nodes': ['embedded', 'client'],
