@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Change, ChangeListener } from '@dcache/state';
-import { HandClock } from '@dcache/testing';
+import { HandClock, turn } from '@dcache/testing';
 import { MessageOrder } from './message-order.js';
 
 function make() {
@@ -23,7 +23,7 @@ function make() {
       for (const listener of listeners) listener({ revision: cache.revision } as Change);
   };
   const hear = (name: string, revision: number): void => order.add(revision, 1, () => seen.push(name));
-  return { clock, listeners, seen, write, hear, observe };
+  return { cache, order, clock, listeners, seen, write, hear, observe };
 }
 
 test('a message is delivered between the earlier and the later writes of its publisher, also if they are applied together', () => {
@@ -48,6 +48,27 @@ test('a message follows all changes of its write, also for a listener that was a
   await Promise.resolve();
   assert.deepEqual(seen, ['write 1', 'write 1', 'first', 'write 2', 'write 2', 'second']);
 });
+
+for (const isAddedLater of [false, true])
+  test(`messages follow the reactions to a snapshot, with a listener that is added ${isAddedLater ? 'after' : 'before'} them`, async () => {
+    const { cache, order, listeners, seen, write, hear } = make();
+    const observe = () =>
+      order.listen(({ kind }) => {
+        if (kind !== 'replaced') return;
+        seen.push('invalidated');
+        queueMicrotask(() => seen.push('disconnected'));
+      });
+    if (!isAddedLater) observe();
+    hear('within', 3);
+    hear('at its end', 5);
+    hear('later', 7);
+    if (isAddedLater) observe();
+    cache.revision = 5;
+    for (const listener of listeners) listener({ kind: 'replaced', revision: 5 } as Change);
+    write();
+    await turn();
+    assert.deepEqual(seen, ['invalidated', 'disconnected', 'within', 'at its end']);
+  });
 
 test('a node that is far behind reports a loss, and never delivers a message before its write', async () => {
   const { clock, seen, hear, write, observe } = make();

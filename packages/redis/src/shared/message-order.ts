@@ -34,6 +34,7 @@ export class MessageOrder {
   /** Set while this looks for due messages. */
   #stopListening: (() => void) | undefined;
   #isDeliveryScheduled = false;
+  #isHeld = false;
 
   /** `cache` is undefined with an engine. */
   constructor(
@@ -54,7 +55,10 @@ export class MessageOrder {
     // An engine does not report its changes.
     if (!this.#cache) return () => {};
     return this.#cache.listen((change) => {
-      if (this.#waiting.length > 0) this.#deliverUpTo(change.revision - 1);
+      if (this.#waiting.length > 0) {
+        if (change.kind === 'replaced') this.#holdForListeners();
+        else this.#deliverUpTo(change.revision - 1);
+      }
       listener(change);
     });
   };
@@ -87,6 +91,19 @@ export class MessageOrder {
     this.#limit.onDropped();
   }
 
+  /**
+   * A snapshot contains the writes for which messages wait, but does not report them. So the messages wait until all
+   * listeners have invalidated their keys or disconnected their subscribers, which they may do in a microtask.
+   */
+  #holdForListeners(): void {
+    this.#isHeld = true;
+    const release = (): void => {
+      this.#isHeld = false;
+      this.#deliverUpTo(this.#cache!.revision);
+    };
+    queueMicrotask(() => queueMicrotask(release));
+  }
+
   /** One write can make several changes, and only its end shows which one was the last. */
   #deliverAfterWrite(): void {
     if (this.#isDeliveryScheduled) return;
@@ -107,6 +124,7 @@ export class MessageOrder {
   };
 
   #deliverUpTo(revision: number): void {
+    if (this.#isHeld) return;
     const end = this.#waiting.findIndex((one) => one.revision > revision);
     if (end === 0) return;
     for (const { bytes, deliver } of this.#waiting.splice(0, end === -1 ? this.#waiting.length : end)) {
