@@ -54,19 +54,27 @@ test('a follower has the lease state of its leader, but waits only a limited tim
 
 test('a pause of the leader is no outage of the object store, but polls without a response are', () => {
   const { chain, tagAfter } = twoMembers();
-  assert.deepEqual([60_000, 1_000, 1_000, 1_000].map(tagAfter), [undefined, undefined, undefined, 'failing']);
+  for (const pauseMs of [60_000, 2_000, 2_000, 2_000, 2_000]) assert.equal(tagAfter(pauseMs), undefined);
   chain.polls++;
   assert.equal(tagAfter(1_000), undefined);
+  assert.deepEqual([1_050, 1_050, 1_050, 1_050].map(tagAfter), [undefined, undefined, undefined, 'failing']);
+  chain.polls++;
+  assert.equal(tagAfter(1_000), undefined);
+});
+
+test('a leader whose checks are always late still notices an outage', () => {
+  const { tagAfter } = twoMembers();
+  assert.equal(Array.from({ length: 20 }, () => tagAfter(3_000)).indexOf('failing'), 15);
 });
 
 test('a leader whose uploads keep failing reports that, although its polls are answered', () => {
   const { chain, errors, tagAfter } = twoMembers();
   errors.set('upload', new Error('access denied'));
-  const tags = [60_000, 1_000, 1_000, 1_000].map((ms) => {
+  const tags = [60_000, 1_000, 1_000, 1_000, 1_000].map((ms) => {
     chain.polls++;
     return tagAfter(ms);
   });
-  assert.deepEqual(tags, [undefined, undefined, undefined, 'failing']);
+  assert.deepEqual(tags, [undefined, undefined, undefined, undefined, 'failing']);
   errors.clear();
   assert.equal(tagAfter(1_000), undefined);
 });

@@ -62,8 +62,7 @@ export class StoreAccess {
   async #lead(): Promise<void> {
     const { group, localNode, node, chain, lease, tasks, timing, clock, logger } = this.#context;
     const nowMs = clock.monotonicMs();
-    // A check is late after a pause or a long script. No response could arrive in that time, so it does not count.
-    const elapsedMs = Math.min(nowMs - this.#checkedMs, timing.pollMs);
+    const elapsedMs = runningTimeMs(nowMs - this.#checkedMs, timing.pollMs);
     this.#checkedMs = nowMs;
     // A full bucket is full for all members.
     const errors = [tasks.errors.get('upload'), tasks.errors.get('handover')];
@@ -106,6 +105,16 @@ export class StoreAccess {
     await chain.archive.testWrite();
     return true;
   }
+}
+
+/**
+ * Estimates for how long responses could arrive between two checks. A check is late after a pause or a long script, which
+ * may have begun just after the check before it. So a delay beyond the usual one is subtracted from the interval. A quarter
+ * always counts, so that a leader that is always late still notices an outage.
+ */
+function runningTimeMs(sinceMs: number, intervalMs: number): number {
+  const delayMs = Math.max(0, sinceMs - 1.1 * intervalMs);
+  return Math.min(sinceMs, Math.max(intervalMs - delayMs, intervalMs / 4));
 }
 
 const raftIdOf = (member: PoolMember): number => announcementOf(member).raftId ?? Number.NaN;
