@@ -31,4 +31,9 @@ export interface Change {
   readonly database?: number | undefined;
 }
 
+/** Whether the change stands for writes that are not reported, as a snapshot does. An exchange of databases is one write. */
+export function hidesWrites({ kind, database }: Change): boolean {
+  return kind === 'replaced' && database === undefined;
+}
+
 export type ChangeListener = (change: Change) => void;

@@ -16,7 +16,7 @@
 export { holds } from './apply.js';
 export { CacheContent, type ContentCommand, renewedBy } from './cache-content.js';
 export { changedKeysOf, usedKeysOf } from './changed-keys.js';
-export type { Change, ChangeKind, ChangeListener } from './changes.js';
+export { type Change, type ChangeKind, type ChangeListener, hidesWrites } from './changes.js';
 export { asValue, maxJsonBytes } from './collections/collection-json.js';
 export { partOf, selectedRanks } from './collections/derived-items.js';
 export { fieldTtlMs, withFixedTime } from './collections/fields.js';

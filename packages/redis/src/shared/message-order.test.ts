@@ -70,6 +70,18 @@ for (const isAddedLater of [false, true])
     assert.deepEqual(seen, ['invalidated', 'disconnected', 'within', 'at its end']);
   });
 
+test('a message precedes a later FLUSHALL or SWAPDB of its publisher', () => {
+  for (const change of [{ kind: 'clear' }, { kind: 'replaced', database: 0 }]) {
+    const { cache, listeners, seen, write, hear, observe } = make();
+    observe();
+    hear('message', 1);
+    write();
+    cache.revision++;
+    for (const listener of listeners) listener({ ...change, revision: 2 } as Change);
+    assert.deepEqual(seen, ['write 1', 'message', 'write 2']);
+  }
+});
+
 test('a node that is far behind reports a loss, and never delivers a message before its write', async () => {
   const { clock, seen, hear, write, observe } = make();
   observe();

@@ -1,5 +1,5 @@
 import type { Clock } from '@dcache/base';
-import type { ChangeListener } from '@dcache/state';
+import { type ChangeListener, hidesWrites } from '@dcache/state';
 import type { RespCache } from '../node/cache.js';
 
 /** A node that needs longer to apply the writes before a message drops its waiting messages. In milliseconds. */
@@ -56,7 +56,7 @@ export class MessageOrder {
     if (!this.#cache) return () => {};
     return this.#cache.listen((change) => {
       if (this.#waiting.length > 0) {
-        if (change.kind === 'replaced') this.#holdForListeners();
+        if (hidesWrites(change)) this.#holdForListeners();
         else this.#deliverUpTo(change.revision - 1);
       }
       listener(change);

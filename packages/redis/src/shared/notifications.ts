@@ -1,6 +1,6 @@
 import { hostLimits } from '@dcache/base';
 import { databaseOf, itemsEvents, keyWithoutDatabase, RespError } from '@dcache/protocol/commands';
-import type { Change } from '@dcache/state';
+import { type Change, hidesWrites } from '@dcache/state';
 import { PacedQueue } from './paced-queue.js';
 import type { Subscriptions } from './subscriptions.js';
 
@@ -85,7 +85,7 @@ export class Notifications {
   #changed(change: Change): void {
     if (this.#subscriptions.isEmpty) return;
     // Later, because a listener must not use the cache.
-    if (change.kind === 'replaced' && this.#onGap) queueMicrotask(this.#onGap);
+    if (hidesWrites(change) && this.#onGap) queueMicrotask(this.#onGap);
     const database = databaseOf(change.key);
     for (const event of eventsOf(change)) {
       if (!this.#flags.has(classOf.get(event) ?? 'g')) continue;

@@ -1,0 +1,23 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Change, ChangeListener } from '@dcache/state';
+import { turn } from '@dcache/testing';
+import { Notifications } from './notifications.js';
+
+test('a snapshot is a gap in the notifications, but SWAPDB is not', async () => {
+  let tell!: ChangeListener;
+  let gaps = 0;
+  const listen = (listener: ChangeListener) => {
+    tell = listener;
+    return () => {};
+  };
+  const notifications = new Notifications({ isEmpty: false, deliver: () => 0 }, listen, () => gaps++);
+  notifications.flags = 'KA';
+  const snapshot: Change = { index: 1, place: 0, kind: 'replaced', key: new Uint8Array(), revision: 1 };
+  tell({ ...snapshot, database: 0 });
+  await turn();
+  assert.equal(gaps, 0);
+  tell(snapshot);
+  await turn();
+  assert.equal(gaps, 1);
+});
