@@ -54,10 +54,10 @@ test('a follower has the lease state of its leader, but waits only a limited tim
 
 test('a pause of the leader is no outage of the object store, but polls without a response are', () => {
   const { chain, tagAfter } = twoMembers();
-  for (const pauseMs of [60_000, 2_000, 2_000, 2_000, 2_000]) assert.equal(tagAfter(pauseMs), undefined);
+  for (const pauseMs of [60_000, 2_500, 2_500, 2_500, 2_500]) assert.equal(tagAfter(pauseMs), undefined);
   chain.polls++;
   assert.equal(tagAfter(1_000), undefined);
-  assert.deepEqual([1_050, 1_050, 1_050, 1_050].map(tagAfter), [undefined, undefined, undefined, 'failing']);
+  assert.deepEqual([1_000, 1_050, 1_500, 2_000].map(tagAfter), [undefined, undefined, undefined, 'failing']);
   chain.polls++;
   assert.equal(tagAfter(1_000), undefined);
 });

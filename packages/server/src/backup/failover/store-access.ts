@@ -108,13 +108,12 @@ export class StoreAccess {
 }
 
 /**
- * Estimates for how long responses could arrive between two checks. A check is late after a pause or a long script, which
- * may have begun just after the check before it. So a delay beyond the usual one is subtracted from the interval. A quarter
- * always counts, so that a leader that is always late still notices an outage.
+ * Estimates for how long responses could arrive between two checks. If a check has missed a whole interval, a pause or a long
+ * script may have begun just after the check before it. A quarter of the interval still counts, so that a leader that is
+ * always so late notices an outage, too.
  */
 function runningTimeMs(sinceMs: number, intervalMs: number): number {
-  const delayMs = Math.max(0, sinceMs - 1.1 * intervalMs);
-  return Math.min(sinceMs, Math.max(intervalMs - delayMs, intervalMs / 4));
+  return sinceMs > 2 * intervalMs ? intervalMs / 4 : Math.min(sinceMs, intervalMs);
 }
 
 const raftIdOf = (member: PoolMember): number => announcementOf(member).raftId ?? Number.NaN;
