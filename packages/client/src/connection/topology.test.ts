@@ -45,7 +45,7 @@ for (const refusal of ['unimplemented', 'unauthenticated'] as const) {
     const { leader, client, writesToLeader } = await start(context);
     leader.identifyStatus = Status[refusal];
     await client.servers();
-    await assert.rejects(client.admin.status(leader.address), /does not lead to the cluster/);
+    await assert.rejects(client.admin.status(leader.address), /does not name its cluster without a token/);
     assert.equal(await writesToLeader(), false);
     assert.deepEqual(new Set(leader.identifyTokens), new Set([undefined]));
   });

@@ -176,7 +176,11 @@ export class Topology {
     };
     try {
       const [identity] = await Promise.all([identify(this.link(address), isSeedOld), this.#identifying]);
-      if (!identity?.cluster || identity.cluster !== this.#seed?.cluster) {
+      if (!identity) {
+        const message = `${address} does not name its cluster without a token: it is another program, or runs a version up to 0.6.0; to use it, add it to the client's addresses`;
+        return new ClientError('unavailable', message);
+      }
+      if (identity.cluster === '' || identity.cluster !== this.#seed?.cluster) {
         const message = `${address} does not lead to the cluster of ${this.#options.seeds.join(', ')} from here; give the client an address at which it can reach this member`;
         return new ClientError('unavailable', message);
       }
