@@ -20,6 +20,7 @@ export class VirtualProcess {
   #wallOffsetMs: number;
   #isEnded = false;
   #isPaused = false;
+  #pauses = 0;
   #asleepSinceMs: number | undefined;
   #sleptMs = 0;
   /** The time at which it started or last resumed. */
@@ -124,7 +125,9 @@ export class VirtualProcess {
   pause(durationMs: number): void {
     if (this.#isEnded || this.#isPaused) return;
     this.#isPaused = true;
-    this.#scheduler.after(durationMs, () => this.resume());
+    const pause = ++this.#pauses;
+    // After an early `resume`, another pause may have begun.
+    this.#scheduler.after(durationMs, () => pause === this.#pauses && this.resume());
   }
 
   /** Suspends its machine: the monotonic clock stops, and the wall clock continues. */
