@@ -34,7 +34,7 @@ export class FakeServer {
   readonly sets: SetRequest[] = [];
   readonly tokens: unknown[] = [];
   cluster = 'cluster';
-  /** If set, `Identify` fails with this gRPC status, as at servers up to 0.6.0 and at other programs. */
+  /** If set, `Identify` fails with this gRPC status, as at servers up to 0.6.0 and at other programs. Only then `Status` works. */
   identifyStatus: number | undefined;
   /** The token of each `Identify` and `Status`. */
   readonly identifyTokens: unknown[] = [];
@@ -112,6 +112,7 @@ export class FakeServer {
           else callback(null, grpcIdentity({ id: this.name, cluster: this.cluster }));
         },
         status: (call: { metadata: Metadata }, callback: sendUnaryData<unknown>) => {
+          if (this.identifyStatus === undefined) return callback({ code: 12 } as ServiceError);
           this.identifyTokens.push(call.metadata.get('authorization')[0]);
           const empty = status.responseDeserialize(Buffer.alloc(0));
           callback(null, { ...empty, id: this.name, cluster: this.cluster });
