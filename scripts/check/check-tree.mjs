@@ -53,7 +53,7 @@ const arrows = {
 /** Entry points other than the index, and the packages that may import each of them. */
 const entries = {
   'dcache/simulation': ['sim'],
-  '@dcache/grpc/client': ['client', 'server'],
+  '@dcache/grpc/client': ['client'],
   '@dcache/client/simulation': ['sim'],
   '@dcache/protocol/commands': ['state', 'backup', 'redis', 'server', 'embedded'],
   '@dcache/base/local-nodes': ['embedded', 'client'],
@@ -63,6 +63,10 @@ const entries = {
   'dcache/embedding/application': ['embedded'],
   'dcache/embedding/command-line': ['embedded'],
   'dcache/embedding/worker': ['embedded'],
+};
+/** Entry points that only the tests of these packages may import. */
+const testEntries = {
+  '@dcache/grpc/client': ['server'],
   '@dcache/state/testing': ['redis', 'server'],
 };
 /**
@@ -159,11 +163,12 @@ for (const [name, allowed] of Object.entries(arrows)) {
         const from =
           /^\s*(?:import|export)\b.*\bfrom '([^']+)'|^} from '([^']+)'|(?:\bimport\(|^import )'([^']+)'/.exec(line);
         const target = from?.[1] ?? from?.[2] ?? from?.[3];
-        if (!isForTests && (target?.startsWith('#') || target === '@dcache/state/testing'))
+        const isTestEntry = testEntries[target]?.includes(name);
+        if (!isForTests && (target?.startsWith('#') || isTestEntry))
           faults.push(`${place}:${at + 1} imports ${target}: only tests may do that`);
         if (target !== undefined && !target.startsWith('.')) {
           const owner = target.startsWith('@') ? target.split('/').slice(0, 2).join('/') : target.split('/')[0];
-          if (ours.has(owner) && target !== owner && !entries[target]?.includes(name))
+          if (ours.has(owner) && target !== owner && !entries[target]?.includes(name) && !isTestEntry)
             faults.push(`${place}:${at + 1} imports ${target}: only a package's index may be imported`);
           else if (owner === helpers) {
             if (!isForTests) faults.push(`${place}:${at + 1} imports ${helpers}: only tests may do that`);
