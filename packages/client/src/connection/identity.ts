@@ -1,7 +1,7 @@
 import { adminService, grpcIdentity, v1IdentifyRequest, v1StatusRequest } from '@dcache/protocol';
 import { AttemptError, type Link } from './link.js';
 
-/** Who answers on a connection. After a reconnection, the address may belong to someone else. */
+/** The server at the end of a connection. After a reconnection, the address may lead to another server. */
 export interface Identity {
   /** Empty if the node belongs to no cluster. */
   readonly cluster: string;
@@ -15,21 +15,27 @@ const connectMs = 2_000;
 const timeoutMs = 4_000;
 
 /**
- * Asks a server who it is, without the token. Servers up to 0.6.0 tell that only in their status, which needs the token.
- * Any other gRPC server refuses the first question in the same way, so `mayGetToken` decides whether the second is asked.
- * Resolves with undefined if it is not. Rejects with an `AttemptError`.
+ * Asks a server for its identity, without the token. Resolves with undefined if it refuses, as servers up to 0.6.0 and
+ * other gRPC servers do. Rejects with an `AttemptError`.
  */
-export async function identify(link: Link, mayGetToken: () => Promise<boolean>): Promise<Identity | undefined> {
-  const nowMs = performance.now();
-  const limit = { deadlineMs: nowMs + timeoutMs, connectByMs: nowMs + connectMs, signal: undefined };
+export async function identify(link: Link): Promise<Identity | undefined> {
   try {
-    const { cluster, node } = await link.call(adminService.identify, v1IdentifyRequest(), limit);
+    const { cluster, node } = await link.call(adminService.identify, v1IdentifyRequest(), newLimit());
     return { cluster, node, connection: link.connection, isFromStatus: false };
   } catch (error) {
-    if (!(error instanceof AttemptError && ['unsupported', 'unauthenticated'].includes(error.failure.error.code)))
-      throw error;
+    if (error instanceof AttemptError && ['unsupported', 'unauthenticated'].includes(error.failure.error.code))
+      return undefined;
+    throw error;
   }
-  if (!(await mayGetToken())) return undefined;
-  const { cluster, node } = grpcIdentity(await link.call(adminService.status, v1StatusRequest(), limit));
+}
+
+/** Reads the identity from the status of a server, which gets the token. Rejects with an `AttemptError`. */
+export async function identifyWithToken(link: Link): Promise<Identity> {
+  const { cluster, node } = grpcIdentity(await link.call(adminService.status, v1StatusRequest(), newLimit()));
   return { cluster, node, connection: link.connection, isFromStatus: true };
+}
+
+function newLimit() {
+  const nowMs = performance.now();
+  return { deadlineMs: nowMs + timeoutMs, connectByMs: nowMs + connectMs, signal: undefined };
 }

@@ -1,6 +1,6 @@
 import { identityDigest, type ServerInfo } from '@dcache/protocol';
 import { ClientError } from '../errors/errors.js';
-import { type Identity, identify } from './identity.js';
+import { type Identity, identify, identifyWithToken } from './identity.js';
 import { AttemptError, type Link } from './link.js';
 
 /** The server for a call: the leader, or any server. */
@@ -160,7 +160,7 @@ export class Topology {
   /** A seed with another cluster than before replaces the old one, as after a restart in memory. */
   async #identifySeed(link: Link): Promise<void> {
     try {
-      const identity = (await identify(link, async () => true))!;
+      const identity = (await identify(link)) ?? (await identifyWithToken(link));
       if (identity.cluster !== this.#seed?.cluster) for (const entry of this.#discovered.values()) entry.retryAtMs = 0;
       this.#seed = { ...identity, address: link.address };
     } catch (error) {
@@ -169,13 +169,12 @@ export class Topology {
   }
 
   async #verify(address: string, discovered: Discovered): Promise<ClientError | undefined> {
-    // The members of an old seed can only be checked with the token.
-    const isSeedOld = async (): Promise<boolean> => {
-      await this.#identifying;
-      return this.#seed?.isFromStatus === true;
-    };
+    const link = this.link(address);
     try {
-      const [identity] = await Promise.all([identify(this.link(address), isSeedOld), this.#identifying]);
+      let identity = await identify(link);
+      await this.#identifying;
+      // The members of an old seed can only be checked with the token.
+      if (this.#seed?.isFromStatus) identity ??= await identifyWithToken(link);
       if (!identity) {
         const message = `${address} does not name its cluster without a token: it is another program, or runs a version up to 0.6.0; to use it, add it to the client's addresses`;
         return new ClientError('unavailable', message);
