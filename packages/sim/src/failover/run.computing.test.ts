@@ -31,12 +31,7 @@ const sites: Readonly<Record<string, Case>> = {
   'blocked replication port': { expect: '1' },
 };
 
-/** In the full run, this file takes an hour. So a test goes on after a failure, and prints it at once. */
-function report(failures: string[], message: string, replay: string): void {
-  failures.push(`${message}; replay: ${replay}`);
-  console.error(failures.at(-1));
-}
-
+/** In the full run, this file takes an hour. So its tests continue after a failure, and report all failures at their end. */
 async function playAll(episode: string, site: Case | undefined, alsoDrawn: readonly string[] = []): Promise<void> {
   let seed = 0;
   let played = 0;
@@ -44,7 +39,7 @@ async function playAll(episode: string, site: Case | undefined, alsoDrawn: reado
   for (let left = seedCount(3, 1); left > 0; left--)
     await enumerate(async (given) => {
       const { violation, summary, choices } = await apart('simulateFailover', { seed: ++seed, episode, case: given });
-      if (violation) report(failures, violation.message, replayOf(episode, given, seed));
+      if (violation) failures.push(`${violation.message}; replay: ${replayOf(episode, given, seed)}`);
       played += summary.counts.get(episode) ?? 0;
       return choices.filter(({ name }) => !drawn.includes(name) && !alsoDrawn.includes(name));
     }, site);
@@ -72,7 +67,7 @@ test('with a backup, somebody serves, one history goes on, and no write is lost 
   const failures: string[] = [];
   for (let seed = 1; seed <= seedCount(1_000, 25); seed++) {
     const { violation, summary } = await apart('simulateFailover', { seed });
-    if (violation) report(failures, violation.message, `npm run sim -- --backups --from ${seed} --seeds 1`);
+    if (violation) failures.push(`${violation.message}; replay: npm run sim -- --backups --from ${seed} --seeds 1`);
     for (const name of summary.counts.keys()) happened.add(name);
   }
   assert.equal(failures.length, 0, failures.join('\n'));
