@@ -131,7 +131,7 @@ function sectionsOf(asker: Asker): Readonly<Record<string, () => Fields>> {
     Persistence: () => ({
       loading: Number(server.isLoading),
       rdb_bgsave_in_progress: Number(server.backup?.isSaving ?? false),
-      rdb_last_bgsave_status: server.backup?.stats().error === undefined ? 'ok' : 'err',
+      rdb_last_bgsave_status: server.backup?.hasSaveFailed ? 'err' : 'ok',
       aof_enabled: Number(server.disk?.() !== undefined),
       aof_last_write_status: server.disk?.()?.isFull ? 'err' : 'ok',
       rdb_last_save_time: lastSaveOf(server, server.backup?.stats().savedAtMs),

@@ -2,6 +2,8 @@
 export interface RespBackup {
   /** Whether this node uploads a snapshot. */
   readonly isSaving: boolean;
+  /** Whether the last `BGSAVE` of this node has failed, or the continuous backup fails. */
+  readonly hasSaveFailed: boolean;
   /** Call it when input arrives. If the writer's lease has expired, it updates the availability at once. */
   checkLease(): void;
   /** Begins to upload all acknowledged writes and a snapshot. Throws a `DcacheError` if the node cannot. */
@@ -9,7 +11,7 @@ export interface RespBackup {
   /** The time of the latest state in the backup, in milliseconds since 1970. Undefined if it is unknown. */
   savedAtMs(): Promise<number | undefined>;
   /** What this node knows without asking the storage. */
-  stats(): { readonly savedAtMs: number | undefined; readonly error: string | undefined };
+  stats(): { readonly savedAtMs: number | undefined };
 }
 
 /** Whether a node with a backup can serve current data. */

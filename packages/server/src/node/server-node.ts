@@ -127,7 +127,7 @@ export class ServerNode {
       isReady: () => member.isAvailable && isReady(),
       servers: () => group.requests.servers(),
       cluster: () => localNode.log?.cluster,
-      report: () => ({ ...reportOf(group, localNode, backup?.witness.canVote ?? false), backup: backup?.stats() }),
+      report: () => ({ ...reportOf(group, localNode, backup?.canVote ?? false), backup: backup?.stats() }),
       backupState: () => backup?.state(),
       store: () => group.stateMachine.store,
       apiServer: () => this.apiServer,

@@ -13,13 +13,12 @@ function twoMembers() {
     tags = new Map(Object.entries(encodeTags({ raftId: 1, ...change })));
   };
   const lease = { state: 'valid' as LeaseState };
-  const chain = { polls: 0 };
+  const silence = { isOutage: false };
   const errors = new Map<string, Error>();
   const accessOf = (term: number | undefined): StoreAccess =>
     new StoreAccess(
       {
         clock,
-        chain,
         lease: term === undefined ? { state: 'valid' } : lease,
         node: { leaderTerm: () => term, cluster: () => 'c' },
         group: { log: { leader: () => 1, status: () => ({ confState: { voters: [1, 2] } }) } },
@@ -27,6 +26,7 @@ function twoMembers() {
         tasks: { errors, repeat: (_name: string, _interval: unknown, run: () => void) => run() },
         timing: { pollMs: 1_000, stepDownMs: 4_000 },
       } as never,
+      silence as never,
       () => false,
     );
   const leader = accessOf(1);
@@ -35,14 +35,13 @@ function twoMembers() {
     leader.start();
     return tags.get('store');
   };
-  return { clock, lease, chain, errors, tagAfter, follower: accessOf(undefined) };
+  return { clock, lease, silence, errors, tagAfter, follower: accessOf(undefined) };
 }
 
 test('a follower has the lease state of its leader, but waits only a limited time for a confirmation', () => {
-  const { clock, lease, chain, tagAfter, follower } = twoMembers();
+  const { clock, lease, tagAfter, follower } = twoMembers();
   for (const state of ['confirming', 'valid', 'expired', 'confirming'] as const) {
     lease.state = state;
-    chain.polls++;
     assert.equal(tagAfter(0), state === 'expired' ? state : undefined);
     assert.equal(follower.leaseState, state);
     clock.pass(19_999);
@@ -52,29 +51,18 @@ test('a follower has the lease state of its leader, but waits only a limited tim
   assert.equal(follower.leaseState, 'expired');
 });
 
-test('a pause of the leader is no outage of the object store, but polls without a response are', () => {
-  const { chain, tagAfter } = twoMembers();
-  for (const pauseMs of [60_000, 2_500, 2_500, 2_500, 2_500]) assert.equal(tagAfter(pauseMs), undefined);
-  chain.polls++;
-  assert.equal(tagAfter(1_000), undefined);
-  assert.deepEqual([1_000, 1_050, 1_500, 2_000].map(tagAfter), [undefined, undefined, undefined, 'failing']);
-  chain.polls++;
-  assert.equal(tagAfter(1_000), undefined);
-});
-
-test('a leader whose checks are always late still notices an outage', () => {
-  const { tagAfter } = twoMembers();
-  assert.equal(Array.from({ length: 20 }, () => tagAfter(3_000)).indexOf('failing'), 15);
+test('a leader tells its follower of an outage of the object store, and of its end', () => {
+  const { silence, tagAfter, follower } = twoMembers();
+  silence.isOutage = true;
+  assert.deepEqual([tagAfter(1_000), follower.isLeaderFailing], ['failing', true]);
+  silence.isOutage = false;
+  assert.deepEqual([tagAfter(1_000), follower.isLeaderFailing], [undefined, false]);
 });
 
 test('a leader whose uploads keep failing reports that, although its polls are answered', () => {
-  const { chain, errors, tagAfter } = twoMembers();
+  const { errors, tagAfter } = twoMembers();
   errors.set('upload', new Error('access denied'));
-  const tags = [60_000, 1_000, 1_000, 1_000, 1_000].map((ms) => {
-    chain.polls++;
-    return tagAfter(ms);
-  });
-  assert.deepEqual(tags, [undefined, undefined, undefined, undefined, 'failing']);
+  assert.deepEqual([60_000, 1_000, 1_000, 1_000].map(tagAfter), [undefined, undefined, undefined, 'failing']);
   errors.clear();
   assert.equal(tagAfter(1_000), undefined);
 });

@@ -2,6 +2,7 @@ import { isFull } from '@dcache/backup';
 import { announcementOf, type PoolMember } from '../../members/announcement.js';
 import type { BackupContext } from '../backup-context.js';
 import type { LeaseState } from '../lease/writer-lease.js';
+import type { SilenceWatch } from './silence-watch.js';
 
 type Context = Omit<BackupContext, 'settings' | 'hooks' | 'machine'>;
 
@@ -20,19 +21,18 @@ const maxConfirmingMs = 20_000;
  */
 export class StoreAccess {
   readonly #context: Context;
+  readonly #silence: SilenceWatch;
   readonly #isSealed: () => boolean;
   /** The monotonic time of the last check. */
   #checkedMs: number;
   /** For how long this leader has had a failed task. */
   #failedForMs = 0;
-  /** The number of answered polls, and for how long it has not grown. A request that hangs causes no error for a long time. */
-  #polls = 0;
-  #unansweredForMs = 0;
   /** Since when this follower has seen that its leader confirms the lease. */
   #confirmingSinceMs: number | undefined;
 
-  constructor(context: Context, isSealed: () => boolean) {
+  constructor(context: Context, silence: SilenceWatch, isSealed: () => boolean) {
     this.#context = context;
+    this.#silence = silence;
     this.#isSealed = isSealed;
     this.#checkedMs = context.clock.monotonicMs();
   }
@@ -53,6 +53,12 @@ export class StoreAccess {
     return nowMs - this.#confirmingSinceMs < maxConfirmingMs ? 'confirming' : 'expired';
   }
 
+  /** Followers send no requests to the object store, so they learn of an outage only from their leader. */
+  get isLeaderFailing(): boolean {
+    if (this.#context.node.leaderTerm() !== undefined) return this.#silence.isOutage;
+    return (this.#leaderTag ?? 'reachable') !== 'reachable';
+  }
+
   get #leaderTag(): string | undefined {
     const { group, localNode, node } = this.#context;
     const leader = localNode.membersOf(node.cluster()).find((member) => raftIdOf(member) === group.log.leader());
@@ -62,15 +68,13 @@ export class StoreAccess {
   async #lead(): Promise<void> {
     const { group, localNode, node, chain, lease, tasks, timing, clock, logger } = this.#context;
     const nowMs = clock.monotonicMs();
-    const elapsedMs = runningTimeMs(nowMs - this.#checkedMs, timing.pollMs);
+    // A pause of the process does not count.
+    const elapsedMs = Math.min(nowMs - this.#checkedMs, timing.pollMs);
     this.#checkedMs = nowMs;
     // A full bucket is full for all members.
     const errors = [tasks.errors.get('upload'), tasks.errors.get('handover')];
     this.#failedForMs = errors.some((error) => error && !isFull(error)) ? this.#failedForMs + elapsedMs : 0;
-    // No poll runs during the last upload of a handover.
-    this.#unansweredForMs = chain.polls === this.#polls && !this.#isSealed() ? this.#unansweredForMs + elapsedMs : 0;
-    this.#polls = chain.polls;
-    const isFailing = Math.max(this.#failedForMs, this.#unansweredForMs) >= timing.stepDownMs;
+    const isFailing = this.#failedForMs >= timing.stepDownMs || this.#silence.isOutage;
     const { state } = lease;
     localNode.announce({ storeAccess: state !== 'valid' ? state : isFailing ? 'failing' : undefined });
     if (!isFailing) return;
@@ -86,14 +90,12 @@ export class StoreAccess {
   }
 
   async #follow(): Promise<void> {
-    const { group, localNode, chain, clock } = this.#context;
-    const isAsked = group.requests.state === 'open' && (this.#leaderTag ?? 'reachable') !== 'reachable';
+    const { group, localNode, clock } = this.#context;
+    const isAsked = group.requests.state === 'open' && this.isLeaderFailing;
     const canLead = isAsked && (await this.#testAccess().catch(() => false));
     localNode.announce({ storeAccess: canLead ? 'reachable' : undefined });
     this.#checkedMs = clock.monotonicMs();
     this.#failedForMs = 0;
-    this.#polls = chain.polls;
-    this.#unansweredForMs = 0;
   }
 
   /** Also uploads what the leader cannot. */
@@ -105,15 +107,6 @@ export class StoreAccess {
     await chain.archive.testWrite();
     return true;
   }
-}
-
-/**
- * Estimates for how long responses could arrive between two checks. If a check has missed a whole interval, a pause or a long
- * script may have begun just after the check before it. A quarter of the interval still counts, so that a leader that is
- * always so late notices an outage, too.
- */
-function runningTimeMs(sinceMs: number, intervalMs: number): number {
-  return sinceMs > 2 * intervalMs ? intervalMs / 4 : Math.min(sinceMs, intervalMs);
 }
 
 const raftIdOf = (member: PoolMember): number => announcementOf(member).raftId ?? Number.NaN;

@@ -1,0 +1,54 @@
+import { DcacheError } from '@dcache/protocol/commands';
+import type { BackupContext } from './backup-context.js';
+import type { UploadSchedule } from './upload-schedule.js';
+
+type Context = Pick<BackupContext, 'node' | 'uploader' | 'tasks'>;
+
+/** `BGSAVE`: uploads all acknowledged writes and a snapshot, once. The continuous backup does not depend on its result. */
+export class BackgroundSave {
+  /** Whether the last snapshot of this node has failed. */
+  hasFailed = false;
+  readonly #context: Context;
+  readonly #schedule: UploadSchedule;
+  readonly #catchUp: () => Promise<void>;
+  #saving: Promise<void> | undefined;
+
+  constructor(context: Context, schedule: UploadSchedule, catchUp: () => Promise<void>) {
+    this.#context = context;
+    this.#schedule = schedule;
+    this.#catchUp = catchUp;
+  }
+
+  get isRunning(): boolean {
+    return this.#saving !== undefined || this.#context.uploader.checkpoint !== undefined;
+  }
+
+  start(): void {
+    this.#saving ??= this.#save()
+      .catch((error: Error) => {
+        this.hasFailed = true;
+        this.#context.tasks.abandon('snapshot', error);
+      })
+      .finally(() => {
+        this.#saving = undefined;
+      });
+  }
+
+  /** Call it when the upload of any snapshot has ended. Only a leader tries again, with its next record. */
+  snapshotEnded(error: Error | undefined): void {
+    const { node, tasks } = this.#context;
+    this.hasFailed = error !== undefined;
+    if (error && node.leaderTerm() === undefined) tasks.abandon('snapshot', error);
+    else tasks.ended('snapshot', error);
+  }
+
+  async #save(): Promise<void> {
+    await this.#catchUp();
+    if (!(await this.#context.uploader.upload({ isForced: true, isCheckpoint: true })))
+      throw new DcacheError(
+        'not-leader',
+        'BGSAVE has saved nothing, because this follower lacks earlier entries; ask the leader',
+      );
+    this.#schedule.report();
+  }
+}

@@ -1,0 +1,60 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { simulateSite } from './run.js';
+import type { Site } from './site.js';
+import { startReady } from './steps.js';
+
+/** The simulation also fails if an error is logged as a bug. */
+async function play(story: (site: Site) => Promise<void>): Promise<void> {
+  const { violation } = await simulateSite({ seed: 1, case: { network: 'discovery', maxAgeMs: '0' } }, story);
+  assert.equal(violation, undefined);
+}
+
+test('BGSAVE fails at a follower that lacks earlier entries, but the backup does not', () =>
+  play(async (site) => {
+    const [leader] = await startReady(site, 1);
+    // The follower gets this write in a snapshot, and the backup does not get it.
+    leader!.recordMs = 60_000;
+    await site.write(leader!);
+    const [follower] = await startReady(site, 1);
+    const backup = follower!.node!.backup!;
+    follower!.process!.post(() => backup.save());
+    await site.until('it has failed', 5_000, () => backup.stats().failures > 0);
+    assert.deepEqual([backup.hasSaveFailed, backup.stats().error], [true, undefined]);
+    await site.until('the backup votes', 5_000, () => backup.canVote);
+  }));
+
+test('after an outage, the backup works again although a BGSAVE has failed, and so does the next BGSAVE', () =>
+  play(async (site) => {
+    const [leader] = await startReady(site, 1);
+    const backup = leader!.node!.backup!;
+    const save = async (): Promise<void> => {
+      await new Promise<void>((resolve) => leader!.process!.post(() => resolve(backup.save())));
+      await site.until('it has ended', 60_000, () => !backup.isSaving);
+    };
+    await site.sleep(10_000);
+    leader!.reach = 'down';
+    await save();
+    leader!.reach = 'good';
+    await site.until('the backup works', 70_000, () => backup.stats().error === undefined);
+    assert.equal(backup.hasSaveFailed, true);
+    await save();
+    assert.equal(backup.hasSaveFailed, false);
+  }));
+
+for (const fault of ['refuses requests', 'drops packets'])
+  test(`neither of two nodes counts on the vote of an object store that ${fault}`, () =>
+    play(async (site) => {
+      const both = [...(await startReady(site, 1)), ...(await startReady(site, 1))];
+      const votes = (): boolean[] => both.map(({ node }) => node!.backup!.canVote);
+      await site.sleep(10_000);
+      assert.deepEqual(votes(), [true, true]);
+      for (const instance of both) {
+        if (fault === 'refuses requests') instance.reach = 'down';
+        else instance.answersHeldUntilMs = site.scheduler.nowMs + 10_000;
+      }
+      await site.sleep(9_000);
+      assert.deepEqual(votes(), [false, false]);
+      for (const instance of both) instance.reach = 'good';
+      await site.until('the backup votes again', 70_000, () => votes().every(Boolean));
+    }));
