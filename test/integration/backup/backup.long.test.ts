@@ -172,6 +172,22 @@ test('BGSAVE adds a snapshot, LASTSAVE follows it, and old objects go', async (t
   await assert.rejects((await site.start('plain', { backup: '' })).redis.bgsave(), /start the node with --backup/);
 });
 
+test('INFO shows a failed BGSAVE until the next snapshot, although the backup works', async (t) => {
+  const site = await Site.open(t);
+  const node = await site.start('node');
+  const shows = async (status: string): Promise<boolean> =>
+    (await node.redis.info('persistence')).includes(`rdb_last_bgsave_status:${status}`);
+  await node.saved();
+  site.cutOff('node');
+  await node.redis.bgsave();
+  await eventually('BGSAVE has failed', () => node.log.includes('is not tried again'));
+  site.cutOff();
+  await eventually('the backup works', () => node.server.overview().backup?.error === undefined);
+  assert.ok(await shows('err'));
+  await node.redis.bgsave();
+  await eventually('BGSAVE has succeeded', () => shows('ok'));
+});
+
 test('the data of a disk gets into a new backup, is never replaced, and a restored state gets onto a disk', async (t) => {
   const site = await Site.open(t);
   const disk = (name: string) => ({ inMemory: false, dataDir: join(site.folder, name) });

@@ -47,14 +47,18 @@ for (const fault of ['refuses requests', 'drops packets'])
     play(async (site) => {
       const both = [...(await startReady(site, 1)), ...(await startReady(site, 1))];
       const votes = (): boolean[] => both.map(({ node }) => node!.backup!.canVote);
+      const tolerated = () =>
+        both.map(({ server }) => server!.supervisor.node.diagnostics.status().faultTolerance?.toleratedFailures);
       await site.sleep(10_000);
       assert.deepEqual(votes(), [true, true]);
+      assert.deepEqual(tolerated(), [1, 1]);
       for (const instance of both) {
         if (fault === 'refuses requests') instance.reach = 'down';
         else instance.answersHeldUntilMs = site.scheduler.nowMs + 10_000;
       }
       await site.sleep(9_000);
       assert.deepEqual(votes(), [false, false]);
+      assert.deepEqual(tolerated(), [0, 0]);
       for (const instance of both) instance.reach = 'good';
       await site.until('the backup votes again', 70_000, () => votes().every(Boolean));
     }));
