@@ -67,3 +67,17 @@ test('a node that only had no connection when another joined is lost if it dies 
   for (const name of 'bc') remove(name);
   assert.deepEqual(lost.list(), ['b', 'c']);
 });
+
+test('a node that has started from a snapshot recognizes a replacement in its first change of the members', () => {
+  const { clock, gossip, join, remove } = cluster();
+  let members = ['a', 'b', 'c'];
+  const restored = new LostNodes({ gossip: () => [...gossip.values()], members: () => members, clock });
+  restored.onDisconnect(gossip.get('c')!.raftId);
+  join('d');
+  members = ['a', 'b', 'c', 'd'];
+  restored.onMembersChange();
+  remove('c');
+  members = ['a', 'b', 'd'];
+  restored.onMembersChange();
+  assert.deepEqual(restored.list(), []);
+});
