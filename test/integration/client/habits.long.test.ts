@@ -31,7 +31,13 @@ test('a habit of Redis, of etcd or of the other program gets our word, and no ex
     ['dcache-client dev', /dcache dev$/],
     ['dcache-client --endpoints=a:1 get a', /use --addr$/],
     ['dcache-client -h localhost -p 9200 get hello', /nothing was done; the address follows --addr$/],
-    ['dcache-client set n -V', /nothing was done$/],
+    ['dcache-client set n -V', /nothing was done; if it is a key or a value, put -- before it$/],
+    ['dcache-client set n -h', /nothing was done; if it is a key or a value, put -- before it$/],
+    ['dcache-client set a b EX 60', /use --ttl$/],
+    ['dcache-client set a b NX', /use --if-absent$/],
+    ['dcache-client delete --prefix a', /use the command .*delete-prefix PREFIX$/],
+    ['dcache-client --scan', /use the command scan$/],
+    ['dcache-client scan --pattern a', /redis KEYS PATTERN$/],
     ['dcache-client set n -param', /'-param'; if it is a key or a value, put -- before it$/],
   ] as const) {
     const { code, stderr } = await shell(line);

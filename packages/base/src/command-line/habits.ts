@@ -48,7 +48,20 @@ export const flagHabits: readonly (readonly [theirs: string, ours: string])[] = 
   ['cacert trusted-ca-file tls-ca-cert-file', 'server-tls-ca-file tls-ca-file'],
   ['w write-out', 'json'],
   ['command-timeout dial-timeout', 'timeout'],
-  ['lease ex', 'ttl'],
+  ['lease ex px', 'ttl'],
+  ['nx', 'if-absent'],
+  ['xx', 'if-present'],
+];
+
+/** Flags of `redis-cli` and `etcdctl` whose purpose is a command of `dcache-client`, and its usage. */
+export const flagsAsCommands: readonly (readonly [theirs: string, usage: string])[] = [
+  ['prefix', 'scan PREFIX, watch PREFIX or delete-prefix PREFIX'],
+  ['scan keys-only', 'scan'],
+  ['pattern match', 'scan PREFIX or redis KEYS PATTERN'],
+  ['rdb', 'snapshot-save'],
+  ['eval', 'redis EVAL SCRIPT 0'],
+  ['stat cluster', 'status'],
+  ['latency', 'bench'],
 ];
 
 /** Commands of `redis-cli` and `etcdctl`, and the command of `dcache-client` for the same purpose. */

@@ -3,6 +3,7 @@ import {
   clientFlags,
   commandHabits,
   flagHabits,
+  flagsAsCommands,
   oursFor,
   serverCommands,
   serverFlags,
@@ -15,6 +16,8 @@ export interface ParsedCommand {
   readonly options: readonly { readonly long?: string | undefined; readonly required: boolean }[];
   readonly commands: readonly ParsedCommand[];
 }
+
+const valueAdvice = 'if it is a key or a value, put -- before it';
 
 const optionsOf = ({ options, commands }: ParsedCommand): ParsedCommand['options'] => [
   ...options,
@@ -30,12 +33,20 @@ export function withFlagAdvice(error: string, program: ParsedCommand): string {
   const ours = oursFor(flagHabits, name).find((one) => own.includes(`--${one.split('=')[0]}`));
   const isClient = program.name() === 'dcache-client';
   if (ours) return `${unknown}; use --${ours}\n`;
+  const usage = flagsAsCommands.find(([theirs]) => theirs.split(' ').includes(name))?.[1];
+  if (isClient && usage) return `${unknown}; use the command ${usage}\n`;
   if (own.includes(`--${name}`)) return `${unknown}; it belongs to another command, see --help\n`;
   if (program.name() !== 'dcache' && serverFlags.includes(name))
     return `${unknown}; it is a flag of the server: dcache --${name}\n`;
   if (!isClient && clientFlags.includes(name)) return `${unknown}; it is a flag of dcache-client\n`;
-  if (isClient && !flag.startsWith('--')) return `${unknown}; if it is a key or a value, put -- before it\n`;
+  if (isClient && !flag.startsWith('--')) return `${unknown}; ${valueAdvice}\n`;
   return error;
+}
+
+/** For an argument too many, such as the `EX` of Redis's `SET`: the flag of this command for the same purpose, if any. */
+export function flagForWord(word: string, { options }: ParsedCommand): string | undefined {
+  const flags = oursFor(flagHabits, word.toLowerCase()).map((name) => `--${name}`);
+  return flags.find((flag) => options.some(({ long }) => long === flag));
 }
 
 /** Says which command does what the user of `dcache-client` probably wants. */
@@ -75,6 +86,7 @@ export function helpMistake(
   if (flag === undefined || words.every((word) => word.startsWith('-') || names.includes(word))) return undefined;
   const address = oursFor(flagHabits, 'h').find((one) => valueFlags.includes(`--${one}`));
   const shows = /^-(h|-help)$/.test(flag) ? 'help' : 'version';
-  const advice = flag === '-h' && address ? `; the address follows --${address}` : '';
-  return `error: ${flag} only shows the ${shows}, so nothing was done${advice}`;
+  const error = `error: ${flag} only shows the ${shows}, so nothing was done`;
+  if (flag === '-h' && address && own.at(-1) !== flag) return `${error}; the address follows --${address}`;
+  return program.name() === 'dcache-client' ? `${error}; ${valueAdvice}` : error;
 }

@@ -3,6 +3,7 @@ import {
   clientCommandAdvice,
   completionScript,
   completionShells,
+  flagForWord,
   withFlagAdvice,
   withoutSecrets,
 } from '@dcache/base';
@@ -144,10 +145,10 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
     .hook('preAction', (_, command) => {
       const { args: given, registeredArguments: known } = command;
       const excess = known.at(-1)?.variadic ? undefined : given[known.length];
-      if (command !== program && excess !== undefined)
-        program.error(
-          `error: '${excess}' is one argument too many; usage: dcache-client ${command.name()} ${command.usage()}`,
-        );
+      if (command === program || excess === undefined) return;
+      const flag = flagForWord(excess, command);
+      const advice = flag ? `use ${flag}` : `usage: dcache-client ${command.name()} ${command.usage()}`;
+      program.error(`error: '${excess}' is one argument too many; ${advice}`);
     })
     .action(() => {
       const [unknown] = program.args;
