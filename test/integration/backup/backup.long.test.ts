@@ -188,6 +188,20 @@ test('INFO shows a failed BGSAVE until the next snapshot, although the backup wo
   await eventually('BGSAVE has succeeded', () => shows('ok'));
 });
 
+test('a leader repeats a failed snapshot without any write', async (t) => {
+  const site = await Site.open(t);
+  const node = await site.start('node');
+  await node.saved();
+  const attempts = new Set<string>();
+  site.s3.fault = ({ method, key }) => {
+    if (method !== 'PUT' || !key.includes('parts/')) return undefined;
+    return attempts.add(key).size <= 5 ? 403 : undefined;
+  };
+  await node.redis.bgsave();
+  await eventually('the sixth attempt has begun', () => attempts.size > 5);
+  await eventually('the backup works', () => node.server.overview().backup?.error === undefined);
+});
+
 test('the data of a disk gets into a new backup, is never replaced, and a restored state gets onto a disk', async (t) => {
   const site = await Site.open(t);
   const disk = (name: string) => ({ inMemory: false, dataDir: join(site.folder, name) });
