@@ -5,6 +5,15 @@ import { Cluster, clientBin, http, Node, run } from '../support/harness.js';
 
 const flags = ['--remove-failed-after', '1s'];
 
+const shows = (nodes: readonly Node[], members: number, toleratedFailures: number, lostNodes: readonly string[]) =>
+  eventually(`${members} members survive ${toleratedFailures} failures, and have lost [${lostNodes}]`, async () => {
+    const pages = await Promise.all(nodes.map(({ rpcPort }) => http(rpcPort, 'GET', '/-/overview')));
+    const expected = JSON.stringify([members, { toleratedFailures, lostNodes }]);
+    return pages
+      .map(({ text }) => JSON.parse(text))
+      .every((page) => JSON.stringify([page.members.length, page.status.faultTolerance]) === expected);
+  });
+
 test('a dead node stays in the status until it is replaced or forgotten, and one that leaves does not', async (t) => {
   const cluster = await Cluster.start(3, flags);
   t.after(() => cluster.destroy());
@@ -12,14 +21,6 @@ test('a dead node stays in the status until it is replaced or forgotten, and one
   const [dead, follower] = (await cluster.followers()) as [Node, Node];
   const client = (...args: string[]) =>
     run(process.execPath, [clientBin, '--addr', `127.0.0.1:${leader.rpcPort}`, ...args]);
-  const shows = (nodes: readonly Node[], members: number, toleratedFailures: number, lostNodes: readonly string[]) =>
-    eventually(`${members} members survive ${toleratedFailures} failures, and have lost [${lostNodes}]`, async () => {
-      const pages = await Promise.all(nodes.map(({ rpcPort }) => http(rpcPort, 'GET', '/-/overview')));
-      const expected = JSON.stringify([members, { toleratedFailures, lostNodes }]);
-      return pages
-        .map(({ text }) => JSON.parse(text))
-        .every((page) => JSON.stringify([page.members.length, page.status.faultTolerance]) === expected);
-    });
   const join = async (name: string): Promise<Node> => {
     const node = (await Node.create(name, flags)).start('--join', leader.serfAddress);
     cluster.nodes.push(node);
@@ -37,6 +38,11 @@ test('a dead node stays in the status until it is replaced or forgotten, and one
 
   await (await join('replacement')).kill();
   await shows([leader, follower], 2, 0, ['replacement']);
+  // A node that has started after the failure shows it, too, and can forget it as the leader.
+  await follower.stop();
+  follower.start('--join', leader.serfAddress);
+  await shows([leader, follower], 2, 0, ['replacement']);
+  await eventually('it leads', async () => (await client('transfer-leadership', follower.name)).code === 0);
   assert.equal((await client('leave', 'replacement')).code, 0);
   await shows([leader, follower], 2, 0, []);
   assert.equal((await client('leave', 'stranger')).code, 3);

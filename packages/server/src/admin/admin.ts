@@ -207,18 +207,18 @@ export class Admin implements AdminHandler {
    * so no status shows it as lost. That also works after the leader has removed it.
    */
   async #removeDead(name: string): Promise<void> {
-    const { log, membership } = this.#running();
+    const { log, membership, lostNodes } = this.#running();
     const id = this.#memberNamed(name, log);
     const { cluster } = this.diagnostics.identity();
     const seen = membership
       .gossip()
       .find((one) => (id === undefined ? one.name === name && one.cluster === cluster : one.raftId === id));
-    if (id === undefined && seen?.status !== 'failed')
-      throw new DcacheError('not-found', `no member is called ${name}`);
+    const hasFailed = seen?.status === 'failed' || lostNodes.list().includes(name);
+    if (id === undefined && !hasFailed) throw new DcacheError('not-found', `no member is called ${name}`);
     if (seen?.status === 'alive')
       throw new DcacheError('precondition-failed', `${name} is alive at ${seen.rpcAddr}; ask it itself to leave`);
     if (id !== undefined) await membership.remove(id, 'client');
-    if (seen?.status === 'failed') await this.#gossip.forceLeave(name);
+    if (hasFailed) await this.#gossip.forceLeave(name);
     this.#context.logger.info({ id: name }, 'removed at the request of a client');
   }
 

@@ -1,3 +1,4 @@
+import querystring from 'node:querystring';
 import type { DiskKind } from '@dcache/backup';
 import { encodeTags as encodeMeta, maxMetaBytes } from '@dcache/serf';
 
@@ -44,6 +45,10 @@ export interface Announcement {
   /** Only in the run in which a node bootstraps: it searches for another cluster, has found none, or has finished. */
   readonly founder: 'asks' | 'founds' | 'founded' | undefined;
   readonly storeAccess: StoreAccessState | undefined;
+  /** On a leader: any task of its backup fails. Unlike `storeAccess`, this only informs the status. */
+  readonly isBackupFailing: boolean;
+  /** The names of the lost nodes that this node has seen fail: see `lost-nodes.ts`. */
+  readonly lostNodes: readonly string[] | undefined;
   /** The Raft ids of members that may be failing over: see `backup/lease/possible-successors.ts`. */
   readonly missing: readonly number[] | undefined;
   /** On a remaining member of a cluster whose majority has restarted without its data. */
@@ -127,6 +132,12 @@ const codecs: { readonly [Field in keyof Announcement]: Codec<Announcement[Field
     encode: (state) => (state === 'confirming' ? { confirms: 'yes' } : store.encode(state)),
     decode: (tags) => (tags.has('confirms') ? 'confirming' : store.decode(tags)),
   },
+  isBackupFailing: flag('backup', 'fails'),
+  lostNodes: tag<readonly string[]>(
+    'lost',
+    (value) => value.split(',').map((name) => querystring.unescape(name)),
+    (names) => names.map(querystring.escape).join(),
+  ),
   missing: tag<readonly number[]>(
     'missing',
     (value) => value.split(',').map((id) => Number.parseInt(id, 36) || 0),
@@ -160,6 +171,10 @@ const dispensable = ['backupKeys', 'options', 'defaultMib', 'forcedMaxBytes', 'z
 export function fittedTags(announcement: Partial<Announcement>): { fitted: Record<string, string>; omitted: string[] } {
   const rest = { ...announcement };
   const fits = (): boolean => encodeMeta(new Map(Object.entries(encodeTags(rest)))).length <= maxMetaBytes;
+  // These only inform the status, so they give way first, and without a warning.
+  while (rest.lostNodes && !fits()) rest.lostNodes = rest.lostNodes.length > 1 ? rest.lostNodes.slice(1) : undefined;
+  if (!fits()) rest.isBackupFailing = false;
+  const wanted = Object.keys(encodeTags(rest));
   // The id 0 stands for any member.
   if (rest.missing && !fits()) rest.missing = [0];
   for (const field of dispensable) {
@@ -167,7 +182,7 @@ export function fittedTags(announcement: Partial<Announcement>): { fitted: Recor
     rest[field] = undefined;
   }
   const fitted = encodeTags(rest);
-  return { fitted, omitted: Object.keys(encodeTags(announcement)).filter((name) => !(name in fitted)) };
+  return { fitted, omitted: wanted.filter((name) => !(name in fitted)) };
 }
 
 /** Serf replaces the map of a member when a tag changes. */

@@ -16,7 +16,7 @@ export interface Gossip
     'address' | 'localMember' | 'member' | 'members' | 'setTags' | 'start' | 'join' | 'leave' | 'forceLeave' | 'stop'
   > {
   seek(addresses: readonly string[], options?: SeekOptions): Pick<Seeker, 'start' | 'stop'>;
-  on(event: `member-${'join' | 'update' | 'leave' | 'failed'}` | 'shutdown', listener: () => void): unknown;
+  on(event: `member-${'join' | 'update' | 'leave' | 'failed' | 'reap'}` | 'shutdown', listener: () => void): unknown;
   stats(): SerfStats | undefined;
   readonly otherAddresses?: readonly string[];
 }

@@ -1,30 +1,35 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HandClock } from '@dcache/testing';
-import { LostNodes } from './lost-nodes.js';
-import type { GossipMember } from './membership-view.js';
+import { type GossipNode, LostNodes } from './lost-nodes.js';
 
 /** A cluster of a, b and c, as a node sees it. */
 function cluster() {
   const clock = new HandClock();
-  const gossip = new Map<string, GossipMember>();
+  const gossip = new Map<string, GossipNode>();
   const members = new Set<string>();
-  const lost = new LostNodes({ gossip: () => [...gossip.values()], members: () => [...members], clock });
+  const announced: (readonly string[] | undefined)[] = [];
+  const lost = new LostNodes({
+    gossip: () => [...gossip.values()],
+    members: () => [...members],
+    announce: (names) => announced.push(names),
+    clock,
+  });
   let lastId = 0;
   const join = (name: string): void => {
-    gossip.set(name, { name, raftId: ++lastId, status: 'alive' } as GossipMember);
+    gossip.set(name, { name, raftId: ++lastId, status: 'alive' } as GossipNode);
     members.add(name);
     lost.onMembersChange();
   };
   const disconnect = (name: string): void => lost.onDisconnect(gossip.get(name)!.raftId);
-  const remove = (name: string, status: GossipMember['status'] = 'failed'): void => {
+  const remove = (name: string, status: GossipNode['status'] = 'failed'): void => {
     disconnect(name);
     gossip.set(name, { ...gossip.get(name)!, status });
     members.delete(name);
     lost.onMembersChange();
   };
   for (const name of 'abc') join(name);
-  return { clock, gossip, lost, join, disconnect, remove };
+  return { clock, gossip, lost, announced, join, disconnect, remove };
 }
 
 test('a node that has failed is lost after its removal, and one that has left is not', () => {
@@ -34,6 +39,15 @@ test('a node that has failed is lost after its removal, and one that has left is
   remove('c');
   remove('b', 'left');
   assert.deepEqual(lost.list(), ['c']);
+});
+
+test('a node lists what live nodes announce unless it knows the name, and announces only what it has seen', () => {
+  const { gossip, lost, announced, remove } = cluster();
+  gossip.set('b', { ...gossip.get('b')!, lostNodes: ['earlier', 'c'] });
+  remove('c', 'left');
+  assert.deepEqual([lost.list(), announced.at(-1)], [['earlier'], undefined]);
+  remove('b');
+  assert.deepEqual([lost.list(), announced.at(-1)], [['b'], ['b']]);
 });
 
 test('each new member replaces one lost node, and a node that returns replaces no other', () => {
@@ -71,7 +85,7 @@ test('a node that only had no connection when another joined is lost if it dies 
 test('a node that has started from a snapshot recognizes a replacement in its first change of the members', () => {
   const { clock, gossip, join, remove } = cluster();
   let members = ['a', 'b', 'c'];
-  const restored = new LostNodes({ gossip: () => [...gossip.values()], members: () => members, clock });
+  const restored = new LostNodes({ gossip: () => [...gossip.values()], members: () => members, announce() {}, clock });
   restored.onDisconnect(gossip.get('c')!.raftId);
   join('d');
   members = ['a', 'b', 'c', 'd'];

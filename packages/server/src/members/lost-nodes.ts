@@ -1,14 +1,31 @@
 import type { Clock } from '@dcache/base';
-import type { GossipMember } from './membership-view.js';
+import { announcementOf, type PoolMember } from './announcement.js';
 
 /** Gossip reports a crash within this time after the end of the node's connection, in milliseconds. */
 const detectionMs = 30_000;
 
+export interface GossipNode {
+  readonly name: string;
+  readonly status: string;
+  readonly raftId: number;
+  readonly lostNodes?: readonly string[] | undefined;
+}
+
+/** The nodes of a cluster, in any status. Unlike `Membership.gossip`, this starts no timeout for their removal. */
+export function nodesOf(cluster: string | undefined, pool: readonly PoolMember[]): GossipNode[] {
+  return pool.flatMap((member) => {
+    const { raftId, lostNodes, cluster: theirs = '' } = announcementOf(member);
+    return raftId && theirs === cluster ? { name: member.name, status: member.status, raftId, lostNodes } : [];
+  });
+}
+
 export interface LostNodesOptions {
   /** The nodes of this cluster in gossip. */
-  readonly gossip: () => readonly GossipMember[];
+  readonly gossip: () => readonly GossipNode[];
   /** The names of the members in the Raft configuration. */
   readonly members: () => readonly string[];
+  /** Tells the other nodes which nodes are lost. */
+  readonly announce: (names: readonly string[] | undefined) => void;
   readonly clock: Pick<Clock, 'monotonicMs'>;
 }
 
@@ -16,6 +33,9 @@ export interface LostNodesOptions {
  * The nodes that have died, and that the cluster has removed without a replacement. Gossip keeps a failed node until it
  * returns under its name, is declared as left, or is forgotten after a day. A node that has left on purpose never
  * counts. This class adds replacements under new names: each such member stands for one node that died before it joined.
+ *
+ * Gossip tells a node nothing of failures before its start, so the others announce them. No node repeats what it has only
+ * been told, because a forgotten name could then circulate forever.
  */
 export class LostNodes {
   readonly #options: LostNodesOptions;
@@ -32,8 +52,22 @@ export class LostNodes {
 
   /** The names of the lost nodes. */
   list(): string[] {
+    const gossip = this.#options.gossip();
+    const known = new Set([...gossip.map(({ name }) => name), ...this.#options.members()]);
+    const announced = gossip.flatMap(({ status, lostNodes = [] }) => (status === 'alive' ? lostNodes : []));
+    return [...this.#observed(), ...new Set(announced.filter((name) => !known.has(name)))];
+  }
+
+  /** Call it after each change in gossip. */
+  announce(): void {
+    const names = this.#observed();
+    this.#options.announce(names.length > 0 ? names : undefined);
+  }
+
+  #observed(): string[] {
     const members = this.#options.members();
-    const isLost = ({ name, raftId, status }: GossipMember): boolean =>
+    if (members.length === 0) return [];
+    const isLost = ({ name, raftId, status }: GossipNode): boolean =>
       status === 'failed' && !members.includes(name) && !this.#replaced.has(raftId);
     return this.#options
       .gossip()
@@ -61,7 +95,7 @@ export class LostNodes {
     const ids = new Set(gossip.map(({ raftId }) => raftId));
     for (const known of [this.#replaced, this.#disconnectedMs])
       for (const id of known.keys()) if (!ids.has(id)) known.delete(id);
-    const mayHaveCrashed = ({ raftId, name, status }: GossipMember): boolean =>
+    const mayHaveCrashed = ({ raftId, name, status }: GossipNode): boolean =>
       status === 'alive' &&
       this.#knownNames.has(name) &&
       nowMs - (this.#disconnectedMs.get(raftId) ?? Number.NEGATIVE_INFINITY) < detectionMs;
@@ -71,5 +105,6 @@ export class LostNodes {
       this.#replaced.add(raftId);
     const earlier = gossip.map(({ name }) => name).filter((name) => this.#knownNames.has(name));
     this.#knownNames = new Set([...earlier, ...members]);
+    this.announce();
   }
 }

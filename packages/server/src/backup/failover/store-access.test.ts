@@ -59,6 +59,13 @@ test('a leader tells its follower of an outage of the object store, and of its e
   assert.deepEqual([tagAfter(1_000), follower.isLeaderFailing], [undefined, false]);
 });
 
+test('a follower learns of a failed task that is no reason for another leader', () => {
+  const { errors, tagAfter, follower } = twoMembers();
+  errors.set('snapshot', new Error('the bucket is full'));
+  for (let check = 0; check < 10; check++) assert.equal(tagAfter(1_000), undefined);
+  assert.equal(follower.isLeaderFailing, true);
+});
+
 test('a leader whose uploads keep failing reports that, although its polls are answered', () => {
   const { errors, tagAfter } = twoMembers();
   errors.set('upload', new Error('access denied'));

@@ -1,5 +1,5 @@
 import { isFull } from '@dcache/backup';
-import { announcementOf, type PoolMember } from '../../members/announcement.js';
+import { type Announcement, announcementOf, type PoolMember } from '../../members/announcement.js';
 import type { BackupContext } from '../backup-context.js';
 import type { LeaseState } from '../lease/writer-lease.js';
 import type { SilenceWatch } from './silence-watch.js';
@@ -46,7 +46,7 @@ export class StoreAccess {
   /** The lease of the leader. Unless it is valid, a standby may have replaced this cluster without its knowledge. */
   get leaseState(): LeaseState {
     const { node, lease, clock } = this.#context;
-    const tag = node.leaderTerm() === undefined ? this.#leaderTag : undefined;
+    const tag = node.leaderTerm() === undefined ? this.#leader?.storeAccess : undefined;
     const nowMs = clock.monotonicMs();
     this.#confirmingSinceMs = tag === 'confirming' ? (this.#confirmingSinceMs ?? nowMs) : undefined;
     if (this.#confirmingSinceMs === undefined) return tag === 'expired' ? tag : lease.state;
@@ -55,14 +55,15 @@ export class StoreAccess {
 
   /** Followers send no requests to the object store, so they learn of an outage only from their leader. */
   get isLeaderFailing(): boolean {
-    if (this.#context.node.leaderTerm() !== undefined) return this.#silence.isOutage;
-    return (this.#leaderTag ?? 'reachable') !== 'reachable';
+    const { node, tasks } = this.#context;
+    if (node.leaderTerm() === undefined) return this.#leader?.isBackupFailing ?? false;
+    return tasks.errors.size > 0 || this.#silence.isOutage;
   }
 
-  get #leaderTag(): string | undefined {
+  get #leader(): Announcement | undefined {
     const { group, localNode, node } = this.#context;
     const leader = localNode.membersOf(node.cluster()).find((member) => raftIdOf(member) === group.log.leader());
-    return leader && announcementOf(leader).storeAccess;
+    return leader && announcementOf(leader);
   }
 
   async #lead(): Promise<void> {
@@ -76,7 +77,10 @@ export class StoreAccess {
     this.#failedForMs = errors.some((error) => error && !isFull(error)) ? this.#failedForMs + elapsedMs : 0;
     const isFailing = this.#failedForMs >= timing.stepDownMs || this.#silence.isOutage;
     const { state } = lease;
-    localNode.announce({ storeAccess: state !== 'valid' ? state : isFailing ? 'failing' : undefined });
+    localNode.announce({
+      storeAccess: state !== 'valid' ? state : isFailing ? 'failing' : undefined,
+      isBackupFailing: this.isLeaderFailing,
+    });
     if (!isFailing) return;
     const { voters } = group.log.status().confState;
     const able = localNode
@@ -91,9 +95,9 @@ export class StoreAccess {
 
   async #follow(): Promise<void> {
     const { group, localNode, clock } = this.#context;
-    const isAsked = group.requests.state === 'open' && this.isLeaderFailing;
+    const isAsked = group.requests.state === 'open' && (this.#leader?.storeAccess ?? 'reachable') !== 'reachable';
     const canLead = isAsked && (await this.#testAccess().catch(() => false));
-    localNode.announce({ storeAccess: canLead ? 'reachable' : undefined });
+    localNode.announce({ storeAccess: canLead ? 'reachable' : undefined, isBackupFailing: false });
     this.#checkedMs = clock.monotonicMs();
     this.#failedForMs = 0;
   }
