@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HandClock } from '@dcache/testing';
-import { type GossipNode, LostNodes } from './lost-nodes.js';
+import { encodeTags, type PoolMember } from './announcement.js';
+import { type GossipNode, LostNodes, nodesOf } from './lost-nodes.js';
 
 /** A cluster of a, b and c, as a node sees it. */
 function cluster() {
@@ -94,4 +95,13 @@ test('a node that has started from a snapshot recognizes a replacement in its fi
   members = ['a', 'b', 'd'];
   restored.onMembersChange();
   assert.deepEqual(restored.list(), []);
+});
+
+test('the nodes of another cluster or of none do not count, although they share the gossip pool', () => {
+  const pool = ['ours', 'theirs', undefined].map((cluster, at) => {
+    const tags: PoolMember['tags'] = new Map(Object.entries(encodeTags({ raftId: at + 1, cluster, lostNodes: ['x'] })));
+    return { name: `node${at + 1}`, status: 'alive', tags } as PoolMember;
+  });
+  assert.deepEqual(nodesOf('ours', pool), [{ name: 'node1', status: 'alive', raftId: 1, lostNodes: ['x'] }]);
+  assert.deepEqual(nodesOf(undefined, pool), []);
 });
