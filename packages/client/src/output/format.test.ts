@@ -136,3 +136,10 @@ test('the summary has the lost nodes of all views, and a fault tolerance only wh
   );
   assert.deepEqual(formatSummary([view('follower', undefined, 1)]), []);
 });
+
+test('the name of a node cannot control the terminal', () => {
+  const id = 'a\x1b[2J';
+  const [lost] = formatSummary([{ faultTolerance: { lostNodes: [id] } } as never]);
+  const [, row] = formatStatus([{ id, rpcAddr: 'a:1', error: 'refused' }]);
+  for (const line of [lost!, row!]) assert.ok(line.startsWith('a\\x1b[2J ') && !line.includes('\x1b'), line);
+});

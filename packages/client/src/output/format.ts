@@ -47,7 +47,7 @@ export function formatStatus(
       ({ id }) =>
         `the disk of ${id} is full: it accepts no more log entries, and becomes leader only if no other node can`,
     ),
-  ];
+  ].map(escapeLine);
 }
 
 /** The fault tolerance, the memory and the backup of a cluster, as its leader sees them, or else the first node. */
@@ -58,7 +58,7 @@ export function formatSummary(views: readonly NodeStatus[]): string[] {
     backup,
     faultTolerance,
   } = views.find(({ role }) => role === 'leader') ?? views[0] ?? {};
-  // A node that has started after a failure does not know of it.
+  // The news of a lost node may not have reached the leader yet.
   const lost = new Set(views.flatMap((view) => view.faultTolerance?.lostNodes ?? []));
   const lines = [...lost].map(
     (name) =>
@@ -76,7 +76,12 @@ export function formatSummary(views: readonly NodeStatus[]): string[] {
   if (backup)
     lines.push(`backup lag: ${backup.lagMs === undefined ? 'unknown' : `${(backup.lagMs / 1_000).toFixed(1)} s`}`);
   if (backup?.error) lines.push(`the backup fails: ${backup.error}`);
-  return lines;
+  return lines.map(escapeLine);
+}
+
+/** Names and errors come from other nodes, and must not control the terminal. */
+function escapeLine(line: string): string {
+  return formatValue(Buffer.from(line)).text.slice(0, -1);
 }
 
 /**
