@@ -2,6 +2,7 @@ import type { BackupContext } from './backup-context.js';
 import type { Handover } from './failover/handover.js';
 import type { BackupStatus } from './hooks.js';
 import { maxBufferBytes } from './upload/buffering-machine.js';
+import { SnapshotRetry } from './upload/snapshot-retry.js';
 import { ForeignBackupError } from './upload/uploader.js';
 
 type Context = Pick<
@@ -15,8 +16,6 @@ const earlyBytes = maxBufferBytes / 8;
 const keptMs = 10_000;
 /** Interval of the uploads during a stop, in milliseconds. A host may kill the process at any moment then. */
 const stoppingMs = 50;
-/** A failed snapshot is repeated with the next record. Without writes, the leader adds one after this many intervals. */
-const snapshotRetryIntervals = 6;
 
 /** Decides when the leader uploads, and knows the backup lag. */
 export class UploadSchedule {
@@ -29,8 +28,7 @@ export class UploadSchedule {
   /** Whether the last upload had no write of a client to send. */
   #isQuiet = true;
   #revision = 0;
-  /** The monotonic time of the last upload that has added a record. */
-  #addedMs = Number.NEGATIVE_INFINITY;
+  readonly #snapshotRetry = new SnapshotRetry();
 
   /** `onForeign` is called for a record of another writer, and returns whether that has replaced this cluster. */
   constructor(context: Context, handover: Handover, onForeign: () => boolean) {
@@ -108,11 +106,9 @@ export class UploadSchedule {
     const startMs = clock.monotonicMs();
     this.#isQuiet = machine.revision === this.#revision;
     this.#revision = machine.revision;
-    const lacksSnapshot = tasks.errors.has('snapshot') && !uploader.checkpoint;
-    const isForced = lacksSnapshot && startMs - this.#addedMs >= snapshotRetryIntervals * timing.uploadMs;
+    const isForced = !uploader.checkpoint && this.#snapshotRetry.isDue(tasks.errors.has('snapshot'));
     try {
       const isAdded = await uploader.upload({ isForced });
-      if (isAdded) this.#addedMs = startMs;
       this.#waitingSinceMs = uploader.isComplete ? undefined : startMs;
       tasks.ended('upload', undefined);
       if (isAdded) this.report();

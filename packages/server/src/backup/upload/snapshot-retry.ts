@@ -1,0 +1,20 @@
+/** In intervals of the uploads. */
+const firstDelay = 6;
+const maxDelay = 3_072;
+
+/**
+ * A failed snapshot is repeated with the next record, so a leader without writes must add one. The delay doubles, because
+ * each attempt may upload the whole state, and leave it in the object store.
+ */
+export class SnapshotRetry {
+  #delay = firstDelay;
+  #waited = 0;
+
+  /** Call it once for each interval in which no snapshot is being uploaded. */
+  isDue(hasFailed: boolean): boolean {
+    if (hasFailed && ++this.#waited < this.#delay) return false;
+    this.#waited = 0;
+    this.#delay = hasFailed ? Math.min(2 * this.#delay, maxDelay) : firstDelay;
+    return hasFailed;
+  }
+}
