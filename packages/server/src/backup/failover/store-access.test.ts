@@ -44,6 +44,7 @@ test('a follower has the lease state of its leader, but waits only a limited tim
     lease.state = state;
     assert.equal(tagAfter(0), state === 'expired' ? state : undefined);
     assert.equal(follower.leaseState, state);
+    assert.equal(follower.isLeaderFailing, state !== 'valid');
     clock.pass(19_999);
     assert.equal(follower.leaseState, state);
   }

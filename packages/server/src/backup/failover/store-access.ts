@@ -56,8 +56,12 @@ export class StoreAccess {
   /** Followers send no requests to the object store, so they learn of an outage only from their leader. */
   get isLeaderFailing(): boolean {
     const { node, tasks } = this.#context;
-    if (node.leaderTerm() === undefined) return this.#leader?.isBackupFailing ?? false;
+    if (node.leaderTerm() === undefined) return this.#leader?.isBackupFailing || this.#hasLeaderLostAccess;
     return tasks.errors.size > 0 || this.#silence.isOutage;
+  }
+
+  get #hasLeaderLostAccess(): boolean {
+    return (this.#leader?.storeAccess ?? 'reachable') !== 'reachable';
   }
 
   get #leader(): Announcement | undefined {
@@ -95,7 +99,7 @@ export class StoreAccess {
 
   async #follow(): Promise<void> {
     const { group, localNode, clock } = this.#context;
-    const isAsked = group.requests.state === 'open' && (this.#leader?.storeAccess ?? 'reachable') !== 'reachable';
+    const isAsked = group.requests.state === 'open' && this.#hasLeaderLostAccess;
     const canLead = isAsked && (await this.#testAccess().catch(() => false));
     localNode.announce({ storeAccess: canLead ? 'reachable' : undefined, isBackupFailing: false });
     this.#checkedMs = clock.monotonicMs();
