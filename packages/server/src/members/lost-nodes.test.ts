@@ -5,7 +5,7 @@ import { encodeTags, type PoolMember } from './announcement.js';
 import { type GossipNode, LostNodes, nodesOf } from './lost-nodes.js';
 
 /** A cluster of a, b and c, as a node sees it. */
-function cluster() {
+function cluster(isVoter = true) {
   const clock = new HandClock();
   const gossip = new Map<string, GossipNode>();
   const members = new Set<string>();
@@ -13,6 +13,7 @@ function cluster() {
   const lost = new LostNodes({
     gossip: () => [...gossip.values()],
     members: () => [...members],
+    isVoter: () => isVoter,
     announce: (names) => announced.push(names),
     clock,
   });
@@ -51,6 +52,12 @@ test('a node lists what live nodes announce unless it knows the name, and announ
   assert.deepEqual([lost.list(), announced.at(-1)], [['b'], ['b']]);
 });
 
+test('a node that does not vote announces nothing', () => {
+  const { lost, announced, remove } = cluster(false);
+  remove('c');
+  assert.deepEqual([lost.list(), announced.at(-1)], [['c'], undefined]);
+});
+
 test('each new member replaces one lost node, and a node that returns replaces no other', () => {
   const { lost, join, remove } = cluster();
   join('d');
@@ -86,7 +93,13 @@ test('a node that only had no connection when another joined is lost if it dies 
 test('a node that has started from a snapshot recognizes a replacement in its first change of the members', () => {
   const { clock, gossip, join, remove } = cluster();
   let members = ['a', 'b', 'c'];
-  const restored = new LostNodes({ gossip: () => [...gossip.values()], members: () => members, announce() {}, clock });
+  const restored = new LostNodes({
+    gossip: () => [...gossip.values()],
+    members: () => members,
+    isVoter: () => true,
+    announce() {},
+    clock,
+  });
   restored.onDisconnect(gossip.get('c')!.raftId);
   join('d');
   members = ['a', 'b', 'c', 'd'];

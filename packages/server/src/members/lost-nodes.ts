@@ -24,6 +24,7 @@ export interface LostNodesOptions {
   readonly gossip: () => readonly GossipNode[];
   /** The names of the members in the Raft configuration. */
   readonly members: () => readonly string[];
+  readonly isVoter: () => boolean;
   /** Tells the other nodes which nodes are lost. */
   readonly announce: (names: readonly string[] | undefined) => void;
   readonly clock: Pick<Clock, 'monotonicMs'>;
@@ -34,7 +35,7 @@ export interface LostNodesOptions {
  * returns under its name, is declared as left, or is forgotten after a day. A node that has left on purpose never
  * counts. This class adds replacements under new names: each such member stands for one node that died before it joined.
  *
- * Gossip tells a node nothing of failures before its start, so the others announce them. No node repeats what it has only
+ * Gossip tells a node nothing of failures before its start, so the voters announce them. No node repeats what it has only
  * been told, because a forgotten name could then circulate forever.
  */
 export class LostNodes {
@@ -60,7 +61,8 @@ export class LostNodes {
 
   /** Call it after each change in gossip. */
   announce(): void {
-    const names = this.#observed();
+    // In a large cluster, a tag from every node would flood gossip.
+    const names = this.#options.isVoter() ? this.#observed() : [];
     this.#options.announce(names.length > 0 ? names : undefined);
   }
 
