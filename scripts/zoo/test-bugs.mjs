@@ -1,5 +1,6 @@
 // Bugs in code that the simulation replaces or does not reach. Each names the test that must find it.
 import { spawnSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { syncBugs } from './sync-bugs.mjs';
 
@@ -14,6 +15,7 @@ const unitBugs = [
     name: 'trusts-any-entry',
     story: "the client sends its secret to the address in another user's entry",
     file: 'base/dist/files/local-nodes.js',
+    test: 'base/dist/files/local-nodes.medium.test.js',
     edits: [['(isOwn || hasSecret(entry, secret))', 'true']],
   },
   {
@@ -28,13 +30,25 @@ const unitBugs = [
     file: 'redis/dist/connection/outage-rules.js',
     edits: [["return kind !== 'normal' ||", 'return true ||']],
   },
-].map((bug) => ({ ...bug, test: bug.file.replace(/js$/, 'test.js') }));
+].map((bug) => ({ test: bug.file.replace(/js$/, 'test.js'), ...bug }));
 
 export const testBugs = [...syncBugs, ...unitBugs];
 
+const pathOf = (file) => fileURLToPath(new URL(`../../packages/${file}`, import.meta.url));
+
+/** One message for each bug whose test is gone. It checks the sources, because the build keeps the output of renamed files. */
+export function missingTests() {
+  return testBugs.flatMap(({ name, test }) => {
+    const source = test.replace('/dist/', '/src/').replace(/js$/, 'ts');
+    return existsSync(pathOf(source))
+      ? []
+      : `${name}: packages/${source} does not exist; set the field "test" of this bug`;
+  });
+}
+
 /** Returns a finding if an assertion of the test fails with the bug, and the test passes without it. */
 export function huntWithTest(bug) {
-  const test = fileURLToPath(new URL(`../../packages/${bug.test}`, import.meta.url));
+  const test = pathOf(bug.test);
   const run = (env) => spawnSync(process.execPath, [test], { env: { ...process.env, ...env }, encoding: 'utf8' });
   const { stdout } = run({ ZOO_BUG: bug.name, NODE_OPTIONS: `--import=${new URL('plant.mjs', import.meta.url)}` });
   if (!stdout.includes('ERR_ASSERTION') || run({}).status !== 0) return undefined;

@@ -5,7 +5,7 @@
 //   --only NAME   test only this bug; may be repeated
 //   --quick       test only the bugs that are found fastest
 //   --commands    test only the bugs of Redis commands, which `npm run fuzz:commands` must find
-//   --check       only check that the changes still fit the code
+//   --check       only check that the changes still fit the code, and that the named tests exist
 //   --jobs N      number of parallel runs (default: one per processor)
 //
 // Exits with 1 if a bug escapes.
@@ -25,7 +25,7 @@ import { failoverBugs } from './failover-bugs.mjs';
 import { raftBugs } from './raft-bugs.mjs';
 import { serfBugs } from './serf-bugs.mjs';
 import { serverBugs } from './server-bugs.mjs';
-import { huntWithTest, testBugs } from './test-bugs.mjs';
+import { huntWithTest, missingTests, testBugs } from './test-bugs.mjs';
 
 const packages = join(dirname(fileURLToPath(import.meta.url)), '../..', 'packages');
 const entry = join(packages, 'sim', 'dist', 'index.js');
@@ -211,11 +211,11 @@ let options;
 try {
   options = readOptions();
   if (!existsSync(entry)) throw new Error('not built: run npm run build');
-  const lost = misfits();
-  if (lost.length > 0)
-    throw new Error(
-      lost.map(([name, file, from]) => `${name}: ${file} must contain this text once: ${from}`).join('\n'),
-    );
+  const faults = [
+    ...misfits().map(([name, file, from]) => `${name}: ${file} must contain this text once: ${from}`),
+    ...missingTests(),
+  ];
+  if (faults.length > 0) throw new Error(faults.join('\n'));
   if (options.check) process.exit();
 } catch (error) {
   console.error(error.message);
