@@ -134,7 +134,9 @@ async function recover(site: Site, loss: Loss, wasStorm: boolean): Promise<void>
   }
   await site.until('all stops end', servesMs, () => !site.instances.some((one) => one.process && one.isStopping));
   // Restarted instances wait for their `expect`, as the manual says.
-  if (wasStorm && !site.running.some(({ history, node }) => history || node?.isStandby)) site.start();
+  const areAllEmpty = (): boolean => !site.running.some(({ history, node }) => history || node?.isStandby);
+  const addsInstance = wasStorm && areAllEmpty();
+  if (addsInstance) site.start();
   const healedMs = scheduler.nowMs;
   const serves = (): boolean => ledger.servedMs > Math.max(healedMs, scheduler.nowMs - 1_000);
   const isSettled = (): boolean => {
@@ -147,7 +149,9 @@ async function recover(site: Site, loss: Loss, wasStorm: boolean): Promise<void>
   };
   if (wasStorm && site.isDurable && site.hasPeers && !(await site.waitFor(servesMs, serves))) {
     site.count('operator');
-    await Promise.allSettled(site.running.map(({ node }) => node?.forceQuorum()));
+    // Instances that restarted without the object store have only now found that their data is outdated.
+    if (!addsInstance && areAllEmpty()) site.start();
+    else await Promise.allSettled(site.running.map(({ node }) => node?.forceQuorum()));
   }
   await site.until('somebody serves', servesMs, serves);
   // An instance that was still starting may take over once more.
