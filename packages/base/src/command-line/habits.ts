@@ -61,7 +61,6 @@ export const flagsAsCommands: readonly (readonly [theirs: string, usage: string]
   ['rdb', 'snapshot-save'],
   ['eval', 'redis EVAL SCRIPT 0'],
   ['stat cluster', 'status'],
-  ['latency', 'bench'],
 ];
 
 /** Commands of `redis-cli` and `etcdctl`, and the command of `dcache-client` for the same purpose. */
