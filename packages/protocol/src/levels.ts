@@ -26,8 +26,10 @@ export const messageStreamLevel = 10;
 export const evictionLevel = 11;
 /** Feature level for `TouchCommand.missedBytes`. It is that of version 0.9.0. */
 export const missesLevel = 12;
+/** Feature level from which the store evicts by version 3 of its policies. Version 0.10.0 has this level. */
+export const adaptiveEvictionLevel = 13;
 /** The highest feature level that this version knows. */
-export const latestLevel: number = 12;
+export const latestLevel: number = 13;
 
 /** The feature level for a key that a command writes. `first` is that of a key of database 0. */
 function levelOfKey(key: Uint8Array, first: number): number {
