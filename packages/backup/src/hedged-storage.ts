@@ -1,5 +1,6 @@
 import type { Clock } from '@dcache/base';
 import { type ObjectStorage, sizeOf } from './storage.js';
+import { isTestObject } from './test-objects.js';
 
 /** An upload gets additional time for its bytes, at 4 MB/s. */
 const bytesPerMs = 4_000;
@@ -7,6 +8,8 @@ const bytesPerMs = 4_000;
 const bulkBytes = 262_144;
 const maxCopies = 6;
 const backoff = 1.3;
+/** A test writes one key several times. Under a rate limit, a copy would compete with the retry that follows after a second. */
+const testDelayMs = 1_000;
 
 export interface Hedging {
   readonly clock: Pick<Clock, 'after'>;
@@ -23,13 +26,13 @@ export interface Hedging {
  * By then, a new instance has taken this one for dead. All requests may be repeated: see `ObjectStorage.create`.
  */
 export function hedged(storage: ObjectStorage, { clock, stalledMs, isUrgent, isRestoring }: Hedging): ObjectStorage {
-  const hedge = <Result>(send: () => Promise<Result>, bytes = 0): Promise<Result> => {
+  const hedge = <Result>(send: () => Promise<Result>, bytes = 0, delayMs = 0): Promise<Result> => {
     const isBulk = bytes >= bulkBytes;
     let cancel: (() => void) | undefined;
     return new Promise<Result>((resolve, reject) => {
       const wait = (copies: number): void => {
         if (copies >= (isBulk ? 1 : maxCopies)) return;
-        cancel = clock.after(stalledMs * backoff ** copies + bytes / bytesPerMs, () => {
+        cancel = clock.after(stalledMs * backoff ** copies + bytes / bytesPerMs + delayMs, () => {
           if (isBulk && !isUrgent()) return wait(copies);
           // The first request may still succeed, so only its error counts.
           send().then(resolve, () => {});
@@ -40,13 +43,14 @@ export function hedged(storage: ObjectStorage, { clock, stalledMs, isUrgent, isR
       send().then(resolve, reject);
     }).finally(() => cancel?.());
   };
+  const delayOf = (name: string): number => (isTestObject(name) ? testDelayMs : 0);
   const isDownload = (name: string): boolean => name.startsWith('parts/') || (name.startsWith('log/') && isRestoring());
   return {
     url: storage.url,
     get: (name) => hedge(() => storage.get(name), isDownload(name) ? bulkBytes : 0),
     put: (name, content) => hedge(() => storage.put(name, content), sizeOf(content.chunks)),
-    create: (name, content) => hedge(() => storage.create(name, content), sizeOf(content.chunks)),
-    delete: (name) => hedge(() => storage.delete(name)),
+    create: (name, content) => hedge(() => storage.create(name, content), sizeOf(content.chunks), delayOf(name)),
+    delete: (name) => hedge(() => storage.delete(name), 0, delayOf(name)),
     // Only the first page, which is nearly always the only one.
     async *list(folder, after) {
       const { files, first } = await hedge(async () => {

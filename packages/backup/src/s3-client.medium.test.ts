@@ -14,6 +14,7 @@ import { isFull } from './errors.js';
 import { agentFor, proxyAdvice } from './http-exchange.js';
 import { awsEndpoint, openStorage } from './open-storage.js';
 import { roleIn } from './role-credentials.js';
+import { hasAtomicCondition } from './write-race.js';
 
 type Answer = readonly [status: number, body?: string, headers?: Record<string, string>];
 const failure = (status: number, code: string): Answer => [status, `<Error><Code>${code}</Code></Error>`];
@@ -152,4 +153,19 @@ test('each AWS partition has its domain', () => {
   assert.equal(awsEndpoint('s3', 'eu-west-1'), 'https://s3.eu-west-1.amazonaws.com');
   assert.equal(awsEndpoint('s3', 'cn-north-1'), 'https://s3.cn-north-1.amazonaws.com.cn');
   assert.equal(awsEndpoint('sts', 'eusc-de-east-1'), 'https://sts.eusc-de-east-1.amazonaws.eu');
+});
+
+test('the test of atomicity repeats no write that an object store has throttled', async (t) => {
+  const written: string[] = [];
+  let throttlesAll = false;
+  const endpoint = await serve(t, ({ method, url }) => {
+    if (method !== 'PUT') return [204];
+    const isThrottled = throttlesAll || written.includes(url!);
+    written.push(url!);
+    return isThrottled ? failure(429, 'TooManyRequests') : [200];
+  });
+  assert.equal(await hasAtomicCondition(open(endpoint)), true);
+  assert.equal(written.length, 12);
+  throttlesAll = true;
+  await assert.rejects(hasAtomicCondition(open(endpoint)), /has throttled all writes/);
 });

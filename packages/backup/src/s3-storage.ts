@@ -5,6 +5,9 @@ import type { Content, ObjectStorage } from './storage.js';
 /** A missing bucket has the same status, and must not look like an empty backup. */
 const isMissing = (status: number, code: string | undefined): boolean => status === 404 && code === 'NoSuchKey';
 
+/** How object stores reject simultaneous writes of one key. */
+const throttling = [409, 429, 503];
+
 /** Objects under a prefix of a bucket. It uses only GetObject, PutObject, DeleteObject and ListObjectsV2. */
 export class S3Storage implements ObjectStorage {
   readonly url: string;
@@ -34,9 +37,9 @@ export class S3Storage implements ObjectStorage {
       path: this.#prefix + name,
       headers: { 'if-none-match': '*' },
       content,
-      accepts: (status) => status === 412,
+      accepts: (status) => status === 412 || (content.mayBeThrottled === true && throttling.includes(status)),
     });
-    return status !== 412;
+    return status < 300;
   }
 
   async delete(name: string): Promise<void> {

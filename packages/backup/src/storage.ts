@@ -3,6 +3,8 @@ export interface Content {
   readonly chunks: readonly Uint8Array[];
   /** The SHA-256 of all chunks in hexadecimal. A storage that can check it refuses what was changed on the way. */
   readonly sha256?: string;
+  /** With true, `create` returns false instead of retrying if the object store throttles the write. */
+  readonly mayBeThrottled?: boolean;
 }
 
 /**

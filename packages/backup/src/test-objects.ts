@@ -1,0 +1,66 @@
+import { randomBytes } from 'node:crypto';
+import { BackupError } from './errors.js';
+import type { ObjectStorage } from './storage.js';
+
+/* Small objects that only test the object store. Their writer deletes them within seconds. */
+
+export function testObjectName(): string {
+  return `tmp/probe-${randomBytes(8).toString('hex')}`;
+}
+
+export function isTestObject(name: string): boolean {
+  return /^tmp\/probe-[\da-f]{16}$/.test(name);
+}
+
+/**
+ * Deletes the test objects of processes that have ended during a test. `earlier` is the result of the previous call, so that an
+ * object is deleted only when it is seen for the second time. Returns the remaining objects.
+ */
+export async function sweepTestObjects(storage: ObjectStorage, earlier: ReadonlySet<string>): Promise<Set<string>> {
+  const remaining = new Set<string>();
+  for await (const file of storage.list('tmp')) {
+    const name = `tmp/${file}`;
+    if (earlier.has(name)) await storage.delete(name);
+    else if (isTestObject(name)) remaining.add(name);
+  }
+  return remaining;
+}
+
+/**
+ * Tracks the test objects of a process. A repeated write can arrive after the deletion of its object, which is then deleted again.
+ * `endTests` deletes all that remain, for a shutdown. It never rejects.
+ */
+export function withTestCleanup(storage: ObjectStorage): ObjectStorage & { endTests(): Promise<void> } {
+  const existing = new Set<string>();
+  const writes = new Map<{ readonly name: string; isDeleted: boolean }, Promise<unknown>>();
+  let hasEnded = false;
+  const remove = (name: string): Promise<void> => {
+    for (const write of writes.keys()) write.isDeleted ||= write.name === name;
+    return storage.delete(name).finally(() => existing.delete(name));
+  };
+  const track = <Result>(name: string, send: () => Promise<Result>): Promise<Result> => {
+    if (!isTestObject(name)) return send();
+    if (hasEnded) return Promise.reject(new BackupError('storage', `${storage.url}: the node is shutting down`));
+    const write = { name, isDeleted: false };
+    const sending = send();
+    const written = sending.then(async () => (write.isDeleted ? remove(name) : existing.add(name)));
+    writes.set(
+      write,
+      written.catch(() => {}).then(() => writes.delete(write)),
+    );
+    return sending;
+  };
+  return {
+    url: storage.url,
+    get: (name) => storage.get(name),
+    put: (name, content) => track(name, () => storage.put(name, content)),
+    create: (name, content) => track(name, () => storage.create(name, content)),
+    delete: remove,
+    list: (directory, after) => storage.list(directory, after),
+    async endTests() {
+      hasEnded = true;
+      await Promise.all(writes.values());
+      await Promise.allSettled([...existing].map(remove));
+    },
+  };
+}
