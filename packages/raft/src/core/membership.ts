@@ -129,9 +129,17 @@ export function traceReceived(
  *
  * If this node is a learner, it may lead afterwards, because its log can be the newest one that is left. Without any other
  * voter, it needs no vote. So only one learner may call this then.
+ *
+ * The node continues at `minTerm` if its own term is lower.
  */
-export function forsake(state: RaftState, ids: ReadonlySet<NodeId>, opening: Uint8Array | undefined): void {
+export function forsake(
+  state: RaftState,
+  ids: ReadonlySet<NodeId>,
+  opening: Uint8Array | undefined,
+  minTerm: number,
+): void {
   if (state.leader !== noNode) return;
+  if (state.term < minTerm) state.becomeFollower(minTerm, noNode);
   state.tracker.forsake(ids, state.id);
   const hasOpening = opening !== undefined && state.tracker.forsaken.size > 0;
   state.opening = hasOpening ? { data: opening, afterTerm: state.log.lastTerm } : undefined;

@@ -18,6 +18,7 @@ import {
 import { RawNode } from '../core/raw-node.js';
 import type { Ready } from '../core/ready.js';
 import { fromSource } from '../core/source.js';
+import { RaftError } from '../errors.js';
 import { Histogram } from '../histogram.js';
 import type { LogStorage } from '../log/storage.js';
 import { successionTurn } from '../members/succession.js';
@@ -212,11 +213,17 @@ export class CoreLoop {
       }
       // Refuse messages in the name of, or for, another node.
       const isStray = message.from !== from || message.to !== this.core.id;
-      if (isStray || isTransferredOtherwise(message) || this.promise.forbids(message)) {
+      if (
+        isStray ||
+        !this.#acceptsTermOf(message) ||
+        isTransferredOtherwise(message) ||
+        this.promise.forbids(message)
+      ) {
         this.counts.messagesRefused++;
         continue;
       }
       this.counts.messagesReceived++;
+      this.#checkLogEnd(message);
       // The vote promise has expired according to the clock. The core counts ticks and can be one tick behind.
       if (this.#lostLeader !== noNode && isVoteRequest(message)) this.core.forgetLeader();
       if (message.type === MessageType.appendResponse && message.context === fromSource) this.core.foundSource(from);
@@ -336,6 +343,22 @@ export class CoreLoop {
     // A node with a full disk lets the others try first, as after any election timeout.
     if (turn === 'stand' && core.role !== Role.candidate && !storage.isFull) core.campaign();
     return turn !== 'over';
+  }
+
+  #acceptsTermOf({ term }: Message): boolean {
+    return term <= this.core.term || this.#options.acceptsTerm(term);
+  }
+
+  /** A heartbeat commits only entries that this node has acknowledged. Without them, its votes could undo acknowledged writes. */
+  #checkLogEnd({ type, term, commit }: Message): void {
+    if (type !== MessageType.heartbeat || commit <= this.#commitIndex || term < this.core.term) return;
+    const { lastIndex } = this.core.basicStatus();
+    if (commit <= lastIndex) return;
+    throw new RaftError(
+      'corrupt',
+      `the log of this node ends at entry ${lastIndex}, but the node has acknowledged entry ${commit}: its data directory is an old ` +
+        'copy, or its disk has lost synced writes. Move the directory away and start the node again; it then gets the data from the leader',
+    );
   }
 
   #turn(): void {
