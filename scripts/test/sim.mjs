@@ -28,6 +28,7 @@ const {
   countedEvents,
   driverMutations,
   episodes,
+  stories,
   lossFaults,
   mutations,
   pipelineRuns,
@@ -93,8 +94,10 @@ function readOptions() {
       throw new TypeError(`--${flag} excludes --driver, --mutation and --html`);
   if ((values.episode ?? values.case) !== undefined && !values.backups)
     throw new TypeError('--episode and --case need --backups');
-  if (values.episode !== undefined && !Object.hasOwn(episodes, values.episode))
-    throw new TypeError(`--episode takes one of ${Object.keys(episodes).join(', ')}; got ${values.episode}`);
+  if (values.episode !== undefined && !Object.hasOwn({ ...episodes, ...stories }, values.episode))
+    throw new TypeError(
+      `--episode takes one of ${Object.keys({ ...episodes, ...stories }).join(', ')}; got ${values.episode}`,
+    );
   const known = values.driver ? driverMutations : mutations;
   if (values.mutation !== undefined && !known.includes(values.mutation))
     throw new TypeError(`--mutation takes one of ${known.join(', ')}, got ${values.mutation}`);

@@ -3,7 +3,82 @@
 const core = 'raft/dist/core/witness.js';
 const witness = 'server/dist/backup/failover/witness.js';
 
+const assessment = 'server/dist/health/assessment.js';
+const oneFlaw = { disk: 'true', backups: 'shared', role: 'follower', 'second flaw': 'none' };
+
 export const failoverBugs = [
+  {
+    name: 'votes-in-a-separate-backup',
+    story: 'each of two voters wins the vote in its own directory',
+    episode: 'separate backups',
+    case: { size: '2' },
+    file: witness,
+    edits: [['!this.#isShared()', 'false']],
+  },
+  {
+    name: 'fails-over-from-a-separate-backup',
+    story: 'a minority takes over its own directory',
+    episode: 'separate backups',
+    case: { size: '3', disk: 'false' },
+    file: 'server/dist/members/cluster-action.js',
+    edits: [['backup.isSeparate', 'false']],
+  },
+  {
+    name: 'forgets-separate-backups',
+    story: 'a restarted voter trusts its own directory',
+    episode: 'separate backups',
+    case: { size: '2', disk: 'true', role: 'follower', restarts: 'true' },
+    file: 'server/dist/backup/failover/location-check.js',
+    edits: [['this.file.ids', '[]']],
+  },
+  {
+    name: 'takeover-keeps-its-term',
+    story: 'abandoned nodes depose the survivor',
+    episode: 'return after a takeover',
+    case: { size: '3' },
+    file: 'server/dist/members/recovery.js',
+    edits: [['takeoverTermOf(log.status())', '0']],
+  },
+  {
+    name: 'counts-a-hanging-disk',
+    story: 'the status counts a voter that stores nothing',
+    episode: 'promise',
+    case: { ...oneFlaw, size: '3', flaw: 'hung disk' },
+    file: assessment,
+    edits: [['!of(id).isStalled', 'true']],
+  },
+  {
+    name: 'counts-a-broken-link',
+    story: 'the status counts followers that cannot elect each other',
+    episode: 'promise',
+    case: { ...oneFlaw, size: '3', flaw: 'broken link' },
+    file: assessment,
+    edits: [['of(one).hears(other) && of(other).hears(one)', 'true']],
+  },
+  {
+    name: 'counts-a-follower-without-the-backup',
+    story: 'the status considers only the backup access of the leader',
+    episode: 'promise',
+    case: { ...oneFlaw, size: '2', flaw: 'lost store' },
+    file: assessment,
+    edits: [['of(id).backup.canVote', 'of(leader).backup.canVote']],
+  },
+  {
+    name: 'ignores-the-lease-of-survivors',
+    story: 'the status counts survivors that cannot renew their lease',
+    episode: 'promise',
+    case: { ...oneFlaw, size: '3', disk: 'false', flaw: 'only one reaches the store', role: 'leader' },
+    file: assessment,
+    edits: [['of(id).isInMemory', 'false']],
+  },
+  {
+    name: 'terminated-node-is-lost',
+    story: 'an ordinary deployment leaves a lost node in the status',
+    episode: 'healthy after deployments',
+    case: { end: 'kill' },
+    file: 'server/dist/members/lost-nodes.js',
+    edits: [["? 'left' :", '? member.status :']],
+  },
   {
     name: 'learner-asks-the-backup',
     story: 'the backup votes for a learner, beside the only voter',

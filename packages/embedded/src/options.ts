@@ -11,7 +11,7 @@ export interface EmbeddedOptions {
    * crash of the process none. It only applies to a single instance. Default `'always'`: before each reply.
    */
   readonly fsync?: 'always' | 'everysec' | undefined;
-  /** Place of a continuous backup, from which an instance without data starts: `s3://bucket/prefix` or `file:///folder`. Default none. */
+  /** Place of a continuous backup, from which an instance without data starts: `s3://bucket/prefix` or `file:///shared/directory`. Default none. */
   readonly backup?: string | undefined;
   /** Encrypts the backup: 32 random bytes in base64. The first key writes, and all read; `'none'` means plain. Default none. */
   readonly backupKey?: string | readonly (string | undefined)[] | undefined;
@@ -111,7 +111,7 @@ export interface EmbeddedEvents {
   readonly resumed: () => void;
   /**
    * The node cannot continue, and has stopped. Without a listener, this is an uncaught exception. The `code` is `superseded` if its
-   * cluster has met an older one.
+   * cluster has met an older one, or has continued without it after a takeover.
    */
   readonly error: (error: EmbeddedError) => void;
 }

@@ -91,16 +91,19 @@ function showState({ status, members, backup }) {
   const full = members.filter(({ isDiskFull }) => isDiskFull).length;
   const voters = members.filter(isVoter);
   const lost = status.faultTolerance?.lostNodes.length ?? 0;
+  const { warnings = [], outage } = status.faultTolerance ?? {};
   // The leader accepts writes only if a majority of the voters is alive and has free disk space.
   const roomy = voters.filter(({ gossip, isDiskFull }) => gossip === 'alive' && !isDiskFull);
   if (backup?.isHandedOver) tell('bad', 'Handed over');
   else if (!status.leader) tell('bad', 'No leader');
   else if (full > 0 && roomy.length * 2 <= voters.length) tell('bad', 'No room for writes');
-  else if (!status.isReady) tell('warn', 'Catching up');
+  else if (outage) tell('bad', 'No writes');
+  else if (!status.isReady) tell('warn', warnings.length > 0 ? 'Not ready' : 'Catching up');
   else if (full > 0) tell('warn', full === 1 ? '1 disk is full' : `${full} disks are full`);
   else if (failed > 0) tell('warn', `${failed} of ${members.length} not alive`);
   else if (lost > 0) tell('warn', `${counted(lost, 'node')} lost`);
   else if (backup?.error) tell('warn', 'The backup fails');
+  else if (warnings.length > 0) tell('warn', counted(warnings.length, 'warning'));
   else tell('good', 'Healthy');
 }
 
@@ -141,7 +144,11 @@ const isVoter = ({ voteStatus }) => voteStatus === 'Voter';
 
 const gossipState = { alive: 'good', leaving: 'warn', left: 'warn', failed: 'bad' };
 
-function showMembers({ members, status }) {
+const noLeaderAdvice =
+  'A majority of the voters must run and reach each other. Start the missing nodes with their data. If they are gone for good, ' +
+  'follow docs/runbooks/lost-quorum.md. A node that has not joined yet logs what it waits for.';
+
+function showMembers({ members, status, backup }) {
   say('leader', status.leader ? `${counted(members.length, 'member')}, ${status.leader} leads` : 'no leader is known');
   by('members').replaceChildren(
     ...members.map((member) => {
@@ -167,7 +174,10 @@ function showMembers({ members, status }) {
     }),
     ...(status.faultTolerance?.lostNodes ?? []).map(lostNode),
   );
-  const tolerated = status.leader ? status.faultTolerance?.toleratedFailures : undefined;
+  const { warnings = [], outage } = status.faultTolerance ?? {};
+  const problems = status.leader ? [outage ?? [], warnings].flat() : backup?.isHandedOver ? [] : [noLeaderAdvice];
+  by('problems').replaceChildren(...problems.map((text) => element('p', 'quiet', text)));
+  const tolerated = status.leader && !outage ? status.faultTolerance?.toleratedFailures : undefined;
   by('tolerance').hidden = tolerated === undefined;
   say(
     'tolerance',
@@ -187,7 +197,7 @@ function lostNode(name) {
     element(
       'span',
       'addr',
-      `Failed and removed. Start it again, add another node, or forget it: dcache-client leave ${name}`,
+      `Failed and removed. Start it again with an empty data directory, add another node, or forget it: dcache-client leave ${name}`,
     ),
   );
   return item;

@@ -47,3 +47,5 @@ export type { ServerOptions } from './settings/options.js';
 export { isBefore, type Position, parsePosition } from './watch/position.js';
 
 await new Tracing().load();
+
+export { epochOf } from './members/takeover.js';

@@ -43,7 +43,7 @@ export { renderExplanation } from './checker/render.js';
 export { SearchLimitError, type SearchOptions } from './checker/search.js';
 export { type Effect, findStaleRead, type StaleRead } from './checker/stale.js';
 export { enumerate } from './failover/choices.js';
-export { episodes, simulateFailover } from './failover/run.js';
+export { episodes, simulateFailover, stories } from './failover/run.js';
 export { HistoryRecorder, type Operation } from './history.js';
 export { applicationEvents } from './nodes/applications.js';
 export { simulateDeployment } from './nodes/deployment.js';

@@ -30,6 +30,7 @@ export type Check =
   | 'log-time'
   | 'settings'
   | 'volume'
+  | 'status'
   | 'liveness'
   | 'exception';
 

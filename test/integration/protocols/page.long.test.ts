@@ -144,6 +144,27 @@ test('the page shows how many failures the cluster survives, and is not healthy 
   assert.deepEqual(faults, []);
 });
 
+test('the page shows warnings, an outage, and what to do without a leader', { skip }, async (context) => {
+  const { page, faults } = await open(context, { viewport: { width: 1280, height: 900 } });
+  const none = { toleratedFailures: 0, lostNodes: [] };
+  let changes = {};
+  await page.route('**/-/overview', async (route) => {
+    const overview = (await (await route.fetch()).json()) as { status: object };
+    await route.fulfill({ json: { ...overview, status: { ...overview.status, ...changes } } });
+  });
+  await page.goto(`http://127.0.0.1:${cluster.nodes[0]!.rpcPort}/-/`);
+  for (const [status, state, problem] of [
+    [{ faultTolerance: { ...none, warnings: ['<b>node2 hangs'] } }, '1 warning', /<b>node2 hangs/],
+    [{ faultTolerance: { ...none, outage: 'check their disks' } }, 'No writes', /check their disks/],
+    [{ leader: undefined }, 'No leader', /lost-quorum/],
+  ] as const) {
+    changes = status;
+    await holds(page, `document.getElementById('state').textContent === '${state}'`);
+    assert.match(await text(page, 'problems'), problem);
+  }
+  assert.deepEqual(faults, []);
+});
+
 test('the page shows the period of the hit ratio, and does not call a removed member up to date', {
   skip,
   timeout: 120_000,

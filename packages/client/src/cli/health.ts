@@ -1,11 +1,15 @@
 import type { NodeStatus, ServerInfo } from '@dcache/protocol';
+import { escapeLine } from '../output/format.js';
 
 /** The roles of nodes that accept writes: the leader of a cluster, and every node with an engine. */
 const takesWrites: ReadonlySet<string> = new Set(['leader', 'engine']);
 
 /** The status of a server, or the reason why it is missing. */
 export type View =
-  | Pick<NodeStatus, 'id' | 'raftId' | 'cluster' | 'role' | 'isDiskFull' | 'appliedIndex' | 'servers'>
+  | Pick<
+      NodeStatus,
+      'id' | 'raftId' | 'cluster' | 'role' | 'isDiskFull' | 'appliedIndex' | 'servers' | 'faultTolerance'
+    >
   | { readonly id: string; readonly error: string };
 type Answer = Exclude<View, { readonly error: string }>;
 
@@ -18,7 +22,7 @@ export interface ClusterFault {
 
 /**
  * Why the cluster accepts no writes, according to the status of its servers. Undefined if a leader and a majority of
- * the voters answer, and a majority has free disk space. Other servers may be down.
+ * the voters answer, a majority has free disk space, and the leader reports no outage. Other servers may be down.
  */
 export function faultOf(
   servers: readonly Pick<ServerInfo, 'id' | 'voteStatus'>[],
@@ -54,13 +58,20 @@ export function faultOf(
       reason: undefined,
       message: `${roomy.length} of ${voters.length} voters have room on their disks, which is no majority; the cluster takes no writes until a majority has`,
     };
-  return undefined;
+  return outageOf(answers.find(({ role }) => role === 'leader') ?? {});
+}
+
+function outageOf({ faultTolerance }: Pick<NodeStatus, 'faultTolerance'>): ClusterFault | undefined {
+  const outage = faultTolerance?.outage;
+  return outage === undefined ? undefined : { code: 'unavailable', reason: undefined, message: escapeLine(outage) };
 }
 
 /** As `faultOf`, if only one node can be asked. It notices a lost majority after an election timeout. */
-export function faultSeenBy({ id, leader }: Pick<NodeStatus, 'id' | 'leader'>): ClusterFault | undefined {
-  if (leader !== undefined) return undefined;
-  return noLeader(`${id} knows no leader, and takes no writes; a majority of the voters must run and reach each other`);
+export function faultSeenBy(view: Pick<NodeStatus, 'id' | 'leader' | 'faultTolerance'>): ClusterFault | undefined {
+  if (view.leader !== undefined) return outageOf(view);
+  return noLeader(
+    `${view.id} knows no leader, and takes no writes; a majority of the voters must run and reach each other`,
+  );
 }
 
 /**

@@ -13,6 +13,8 @@ interface Unanswered {
   readonly isGrpcDisabled?: true;
 }
 
+const unknownName = '-';
+
 /** The output of `dcache-client status`. */
 export interface ClusterStatus {
   readonly views: readonly ToldView[];
@@ -41,7 +43,7 @@ export async function statusOf(
     // The server that answered knows no members. Another of the given addresses may know them.
     asked = await viewsOf(
       client,
-      addresses.map((rpcAddr) => ({ id: '-', rpcAddr })),
+      addresses.map((rpcAddr) => ({ id: unknownName, rpcAddr })),
       signal,
     );
     if (addresses.length > 1)
@@ -52,8 +54,8 @@ export async function statusOf(
   const answers = views.flatMap((view) => ('error' in view ? [] : view));
   // A node without gRPC votes and can lead, but tells no status. So only the others know whether there is a leader.
   const isIncomplete = views.some((view) => 'isGrpcDisabled' in view);
-  const hasLeader = isIncomplete && answers.some((view) => faultSeenBy(view) === undefined);
-  return { views, fault: hasLeader && fault?.reason === 'no-leader' ? undefined : fault };
+  const led = isIncomplete && answers.find(({ leader }) => leader !== undefined);
+  return { views, fault: led && fault?.reason === 'no-leader' ? faultSeenBy(led) : fault };
 }
 
 function viewsOf(
@@ -64,7 +66,8 @@ function viewsOf(
   return Promise.all(
     servers.map(async ({ id, rpcAddr }) => {
       try {
-        return await client.admin.status(rpcAddr, { signal });
+        const view = await client.admin.status(rpcAddr, { signal });
+        return id === unknownName || view.id === id ? view : { id, rpcAddr, error: `${view.id} now has this address` };
       } catch (error) {
         if (signal.aborted) throw error;
         const { message, reason } = error as ClientError;

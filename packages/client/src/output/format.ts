@@ -62,10 +62,12 @@ export function formatSummary(views: readonly NodeStatus[]): string[] {
   const lost = new Set(views.flatMap((view) => view.faultTolerance?.lostNodes ?? []));
   const lines = [...lost].map(
     (name) =>
-      `${name} has failed and was removed: start it again, add another node, or forget it with: dcache-client leave ${name}`,
+      `${name} has failed and was removed: start it again with an empty data directory, add another node, or forget it with: dcache-client leave ${name}`,
   );
-  // Without a leader, the cluster has stopped already.
-  const tolerated = views.some(({ leader }) => leader !== undefined) ? faultTolerance?.toleratedFailures : undefined;
+  // The error of the backup has a line of its own.
+  lines.push(...(faultTolerance?.warnings ?? []).filter((text) => !(backup?.error && text.endsWith(backup.error))));
+  const takesWrites = views.some(({ leader }) => leader !== undefined) && !faultTolerance?.outage;
+  const tolerated = takesWrites ? faultTolerance?.toleratedFailures : undefined;
   if (tolerated === 0) lines.push('fault tolerance: none; the next failure of a voter stops the cluster');
   else if (tolerated !== undefined)
     lines.push(`fault tolerance: the cluster survives ${tolerated} more ${tolerated === 1 ? 'failure' : 'failures'}`);
@@ -80,7 +82,7 @@ export function formatSummary(views: readonly NodeStatus[]): string[] {
 }
 
 /** Names and errors come from other nodes, and must not control the terminal. */
-function escapeLine(line: string): string {
+export function escapeLine(line: string): string {
   return formatValue(Buffer.from(line)).text.slice(0, -1);
 }
 

@@ -54,6 +54,10 @@ export interface NodeStatus {
     readonly toleratedFailures: number;
     /** The names of the nodes that have died, and were removed without a replacement. */
     readonly lostNodes: readonly string[];
+    /** Faults of members that an operator should repair, such as a hanging disk. Missing if there are none. */
+    readonly warnings?: readonly string[];
+    /** Why the cluster takes no writes although it has a leader. Missing while it takes them. */
+    readonly outage?: string;
   };
   /** Nodes with the same applied index have the same hash. */
   readonly stateHash: string;
@@ -115,7 +119,11 @@ export function grpcStatus(status: NodeStatus, version: string): StatusResponse 
       backup: { lagMs: BigInt(Math.ceil(rest.backup.lagMs ?? -1)), error: rest.backup.error ?? '' },
     }),
     ...(rest.faultTolerance && {
-      faultTolerance: { ...rest.faultTolerance, lostNodes: [...rest.faultTolerance.lostNodes] },
+      faultTolerance: {
+        ...rest.faultTolerance,
+        lostNodes: [...rest.faultTolerance.lostNodes],
+        warnings: [...(rest.faultTolerance.warnings ?? [])],
+      },
     }),
     version,
     members: servers.map((server) => ({
@@ -151,6 +159,8 @@ export function fromGrpcStatus(message: StatusResponse): NodeStatus & { readonly
       faultTolerance: {
         toleratedFailures: message.faultTolerance.toleratedFailures,
         lostNodes: message.faultTolerance.lostNodes,
+        ...(message.faultTolerance.warnings.length > 0 && { warnings: message.faultTolerance.warnings }),
+        ...(message.faultTolerance.outage && { outage: message.faultTolerance.outage }),
       },
     }),
     ...(message.unencryptedPeers.length > 0 && { unencryptedPeers: message.unencryptedPeers }),

@@ -28,8 +28,8 @@ export interface BackupHooks {
   /** Called when another cluster has taken over the backup. This node refuses all requests, and enters standby. */
   readonly onHandedOver?: () => void;
   /**
-   * Called when a standby serves again, with the data of its successor or of the backup. It has closed all connections
-   * before.
+   * Called when a standby serves again, with the data of its successor or of the backup. The connections of an
+   * embedded node stay open through a failover.
    */
   readonly onResumed?: () => void;
   /** Called when the data goes on from a state that may lack acknowledged writes. Also during the start. */

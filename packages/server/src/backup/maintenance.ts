@@ -1,4 +1,4 @@
-import { audit, isFull, prune } from '@dcache/backup';
+import { audit, isFull, prune, sweepTestObjects } from '@dcache/backup';
 import type { BackupContext } from './backup-context.js';
 
 type Context = Pick<
@@ -20,6 +20,8 @@ export class Maintenance {
   readonly #startedMs: number;
   #prunedMs = Number.NEGATIVE_INFINITY;
   #pages = 1;
+  #sweptMs = Number.NEGATIVE_INFINITY;
+  #testObjects: ReadonlySet<string> = new Set();
   readonly #damaged = new Set<string>();
 
   constructor(context: Context) {
@@ -32,7 +34,7 @@ export class Maintenance {
     const auditEveryMs = (): number => this.#pages * Math.min(auditMs, auditIntervals * timing.uploadMs);
     const pruneEveryMs = (): number => timing.uploadMs;
     void tasks.repeat('audit', auditEveryMs, () => this.audit());
-    void tasks.repeat('retention', pruneEveryMs, () => this.#prune());
+    void tasks.repeat('retention', pruneEveryMs, () => this.#prune().then(() => this.#sweep()));
   }
 
   async audit(): Promise<void> {
@@ -64,6 +66,14 @@ export class Maintenance {
       },
     });
     if (deleted > 0) logger.debug({ deleted }, 'deleted old objects of the backup');
+  }
+
+  async #sweep(): Promise<void> {
+    const { chain, uploader, node, clock } = this.#context;
+    const everyMs = this.#testObjects.size > 0 ? auditMs : pruneMs;
+    if (!uploader.head || node.leaderTerm() === undefined || clock.monotonicMs() - this.#sweptMs < everyMs) return;
+    this.#sweptMs = clock.monotonicMs();
+    this.#testObjects = await sweepTestObjects(chain.archive.storage, this.#testObjects);
   }
 
   #repair(missing: string): void {

@@ -47,13 +47,14 @@ export class UploadSchedule {
   }
 
   get status(): BackupStatus {
-    const { uploader, tasks, chain } = this.#context;
-    const lost = chain.missing && `${chain.archive.url} has lost ${chain.missing}`;
-    return {
-      ageMs: this.ageMs,
-      savedAtMs: uploader.head?.timeMs,
-      error: [...tasks.errors.values()][0]?.message ?? lost,
-    };
+    return { ageMs: this.ageMs, savedAtMs: this.#context.uploader.head?.timeMs, error: this.error };
+  }
+
+  get error(): string | undefined {
+    const { tasks, chain } = this.#context;
+    return (
+      [...tasks.errors.values()][0]?.message ?? (chain.missing && `${chain.archive.url} has lost ${chain.missing}`)
+    );
   }
 
   start(): void {

@@ -188,8 +188,8 @@ export class RaftReplicatedLog implements ReplicatedLog {
   }
 
   /** As `RaftNode.forsakeVoters`. */
-  forsakeVoters(ids: readonly number[], opening?: Uint8Array): void {
-    this.node.forsakeVoters(ids, opening);
+  forsakeVoters(ids: readonly number[], opening?: Uint8Array, minTerm = 0): void {
+    this.node.forsakeVoters(ids, opening, minTerm);
   }
 
   /** As `RaftNode.pendingMembers`. */

@@ -23,6 +23,7 @@ const golden: readonly [Partial<Announcement>, Record<string, string>][] = [
     { disk: 'volume', zone: 'b', cluster: 'c' },
     { disk: 'volume', zone: 'b', cluster: 'c' },
   ],
+  [{ isTerminating: true }, { stops: 'end' }],
   [{ declinesVote: true }, { vote: 'no' }],
   [{ isStandalone: true }, { standalone: 'yes' }],
   [{ usesDiscovery: true }, { discovery: 'backup' }],

@@ -29,9 +29,11 @@ export interface Announcement {
   readonly disk: DiskKind | undefined;
   /** With `--voter=false`, or after SIGTERM. */
   readonly declinesVote: boolean;
+  /** After SIGTERM, on a node that will leave its cluster. If it is killed first, it does not count as lost. */
+  readonly isTerminating: boolean;
   readonly isStandalone: boolean;
   readonly usesDiscovery: boolean;
-  /** Whether the backup votes for one of two voters. Only version 0.8.0 reads it, and takes a leader without it for an older one. */
+  /** Whether the node has a backup, which can vote for one of two voters. */
   readonly hasWitness: boolean;
   /** The `BackupKeys.labels` of a node that has a key. */
   readonly backupKeys: readonly string[] | undefined;
@@ -149,6 +151,8 @@ const codecs: { readonly [Field in keyof Announcement]: Codec<Announcement[Field
     (value) => value === 'yes',
     (leads) => (leads ? 'yes' : 'no'),
   ),
+  // They share a tag to save space. Only a node that stays a member waits before it stops.
+  isTerminating: flag('stops', 'end'),
   isStopping: flag('stops', 'yes'),
   forcedMaxBytes: number('max_bytes'),
   requiresProofs: flag('proof', 'required'),
@@ -174,6 +178,7 @@ export function fittedTags(announcement: Partial<Announcement>): { fitted: Recor
   // These only inform the status, so they give way first, and without a warning.
   while (rest.lostNodes && !fits()) rest.lostNodes = rest.lostNodes.length > 1 ? rest.lostNodes.slice(1) : undefined;
   if (!fits()) rest.isBackupFailing = false;
+  if (!fits()) rest.isTerminating = false;
   const wanted = Object.keys(encodeTags(rest));
   // The id 0 stands for any member.
   if (rest.missing && !fits()) rest.missing = [0];

@@ -43,6 +43,8 @@ export interface BackupView {
   readonly hasWritten: boolean;
   /** Whether the last record has the id of this cluster, but a diverged timeline: a disk was copied or truncated. */
   readonly hasDiverged: boolean;
+  /** Whether a leader of this cluster may write to another backup location, so that its silence here proves nothing. */
+  readonly isSeparate?: boolean;
   readonly leads: boolean;
   /** Whether the node has no leader, and no longer expects an election. */
   readonly hasLostLeader: boolean;
@@ -122,6 +124,7 @@ function ofMember(cluster: string, backup: BackupView): ClusterAction {
   if (backup.hasDiverged || backup.hasNewerFormat) return { kind: 'enter-standby' };
   if (backup.leads) return { kind: backup.isRequested ? 'hand-over' : 'continue' };
   if (!backup.hasLostLeader) return { kind: 'continue' };
+  if (backup.isSeparate) return { kind: 'continue' };
   // After a release, no lost voter has a write that the backup lacks.
   const mayFailOver = backup.mayFailOver || last?.isReleased;
   // A minority behind a partition never fails over, because the leader answers its probe.

@@ -14,8 +14,17 @@ export interface GossipNode {
 /** The nodes of a cluster, in any status. Unlike `Membership.gossip`, this starts no timeout for their removal. */
 export function nodesOf(cluster: string | undefined, pool: readonly PoolMember[]): GossipNode[] {
   return pool.flatMap((member) => {
-    const { raftId, lostNodes, cluster: theirs = '' } = announcementOf(member);
-    return raftId && theirs === cluster ? { name: member.name, status: member.status, raftId, lostNodes } : [];
+    const {
+      raftId,
+      lostNodes,
+      isTerminating,
+      declinesVote,
+      usesDiscovery,
+      cluster: theirs = '',
+    } = announcementOf(member);
+    // Version 0.9.0 only declines its vote at SIGTERM. With discovery, there is no other reason to do so.
+    const status = isTerminating || (declinesVote && usesDiscovery) ? 'left' : member.status;
+    return raftId && theirs === cluster ? { name: member.name, status, raftId, lostNodes } : [];
   });
 }
 
@@ -32,7 +41,7 @@ export interface LostNodesOptions {
 
 /**
  * The nodes that have died, and that the cluster has removed without a replacement. Gossip keeps a failed node until it
- * returns under its name, is declared as left, or is forgotten after a day. A node that has left on purpose never
+ * returns under its name, is declared as left, or is forgotten after a day. A node that has left, or announced its shutdown, never
  * counts. This class adds replacements under new names: each such member stands for one node that died before it joined.
  *
  * Gossip tells a node nothing of failures before its start, so the voters announce them. No node repeats what it has only

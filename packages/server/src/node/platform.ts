@@ -2,7 +2,6 @@ import type { ObjectStorage } from '@dcache/backup';
 import type { CacheStateMachine } from '@dcache/state';
 import { withRescue, withSavedData } from '../admin/rescue.js';
 import type { ApiServerOptions } from '../api/api-server.js';
-import type { TextFile } from '../backup/failover/successors-file.js';
 import { setLogAside } from '../backup/start/replaced-log.js';
 import type { NodeContext } from '../context/node-context.js';
 import type { Group } from '../group/group.js';
@@ -27,8 +26,6 @@ export interface Platform extends LocalPlatform {
   readonly makePort?: ApiServerOptions['makePort'];
   /** Default: the object store at the URL of the backup. */
   readonly storage?: ObjectStorage | undefined;
-  /** Default: a file in the data directory. */
-  readonly successorsFile?: TextFile | undefined;
   /** Replaces the sizes and the scheduling of the replica. */
   readonly tuning?: Pick<GroupOptions<Group>, 'raft' | 'uptimeMs' | 'deferWork' | 'watchSegmentBytes'>;
   /** Returns a subclass that observes the state machine. */

@@ -17,6 +17,7 @@ import { NodeDiagnostics } from '../lifecycle/diagnostics.js';
 import { Lifecycle } from '../lifecycle/lifecycle.js';
 import { SupersededError } from '../members/seniority.js';
 import { waitUntilSpared } from '../members/stop-wait.js';
+import { AbandonedError } from '../members/takeover.js';
 import { readinessOf, reportOf } from '../observe/group-report.js';
 import { ReadinessReporter } from '../observe/readiness-reporter.js';
 import type { ResolvedOptions } from '../settings/options.js';
@@ -124,10 +125,10 @@ export class ServerNode {
       return isCaughtUp() && (capacity.hasTried || !settings.followsOptions);
     };
     const diagnostics = new NodeDiagnostics(nodeContext, context, {
-      isReady: () => member.isAvailable && isReady(),
+      isReady: () => member.isAvailable && isReady() && !group.health.isStalled,
       servers: () => group.requests.servers(),
       cluster: () => localNode.log?.cluster,
-      report: () => ({ ...reportOf(group, localNode, backup?.canVote ?? false), backup: backup?.stats() }),
+      report: () => ({ ...reportOf(group, localNode), backup: backup?.stats() }),
       backupState: () => backup?.state(),
       store: () => group.stateMachine.store,
       apiServer: () => this.apiServer,
@@ -268,18 +269,19 @@ export class ServerNode {
 
   #fail(error: Error): void {
     const { inMemory, dataDir } = this.#nodeContext.settings;
-    if (error instanceof SupersededError) void this.#yield(error);
+    if (error instanceof SupersededError || error instanceof AbandonedError) void this.#yield(error);
     else
       this.#onFatal(inMemory ? this.#platform.withRescue(error, this.member.group.stateMachine.store, dataDir) : error);
   }
 
   /** Takes no more requests, and saves the result of the earlier ones. */
-  async #yield(error: SupersededError): Promise<void> {
+  async #yield(error: SupersededError | AbandonedError): Promise<void> {
     const { settings, clock } = this.#nodeContext;
     const { requests, stateMachine } = this.member.group;
     requests.close();
     // This node may be the only one that knows both clusters. If it took that knowledge with it, both would keep serving.
     this.#sharingMembers = this.member.localNode.shareMembers();
+    if (error instanceof AbandonedError) await this.member.markAbandoned();
     await requests.drain(clock);
     const hasData = settings.inMemory && stateMachine.keyCount > 0;
     this.#onFatal(hasData ? this.#platform.withSavedData(error, stateMachine.store, settings.dataDir) : error);

@@ -66,12 +66,17 @@ export class Supervisor {
 
   expectKill(): void {
     this.hurryBackup();
-    this.#node.member.localNode.announce({ declinesVote: true });
     this.#cancelDecline?.();
     this.#cancelDecline = this.#nodeContext.clock.after(hurryMs, () => {
       this.#cancelDecline = undefined;
-      this.#node.member.localNode.announce({ declinesVote: false });
+      this.#announceTermination();
     });
+    this.#announceTermination();
+  }
+
+  #announceTermination(): void {
+    const isTerminating = this.#cancelDecline !== undefined;
+    this.#node.member.localNode.announce({ declinesVote: isTerminating, isTerminating });
   }
 
   prepareStop(): void {
@@ -137,7 +142,7 @@ export class Supervisor {
     if (this.#isStopping) return;
     this.#node = this.#newNode({ ...this.#nodeContext, settings: kept }, restart);
     this.#node.member.backup?.hurry(this.#hurriedUntilMs);
-    this.#node.member.localNode.announce({ declinesVote: this.#cancelDecline !== undefined });
+    this.#announceTermination();
     await this.#node.lifecycle.start();
     this.#reportingNode = this.#node;
   }

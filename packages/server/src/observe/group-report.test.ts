@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { turn } from '@dcache/testing';
-import { faultToleranceOf, readinessOf } from './group-report.js';
+import { readinessOf } from './group-report.js';
 
 test('a follower that has applied all that it has is ready only after a read has succeeded in time', async () => {
   const confState = { voters: [1], learners: [2], votersOutgoing: [] };
@@ -22,19 +22,4 @@ test('a follower that has applied all that it has is ready only after a read has
     };
   }
   assert.equal(isReady(), true);
-});
-
-test('a voter that has failed, has no connection to the leader or has a full disk adds no fault tolerance', () => {
-  const tolerated = ({ role = 'leader', status = 'alive', isConnected = true, hasRoom = true, isDiskFull = false }) => {
-    const gossip = [2, 3].map((raftId) => ({ raftId, status: raftId === 3 ? status : 'alive' }));
-    const standing = { gossip, isConnected: ({ raftId }: { raftId: number }) => raftId === 2 || isConnected };
-    const group = { membership: { standing }, lostNodes: { list: () => [] } };
-    const confState = { voters: [1, 2, 3], votersOutgoing: [] };
-    const raft = { id: 1, role, confState, progress: [{ id: 3, hasRoom }], isDiskFull };
-    return faultToleranceOf(group as never, raft as never, false)?.toleratedFailures;
-  };
-  assert.equal(tolerated({}), 1);
-  assert.equal(tolerated({ role: 'follower', isConnected: false }), 1, 'followers need no connection to each other');
-  for (const facts of [{ status: 'failed' }, { isConnected: false }, { hasRoom: false }, { isDiskFull: true }])
-    assert.equal(tolerated(facts), 0, JSON.stringify(facts));
 });

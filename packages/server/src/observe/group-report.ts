@@ -4,7 +4,6 @@ import { canBeFull } from '@dcache/store';
 import type { Group } from '../group/group.js';
 import type { LocalNode } from '../members/local-node.js';
 import { hasDeadVoter } from '../members/standing.js';
-import { toleratedFailures } from './fault-tolerance.js';
 import type { NodeReport } from './node-report.js';
 import { isReady, type ServerStatus } from './status.js';
 
@@ -54,29 +53,19 @@ function readProbeOf({ log }: Group, clock: Clock): () => boolean {
   };
 }
 
-/** A leader also notices a closed connection and a full disk. Other nodes know only what gossip says. */
-export function faultToleranceOf(
-  group: Group,
-  status: RaftStatus,
-  backupVotes: boolean,
-): ServerStatus['faultTolerance'] {
-  const { id: selfId, role, confState, progress, isDiskFull } = status;
-  if (confState.voters.length === 0) return undefined;
-  const { gossip, isConnected } = group.membership.standing;
-  const canCommit = (id: number): boolean => {
-    if (id === selfId) return !isDiskFull;
-    const member = gossip.find(({ raftId }) => raftId === id);
-    if (member?.status !== 'alive') return false;
-    return role !== 'leader' || (isConnected(member) && progress.find((one) => one.id === id)?.hasRoom !== false);
-  };
+function faultToleranceOf(group: Group, status: RaftStatus): ServerStatus['faultTolerance'] {
+  if (status.confState.voters.length === 0) return undefined;
+  const { toleratedFailures, warnings, outage } = group.health.assessment;
   return {
-    toleratedFailures: toleratedFailures({ confState, canCommit, backupVotes }),
+    toleratedFailures,
     lostNodes: group.lostNodes.list(),
+    ...(warnings.length > 0 && { warnings }),
+    ...(outage !== undefined && { outage }),
   };
 }
 
-/** What a member of a cluster knows about itself. `backupVotes` as in `VoterFacts`. */
-export function reportOf(group: Group, { log, rpcAddr, serf }: LocalNode, backupVotes: boolean): NodeReport {
+/** What a member of a cluster knows about itself. */
+export function reportOf(group: Group, { log, rpcAddr, serf }: LocalNode): NodeReport {
   const { stateMachine } = group;
   const status = group.status();
   const nameOf = (id: number): string | undefined => stateMachine.directory.get(id)?.name;
@@ -99,7 +88,7 @@ export function reportOf(group: Group, { log, rpcAddr, serf }: LocalNode, backup
       const { voters = [], learners = [] } = status?.confState ?? {};
       return [...voters, ...learners].filter((id) => !alive.some(({ name }) => name === group.nameOf(id)));
     },
-    faultTolerance: () => status && faultToleranceOf(group, status, backupVotes),
+    faultTolerance: () => status && faultToleranceOf(group, status),
     sessions: stateMachine.sessionCount,
     revision: stateMachine.revision,
     stampMs: stateMachine.stampMs,

@@ -43,7 +43,14 @@ export const ForwardFrame = {
   timeResponse: 81,
   /** The order of pub/sub messages: see `MessageStream`. */
   messages: 82,
+  /** See `ClusterHealth`. */
+  health: 83,
+  /** See `ObjectLookup`. */
+  backupLookup: 84,
 } as const;
+
+/** The feature level of version 0.10.0, from which a node knows the frames `health` and `backupLookup`. */
+export const healthLevel = 13;
 
 /** The methods of the peer connections that the forwarder needs. */
 export interface FrameSender {

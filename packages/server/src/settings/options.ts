@@ -89,7 +89,7 @@ export interface ServerOptions {
   readonly trailingEntries?: number;
   /** Entries of the log that this node leaves out, as named in the error of a node that could not apply one. Default none. */
   readonly skipEntry?: readonly string[];
-  /** Place of a continuous backup, from which a new cluster starts: `s3://bucket/prefix` or `file:///folder`. Default none. */
+  /** Place of a continuous backup, from which a new cluster starts: `s3://bucket/prefix` or `file:///shared/directory`. Default none. */
   readonly backup?: string;
   /** Encrypts the backup: 32 random bytes in base64. The first key writes, and all read; `'none'` means plain. Default none. */
   readonly backupKey?: readonly string[];

@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { startCluster } from './fault-tolerance.js';
 import { simulateSite } from './run.js';
 import type { Site } from './site.js';
 import { startReady } from './steps.js';
 
 /** The simulation also fails if an error is logged as a bug. */
-async function play(story: (site: Site) => Promise<void>): Promise<void> {
-  const { violation } = await simulateSite({ seed: 1, case: { network: 'discovery', maxAgeMs: '0' } }, story);
+async function play(story: (site: Site) => Promise<void>, given = {}): Promise<void> {
+  const { violation } = await simulateSite({ seed: 1, case: { network: 'discovery', maxAgeMs: '0', ...given } }, story);
   assert.equal(violation, undefined);
 }
 
@@ -62,3 +63,31 @@ for (const fault of ['refuses requests', 'drops packets'])
       for (const instance of both) instance.reach = 'good';
       await site.until('the backup votes again', 70_000, () => votes().every(Boolean));
     }));
+
+const servers = { disk: 'true', network: 'peers' };
+
+test('while the disks of a majority hang, no node is ready, and all report the outage', () =>
+  play(async (site) => {
+    const all = await startCluster(site, ['none', 'none', 'none']);
+    for (const { folder } of all.slice(1)) folder.hangsUntilMs = site.scheduler.nowMs + 20_000;
+    const reports = (hasOutage: boolean) => () =>
+      all.every(({ status }) => status.isReady !== hasOutage && Boolean(status.faultTolerance?.outage) === hasOutage);
+    await site.until('they report it', 12_000, reports(true));
+    await site.until('they recover', 30_000, reports(false));
+  }, servers));
+
+test('a follower that starts with an old copy of its data directory explains what to do', () =>
+  play(async (site) => {
+    const follower = (await startCluster(site, ['none', 'none', 'none']))[2]!;
+    const copy = await follower.folder.copy();
+    await site.sleep(1_000);
+    let message = '';
+    site.crashed = (_, error) => {
+      message = error.message;
+    };
+    follower.kill();
+    follower.folder = copy;
+    follower.start();
+    await site.until('it stops', 10_000, () => message !== '');
+    assert.match(message, /is an old copy.* Move the directory away/);
+  }, servers));

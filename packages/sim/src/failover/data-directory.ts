@@ -14,8 +14,8 @@ export class DataDirectory {
   maxSyncMs = 2;
   /** No sync ends before this time. */
   hangsUntilMs = 0;
-  /** The content of the `SuccessorsFile`. */
-  successors = '';
+  /** The content of each `IdFile`, by name. */
+  readonly files: Map<string, string> = new Map();
 
   /** `seed` chooses what a power failure leaves of unsynced writes. */
   constructor(raftId: number, isDurable: boolean, seed: number = raftId) {

@@ -1,7 +1,7 @@
-import { ReadLevel } from '@dcache/protocol';
+import { type NodeStatus, ReadLevel } from '@dcache/protocol';
 import type { Message } from '@dcache/raft';
 import type { ClusterNode } from 'dcache/simulation';
-import type { Bucket, BucketUser, Reach } from '../platform/bucket.js';
+import { Bucket, type BucketUser, type Reach } from '../platform/bucket.js';
 import type { Connections } from '../platform/connections.js';
 import type { Pool } from '../platform/pool.js';
 import { VirtualProcess } from '../platform/process.js';
@@ -49,6 +49,8 @@ export interface InstanceOptions {
   /** It keeps its log in memory, also on a site with disks. */
   readonly lacksVolume?: boolean;
   readonly expect?: number;
+  /** Default: it has the backup location of the site. */
+  readonly backup?: 'none' | 'separate' | undefined;
   readonly wallAheadMs?: number;
   /** A small number lets a short backlog reach the compaction of the log. */
   readonly trailingEntries?: number;
@@ -85,6 +87,7 @@ export class Instance implements BucketUser {
   readonly #world: World;
   readonly #options: InstanceOptions;
   readonly #isDurable: boolean;
+  readonly #bucket: Bucket;
   /** The last node whose entry into a cluster was reported. */
   #entered: ClusterNode | undefined;
 
@@ -92,6 +95,7 @@ export class Instance implements BucketUser {
     this.#world = world;
     this.#options = options;
     this.#isDurable = world.isDurable && !options.lacksVolume;
+    this.#bucket = options.backup === 'separate' ? new Bucket(world.scheduler) : world.bucket;
     this.id = world.newId();
     this.host = options.host ?? `10.0.${this.id >> 8}.${this.id & 255}`;
     this.gossipsAcross = options.gossipsAcross ?? false;
@@ -107,6 +111,10 @@ export class Instance implements BucketUser {
 
   get isReady(): boolean {
     return !this.isStopping && this.server?.isReady === true;
+  }
+
+  get status(): NodeStatus {
+    return this.server!.supervisor.reportingNode.diagnostics.status();
   }
 
   /** Names its cluster. A copy of a folder has the same cluster id, but a history of its own. */
@@ -204,11 +212,13 @@ export class Instance implements BucketUser {
         watchBytes: 262_144,
         readConsistency: this.isAlone || world.readsAtLease ? ReadLevel.lease : ReadLevel.linearizable,
         ...(hasPeers ? { bootstrapExpect: this.#options.expect ?? 1 } : { bootstrap: true }),
-        backup: 'sim://backup',
-        backupIntervalMs: 1_500,
-        backupRetentionMs: 8_000,
-        backupTakeoverMs: takeoverMs,
-        backupMaxAgeMs: world.maxAgeMs,
+        ...(this.#options.backup !== 'none' && {
+          backup: 'sim://backup',
+          backupIntervalMs: 1_500,
+          backupRetentionMs: 8_000,
+          backupTakeoverMs: takeoverMs,
+          backupMaxAgeMs: world.maxAgeMs,
+        }),
         ...(usesDiscovery && { removeFailedAfterMs: 10_000 }),
         ...(trailingEntries !== undefined && { trailingEntries }),
         ...this.settings,
@@ -237,12 +247,10 @@ export class Instance implements BucketUser {
           if (this.maxApplyMs > 0) process.spend(world.scheduler.between(0, this.maxApplyMs));
         }),
       setLogAside: emptyFolder,
-      successorsFile: {
-        read: async () => this.folder.successors,
-        replace: async (text) => {
-          this.folder.successors = text;
-        },
-      },
+      textFile: (name) => ({
+        read: async () => this.folder.files.get(name) ?? '',
+        replace: async (text) => void this.folder.files.set(name, text),
+      }),
       watch: (transport) => ({
         ...transport,
         send: (to, messages) => {
@@ -250,7 +258,7 @@ export class Instance implements BucketUser {
           transport.send(to, rewrite ? messages.flatMap((message) => rewrite(message, this) ?? []) : messages);
         },
       }),
-      storage: world.bucket.connect(this, process, (object) =>
+      storage: this.#bucket.connect(this, process, (object) =>
         world.written({ id: this.id, history: this.#historyOf(server.member) }, object),
       ),
       connections: () => world.connectionsOf(this),

@@ -1,3 +1,4 @@
+import { epochOf } from 'dcache/simulation';
 import type { Check } from '../violation.js';
 import type { Instance } from './instance.js';
 
@@ -24,8 +25,14 @@ export class Leaders {
     // Its storage may still lack a part of its log.
     if (storage.term(commitIndex) !== term) return;
     this.#terms.set(history, terms.set(term, { id, index: commitIndex }));
+    // A takeover gives up the entries of the abandoned nodes.
     for (const [earlier, { index }] of terms)
-      if (earlier < term && index >= firstIndex && storage.term(index) !== earlier)
+      if (
+        earlier < term &&
+        epochOf(earlier) === epochOf(term) &&
+        index >= firstIndex &&
+        storage.term(index) !== earlier
+      )
         this.#fail('leader-completeness', `${id} leads in term ${term} without entry ${index} of term ${earlier}`);
   }
 }

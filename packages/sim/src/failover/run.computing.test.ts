@@ -96,6 +96,7 @@ const alwaysEnumerated = [
   'lease that is confirmed',
   'replaced while frozen',
   'stale addresses',
+  'healthy after deployments',
 ];
 
 for (const episode of Object.keys(episodes).filter((name) => name !== 'one fault'))

@@ -8,11 +8,13 @@ import { busyEpisodes } from './busy.js';
 import { type Case, type Choice, Choices } from './choices.js';
 import { withDiscovery } from './discovery-episodes.js';
 import { type Episode, type Loss, ordinary, special, storm } from './episodes.js';
+import { healthyAfterDeployments, promisedTolerance } from './fault-tolerance.js';
 import { type Instance, takeoverMs } from './instance.js';
 import { leaseEpisodes } from './lease-episodes.js';
 import { oneFault } from './one-fault.js';
 import { Period } from './period.js';
 import { Site } from './site.js';
+import { returnAfterTakeover, separateBackups } from './splits.js';
 import { voteEpisodes } from './vote-episodes.js';
 
 /** After the last fault, a cluster serves within this time, in milliseconds. */
@@ -21,6 +23,7 @@ const servesMs = 10_000 + 4 * takeoverMs;
 /** These begin with one new instance that has a network, so random histories do not contain them. */
 const staged: Readonly<Record<string, Episode>> = {
   'one fault': oneFault,
+  'healthy after deployments': healthyAfterDeployments,
   ...busyEpisodes,
   ...leaseEpisodes,
   ...voteEpisodes,
@@ -31,6 +34,13 @@ export const episodes: Readonly<Record<string, Episode>> = {
   ...withDiscovery,
   ...staged,
   storm,
+};
+
+/** These start their own instances, and have their own checks. */
+export const stories: Readonly<Record<string, (site: Site) => Promise<void>>> = {
+  promise: promisedTolerance,
+  'separate backups': separateBackups,
+  'return after a takeover': returnAfterTakeover,
 };
 
 export interface FailoverOptions extends SiteRunOptions {
@@ -52,9 +62,10 @@ export function simulateFailover(options: FailoverOptions): Promise<SiteResult> 
   const given = {
     ...(episode in withDiscovery && { network: 'discovery' }),
     ...(episode in staged && { network: 'discovery', maxAgeMs: '0', expect: '1' }),
+    ...(episode in stories && { network: 'peers', maxAgeMs: '0' }),
     ...options.case,
   };
-  return simulateSite({ ...options, case: given }, (site) => live(site, options.episode));
+  return simulateSite({ ...options, case: given }, stories[episode] ?? ((site) => live(site, options.episode)));
 }
 
 export interface SiteRunOptions {

@@ -43,6 +43,8 @@ export class Site implements World {
   violation: Violation | undefined;
   /** No client writes. */
   isIdle = false;
+  /** These may stop because of a takeover. */
+  mayBeAbandoned: readonly Instance[] = [];
   readonly #trace: TraceLog;
   readonly #leaders = new Leaders((check, message) => this.fail(check, message));
   readonly #connections = new Map<string, Connections>();
@@ -148,6 +150,7 @@ export class Site implements World {
 
   /** Only the object store or a full disk may prevent a start. The host then tries again. */
   crashed(instance: Instance, error: Error): void {
+    if (this.mayBeAbandoned.includes(instance) && /TAKEOVER/.test(error.message)) return instance.kill();
     const code = (error instanceof BackupError || error instanceof RaftError) && error.code;
     // A simulated disk has no origin file, so it is refused after 16 later writers. The operator moves it away.
     if (code === 'foreign' && this.instances.length > 17) instance.folder = new DataDirectory(this.newId(), true);

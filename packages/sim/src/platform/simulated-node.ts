@@ -25,7 +25,7 @@ export const rpcPort = 9_200;
 export interface SimulatedNodeOptions
   extends AgentOptions,
     LinkOptions,
-    Pick<Platform, 'openLog' | 'storage' | 'successorsFile' | 'extendMachine'> {
+    Pick<Platform, 'openLog' | 'storage' | 'textFile' | 'extendMachine'> {
   readonly settings: ServerOptions;
   /** These may be smaller than their options allow, so that short runs reach them. */
   readonly sizes?: { readonly watchBytes: number; readonly trailingEntries: number };
@@ -157,7 +157,7 @@ export class SimulatedNode {
 
   #platform(): Platform {
     const options = this.#options;
-    const { process, openLog, storage, successorsFile, extendMachine } = options;
+    const { process, openLog, storage, textFile, extendMachine } = options;
     const { clock, uptimeMs } = process;
     const random = new SeededRandom(options.pool.scheduler.below(2 ** 31));
     const defer = (run: () => void): void => process.defer(run);
@@ -169,7 +169,7 @@ export class SimulatedNode {
     return {
       openLog,
       storage,
-      successorsFile,
+      textFile,
       extendMachine,
       // Small segments, so that the old changes of watches are removed in small steps.
       tuning: { raft: { clock, random, defer, ...options.raft }, uptimeMs, deferWork, watchSegmentBytes: 512 },

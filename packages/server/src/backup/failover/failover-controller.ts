@@ -30,6 +30,7 @@ import { hasMoved } from '../upload/upload-plan.js';
 import { ForeignBackupError } from '../upload/uploader.js';
 import type { Handover } from './handover.js';
 import { LivenessProbe } from './liveness-probe.js';
+import type { LocationCheck } from './location-check.js';
 import { stopCluster } from './retirement.js';
 
 /** The other addresses of a writer are tried after this time, because its announced one is usually better. In milliseconds. */
@@ -50,6 +51,7 @@ export class FailoverController {
   readonly #context: BackupContext;
   readonly #handover: Handover;
   readonly #options: FailoverOptions;
+  readonly #location: LocationCheck;
   readonly #probe: LivenessProbe;
   #state: FailoverState;
   #isNewProcess: boolean;
@@ -60,7 +62,8 @@ export class FailoverController {
   readonly #warnedMs = new Map<string, number>();
   #fullPollMs = Number.NEGATIVE_INFINITY;
 
-  constructor(context: BackupContext, handover: Handover, options: FailoverOptions) {
+  constructor(context: BackupContext, handover: Handover, location: LocationCheck, options: FailoverOptions) {
+    this.#location = location;
     this.#context = context;
     this.#handover = handover;
     this.#options = options;
@@ -93,6 +96,7 @@ export class FailoverController {
       hasNewerFormat: chain.newerFormat !== undefined,
       isRequested: chain.isRequested,
       hasWritten: chain.wasWrittenBy(node.cluster()),
+      isSeparate: !this.#location.isShared || (this.#permits === 0 && chain.hasAlwaysBeenEmpty(node.cluster())),
       hasDiverged: uploader.hasDiverged,
       leads: node.leaderTerm() !== undefined,
       probe: this.#probe.result,
@@ -163,6 +167,7 @@ export class FailoverController {
   /** Call it when the members change. A short command can join and leave between two polls. */
   checkMembers(): void {
     this.#context.hosts.checkNetwork();
+    this.#context.tasks.wake('location');
   }
 
   /** Needs no response of the object store, so any task that has read a record may call it. Returns `isStandby`. */

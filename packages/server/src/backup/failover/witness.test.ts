@@ -42,7 +42,11 @@ async function stepsOf(head: Partial<typeof record>, facts: Partial<typeof usual
       repeat: (_: string, _ms: unknown, run: typeof ask) => (ask = run),
     },
   };
-  const witness = new Witness(context as never, () => true);
+  const witness = new Witness(
+    context as never,
+    () => true,
+    () => true,
+  );
   witness.start();
   assert.equal(witness.canVote, false, 'the object store is not tested yet');
   clock.pass(leaderlessMs);

@@ -20,6 +20,9 @@ const stuckMs = 1_500;
 export class Witness {
   readonly #context: BackupContext;
   readonly #isMember: () => boolean;
+  readonly #isShared: () => boolean;
+  /** The last term in which this node has led, or has asked for the vote as the last leader. */
+  #ownTerm: number | undefined;
   #leaderChangedMs: number;
   /** A process that has just been paused may be about to die, so it lets its partner ask first. */
   #wasPaused = false;
@@ -28,7 +31,9 @@ export class Witness {
   /** The end of the partner's log, and since when it has been behind there. */
   #lag: { readonly index: number; readonly sinceMs: number } | undefined;
 
-  constructor(context: BackupContext, isMember: () => boolean) {
+  /** `isShared` as in `LocationCheck`. */
+  constructor(context: BackupContext, isMember: () => boolean, isShared: () => boolean) {
+    this.#isShared = isShared;
     this.#context = context;
     this.#isMember = isMember;
     this.#leaderChangedMs = context.clock.monotonicMs();
@@ -36,7 +41,12 @@ export class Witness {
 
   start(): void {
     const { group, tasks, timing, clock } = this.#context;
+    const noteLeadership = (): void => {
+      if (group.log.isLeader) this.#ownTerm = group.log.leaderTerm;
+    };
+    noteLeadership();
     group.log.onLeaderChange(() => {
+      noteLeadership();
       this.#leaderChangedMs = clock.monotonicMs();
       this.#wasPaused = !this.#context.lease.isSteady;
       this.#lag = undefined;
@@ -75,7 +85,9 @@ export class Witness {
     const isInTime = (): boolean => clock.monotonicMs() - askedMs < timing.leaseMs;
     const { leaderTerm } = group.log;
     while (isInTime() && this.#wouldWin() && (!group.hasLeader || group.log.leaderTerm === leaderTerm)) {
+      const wasLastLeader = this.#isLastLeader();
       const term = node.standBeforeWitness();
+      if (wasLastLeader) this.#ownTerm = group.log.status().term;
       const { head } = chain;
       if (term === undefined) await pause(clock, 2);
       else if (!head || !(await lease.regain(() => uploader.vote(head, term)))) await chain.read();
@@ -89,8 +101,8 @@ export class Witness {
 
   async #testObjectStore(): Promise<boolean> {
     const { chain, logger } = this.#context;
-    await chain.archive.probe();
-    if (await hasAtomicCondition(chain.archive.storage)) return true;
+    const [isAtomic] = await Promise.all([hasAtomicCondition(chain.archive.storage), chain.archive.probe()]);
+    if (isAtomic) return true;
     logger.warn(
       {},
       `${chain.archive.url}: the conditional write (If-None-Match) of this object store is not atomic: several simultaneous ` +
@@ -106,11 +118,18 @@ export class Witness {
     return !tasks.signal.aborted && this.#isMember() && group.log.status().confState.voters.length === 2;
   }
 
+  /** At most one of two voters is, because the election of one raises the term of the other. */
+  #isLastLeader(): boolean {
+    return this.#context.group.log.status().term === this.#ownTerm;
+  }
+
   /** Raft's rule for a vote, with the last record as the log of the voter. */
   #wouldWin(): boolean {
     const { group, chain, uploader, node } = this.#context;
     const { head } = chain;
     if (!this.#isInPair() || !group.log.node.mayAskWitness || chain.missing || chain.newerFormat) return false;
+    // With separate backups, each voter would win in its own.
+    if (!this.#isShared() && !this.#isLastLeader()) return false;
     if (!head) return chain.polls === 0;
     const { lastTerm, lastIndex } = group.log.status();
     if (head.cluster !== node.cluster() || head.isReleased || lastIndex < head.position.index) return false;

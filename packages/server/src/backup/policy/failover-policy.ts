@@ -27,7 +27,7 @@ export interface ProbeResult {
 
 export interface FailoverFacts
   extends FollowerFacts,
-    Pick<BackupView, 'hasNewerFormat' | 'isRequested' | 'hasWritten' | 'hasDiverged' | 'leads'> {
+    Pick<BackupView, 'hasNewerFormat' | 'isRequested' | 'hasWritten' | 'hasDiverged' | 'leads' | 'isSeparate'> {
   readonly state: FailoverState;
   readonly nowMs: number;
   readonly last: (LastRecord & Pick<Head, 'hash' | 'takeoverMs' | 'addresses' | 'hosts'>) | undefined;
@@ -66,6 +66,7 @@ export function viewOf(facts: FailoverFacts): BackupView {
     hasWritten: facts.hasWritten,
     hasDiverged: facts.hasDiverged,
     leads: facts.leads,
+    isSeparate: facts.isSeparate ?? false,
     hasLostLeader: leaderlessMs(facts) >= electionMs,
     mayFailOver: failsOverAutomatically(facts) || facts.isPermitted,
   };
@@ -170,6 +171,7 @@ export function availabilityOf(facts: FailoverFacts, service: ServiceFacts): Ava
     return { kind: hasClients ? 'failing-over' : 'unavailable', reason: reasons.leaseExpired };
   if (hasClients && !service.wasReady) return failingOver;
   if (service.lease === 'confirming') return { kind: 'electing' };
-  if (!mayHold || leaderlessMs(facts) < 0 || !failsOverAutomatically(facts)) return { kind: 'normal' };
+  if (!mayHold || leaderlessMs(facts) < 0 || !failsOverAutomatically(facts) || facts.isSeparate)
+    return { kind: 'normal' };
   return leaderlessMs(facts) < electionMs + graceMs ? { kind: 'electing' } : failingOver;
 }

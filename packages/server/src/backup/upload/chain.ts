@@ -37,6 +37,11 @@ export class Chain {
     return this.#knownWriter === cluster || (this.written?.cluster === cluster && this.#hasOutgrown(this.written));
   }
 
+  /** Whether the location has been empty for as long as this node has belonged to `cluster`. */
+  hasAlwaysBeenEmpty(cluster: string | undefined): boolean {
+    return this.polls > 0 && this.head === undefined && this.written?.cluster !== cluster;
+  }
+
   /** A copy of the backup from before that record has the same origin, but has not come far enough. */
   #hasOutgrown({ origin, sequence }: WrittenRecord): boolean {
     const { head } = this;

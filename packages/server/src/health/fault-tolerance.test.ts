@@ -6,7 +6,15 @@ import { toleratedFailures } from './fault-tolerance.js';
 function tolerated(voters: number, running: number, backupVotes = false, outgoing = 0): number {
   const ids = (length: number): number[] => Array.from({ length }, (_, at) => at + 1);
   const confState = { voters: ids(voters), votersOutgoing: ids(outgoing) };
-  return toleratedFailures({ confState, canCommit: (id) => id <= running, backupVotes });
+  return toleratedFailures({
+    leader: 1,
+    confState,
+    canCommit: (id) => id <= running,
+    backupVotesFor: () => backupVotes,
+    areLinked: () => true,
+    mayFailOver: () => false,
+    reachesStore: () => true,
+  });
 }
 
 test('a cluster survives failures as long as a majority of its voters remains', () => {

@@ -2,10 +2,9 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { utf8 } from '@dcache/base';
 import { nodeFileSystem, replaceFile } from '@dcache/raft';
-import type { BackupContext } from '../backup-context.js';
+import type { LocalLog } from './local-log.js';
 
-/** Has one line: the cluster id and the Raft ids, separated by spaces. */
-const fileName = 'backup-successors';
+type Owner = Pick<LocalLog, 'dataDir' | 'cluster'>;
 
 /** A small file that is replaced atomically. */
 export interface TextFile {
@@ -13,29 +12,31 @@ export interface TextFile {
   replace(text: string): Promise<void>;
 }
 
-/** Keeps the ids of the `PossibleSuccessors` in the data directory, for a start without the object store. */
-export class SuccessorsFile {
+/** Keeps a list of Raft ids in the data directory. The file has one line: the cluster id and the Raft ids, separated by spaces. */
+export class IdFile {
   /** Those of the last process. */
   ids: readonly number[] = [];
   /** Resolves when no write is in progress. Never rejects. */
   saved: Promise<void> = Promise.resolve();
-  readonly #context: Pick<BackupContext, 'localNode'>;
+  readonly #name: string;
+  readonly #log: () => Owner;
   #file: TextFile | undefined;
   /** The ids of the last write. Undefined if it has failed. */
   #written: string | undefined = '';
 
   /** `file` is for simulations. */
-  constructor(context: Pick<BackupContext, 'localNode'>, file?: TextFile) {
-    this.#context = context;
+  constructor(name: string, log: () => Owner, file?: TextFile) {
+    this.#name = name;
+    this.#log = log;
     this.#file = file;
   }
 
   async load(): Promise<void> {
-    const { dataDir, cluster } = this.#context.localNode.openLog;
+    const { dataDir, cluster } = this.#log();
     if (dataDir !== '')
       this.#file ??= {
-        read: () => readFile(join(dataDir, fileName), 'utf8'),
-        replace: (text) => replaceFile(nodeFileSystem, dataDir, fileName, utf8(text)),
+        read: () => readFile(join(dataDir, this.#name), 'utf8'),
+        replace: (text) => replaceFile(nodeFileSystem, dataDir, this.#name, utf8(text)),
       };
     const text = (await this.#file?.read().catch(() => '')) ?? '';
     const [owner, ...ids] = text.trim().split(' ');
@@ -44,7 +45,7 @@ export class SuccessorsFile {
   }
 
   update(ids: readonly number[]): void {
-    const { cluster } = this.#context.localNode.openLog;
+    const { cluster } = this.#log();
     const file = this.#file;
     const line = ids.join(' ');
     if (!file || line === this.#written) return;

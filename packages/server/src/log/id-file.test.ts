@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SuccessorsFile, type TextFile } from './successors-file.js';
+import { IdFile, type TextFile } from './id-file.js';
 
 class Disk implements TextFile {
   text = '';
@@ -17,19 +17,19 @@ class Disk implements TextFile {
     this.text = text;
   }
 
-  async open(cluster = 'one'): Promise<SuccessorsFile> {
-    const file = new SuccessorsFile({ localNode: { openLog: { dataDir: '', cluster } } } as never, this);
+  async open(cluster = 'one'): Promise<IdFile> {
+    const file = new IdFile('ids', () => ({ dataDir: '', cluster }), this);
     await file.load();
     return file;
   }
 }
 
-async function save(file: SuccessorsFile, ...ids: number[]): Promise<void> {
+async function save(file: IdFile, ...ids: number[]): Promise<void> {
   file.update(ids);
   await file.saved;
 }
 
-test('the next process of the same cluster knows the successors, until they are ruled out', async () => {
+test('the next process of the same cluster knows the ids, until they are removed', async () => {
   const disk = new Disk();
   await save(await disk.open(), 0, 7);
   assert.deepEqual((await disk.open('two')).ids, []);

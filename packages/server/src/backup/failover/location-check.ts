@@ -1,0 +1,201 @@
+import { settingName } from '@dcache/base';
+import type { IdFile } from '../../log/id-file.js';
+import { announcementOf } from '../../members/announcement.js';
+import { sayAgainMs } from '../../members/cluster-watch.js';
+import { healthLevel } from '../../peers/forwarder.js';
+import type { BackupContext } from '../backup-context.js';
+import { type LookupResult, ObjectLookup } from './object-lookup.js';
+
+/** A following voter reads the object store at this interval, and any node repeats a failed check. In milliseconds. */
+const readMs = 5_000;
+/** Intervals of the comparison, whose write costs as much as twelve reads: for the follower of two voters, and for all other nodes. */
+const pairCompareMs = 15_000;
+const compareMs = 120_000;
+/** A check that has not ended after this time counts as failed, in milliseconds. */
+const overdueMs = 8_000;
+
+type Context = Pick<BackupContext, 'group' | 'localNode' | 'chain' | 'node' | 'tasks' | 'timing' | 'clock' | 'logger'>;
+
+/**
+ * Checks that this node can use its backup location, and that the other members have the same one. It writes an object with a new
+ * name, and asks them to read it. Neither equal URLs nor equal records would prove that: a path can be local to each machine, and a
+ * backup can be copied. (docs/design/failover.md#one-backup-for-all-members)
+ */
+export class LocationCheck {
+  readonly lookup: ObjectLookup;
+  /** Keeps `#separate` across a restart, which may happen during a partition. */
+  readonly file: IdFile;
+  readonly #context: Context;
+  readonly #isMember: () => boolean;
+  /** The members that have another location, or none. */
+  readonly #separate = new Set<number>();
+  /** The members that have shown the same location since they last connected. */
+  readonly #shared = new Set<number>();
+  /** The members whose object this node has not found. Its own test decides, because theirs may have been deleted. */
+  readonly #suspects = new Set<number>();
+  /** When each member was last asked since it connected. */
+  readonly #askedMs = new Map<number, number>();
+  #checkedMs = Number.NEGATIVE_INFINITY;
+  #isChecking = false;
+  #error: Error | undefined;
+  #warned: { readonly text: string; readonly atMs: number } | undefined;
+
+  constructor(context: Context, isMember: () => boolean) {
+    this.#context = context;
+    this.#isMember = isMember;
+    this.file = context.localNode.idFile('backup-separate');
+    this.lookup = new ObjectLookup(context, (from, result) => this.#onLookup(from, result));
+  }
+
+  async load(): Promise<void> {
+    await this.file.load();
+    for (const id of this.file.ids) this.#separate.add(id);
+  }
+
+  start(): void {
+    const { tasks, timing } = this.#context;
+    tasks.signal.addEventListener('abort', () => this.lookup.cancelAll());
+    const intervalMs = (): number => Math.max(timing.pollMs, 1_000);
+    void tasks.repeat('location', intervalMs, () => this.#run());
+  }
+
+  /** A process keeps its location, but a member with a disk keeps its id across a restart. */
+  onConnect(id: number): void {
+    this.#shared.delete(id);
+    this.#askedMs.delete(id);
+    this.#context.tasks.wake('location');
+  }
+
+  /** False if another member could lead without this node seeing its records and heartbeats. */
+  get isShared(): boolean {
+    return this.#separate.size === 0;
+  }
+
+  /** Whether all other voters have shown the same location. Version 0.9.0 cannot be asked. */
+  get isConfirmed(): boolean {
+    const { log, links } = this.#context.group;
+    const isConfirmed = (id: number): boolean =>
+      id === log.id || this.#shared.has(id) || (links.featureOf(id) ?? healthLevel) < healthLevel;
+    return this.isShared && log.status().confState.voters.every(isConfirmed);
+  }
+
+  /** Why this follower cannot use the object store. A leader uses it all the time, and knows better. */
+  get accessError(): string | undefined {
+    const { chain, group, clock } = this.#context;
+    if (group.log.isLeader) return undefined;
+    const isOverdue = this.#isChecking && clock.monotonicMs() - this.#checkedMs >= overdueMs;
+    return this.#error?.message ?? (isOverdue ? `${chain.archive.url} does not respond` : undefined);
+  }
+
+  /** Undefined while `isShared`. */
+  get mismatch(): string | undefined {
+    if (this.isShared) return undefined;
+    const { chain, group } = this.#context;
+    const names = [...this.#separate].map((id) => group.nameOf(id) ?? id).sort();
+    return (
+      `${chain.archive.url} is not shared with ${names.join(', ')}. Backups continue, but there is no failover through them. ` +
+      `Give all nodes the same ${settingName('backup')}: one bucket and prefix, or a directory on a shared file system`
+    );
+  }
+
+  async #run(): Promise<void> {
+    if (!this.#isMember()) return;
+    const { group, chain, clock } = this.#context;
+    const { voters } = group.log.status().confState;
+    const isFollowingVoter = voters.includes(group.log.id) && group.hasLeader && !group.log.isLeader;
+    const peers = this.#updatePeers();
+    const nowMs = clock.monotonicMs();
+    const usualMs = isFollowingVoter && voters.length === 2 ? pairCompareMs : compareMs;
+    const isDue = (id: number): boolean => {
+      const isKnown = this.#shared.has(id) || this.#separate.has(id);
+      return nowMs - (this.#askedMs.get(id) ?? Number.NEGATIVE_INFINITY) >= (isKnown ? usualMs : readMs);
+    };
+    const isReadDue = nowMs - this.#checkedMs >= readMs;
+    // After an error, only a write shows that all is well again.
+    if (peers.some(isDue) || (isReadDue && this.#error)) await this.#check(() => this.#compare(peers));
+    else if (isReadDue && isFollowingVoter) await this.#check(() => chain.archive.signal('standby'));
+    this.#report();
+  }
+
+  /** Applies what gossip and the configuration tell. Returns the members to ask. */
+  #updatePeers(): number[] {
+    const { group, localNode, node } = this.#context;
+    const { voters, learners } = group.log.status().confState;
+    const known = new Set([...voters, ...learners]);
+    const peers: number[] = [];
+    for (const member of localNode.membersOf(node.cluster())) {
+      const { raftId: id = 0, hasWitness: hasBackup, declinesVote } = announcementOf(member);
+      const isVoter = voters.includes(id);
+      known.add(id);
+      // It will not lead, so its location does not matter.
+      if (declinesVote && learners.includes(id)) this.#separate.delete(id);
+      else if (!hasBackup) {
+        if (isVoter || learners.includes(id)) this.#separate.add(id);
+      } else if (isVoter || voters.length === 0 || this.#suspects.has(id) || this.#separate.has(id)) {
+        if (!group.links.ensureConnected(id, member.name)) continue;
+        if (group.links.featureOf(id)! >= healthLevel) peers.push(id);
+      }
+    }
+    // Without a leader, a node does not know who is a member.
+    if (group.hasLeader && group.isMember)
+      for (const ids of [this.#separate, this.#shared, this.#suspects, this.#askedMs])
+        for (const id of ids.keys()) if (!known.has(id)) ids.delete(id);
+    return peers;
+  }
+
+  async #check(run: () => Promise<unknown>): Promise<void> {
+    this.#checkedMs = this.#context.clock.monotonicMs();
+    this.#isChecking = true;
+    this.#error = await run().then(
+      () => undefined,
+      (error: Error) => error,
+    );
+    this.#isChecking = false;
+  }
+
+  #compare(peers: readonly number[]): Promise<void> {
+    const { chain, tasks } = this.#context;
+    for (const id of peers) this.#askedMs.set(id, this.#checkedMs);
+    return chain.archive.testWrite(async (name) => {
+      if (tasks.signal.aborted) return;
+      const reading = chain.archive.storage.get(name);
+      const ask = async (id: number): Promise<void> => {
+        const result = await this.lookup.ask(id, name);
+        if (result === 'found') this.#record(id, true);
+        // Somebody may have emptied the location meanwhile.
+        else if (result === 'missing' && (await chain.archive.storage.get(name))) this.#record(id, false);
+      };
+      const steps = [reading, ...peers.map(ask)];
+      await Promise.allSettled(steps);
+      await Promise.all(steps);
+    });
+  }
+
+  #onLookup(from: number, result: LookupResult): void {
+    if (result === 'found') this.#record(from, true);
+    else if (result === 'missing' && !this.#separate.has(from) && !this.#suspects.has(from)) {
+      this.#suspects.add(from);
+      this.onConnect(from);
+    }
+  }
+
+  #record(id: number, isShared: boolean): void {
+    this.#suspects.delete(id);
+    (isShared ? this.#shared : this.#separate).add(id);
+    (isShared ? this.#separate : this.#shared).delete(id);
+    this.#context.group.health.update();
+  }
+
+  #report(): void {
+    const { tasks, clock, logger } = this.#context;
+    if (tasks.signal.aborted) return;
+    this.file.update([...this.#separate]);
+    const problem = this.mismatch ?? this.accessError;
+    const atMs = clock.monotonicMs();
+    // The errors of the object store differ in the name of the test object.
+    const text = this.mismatch ?? 'access';
+    if (!problem || (this.#warned?.text === text && atMs - this.#warned.atMs < sayAgainMs)) return;
+    this.#warned = { text, atMs };
+    logger.warn({}, `this node cannot rely on the backup: ${problem}`);
+  }
+}

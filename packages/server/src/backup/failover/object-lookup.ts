@@ -1,0 +1,78 @@
+import { isTestObject } from '@dcache/backup';
+import { ByteReader, BytesError, ByteWriter } from '@dcache/base';
+import { ForwardFrame } from '../../peers/forwarder.js';
+import type { BackupContext } from '../backup-context.js';
+
+/*
+ *   frame  kind:u8 | name:text
+ *
+ * Append only: the positions in this list are the protocol.
+ */
+const kinds = ['request', 'found', 'missing', 'failed'] as const;
+export type LookupResult = Exclude<(typeof kinds)[number], 'request'>;
+
+/** Time limit for a reply, in milliseconds. */
+const replyMs = 4_000;
+
+/** Asks other members whether they find a test object in their backup location, and replies to their requests. */
+export class ObjectLookup {
+  readonly #context: Pick<BackupContext, 'group' | 'chain' | 'clock'>;
+  readonly #onLookup: (from: number, result: LookupResult) => void;
+  readonly #pending = new Map<number, { readonly name: string; readonly end: (result: LookupResult) => void }>();
+  /** The members whose request is in progress. Each gets one request to the object store at a time. */
+  readonly #askers = new Set<number>();
+
+  /** `onLookup` is called with each result that this node sends. */
+  constructor(
+    context: Pick<BackupContext, 'group' | 'chain' | 'clock'>,
+    onLookup: (from: number, result: LookupResult) => void,
+  ) {
+    this.#context = context;
+    this.#onLookup = onLookup;
+  }
+
+  /** Call it once at a time for each member. Never rejects. */
+  ask(id: number, name: string): Promise<LookupResult> {
+    return new Promise((resolve) => {
+      const end = (result: LookupResult): void => {
+        cancel();
+        this.#pending.delete(id);
+        resolve(result);
+      };
+      const cancel = this.#context.clock.after(replyMs, () => end('failed'));
+      this.#pending.set(id, { name, end });
+      if (!this.#send(id, 'request', name)) end('failed');
+    });
+  }
+
+  cancelAll(): void {
+    for (const { end } of this.#pending.values()) end('failed');
+  }
+
+  /** Throws a `BytesError`. */
+  receive(from: number, payload: Uint8Array): void {
+    const reader = new ByteReader(payload);
+    const kind = kinds[reader.u8()];
+    const name = reader.text();
+    if (!kind || !isTestObject(name)) throw new BytesError('a peer has sent an invalid lookup in the backup');
+    if (kind === 'request') void this.#reply(from, name);
+    else if (this.#pending.get(from)?.name === name) this.#pending.get(from)!.end(kind);
+  }
+
+  async #reply(to: number, name: string): Promise<void> {
+    if (this.#askers.has(to)) return;
+    this.#askers.add(to);
+    const result = await this.#context.chain.archive.storage.get(name).then(
+      (content): LookupResult => (content ? 'found' : 'missing'),
+      (): LookupResult => 'failed',
+    );
+    this.#askers.delete(to);
+    this.#send(to, result, name);
+    this.#onLookup(to, result);
+  }
+
+  #send(to: number, kind: (typeof kinds)[number], name: string): boolean {
+    const frame = new ByteWriter(32).u8(kinds.indexOf(kind)).text(name).copy();
+    return this.#context.group.links.sendFrame(to, ForwardFrame.backupLookup, frame) === 'sent';
+  }
+}

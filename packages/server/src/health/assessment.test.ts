@@ -1,0 +1,56 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { assess, type ClusterFacts, type MemberFacts } from './assessment.js';
+import { decodeReport, encodeReport } from './health-report.js';
+import { StallWatch } from './stall-watch.js';
+
+const backup = { canVote: true, reachesStore: true, problem: undefined };
+const healthy = { isAlive: true, isConnected: true, hasRoom: true, isStalled: false, isInMemory: false, backup };
+
+/** Three voters, of which the last has these facts. */
+function assessed(last: Partial<MemberFacts>, cluster: Partial<ClusterFacts> = {}) {
+  const voters = [1, 2, 3];
+  const members = voters.map((id) => ({ ...healthy, id, name: `n${id}`, hears: () => true, ...(id === 3 && last) }));
+  const confState = { voters, votersOutgoing: [] };
+  return assess({ leader: 1, confState, members, isStalled: false, rejection: undefined, ...cluster });
+}
+
+test('a voter counts only if it runs, stores entries and hears the other voters', () => {
+  for (const [facts, tolerated, warning] of [
+    [{}, 1, /^$/],
+    [{ isAlive: false }, 0, /^$/],
+    [{ hasRoom: false, isStalled: true }, 0, /^$/],
+    [{ hasRoom: false }, 0, /^$/],
+    [{ isConnected: false }, 0, /^n3 does not respond to the leader/],
+    [{ isStalled: true }, 0, /^n3 stores no new entries/],
+    [{ hears: (id: number) => id === 1 }, 0, /^n2 and n3 do not hear each other/],
+    [{ backup: { ...backup, problem: '403' } }, 1, /^n3 cannot rely on the backup: 403$/],
+  ] as const) {
+    assert.equal(assessed(facts).toleratedFailures, tolerated, JSON.stringify(facts));
+    assert.match(assessed(facts).warnings.join(), warning);
+  }
+});
+
+test('a cluster that takes no writes promises nothing, and says why', () => {
+  for (const cluster of [{ isStalled: true }, { rejection: 'no writes without a lease' }]) {
+    assert.equal(assessed({}, cluster).toleratedFailures, 0);
+    assert.match(assessed({}, cluster).outage!, /no writes/);
+  }
+});
+
+test('a report keeps its bytes, and a later version may append to it', () => {
+  const assessment = { toleratedFailures: 2, isStalled: true, outage: 'o', warnings: ['w'] };
+  const report = { heard: [7], backup: { canVote: false, reachesStore: true, problem: 'p' }, assessment };
+  const hex = '0601000000000000000701700201016f010177';
+  assert.equal(Buffer.from(encodeReport(report)).toString('hex'), hex);
+  assert.deepEqual(decodeReport(Buffer.from(`${hex}ff`, 'hex')), report);
+});
+
+test('an index is stalled only while it stands still behind its target', () => {
+  const watch = new StallWatch(2);
+  const stalls = [1, 2, 3, 3, 3, 4, 9, 9, 9].map((index) => {
+    watch.observe([[1, index]], 9);
+    return Number(watch.isStalled(1));
+  });
+  assert.deepEqual(stalls, [0, 0, 0, 0, 1, 0, 0, 0, 0]);
+});

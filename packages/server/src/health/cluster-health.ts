@@ -1,0 +1,208 @@
+import { type Clock, equalBytes, timeoutScale } from '@dcache/base';
+import type { RaftStatus } from '@dcache/raft';
+import type { RaftReplicatedLog } from '../log/replicated-log.js';
+import { announcementOf, type PoolMember } from '../members/announcement.js';
+import { ForwardFrame, healthLevel } from '../peers/forwarder.js';
+import type { Peers } from '../peers/peers.js';
+import { assess, type MemberFacts } from './assessment.js';
+import { type Assessment, type BackupHealth, decodeReport, encodeReport, type HealthReport } from './health-report.js';
+import { StallWatch } from './stall-watch.js';
+
+/** Interval of the reports, in milliseconds. A changed report is sent immediately. */
+const intervalMs = 1_000;
+/** After this many intervals, a report is outdated, and a log without progress is stalled. */
+const patience = 3 * timeoutScale;
+/** The key of the commit index among the Raft ids. */
+const commitKey = 0;
+
+const noBackup: BackupHealth = { canVote: false, reachesStore: false, problem: undefined };
+const unknown: Assessment = { toleratedFailures: 0, isStalled: false, outage: undefined, warnings: [] };
+
+export interface ClusterHealthOptions {
+  readonly log: RaftReplicatedLog;
+  readonly links: Pick<Peers, 'sendFrame' | 'ensureConnected' | 'featureOf'>;
+  readonly gossip: () => readonly PoolMember[];
+  readonly nameOf: (id: number) => string | undefined;
+  /** Returns undefined without a backup. `rejection` as in `ClusterFacts`. */
+  readonly backup: () => { readonly health: BackupHealth; readonly rejection: string | undefined } | undefined;
+  readonly clock: Clock;
+}
+
+interface Received {
+  readonly report: HealthReport;
+  readonly bytes: Uint8Array;
+  /** In intervals. */
+  age: number;
+}
+
+/**
+ * Exchanges health reports among the voters, and between the leader and each learner. They use the connections of Raft, so their
+ * arrival shows that an election could use those, too. The leader assesses the cluster, and its reports carry the result.
+ * (docs/design/membership.md#fault-tolerance)
+ */
+export class ClusterHealth {
+  readonly #options: ClusterHealthOptions;
+  readonly #received = new Map<number, Received>();
+  /** The last report for each receiver in this interval. */
+  readonly #sent = new Map<number, Uint8Array>();
+  readonly #stalls = new StallWatch(patience);
+  /** The number of consecutive intervals in which a write to the own log was overdue. */
+  #overdueWrites = 0;
+  /** The same for intervals in which the leader has reported that it does not hear this node. */
+  #unheard = 0;
+  #stopTimer: (() => void) | undefined;
+
+  constructor(options: ClusterHealthOptions) {
+    this.#options = options;
+  }
+
+  start(): void {
+    this.#stopTimer = this.#options.clock.every(intervalMs, () => this.#tick());
+  }
+
+  stop(): void {
+    this.#stopTimer?.();
+    this.#stopTimer = undefined;
+  }
+
+  get assessment(): Assessment {
+    const { log } = this.#options;
+    if (log.isLeader || this.#isEarlierVersion(log.leader())) return this.#assess(log.status());
+    return this.#reportOf(log.leader())?.assessment ?? unknown;
+  }
+
+  /** Whether requests at this node fail, because its disk hangs, the leader does not hear it, or the cluster cannot commit. */
+  get isStalled(): boolean {
+    const { log, backup } = this.#options;
+    if (this.#overdueWrites >= patience || this.#unheard > patience) return true;
+    if (log.isLeader) return this.#stalls.isStalled(commitKey);
+    const { isStalled, outage } = this.#reportOf(log.leader())?.assessment ?? unknown;
+    // A node with a backup follows the writer's lease by itself.
+    return isStalled || (outage !== undefined && !backup());
+  }
+
+  /** Throws a `BytesError`. */
+  receive(from: number, payload: Uint8Array): void {
+    const known = this.#received.get(from);
+    if (known && equalBytes(known.bytes, payload)) known.age = 0;
+    else {
+      this.#received.set(from, { report: decodeReport(payload), bytes: new Uint8Array(payload), age: 0 });
+      this.update();
+    }
+  }
+
+  onConnect(id: number): void {
+    this.#sent.delete(id);
+    this.#send((to) => to === id);
+  }
+
+  onDisconnect(id: number): void {
+    if (this.#received.delete(id)) this.update();
+  }
+
+  /** Call it when the leader or the members have changed. Connects to new receivers. */
+  onMembersChange(): void {
+    this.#send((to) => this.#received.has(to) || !this.#sent.has(to));
+  }
+
+  /** Sends the report of this node if it has changed. */
+  update(): void {
+    if (this.#received.size > 0) this.#send((to) => this.#received.has(to));
+  }
+
+  #tick(): void {
+    const { log } = this.#options;
+    const { progress, commitIndex, lastIndex, isDiskFull } = log.status();
+    const ofLeader = this.#received.get(log.leader());
+    this.#unheard = ofLeader && !ofLeader.report.heard.includes(log.id) ? this.#unheard + 1 : 0;
+    for (const [id, received] of this.#received) if (++received.age > patience) this.#received.delete(id);
+    const indexes = progress.map(({ id, matchIndex }) => [id, matchIndex] as const);
+    // With full disks, a node still serves reads, and rejects writes with the reason.
+    if (log.isLeader && !log.node.isOutOfSpace) indexes.push([commitKey, commitIndex]);
+    this.#stalls.observe(indexes, lastIndex);
+    this.#overdueWrites = !isDiskFull && log.node.writingForMs >= intervalMs ? this.#overdueWrites + 1 : 0;
+    this.#sent.clear();
+    this.#send(() => true);
+  }
+
+  #send(isWanted: (id: number) => boolean): void {
+    if (!this.#stopTimer) return;
+    const { log, links, backup } = this.#options;
+    const status = log.status();
+    const voters = votersOf(status);
+    const partners = log.isLeader ? membersOf(status) : voters.includes(log.id) ? voters : [log.leader()];
+    const receivers = partners.filter((id) => id !== log.id && isWanted(id) && !this.#isEarlierVersion(id));
+    if (receivers.length === 0) return;
+    const bytes = encodeReport({
+      heard: partners.filter((id) => this.#received.has(id)),
+      backup: backup()?.health ?? noBackup,
+      assessment: log.isLeader ? this.#assess(status) : undefined,
+    });
+    const alive = this.#alive();
+    for (const id of receivers) {
+      const last = this.#sent.get(id);
+      if (last && equalBytes(last, bytes)) continue;
+      this.#sent.set(id, bytes);
+      const member = alive.get(id);
+      // Only an open connection tells the version of a node, and an earlier version closes it at an unknown frame.
+      if (this.#received.has(id) || (member && links.ensureConnected(id, member.name)))
+        links.sendFrame(id, ForwardFrame.health, bytes);
+    }
+  }
+
+  /** A member of version 0.9.0 sends no reports, so it is assumed to be as well as this node. Its followers assess the cluster themselves. */
+  #assess(status: RaftStatus): Assessment {
+    const { log, links, nameOf } = this.#options;
+    const { health = noBackup, rejection } = this.#options.backup() ?? {};
+    const alive = this.#alive();
+    const factsOf = (id: number): MemberFacts => {
+      const isSelf = id === log.id;
+      const member = alive.get(id);
+      const report = this.#reportOf(id);
+      const isAssumed = !isSelf && !report && (this.#isEarlierVersion(id) || !log.isLeader);
+      const isDialled = (): boolean =>
+        !log.isLeader || (member !== undefined && links.ensureConnected(id, member.name));
+      const heard = isSelf ? [...this.#received.keys()] : report?.heard;
+      return {
+        id,
+        name: nameOf(id) ?? String(id),
+        isAlive: isSelf || member !== undefined,
+        isConnected: isSelf || (isAssumed ? isDialled() : report !== undefined),
+        hasRoom: isSelf ? !status.isDiskFull : status.progress.find((one) => one.id === id)?.hasRoom !== false,
+        isStalled: this.#stalls.isStalled(id),
+        hears: (other) => !log.isLeader || this.#isEarlierVersion(other) || (heard?.includes(other) ?? isAssumed),
+        isInMemory: member !== undefined && announcementOf(member).disk === undefined,
+        backup: isSelf ? health : isAssumed ? { ...health, problem: undefined } : (report?.backup ?? noBackup),
+      };
+    };
+    return assess({
+      leader: log.leader(),
+      confState: status.confState,
+      members: membersOf(status).map(factsOf),
+      isStalled: this.#stalls.isStalled(commitKey),
+      rejection,
+    });
+  }
+
+  #reportOf(id: number): HealthReport | undefined {
+    return this.#received.get(id)?.report;
+  }
+
+  #isEarlierVersion(id: number): boolean {
+    return (this.#options.links.featureOf(id) ?? healthLevel) < healthLevel;
+  }
+
+  /** The live members of the gossip pool, by Raft id. */
+  #alive(): Map<number | undefined, PoolMember> {
+    const alive = this.#options.gossip().filter(({ status }) => status === 'alive');
+    return new Map(alive.map((member) => [announcementOf(member).raftId, member]));
+  }
+}
+
+function votersOf({ confState }: RaftStatus): number[] {
+  return [...new Set([...confState.voters, ...confState.votersOutgoing])];
+}
+
+function membersOf(status: RaftStatus): number[] {
+  return [...votersOf(status), ...status.confState.learners];
+}

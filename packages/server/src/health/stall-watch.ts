@@ -1,0 +1,24 @@
+/** Detects log indexes that stand still. It counts observations and not time, so that a pause of this process is no stall. */
+export class StallWatch {
+  readonly #limit: number;
+  #lagging = new Map<number, { readonly index: number; readonly count: number }>();
+
+  /** An index is stalled after `limit` observations without progress. */
+  constructor(limit: number) {
+    this.#limit = limit;
+  }
+
+  /** Call it at a fixed interval with all indexes by their keys. Each of them should reach `target`. */
+  observe(indexes: Iterable<readonly [key: number, index: number]>, target: number): void {
+    const before = this.#lagging;
+    this.#lagging = new Map();
+    for (const [key, index] of indexes) {
+      const last = before.get(key);
+      if (index < target) this.#lagging.set(key, { index, count: last?.index === index ? last.count + 1 : 0 });
+    }
+  }
+
+  isStalled(key: number): boolean {
+    return (this.#lagging.get(key)?.count ?? 0) >= this.#limit;
+  }
+}

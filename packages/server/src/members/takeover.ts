@@ -1,0 +1,47 @@
+import { settingName } from '@dcache/base';
+import type { RaftStatus } from '@dcache/raft';
+import type { LogEnd } from './recovery-plan.js';
+
+/*
+ * A forced takeover forks the history of a cluster, so the nodes that it has abandoned must never replicate with the survivors again.
+ * The survivors continue at the next multiple of `termsPerEpoch`. Raft stores the term, passes it on to new members and ignores
+ * lower terms, so no abandoned node can depose their leader. (docs/design/membership.md#a-takeover-is-final)
+ */
+
+/** One election a second would need 30 years to reach it. */
+const termsPerEpoch = 1_000_000_000;
+
+/** The `IdFile` that keeps an abandoned node from starting. It contains the Raft id of that node. */
+export const abandonedFileName = 'abandoned';
+
+/** The number of takeovers in the history to which a term belongs. */
+export function epochOf(term: number): number {
+  return Math.floor(term / termsPerEpoch);
+}
+
+/** The term at which a survivor with this log continues. */
+export function takeoverTermOf({ lastTerm }: LogEnd): number {
+  return (epochOf(lastTerm) + 1) * termsPerEpoch;
+}
+
+/** Whether a node has a log from before a takeover that has led to `laterTerm`. */
+export function hasMissedTakeover(node: LogEnd & Pick<RaftStatus, 'term'>, laterTerm: number): boolean {
+  return node.lastIndex > 0 && epochOf(Math.max(node.term, node.lastTerm)) < epochOf(laterTerm);
+}
+
+/** The node stops, because its cluster has continued without it after a takeover. */
+export class AbandonedError extends Error {
+  readonly code = 'superseded';
+
+  /** `dataDir` is undefined for a node in memory. */
+  constructor(dataDir: string | undefined) {
+    const remedy =
+      dataDir === undefined
+        ? 'Restart it, and it joins as a new member'
+        : `Move ${settingName('data-dir')} ${dataDir} away and start the node again; it then joins as a new member. ` +
+          'The directory may have writes that the cluster does not have (docs/runbooks/replaced-data.md)';
+    super(
+      `this node stops, because its cluster has continued without it after CLUSTER FAILOVER TAKEOVER, and its data is outdated. ${remedy}`,
+    );
+  }
+}
