@@ -7,7 +7,7 @@
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { gunzipSync } from 'node:zlib';
-import { cacheWorkloads, exactLru, hitPercent, lateReadWorkloads } from '@dcache/testing';
+import { adaptationWorkloads, cacheWorkloads, exactLru, hitPercent, lateReadWorkloads } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { Bench, optionsOf } from './cluster.mjs';
 import { startRedis } from './redis.mjs';
@@ -22,6 +22,7 @@ const workloads = cacheWorkloads(capacity, Number(options.turnovers));
 workloads['sessions, mixed sizes'] = workloads.sessions;
 workloads['prefixes, mixed sizes'] = workloads['new key prefixes'];
 Object.assign(workloads, lateReadWorkloads(capacity, Number(options.turnovers)));
+Object.assign(workloads, adaptationWorkloads(capacity, Number(options.turnovers)));
 if (options.trace)
   workloads.trace = String(gunzipSync(readFileSync(options.trace)))
     .trim()
@@ -85,8 +86,8 @@ const mean = (results, field) => results.reduce((sum, one) => sum + one[field], 
 const show = ({ percent, gain }) => `${percent.toFixed(1)} (${gain > 0 ? '+' : ''}${gain.toFixed(1)})`;
 try {
   const servers = {
-    default: await dcache(1, 'sieve'),
-    'at followers': await dcache(3, 'sieve'),
+    default: await dcache(1, 's3fifo'),
+    'at followers': await dcache(3, 's3fifo'),
     volatile: await dcache(1, 'volatile'),
     'Redis LRU': await redis('allkeys-lru'),
     'Redis LFU': await redis('allkeys-lfu'),

@@ -1,14 +1,21 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
-import { type Command, CommandType, evictionLevel, incrementCommand, keepExpiry } from '@dcache/protocol/commands';
+import {
+  adaptiveEvictionLevel,
+  type Command,
+  CommandType,
+  evictionLevel,
+  incrementCommand,
+  keepExpiry,
+} from '@dcache/protocol/commands';
 import { cut, Machine, set } from '#test/state-machine.js';
 
 for (const policy of ['sieve', 's3fifo', 'volatile'] as const)
   test(`${policy} evicts the same keys after a restore, before and after the switch of its algorithm`, async () => {
     const running = new Machine();
     let restored = new Machine();
-    for (let step = 1; step <= 600; step++) {
+    for (let step = 1; step <= 900; step++) {
       const commands: Command[] = [
         set(`key${(step * step) % 151}`, 'value', { ttlMs: 60_000 }),
         { type: CommandType.touch, keys: [utf8(`key${(step * 7) % 151}`)] },
@@ -16,8 +23,12 @@ for (const policy of ['sieve', 's3fifo', 'volatile'] as const)
       if (step === 1) commands.unshift({ type: CommandType.configure, maxBytes: 2_000, eviction: policy });
       if (step === 120) for (const machine of [running, restored]) machine.inner.store.clear();
       if (step === 310) commands.push({ type: CommandType.raise, level: evictionLevel });
+      if (step === 610) {
+        assert.ok(restored.inner.store.extraSmallBytes > 0);
+        commands.push({ type: CommandType.raise, level: adaptiveEvictionLevel });
+      }
       if (step > 400 && step % 10 === 0)
-        commands.push({ type: CommandType.touch, keys: [], missedBytes: step % 30 === 0 ? -300 : 500 });
+        commands.push({ type: CommandType.touch, keys: [], missedBytes: step % 30 === 0 || step > 700 ? -300 : 500 });
       assert.deepEqual(restored.apply(...commands), running.apply(...commands));
       assert.equal(restored.inner.stateHash(), running.inner.stateHash(), `step ${step}`);
       if (step % 50 !== 0) continue;
@@ -25,7 +36,7 @@ for (const policy of ['sieve', 's3fifo', 'volatile'] as const)
       await restored.inner.restore(cut(running.bytes()));
     }
     assert.ok(running.inner.store.stats().evictions > 100);
-    assert.ok(restored.inner.store.extraSmallBytes > 0);
+    assert.ok(restored.inner.store.extraSmallBytes < 0);
   });
 
 test('the state hash covers the size of the small queue', () => {

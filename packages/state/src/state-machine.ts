@@ -288,9 +288,10 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
       throw new BytesError(`the snapshot's small queue has ${extraSmallBytes} bytes`);
     reader.end();
     restorer.finish();
-    this.store.resizeSmallQueue(extraSmallBytes);
     const content = this.#content;
     content.setLevel(level);
+    // The bounds of the queue depend on the level.
+    this.store.resizeSmallQueue(extraSmallBytes);
     content.revision = revision;
     content.stampMs = stampMs;
     content.eviction = eviction;

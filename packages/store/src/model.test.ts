@@ -15,6 +15,7 @@ const policies = [
   ['fifo', 2],
   ['none', 2],
   ['s3fifo', 2],
+  ['s3fifo', 3],
 ] as const;
 
 /** Compares everything that users can observe of the store with the model. */

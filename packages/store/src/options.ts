@@ -12,8 +12,8 @@ import type { StoreSharing } from './sharing/sharing.js';
  */
 export type EvictionPolicy = 'sieve' | 's3fifo' | 'fifo' | 'volatile' | 'none';
 
-/** The algorithms behind the policies. Version 1, with SIEVE for `sieve` and `volatile`, replays the operations of releases up to 0.7.0. */
-export type EvictionVersion = 1 | 2;
+/** The algorithms behind the policies. Version 1 replays the operations of releases up to 0.7.0, and version 2 those up to 0.9.0. */
+export type EvictionVersion = 1 | 2 | 3;
 
 export const evictionPolicies: readonly EvictionPolicy[] = ['sieve', 's3fifo', 'fifo', 'volatile', 'none'];
 
@@ -34,7 +34,7 @@ export interface StoreOptions {
   readonly maxBytes?: number;
   /** Replicated state, like `maxBytes`. Default `'sieve'`. */
   readonly eviction?: EvictionPolicy;
-  /** Must be equal on all replicas. Snapshots do not contain it. Default 2. */
+  /** Must be equal on all replicas. Snapshots do not contain it. Default 3. */
   readonly evictionVersion?: EvictionVersion;
   /** Maximum size of a key, 0 to 65,536 bytes. Must be equal on all replicas. Default 65,536. */
   readonly maxKeyBytes?: number;

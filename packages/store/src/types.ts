@@ -111,7 +111,7 @@ export interface StoreStats {
   readonly evictions: number;
   /** The part of `evictions` that were collections without an expiry time, such as queues. */
   readonly lostCollections: number;
-  /** Number of misses of keys that S3-FIFO has recently evicted before their first read. Local, and an estimate on a busy node. */
+  /** Number of misses of keys that S3-FIFO has recently evicted. Local, and an estimate on a busy or large node. */
   readonly evictedMisses: number;
   /** Number of expired entries since this object was created. Local, not replicated. */
   readonly expirations: number;

@@ -9,7 +9,7 @@ export interface ModelEntry {
   revision: number;
   expiresAtMs: number;
   flags: number;
-  /** Number of accesses, up to the limit of the policy: 1 for SIEVE, 3 for S3-FIFO. */
+  /** Number of accesses, up to the limit of the policy. */
   touches: number;
 }
 
@@ -22,7 +22,7 @@ const MAX_STEPS = 4096;
  */
 export class Model {
   readonly eviction: EvictionPolicy;
-  readonly version: 1 | 2;
+  readonly version: 1 | 2 | 3;
   maxBytes: number;
   maxKeyBytes: number = 65_536;
   maxValueBytes: number = 512 * 2 ** 20;
@@ -39,8 +39,8 @@ export class Model {
   /** The next key that SIEVE checks. Undefined for the oldest. */
   hand: string | undefined;
 
-  constructor(eviction: EvictionPolicy, maxBytes: number, version: 1 | 2 = 2) {
-    this.eviction = eviction === 'sieve' && version === 2 ? 's3fifo' : eviction;
+  constructor(eviction: EvictionPolicy, maxBytes: number, version: 1 | 2 | 3 = 3) {
+    this.eviction = eviction === 'sieve' && version > 1 ? 's3fifo' : eviction;
     this.version = version;
     this.maxBytes = maxBytes;
   }
@@ -120,7 +120,7 @@ export class Model {
   touch(key: string): void {
     const entry = this.get(key);
     if (entry === undefined) return;
-    const max = this.eviction === 'sieve' ? 1 : this.eviction === 's3fifo' ? 3 : 0;
+    const max = this.eviction === 'sieve' ? 1 : this.eviction === 's3fifo' ? (this.version === 3 ? 1 : 3) : 0;
     entry.touches = Math.min(max, entry.touches + 1);
   }
 
@@ -206,7 +206,7 @@ export class Model {
         }
         this.small.shift();
         this.main.push(entry.key);
-        entry.touches = 0;
+        entry.touches = this.version === 3 ? 1 : 0;
       }
     }
     for (;;) {

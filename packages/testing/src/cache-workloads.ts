@@ -40,7 +40,7 @@ export function cacheWorkloads(capacity: number, turnovers: number = 20): Record
 
 /**
  * Workloads in which much is written before its first read. In the first three, nobody writes a key again after a miss. The others
- * refill their misses, and are the worst cases of S3-FIFO.
+ * refill their misses.
  */
 export function lateReadWorkloads(capacity: number, turnovers: number = 20): Record<string, CacheRequest[]> {
   const random = new SeededRandom(1);
@@ -71,6 +71,37 @@ export function lateReadWorkloads(capacity: number, turnovers: number = 20): Rec
     'warm-up': rounds(0.6, ['set', 'fetch', 'fetch', 'fetch']),
     loop: rounds(0.7, ['fetch', 'fetch', 'fetch']),
     'refilled files': readOnce('fetch', () => 0.4),
+  };
+}
+
+/** Workloads that need different sizes of the small queue of S3-FIFO. A turnover is the time in which `capacity` new keys are written. */
+export function adaptationWorkloads(capacity: number, turnovers: number = 20): Record<string, CacheRequest[]> {
+  const random = new SeededRandom(1);
+  const length = turnovers * capacity;
+  /** Each step writes a new key. `plan` returns further requests, with their delays in turnovers. */
+  const afterWrites = (plan: (key: number) => (readonly [number, CacheRequest])[]): CacheRequest[] => {
+    const steps = times(length, (key): CacheRequest[] => [['set', key]]);
+    for (let key = 0; key < length; key++)
+      for (const [delay, request] of plan(key)) steps[key + Math.ceil(delay * capacity)]?.push(request);
+    return steps.flat();
+  };
+  const anyOf = (share: number): number => Math.floor(random.next() * share * capacity);
+  return {
+    'second visits': afterWrites((key) => {
+      const visit = 0.35 + 0.1 * random.next();
+      return [0.01, visit, visit + 0.01, visit + 0.02].map((delay) => [delay, ['get', key]]);
+    }),
+    'write-through': afterWrites((key) => {
+      const delays: number[] = [];
+      do delays.push((delays.at(-1) ?? 0) - 0.25 * Math.log(1 - random.next()));
+      while (random.next() < 0.5);
+      return delays.map((delay) => [delay, ['fetch', key]]);
+    }),
+    deployments: times(5 * length, (i) => ['fetch', capacity * Math.floor(i / (5 * capacity)) + anyOf(0.8)]),
+    'hot set and late reads': afterWrites((key) => {
+      const pages = times(2, () => [0, ['fetch', length + anyOf(0.65)]] as const);
+      return random.next() < 0.05 ? [...pages, [0.3 + 0.55 * random.next(), ['get', key]]] : pages;
+    }),
   };
 }
 

@@ -13,6 +13,7 @@
 
 export { boundaryIntegers, boundaryTexts } from './boundaries.js';
 export {
+  adaptationWorkloads,
   type CacheRequest,
   cacheWorkloads,
   exactLru,

@@ -153,7 +153,7 @@ test('a cluster of the released version can be upgraded node by node under load,
   }
 });
 
-test('a full cluster of the released version regains its hit ratio when its last member is upgraded', {
+test('a full cluster of the released version is upgraded under writes, and switches its eviction with the last member', {
   skip: whyNotReleased(),
 }, async (t) => {
   const old = await builtRelease();
@@ -176,10 +176,17 @@ test('a full cluster of the released version regains its hit ratio when its last
   const [first, second, third] = cluster.nodes as [Node, Node, Node];
   const batches = new Batches();
   const replace = async (node: Node, bin: string): Promise<void> => {
-    await node.stop();
-    node.bin = bin;
-    node.start();
-    await cluster.formed(3);
+    const load = new Load(cluster.nodes, 2, 'load', 25);
+    try {
+      await node.stop();
+      node.bin = bin;
+      node.start();
+      await cluster.formed(3);
+      const before = load.acknowledged;
+      await eventually('writes continue', () => load.acknowledged > before + 10);
+    } finally {
+      await load.stop();
+    }
     await batches.run(node, 1);
     await cluster.converged();
   };
@@ -193,11 +200,15 @@ test('a full cluster of the released version regains its hit ratio when its last
   // A node can still go back.
   await replace(first, old.server);
   await replace(first, dcacheBin);
-  const collapsed = await batches.run(first, 3);
-  assert.ok(collapsed < 60, `${collapsed}%`);
   await replace(third, dcacheBin);
-  await eventually('the hit ratio recovers', async () => (await batches.run(first, 2)) >= 96);
+  await eventually('the batches are found', async () => (await batches.run(first, 2)) >= 96);
   await cluster.converged();
+  // A restart replays the log across the switch. The released version cannot read that log.
+  await replace(second, dcacheBin);
+  await third.stop();
+  third.bin = old.server;
+  third.start();
+  await eventually('it rejects the log', () => /level 13/.test(third.output));
 
   // From now on, the way back is a snapshot file.
   const file = join(folder, 'full.dcache');
@@ -271,6 +282,8 @@ test('a log has the same replies, changes and states as in the released version'
     for (let index = 1; index <= 3_000; index++) {
       const commands = [random.command(), random.command()];
       if (index === 1_500) commands.push({ type: CommandType.raise, level: evictionLevel });
+      if (index > 2_000 && index % 20 === 0)
+        commands.push({ type: CommandType.touch, keys: [], missedBytes: index % 200 < 100 ? 4_000 : -6_000 });
       const data = encodeLogEntry({ stampMs: 5 * index, commands });
       const [now, before] = replicas.map(({ machine, changes }) => [
         machine.apply({ index, data }),

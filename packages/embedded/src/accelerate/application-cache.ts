@@ -84,7 +84,7 @@ export class ApplicationCache {
     try {
       const args = read.argumentsOf(given, from, database);
       if (!args) return unknown;
-      const run = (): RespReply => read.run(args, database, this.#find);
+      const run = (): RespReply => read.run(args, database, this.#find, this.#reader);
       const looked = read.hasOneKey ? ({ result: run() } as const) : this.#reader.together<RespReply>(run);
       return looked && access.isComplete ? looked.result : unknown;
     } catch {
@@ -94,15 +94,13 @@ export class ApplicationCache {
   }
 
   /** The application has got the reply of the last call of `read`. */
-  countAnswered({ name }: ApplicationRead): void {
+  countAnswered({ name, isInspection }: ApplicationRead): void {
     const counts = this.#counts ?? this.#beginCounts();
     const { keys, hits } = this.#access;
     counts.calls.set(name, (counts.calls.get(name) ?? 0) + 1);
     counts.hits += hits;
     counts.misses += keys.length - hits;
-    // As in Redis, commands that only ask about a key do not use it.
-    if (this.#frequencies.isOn && name !== 'exists' && name !== 'type')
-      for (const key of keys) this.#frequencies.add(key);
+    if (this.#frequencies.isOn && !isInspection) for (const key of keys) this.#frequencies.add(key);
   }
 
   /** A read goes to the node. */

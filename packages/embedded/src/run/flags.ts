@@ -45,7 +45,7 @@ const own: Record<Exclude<Name, keyof ServerOptions>, Pick<Setting, 'kind' | 'de
   },
   streamPort: { kind: 'count', placeholder: 'port', description: 'port for replication', otherwise: 'a free one' },
   maxBytes: { description: 'memory limit of all keys; by default at most a quarter of the container' },
-  eviction: { description: 'which keys are evicted at --max-bytes: none, volatile or sieve', byDefault: 'none' },
+  eviction: { description: 'which keys are evicted at --max-bytes: none, volatile or s3fifo', byDefault: 'none' },
   readConsistency: { description: 'consistency level of reads: local, lease or linearizable' },
   http: { description: 'also serve the web UI, metrics and commands over HTTP on the port' },
   drainMs: {

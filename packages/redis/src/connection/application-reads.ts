@@ -3,6 +3,8 @@ import type { Find } from '@dcache/state';
 import type { Arguments, Entries, ReadCommand } from '../command/command.js';
 import { runRead, whole } from '../execution/invoke.js';
 import { maxNow } from '../execution/reads.js';
+import type { Inspector } from '../node/cache.js';
+import { isInspection } from '../syntax/inspection.js';
 import { withStoredKeys } from '../syntax/key-places.js';
 import { hasArity } from '../syntax/subcommands.js';
 import { hashCommands } from '../types/hashes.js';
@@ -27,12 +29,14 @@ const names = new Set(
 export class ApplicationRead {
   readonly name: string;
   readonly hasOneKey: boolean;
+  readonly isInspection: boolean;
   readonly #command: ReadCommand;
   readonly #nameBytes: Uint8Array;
 
   constructor(command: ReadCommand) {
     this.name = command.name;
     this.hasOneKey = command.keys?.[1] === 1;
+    this.isInspection = isInspection(command.name);
     this.#command = command;
     this.#nameBytes = Buffer.from(command.name);
   }
@@ -51,8 +55,8 @@ export class ApplicationRead {
   }
 
   /** Throws the error of the command. */
-  run(args: Arguments, database: number, find: Find): RespReply {
-    return runRead({ command: this.#command, args, database }, { find } as Entries, whole);
+  run(args: Arguments, database: number, find: Find, inspector: Inspector): RespReply {
+    return runRead({ command: this.#command, args, database }, { find, inspector } as Entries, whole);
   }
 }
 

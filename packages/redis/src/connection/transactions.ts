@@ -182,7 +182,9 @@ export const transactionCommands: readonly RespCommand[] = define('transactions'
       const { server } = client;
       const revisions = server.engine
         ? await server.engine.revisionsOf(keys)
-        : await server.cache.readStore({}, (find) => keys.map((key) => find(key)?.revision ?? 0));
+        : await server.cache.readStore({}, (find) =>
+            server.cache.store.inspect(() => keys.map((key) => find(key)?.revision ?? 0)),
+          );
       for (const [at, key] of keys.entries()) {
         const revision = revisions[at]!;
         const type = revision === 0 ? ConditionType.absent : ConditionType.revision;

@@ -264,7 +264,12 @@ function readInSteps(step: Step): Promise<RespReply> {
     // A read that finds an expired entry lets the log remove it, and is then repeated. But the steps cannot go back, so the repetition
     // reads the next keys. The entry must therefore count as missing in the first read.
     const nowMs = (): number => server.cache.nowMs();
-    const entries = entriesOf(server, (key) => unlessExpired(current(key), nowMs));
+    const find: Find = (key) => unlessExpired(current(key), nowMs);
+    // The steps run after `runRead` has returned.
+    const entries = entriesOf(
+      server,
+      step.isNoTouch ? (key) => server.cache.store.withoutTouches(() => find(key)) : find,
+    );
     const steps = runRead(step, entries, inSteps, allowance);
     let next: IteratorResult<undefined, RespReply> | undefined;
     const runSome = (): IteratorResult<undefined, RespReply> => {

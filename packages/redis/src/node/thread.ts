@@ -3,12 +3,14 @@
 import type { Socket } from 'node:net';
 import type { Command, Limits, Reply, RespVersion } from '@dcache/protocol/commands';
 import type { Find, FindView } from '@dcache/state';
+import type { Inspector } from './cache.js';
 import type { Metrics } from './metrics.js';
 import type { Resources } from './resources.js';
 import type { Guard } from './security.js';
 
 export interface IoThread {
   readonly cache: {
+    readonly inspector: Inspector;
     /** Finds values at the default level, now or after a barrier. Undefined if the main thread has to read. */
     views(): FindView | Promise<FindView> | undefined;
     /** Reads keys in one state of the store. Returns undefined if the main thread has to do it. */

@@ -1,6 +1,7 @@
 import { DcacheError, type ErrorCode, RespError, toDcacheError } from '@dcache/protocol/commands';
 import type { Metrics, Series } from '../node/metrics.js';
 import type { Arguments, CommandSpec } from '../syntax/command-spec.js';
+import { isInspection } from '../syntax/inspection.js';
 import { firstKey, keysIn } from '../syntax/key-places.js';
 import { UnknownSubcommandError } from '../syntax/subcommands.js';
 import type { GetFastPath } from './get-fast-path.js';
@@ -20,11 +21,6 @@ const probedSubcommands: ReadonlySet<string> = new Set(['maint_notifications', '
 
 /** Maximum number of different first words of errors. */
 const maxErrors = 128;
-
-/** As in Redis, commands that only ask about a key do not use it. */
-const asking: ReadonlySet<string> = new Set(
-  'object memory type exists watch ttl pttl expiretime pexpiretime'.split(' '),
-);
 
 /** The calls of one command. */
 type Calls = Pick<Metrics['series'][number], 'verb' | 'count' | 'sumSeconds' | 'counts'>;
@@ -98,7 +94,7 @@ export class Accounting {
   /** Counts the keys of a command for OBJECT FREQ. They have the form of the store. */
   usesKeys(command: CommandSpec, args: Arguments): void {
     const { frequencies } = this.#metrics;
-    if (frequencies.isOn && !asking.has(command.name))
+    if (frequencies.isOn && !isInspection(command.name))
       for (const key of keysIn(command, args) ?? []) frequencies.add(key);
   }
 

@@ -43,7 +43,9 @@ export class LimitWarnings {
       [settingName('max-bytes'), maxBytes, applyMaxBytes ? undefined : asked.maxBytes],
       [settingName('eviction'), eviction, asked.eviction],
     ];
-    const differing = others.filter(([, founded, own]) => own !== undefined && own !== founded);
+    const differing = others.filter(
+      ([, founded, own]) => own !== undefined && withoutAlias(own) !== withoutAlias(founded),
+    );
     const of = (value: 1 | 2): string => differing.map((one) => `${one[0]} ${one[value]}`).join(' and ');
     const said = of(1);
     if (said === this.#said) return;
@@ -55,4 +57,8 @@ export class LimitWarnings {
       `the cluster has ${said}; ${of(2)} of this node ${have} no effect: only a new cluster uses ${none}, and CONFIG SET changes a running one`,
     );
   }
+}
+
+function withoutAlias(value: string | number): string | number {
+  return value === 'sieve' ? 's3fifo' : value;
 }

@@ -82,6 +82,10 @@ export class ThreadCache implements CommandHandler {
     return looked.result;
   }
 
+  get inspector(): SharedReader {
+    return this.#options.reader;
+  }
+
   /** Reads keys in one state of the store. Returns undefined if the main thread has to do it. */
   readStore<Result>(view: FindView, read: (find: Find) => Result): { readonly result: Result } | undefined {
     const { reader, observeRead } = this.#options;

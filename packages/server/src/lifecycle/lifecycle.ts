@@ -27,7 +27,8 @@ export function nodeContextOf(options: ServerOptions, context: ServerContext): N
   if (token !== undefined && ([token, ...otherTokens].includes('') || settings.ioThreads > 0 || settings.authTokenFile))
     throw new TypeError('token must not be empty, and excludes --io-threads and --auth-token-file');
   settings.followsOptions = context.followsOptions ?? false;
-  settings.eviction = options.eviction ?? context.defaultEviction ?? settings.eviction;
+  // The state has the default under its alias. The two names differ at the start of a log, where all releases must agree.
+  settings.eviction = options.eviction ?? context.defaultEviction ?? 'sieve';
   settings.ioThreads = threadCount(settings, availableParallelism(), logger);
   const tracing = new Tracing();
   const slowLog = new SlowLog(settings.slowRequestMs, clock, logger);

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
 import {
+  adaptiveEvictionLevel,
   type Command,
   CommandType,
   encodeLogEntry,
@@ -28,7 +29,7 @@ async function levelAfter(
   eviction: EvictionPolicy,
   writes: number,
   sinceBackupMs?: number,
-  memberLevel = missesLevel,
+  memberLevel = adaptiveEvictionLevel,
 ): Promise<number> {
   const stateMachine = new CacheStateMachine({ maxBytes: 1_000, eviction });
   const clock = new HandClock();
@@ -54,9 +55,9 @@ async function levelAfter(
 
 test('only a cache that has evicted by a changed policy gives up its downgrade', async () => {
   const levels = [
-    ['sieve', missesLevel],
-    ['s3fifo', missesLevel],
-    ['volatile', evictionLevel],
+    ['sieve', adaptiveEvictionLevel],
+    ['s3fifo', adaptiveEvictionLevel],
+    ['volatile', adaptiveEvictionLevel],
     ['fifo', 1],
     ['none', 1],
   ] as const;
@@ -64,12 +65,16 @@ test('only a cache that has evicted by a changed policy gives up its downgrade',
     assert.deepEqual([await levelAfter(policy, 5), await levelAfter(policy, 20)], [1, level], policy);
 });
 
-test('a member of version 0.8.0 does not keep the cluster on SIEVE', async () => {
-  assert.equal(await levelAfter('sieve', 20, undefined, evictionLevel), evictionLevel);
+test('a member of an earlier version prevents only the levels that it cannot read', async () => {
+  for (const level of [evictionLevel, missesLevel])
+    assert.equal(await levelAfter('sieve', 20, undefined, level), level);
 });
 
 test('a deployment through the backup can be rolled back for ten minutes', async () => {
-  assert.deepEqual([await levelAfter('sieve', 20, 599_000), await levelAfter('sieve', 20, 600_000)], [1, missesLevel]);
+  assert.deepEqual(
+    [await levelAfter('sieve', 20, 599_000), await levelAfter('sieve', 20, 600_000)],
+    [1, adaptiveEvictionLevel],
+  );
 });
 
 test('a replica from a snapshot evicts as its source does, before and after the upgrade', async () => {

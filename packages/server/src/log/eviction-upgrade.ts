@@ -1,18 +1,26 @@
 import type { Clock } from '@dcache/base';
-import { type Command, CommandType, evictionLevel, missesLevel } from '@dcache/protocol/commands';
+import {
+  adaptiveEvictionLevel,
+  type Command,
+  CommandType,
+  evictionLevel,
+  missesLevel,
+} from '@dcache/protocol/commands';
 import type { CacheStateMachine } from '@dcache/state';
 import type { EvictionPolicy } from '@dcache/store';
 
 /** After a start from a backup, the deployment may still be rolled back to an instance that is no member, but reads that backup. */
 const rollbackMs = 600_000;
 
-/** The feature level from which each policy has its current algorithm. */
-const levels: Readonly<Record<EvictionPolicy, number>> = {
-  sieve: missesLevel,
-  s3fifo: missesLevel,
-  volatile: evictionLevel,
-  fifo: 1,
-  none: 1,
+const s3FifoLevels = [evictionLevel, missesLevel, adaptiveEvictionLevel];
+
+/** The feature levels at which the algorithm of each policy has changed. */
+const levels: Readonly<Record<EvictionPolicy, readonly number[]>> = {
+  sieve: s3FifoLevels,
+  s3fifo: s3FifoLevels,
+  volatile: [evictionLevel, adaptiveEvictionLevel],
+  fifo: [],
+  none: [],
 };
 
 interface UpgradeContext {
@@ -34,13 +42,16 @@ export function evictionUpgrade({ stateMachine, isLeader, append, isFromBackup, 
   const done = (): void => {
     isUnderWay = false;
   };
+  // One level at a time, so that a member of an earlier version prevents only the steps that it cannot read.
+  const raise = async (steps: readonly number[]): Promise<void> => {
+    for (const level of steps) await append({ type: CommandType.raise, level });
+  };
   return () => {
     const { level, eviction, store } = stateMachine;
-    const wanted = levels[eviction];
-    if (level >= wanted) return;
+    const steps = levels[eviction].filter((step) => step > level);
+    if (steps.length === 0) return;
     if (isUnderWay || !isLeader() || clock.monotonicMs() < earliestMs || store.stats().evictions === 0) return;
     isUnderWay = true;
-    // A member of version 0.8.0 prevents only the second step.
-    append({ type: CommandType.raise, level: level < evictionLevel ? evictionLevel : wanted }).then(done, done);
+    raise(steps).then(done, done);
   };
 }

@@ -271,7 +271,7 @@ function storeFamilies({ store, unevictableBytes = 0 }: NodeStats): Family[] {
     ),
     counter(
       'store_evicted_misses_total',
-      'Misses of keys that were recently evicted before their first read. More memory would have kept them.',
+      'Misses of keys that were recently evicted. More memory would have kept them.',
       store.evictedMisses,
     ),
     counter('store_expirations_total', 'Entries whose time was over.', store.expirations),

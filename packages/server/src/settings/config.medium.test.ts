@@ -95,7 +95,7 @@ test('dcache config prints each value and its source', async () => {
   assert.match(line('rpc-port') ?? '', /^rpc-port = 9300 +# environment DCACHE_RPC_PORT$/);
   assert.ok(line('id')?.startsWith('id = n1') && line('id')?.endsWith(`# file ${conf}`));
   assert.match(line('join') ?? '', /^join = a:1,b:2 +# file /);
-  assert.match(line('eviction') ?? '', /^eviction = sieve +# default$/);
+  assert.match(line('eviction') ?? '', /^eviction = s3fifo +# default$/);
 });
 
 test('dcache config prints defaults that depend on another setting, and explains those without a value', async () => {

@@ -56,7 +56,7 @@ export interface ServerOptions {
   readonly maxValueBytes?: number;
   /** Limit for the size of all entries, in bytes. Only used by the node that founds the cluster. Default 1 GiB. */
   readonly maxBytes?: number;
-  /** Eviction policy for a full cache. Only used by the node that founds the cluster. Default sieve. */
+  /** Eviction policy for a full cache. Only used by the node that founds the cluster. Default s3fifo, for which sieve is an alias. */
   readonly eviction?: EvictionPolicy;
   /**
    * What a cluster in memory does if a majority of its voters has restarted without data: `renew` begins again, empty;

@@ -164,6 +164,10 @@ export class SoloCache implements RespCache, RequestTarget {
   }
 
   #applyAt(stampMs: number, commands: readonly Command[]): Reply {
+    // Without replicas, reads need no log entry to affect eviction.
+    const { store } = this;
+    for (const key of store.takeTouched()) store.touch(key);
+    store.resizeSmallQueue(store.takeMissedBytes());
     const data = encodeLogEntry({ stampMs, commands });
     return this.#machine.apply({ data, index: ++this.#index, term: 1 })[0]!;
   }
@@ -176,5 +180,5 @@ export class SoloCache implements RespCache, RequestTarget {
 
 /** The seed is fixed, so that a scan can continue after a restart with a data file. */
 function newMachine(bounds: Bounds): CacheStateMachine {
-  return new CacheStateMachine({ ...bounds, seed: 0, evictionVersion: 2 });
+  return new CacheStateMachine({ ...bounds, seed: 0, evictionVersion: 3 });
 }

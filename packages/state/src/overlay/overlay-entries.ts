@@ -9,10 +9,13 @@ import {
   withLarge,
 } from '@dcache/base';
 import { type Check, ConditionType, DcacheError, databaseOf, type Found, ifAbsent } from '@dcache/protocol/commands';
-import { hasExpired, type SetMeta } from '@dcache/store';
+import { hasExpired, type SetMeta, type Store } from '@dcache/store';
 import { type Find, type Stored, storedOf } from '../found.js';
 import { nameOf } from '../key-name.js';
 import type { Drafts, EntryTable, Written } from '../keyspace.js';
+
+/** The methods of the store that an overlay uses. */
+export type OverlayStore = Drafts & Pick<Store, 'notesTouches' | 'view'>;
 
 /** What the commands have done with one key. */
 export interface KeyState {
@@ -25,6 +28,8 @@ export interface KeyState {
   /** The collection of `held`, if it is a private copy. */
   draft: CollectionDraft | undefined;
   isWritten: boolean;
+  /** Whether the key exists in the store, and no read of it has counted for eviction yet. */
+  needsTouch: boolean;
   /** False for an absent key without a check, which can be forgotten. */
   readonly isRemembered: boolean;
 }
@@ -92,18 +97,18 @@ export class OverlayEntries implements EntryTable {
   changedNames: string[] = [];
   readonly #find: Find;
   readonly #nowMs: number;
-  readonly #drafts: Drafts;
+  readonly #store: OverlayStore;
   readonly #meter: OverlayMeter | undefined;
   readonly #needsCheck: NeedsCheck;
   #longKeyBytes = 0;
   #lastKey: Uint8Array | undefined;
   #last: KeyState | undefined;
 
-  constructor(find: Find, nowMs: number, drafts: Drafts, meter: OverlayMeter | undefined, needsCheck: NeedsCheck) {
+  constructor(find: Find, nowMs: number, store: OverlayStore, meter: OverlayMeter | undefined, needsCheck: NeedsCheck) {
     this.#needsCheck = needsCheck;
     this.#find = find;
     this.#nowMs = nowMs;
-    this.#drafts = drafts;
+    this.#store = store;
     this.#meter = meter;
   }
 
@@ -149,7 +154,13 @@ export class OverlayEntries implements EntryTable {
     // A command often uses its key several times.
     if (key !== this.#lastKey) this.#last = this.#read(key);
     this.#lastKey = key;
-    return this.#last!;
+    const state = this.#last!;
+    // As when GET follows EXISTS. The second command would otherwise never reach the store.
+    if (state.needsTouch && this.#store.notesTouches) {
+      state.needsTouch = false;
+      this.#store.view(key);
+    }
+    return state;
   }
 
   borrow(key: Uint8Array): Stored | undefined {
@@ -214,15 +225,15 @@ export class OverlayEntries implements EntryTable {
   }
 
   newDraft(type: CollectionType): CollectionDraft {
-    return this.#drafts.newDraft(type);
+    return this.#store.newDraft(type);
   }
 
   combining(...args: Parameters<Drafts['combining']>): ReturnType<Drafts['combining']> {
-    return this.#drafts.combining(...args);
+    return this.#store.combining(...args);
   }
 
   parting(...args: Parameters<Drafts['parting']>): ReturnType<Drafts['parting']> {
-    return this.#drafts.parting(...args);
+    return this.#store.parting(...args);
   }
 
   clear(database: number): void {
@@ -298,7 +309,8 @@ export class OverlayEntries implements EntryTable {
     this.#meter?.keep((earlier ? 0 : key.length) + valueLength(held));
     const wasThere = isWritten || held !== undefined;
     const isRemembered = wasThere || hasCheck || earlier !== undefined;
-    const state = { key, name, wasThere, held, draft: undefined, isWritten, isRemembered };
+    const needsTouch = found !== undefined && !this.#store.notesTouches;
+    const state = { key, name, wasThere, held, draft: undefined, isWritten, needsTouch, isRemembered };
     this.#recent.set(name, state);
     return state;
   }
@@ -331,5 +343,14 @@ export class OverlayEntries implements EntryTable {
 
 function deletedState(name: string): KeyState {
   const key = Buffer.from(name, 'latin1');
-  return { key, name, wasThere: true, held: undefined, draft: undefined, isWritten: true, isRemembered: true };
+  return {
+    key,
+    name,
+    wasThere: true,
+    held: undefined,
+    draft: undefined,
+    isWritten: true,
+    needsTouch: false,
+    isRemembered: true,
+  };
 }

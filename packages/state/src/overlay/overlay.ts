@@ -20,9 +20,15 @@ import { usedKeysOf } from '../changed-keys.js';
 import { withFixedTime } from '../collections/fields.js';
 import { type Find, foundOf } from '../found.js';
 import { nameOf } from '../key-name.js';
-import type { Drafts, Keyspace, Written } from '../keyspace.js';
+import type { Keyspace, Written } from '../keyspace.js';
 import { popAndPush } from './merged-list-ends.js';
-import { type KeyState, type NeedsCheck, OverlayEntries, type OverlayMeter } from './overlay-entries.js';
+import {
+  type KeyState,
+  type NeedsCheck,
+  OverlayEntries,
+  type OverlayMeter,
+  type OverlayStore,
+} from './overlay-entries.js';
 import { PendingWrites } from './pending-writes.js';
 
 /** A page of keys. `next` is the position of the next page, or 0 after the last one. */
@@ -65,9 +71,9 @@ export class Overlay implements Keyspace {
   #part: OverlayPart = { names: [] };
 
   /** `nowMs` is log time. */
-  constructor(find: Find, nowMs: number, drafts: Drafts, options: OverlayOptions = {}) {
+  constructor(find: Find, nowMs: number, store: OverlayStore, options: OverlayOptions = {}) {
     const { tellsEach = false, meter, needsCheck = () => true } = options;
-    this.entries = new OverlayEntries(find, nowMs, drafts, meter, needsCheck);
+    this.entries = new OverlayEntries(find, nowMs, store, meter, needsCheck);
     this.stampMs = nowMs;
     this.#log = new PendingWrites(tellsEach);
   }

@@ -14,6 +14,7 @@ export function allocatedBytesOf(engine: Engine): number {
     engine.content.allocatedBytes +
     expiry.allocatedBytes +
     engine.fieldExpiry.allocatedBytes +
+    engine.history.allocatedBytes +
     ghosts.allocatedBytes;
   const free = engine.pools.reduce((sum, pool) => sum + pool.freeBytes, 0);
   return free + rows + arena.allocatedBytes + engine.collections.allocatedBytes + (engine.index?.allocatedBytes ?? 0);

@@ -4,6 +4,7 @@ import { firstTimeMs, hasTimes, hasTrees, logicalBytes } from '../collection/ent
 import { SEGMENT_BYTES } from '../collection/page-memory.js';
 import type { StoredCollection } from '../collection/stored-collection.js';
 import type { Eviction } from '../eviction/eviction.js';
+import { EvictionHistory } from '../eviction/eviction-history.js';
 import { createEviction } from '../eviction/eviction-versions.js';
 import { Ghosts } from '../eviction/ghosts.js';
 import { MissSample } from '../eviction/miss-sample.js';
@@ -58,8 +59,9 @@ export class Engine {
   /** The hashes with expiring fields, by the earliest of their times. */
   readonly fieldExpiry: ExpiryTree;
   readonly ghosts: Ghosts;
+  readonly history: EvictionHistory = new EvictionHistory(this);
   eviction: Eviction;
-  evictionVersion: EvictionVersion = 2;
+  evictionVersion: EvictionVersion = 3;
   /** What the small queue of S3-FIFO may have beyond a quarter of the memory: see `small-queue.ts`. */
   extraSmallBytes: number = 0;
   readonly sample: TouchSample = new TouchSample();
@@ -353,6 +355,7 @@ export class Engine {
     if (hasTimes(flags)) this.fieldExpiry.set(id, Number.POSITIVE_INFINITY);
     this.eviction.leaving(id, size);
     this.sample.forget(id);
+    this.history.forget(hash);
     this.entries.unlink(id);
     this.table.remove(hash, id);
     this.index?.remove(hash, this.sharedId(id), offset);

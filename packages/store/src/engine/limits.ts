@@ -149,17 +149,20 @@ function evict(engine: Engine, id: number = engine.eviction.victim()): void {
   if (isLost) engine.lostCollections++;
   engine.onGone?.('evicted', key, engine.entries.revision(id), isLost);
   const hash = engine.hashOf(id);
-  if (engine.eviction.hasGhosts && engine.entries.queue(id) === Queue.small) {
+  const queue = engine.entries.queue(id);
+  if (engine.eviction.hasGhosts && queue === Queue.small) {
     // One call with a resizable buffer would make the hash slower for all others.
     const isCopied = engine.arena.isOwn(engine.entries.segment(id));
     const view = isCopied ? new DataView(key.slice().buffer) : engine.arena.views[engine.entries.segment(id)]!;
     const fingerprint = fingerprintOf(view, isCopied ? 0 : engine.record.keyAt, key.length);
-    engine.ghosts.push(fingerprint, bytes, Math.floor((engine.entries.count - 1) * 0.9));
-    if (engine.index?.listener) engine.local.sharing!.ghostsEnd = engine.ghosts.range[1];
+    engine.ghosts.push(fingerprint, Math.floor((engine.entries.count - 1) * 0.9));
   }
   decaySmallQueue(engine, bytes);
   engine.remove(id, hash);
   engine.evictions++;
+  if (!engine.eviction.hasGhosts) return;
+  engine.history.add(hash, bytes, queue);
+  if (engine.index?.listener) engine.local.sharing!.setClocks(engine.history);
 }
 
 /** The queue for a new entry. */

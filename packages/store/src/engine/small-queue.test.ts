@@ -16,14 +16,22 @@ function write(store: Store, from: number, count = 1, bytes = entryBytes): void 
 
 /** Three quarters of the memory have keys that were read. Of the keys from 0 on, those below `capacity - 1` were evicted unread. */
 function agedStore(capacity = 100, options: StoreOptions = {}): Store {
-  const store = new Store({ maxBytes: capacity * entryBytes, ...options });
+  const store = new Store({ maxBytes: capacity * entryBytes, seed: 1, ...options });
   write(store, 1e6, 0.75 * capacity);
   for (let key = 0; key < 0.75 * capacity; key++) store.touch(keyOf(1e6 + key));
   write(store, 0, 1.25 * capacity);
   return store;
 }
 
-test('a miss asks for the size of its entry once, and a refill takes that back', () => {
+function sharedStore(capacity: number): { store: Store; reader: SharedReader } {
+  const sharing = new StoreSharing();
+  const store = agedStore(capacity, { sharing });
+  const messages: SharingMessage[] = [];
+  const reader = new SharedReader(sharing.open({ postMessage: (one) => messages.push(one) }), () => messages.shift());
+  return { store, reader };
+}
+
+test('a miss asks for the size of its entry once, whether or not the key is refilled', () => {
   const store = agedStore();
   const hash = store.stateHash();
   for (const key of [98, 98, 97]) store.noteMiss(keyOf(key));
@@ -31,7 +39,28 @@ test('a miss asks for the size of its entry once, and a refill takes that back',
   assert.equal(store.stateHash(), hash);
   write(store, 98);
   write(store, 96);
+  assert.equal(store.takeMissedBytes(), 0);
+  store.delete(keyOf(96));
+  store.noteMiss(keyOf(96));
+  assert.equal(store.takeMissedBytes(), 0, 'the deletion is the cause of this miss');
+});
+
+test('a miss of the main queue shrinks the small queue, if that memory would have kept the key', () => {
+  const store = new Store({ maxBytes: 100 * entryBytes, seed: 1 });
+  for (let key = 0; key < 200; key++) for (const _ of ['write', 'mark']) write(store, key);
+  const evicted = Array.from({ length: 200 }, (_, key) => keyOf(key)).filter((key) => !store.has(key));
+  store.noteMiss(evicted.at(-40)!);
+  assert.deepEqual([store.takeMissedBytes(), store.stats().evictedMisses], [0, 1]);
+  store.noteMiss(evicted.at(-10)!);
   assert.equal(store.takeMissedBytes(), -entryBytes);
+});
+
+test('an inspection marks no key in any thread, but its misses count', () => {
+  const { store, reader } = sharedStore(100);
+  store.inspect(() => [store.view(keyOf(124)), store.noteMiss(keyOf(98))]);
+  reader.inspect(() => [reader.view(keyOf(124)), reader.view(keyOf(97))]);
+  store.noteMisses(reader.takeMisses()!);
+  assert.deepEqual([store.takeTouched(), reader.takeReads(), store.takeMissedBytes()], [[], undefined, 2 * entryBytes]);
 });
 
 test('keys that never existed, were deleted, or are read without touches change nothing', () => {
@@ -57,29 +86,20 @@ test('a large entry among small ones asks for its own size', () => {
   assert.equal(store.takeMissedBytes(), 4_096);
 });
 
-test('a replica from a snapshot assumes the mean size', () => {
-  const store = new Store();
-  const restorer = store.restore();
-  for (const chunk of agedStore().snapshot().chunks()) restorer.write(chunk);
-  restorer.finish();
-  store.noteMiss(keyOf(98));
-  assert.equal(store.takeMissedBytes(), entryBytes);
-});
-
-test('many misses are estimated from a sample, and their refills take back the same amount', () => {
-  const store = agedStore(20_000);
-  for (let key = 14_000; key < 19_000; key++) store.noteMiss(keyOf(key));
-  const bytes = store.takeMissedBytes();
-  assert.ok(bytes > 4_900 * entryBytes && bytes < 6_000 * entryBytes, `${bytes}`);
-  assert.ok(Math.abs(store.stats().evictedMisses - 5_000) < 61);
-  write(store, 14_000, 5_000);
-  assert.equal(store.takeMissedBytes(), -bytes);
+test('many misses are estimated from a sample', () => {
+  // The larger store also records only a sample of its evictions.
+  for (const capacity of [20_000, 140_000]) {
+    const store = agedStore(capacity);
+    for (let key = capacity / 2; key < capacity; key++) store.noteMiss(keyOf(key));
+    for (const count of [store.takeMissedBytes() / entryBytes, store.stats().evictedMisses])
+      assert.ok(Math.abs(count / (capacity / 2) - 1) < 0.1, `${count} of ${capacity / 2}`);
+  }
 });
 
 test('the small queue stays within its bounds, also after a lower limit, and survives a new seed', () => {
   const store = agedStore();
-  store.resizeSmallQueue(-1);
-  assert.equal(store.extraSmallBytes, 0);
+  store.resizeSmallQueue(-1e9);
+  assert.equal(store.extraSmallBytes, -15 * entryBytes);
   store.resizeSmallQueue(1e9);
   store.reseed(7);
   assert.equal(store.extraSmallBytes, 70 * entryBytes);
@@ -87,29 +107,25 @@ test('the small queue stays within its bounds, also after a lower limit, and sur
   assert.equal(store.extraSmallBytes, 7 * entryBytes);
 });
 
-test('a miss in another thread counts, unless its key was evicted only afterwards', () => {
-  const sharing = new StoreSharing();
-  const store = agedStore(100, { sharing });
-  const messages: SharingMessage[] = [];
-  const reader = new SharedReader(sharing.open({ postMessage: (one) => messages.push(one) }), () => messages.shift());
+test('a miss in another thread counts after its refill, but not if its key was evicted only afterwards', () => {
+  const { store, reader } = sharedStore(100);
   for (const key of [98, 5_000]) assert.equal(reader.view(keyOf(key)), undefined);
-  write(store, 5_000, 30);
+  write(store, 98);
+  write(store, 5_000, 90);
   assert.equal(store.has(keyOf(5_000)), false);
   store.noteMisses(reader.takeMisses()!);
   assert.deepEqual([store.takeMissedBytes(), store.stats().evictedMisses], [entryBytes, 1]);
   assert.equal(reader.takeMisses(), undefined);
 });
 
-test('after a restore, misses in another thread count at once, and the statistics continue', () => {
-  const sharing = new StoreSharing();
-  const store = agedStore(20, { sharing });
-  const messages: SharingMessage[] = [];
-  const reader = new SharedReader(sharing.open({ postMessage: (one) => messages.push(one) }), () => messages.shift());
+test('after a restore, misses in another thread count from the next eviction on, and the statistics continue', () => {
+  const { store, reader } = sharedStore(20);
   store.noteMiss(keyOf(18));
   const restorer = store.restore();
   for (const chunk of agedStore().snapshot().chunks()) restorer.write(chunk);
   restorer.finish();
-  assert.equal(reader.view(keyOf(98)), undefined);
+  write(store, 200, 5);
+  assert.equal(reader.view(keyOf(100)), undefined);
   store.noteMisses(reader.takeMisses()!);
   assert.deepEqual([store.takeMissedBytes(), store.stats().evictedMisses], [entryBytes, 2]);
 });

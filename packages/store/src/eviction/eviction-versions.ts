@@ -1,4 +1,4 @@
-/** The algorithm of each policy, and the algorithms of version 1. Old logs are applied again, so these must never change. */
+/** The algorithm of each policy, and the algorithms of earlier versions. Old logs are applied again, so these must never change. */
 
 import type { EvictionPolicy, EvictionVersion } from '../options.js';
 import { Bit, Queue } from '../records/entries.js';
@@ -13,7 +13,8 @@ export function createEviction(
 ): Eviction {
   const Policy = {
     1: { sieve: Sieve, s3fifo: FirstS3Fifo, volatile: VolatileSieve, fifo: Fifo, none: Fifo },
-    2: { sieve: S3Fifo, s3fifo: S3Fifo, volatile: VolatileClock, fifo: Fifo, none: Fifo },
+    2: { sieve: CountingS3Fifo, s3fifo: CountingS3Fifo, volatile: CountingClock, fifo: Fifo, none: Fifo },
+    3: { sieve: S3Fifo, s3fifo: S3Fifo, volatile: VolatileClock, fifo: Fifo, none: Fifo },
   }[version][policy];
   return new Policy(host, earlier?.smallBytes ?? 0);
 }
@@ -89,4 +90,23 @@ class FirstS3Fifo extends Eviction {
       entries.push(id, Queue.main);
     }
   }
+}
+
+/** S3-FIFO of version 2: an entry counts up to three accesses, and loses them when it is promoted. */
+class CountingS3Fifo extends S3Fifo {
+  override readonly maxTouches = 3;
+
+  protected override touchesAfterMove(isPromoted: boolean, touches: number): number {
+    return isPromoted ? 0 : touches - 1;
+  }
+
+  override needsTouch(id: number): boolean {
+    const { entries } = this.host;
+    return entries.touches(id) < (entries.queue(id) === Queue.small ? 1 : this.maxTouches);
+  }
+}
+
+/** `volatile` of version 2: an entry counts up to three accesses. */
+class CountingClock extends VolatileClock {
+  override readonly maxTouches = 3;
 }

@@ -104,14 +104,14 @@ export class Fifo extends Eviction {
 /**
  * Yang, Zhang, Qiu, Yue, Rashmi: FIFO Queues are All You Need for Cache Eviction, SOSP 2023, algorithm 1. A new entry
  * starts in the small queue. If it is accessed there, it moves to the main queue. Otherwise it is evicted, and the engine
- * remembers its key (`Ghosts`). An entry with a remembered key starts in the main queue. In the main queue, each access
+ * remembers its key (`Ghosts`). An entry with a remembered key starts in the main queue. In the main queue, an access
  * keeps an entry for another round.
  *
- * The small queue has a quarter of the memory, and one access promotes. The paper's tenth and two accesses lose sessions,
- * which no client writes again after a miss (docs/design/store.md#eviction). `small-queue.ts` adds to that quarter.
+ * Unlike in the paper, an entry has only one mark, and keeps it when it is promoted. Otherwise a pass over a fully marked main
+ * queue would evict the entries that were just promoted, and keep abandoned ones. `small-queue.ts` sets the size of the small queue.
  */
 export class S3Fifo extends Eviction {
-  readonly maxTouches = 3;
+  readonly maxTouches: number = 1;
   override readonly hasGhosts = true;
 
   victim(): number {
@@ -123,23 +123,22 @@ export class S3Fifo extends Eviction {
       const touches = entries.touches(id);
       if (touches === 0 || step === MAX_STEPS) return id;
       this.move(id, Queue.main);
-      entries.setTouches(id, isSmall ? 0 : touches - 1);
+      entries.setTouches(id, this.touchesAfterMove(isSmall, touches));
     }
   }
 
-  override needsTouch(id: number): boolean {
-    const { entries } = this.host;
-    return entries.touches(id) < (entries.queue(id) === Queue.small ? 1 : this.maxTouches);
+  protected touchesAfterMove(isPromoted: boolean, _touches: number): number {
+    return isPromoted ? 1 : 0;
   }
 }
 
 /**
- * CLOCK among the entries that have an expiry time: each access keeps an entry for another round of the main queue. The other
+ * CLOCK among the entries that have an expiry time: an access keeps an entry for another round of the main queue. The other
  * entries are in the small queue, so they cost no steps. After a change of the policy, both queues have both kinds, and evictions
  * sort them. If there is no victim within the steps, the entry that expires next is evicted.
  */
 export class VolatileClock extends Eviction {
-  readonly maxTouches: number = 3;
+  readonly maxTouches: number = 1;
 
   victim(): number {
     this.continueAtHand();

@@ -6,7 +6,7 @@ test('a key that is remembered twice loses its oldest place, whatever the layout
   const keys = Array.from({ length: 100 }, (_, number) => new Uint8Array(Uint32Array.of(number).buffer));
   for (let seed = 0; seed < 50; seed++) {
     const ghosts = new Ghosts(seed);
-    for (const key of keys.flatMap((one) => [one, one])) ghosts.push(fingerprintOfKey(key), 44, 1_000);
+    for (const key of keys.flatMap((one) => [one, one])) ghosts.push(fingerprintOfKey(key), 1_000);
     for (const [number, key] of keys.entries()) {
       assert.ok(ghosts.take(key));
       assert.deepEqual(ghosts.view()(2 * number), [0, 0]);

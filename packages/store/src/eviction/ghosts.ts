@@ -9,9 +9,6 @@ const CHUNK_PLACES = 1 << CHUNK_SHIFT;
  * use span a much smaller range.
  */
 const ID_SPAN = 0xffff_ffff;
-/** The bit of a note that says that a read has missed the key. The other bits are a size: see `sizeClassOf`. */
-const MISSED = 0x80;
-const CLASS_BYTES = Uint32Array.from({ length: MISSED }, (_, sizeClass) => 2 ** (sizeClass / 4));
 
 const hasher = new Digest();
 /** Short keys are copied here, because a `DataView` for each would cost more than its hash. */
@@ -36,19 +33,15 @@ export function fingerprintOfKey(key: Uint8Array): readonly [number, number] {
  * first. If a key returns, its place becomes empty, but still counts until it is the oldest one. The fingerprints have
  * no seed, because the remembered keys are replicated state. The table that finds them has one.
  *
- * Chunks of places are shared with views, and copied before a change. Each place also has a note of one byte, which is not
- * replicated: the size of the entry, and whether a read on this node has missed it.
+ * Chunks of places are shared with views, and copied before a change.
  */
 export class Ghosts {
   readonly digest: Digest = new Digest();
-  /** Grows by the size of a key that is marked as missed, and shrinks by it when that key returns. Not replicated. */
-  missedBytes = 0;
   readonly #seed: number;
   readonly #table: Table = new Table();
   /** The places from `#chunksFrom` on, with two words each. 0, 0 is an empty place. */
   #chunks: Uint32Array[] = [];
   #isShared: boolean[] = [];
-  #notes: Uint8Array[] = [];
   #chunksFrom = 0;
   #from = 0;
   #to = 0;
@@ -70,13 +63,12 @@ export class Ghosts {
   }
 
   get allocatedBytes(): number {
-    return this.#chunks.length * CHUNK_PLACES * 9 + this.#table.allocatedBytes;
+    return this.#chunks.length * CHUNK_PLACES * 8 + this.#table.allocatedBytes;
   }
 
-  /** Remembers the key of an entry of `bytes`, and then forgets the oldest keys until at most `max` places are left. */
-  push([a, b]: readonly [number, number], bytes: number, max: number): void {
+  /** Remembers a key, and then forgets the oldest keys until at most `max` places are left. */
+  push([a, b]: readonly [number, number], max: number): void {
     this.append(a, b);
-    this.#setNote(this.#to - 1, sizeClassOf(bytes));
     while (this.size > max) this.#shift();
   }
 
@@ -86,7 +78,6 @@ export class Ghosts {
     if (at >>> CHUNK_SHIFT === this.#chunks.length) {
       this.#chunks.push(new Uint32Array(CHUNK_PLACES * 2));
       this.#isShared.push(false);
-      this.#notes.push(new Uint8Array(CHUNK_PLACES));
     }
     const chunk = this.#chunks[at >>> CHUNK_SHIFT]!;
     chunk[(at & (CHUNK_PLACES - 1)) * 2] = a;
@@ -102,7 +93,7 @@ export class Ghosts {
    * Returns the oldest place of a key, or -1 if it is not remembered. A key that has returned under another policy can have
    * several, and their order in the table differs between replicas.
    */
-  placeOf([a, b]: readonly [number, number]): number {
+  #placeOf([a, b]: readonly [number, number]): number {
     let oldest = this.#to;
     for (let id = this.#table.first(this.#hash(a, b)); id !== 0; id = this.#table.next()) {
       const place = this.#from + ((id - idOf(this.#from) + ID_SPAN) % ID_SPAN);
@@ -113,22 +104,10 @@ export class Ghosts {
 
   /** Call it when a key returns. Returns whether the key is remembered, and empties its oldest place. */
   take(key: Uint8Array): boolean {
-    const place = this.size === 0 ? -1 : this.placeOf(fingerprintOfKey(key));
+    const place = this.size === 0 ? -1 : this.#placeOf(fingerprintOfKey(key));
     if (place < 0) return false;
-    const note = this.#note(place);
-    if ((note & MISSED) !== 0) this.missedBytes -= bytesOf(note & ~MISSED);
     this.#empty(place);
     return true;
-  }
-
-  /** Adds the size of an entry `weight` times to `missedBytes`, unless it was missed before. A snapshot has no sizes, so those are `meanBytes`. */
-  markMissed(place: number, meanBytes: number, weight: number): void {
-    const note = this.#note(place);
-    if ((note & MISSED) !== 0) return;
-    const sizeClass =
-      note !== 0 && weight === 1 ? note : sizeClassOf(weight * (note === 0 ? meanBytes : bytesOf(note)));
-    this.#setNote(place, sizeClass | MISSED);
-    this.missedBytes += bytesOf(sizeClass);
   }
 
   /** The current places, for a snapshot, as a function from the number of a place to its two words. */
@@ -146,16 +125,6 @@ export class Ghosts {
   #word(place: number, word: 0 | 1): number {
     const at = place - this.#chunksFrom;
     return this.#chunks[at >>> CHUNK_SHIFT]![(at & (CHUNK_PLACES - 1)) * 2 + word]!;
-  }
-
-  #note(place: number): number {
-    const at = place - this.#chunksFrom;
-    return this.#notes[at >>> CHUNK_SHIFT]![at & (CHUNK_PLACES - 1)]!;
-  }
-
-  #setNote(place: number, note: number): void {
-    const at = place - this.#chunksFrom;
-    this.#notes[at >>> CHUNK_SHIFT]![at & (CHUNK_PLACES - 1)] = note;
   }
 
   #empty(place: number): void {
@@ -179,22 +148,12 @@ export class Ghosts {
     if (this.#from - this.#chunksFrom < CHUNK_PLACES) return;
     this.#chunks.shift();
     this.#isShared.shift();
-    this.#notes.shift();
     this.#chunksFrom += CHUNK_PLACES;
   }
 
   #hash(a: number, b: number): number {
     return scramble(a ^ scramble(b ^ this.#seed)) >>> 0;
   }
-}
-
-/** A size in seven bits: four classes for each power of two. The class 0 means that the size is unknown. */
-function sizeClassOf(bytes: number): number {
-  return Math.max(1, Math.min(MISSED - 1, Math.ceil(4 * Math.log2(bytes))));
-}
-
-function bytesOf(sizeClass: number): number {
-  return CLASS_BYTES[sizeClass]!;
 }
 
 function idOf(place: number): number {

@@ -1,5 +1,5 @@
 /** Number of misses that are examined one by one between two calls of `restart`. */
-const EXACT_MISSES = 128;
+const EXACT_MISSES = 512;
 /** One of this many further misses is examined. It is a prime, so that it does not follow the pattern of a pipeline. */
 const STRIDE = 61;
 
@@ -24,8 +24,8 @@ export class MissSample {
 }
 
 /**
- * The misses of another thread. Each has four numbers: the two words of `fingerprintOf`, the end of `Ghosts.range` at that time, and
- * the result of `MissSample.nextWeight`.
+ * The misses of another thread. Each has four numbers: the hash of its key, the result of `MissSample.nextWeight`, and the
+ * two clocks of `EvictionHistory` at that time.
  */
 export type SharedMisses = Float64Array;
 export const MISS_NUMBERS = 4;

@@ -36,13 +36,14 @@ export const NO_NUMBERS = -1;
 
 /**
  * The words of the header, which exists as long as the `StoreSharing`: the number of the current index, log time as a
- * 64-bit float, a sequence that is odd while one operation changes several entries, and the end of `Ghosts.range` as a 64-bit float.
+ * 64-bit float, a sequence that is odd while one operation changes several entries, and the clocks of `EvictionHistory` as 64-bit floats.
  */
 export const HEADER_BYTES = 64;
 export const HEADER_INDEX = 0;
 export const HEADER_NOW_MS = 1;
 export const HEADER_SEQUENCE = 4;
-export const HEADER_GHOSTS_END = 3;
+export const HEADER_SMALL_CLOCK = 3;
+export const HEADER_MAIN_CLOCK = 4;
 
 /** The position in the directory for a hash. It contains the number of the shard. */
 export function directoryPlace(hash: number): number {

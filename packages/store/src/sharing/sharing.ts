@@ -1,5 +1,12 @@
 import type { IndexListener, SharedIndex } from './shared-index.js';
-import { HEADER_BYTES, HEADER_GHOSTS_END, HEADER_INDEX, HEADER_NOW_MS, HEADER_SEQUENCE } from './shared-layout.js';
+import {
+  HEADER_BYTES,
+  HEADER_INDEX,
+  HEADER_MAIN_CLOCK,
+  HEADER_NOW_MS,
+  HEADER_SEQUENCE,
+  HEADER_SMALL_CLOCK,
+} from './shared-layout.js';
 
 /** Messages to a reader about the memory of the store, in this order. */
 export type SharingMessage =
@@ -66,9 +73,10 @@ export class StoreSharing implements IndexListener {
     this.#numbers[HEADER_NOW_MS] = nowMs;
   }
 
-  /** The end of `Ghosts.range`, for `SharedMisses`. */
-  set ghostsEnd(place: number) {
-    this.#numbers[HEADER_GHOSTS_END] = place;
+  /** Publishes the clocks of `EvictionHistory`, for `SharedMisses`. */
+  setClocks({ smallClock, mainClock }: { readonly smallClock: number; readonly mainClock: number }): void {
+    this.#numbers[HEADER_SMALL_CLOCK] = smallClock;
+    this.#numbers[HEADER_MAIN_CLOCK] = mainClock;
   }
 
   /**

@@ -102,7 +102,7 @@ export class Copy {
     if (database !== this.#database) await this.#command('SELECT', String(database));
     this.#database = database;
     const words = await this.#server.cache.readStore({ level: 'local' }, (find) => {
-      const found = find(stored);
+      const found = this.#server.cache.store.withoutTouches(() => find(stored));
       if (!found) return ['DEL', key];
       const { collection, expiresAtMs } = found;
       if (collection)

@@ -1,0 +1,164 @@
+import { scramble } from '../hashing/hash.js';
+import { Queue } from '../records/entries.js';
+
+/** The largest share of the memory that the small queue can have. */
+const MAX_SMALL_SHARE = 0.95;
+/** At most about this many evictions of one turnover are recorded. A store with more entries records a sample. */
+const MAX_RECORDS = 65_536;
+const SLOTS_PER_ENTRY = 1.5;
+const MIN_BUCKETS = 64;
+/** Eight slots of two words, which is the size of a cache line. */
+const BUCKET_WORDS = 16;
+/** Sampling may scale one miss up to this share of the memory. Otherwise one large entry could move the whole queue. */
+const MAX_SAMPLED_SHARE = 0.02;
+
+/** The clock of a queue advances by this number while the queue evicts as many bytes as the store holds. */
+const TICKS_PER_TURNOVER = 1024;
+const TIME_SHIFT = 10;
+const IS_COUNTED = 0x200;
+const IS_SMALL = 0x100;
+const SIZE_CLASS = 0xff;
+const CLASSES_PER_DOUBLING = 8;
+const CLASS_BYTES = Float64Array.from({ length: SIZE_CLASS + 1 }, (_, at) => 2 ** (at / CLASSES_PER_DOUBLING));
+
+interface HistoryHost {
+  readonly maxBytes: number;
+  readonly entries: { readonly count: number };
+  readonly eviction: { readonly smallBytes: number };
+}
+
+/**
+ * The keys that both queues of S3-FIFO have recently evicted, like the lists B1 and B2 of ARC (Megiddo and Modha, FAST 2003).
+ * A miss counts for the queue that evicted the key, if the memory of the other queue would have kept it.
+ *
+ * Unlike `Ghosts`, the history is not replicated, so it may be approximate. It also keeps a key that is written again, because
+ * other threads report a miss only after the application has refilled the key.
+ *
+ * It is a hash table of at most 768 KiB. A full bucket replaces its least useful slot.
+ *
+ *     slot    hash of the key:32 | record:32, or 0 if the slot is empty
+ *     record  time on the clock of its queue:22 | is counted:1 | is from the small queue:1 | size class:8
+ */
+export class EvictionHistory {
+  smallClock = 0;
+  mainClock = 0;
+  /** The size of the counted misses of the small queue, minus those of the main queue. */
+  missedBytes = 0;
+  readonly #host: HistoryHost;
+  #words = new Int32Array();
+  #buckets = 0;
+
+  constructor(host: HistoryHost) {
+    this.#host = host;
+  }
+
+  get allocatedBytes(): number {
+    return this.#words.byteLength;
+  }
+
+  get isEmpty(): boolean {
+    return this.#buckets === 0;
+  }
+
+  /** Records an eviction. Call `forget` for the key first. */
+  add(hash: number, bytes: number, queue: Queue): void {
+    const { maxBytes } = this.#host;
+    const isSmall = queue === Queue.small;
+    const ticks = (TICKS_PER_TURNOVER * bytes) / Math.max(bytes, maxBytes);
+    if (isSmall) this.smallClock += ticks;
+    else this.mainClock += ticks;
+    // The probability is proportional to the size, so the sample has all large entries.
+    if ((scramble(hash) >>> 0) * maxBytes > 2 ** 32 * MAX_RECORDS * bytes) return;
+    this.#grow();
+    const sizeClass = Math.min(SIZE_CLASS, Math.round(CLASSES_PER_DOUBLING * Math.log2(bytes)));
+    const origin = isSmall ? (this.smallClock << TIME_SHIFT) | IS_SMALL : this.mainClock << TIME_SHIFT;
+    this.#put(hash, origin | sizeClass);
+  }
+
+  /** Call it when an entry is removed. An earlier eviction of its key is not the cause of later misses. */
+  forget(hash: number): void {
+    const at = this.#find(hash);
+    if (at >= 0) this.#words[at + 1] = 0;
+  }
+
+  /**
+   * Notes a miss that represents `weight` misses, with the clocks at its time. Each eviction changes `missedBytes` at most once.
+   * Returns the estimated number of misses of evicted keys.
+   */
+  noteMiss(hash: number, weight: number, smallClock: number, mainClock: number): number {
+    const at = this.#find(hash);
+    if (at < 0) return 0;
+    const record = this.#words[at + 1]!;
+    const isSmall = (record & IS_SMALL) !== 0;
+    const age = ageOf(record, isSmall ? smallClock : mainClock);
+    // The key was written after the miss, and then evicted.
+    if (age < 0) return 0;
+    const { maxBytes } = this.#host;
+    const bytes = CLASS_BYTES[record & SIZE_CLASS]!;
+    const count = weight * Math.max(1, maxBytes / MAX_RECORDS / bytes);
+    if ((record & IS_COUNTED) === 0 && age <= this.#maxAge(isSmall)) {
+      this.#words[at + 1] = record | IS_COUNTED;
+      const missedBytes = Math.round(Math.max(bytes, Math.min(count * bytes, MAX_SAMPLED_SHARE * maxBytes)));
+      this.missedBytes += isSmall ? missedBytes : -missedBytes;
+    }
+    return count;
+  }
+
+  /** For how many more ticks a queue would keep its entries with the memory of the other queue. */
+  #maxAge(isSmall: boolean): number {
+    const smallShare = this.#host.eviction.smallBytes / Math.max(1, this.#host.maxBytes);
+    return TICKS_PER_TURNOVER * (isSmall ? MAX_SMALL_SHARE - smallShare : smallShare);
+  }
+
+  #bucketOf(hash: number): number {
+    return ((hash >>> 1) % this.#buckets) * BUCKET_WORDS;
+  }
+
+  /** Returns the position of the slot, or -1. */
+  #find(hash: number): number {
+    if (this.isEmpty) return -1;
+    const words = this.#words;
+    const first = this.#bucketOf(hash);
+    for (let at = first; at < first + BUCKET_WORDS; at += 2)
+      if (words[at] === (hash | 0) && words[at + 1] !== 0) return at;
+    return -1;
+  }
+
+  #put(hash: number, record: number): void {
+    const words = this.#words;
+    const first = this.#bucketOf(hash);
+    const oldestSmall = (this.smallClock - this.#maxAge(true)) | 0;
+    const oldestMain = (this.mainClock - this.#maxAge(false)) | 0;
+    let chosen = first;
+    let mostOverdue = -(2 ** 30);
+    for (let at = first; at < first + BUCKET_WORDS; at += 2) {
+      const old = words[at + 1]!;
+      if (old === 0) {
+        chosen = at;
+        break;
+      }
+      const overdue = (old & IS_COUNTED) !== 0 ? 0 : ageOf(old, (old & IS_SMALL) !== 0 ? oldestSmall : oldestMain);
+      if (overdue <= mostOverdue) continue;
+      mostOverdue = overdue;
+      chosen = at;
+    }
+    words[chosen] = hash;
+    words[chosen + 1] = record;
+  }
+
+  /** Enlarges the table if the number of entries has grown by a quarter. */
+  #grow(): void {
+    const slots = SLOTS_PER_ENTRY * Math.min(this.#host.entries.count, MAX_RECORDS);
+    const buckets = Math.max(MIN_BUCKETS, Math.floor((2 * slots) / BUCKET_WORDS));
+    if (buckets < 1.25 * this.#buckets) return;
+    const old = this.#words;
+    this.#words = new Int32Array(buckets * BUCKET_WORDS);
+    this.#buckets = buckets;
+    for (let at = 0; at < old.length; at += 2) if (old[at + 1] !== 0) this.#put(old[at]!, old[at + 1]!);
+  }
+}
+
+/** The ticks from the time of a record until `clock`. Times wrap around, and the shifts restore the sign. */
+function ageOf(record: number, clock: number): number {
+  return (((clock | 0) - (record >> TIME_SHIFT)) << TIME_SHIFT) >> TIME_SHIFT;
+}
