@@ -100,7 +100,7 @@ test(
     const leader = await cluster.leader();
     const follower = cluster.nodes.find((node) => node !== leader)!;
     const batches = new Batches();
-    await eventually('the small queue has grown', async () => (await batches.run(follower, 4)) >= 96);
+    await eventually('the small queue has grown', async () => (await batches.lowest(follower)) >= 96);
     await leader.kill();
     await cluster.leader();
     const after = await batches.run(follower, 2);

@@ -201,7 +201,8 @@ test('a full cluster of the released version is upgraded under writes, and switc
   await replace(first, old.server);
   await replace(first, dcacheBin);
   await replace(third, dcacheBin);
-  await eventually('the batches are found', async () => (await batches.run(first, 2)) >= 96);
+  // The released algorithm keeps shrinking the small queue, and loses about one result of each batch.
+  await eventually('the batches are complete', async () => (await batches.lowest(first)) === 100);
   await cluster.converged();
   // A restart replays the log across the switch. The released version cannot read that log.
   await replace(second, dcacheBin);

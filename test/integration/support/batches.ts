@@ -12,6 +12,11 @@ export class Batches {
   static readonly flags: readonly string[] = ['--resp', '--max-bytes', '1mb'];
   #batch = 0;
 
+  /** The lowest share of three batches. Before a new cluster switches its algorithm, two in a row can be complete by chance. */
+  async lowest(node: Node): Promise<number> {
+    return Math.min(await this.run(node, 1), await this.run(node, 1), await this.run(node, 1));
+  }
+
   /** Returns the share of the results of the last batch that were found, in percent. */
   async run(node: Node, batches: number): Promise<number> {
     const wire = new RespWire(node.rpcPort);

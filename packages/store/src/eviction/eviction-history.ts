@@ -18,8 +18,6 @@ const TIME_SHIFT = 10;
 const IS_COUNTED = 0x200;
 const IS_SMALL = 0x100;
 const SIZE_CLASS = 0xff;
-const CLASSES_PER_DOUBLING = 8;
-const CLASS_BYTES = Float64Array.from({ length: SIZE_CLASS + 1 }, (_, at) => 2 ** (at / CLASSES_PER_DOUBLING));
 
 interface HistoryHost {
   readonly maxBytes: number;
@@ -70,9 +68,8 @@ export class EvictionHistory {
     // The probability is proportional to the size, so the sample has all large entries.
     if ((scramble(hash) >>> 0) * maxBytes > 2 ** 32 * MAX_RECORDS * bytes) return;
     this.#grow();
-    const sizeClass = Math.min(SIZE_CLASS, Math.round(CLASSES_PER_DOUBLING * Math.log2(bytes)));
     const origin = isSmall ? (this.smallClock << TIME_SHIFT) | IS_SMALL : this.mainClock << TIME_SHIFT;
-    this.#put(hash, origin | sizeClass);
+    this.#put(hash, origin | sizeClassOf(bytes));
   }
 
   /** Call it when an entry is removed. An earlier eviction of its key is not the cause of later misses. */
@@ -94,7 +91,7 @@ export class EvictionHistory {
     // The key was written after the miss, and then evicted.
     if (age < 0) return 0;
     const { maxBytes } = this.#host;
-    const bytes = CLASS_BYTES[record & SIZE_CLASS]!;
+    const bytes = bytesOf(record & SIZE_CLASS);
     const count = weight * Math.max(1, maxBytes / MAX_RECORDS / bytes);
     if ((record & IS_COUNTED) === 0 && age <= this.#maxAge(isSmall)) {
       this.#words[at + 1] = record | IS_COUNTED;
@@ -111,7 +108,7 @@ export class EvictionHistory {
   }
 
   #bucketOf(hash: number): number {
-    return ((hash >>> 1) % this.#buckets) * BUCKET_WORDS;
+    return (((hash >>> 15) * this.#buckets) >>> 17) * BUCKET_WORDS;
   }
 
   /** Returns the position of the slot, or -1. */
@@ -161,4 +158,15 @@ export class EvictionHistory {
 /** The ticks from the time of a record until `clock`. Times wrap around, and the shifts restore the sign. */
 function ageOf(record: number, clock: number): number {
   return (((clock | 0) - (record >> TIME_SHIFT)) << TIME_SHIFT) >> TIME_SHIFT;
+}
+
+/** A size in one byte: the three bits after its highest one, and the number of further bits. */
+function sizeClassOf(bytes: number): number {
+  if (bytes >= 2 ** 32) return SIZE_CLASS;
+  const shift = 28 - Math.clz32(bytes);
+  return (shift << 3) | ((bytes >>> shift) & 7);
+}
+
+function bytesOf(sizeClass: number): number {
+  return (8 | (sizeClass & 7)) * 2 ** (sizeClass >>> 3);
 }

@@ -65,12 +65,14 @@ export abstract class Eviction {
   /** Must be called when an entry has got or lost its expiry time. */
   retimed(_id: number): void {}
 
-  /** Makes an entry the newest one of a queue. */
-  protected move(id: number, queue: Queue): void {
-    const bytes = this.host.sizeOf(id);
+  /** Makes an entry the newest one of a queue, and optionally sets its access count. */
+  protected move(id: number, queue: Queue, touches?: number): void {
+    const { entries } = this.host;
+    // The size is in the record, which is rarely in the CPU's cache.
+    const bytes = entries.queue(id) === queue ? 0 : this.host.sizeOf(id);
     this.leaving(id, bytes);
-    this.host.entries.unlink(id);
-    this.host.entries.push(id, queue);
+    entries.unlink(id);
+    entries.push(id, queue, touches);
     this.grew(id, bytes);
   }
 
@@ -122,8 +124,7 @@ export class S3Fifo extends Eviction {
       const id = entries.oldest[isSmall ? Queue.small : Queue.main];
       const touches = entries.touches(id);
       if (touches === 0 || step === MAX_STEPS) return id;
-      this.move(id, Queue.main);
-      entries.setTouches(id, this.touchesAfterMove(isSmall, touches));
+      this.move(id, Queue.main, this.touchesAfterMove(isSmall, touches));
     }
   }
 
@@ -150,10 +151,7 @@ export class VolatileClock extends Eviction {
       const touches = entries.touches(id);
       if ((entries.bits(id) & Bit.expires) === 0) this.move(id, Queue.small);
       else if (touches === 0 || step === MAX_STEPS) return id;
-      else {
-        this.move(id, Queue.main);
-        entries.setTouches(id, touches - 1);
-      }
+      else this.move(id, Queue.main, touches - 1);
     }
     return expiry.first;
   }

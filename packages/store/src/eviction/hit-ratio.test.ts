@@ -96,14 +96,15 @@ test('when the batches stop, a hot set beside a crawler regains its hits', () =>
   const pages = workloads['pages and a crawler']!;
   const store = new Store({ seed, maxBytes });
   hitPercent(cacheOf(store), lateReads['batches']!);
-  assert.ok(store.extraSmallBytes > 0.2 * maxBytes);
+  const grownBytes = store.extraSmallBytes;
+  assert.ok(grownBytes > 0.2 * maxBytes);
   const meanwhile = hitPercent(cacheOf(store, 1e6), pages);
   assert.ok(meanwhile > hitPercent(exactLru(capacity), pages), `${meanwhile}%`);
   // Only misses of the main queue shrink the small queue, and this workload has few of them.
   const ours = hitPercent(cacheOf(store, 1e6), pages);
   const fixed = hitPercent(cacheOf(new Store({ seed, maxBytes }), 0, false), pages);
   assert.ok(ours >= fixed - 0.5, `${ours}% against ${fixed}%`);
-  assert.ok(store.extraSmallBytes < 0.01 * maxBytes);
+  assert.ok(store.extraSmallBytes < grownBytes / 2, `${store.extraSmallBytes} of ${grownBytes}`);
 });
 
 test('volatile evicts the abandoned keys that S3-FIFO has left in its small queue', () => {

@@ -146,18 +146,18 @@ export class Entries {
     const at = this.#pages.at(id);
     setBits(page, at, 0);
     setRevision(page, at, revision);
-    this.push(id, queue);
+    this.push(id, queue, 0);
   }
 
   /** Adds an entry to a queue as the newest one. It must not be in a queue. */
-  push(id: number, queue: Queue): void {
+  push(id: number, queue: Queue, touches: number = this.touches(id)): void {
     const before = this.newest[queue];
     if (before !== 0) this.#term(before).subtract();
     const page = this.#pages.write(id);
     const at = this.#pages.at(id);
     page[at + OLDER] = before;
     page[at + NEWER] = 0;
-    const bits = bitsOf(page, at);
+    const bits = (bitsOf(page, at) & ~Bit.touches) | touches;
     setBits(page, at, queue === Queue.small ? bits | Bit.small : bits & ~Bit.small);
     if (before === 0) this.oldest[queue] = id;
     else {
