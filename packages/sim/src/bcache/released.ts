@@ -27,7 +27,7 @@ export function releasedBcache(): Promise<Bcache> {
     return {
       entryPoints: [entryOf('bcache')],
       alias: {
-        '@dcache/base/data-directory': join(directory, 'packages/base/src/data-directory.ts'),
+        '@dcache/base/data-directory': join(directory, 'packages/base/src/files/data-directory.ts'),
         '@dcache/base': entryOf('base'),
         '@dcache/serf': entryOf('serf'),
       },
