@@ -19,6 +19,12 @@ test('a habit of Redis, of etcd or of the other program gets our word, and no ex
   for (const [line, advice] of [
     ['dcache --maxmemory 100mb', /use --max-bytes$/],
     ['dcache --appendonly yes', /use --in-memory=false$/],
+    ['dcache --ttl 1h', /use --default-ttl$/],
+    ['dcache --persist', /use --in-memory=false$/],
+    ['dcache --dotenv .env', /use --conf$/],
+    ['dcache --http 8080', /follows --rpc-port$/],
+    ['dcache --join a b', /with commas, or repeat the flag$/],
+    ['dcache-client increment n -1', /use --by$/],
     ['dcache --get-servers', /flag of dcache-client$/],
     ['dcache set hello world', /dcache-client set$/],
     ['dcache redis.conf', /follows --conf$/],

@@ -20,7 +20,7 @@ after(() => node.kill());
 const dcache = (...args: string[]) => run(process.execPath, [dcacheBin, ...args]);
 
 test('a server without any protocol to serve reports it', async () => {
-  const { code, stderr } = await dcache('--bootstrap', '--no-http');
+  const { code, stderr } = await dcache('--bootstrap', '--no-http', '--no-grpc', '--no-resp');
   assert.equal(code, 1);
   assert.match(stderr, /^dcache: a server must serve something: give --grpc, --http, --resp or several of them\n$/);
 });

@@ -45,7 +45,7 @@ export function withFlagAdvice(error: string, program: ParsedCommand): string {
 
 /** For an argument too many, such as the `EX` of Redis's `SET`: the flag of this command for the same purpose, if any. */
 export function flagForWord(word: string, { options }: ParsedCommand): string | undefined {
-  const flags = oursFor(flagHabits, word.toLowerCase()).map((name) => `--${name}`);
+  const flags = (/^[-+]?\d+$/.test(word) ? ['by'] : oursFor(flagHabits, word.toLowerCase())).map((name) => `--${name}`);
   return flags.find((flag) => options.some(({ long }) => long === flag));
 }
 

@@ -84,6 +84,7 @@ const isOwn = (name: string): boolean => /^DCACHE_/i.test(name);
 function assignmentsIn(file: string, flag: FileFlag, warn: Warn): [name: string, assignment: Assignment][] {
   const { variables, lines, quoted, warnings } = parseDotenv(readTextFile(file, `--${flag} ${file}`), file);
   const places = new Map<string | undefined, string>();
+  const rejectedLines: string[] = [];
   // `--env-file` has always accepted such files.
   const refuse = (message: string): void => {
     if (flag === 'dotenv') throw new TypeError(message);
@@ -98,8 +99,9 @@ function assignmentsIn(file: string, flag: FileFlag, warn: Warn): [name: string,
     else if (places.has(name)) refuse(`${place} sets ${name} again; remove one of the lines`);
     else if (variables[name]?.includes('\ufffd')) refuse(`${place} is not in UTF-8; save the file as UTF-8`);
     places.set(name, place);
+    if (name === undefined) rejectedLines.push(`${place}:`);
   }
-  for (const warning of warnings) warn(warning);
+  for (const warning of warnings) if (!rejectedLines.some((place) => warning.startsWith(place))) warn(warning);
   return Object.entries(variables).map(([name, text]) => [
     name,
     { text, flag, isQuoted: quoted.has(name), place: places.get(name) ?? file },

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { redisPorts } from '../settings/redis-ports.js';
 import { startMessage } from './start-message.js';
 
 test('the message contains the version, the addresses and commands to reach the node', () => {
@@ -43,4 +44,10 @@ test('for a node without a cluster, the message does not say that it serves', ()
   assert.equal(does({}), 'waits for a cluster');
   assert.equal(does({ join: ['h:9000'] }), 'tries to join its cluster, and listens');
   assert.equal(does({ inMemory: false, dataDir: '/data' }, 'c1'), 'serves');
+});
+
+test('with only a Redis port, the message has that port, and says what is disabled', () => {
+  const text = startMessage({ id: 'n1' }, '127.0.0.1:9200', '1', 'c1', { [redisPorts[0]!.role]: 6379 });
+  assert.match(text, /serves at 127\.0\.0\.1:6379\n/);
+  assert.match(text, /off +HTTP, web UI and probes \(--http\); gRPC/);
 });

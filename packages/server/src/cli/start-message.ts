@@ -6,7 +6,7 @@ import { type RedisPorts, redisPorts } from '../settings/redis-ports.js';
 import { defaultAddr } from '../settings/table.js';
 
 /** For `dcache` without any setting. */
-export const firstSteps = `dcache: no setting says what to start. To begin with:
+export const firstSteps = `dcache: nothing to start: no options were given. To begin with:
 
   dcache --bootstrap       start a cache for HTTP, gRPC and Redis at port 9200
   dcache dev               start a Redis for development
@@ -56,6 +56,8 @@ export function startMessage(
   if (grpc) lines.push(['client', `dcache-client --addr ${rpcAddr}${serverTlsCertFile ? ' --tls' : ''} servers`]);
   const flags = redisPorts.flatMap(({ role, flag }) => (ports[role] ? `--${flag} ${ports[role]}` : []));
   if (flags.length > 0) lines.push(['redis', flags.join(', ')]);
+  const disabled = [http ? [] : 'HTTP, web UI and probes (--http)', grpc ? [] : 'gRPC (--grpc)'].flat();
+  if (disabled.length > 0) lines.push(['off', disabled.join('; ')]);
   if (engine) lines.push(['data', `in the engine at ${parseEngine(engine).nodes.map(formatNode).join()}`]);
   else {
     lines.push(['join', `dcache --join ${joinAt} …`]);
@@ -69,5 +71,8 @@ export function startMessage(
     : join.length > 0
       ? 'tries to join its cluster, and listens at'
       : 'waits for a cluster at';
-  return `\ndcache ${version}, node ${id}, ${does} ${rpcAddr}\n${text}\n`;
+  // Without a protocol, only other nodes use the RPC port.
+  const redisPort = http || grpc || options.resp ? undefined : redisPorts.map(({ role }) => ports[role]).find(Boolean);
+  const address = redisPort ? rpcAddr.replace(/\d+$/, String(redisPort)) : rpcAddr;
+  return `\ndcache ${version}, node ${id}, ${does} ${address}\n${text}\n`;
 }

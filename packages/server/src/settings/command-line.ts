@@ -91,7 +91,9 @@ export function parseCommandLine(args: readonly string[], version: string): Comm
     program.error(`error: '${command}' follows a space; a flag takes it after =, as in --in-memory=${command}`);
   if (command !== undefined && !ownCommands.includes(command)) {
     const all = 'there are: config, completion, and as the first argument run, certificate and dev';
-    program.error(`error: unknown command '${command}'; ${serverCommandAdvice(command) ?? all}`);
+    program.error(
+      `error: unknown command '${command}'; ${strayValueAdvice(normalizeArguments(args), command) ?? serverCommandAdvice(command) ?? all}`,
+    );
   }
   if (command === 'completion' && !completionShells.includes(shell ?? ''))
     program.error(`error: completion takes one of ${completionShells.join(', ')}`);
@@ -104,6 +106,16 @@ export function parseCommandLine(args: readonly string[], version: string): Comm
     flags: { source: 'flag', values, placeOf: (name) => `--${name}` },
     conf: program.getOptionValue('conf') as string | undefined,
   };
+}
+
+/** For a word that the user has probably meant as a value of the flag before it. */
+function strayValueAdvice(args: readonly string[], word: string): string | undefined {
+  const flag = args.slice(0, args.lastIndexOf(word)).findLast((arg) => arg.startsWith('--'));
+  const setting = settings.find(({ name }) => flag?.split('=')[0] === `--${name}`);
+  if (setting?.kind === 'list') return `separate the values of --${setting.name} with commas, or repeat the flag`;
+  if (setting?.kind !== 'boolean' || !/^(.*:)?\d+$/.test(word)) return undefined;
+  if (setting.name === 'bootstrap') return 'the number of nodes follows --bootstrap-expect';
+  return `--${setting.name} takes no value; the port of all protocols follows --rpc-port`;
 }
 
 /** A parser that prints each error as one line without secrets, and throws instead of ending the process. */
@@ -177,8 +189,9 @@ function completed(): CompletedCommand {
 }
 
 /** The default in the form of the help. */
-export function shownDefault({ byDefault, byDefaultOnDisk, otherwise = 'none' }: Setting): string {
-  return byDefaultOnDisk ? `${byDefault} in memory, ${byDefaultOnDisk} on disk` : byDefault || otherwise;
+export function shownDefault({ kind, byDefault, byDefaultOnDisk, otherwise }: Setting): string {
+  if (kind === 'boolean' && otherwise) return otherwise;
+  return byDefaultOnDisk ? `${byDefault} in memory, ${byDefaultOnDisk} on disk` : byDefault || otherwise || 'none';
 }
 
 /** Refuses two values for one option, because one of them would be silently ignored. Files do the same. */

@@ -203,7 +203,7 @@ test('variables that a container runtime sets for a service named dcache are ign
     DCACHE_PORT_9200_TCP: 'tcp://10.0.0.1:9200',
     DCACHE_PORT_9200_TCP_ADDR: '10.0.0.1',
     DCACHE_PEERS_SERVICE_HOST: '10.0.0.2',
-    DCACHE_TOKEN: 'the client’s',
+    DCACHE_SOURCE_PASSWORD: 'the client’s',
     DCACHE_CLIENT_ADDR: 'the client’s',
   };
   assert.equal((await options([], { ...links, DCACHE_RPC_PORT: '9300' })).rpcPort, 9300);
@@ -376,6 +376,6 @@ test('the command serves all protocols unless a flag or a variable names one, or
   };
   assert.deepEqual(await served([]), ['grpc', 'http', 'resp']);
   assert.deepEqual(await served([], { DCACHE_HTTP: 'true' }), ['http']);
-  assert.deepEqual(await served(['--no-grpc']), []);
+  assert.deepEqual(await served(['--no-grpc']), ['http', 'resp']);
   for (const flag of ['--redis-port', '--redis-cluster-port']) assert.deepEqual(await served([flag, '6379']), []);
 });

@@ -48,8 +48,15 @@ export async function loadConfiguration(
     ...unitWarnings(effective),
     emptyKeyWarning(effective) ?? [],
     dataDirFault(effective) ?? [],
+    unusedTokenWarning(effective, { ...file?.variables, ...environment }) ?? [],
   ].flat();
   return { action, completion, effective: withDefaultProtocols(withStoredName(effective)), warnings: all };
+}
+
+function unusedTokenWarning(effective: readonly Effective[], variables: NodeJS.ProcessEnv): string | undefined {
+  const hasTokens = effective.some(({ setting, written }) => setting.name === 'auth-token-file' && written);
+  if (hasTokens || !variables['DCACHE_TOKEN']) return undefined;
+  return 'DCACHE_TOKEN is a setting of dcache-client, so this server requires no token; to require one, use --auth-token-file';
 }
 
 /** A template leaves the value empty if its secret is missing. */

@@ -34,3 +34,51 @@ test('a variable of another program causes a warning only if a setting uses it',
   assert.match(warningsOf('$OTHER').join(), /^\.env line 1: #/);
   assert.equal(parseDotenv('A=a#b\nB=$A\nDCACHE_ID=$B', '.env').warnings.length, 1);
 });
+
+test('a heading does not swallow the next assignment, and a quoted value keeps such lines', () => {
+  for (const end of ['\n', '\r\n', '\r']) {
+    const { variables, warnings } = parseDotenv(['Cache:', 'DCACHE_ID=a', 'TEXT="b', 'c:', 'd=e"'].join(end), '.env');
+    assert.deepEqual([variables, warnings], [{ DCACHE_ID: 'a', TEXT: 'b\nc:\nd=e' }, []]);
+  }
+});
+
+test('a line that mentions a setting takes effect, or causes a warning with its number and without its value', () => {
+  const neighbours = [
+    '',
+    'Cache:',
+    'Cache: ',
+    'A=',
+    'A="b',
+    "A='b",
+    'A=b"',
+    "# it's",
+    '"',
+    '[cache]',
+    'export',
+    'A=b\\',
+  ];
+  const prefixes = ['', 'export ', 'set ', '$env:', 'declare -x ', '- ', 'B=1 ', 'ENV ', '\t'];
+  const forms = prefixes.flatMap((prefix) => ['=', ':', ': ', ' = '].map((sign) => `${prefix}DCACHE_SECRET${sign}xyz`));
+  for (const before of neighbours)
+    for (const after of neighbours)
+      for (const form of forms) {
+        const text = `${before}\n${form}\n${after}\n`;
+        const { variables, warnings } = parseDotenv(text, '.env');
+        assert.match(
+          warnings.join(),
+          variables['DCACHE_SECRET'] === 'xyz' ? /^$/ : /^\.env line 2: DCACHE_SECRET /,
+          text,
+        );
+        assert.doesNotMatch(warnings.join(), /xyz/);
+      }
+});
+
+test('comments and placeholders may mention a setting', () => {
+  assert.deepEqual(parseDotenv(`# DCACHE_ID=a\nA=\${DCACHE_ID:-b} # DCACHE_ID=c\nB=$DCACHE_ID:1`, '.env').warnings, []);
+});
+
+test('a placeholder for a later or redefined variable causes a warning', () => {
+  for (const first of ['B=1', 'A=1'])
+    assert.match(parseDotenv(`${first}\nDCACHE_ID=$A\nA=2`, '.env').warnings.join(), /line 2: .* line 3, but Compose/);
+  assert.deepEqual(parseDotenv('A=1\nA=2\nDCACHE_ID=$A$$B\nB=1', '.env').warnings, []);
+});

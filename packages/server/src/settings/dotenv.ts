@@ -15,41 +15,107 @@ export interface Dotenv {
   readonly lines: readonly DotenvLine[];
   /** The variables whose values are in single quotes. */
   readonly quoted: ReadonlySet<string>;
-  /** For each value that Docker Compose would read differently. They quote no value, because it can be a secret. */
+  /** For each setting that has no effect, or that Docker Compose would read differently. They quote no value, because it can be a secret. */
   readonly warnings: readonly string[];
 }
 
 const hasPrefix = (text: string): boolean => /^[^\w#]*(?:export\s+)?DCACHE_/i.test(text);
+
+/** The beginning of an assignment, up to its value. */
+const assignment = /^\s*(?:export\s+)?([\w.-]+)(?:\s*=|:\s)\s*/;
+
+interface Statement {
+  /** The number of its first line. */
+  readonly line: number;
+  /** Several if a quoted value spans lines. */
+  readonly texts: readonly [string, ...string[]];
+  /** Undefined unless it is an assignment. */
+  readonly name: string | undefined;
+  /** As it is written, with its quotes and its comment. */
+  readonly value: string;
+  /** A line such as `Cache:`, for which the library would take the next assignment as the value. */
+  readonly isHeading: boolean;
+}
 
 /**
  * The library skips invalid lines and reports no positions, so this adds the lines for checks and messages. The warnings concern the
  * variables for which `isSetting` is true, and those that their placeholders name.
  */
 export function parseDotenv(content: string, file: string, isSetting: (name: string) => boolean = hasPrefix): Dotenv {
-  const variables = dotenv.parse(content);
-  const written = new Map<string, { readonly line: number; value: string }>();
-  let open: { readonly name: string; readonly quote: string } | undefined;
-  const lines = content.split(/\r?\n/).map((text, index) => {
-    if (open !== undefined) {
-      written.get(open.name)!.value += `\n${text}`;
-      if (text.includes(open.quote)) open = undefined;
-      return { text: '', name: undefined, hasPrefix: false };
-    }
-    const [, head, name, quote] = /^(\s*(?:export\s+)?([\w.-]+)(?:\s*=|:\s)\s*)(?:(["'`])(?!.*\3))?/.exec(text) ?? [];
-    if (name) written.set(name, { line: index + 1, value: text.slice(head!.length) });
-    if (name && quote && Object.hasOwn(variables, name) && variables[name]!.includes('\n')) open = { name, quote };
-    return { text, name, hasPrefix: hasPrefix(text) };
-  });
-  const quoted = [...written].flatMap(([name, { value }]) => (value.startsWith("'") ? name : []));
+  const statements = statementsOf(content.replace(/\r\n?/g, '\n'));
+  const variables = dotenv.parse(statements.flatMap(({ texts, isHeading }) => (isHeading ? '#' : texts)).join('\n'));
+  const written = new Map(statements.flatMap((one) => (one.name ? [[one.name, one] as const] : [])));
   const used = new Set([...written.keys()].filter(isSetting));
   // The loop also visits the names that it adds.
-  for (const name of used)
-    for (const [, other] of written.get(name)?.value.matchAll(/\$\{?(\w+)/g) ?? []) used.add(other!);
-  const warnings = [...written].flatMap(([name, { line, value }]) => {
-    const difference = used.has(name) && differenceFromCompose(value);
-    return difference ? `${file} line ${line}: ${difference}` : [];
+  for (const name of used) for (const other of placeholdersIn(written.get(name)?.value ?? '')) used.add(other);
+  const warnings = statements.flatMap((statement) => {
+    const { name = '', line, value } = statement;
+    const applies = used.has(name) && written.get(name) === statement;
+    const difference = applies && (differenceFromCompose(value) ?? forwardReference(statement, written));
+    return [
+      ...(difference ? [`line ${line}: ${difference}`] : []),
+      ...droppedSettings(statement, variables, isSetting),
+    ];
   });
-  return { variables, lines, quoted: new Set(quoted), warnings };
+  return {
+    variables,
+    lines: statements.flatMap(({ texts: [text, ...rest], name }) => [
+      { text, name, hasPrefix: hasPrefix(text) },
+      ...rest.map(() => ({ text: '', name: undefined, hasPrefix: false })),
+    ]),
+    quoted: new Set([...written].flatMap(([name, { value }]) => (value.startsWith("'") ? name : []))),
+    warnings: warnings.map((warning) => `${file} ${warning}`),
+  };
+}
+
+function statementsOf(content: string): Statement[] {
+  const lines = content.split('\n');
+  const quotedValue = /(["'`])(?:\\\1|(?!\1)[\s\S])*\1[^\S\n]*(?:#[^\n]*)?(?=\n|$)/y;
+  const statements: Statement[] = [];
+  for (let at = 0, offset = 0; at < lines.length; ) {
+    const first = lines[at]!;
+    const isHeading = /^\s*(?:export\s+)?[\w.-]+:$/.test(first) && assignment.test(lines[at + 1] ?? '');
+    const [head = '', name] = assignment.exec(first) ?? [];
+    quotedValue.lastIndex = offset + head.length;
+    const value = (name && quotedValue.exec(content)?.[0]) ?? first.slice(head.length);
+    const texts = [first, ...value.split('\n').slice(1)] as const;
+    statements.push({ line: at + 1, texts, name, value, isHeading });
+    at += texts.length;
+    offset += head.length + value.length + 1;
+  }
+  return statements;
+}
+
+/** A warning for each line that mentions a setting without assigning it. */
+function droppedSettings(
+  { line, texts, name, isHeading }: Statement,
+  variables: Dotenv['variables'],
+  isSetting: (name: string) => boolean,
+): string[] {
+  const isRead = name !== undefined && Object.hasOwn(variables, name);
+  return texts.flatMap((text, at) => {
+    const code = (isRead && at === 0 ? text.replace(assignment, '') : text).replace(/(^|\s)#.*/, '');
+    // Within a value, a name alone may be a placeholder or ordinary text.
+    const prefixed = (isRead ? /(?<![\w${])DCACHE_\w+(?=\s*[=:])/i : /(?<![\w${])DCACHE_\w+/i).exec(code)?.[0];
+    const leading = (isRead && at === 0) || isHeading ? undefined : /^\s*([\w.-]+)\s*[=:]/.exec(code)?.[1];
+    const setting = prefixed ?? (leading && isSetting(leading) ? leading : undefined);
+    if (setting === undefined) return [];
+    const remedy = isRead
+      ? `because it is part of the value that begins in line ${line}; check the quotes, and give it a line of its own`
+      : `because the line is not an assignment; write ${setting}=value`;
+    return `line ${line + at}: ${setting} may have no effect, ${remedy}`;
+  });
+}
+
+function placeholdersIn(value: string): string[] {
+  return [...value.matchAll(/\$\$|\$\{?(\w+)/g)].flatMap(([, name]) => name ?? []);
+}
+
+function forwardReference({ line, value }: Statement, written: ReadonlyMap<string, Statement>): string | undefined {
+  const names = value.startsWith("'") ? [] : placeholdersIn(value.replace(/\s#.*/, ''));
+  const later = names.map((name) => written.get(name)?.line ?? 0).find((other) => other > line);
+  if (later === undefined) return undefined;
+  return `a placeholder takes its value from line ${later}, but Compose uses only earlier lines; move that line up`;
 }
 
 /** `value` is the text after the `=`. The rules are those observed with Docker Compose 5.5. */

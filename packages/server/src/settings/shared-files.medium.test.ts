@@ -40,7 +40,7 @@ test('in a file of several programs, the section dcache has the settings', async
 });
 
 test('in the dotenv file of an application, the variables that begin with DCACHE_ are the settings', async () => {
-  const text = 'PORT=1\nPORT=2\nKEY="a\nb c\n"\nDCACHE_TOKEN=t\nDCACHE_HTTP=true\n';
+  const text = 'PORT=1\nPORT=2\nKEY="a\nb c\n"\nDCACHE_SOURCE_PASSWORD=t\nDCACHE_HTTP=true\n';
   for (const name of ['.env', '.env.production', '.env.test.local', 'app.env'])
     assert.deepEqual(await read(name, text), [{ http: 'true' }, ''], name);
   const [values, warnings] = await read('.env', `${text}LOG_LEVEL=verbose\nDCACHE_URL=x\n`);

@@ -1,0 +1,18 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { serverFlags } from '@dcache/base';
+import { loadConfiguration } from './config.js';
+import { settings } from './settings.js';
+
+test('the list from which other programs recognize the flags of the server is complete', () => {
+  const flags = [...settings.map(({ name }) => name), 'conf'];
+  const list = 'serverFlags in packages/base/src/command-line/habits.ts';
+  for (const flag of flags) assert.ok(serverFlags.includes(flag), `add ${flag} to ${list}`);
+  for (const flag of serverFlags) assert.ok(flags.includes(flag), `remove ${flag} from ${list}`);
+});
+
+test('the token of the client causes a warning at a server that requires none', async () => {
+  const warningsOf = async (...args: string[]) => (await loadConfiguration(args, { DCACHE_TOKEN: 'x' }, '1')).warnings;
+  assert.match(String(await warningsOf()), /requires no token.*--auth-token-file/);
+  assert.deepEqual(await warningsOf('--auth-token-file', 'tokens'), []);
+});
