@@ -4,13 +4,15 @@
 // - `npm test -- all`: both
 // - `npm test -- medium`, `-- computing` and `-- processes`: the three parts of the rest
 // - `npm test -- raft server/io`: all tests of some packages, or of folders in them
+// - `npm test -- bcache fast`: only these kinds of tests in these places
 // - `npm test -- FILE`: a test file, the tests of a source file, or those of a folder
 // - `npm test -- integration`: the tests of whole clusters
 // - `npm test -- install`: packing and installing
 //
 // The suffix of a file says to which group it belongs: see `kindOf`.
 //
-// With `--list`, it only prints the chosen files. Other flags are passed to `node --test`.
+// With `--list`, it only prints the chosen files. `--coverage` adds the lines that the tests have not reached in their packages.
+// Other flags are passed to `node --test`.
 //
 // The list of files is made from the sources, because `tsc -b` keeps the output of deleted files. The files are passed
 // one by one, because not all versions of Node.js accept folders or globs.
@@ -26,7 +28,7 @@ import { kindOf, testsFor } from './test/test-choice.mjs';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
 const wanted = process.argv.slice(2).filter((arg) => !arg.startsWith('-'));
-const passedOn = process.argv.slice(2).filter((arg) => arg.startsWith('-'));
+const passedOn = process.argv.slice(2).filter((arg) => arg.startsWith('-') && arg !== '--coverage');
 /** How many of the slowest files are printed. */
 const slowestFiles = 20;
 
@@ -67,6 +69,7 @@ const tests = suites.flatMap((suite) =>
 /** The names for groups of tests. */
 const named = new Map([
   ['all', () => true],
+  ['fast', ({ kind }) => kind === 'fast'],
   ['rest', ({ kind }) => kind !== 'fast'],
   ['medium', ({ kind }) => kind === 'medium'],
   ['computing', ({ kind }) => kind === 'computing'],
@@ -74,7 +77,9 @@ const named = new Map([
 ]);
 /** npm runs this script in the root, and names the folder of its user in INIT_CWD. */
 const bases = [process.env.INIT_CWD ?? process.cwd(), root];
-const asked = new Set(wanted.flatMap((word) => (named.has(word) ? tests.filter(named.get(word)) : testsOfPlace(word))));
+const places = wanted.filter((word) => !named.has(word));
+const groupNames = wanted.length === 0 ? ['fast'] : wanted.filter((word) => named.has(word));
+const asked = new Set(places.length === 0 ? tests : places.flatMap(testsOfPlace));
 
 function testsOfPlace(word) {
   const { found, why } = testsFor(word, tests, bases);
@@ -86,19 +91,35 @@ function testsOfPlace(word) {
   );
   process.exit(2);
 }
-const chosen = tests.filter((one) => (wanted.length === 0 ? one.kind === 'fast' : asked.has(one)));
+const chosen = tests.filter(
+  (one) => asked.has(one) && (groupNames.length === 0 || groupNames.some((name) => named.get(name)(one))),
+);
 if (passedOn.includes('--list')) {
   await print(chosen.map(({ source }) => `${relative(root, source)}\n`).join(''));
   process.exit();
 }
+const isOnlyFast = String(groupNames) === 'fast';
 const missing = chosen.filter(({ file }) => !existsSync(join(root, file)));
 if (missing.length > 0) {
   console.error(`not built: ${missing.map(({ file }) => file).join(', ')}; run npm run build`);
   process.exit(2);
 }
 if (chosen.length === 0) {
-  console.error('no tests found');
+  console.error(`${places.join(', ')} has no tests of the kind ${groupNames.join(', ')}`);
   process.exit(2);
+}
+
+if (process.argv.includes('--coverage')) {
+  if (!process.allowedNodeEnvironmentFlags.has('--test-coverage-include')) {
+    console.error(`coverage needs Node.js 24 or later, which maps it to the sources; this is ${process.version}`);
+    process.exit(2);
+  }
+  const packages = new Set(chosen.map(({ suite }) => (suite.usesPacked ? '*' : suite.name.split('/')[0])));
+  passedOn.push(
+    '--experimental-test-coverage',
+    '--test-coverage-exclude=**/*.test.*',
+    ...[...packages].map((name) => `--test-coverage-include=packages/${name}/{src,dist}/**`),
+  );
 }
 
 // Memory that is given back is overwritten at once, also in the programs that tests start (packages/base/src/bytes/reused-memory.ts).
@@ -116,8 +137,7 @@ for (const signal of ['SIGINT', 'SIGTERM'])
 const folder = mkdtempSync(join(tmpdir(), 'dcache-tests-'));
 // Most tests of clusters and all tests of installing use the packed programs: pack them once. For a few files, that takes
 // longer than it saves.
-const packs =
-  !process.env.PACKED_WORKSPACE && wanted.length > 0 && chosen.filter(({ suite }) => suite.usesPacked).length > 3;
+const packs = !process.env.PACKED_WORKSPACE && !isOnlyFast && chosen.filter(({ suite }) => suite.usesPacked).length > 3;
 const packed = packs ? join(folder, 'packed') : undefined;
 let code = 1;
 try {
@@ -141,7 +161,7 @@ function grouped(tests) {
     const isAlone = kind !== 'fast' || suite.usesPacked;
     // One process for the whole server would outlast all others.
     const ofPackage = name.startsWith('server/api/') ? 'server/api' : suite.name;
-    const shared = wanted.length === 0 ? ofPackage : dirname(name);
+    const shared = isOnlyFast ? ofPackage : dirname(name);
     // These run the same code, and optimizing it again would take a large part of their time in the gate.
     const runsNodes =
       process.env.FULL_TESTS !== '1' && kind === 'computing' && /^sim\/(capacity|failover|nodes)\//.test(name);

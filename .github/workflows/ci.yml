@@ -90,6 +90,10 @@ jobs:
         with:
           init-shell: none
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE" && npm install --global npm@11
+      - name: Check out the conformance suites
+        run: |
+          node scripts/test/fetch-conformance.mjs "$RUNNER_TEMP/conformance"
+          echo "CONFORMANCE_DIR=$RUNNER_TEMP/conformance" >> "$GITHUB_ENV"
       - if: matrix.steps == 'gate'
         run: .ci/run
       - if: matrix.steps != 'gate'

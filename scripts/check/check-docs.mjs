@@ -51,9 +51,15 @@ for (const [file, text] of texts)
     .replace(/^```[\s\S]*?^```/gm, (block) => block.replaceAll(/.+/g, ''))
     .split('\n')
     .entries())
-    for (const [, path] of line.matchAll(/`((?:[\w.@-]+\/)+[\w.-]+\.(?:ts|mjs)|[\w.-]+\.ts)`/g))
+    for (const [, path] of line.matchAll(/`((?:[\w.@-]+\/)+[\w.-]+\.(?:ts|mjs|md|proto|txt)|[\w.-]+\.(?:ts|proto))`/g))
       if (!known.some((one) => one.endsWith(`/${path}`)))
         faults.push(`${file}:${at + 1} names ${path}, which does not exist`);
+
+// Several packages have an `options.test.ts`, so the end of a path could match the wrong file. The guides must be unambiguous.
+for (const [, path] of texts.get('CONTRIBUTING.md').matchAll(/`([\w./-]+\.ts)`/g)) {
+  const matches = new Set(known.filter((one) => one.endsWith(`/${path}`)).map((one) => one.replace('/src/', '/')));
+  if (matches.size > 1) faults.push(`CONTRIBUTING.md names ${path}, which can mean several files; add its directory`);
+}
 
 for (const file of texts.keys()) {
   const name = /^docs\/design\/(?!README)(.+)$/.exec(file)?.[1];

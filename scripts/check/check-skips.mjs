@@ -1,7 +1,6 @@
 // Usage: check-skips.mjs RECORD LIST... Prints the tests that were skipped, and have run in no other step. Exits with 1 if one of them
 // is not in the list. `test-skips.mjs` writes the record.
 import { readFileSync } from 'node:fs';
-import { noConformanceData } from '@dcache/testing';
 
 const linesOf = (path) => readFileSync(path, 'utf8').match(/^[^#\n].*/gm) ?? [];
 const tests = linesOf(process.argv[2]).map((line) => JSON.parse(line));
@@ -11,7 +10,7 @@ const run = new Set(tests.filter(({ skip }) => skip === false).map(idOf));
 const skipped = new Map(tests.filter((test) => !run.has(idOf(test))).map((test) => [idOf(test), test.skip]));
 
 for (const [id, reason] of skipped) {
-  const isAllowed = reason === noConformanceData || allowed.some((start) => id.startsWith(start));
+  const isAllowed = allowed.some((start) => id.startsWith(start));
   console.log(`${isAllowed ? 'skipped' : 'NOT ALLOWED'}  ${id} (${reason})`);
   if (!isAllowed) process.exitCode = 1;
 }

@@ -1,5 +1,5 @@
 import { fromUtf8, SeededRandom, utf8 } from '@dcache/base';
-import { turn, until } from '@dcache/testing';
+import { steadyClock, turn, until } from '@dcache/testing';
 import type { ConfChangeV2 } from '#src/core/conf-change.js';
 import type { ConfState, NodeId, SnapshotMetadata } from '#src/core/message.js';
 import { type LogStorage, MemoryStorage } from '#src/log/storage.js';
@@ -72,7 +72,7 @@ export class TestCluster implements AsyncDisposable {
 
   constructor(options: Partial<RaftNodeOptions<string | undefined>> = {}) {
     // Elections take 0.3 to 0.6 s. With shorter timeouts, a slow machine loses leaders during a test.
-    this.#options = { tickMs: 10, electionTicks: 30, heartbeatTicks: 3, ...options };
+    this.#options = { tickMs: 10, electionTicks: 30, heartbeatTicks: 3, clock: steadyClock, ...options };
     // The timers of the clock do not keep the process alive, but a test must wait for them.
     this.#keepAlive = setInterval(() => {}, 1000);
   }

@@ -30,6 +30,7 @@ export { forceIoThreads, noThreads } from './io-threads.js';
 export { clientBin, dcacheBin, embeddedModule } from './programs.js';
 export { type S3Program, startRealS3 } from './real-s3.js';
 export { conformanceDirectory, noConformanceData, onlyOnLinux } from './requirements.js';
+export { steadyClock } from './steady-clock.js';
 export { type Certificate, TestCa } from './test-ca.js';
 export { turn } from './turn.js';
 export { eventually, until } from './until.js';

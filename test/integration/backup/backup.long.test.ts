@@ -83,6 +83,7 @@ test('a cluster of three hands over every acknowledged write, although its leade
   }
   // A follower keeps its entries for ten seconds.
   if (performance.now() - startMs < 10_000) for (const { log } of old) assert.doesNotMatch(log, /uploaded a snapshot/);
+  else t.diagnostic('the changes of the leader took so long that snapshots were allowed');
 
   // The leader that has sealed the log cannot upload the rest. Its successor must, and must take no write.
   const sealer = (): BackedNode | undefined => old.find(({ log }) => log.includes('stops taking writes'));

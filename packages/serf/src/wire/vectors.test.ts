@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { conformanceDirectory, noConformanceData } from '@dcache/testing';
@@ -33,7 +33,7 @@ interface Vector {
 // dist/wire -> packages/serf -> the repository
 const folder = conformanceDirectory;
 const file = join(folder, 'serf', 'vectors.json');
-const skip = noConformanceData;
+const skip = noConformanceData || (!existsSync(file) && 'CONFORMANCE_DIR has no captured messages of Serf');
 const vectors = skip === false ? (JSON.parse(readFileSync(file, 'utf8')) as { vectors: Vector[] }).vectors : [];
 const open = { keyring: undefined, label: new Uint8Array(0) };
 const seen = new Set<string>();

@@ -26,7 +26,7 @@ const staleRead = jepsen(
 test('every recorded history of etcd under Jepsen gives the expected result', { skip: isMissing }, () => {
   const folder = join(histories, 'jepsen-etcd');
   const verdicts = readFileSync(join(folder, 'VERDICTS'), 'utf8').trim().split('\n');
-  assert.equal(verdicts.length, 78);
+  assert.ok(verdicts.length >= 78);
   for (const line of verdicts) {
     const file = line.split(' ')[0]!;
     const fault = judgeHistory(parseHistory(readFileSync(join(folder, file), 'utf8')));

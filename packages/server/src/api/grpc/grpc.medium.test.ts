@@ -68,7 +68,8 @@ function call<Request, Response>(
       method.responseDeserialize,
       request,
       metadata,
-      { deadline: Date.now() + 15_000 },
+      // Longer than any wait of a test: a call that expires would make room for another one.
+      { deadline: Date.now() + 300_000 },
       (error, response) => (error ? reject(error) : resolve(response!)),
     );
   });
@@ -315,7 +316,8 @@ test('the number of concurrent calls on a connection is limited; the others wait
   const calls = Array.from({ length: maxCalls + 200 }, () =>
     failure(call(client, cacheService.get, grpcGetRequest('k'))),
   );
-  await until('as many as may', () => reads === maxCalls);
+  await until('as many as may', () => reads >= maxCalls);
+  assert.equal(reads, maxCalls);
   open();
   await Promise.all([first, ...calls]);
   assert.equal(reads, maxCalls + 201, 'all came to their turn');
