@@ -94,7 +94,13 @@ export class S3Client {
     if (this.#signingKeys.size > 8) this.#signingKeys.clear();
     const url = `${base.href}${path}`;
     const signed = await new AwsV4Signer({
-      ...{ method, url, service: 's3', region, accessKeyId, secretAccessKey, cache: this.#signingKeys },
+      method,
+      url,
+      service: 's3',
+      region,
+      accessKeyId,
+      secretAccessKey,
+      cache: this.#signingKeys,
       headers: { ...headers, 'x-amz-content-sha256': content?.sha256 ?? 'UNSIGNED-PAYLOAD' },
       ...(sessionToken && { sessionToken }),
     }).sign();

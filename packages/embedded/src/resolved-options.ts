@@ -182,7 +182,12 @@ export function resolveOptions(
     backupKey: options.backupKey,
     metricsToken: options.metricsToken || undefined,
     logsDetails,
-    ...{ backup, backupIntervalMs, backupRetentionMs, backupTakeoverMs, backupMaxAgeMs, backupRequired },
+    backup,
+    backupIntervalMs,
+    backupRetentionMs,
+    backupTakeoverMs,
+    backupMaxAgeMs,
+    backupRequired,
     hasCredentials: !!backupCredentials,
   };
   return { ...own, expect, streamPort, maxBytes, eviction, http, hasEnded: new Int32Array(new SharedArrayBuffer(4)) };

@@ -6,16 +6,16 @@ import { timesFields } from './levels.js';
 import { withMarkerChecks } from './marker-checks.js';
 import type { RemoteJob } from './resp/job-codec.js';
 
-/** What the encoding of the result of a job has depended on. */
+/** @deprecated No supported version needs it. What the encoding of the result of a job has depended on. */
 export type JobForm = Pick<RemoteJob, 'steps' | 'version'> & { readonly isEarlier?: boolean };
 
-/** Whether a leader of version 0.2.0 can run the first step of a job. */
+/** @deprecated No supported version needs it. Whether a leader of version 0.2.0 can run the first step of a job. */
 export function hasEarlierForm({ steps: [step], isAlone, hasTexts }: RemoteJob): boolean {
   const isKnown = step!.kind === 'single' || step!.kind === 'transaction';
   return isKnown && step!.watched.length === 0 && !isAlone && !hasTexts;
 }
 
-/** The command as version 0.2.0 writes it. Throws a `DcacheError` if there is no such form. */
+/** @deprecated No supported version needs it. The command as version 0.2.0 writes it. Throws a `DcacheError` if there is no such form. */
 export function earlierForm(command: Command): Command {
   switch (command.type) {
     case CommandType.transaction:

@@ -16,11 +16,11 @@ export const collectionsLevel = 7;
  * fields. It is that of version 0.3.0.
  */
 export const atomicLevel = 8;
-/** Feature level of nodes that answer a `timeRequest` of another node. */
+/** @deprecated All supported peers have it. Feature level of nodes that answer a `timeRequest` of another node. */
 export const timeProbeLevel = 9;
 /** Feature level for `SealCommand`. */
 const sealLevel = 9;
-/** Feature level of nodes that take part in the leader's stream of pub/sub messages. It is that of version 0.6.0. */
+/** @deprecated All supported peers have it. Feature level of nodes that take part in the leader's stream of pub/sub messages. It is that of version 0.6.0. */
 export const messageStreamLevel = 10;
 /** Feature level from which the store evicts by version 2 of its policies. It is that of version 0.8.0. */
 export const evictionLevel = 11;

@@ -82,7 +82,7 @@ export class Keeper {
   }
 
   ask(): NearNews {
-    this.cache.hear({ ask: ++this.#ask, forgotten: 0 });
+    this.cache.receive({ ask: ++this.#ask, forgotten: 0 });
     return this.told.at(-1)!;
   }
 

@@ -31,8 +31,14 @@ interface NodeRedis extends EventEmitter {
 
 /** The methods that use the connection without `sendCommand`, and the commands that they stand for. */
 const bypassing: Readonly<Record<string, string>> = {
-  ...{ SUBSCRIBE: 'subscribe', subscribe: 'subscribe', PSUBSCRIBE: 'subscribe', pSubscribe: 'subscribe' },
-  ...{ SSUBSCRIBE: 'subscribe', sSubscribe: 'subscribe', SUNSUBSCRIBE: 'unsubscribe', sUnsubscribe: 'unsubscribe' },
+  SUBSCRIBE: 'subscribe',
+  subscribe: 'subscribe',
+  PSUBSCRIBE: 'subscribe',
+  pSubscribe: 'subscribe',
+  SSUBSCRIBE: 'subscribe',
+  sSubscribe: 'subscribe',
+  SUNSUBSCRIBE: 'unsubscribe',
+  sUnsubscribe: 'unsubscribe',
   ...{
     UNSUBSCRIBE: 'unsubscribe',
     unsubscribe: 'unsubscribe',

@@ -42,7 +42,7 @@ function leading(): { exchange: SnapshotExchange; sent: SnapshotPiece[]; reports
     report: (to, ok) => void reports.push([to, ok]),
     onRestored: () => {},
     step: () => {},
-    onHopeless: () => {},
+    onUnrecoverable: () => {},
   });
   return { exchange, sent, reports };
 }

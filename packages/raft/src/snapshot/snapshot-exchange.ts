@@ -42,7 +42,7 @@ export interface SnapshotExchangeOptions {
   /** Passes a snapshot from a leader of `term` to the core. */
   readonly step: (from: NodeId, term: number, metadata: SnapshotMetadata) => void;
   /** The state is lost, and no node has sent another. */
-  readonly onHopeless: (error: RaftError) => void;
+  readonly onUnrecoverable: (error: RaftError) => void;
 }
 
 /**
@@ -249,7 +249,7 @@ export class SnapshotExchange {
     const nowMs = this.#options.clock.monotonicMs();
     if (nowMs - this.#lostAtMs > 2 * this.#options.timeoutMs) {
       const why = `the state was lost half-way through a snapshot (${wordsOf(this.#lostBy)}), and no other came for ${2 * this.#options.timeoutMs} ms`;
-      this.#options.onHopeless(new RaftError('state-machine', why, { cause: this.#lostBy, reason: 'state-lost' }));
+      this.#options.onUnrecoverable(new RaftError('state-machine', why, { cause: this.#lostBy, reason: 'state-lost' }));
       return;
     }
     const leader = this.#options.leader();

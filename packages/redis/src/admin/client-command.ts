@@ -10,11 +10,22 @@ const maxPauseMs = 86_400_000;
 
 /** As `Definition.subcommands`. */
 export const clientSubcommands: Readonly<Record<string, string>> = {
-  ...{ caching: '(YES | NO)', getname: '', getredir: '', id: '', info: '' },
+  caching: '(YES | NO)',
+  getname: '',
+  getredir: '',
+  id: '',
+  info: '',
   kill: '(address | (ADDR | ID | LADDR | MAXAGE | SKIPME | TYPE | USER) value ...)',
-  ...{ list: '[TYPE type | ID id ...]', 'no-evict': '(ON | OFF)', 'no-touch': '(ON | OFF)' },
-  ...{ pause: 'milliseconds [WRITE | ALL]', reply: '(ON | OFF | SKIP)', setinfo: '(LIB-NAME | LIB-VER) text' },
-  ...{ setname: 'name', tracking: '(ON | OFF) [option ...]', trackinginfo: '', unblock: 'id [TIMEOUT | ERROR]' },
+  list: '[TYPE type | ID id ...]',
+  'no-evict': '(ON | OFF)',
+  'no-touch': '(ON | OFF)',
+  pause: 'milliseconds [WRITE | ALL]',
+  reply: '(ON | OFF | SKIP)',
+  setinfo: '(LIB-NAME | LIB-VER) text',
+  setname: 'name',
+  tracking: '(ON | OFF) [option ...]',
+  trackinginfo: '',
+  unblock: 'id [TIMEOUT | ERROR]',
   unpause: '',
 };
 

@@ -71,9 +71,16 @@ export function describe(client: RespClient, node: Node): string {
     watch: client.watched.size,
     qbuf: requests,
     // Buffers have no unused part here, and arguments are views of `qbuf`.
-    ...{ 'qbuf-free': 0, 'argv-mem': 0, 'multi-mem': queuedBytes, rbs: 0, rbp: 0 },
+    'qbuf-free': 0,
+    'argv-mem': 0,
+    'multi-mem': queuedBytes,
+    rbs: 0,
+    rbp: 0,
     // All unread replies are in one buffer. Redis divides them into `obl` and a list of `oll` parts.
-    ...{ obl: replies, oll: 0, omem: 0, 'tot-mem': requests + queuedBytes + replies },
+    obl: replies,
+    oll: 0,
+    omem: 0,
+    'tot-mem': requests + queuedBytes + replies,
     events: replies > 0 ? 'rw' : 'r',
     cmd: lastCommand || 'NULL',
     user: 'default',

@@ -190,7 +190,10 @@ export function commandCommand(table: () => Table): Definition {
   return {
     syntax: 'command [subcommand [argument ...]]',
     subcommands: {
-      ...{ count: '', docs: '[name ...]', getkeys: 'name [argument ...]', info: '[name ...]' },
+      count: '',
+      docs: '[name ...]',
+      getkeys: 'name [argument ...]',
+      info: '[name ...]',
       getkeysandflags: 'name [argument ...]',
       list: '[FILTERBY (MODULE name | ACLCAT category | PATTERN pattern)]',
     },

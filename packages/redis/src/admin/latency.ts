@@ -95,7 +95,12 @@ function latency(args: Arguments, { server }: RespClient): RespReply {
 export const latencyCommand: Definition = {
   syntax: 'latency',
   subcommands: {
-    ...{ doctor: '', graph: 'event', histogram: '[command ...]', history: 'event', latest: '', reset: '[event ...]' },
+    doctor: '',
+    graph: 'event',
+    histogram: '[command ...]',
+    history: 'event',
+    latest: '',
+    reset: '[event ...]',
   },
   summary: 'Returns how long requests take.',
   right: readsOnly('DOCTOR', 'GRAPH', 'HELP', 'HISTOGRAM', 'HISTORY', 'LATEST'),

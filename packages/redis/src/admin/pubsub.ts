@@ -29,7 +29,7 @@ function countOf({ subscriptions }: RespClient, kind: SubscriptionKind): number 
 
 const nameOfKind = { channel: 'channel', pattern: 'pattern', shard: 'shardchannel' } as const;
 
-function subscribing(name: string, kind: SubscriptionKind): Definition {
+function defineSubscribe(name: string, kind: SubscriptionKind): Definition {
   const label = bytesOf(name);
   return {
     syntax: `${name} ${nameOfKind[kind]} ...`,
@@ -77,7 +77,7 @@ function* subscribe(
   );
 }
 
-function unsubscribing(name: string, kind: SubscriptionKind): Definition {
+function defineUnsubscribe(name: string, kind: SubscriptionKind): Definition {
   const label = bytesOf(name);
   return {
     syntax: `${name} [${nameOfKind[kind]} ...]`,
@@ -122,7 +122,7 @@ function inTurns(steps: Steps<RespReply | Promise<RespReply>>, { server }: RespC
   })();
 }
 
-function publishing(name: string, kind: 'channel' | 'shard'): Definition {
+function definePublish(name: string, kind: 'channel' | 'shard'): Definition {
   const toMessage = (args: Arguments, revision: number): Message => {
     checkChannel(args[1]!);
     return { kind, revision, channel: args[1]!, payload: args[2]! };
@@ -245,19 +245,22 @@ async function pubsub(args: Arguments, client: RespClient): Promise<RespReply> {
 }
 
 export const pubsubCommands: readonly RespCommand[] = define('pubsub', [
-  subscribing('subscribe', 'channel'),
-  subscribing('psubscribe', 'pattern'),
-  subscribing('ssubscribe', 'shard'),
-  unsubscribing('unsubscribe', 'channel'),
-  unsubscribing('punsubscribe', 'pattern'),
-  unsubscribing('sunsubscribe', 'shard'),
-  publishing('publish', 'channel'),
-  publishing('spublish', 'shard'),
+  defineSubscribe('subscribe', 'channel'),
+  defineSubscribe('psubscribe', 'pattern'),
+  defineSubscribe('ssubscribe', 'shard'),
+  defineUnsubscribe('unsubscribe', 'channel'),
+  defineUnsubscribe('punsubscribe', 'pattern'),
+  defineUnsubscribe('sunsubscribe', 'shard'),
+  definePublish('publish', 'channel'),
+  definePublish('spublish', 'shard'),
   {
     syntax: 'pubsub',
     subcommands: {
-      ...{ channels: '[pattern]', numpat: '', numsub: '[channel ...]' },
-      ...{ shardchannels: '[pattern]', shardnumsub: '[channel ...]' },
+      channels: '[pattern]',
+      numpat: '',
+      numsub: '[channel ...]',
+      shardchannels: '[pattern]',
+      shardnumsub: '[channel ...]',
     },
     summary: 'Returns the subscriptions on all nodes.',
     right: 'read',

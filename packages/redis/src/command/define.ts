@@ -57,7 +57,16 @@ type Field = keyof ReadCommand | keyof WriteCommand | keyof ChangeCommand | keyo
 
 /** Every field of every kind. */
 const fields: Readonly<Record<Field, 0>> = {
-  ...{ name: 0, kind: 0, right: 0, syntax: 0, arity: 0, keys: 0, keysAt: 0, summary: 0, group: 0, flags: 0 },
+  name: 0,
+  kind: 0,
+  right: 0,
+  syntax: 0,
+  arity: 0,
+  keys: 0,
+  keysAt: 0,
+  summary: 0,
+  group: 0,
+  flags: 0,
   ...{
     isForScripts: 0,
     runsScript: 0,
@@ -69,9 +78,26 @@ const fields: Readonly<Record<Field, 0>> = {
     toPlan: 0,
     runInSteps: 0,
   },
-  ...{ list: 0, combine: 0, toCommand: 0, divide: 0, toReply: 0, removal: 0, insteadFor: 0 },
-  ...{ replaceCollection: 0, runRound: 0, hasRounds: 0, asRead: 0, asWrite: 0, isImmediate: 0, outlivesClient: 0 },
-  ...{ declaresNoWrites: 0, isForSubscribers: 0, runInScript: 0, onAdmit: 0, beforeExec: 0, toMessage: 0 },
+  list: 0,
+  combine: 0,
+  toCommand: 0,
+  divide: 0,
+  toReply: 0,
+  removal: 0,
+  insteadFor: 0,
+  replaceCollection: 0,
+  runRound: 0,
+  hasRounds: 0,
+  asRead: 0,
+  asWrite: 0,
+  isImmediate: 0,
+  outlivesClient: 0,
+  declaresNoWrites: 0,
+  isForSubscribers: 0,
+  runInScript: 0,
+  onAdmit: 0,
+  beforeExec: 0,
+  toMessage: 0,
 };
 
 /** Gives all commands the same fields in the same order. With many shapes, V8 searches for a field at each access. */

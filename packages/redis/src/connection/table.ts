@@ -31,7 +31,7 @@ import { streamInfoCommands } from '../types/stream-info.js';
 import { streamReadCommands } from '../types/stream-reads.js';
 import { streamCommands } from '../types/streams.js';
 import { stringCommands } from '../types/strings.js';
-import { waitingCommands } from '../types/waiting-commands.js';
+import { blockingCommands } from '../types/blocking-commands.js';
 import { transactionCommands } from './transactions.js';
 
 /** The definition of every command. No name may occur twice. */
@@ -46,7 +46,7 @@ export const definitions: readonly RespCommand[] = [
   ...sortedSetCommands,
   ...geoCommands,
   ...listCommands,
-  ...waitingCommands,
+  ...blockingCommands,
   ...streamCommands,
   ...streamDeleteCommands,
   ...streamGroupCommands,

@@ -85,7 +85,11 @@ async function take(step: Step, plan: WaitPlan, stop: TaskStop, isGone: () => bo
     const maxBytes = command.kind === 'read' ? freeBytes : Number.MAX_SAFE_INTEGER;
     const task: LeaderTask = {
       steps: [{ kind: 'wait', commands: [{ args, database }], watched: [], remember }],
-      ...{ version: writer.version, maxBytes, isAlone: false, hasTexts: false, stop },
+      version: writer.version,
+      maxBytes,
+      isAlone: false,
+      hasTexts: false,
+      stop,
       fits: (bytes) => bytes <= maxBytes,
     };
     const { outcomes, revision = 0 } = await server.tasks.run(task);

@@ -97,11 +97,11 @@ function write(entries: Entries, key: Uint8Array, dumped: Dumped, expiresAtMs: n
     checkRefused(entries.apply(updateCommand(key, update)));
     return;
   }
-  checkRefused(entries.apply(filling(key, dumped)));
-  if (expiresAtMs !== 0) entries.apply(expiring(key, atTime(expiresAtMs)));
+  checkRefused(entries.apply(restoreItemsCommand(key, dumped)));
+  if (expiresAtMs !== 0) entries.apply(expiryCommand(key, atTime(expiresAtMs)));
 }
 
-function filling(key: Uint8Array, dumped: Exclude<Dumped, { readonly value: unknown }>): UpdateCommand {
+function restoreItemsCommand(key: Uint8Array, dumped: Exclude<Dumped, { readonly value: unknown }>): UpdateCommand {
   if ('items' in dumped)
     return changeOf(key, dumped.collection, 'restore', restoring(dumped.collection, dumped.items), { replaces: true });
   const stream = new Stream(undefined);
@@ -109,7 +109,7 @@ function filling(key: Uint8Array, dumped: Exclude<Dumped, { readonly value: unkn
   return changeOf(key, CollectionType.stream, 'restore', put(stream.newItems), { replaces: true });
 }
 
-function expiring(key: Uint8Array, expiry: Expiry): UpdateCommand {
+function expiryCommand(key: Uint8Array, expiry: Expiry): UpdateCommand {
   return { type: CommandType.update, key, update: { type: UpdateType.expire, expiry, only: ExpireOnly.always } };
 }
 
@@ -119,13 +119,13 @@ function asWrite(args: Arguments): Pick<WriteCommand, 'toCommand' | 'toReply'> |
   if (payload.length <= largeChangeBytes || payload[0] === stringType) return undefined;
   const read = (): UpdateCommand | undefined => {
     const dumped = parsed(payload);
-    return 'value' in dumped ? undefined : filling(key, dumped);
+    return 'value' in dumped ? undefined : restoreItemsCommand(key, dumped);
   };
   const options = ifValid(() => optionsOf(args, 0));
   const filled = options && ifValid(() => new Allowance().run(read));
   if (!filled) return undefined;
   const { replaces, expiresAtMs: ms, isTimeOfDay } = options;
-  const timed = ms === 0 ? [] : [expiring(key, isTimeOfDay ? atTime(ms) : { type: ExpiryType.after, ms })];
+  const timed = ms === 0 ? [] : [expiryCommand(key, isTimeOfDay ? atTime(ms) : { type: ExpiryType.after, ms })];
   return {
     toCommand: (_, { nowMs }) => ({
       type: CommandType.transaction,

@@ -10,7 +10,7 @@ import { setDebugMode } from './debug/mode.js';
 import { evaluate, keyCount, permissions, type Seen, type Table } from './evaluate.js';
 
 /** EVAL and EVALSHA. They differ in how they identify the script. */
-function evaluating(name: 'eval' | 'evalsha', isReadOnly: boolean, all: Table): Definition {
+function defineEval(name: 'eval' | 'evalsha', isReadOnly: boolean, all: Table): Definition {
   const find = (args: Arguments, { server }: Seen): Script => {
     const script = name === 'eval' ? server.scripts.scriptOf(args[1]!) : server.scripts.get(textOf(args[1]!));
     if (!script) throw new RespError('NOSCRIPT No matching script. Please use EVAL.');
@@ -101,10 +101,10 @@ function script(args: Arguments, client: RespClient, all: Table): RespReply | Pr
 
 export function scriptCommands(all: Table): readonly RespCommand[] {
   return define('scripting', [
-    evaluating('eval', false, all),
-    evaluating('evalsha', false, all),
-    evaluating('eval', true, all),
-    evaluating('evalsha', true, all),
+    defineEval('eval', false, all),
+    defineEval('evalsha', false, all),
+    defineEval('eval', true, all),
+    defineEval('evalsha', true, all),
     {
       syntax: 'script',
       subcommands: {

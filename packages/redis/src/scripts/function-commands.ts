@@ -47,7 +47,7 @@ function sourceFor(library: FunctionLibrary): Omit<LuaSource, 'name'> {
   return source;
 }
 
-function calling(isReadOnly: boolean, all: Table): Definition {
+function defineFcall(isReadOnly: boolean, all: Table): Definition {
   const described = {
     syntax: `fcall${isReadOnly ? '_ro' : ''} function numkeys [key ...] [arg ...]`,
     flags: `${isReadOnly ? 'readonly ' : ''}noscript stale skip_monitor no_mandatory_keys movablekeys`,
@@ -229,12 +229,16 @@ function read(args: Arguments, entries: Read): RespReply {
 
 export function functionCommands(all: Table): readonly RespCommand[] {
   return define('scripting', [
-    calling(false, all),
-    calling(true, all),
+    defineFcall(false, all),
+    defineFcall(true, all),
     {
       syntax: 'function',
       subcommands: {
-        ...{ delete: 'library-name', dump: '', flush: '[ASYNC | SYNC]', kill: '', stats: '' },
+        delete: 'library-name',
+        dump: '',
+        flush: '[ASYNC | SYNC]',
+        kill: '',
+        stats: '',
         list: '[LIBRARYNAME library-name-pattern] [WITHCODE]',
         load: '[REPLACE] function-code',
         restore: 'serialized-value [FLUSH | APPEND | REPLACE]',

@@ -47,7 +47,7 @@ export class MasterWatch {
 
   /** A client of this node has asked for this name. */
   learn(name: string): void {
-    this.hear(name);
+    this.receive(name);
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - (this.#names.get(name) ?? nowMs) < shareMs) return;
     this.#names.set(name, nowMs);
@@ -55,7 +55,7 @@ export class MasterWatch {
   }
 
   /** A client of any node has asked for this name. */
-  hear(name: string): void {
+  receive(name: string): void {
     const fits = this.#names.size < maxNames && name.length <= maxNameLength;
     if (fits && !this.#names.has(name)) this.#names.set(name, Number.NEGATIVE_INFINITY);
     this.start();

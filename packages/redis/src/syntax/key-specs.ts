@@ -182,7 +182,7 @@ function described(type: string, spec: readonly (readonly [RespReply, RespReply]
   ]);
 }
 
-function beginning(first: First): RespReply {
+function beginSearchOf(first: First): RespReply {
   if (first === 'unknown') return described(first, []);
   if (typeof first === 'number') return described('index', [['index', first]]);
   const [keyword, from] = first;
@@ -192,7 +192,7 @@ function beginning(first: First): RespReply {
   ]);
 }
 
-function finding({ first, find }: KeySpec): RespReply {
+function findKeysOf({ first, find }: KeySpec): RespReply {
   if (first === 'unknown') return described(first, []);
   if (typeof find === 'string')
     return described('keynum', [
@@ -215,8 +215,8 @@ export function keySpecsOf(name: string): RespReply {
       (spec) =>
         new RespMap([
           ['flags', flagSet(spec.flags)],
-          ['begin_search', beginning(spec.first)],
-          ['find_keys', finding(spec)],
+          ['begin_search', beginSearchOf(spec.first)],
+          ['find_keys', findKeysOf(spec)],
         ]),
     ),
   );

@@ -38,8 +38,16 @@ export interface Search {
 
 export function newSearch(): Search {
   return {
-    ...{ center: undefined, radius: undefined, box: undefined, unit: 1, count: 0, isAny: false, order: undefined },
-    ...{ shown: new Set(), target: undefined, storesDistance: false },
+    center: undefined,
+    radius: undefined,
+    box: undefined,
+    unit: 1,
+    count: 0,
+    isAny: false,
+    order: undefined,
+    shown: new Set(),
+    target: undefined,
+    storesDistance: false,
   };
 }
 

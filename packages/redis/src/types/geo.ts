@@ -117,7 +117,7 @@ function storedAt(args: Arguments): readonly number[] {
   return places;
 }
 
-function searching(name: string, syntax: string, summary: string, at: number): readonly Definition[] {
+function defineSearch(name: string, syntax: string, summary: string, at: number): readonly Definition[] {
   return [
     {
       syntax: `${name} ${syntax} ${asked} ${stored}`,
@@ -140,7 +140,7 @@ function searching(name: string, syntax: string, summary: string, at: number): r
 }
 
 /** Reads the places of members. `toReply` gets undefined for those that are missing. */
-function placing(name: string, summary: string, toReply: (place: Place | undefined) => RespReply): Definition {
+function defineLookup(name: string, summary: string, toReply: (place: Place | undefined) => RespReply): Definition {
   return {
     syntax: `${name} key [member ...]`,
     summary,
@@ -170,10 +170,10 @@ export const geoCommands: readonly RespCommand[] = define('geo', [
       return (distanceOf(placeOf(one.score), placeOf(other.score)) / meters).toFixed(4);
     },
   },
-  placing('geohash', 'Returns places as geohashes.', (place) => place && geohashOf(place)),
-  placing('geopos', 'Returns the coordinates of places.', (place) => (place ? coordinates(place) : nullArray)),
-  ...searching('georadius', `key longitude latitude radius ${unit}`, 'Returns the places around a point.', 4),
-  ...searching('georadiusbymember', `key member radius ${unit}`, 'Returns the places around another one.', 3),
+  defineLookup('geohash', 'Returns places as geohashes.', (place) => place && geohashOf(place)),
+  defineLookup('geopos', 'Returns the coordinates of places.', (place) => (place ? coordinates(place) : nullArray)),
+  ...defineSearch('georadius', `key longitude latitude radius ${unit}`, 'Returns the places around a point.', 4),
+  ...defineSearch('georadiusbymember', `key member radius ${unit}`, 'Returns the places around another one.', 3),
   {
     syntax: `geosearch key ${area} ${asked}`,
     summary: 'Returns the places in an area.',

@@ -41,7 +41,7 @@ function outcomesOf(reply: Reply | undefined, unchanged: number): RespReply {
   );
 }
 
-function expiring(name: string, unit: string, time: string, summary: string): Definition {
+function defineExpire(name: string, unit: string, time: string, summary: string): Definition {
   return {
     syntax: `${name} key ${time} [NX | XX | GT | LT] ${fieldList}`,
     flags: 'write fast',
@@ -56,7 +56,7 @@ function expiring(name: string, unit: string, time: string, summary: string): De
 }
 
 /** As in Redis, seconds are rounded up. */
-function telling(name: string, unitMs: number, isTimeOfDay: boolean, summary: string): Definition {
+function defineTtl(name: string, unitMs: number, isTimeOfDay: boolean, summary: string): Definition {
   return {
     syntax: `${name} key ${fieldList}`,
     flags: 'readonly fast',
@@ -103,14 +103,14 @@ function validOptions(args: Arguments): FieldOptions | undefined {
 }
 
 export const hashFieldCommands: readonly RespCommand[] = define('hash', [
-  expiring('hexpire', 'EX', 'seconds', 'Sets the TTL of fields in seconds.'),
-  expiring('hpexpire', 'PX', 'milliseconds', 'Sets the TTL of fields in milliseconds.'),
-  expiring('hexpireat', 'EXAT', 'unix-time-seconds', 'Sets the expiry time of fields in seconds.'),
-  expiring('hpexpireat', 'PXAT', 'unix-time-milliseconds', 'Sets the expiry time of fields in milliseconds.'),
-  telling('httl', 1_000, false, 'Returns the TTL of fields in seconds.'),
-  telling('hpttl', 1, false, 'Returns the TTL of fields in milliseconds.'),
-  telling('hexpiretime', 1_000, true, 'Returns the expiry time of fields in seconds.'),
-  telling('hpexpiretime', 1, true, 'Returns the expiry time of fields in milliseconds.'),
+  defineExpire('hexpire', 'EX', 'seconds', 'Sets the TTL of fields in seconds.'),
+  defineExpire('hpexpire', 'PX', 'milliseconds', 'Sets the TTL of fields in milliseconds.'),
+  defineExpire('hexpireat', 'EXAT', 'unix-time-seconds', 'Sets the expiry time of fields in seconds.'),
+  defineExpire('hpexpireat', 'PXAT', 'unix-time-milliseconds', 'Sets the expiry time of fields in milliseconds.'),
+  defineTtl('httl', 1_000, false, 'Returns the TTL of fields in seconds.'),
+  defineTtl('hpttl', 1, false, 'Returns the TTL of fields in milliseconds.'),
+  defineTtl('hexpiretime', 1_000, true, 'Returns the expiry time of fields in seconds.'),
+  defineTtl('hpexpiretime', 1, true, 'Returns the expiry time of fields in milliseconds.'),
   {
     syntax: `hpersist key ${fieldList}`,
     flags: 'write fast',

@@ -30,7 +30,7 @@ function pairsOf(args: Arguments): ReturnType<typeof item>[] {
   return times(args.length / 2 - 1, (at) => item(args[2 * at + 2]!, args[2 * at + 3]!));
 }
 
-function setting(name: string, summary: string, toReply: (count: number) => RespReply): Definition {
+function defineSet(name: string, summary: string, toReply: (count: number) => RespReply): Definition {
   return {
     syntax: `${name} key (field value) ...`,
     flags: 'write denyoom fast',
@@ -60,8 +60,8 @@ function incrementByFloat([, key, field, amount]: Arguments, entries: Entries): 
 
 export const hashCommands: readonly RespCommand[] = define('hash', [
   ...commonCommands(hash, 'field', ['hlen', 'hdel', 'hscan', 'hrandfield'], withValue, ['WITHVALUES', withValue]),
-  setting('hset', 'Sets fields, and returns how many are new.', (added) => added),
-  setting('hmset', 'Sets several fields.', () => ok),
+  defineSet('hset', 'Sets fields, and returns how many are new.', (added) => added),
+  defineSet('hmset', 'Sets several fields.', () => ok),
   {
     syntax: 'hsetnx key field value',
     flags: 'write denyoom fast',

@@ -29,7 +29,7 @@ const { list } = CollectionType;
 const listOf = collectionsOf(list);
 
 /** Adds elements at one side, one after the other. */
-function pushing(name: string, summary: string, at: ListEnd, onlyPresent: boolean): Definition {
+function definePush(name: string, summary: string, at: ListEnd, onlyPresent: boolean): Definition {
   return {
     syntax: `${name} key element ...`,
     flags: 'write denyoom fast',
@@ -43,7 +43,7 @@ function pushing(name: string, summary: string, at: ListEnd, onlyPresent: boolea
   };
 }
 
-function popping(name: 'lpop' | 'rpop', summary: string, isReverse: boolean): Definition {
+function definePop(name: 'lpop' | 'rpop', summary: string, isReverse: boolean): Definition {
   return {
     syntax: `${name} key [count]`,
     flags: 'write fast',
@@ -94,12 +94,12 @@ export function moving(
 
 export const listCommands: readonly RespCommand[] = define('list', [
   sizing('llen', list, 'element'),
-  pushing('lpush', 'Adds elements at the beginning.', 0, false),
-  pushing('rpush', 'Adds elements at the end.', -1, false),
-  pushing('lpushx', 'Adds elements at the beginning of an existing list.', 0, true),
-  pushing('rpushx', 'Adds elements at the end of an existing list.', -1, true),
-  popping('lpop', 'Removes the first elements and returns them.', false),
-  popping('rpop', 'Removes the last elements and returns them.', true),
+  definePush('lpush', 'Adds elements at the beginning.', 0, false),
+  definePush('rpush', 'Adds elements at the end.', -1, false),
+  definePush('lpushx', 'Adds elements at the beginning of an existing list.', 0, true),
+  definePush('rpushx', 'Adds elements at the end of an existing list.', -1, true),
+  definePop('lpop', 'Removes the first elements and returns them.', false),
+  definePop('rpop', 'Removes the last elements and returns them.', true),
   {
     syntax: 'lindex key index',
     summary: 'Returns an element by its position.',

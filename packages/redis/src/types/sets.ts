@@ -16,7 +16,11 @@ const { set } = CollectionType;
 const setOf = collectionsOf(set);
 
 /** A command that returns a combination of sets, and the one that stores it. */
-function storing(name: 'sinter' | 'sunion' | 'sdiff', how: Combining['how'], summary: string): readonly Definition[] {
+function defineSetOperation(
+  name: 'sinter' | 'sunion' | 'sdiff',
+  how: Combining['how'],
+  summary: string,
+): readonly Definition[] {
   return [
     combining({ syntax: `${name} key ...`, summary }, ([, ...keys], entries) => ({
       collections: neededKeys(how, keys).map((key) => setOf(entries, key)),
@@ -93,9 +97,9 @@ export const setCommands: readonly RespCommand[] = define('set', [
   listing({ syntax: 'smembers key', summary: 'Returns all members.' }, ([, key], entries) =>
     listed(setOf(entries, key), 'set', ({ member }) => [member]),
   ),
-  ...storing('sinter', 'intersection', 'Returns the members that all sets have.'),
-  ...storing('sunion', 'union', 'Returns the members of all sets.'),
-  ...storing('sdiff', 'difference', 'Returns the members of the first set that no other set has.'),
+  ...defineSetOperation('sinter', 'intersection', 'Returns the members that all sets have.'),
+  ...defineSetOperation('sunion', 'union', 'Returns the members of all sets.'),
+  ...defineSetOperation('sdiff', 'difference', 'Returns the members of the first set that no other set has.'),
   combining(
     {
       syntax: 'sintercard numkeys key ... [LIMIT limit]',

@@ -87,7 +87,11 @@ function sorted(items: readonly Item[]): readonly Item[] {
 }
 
 /** A command that returns a combination of sorted sets, and the one that stores it. */
-function storing(name: 'zunion' | 'zinter' | 'zdiff', how: Combining['how'], summary: string): readonly Definition[] {
+function defineSetOperation(
+  name: 'zunion' | 'zinter' | 'zdiff',
+  how: Combining['how'],
+  summary: string,
+): readonly Definition[] {
   const options = how !== 'difference' ? ' [WEIGHTS weight ...] [AGGREGATE (SUM | MIN | MAX)]' : '';
   return [
     combining(
@@ -131,9 +135,9 @@ function countCommon(args: Arguments, entries: Pick<Entries, 'find'>): Combinati
 }
 
 export const algebraCommands: readonly Definition[] = [
-  ...storing('zunion', 'union', 'Returns the members of all sorted sets.'),
-  ...storing('zinter', 'intersection', 'Returns the members that all sorted sets have.'),
-  ...storing('zdiff', 'difference', 'Returns the members of the first sorted set that no other one has.'),
+  ...defineSetOperation('zunion', 'union', 'Returns the members of all sorted sets.'),
+  ...defineSetOperation('zinter', 'intersection', 'Returns the members that all sorted sets have.'),
+  ...defineSetOperation('zdiff', 'difference', 'Returns the members of the first sorted set that no other one has.'),
   combining(
     {
       syntax: 'zintercard numkeys key ... [LIMIT limit]',

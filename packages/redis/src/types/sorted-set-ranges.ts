@@ -70,7 +70,7 @@ function select(entries: Pick<Entries, 'find'>, key: Uint8Array, selection: Sele
   return listed(found, shape, toElements, part);
 }
 
-function ranging(name: string, syntax: string, summary: string, kind: Kind): Definition {
+function defineRange(name: string, syntax: string, summary: string, kind: Kind): Definition {
   return listing({ syntax: `${name} key ${syntax}`, summary }, (args, entries) =>
     select(entries, args[1]!, selectionOf(args, 2, kind)),
   );
@@ -80,23 +80,31 @@ const limit = '[LIMIT (offset count)]';
 const options = `[BYSCORE | BYLEX] [REV] ${limit}`;
 
 export const rangeCommands: readonly Definition[] = [
-  ranging('zrange', `start stop ${options} [WITHSCORES]`, 'Returns members by rank, score or name.', {
+  defineRange('zrange', `start stop ${options} [WITHSCORES]`, 'Returns members by rank, score or name.', {
     canScore: true,
   }),
-  ranging('zrevrange', 'start stop [WITHSCORES]', 'Returns members by rank, from the highest score on.', {
-    ...{ by: 'rank', isReverse: true, canScore: true },
+  defineRange('zrevrange', 'start stop [WITHSCORES]', 'Returns members by rank, from the highest score on.', {
+    by: 'rank',
+    isReverse: true,
+    canScore: true,
   }),
-  ranging('zrangebyscore', `min max [WITHSCORES] ${limit}`, 'Returns the members with a score in a range.', {
-    ...{ by: 'score', canScore: true },
+  defineRange('zrangebyscore', `min max [WITHSCORES] ${limit}`, 'Returns the members with a score in a range.', {
+    by: 'score',
+    canScore: true,
   }),
-  ranging('zrevrangebyscore', `max min [WITHSCORES] ${limit}`, 'Does the same as ZRANGEBYSCORE in reverse order.', {
-    ...{ by: 'score', isReverse: true, canScore: true },
+  defineRange('zrevrangebyscore', `max min [WITHSCORES] ${limit}`, 'Does the same as ZRANGEBYSCORE in reverse order.', {
+    by: 'score',
+    isReverse: true,
+    canScore: true,
   }),
-  ranging('zrangebylex', `min max ${limit}`, 'Returns the members between two members.', {
-    ...{ by: 'member', canScore: false },
+  defineRange('zrangebylex', `min max ${limit}`, 'Returns the members between two members.', {
+    by: 'member',
+    canScore: false,
   }),
-  ranging('zrevrangebylex', `max min ${limit}`, 'Does the same as ZRANGEBYLEX in reverse order.', {
-    ...{ by: 'member', isReverse: true, canScore: false },
+  defineRange('zrevrangebylex', `max min ${limit}`, 'Does the same as ZRANGEBYLEX in reverse order.', {
+    by: 'member',
+    isReverse: true,
+    canScore: false,
   }),
   {
     syntax: `zrangestore destination source min max ${options}`,

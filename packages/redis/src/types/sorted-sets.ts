@@ -69,7 +69,7 @@ const isIncrement = (args: Arguments): boolean => {
   return false;
 };
 
-function ranking(name: string, summary: string, toRank: (rank: number, size: number) => number): Definition {
+function defineRank(name: string, summary: string, toRank: (rank: number, size: number) => number): Definition {
   return {
     syntax: `${name} key member [WITHSCORE]`,
     flags: 'readonly fast',
@@ -87,7 +87,7 @@ function ranking(name: string, summary: string, toRank: (rank: number, size: num
 
 type ToRange = (min: Uint8Array, max: Uint8Array) => ItemRange;
 
-function counting(name: string, summary: string, toRange: ToRange): Definition {
+function defineCount(name: string, summary: string, toRange: ToRange): Definition {
   return {
     syntax: `${name} key min max`,
     flags: 'readonly fast',
@@ -102,7 +102,7 @@ function counting(name: string, summary: string, toRange: ToRange): Definition {
   };
 }
 
-function removing(name: ItemsEvent, ends: string, summary: string, toRange: ToRange): Definition {
+function defineRemoveRange(name: ItemsEvent, ends: string, summary: string, toRange: ToRange): Definition {
   return {
     syntax: `${name} key ${ends}`,
     summary,
@@ -110,7 +110,7 @@ function removing(name: ItemsEvent, ends: string, summary: string, toRange: ToRa
   };
 }
 
-function popping(name: ItemsEvent, summary: string, isReverse: boolean): Definition {
+function definePop(name: ItemsEvent, summary: string, isReverse: boolean): Definition {
   return {
     syntax: `${name} key [count]`,
     flags: 'write fast',
@@ -170,16 +170,16 @@ export const sortedSetCommands: readonly RespCommand[] = define('sorted-set', [
     summary: 'Returns the scores of several members.',
     ...lookingUp(sortedSet, scoreReply),
   },
-  ranking('zrank', 'Returns the number of members with a lower score.', (rank) => rank),
-  ranking('zrevrank', 'Returns the number of members with a higher score.', (rank, size) => size - 1 - rank),
-  counting('zcount', 'Counts the members with a score in a range.', scoreRange),
-  counting('zlexcount', 'Counts the members between two members.', memberRange),
+  defineRank('zrank', 'Returns the number of members with a lower score.', (rank) => rank),
+  defineRank('zrevrank', 'Returns the number of members with a higher score.', (rank, size) => size - 1 - rank),
+  defineCount('zcount', 'Counts the members with a score in a range.', scoreRange),
+  defineCount('zlexcount', 'Counts the members between two members.', memberRange),
   ...rangeCommands,
-  removing('zremrangebyrank', 'start stop', 'Removes members by rank.', rankRange),
-  removing('zremrangebyscore', 'min max', 'Removes members by score.', scoreRange),
-  removing('zremrangebylex', 'min max', 'Removes the members between two members.', memberRange),
-  popping('zpopmin', 'Removes the members with the lowest scores and returns them.', false),
-  popping('zpopmax', 'Removes the members with the highest scores and returns them.', true),
+  defineRemoveRange('zremrangebyrank', 'start stop', 'Removes members by rank.', rankRange),
+  defineRemoveRange('zremrangebyscore', 'min max', 'Removes members by score.', scoreRange),
+  defineRemoveRange('zremrangebylex', 'min max', 'Removes the members between two members.', memberRange),
+  definePop('zpopmin', 'Removes the members with the lowest scores and returns them.', false),
+  definePop('zpopmax', 'Removes the members with the highest scores and returns them.', true),
   ...algebraCommands,
 ]);
 

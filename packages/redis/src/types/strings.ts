@@ -103,7 +103,12 @@ function appendNothing([, key]: Arguments, entries: Entries): RespReply {
   return value.length;
 }
 
-function adding(name: string, syntax: string, summary: string, amountOf: (args: Arguments) => bigint): Definition {
+function defineIncrement(
+  name: string,
+  syntax: string,
+  summary: string,
+  amountOf: (args: Arguments) => bigint,
+): Definition {
   return {
     syntax: `${name} ${syntax}`,
     flags: 'write denyoom fast',
@@ -113,7 +118,7 @@ function adding(name: string, syntax: string, summary: string, amountOf: (args: 
   };
 }
 
-function setting(name: string, summary: string, unit: 'EX' | 'PX'): Definition {
+function defineSetWithTtl(name: string, summary: string, unit: 'EX' | 'PX'): Definition {
   return {
     syntax: `${name} key ${unit === 'EX' ? 'seconds' : 'milliseconds'} value`,
     flags: 'write denyoom',
@@ -206,8 +211,8 @@ export const stringCommands: readonly RespCommand[] = define('string', [
     toCommand: ([, key, value]) => setCommand(key!, value!, never, ifAbsent),
     toReply: (reply) => Number(withWrite(reply) === ok),
   },
-  setting('setex', 'Sets the value of a key and its TTL in seconds.', 'EX'),
-  setting('psetex', 'Sets the value of a key and its TTL in milliseconds.', 'PX'),
+  defineSetWithTtl('setex', 'Sets the value of a key and its TTL in seconds.', 'EX'),
+  defineSetWithTtl('psetex', 'Sets the value of a key and its TTL in milliseconds.', 'PX'),
   {
     syntax: 'getset key value',
     flags: 'write denyoom fast',
@@ -296,10 +301,10 @@ export const stringCommands: readonly RespCommand[] = define('string', [
       return updateCommand(key!, { type: UpdateType.setRange, offset, bytes: bytes!, maxBytes: maxValueBytes });
     },
   },
-  adding('incr', 'key', 'Adds one to the number under a key.', () => 1n),
-  adding('decr', 'key', 'Subtracts one from the number under a key.', () => -1n),
-  adding('incrby', 'key increment', 'Adds to the number under a key.', (args) => integer(args[2])),
-  adding('decrby', 'key decrement', 'Subtracts from the number under a key.', (args) => {
+  defineIncrement('incr', 'key', 'Adds one to the number under a key.', () => 1n),
+  defineIncrement('decr', 'key', 'Subtracts one from the number under a key.', () => -1n),
+  defineIncrement('incrby', 'key increment', 'Adds to the number under a key.', (args) => integer(args[2])),
+  defineIncrement('decrby', 'key decrement', 'Subtracts from the number under a key.', (args) => {
     const amount = -integer(args[2]);
     if (!isInteger64(amount)) throw new RespError('ERR decrement would overflow');
     return amount;

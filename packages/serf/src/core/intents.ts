@@ -27,7 +27,7 @@ export class Intents {
   }
 
   /** Processes a received intent, and passes it on if it is new. */
-  hear(intent: JoinIntent | LeaveIntent, raw: Uint8Array | undefined): void {
+  receive(intent: JoinIntent | LeaveIntent, raw: Uint8Array | undefined): void {
     const { queues } = this.#setup;
     if (this.apply(intent)) queues.add(queues.intents, intent, raw);
   }

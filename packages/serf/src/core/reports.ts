@@ -84,7 +84,7 @@ export class Reports implements SwimDelegate {
     switch (body.type) {
       case 'join':
       case 'leave':
-        intents.hear(body, raw);
+        intents.receive(body, raw);
         break;
       case 'user-event':
         events.receive(body, raw);

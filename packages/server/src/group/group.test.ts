@@ -54,7 +54,7 @@ test('a founder writes its first entries before it adds a node that waits, which
     });
     assert.deepEqual([group.stateMachine.level, group.log.others()], [featureLevel, []]);
   } finally {
-    group.rest();
+    group.stopTasks();
     await group.stop();
   }
 });
@@ -63,7 +63,7 @@ test('a cluster that has started from a backup keeps its eviction algorithm for 
   let aheadMs = 0;
   const group = newGroup({ ...systemClock, monotonicMs: () => systemClock.monotonicMs() + aheadMs }, true);
   t.after(() => {
-    group.rest();
+    group.stopTasks();
     return group.stop();
   });
   await group.replaceState(async () => true);

@@ -46,7 +46,7 @@ export class RelayedSocket extends Duplex implements RelayEnd {
 
   /** Bytes of the client have arrived. */
   receive(bytes: Uint8Array): void {
-    this.#isActive();
+    this.#refreshTimeout();
     this.receivedBytes += bytes.length;
     this.#heldBytes += bytes.length;
     if (this.push(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length))) this.#giveRoom();
@@ -65,7 +65,7 @@ export class RelayedSocket extends Duplex implements RelayEnd {
 
   /** The client, or the system, has accepted bytes. */
   accepted(bytes: number): void {
-    this.#isActive();
+    this.#refreshTimeout();
     this.#unacceptedBytes -= bytes;
     if (this.#unacceptedBytes > (this.#isFlushing ? 0 : freeBytes)) return;
     const written = this.#written;
@@ -114,7 +114,7 @@ export class RelayedSocket extends Duplex implements RelayEnd {
   }
 
   override _write(chunk: Buffer, _encoding: BufferEncoding, written: () => void): void {
-    this.#isActive();
+    this.#refreshTimeout();
     this.#send(['data', this.id, compact(chunk)]);
     this.#unacceptedBytes += chunk.length;
     if (this.#unacceptedBytes <= freeBytes) written();
@@ -145,7 +145,7 @@ export class RelayedSocket extends Duplex implements RelayEnd {
     this.#heldBytes = 0;
   }
 
-  #isActive(): void {
+  #refreshTimeout(): void {
     if (this.#timeoutMs > 0) this.#timer?.refresh();
   }
 }

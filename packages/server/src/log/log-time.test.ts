@@ -89,10 +89,10 @@ test('a change of the wall clock while the process runs does not change log time
 
 test('only a process that has just started accepts log time from a peer', () => {
   const { clock, time, lastMs } = restarted(() => clock.wallAheadMs);
-  time.hear(0);
-  time.hear(lastMs + 5_000);
+  time.observePeer(0);
+  time.observePeer(lastMs + 5_000);
   assert.equal(time.nowMs(), lastMs + 5_000, 'the cluster ran on, with its clock behind');
-  time.hear(lastMs + 9_000);
+  time.observePeer(lastMs + 9_000);
   assert.equal(time.nowMs(), lastMs + 5_000);
 });
 
@@ -133,7 +133,7 @@ test('a follower that applies entries after a pause does not stamp faster than r
   for (const idleMs of [0, 100_000]) {
     const clock = new HandClock();
     const time = new LogTime(clock);
-    time.hear(clock.wallMs());
+    time.observePeer(clock.wallMs());
     clock.pass(idleMs);
     const writtenMs = clock.wallMs();
     clock.pass(5_000);
@@ -147,7 +147,7 @@ test('a follower that applies entries after a pause does not stamp faster than r
 
 test('a time that was long on its way does not leave a new process behind its right clock', () => {
   const heard = restarted(() => undefined);
-  heard.time.hear(heard.clock.wallMs() - 2_000);
+  heard.time.observePeer(heard.clock.wallMs() - 2_000);
   const agreed = restarted(() => agreed.clock.wallAheadMs - 2_000);
   for (const { clock, time } of [heard, agreed]) assert.equal(time.stamp(), clock.wallMs());
 });

@@ -43,7 +43,7 @@ export class LogTime {
   }
 
   /** Log time from a peer. Ignored if this process already knows it. */
-  hear(logMs: number): void {
+  observePeer(logMs: number): void {
     if (this.#isKnown || logMs === 0) return;
     this.#set(this.#arrived(logMs));
     this.#isKnown = true;

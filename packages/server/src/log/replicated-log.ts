@@ -78,7 +78,7 @@ export class RaftReplicatedLog implements ReplicatedLog {
   /** Throws a `DcacheError` before `attach`. */
   get node(): RaftNode<readonly Reply[]> {
     if (this.#node) return this.#node;
-    throw starting();
+    throw startingError();
   }
 
   get id(): number {
@@ -163,7 +163,7 @@ export class RaftReplicatedLog implements ReplicatedLog {
   }
 
   readBarrier(): Promise<void> {
-    if (!this.#node) return Promise.reject(starting());
+    if (!this.#node) return Promise.reject(startingError());
     const barrier = this.#node.readBarrier('linearizable');
     // All reads of a turn share one promise.
     if (barrier !== this.#barrier) {
@@ -263,7 +263,7 @@ const codes: Partial<Record<RaftErrorCode, ErrorCode>> = {
  */
 const notInTheLog: ReadonlySet<RaftErrorCode> = new Set(['not-leader', 'no-leader', 'handing-over', 'lost']);
 
-function starting(): DcacheError {
+function startingError(): DcacheError {
   return new DcacheError('no-leader', 'this node is starting; try again in a moment');
 }
 

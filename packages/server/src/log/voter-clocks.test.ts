@@ -11,10 +11,10 @@ test("the agreed time is the latest one that a majority of the voters' clocks ha
   const nowMs = clock.wallMs();
   assert.equal(clocks.agreedMs([1], 1), nowMs, 'alone, this node is the majority');
   assert.equal(clocks.agreedMs([1, 2, 3], 1), undefined, 'one of three says nothing');
-  clocks.hear(2, nowMs + day);
+  clocks.observePeer(2, nowMs + day);
   assert.equal(clocks.agreedMs([1, 2, 3], 1), nowMs, 'one clock ahead moves nobody');
   assert.equal(clocks.agreedMs([1, 2], 1), nowMs);
-  clocks.hear(3, nowMs - day);
+  clocks.observePeer(3, nowMs - day);
   assert.equal(clocks.agreedMs([1, 2, 3], 1), nowMs);
   assert.equal(clocks.agreedMs([2, 3], 1), nowMs - day, 'a learner has no say');
   clock.pass(1_000);
@@ -34,7 +34,7 @@ test('setting a clock while the process runs has no effect', () => {
 test('the clocks of replaced nodes are removed after some time', () => {
   const clock = new HandClock();
   const clocks = new VoterClocks(clock);
-  for (let id = 2; id < 1_000; id++) clocks.hear(id, clock.wallMs());
+  for (let id = 2; id < 1_000; id++) clocks.observePeer(id, clock.wallMs());
   assert.equal(clocks.agreedMs([2, 3, 4], 1), undefined);
   assert.equal(clocks.agreedMs([997, 998, 999], 1), clock.wallMs());
 });

@@ -30,7 +30,7 @@ export class VoterClocks {
     return Math.max(0, this.#clock.monotonicMs() + this.#ownAheadMs);
   }
 
-  hear(id: number, wallMs: number): void {
+  observePeer(id: number, wallMs: number): void {
     this.#aheadMs.delete(id);
     this.#aheadMs.set(id, wallMs - this.#clock.monotonicMs());
     for (const oldest of this.#aheadMs.keys()) {

@@ -4,7 +4,7 @@ import { silentLogger } from '@dcache/base';
 import type { Member } from '@dcache/serf';
 import { HandClock } from '@dcache/testing';
 import type { BackupView } from './cluster-action.js';
-import { ClusterWatch, sayAgainMs } from './cluster-watch.js';
+import { ClusterWatch, logAgainMs } from './cluster-watch.js';
 import { datedClusterId } from './seniority.js';
 
 const own = 'bbbb';
@@ -88,19 +88,19 @@ test('a founder with client writes keeps its data in any case, and logs this at 
     said[0]!,
     /holds several clusters .* alone with cluster bbbb and keeps it, because clients have written/,
   );
-  clock.pass(sayAgainMs - 1);
+  clock.pass(logAgainMs - 1);
   assert.equal(said.length, 1);
   clock.pass(1);
-  clock.pass(sayAgainMs);
+  clock.pass(logAgainMs);
   assert.equal(said.length, 3);
   members.length = 0;
-  clock.pass(2 * sayAgainMs);
+  clock.pass(2 * logAgainMs);
   assert.equal(said.length, 3, 'nothing is said once they are gone');
   see('e1', 'ffff');
   assert.equal(said.length, 4, 'and it is said at once when they are back');
   watch.stop();
   assert.equal(clock.pendingTimers, 0);
-  clock.pass(2 * sayAgainMs);
+  clock.pass(2 * logAgainMs);
   assert.equal(said.length, 4);
 });
 
@@ -158,7 +158,7 @@ test('a new node neither adopts the cluster of a standalone node nor founds one,
   const { clock, said, adopted, see, seeStandalone } = make({ isNew: true });
   assert.equal(await seeStandalone('s', 'aaaa'), true);
   assert.deepEqual(adopted, []);
-  clock.pass(sayAgainMs);
+  clock.pass(logAgainMs);
   assert.equal(said.length, 2);
   assert.match(said[1]!, /^s runs with --standalone and does not add this node: start s with --bootstrap/);
   see('g', 'cccc');

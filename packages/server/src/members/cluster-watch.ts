@@ -34,7 +34,7 @@ const refutationMs = 3_000;
 /** A leader that was paused finds its successor in the backup within this time, in milliseconds. */
 const successorMs = 10_000;
 /** How often a lasting problem of the pool is logged, in milliseconds. */
-export const sayAgainMs = 300_000;
+export const logAgainMs = 300_000;
 
 /**
  * Collects the view for `decideAction`, and carries out the actions that need no backup. It also reports wrong settings. (docs/design/membership.md#bootstrap)
@@ -50,7 +50,7 @@ export const sayAgainMs = 300_000;
 export class ClusterWatch {
   readonly #options: ClusterWatchOptions;
   /** The keys of the problems that were logged in this interval. */
-  readonly #said = new Set<string>();
+  readonly #logged = new Set<string>();
   #cancelAgain: (() => void) | undefined;
   #cancelPoll: (() => void) | undefined;
   #isStopped = false;
@@ -65,7 +65,7 @@ export class ClusterWatch {
   #hasEnded = false;
   #hasFounded = false;
   /** When the node last logged that it keeps its name, in monotonic milliseconds. */
-  #saidNameMs = Number.NEGATIVE_INFINITY;
+  #loggedNameMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: ClusterWatchOptions) {
     this.#options = options;
@@ -98,8 +98,8 @@ export class ClusterWatch {
     if (log.cluster === undefined || theirs === log.cluster || !(isStandalone || isWrittenTo())) return false;
     const nowMs = clock.monotonicMs();
     // A node without a cluster has only just started. The vote of the pool decides.
-    if (theirs === undefined || nowMs - this.#saidNameMs < sayAgainMs) return true;
-    this.#saidNameMs = nowMs;
+    if (theirs === undefined || nowMs - this.#loggedNameMs < logAgainMs) return true;
+    this.#loggedNameMs = nowMs;
     logger.error(
       { cluster: log.cluster, seen: theirs, other },
       `a node of cluster ${theirs} is called ${name} too, and gossip has brought the two clusters together; ` +
@@ -132,7 +132,7 @@ export class ClusterWatch {
     const others = this.#others();
     const action = this.action();
     const own = log.cluster;
-    this.#sayStandalone(own, others);
+    this.#logStandalone(own, others);
     if (own === undefined && this.#delaysChoice(action)) return;
     if (action.kind === 'superseded') this.#end(new SupersededError(own!, action.cluster));
     else if (action.kind === 'join' && own === undefined && !this.#isAdopting) {
@@ -194,11 +194,11 @@ export class ClusterWatch {
     // With a backup, the other cluster may be about to stand by. If this node stopped, none would serve.
     if (backup) return this.#reportRival(foreign[0], backup);
     if (yields && own !== undefined && isOlder(own, foreign[0]) && this.#isLed(own)) {
-      this.#sayYounger(foreign[0]);
+      this.#logYounger(foreign[0]);
       return;
     }
     const keeps = own !== undefined && !this.#hasSeenOwn && (isStandalone || (this.#hasFounded && isWrittenTo()));
-    this.#sayForeign([...new Set([...pool.keys(), ...(own === undefined ? [] : [own])])].sort(), keeps);
+    this.#logForeign([...new Set([...pool.keys(), ...(own === undefined ? [] : [own])])].sort(), keeps);
     if (own === undefined || this.#hasSeenOwn) return;
     const [cluster, count] = foreign;
     const nodes = count === 1 ? 'one node' : `${count} nodes`;
@@ -263,7 +263,7 @@ export class ClusterWatch {
     return alive.map(announcementOf).some((member) => member.cluster === cluster && member.leads);
   }
 
-  #sayYounger(seen: string): void {
+  #logYounger(seen: string): void {
     if (!this.#isDue(`younger ${seen}`)) return;
     const { log, logger } = this.#options;
     logger.error(
@@ -272,7 +272,7 @@ export class ClusterWatch {
     );
   }
 
-  #sayForeign(clusters: readonly string[], keeps: boolean): void {
+  #logForeign(clusters: readonly string[], keeps: boolean): void {
     const seen = clusters.join(', ');
     if (!this.#isDue(`clusters ${seen} ${keeps}`)) return;
     const { log, logger, yields } = this.#options;
@@ -290,7 +290,7 @@ export class ClusterWatch {
   }
 
   /** Logs on both sides that a node without a cluster has joined a standalone node. */
-  #sayStandalone(own: string | undefined, others: readonly Member[]): void {
+  #logStandalone(own: string | undefined, others: readonly Member[]): void {
     const { isStandalone, logger } = this.#options;
     for (const member of others) {
       const { name } = member;
@@ -309,13 +309,13 @@ export class ClusterWatch {
 
   /** Whether a problem must be logged: when it is new, and at intervals while it lasts. */
   #isDue(key: string): boolean {
-    if (this.#said.has(key)) return false;
-    if (this.#said.size === 0)
-      this.#cancelAgain = this.#options.clock.after(sayAgainMs, () => {
-        this.#said.clear();
+    if (this.#logged.has(key)) return false;
+    if (this.#logged.size === 0)
+      this.#cancelAgain = this.#options.clock.after(logAgainMs, () => {
+        this.#logged.clear();
         void this.poll();
       });
-    this.#said.add(key);
+    this.#logged.add(key);
     return true;
   }
 }

@@ -28,10 +28,10 @@ const tryMs = 5_000;
 const maxSilentMs = 30_000;
 /** When the node first logs what it waits for, and how often it does again, in milliseconds. */
 const firstSayMs = 5_000;
-const sayAgainMs = 60_000;
+const logAgainMs = 60_000;
 
 /** Waits until a cluster exists, or until the expected nodes have chosen this one to found it. Returns true in the second case. */
-export async function isChosenToFound(node: ExpectingNode): Promise<boolean> {
+export async function isElectedToBootstrap(node: ExpectingNode): Promise<boolean> {
   const { serf, name, vote, clock, logger } = node;
   const hasEnded = new AbortController();
   // Unknown until the addresses are resolved.
@@ -61,7 +61,7 @@ export async function isChosenToFound(node: ExpectingNode): Promise<boolean> {
       if (chosenMs !== undefined && (silent.length === 0 || clock.monotonicMs() > chosenMs + maxSilentMs)) return true;
       if (JSON.stringify(vote.announcement) !== before) node.announce();
       if (clock.monotonicMs() < sayAtMs) continue;
-      sayAtMs = clock.monotonicMs() + sayAgainMs;
+      sayAtMs = clock.monotonicMs() + logAgainMs;
       const obstacle = isChosen ? `no response from ${silent.join(', ')}, which may have one` : vote.obstacle;
       logger.warn({ id: name, waitsForPeers: true }, `waits for a cluster: ${obstacle}`);
     }

@@ -3,7 +3,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { takeFirstStart, whyUnsought } from './first-start.js';
+import { takeFirstStart, reasonToSkipWait } from './first-start.js';
 
 test('the file of a first start counts once, and one that cannot be deleted is an error', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'dcache-first-'));
@@ -19,7 +19,7 @@ test('the file of a first start counts once, and one that cannot be deleted is a
 
 test('a founder that other machines can reach waits, unless it is standalone or both of its ports are new', async () => {
   const why = (port: number, rpcPort: number, standalone = false): Promise<string | undefined> =>
-    whyUnsought({ standalone, serfAddress: { host: '10.0.0.1', port }, rpcPort }, 9_000);
+    reasonToSkipWait({ standalone, serfAddress: { host: '10.0.0.1', port }, rpcPort }, 9_000);
   assert.deepEqual(
     [await why(9_000, 9_200), await why(0, 9_200), await why(9_000, 0)],
     [undefined, undefined, undefined],

@@ -25,7 +25,7 @@ export async function takeFirstStart(path: string | undefined): Promise<boolean>
  * Why no member of an earlier cluster will contact this node, so that it need not wait for one. Undefined if one may. `gossipPort`
  * is the port that it has bound. (docs/design/membership.md#bootstrap)
  */
-export async function whyUnsought(
+export async function reasonToSkipWait(
   { standalone, serfAddress, rpcPort }: Pick<ResolvedOptions, 'standalone' | 'serfAddress' | 'rpcPort'>,
   gossipPort: number,
 ): Promise<string | undefined> {

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { silentLogger } from '@dcache/base';
 import type { Member } from '@dcache/serf';
 import { HandClock, turn } from '@dcache/testing';
-import { askForMs, type FoundingNode, isToFound } from './founding.js';
+import { askForMs, type FoundingNode, shouldBootstrap } from './founding.js';
 
 /** Nodes that see each other's tags at once, if they answer. */
 class Pool {
@@ -12,7 +12,7 @@ class Pool {
   readonly founded: string[] = [];
   isCluster = false;
   isStopping = false;
-  isDeserted = false;
+  areSeedsDown = false;
 
   /** Starts to look for a cluster. `answers` tells whether its addresses lead to another node. */
   start(name: string, answers: () => boolean, ask?: FoundingNode['ask']): Promise<boolean> {
@@ -25,14 +25,14 @@ class Pool {
         ask ??
         ((withinMs) =>
           new Promise((resolve) => void this.clock.after(withinMs, () => resolve(answers() && this.tags.size > 1)))),
-      isDeserted: () => this.isDeserted,
+      areSeedsDown: () => this.areSeedsDown,
       hasCluster: async () => this.isCluster,
       tell: (founder) => void this.tags.set(name, founder),
       isStopping: () => this.isStopping,
       clock: this.clock,
       logger: silentLogger,
     };
-    return isToFound(parts).then((isFounder) => {
+    return shouldBootstrap(parts).then((isFounder) => {
       if (isFounder) {
         this.founded.push(name);
         this.isCluster = true;
@@ -71,7 +71,7 @@ test('the search ends as soon as no node can run at the addresses', async () => 
   void pool.start('a', () => false);
   await pool.pass(500);
   assert.deepEqual(pool.founded, []);
-  pool.isDeserted = true;
+  pool.areSeedsDown = true;
   await pool.pass(100);
   assert.deepEqual(pool.founded, ['a']);
 });

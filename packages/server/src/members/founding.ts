@@ -10,7 +10,7 @@ export interface FoundingNode {
   /** Whether a node answers at the `join` addresses within this time. */
   readonly ask: (withinMs: number) => Promise<boolean>;
   /** Whether all `join` addresses have failed, and no node can run there. A founder that starts later sees this one. */
-  readonly isDeserted: () => boolean;
+  readonly areSeedsDown: () => boolean;
   /** Checks the pool for a cluster and adopts it. Returns whether this node belongs to one now. */
   readonly hasCluster: () => Promise<boolean>;
   /** Announces the intention of this node to the pool, by the tag `founder`. */
@@ -38,7 +38,7 @@ const meetAgainMs = 50;
  * flags has forgotten its cluster and has no address to ask. Without this wait it would accept writes in a new cluster
  * until it meets the others.
  */
-export async function isMet({
+export async function findsEarlierCluster({
   hasCluster,
   isStopping,
   clock,
@@ -56,7 +56,7 @@ export async function isMet({
  * nodes start at the same time, only the first by name does: each announces that it is searching, so that of any two
  * connected nodes the later one sees the earlier one.
  */
-export async function isToFound(node: FoundingNode): Promise<boolean> {
+export async function shouldBootstrap(node: FoundingNode): Promise<boolean> {
   const { clock, logger, name } = node;
   node.tell('asks');
   if (!(await findsOthers(node))) {
@@ -85,7 +85,7 @@ async function findsOthers(node: FoundingNode): Promise<boolean> {
   const deadlineMs = node.clock.monotonicMs() + askForMs;
   for (;;) {
     const leftMs = deadlineMs - node.clock.monotonicMs();
-    if (node.isStopping() || node.isDeserted() || leftMs <= 0) return false;
+    if (node.isStopping() || node.areSeedsDown() || leftMs <= 0) return false;
     // In short steps, because another node may join this one meanwhile.
     if ((await node.ask(Math.min(meetAgainMs, leftMs))) || others(node).length > 0) return true;
   }

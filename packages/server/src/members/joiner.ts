@@ -33,8 +33,8 @@ export class Joiner {
    * The errors that were already logged: for all addresses together, and for each missing address while others answer.
    * They are kept after a success, because a name can have several addresses of which some never answer.
    */
-  readonly #said = new Set<string>();
-  readonly #saidMissing = new Map<string, Set<string>>();
+  readonly #logged = new Set<string>();
+  readonly #loggedMissing = new Map<string, Set<string>>();
   #fault: string | undefined;
   #isAnswered = false;
   #isStopped = false;
@@ -102,31 +102,31 @@ export class Joiner {
     if (this.#isAnswered) return;
     this.#isAnswered = true;
     this.#fault = undefined;
-    if (this.#said.size > 0) this.#logger.info({}, `somebody answers at ${this.#addresses.join(', ')}`);
+    if (this.#logged.size > 0) this.#logger.info({}, `somebody answers at ${this.#addresses.join(', ')}`);
     for (const done of this.#waiting) done();
-    for (const missing of this.#faults.keys()) this.#sayMissing(missing);
+    for (const missing of this.#faults.keys()) this.#logMissing(missing);
   }
 
   #failed(address: string, fault: string, isSelf = false): void {
     this.#logger.debug({ address, fault }, `an address of ${settingName('join')} does not answer`);
     this.#faults.set(address, { fault, isSelf });
-    if (this.#isAnswered) this.#sayMissing(address);
-    else if (this.#faults.size === this.#addresses.length) this.#sayNobody();
+    if (this.#isAnswered) this.#logMissing(address);
+    else if (this.#faults.size === this.#addresses.length) this.#logNobody();
   }
 
-  #sayNobody(): void {
+  #logNobody(): void {
     const fault = this.#addresses.map((address) => this.#faults.get(address)?.fault).join('; ');
     this.#fault = fault;
-    if (!isNew(this.#said, fault)) return;
+    if (!isNew(this.#logged, fault)) return;
     const again = `retrying about every ${lastWaitMs / 1000} s`;
     this.#logger.warn({ waitsForPeers: true }, `nobody answers at ${this.#addresses.join(', ')}; ${again} (${fault})`);
   }
 
-  #sayMissing(address: string): void {
+  #logMissing(address: string): void {
     const { fault, isSelf } = this.#faults.get(address)!;
     if (isSelf) return;
-    const said = this.#saidMissing.get(address) ?? new Set();
-    this.#saidMissing.set(address, said);
+    const said = this.#loggedMissing.get(address) ?? new Set();
+    this.#loggedMissing.set(address, said);
     if (isNew(said, fault))
       this.#logger.info({ address, fault }, 'no node was joined at this address; the node tries again');
   }

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { silentLogger } from '@dcache/base';
 import { HandClock } from '@dcache/testing';
 import type { GossipMember } from './membership-view.js';
-import { type LostVoters, lostVoters, QuorumWatch, sayAgainMs, settleMs } from './quorum-watch.js';
+import { type LostVoters, lostVoters, QuorumWatch, logAgainMs, settleMs } from './quorum-watch.js';
 
 /** The voters 1, 2, 3 and so on have the names n1, n2, n3. Members in gossip are written as `n1=7` or `n1=7 failed`. */
 function judge(voters: number[], gossip: string[], votersOutgoing: number[] = []): LostVoters {
@@ -76,13 +76,13 @@ test('the loss is logged after some time and again every five minutes, and ends 
     /"Lost quorum" in docs\/operations\.md\. The cluster does not continue by itself: n1 keeps its log on disk$/,
   );
   assert.deepEqual([told, watch.fault], [[true], said[0]]);
-  clock.pass(sayAgainMs);
+  clock.pass(logAgainMs);
   assert.equal(said.length, 2);
   state.hasLeader = true;
   clock.pass(settleMs);
   assert.deepEqual([told, watch.fault], [[true, false], undefined]);
   watch.stop();
   state.hasLeader = false;
-  clock.pass(2 * sayAgainMs);
+  clock.pass(2 * logAgainMs);
   assert.equal(said.length, 2);
 });

@@ -65,14 +65,14 @@ const intervalMs = 1_000;
  */
 export const settleMs = 3_000;
 /** How often it is logged again, in milliseconds. */
-export const sayAgainMs = 300_000;
+export const logAgainMs = 300_000;
 
 /** Detects on a surviving node that the cluster has lost its majority for good, so that waiting does not help. */
 export class QuorumWatch {
   readonly #options: QuorumWatchOptions;
   #stopTimer: (() => void) | undefined;
   #sinceMs: number | undefined;
-  #saidMs: number | undefined;
+  #loggedMs: number | undefined;
   #fault: string | undefined;
 
   constructor(options: QuorumWatchOptions) {
@@ -97,7 +97,7 @@ export class QuorumWatch {
     const { lost, voters } = hasLeader() ? noneLost : poll();
     if (lost.length === 0) {
       if (this.#fault !== undefined) tell(false);
-      this.#sinceMs = this.#saidMs = this.#fault = undefined;
+      this.#sinceMs = this.#loggedMs = this.#fault = undefined;
       return;
     }
     const obstacle = recover();
@@ -112,8 +112,8 @@ export class QuorumWatch {
       `voters, ${were} started again without ${their} data, or stopped for good. Where that is still there, ` +
       `start them with its ${settingName('data-dir')}. Where it is gone: save what this node holds before you ` +
       `stop it: "Lost quorum" in docs/operations.md. The cluster does not continue by itself: ${obstacle}`;
-    if (this.#saidMs !== undefined && nowMs - this.#saidMs < sayAgainMs) return;
-    this.#saidMs = nowMs;
+    if (this.#loggedMs !== undefined && nowMs - this.#loggedMs < logAgainMs) return;
+    this.#loggedMs = nowMs;
     logger.error({ cluster: cluster(), lost }, this.#fault);
   }
 }

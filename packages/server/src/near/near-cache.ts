@@ -38,7 +38,7 @@ export class NearCache {
     return Math.max(0, this.#leaseUntilMs - this.#clock.monotonicMs());
   }
 
-  hear({ ask, forgotten }: NearWord): void {
+  receive({ ask, forgotten }: NearWord): void {
     while (this.#waiting.length > 0 && this.#waiting[0]!.number <= forgotten) this.#waiting.shift()!.done();
     if (ask === 0 || !this.#isOpen) return;
     const leaseMs = this.#lend();

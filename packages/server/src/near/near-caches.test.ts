@@ -29,7 +29,7 @@ test('a write is appended to the log when all clients have dropped its key', asy
   assert.equal(await keeper.read('a'), false, 'it is being written');
   await leader.apply();
   await other;
-  keeper.cache.hear({ ask: 0, forgotten: 1 });
+  keeper.cache.receive({ ask: 0, forgotten: 1 });
   await turn();
   assert.equal(await keeper.read('a'), false);
   await leader.apply();
@@ -105,7 +105,7 @@ test('a write of several keys waits for each of them, and a clear for all keys',
     assert.equal(leader.waiting, 0);
     assert.deepEqual(keysOf(keeper), keys);
     assert.equal(await keeper.read('b'), false);
-    keeper.cache.hear({ ask: 0, forgotten: keeper.told.at(-1)!.number! });
+    keeper.cache.receive({ ask: 0, forgotten: keeper.told.at(-1)!.number! });
     await leader.apply();
     await written;
   }
@@ -119,7 +119,7 @@ test('clients drop expired keys, and a new write of such a key waits for that', 
   const written = leader.commit.append(set('a', '2'));
   await turn();
   assert.equal(leader.waiting, 0);
-  keeper.cache.hear({ ask: 0, forgotten: 1 });
+  keeper.cache.receive({ ask: 0, forgotten: 1 });
   await leader.apply();
   await written;
 });
@@ -134,7 +134,7 @@ test('only the leader grants leases, and a former leader ends them with an error
 
 test('after the restart of a node that was the only voter, writes are delayed', async () => {
   const leader = new Leader();
-  leader.near.rest(300);
+  leader.near.delayWrites(300);
   const written = leader.commit.append(set('a', '1'));
   await turn();
   assert.equal(leader.waiting, 0);

@@ -90,7 +90,7 @@ async function tell(seed: number): Promise<number> {
   ];
   const ofClient: ((client: Client) => unknown)[] = [
     (client) => client.ask(),
-    (client) => client.up.length > 0 && client.cache.hear(client.up.shift()!),
+    (client) => client.up.length > 0 && client.cache.receive(client.up.shift()!),
     (client) => client.down.length > 0 && client.hear(client.down.shift()!),
     (client) => client.fills.length < 4 && client.fills.push({ key: keys[below(3)]!, isVoid: false }),
     async (client) => {

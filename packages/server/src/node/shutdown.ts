@@ -32,7 +32,7 @@ export async function depart(
     logger.info({ id: name }, noCluster);
     await Promise.all([attempt('leave', () => serf.leave(), logger), backup?.finish()]);
   } else if (log?.isDurable && !leavesForGood) {
-    group.rest();
+    group.stopTasks();
     await group.departure.transferLeadership();
     await group.messages.handedOver();
     logger.info({ id: name }, hasCluster ? 'stops and stays a member' : noCluster);
@@ -65,7 +65,7 @@ export interface Started {
 
 /** Closes everything that a start opened, in reverse order. If one step fails, the others still run. */
 export async function takeDown({ localNode, group, apiServer, security, serfRpc, logger }: Started): Promise<void> {
-  group.rest();
+  group.stopTasks();
   localNode.stop();
   apiServer.close();
   security.stop();

@@ -40,7 +40,7 @@ export class ReadinessReporter {
   readonly #options: ReadinessReporterOptions;
   #readyMs = 0;
   /** For how long the node must not be ready until the next line. */
-  #sayAfterMs = firstMs;
+  #logAfterMs = firstMs;
   #cancel: (() => void) | undefined;
 
   constructor(options: ReadinessReporterOptions) {
@@ -75,12 +75,12 @@ export class ReadinessReporter {
     const nowMs = clock.monotonicMs();
     if (isReady()) {
       this.#readyMs = nowMs;
-      this.#sayAfterMs = firstMs;
+      this.#logAfterMs = firstMs;
       return;
     }
     const goneMs = nowMs - this.#readyMs;
-    if (goneMs < this.#sayAfterMs) return;
-    this.#sayAfterMs = goneMs + againMs;
+    if (goneMs < this.#logAfterMs) return;
+    this.#logAfterMs = goneMs + againMs;
     const missing = this.#missing();
     const seconds = Math.round(goneMs / 1_000);
     if (missing !== undefined) logger.warn({ id: settings.id }, `not ready after ${seconds} s: ${missing}`);

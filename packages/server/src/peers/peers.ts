@@ -198,7 +198,7 @@ export class Peers implements Transport, FrameSender {
     acceptPeer(socket, this.#options.identity(), this.#security).then(
       ({ socket: opened, hello, refusal, isProven, nonces }) => {
         if (refusal !== undefined) {
-          this.#sayRefused(socket, `${hello.name.slice(0, 64)}: ${refusal}`);
+          this.#logRefused(socket, `${hello.name.slice(0, 64)}: ${refusal}`);
           return;
         }
         onProven();
@@ -207,7 +207,7 @@ export class Peers implements Transport, FrameSender {
         else opened.destroy();
       },
       (error: Error) => {
-        this.#sayRefused(socket, error.message);
+        this.#logRefused(socket, error.message);
         this.#options.logger.debug({ err: error }, 'a handshake of a peer failed');
       },
     );
@@ -233,7 +233,7 @@ export class Peers implements Transport, FrameSender {
     }
   }
 
-  #sayRefused({ remoteAddress }: Socket, fault: string): void {
+  #logRefused({ remoteAddress }: Socket, fault: string): void {
     if (this.#refusals.isNew(`${remoteAddress} ${fault}`))
       this.#options.logger.warn({ from: remoteAddress, fault }, 'a peer was refused');
   }

@@ -65,7 +65,11 @@ export function openSoloApis({ asked, cache, status, authorize, clock, resp }: S
   };
   return ClientApis.open(
     {
-      ...{ handler, watches, limits, metrics, authorize },
+      handler,
+      watches,
+      limits,
+      metrics,
+      authorize,
       pages: new KeyPages(cache),
       nowMs: () => cache.nowMs(),
       resources: new ClientResources(),

@@ -280,7 +280,9 @@ export async function startRedis(options: RedisOptions = {}): Promise<TestRedis>
       let accept: Accept;
       nodes.push(new SoloNode(host, port === 0 ? 0 : port + at, password, keepsAlive, (socket) => accept(socket)));
       const api = await openSoloApis({
-        ...{ asked: options, cache, clock },
+        asked: options,
+        cache,
+        clock,
         status: () => statusOf(at),
         authorize: password === undefined ? undefined : authorize,
         resp: { faults, relay: new LocalRelay(relays), isAlive, firstClientId: at * 2 ** 32 + 1 },

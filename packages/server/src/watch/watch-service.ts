@@ -108,11 +108,11 @@ export class WatchService {
   leave(): void {
     this.#isLeaving = true;
     this.#stopTicks();
-    for (const watch of this.#open) watch.fail(stopping());
+    for (const watch of this.#open) watch.fail(stoppingError());
   }
 
   #checkServing(): void {
-    if (this.#isLeaving) throw stopping();
+    if (this.#isLeaving) throw stoppingError();
   }
 
   #tick(): void {
@@ -215,7 +215,7 @@ function bytesOf(filter: WatchFilter): number {
   return filter.keys.reduce((sum, key) => sum + key.length + 200, watchOverheadBytes);
 }
 
-function stopping(): DcacheError {
+function stoppingError(): DcacheError {
   return new DcacheError(
     'stopping',
     'this node is stopping; continue the watch on another node from its last position',

@@ -44,7 +44,7 @@ export function nearCall(near: NearCaches | undefined, logger: Logger): (call: S
     }
     call.on('data', (request) => {
       try {
-        cache.hear(fromV1NearRequest(request));
+        cache.receive(fromV1NearRequest(request));
       } catch (error) {
         near.close(cache);
         end(error);

@@ -2,7 +2,7 @@ import { BackupError } from '@dcache/backup';
 import { assert, pause } from '@dcache/base';
 import { DcacheError } from '@dcache/protocol/commands';
 import type { BackupView, ClusterAction } from '../../members/cluster-action.js';
-import { sayAgainMs } from '../../members/cluster-watch.js';
+import { logAgainMs } from '../../members/cluster-watch.js';
 import type { LogRank } from '../../members/recovery-plan.js';
 import type { BackupContext } from '../backup-context.js';
 import { hasNetwork } from '../lease/writer-hosts.js';
@@ -307,7 +307,7 @@ export class FailoverController {
     const { chain, localNode, logger } = this.#context;
     const facts = this.facts();
     const obstacle = obstacleOf(facts);
-    if (!obstacle || facts.nowMs - (this.#warnedMs.get(obstacle) ?? Number.NEGATIVE_INFINITY) < sayAgainMs) return;
+    if (!obstacle || facts.nowMs - (this.#warnedMs.get(obstacle) ?? Number.NEGATIVE_INFINITY) < logAgainMs) return;
     this.#warnedMs.set(obstacle, facts.nowMs);
     const fault = facts.seesWriter ? undefined : (localNode.discovery?.fault ?? { text: 'no answer' });
     logger.warn(

@@ -1,7 +1,7 @@
 import { settingName } from '@dcache/base';
 import type { IdFile } from '../../log/id-file.js';
 import { announcementOf } from '../../members/announcement.js';
-import { sayAgainMs } from '../../members/cluster-watch.js';
+import { logAgainMs } from '../../members/cluster-watch.js';
 import { healthLevel } from '../../peers/forwarder.js';
 import type { BackupContext } from '../backup-context.js';
 import { type LookupResult, ObjectLookup } from './object-lookup.js';
@@ -194,7 +194,7 @@ export class LocationCheck {
     const atMs = clock.monotonicMs();
     // The errors of the object store differ in the name of the test object.
     const text = this.mismatch ?? 'access';
-    if (!problem || (this.#warned?.text === text && atMs - this.#warned.atMs < sayAgainMs)) return;
+    if (!problem || (this.#warned?.text === text && atMs - this.#warned.atMs < logAgainMs)) return;
     this.#warned = { text, atMs };
     logger.warn({}, `this node cannot rely on the backup: ${problem}`);
   }

@@ -22,7 +22,7 @@ export async function stopCluster(
 ): Promise<boolean> {
   const { group, localNode } = context;
   group.requests.close(cause === 'failed-over' ? reasons.failingOver : reasons.replaced);
-  group.rest();
+  group.stopTasks();
   if (cause === 'failed-over') return stopForFailover(context);
   if (cause !== 'unreachable') return stopReplaced(context, handover, isNewProcess);
   const isEmpty = !localNode.openLog.hasHistory;

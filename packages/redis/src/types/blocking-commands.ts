@@ -40,7 +40,7 @@ type Taking = (keys: readonly Uint8Array[]) => Omit<WaitPlan, 'timeoutMs'>;
  * Takes items from one end of a list or sorted set. `toReply` receives at least one item. Its result begins with the key, and has the
  * elements, or each member with its score.
  */
-function taking(
+function planPop(
   type: typeof list | typeof sortedSet,
   { maxCount, isReverse }: { readonly maxCount: number; readonly isReverse: boolean },
   toReply: (key: Uint8Array, items: readonly Item[]) => RespReply,
@@ -52,16 +52,18 @@ function taking(
     return items.length === 0 ? undefined : toReply(keyWithoutDatabase(key), items);
   };
   return (keys) => ({
-    ...{ type, keys, serve },
+    type,
+    keys,
+    serve,
     giveBack: (reply) => {
       const [name, ...parts] = (reply as readonly unknown[]).flat(2) as [Uint8Array, ...(Uint8Array | RespDouble)[]];
       const key = keys.find((one) => Buffer.compare(keyWithoutDatabase(one), name) === 0)!;
-      return returned(key, type, parts, isReverse);
+      return undoPop(key, type, parts, isReverse);
     },
   });
 }
 
-function returned(
+function undoPop(
   key: Uint8Array,
   type: typeof list | typeof sortedSet,
   parts: readonly (Uint8Array | RespDouble)[],
@@ -81,7 +83,7 @@ function returned(
 }
 
 /** A command that waits until one of its keys has items. In a transaction, it returns `nothing` instead. */
-function waiting(
+function defineBlocking(
   about: Pick<Definition, 'syntax' | 'flags' | 'summary' | 'group'>,
   nothing: RespReply,
   toPlan: (args: Arguments) => WaitPlan,
@@ -100,21 +102,26 @@ function takeNow({ type, keys, serve }: Omit<WaitPlan, 'timeoutMs'>, entries: En
 }
 
 /** BLPOP, BRPOP, BZPOPMIN and BZPOPMAX: `key ... timeout`. */
-function popping(name: string, summary: string, type: typeof list | typeof sortedSet, isReverse: boolean): Definition {
+function definePop(
+  name: string,
+  summary: string,
+  type: typeof list | typeof sortedSet,
+  isReverse: boolean,
+): Definition {
   const isList = type === list;
-  const take = taking(type, { maxCount: 1, isReverse }, (key, [one]) =>
+  const take = planPop(type, { maxCount: 1, isReverse }, (key, [one]) =>
     isList ? [key, one!.value] : [key, one!.member, new RespDouble(one!.score)],
   );
   const flags = `write noscript blocking${isList ? '' : ' fast'}`;
   const group = isList ? 'list' : 'sorted-set';
-  return waiting({ syntax: `${name} key ... timeout`, flags, summary, group }, nullArray, (args) => ({
+  return defineBlocking({ syntax: `${name} key ... timeout`, flags, summary, group }, nullArray, (args) => ({
     ...take(args.slice(1, -1)),
     timeoutMs: timeoutOf(args.at(-1)),
   }));
 }
 
 /** LMPOP and ZMPOP, `numkeys key ... side [COUNT count]`, and BLMPOP and BZMPOP, which have a timeout before that and wait. */
-function poppingMany(
+function defineMultiPop(
   name: string,
   summary: string,
   type: typeof list | typeof sortedSet,
@@ -125,7 +132,7 @@ function poppingMany(
   const syntax = `numkeys key ... (${Object.keys(sides).join(' | ')}) [COUNT count]`;
   const planOf = (args: Arguments, at: number, timeoutMs: number): WaitPlan => {
     const asked = popArguments(args, at, sides);
-    const take = taking(type, asked, (key, items) => [
+    const take = planPop(type, asked, (key, items) => [
       key,
       items.map((one) => (isList ? one.value : [one.member, new RespDouble(one.score)])),
     ]);
@@ -139,15 +146,18 @@ function poppingMany(
   } as const;
   return [
     {
-      ...{ syntax: `${name} ${syntax}`, flags: 'write movablekeys', summary, group },
+      syntax: `${name} ${syntax}`,
+      flags: 'write movablekeys',
+      summary,
+      group,
       change: (args, entries) => takeNow(planOf(args, 1, 0), entries, nullArray),
     },
-    waiting(about, nullArray, (args) => planOf(args, 2, timeoutOf(args[1]))),
+    defineBlocking(about, nullArray, (args) => planOf(args, 2, timeoutOf(args[1]))),
   ];
 }
 
 /** BLMOVE and BRPOPLPUSH. */
-function movingPlan(
+function planMove(
   [, from, to]: Arguments,
   sides: Parameters<typeof moving>[2],
   timeout: Uint8Array | undefined,
@@ -160,35 +170,35 @@ function movingPlan(
   };
 }
 
-export const waitingCommands: readonly RespCommand[] = define('list', [
-  popping('blpop', 'Removes the first element, and waits if there is none.', list, false),
-  popping('brpop', 'Removes the last element, and waits if there is none.', list, true),
-  popping('bzpopmin', 'Removes the member with the lowest score, and waits if there is none.', sortedSet, false),
-  popping('bzpopmax', 'Removes the member with the highest score, and waits if there is none.', sortedSet, true),
-  ...poppingMany('lmpop', 'Removes elements from the first list that is not empty.', list, {
+export const blockingCommands: readonly RespCommand[] = define('list', [
+  definePop('blpop', 'Removes the first element, and waits if there is none.', list, false),
+  definePop('brpop', 'Removes the last element, and waits if there is none.', list, true),
+  definePop('bzpopmin', 'Removes the member with the lowest score, and waits if there is none.', sortedSet, false),
+  definePop('bzpopmax', 'Removes the member with the highest score, and waits if there is none.', sortedSet, true),
+  ...defineMultiPop('lmpop', 'Removes elements from the first list that is not empty.', list, {
     LEFT: false,
     RIGHT: true,
   }),
-  ...poppingMany('zmpop', 'Removes members from the first sorted set that is not empty.', sortedSet, {
+  ...defineMultiPop('zmpop', 'Removes members from the first sorted set that is not empty.', sortedSet, {
     MIN: false,
     MAX: true,
   }),
-  waiting(
+  defineBlocking(
     {
       syntax: 'blmove source destination (LEFT | RIGHT) (LEFT | RIGHT) timeout',
       flags: 'write denyoom noscript blocking',
       summary: 'Does the same as LMOVE, and waits if there is nothing.',
     },
     undefined,
-    (args) => movingPlan(args, [sideOf(args[3]), sideOf(args[4])], args[5]),
+    (args) => planMove(args, [sideOf(args[3]), sideOf(args[4])], args[5]),
   ),
-  waiting(
+  defineBlocking(
     {
       syntax: 'brpoplpush source destination timeout',
       flags: 'write denyoom noscript blocking',
       summary: 'Does the same as RPOPLPUSH, and waits if there is nothing.',
     },
     undefined,
-    (args) => movingPlan(args, [-1, 0], args[3]),
+    (args) => planMove(args, [-1, 0], args[3]),
   ),
 ]);

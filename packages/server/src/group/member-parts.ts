@@ -1,0 +1,130 @@
+import type { RaftStatus } from '@dcache/raft';
+import { librariesIn } from '@dcache/state';
+import { ClusterHealth } from '../health/cluster-health.js';
+import { Departure } from '../members/departure.js';
+import { forceQuorum } from '../members/forced-quorum.js';
+import { LeaveNotices } from '../members/leave-notices.js';
+import { LostNodes, nodesOf } from '../members/lost-nodes.js';
+import { Membership } from '../members/membership.js';
+import type { GossipMember } from '../members/membership-view.js';
+import { NearbyLog } from '../members/nearby-log.js';
+import { lostVoters, QuorumWatch } from '../members/quorum-watch.js';
+import { Recovery, whyNotRenew } from '../members/recovery.js';
+import { AbandonedError } from '../members/takeover.js';
+import { isTooOld } from '../peers/handshake.js';
+import type { Links, PartOptions } from './group-options.js';
+
+import type { StateParts } from './state-parts.js';
+
+export interface MemberParts {
+  readonly membership: Membership;
+  readonly departure: Departure;
+  readonly lostNodes: LostNodes;
+  readonly leaveNotices: LeaveNotices;
+  readonly nearbyLog: NearbyLog;
+  readonly recovery: Recovery;
+  readonly health: ClusterHealth;
+  readonly quorum: QuorumWatch;
+  readonly forceQuorum: () => Promise<void>;
+}
+
+interface MemberHooks {
+  readonly nameOf: (id: number) => string | undefined;
+  readonly status: () => RaftStatus | undefined;
+  readonly memberNames: () => string[];
+  readonly appendProbe: () => Promise<void>;
+}
+
+/** Creates the components of a `Group` that decide who is a member, and that watch the members. */
+export function createMemberParts(
+  options: PartOptions,
+  { log, time, stateMachine }: StateParts,
+  links: Links,
+  hooks: MemberHooks,
+): MemberParts {
+  const { settings, localNode, clock, logger } = options;
+  const { removeFailedAfterMs } = settings;
+  // It asks `leaveNotices` and `recovery`, which in turn need its view of gossip.
+  const membership: Membership = new Membership({
+    log,
+    serf: localNode.serf,
+    clock,
+    logger,
+    removeFailedAfterMs,
+    voters: settings.voters,
+    standalone: settings.standalone,
+    directory: () => stateMachine.directory,
+    cluster: () => localNode.openLog.cluster,
+    ensureConnected: (id, name, rpcAddr) => links.ensureConnected(id, name, rpcAddr),
+    canRead: (id) => !isTooOld(links.featureOf(id) ?? 0, stateMachine.level),
+    hasStopped: (id) => leaveNotices.known.has(id),
+    mayAdd: (node) => recovery.mayAdd(node),
+    appendProbe: hooks.appendProbe,
+    isDurable: !settings.inMemory,
+  });
+  const departure = new Departure(log, links, clock, membership);
+  const members = (): GossipMember[] =>
+    membership.gossip().filter(({ cluster }) => cluster === localNode.openLog.cluster);
+  const lostNodes = new LostNodes({
+    gossip: () => nodesOf(localNode.openLog.cluster, localNode.serf.members()),
+    members: hooks.memberNames,
+    isVoter: () => hooks.status()?.confState.voters.includes(log.id) ?? false,
+    announce: (lostNodes) => localNode.announce({ lostNodes }),
+    clock,
+  });
+  const leaveNotices = new LeaveNotices({ log, links, members, clock });
+  const nearbyLog = new NearbyLog({ log, links, membership, zone: settings.zone, clock });
+  const recovery = new Recovery({
+    log,
+    members,
+    leaveNotices: leaveNotices.known,
+    links,
+    directory: () => stateMachine.directory,
+    time,
+    libraries: () => librariesIn(stateMachine.store),
+    isInMemory: settings.inMemory,
+    hasWitness: settings.backup !== undefined,
+    whyNotRenew: whyNotRenew(settings),
+    onAbandoned: () => options.onFatal(new AbandonedError(settings.inMemory ? undefined : settings.dataDir)),
+    clock,
+    logger,
+  });
+
+  const health = new ClusterHealth({
+    log,
+    links,
+    gossip: () => localNode.serf.members(),
+    nameOf: hooks.nameOf,
+    backup: () => options.backupHealth?.(),
+    clock,
+  });
+  const quorum = new QuorumWatch({
+    poll: () => {
+      leaveNotices.spread();
+      return lostVoters({
+        confState: log.status().confState,
+        hasStopped: (id) => leaveNotices.known.has(id),
+        identityOf: (id) => stateMachine.directory.get(id),
+        gossip: membership.gossip(),
+      });
+    },
+    hasLeader: () => log.leader() !== 0,
+    recover: () => recovery.attempt(),
+    cluster: () => localNode.openLog.cluster,
+    tell: (hasLostQuorum) => localNode.announce({ hasLostQuorum }),
+    clock,
+    logger,
+  });
+
+  return {
+    membership,
+    departure,
+    lostNodes,
+    leaveNotices,
+    nearbyLog,
+    recovery,
+    health,
+    quorum,
+    forceQuorum: () => forceQuorum({ log, recovery, members, clock }),
+  };
+}

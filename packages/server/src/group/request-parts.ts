@@ -1,0 +1,167 @@
+import { hostLimits } from '@dcache/base';
+import { CommandType, maxEntryBytes, type Reply } from '@dcache/protocol/commands';
+import type { LeaseTable } from '../lease/lease-table.js';
+import { LeaseView } from '../lease/lease-view.js';
+import { checkApplyMemory } from '../log/apply-memory.js';
+import { FeatureGate } from '../log/feature-gate.js';
+import { GroupCommit, type Propose } from '../log/group-commit.js';
+import { LongWrites } from '../log/long-writes.js';
+import { VolumeGate } from '../log/volume-gate.js';
+import { awaitThrottle } from '../log/write-throttle.js';
+import { backlogBytesOf } from '../messages/backlog.js';
+import { MessageStream } from '../messages/message-stream.js';
+import { NearCaches } from '../near/near-caches.js';
+import { Forwarder } from '../peers/forwarder.js';
+import { Relay } from '../peers/relay.js';
+import { TaskLink } from '../peers/task-link.js';
+import { TimeProbe } from '../peers/time-probe.js';
+import type { Links, PartOptions } from './group-options.js';
+import { Requests } from './requests.js';
+import { Router } from './router.js';
+import type { StateParts } from './state-parts.js';
+import { TaskRunner } from './task-runner.js';
+
+/** Limit for the writes that wait for the next turn of the event loop, in bytes. Above it, writes fail with `busy`. */
+const maxWaitingBytes = hostLimits().queues.waitingWriteBytes;
+
+export interface RequestParts {
+  readonly timeProbe: TimeProbe;
+  readonly messages: MessageStream;
+  readonly relay: Relay;
+  readonly forwarder: Forwarder;
+  readonly near: NearCaches;
+  readonly tasks: TaskLink;
+  readonly volume: VolumeGate;
+  readonly groupCommit: GroupCommit;
+  readonly router: Router;
+  readonly requests: Requests;
+}
+
+interface RequestHooks {
+  readonly nameOf: (id: number) => string | undefined;
+  readonly leaseTable: LeaseTable;
+  /** Whether requests keep waiting for a leader. Undefined if their timeout decides. */
+  readonly keepsWaiting: () => boolean | undefined;
+}
+
+/** Creates the components of a `Group` that handle requests. Near caches and tasks call back into the path of requests. */
+export function createRequestParts(
+  options: PartOptions,
+  state: StateParts,
+  links: Links,
+  { nameOf, leaseTable, keepsWaiting }: RequestHooks,
+): RequestParts {
+  const { settings, localNode, clock } = options;
+  const { requestTimeoutMs, readConsistency } = settings;
+  const { log, time, timeSource, stateMachine, changes } = state;
+  const timeProbe = new TimeProbe({ links, log, time, clock: timeSource });
+  const backlogBytes = backlogBytesOf(settings.clientMemory);
+  const messages = new MessageStream({ log, links, backlogBytes, requestTimeoutMs, keepsWaiting, clock });
+  const relay = new Relay(
+    {
+      sendInOrder: (to, kind, payload) => links.sendInOrder(to, kind, payload),
+      others: () => log.others(),
+      clock,
+      guard: options.guard,
+    },
+    messages,
+  );
+  const forwarder = new Forwarder(links, clock, requestTimeoutMs);
+  const gate = new FeatureGate({
+    appliedLevel: () => stateMachine.level,
+    confState: () => log.status().confState,
+    levelOf: (id) => links.featureOf(id),
+    isSelf: (id) => id === log.id,
+    nameOf,
+  });
+  // Appends an entry without any change, after all earlier entries.
+  const settle = (): Promise<Reply> => groupCommit.append({ type: CommandType.touch, keys: [] });
+  const near: NearCaches = new NearCaches({
+    lend: () => (requests.isAccepting ? log.lendLease() : 0),
+    isLeader: () => log.isLeader,
+    settle,
+    readStore: (asked, read) => requests.readStore(asked, read),
+    clock,
+  });
+  changes.listen(({ key }) => near.changed(key));
+  const tasks = new TaskLink({
+    sender: links,
+    log,
+    waitForLeader: (sinceMs) => router.waitForLeader(sinceMs),
+    keepsWaiting,
+    clock,
+  });
+  stateMachine.onReceipt = (content) => {
+    tasks.receipt(content);
+    if (content) messages.applied(content, stateMachine.appliedIndex);
+  };
+  const { volume, groupCommit } = createWritePath(options, state, gate, near);
+  const router: Router = new Router({
+    log,
+    groupCommit,
+    forwarder,
+    gate,
+    stateMachine,
+    time,
+    lease: new LeaseView(leaseTable.memory, clock, () => log.renewLease()),
+    clock,
+    readConsistency,
+    requestTimeoutMs,
+    keepsWaiting,
+    whyNoLeader: () => localNode.noClusterAdvice,
+  });
+  const runner = new TaskRunner({ link: tasks, groupCommit, log, stateMachine });
+  const requests: Requests = new Requests(router, stateMachine, time, changes, runner, settings, options.observeRead);
+  requests.onClose = () => leaseTable.end();
+  return { timeProbe, messages, relay, forwarder, near, tasks, volume, groupCommit, router, requests };
+}
+
+/** The way of a command into the leader's log, with all checks that can delay or reject it. */
+function createWritePath(
+  options: PartOptions,
+  { log, time, stateMachine }: StateParts,
+  gate: FeatureGate,
+  near: NearCaches,
+): Pick<RequestParts, 'volume' | 'groupCommit'> {
+  const { settings, localNode, clock } = options;
+  const { requestTimeoutMs } = settings;
+  const longWrites = new LongWrites({
+    state: stateMachine,
+    append: (command) => groupCommit.append(command),
+    logTimeMs: async () => {
+      await log.settled();
+      return time.nowMs();
+    },
+    announceBusy: () => log.announceBusy(),
+    holdBusy: () => log.holdBusy(),
+    defer: options.deferWork ?? options.raft?.defer ?? setImmediate,
+    clock,
+  });
+  const volume = new VolumeGate(stateMachine);
+  const propose: Propose = (data, commands) =>
+    log.append(data, localNode.openLog.storage.isFull && volume.freesSpace(commands));
+  const isThrottled = (): boolean => log.isLeader && log.node.isThrottled;
+  const groupCommit: GroupCommit = new GroupCommit(propose, time, maxWaitingBytes, {
+    settled: () => log.settled(),
+    maxBytes: (commands) => maxEntryBytes(settings.maxValueBytes, commands),
+    isLeader: () => log.isLeader,
+    checkReadable: (command) => {
+      gate.checkMembers(command);
+      options.checkWrite?.(command);
+      // Raft's own refusal names the nodes whose disks are full.
+      if (volume.maxBytes < Number.POSITIVE_INFINITY && !log.node.isOutOfSpace) volume.check(command);
+    },
+    delay: (command) => {
+      checkApplyMemory(command, stateMachine.store);
+      return longWrites.delay(command);
+    },
+    beforeEntry: (commands) => longWrites.beforeEntry(commands),
+    conflict: (command) => longWrites.conflict(command),
+    confirm: () => options.confirmLease?.(),
+    admit: (command) => near.admit(command),
+    throttle: (bytes) => (isThrottled() ? awaitThrottle(isThrottled, bytes, clock, requestTimeoutMs) : undefined),
+    defer: (run) => log.beforeTurn(run),
+    clock,
+  });
+  return { volume, groupCommit };
+}

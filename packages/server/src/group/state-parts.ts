@@ -1,0 +1,55 @@
+import type { CacheStateMachine } from '@dcache/state';
+import { LogTime } from '../log/log-time.js';
+import { RaftReplicatedLog } from '../log/replicated-log.js';
+import { VoterClocks } from '../log/voter-clocks.js';
+import type { TimeSource } from '../log/waking-clock.js';
+import { wakingClock } from '../log/waking-clock.js';
+import { ChangeFeed } from '../watch/change-feed.js';
+import type { PartOptions } from './group-options.js';
+import { PeriodicTasks } from './periodic-tasks.js';
+
+const stallMessage =
+  'a majority of the voters has not stored an entry in time, so writes are refused until it has; check their disks';
+
+export interface StateParts {
+  readonly log: RaftReplicatedLog;
+  readonly timeSource: TimeSource;
+  readonly voterClocks: VoterClocks;
+  readonly time: LogTime;
+  readonly periodicTasks: PeriodicTasks;
+  readonly stateMachine: CacheStateMachine;
+  readonly changes: ChangeFeed;
+}
+
+interface StateHooks {
+  readonly nameOf: (id: number) => string | undefined;
+  readonly isStarted: () => boolean;
+  readonly onStamp: (stampMs: number) => void;
+}
+
+/** Creates the replicated state of a `Group`, its log and its clock. */
+export function createStateParts(options: PartOptions, hooks: StateHooks): StateParts {
+  const { settings, clock, logger } = options;
+  const log = new RaftReplicatedLog(hooks.nameOf, () => logger.warn({}, stallMessage));
+  const timeSource = options.uptimeMs ? wakingClock(clock, options.uptimeMs) : clock;
+  const voterClocks = new VoterClocks(timeSource);
+  const time = new LogTime(timeSource, () =>
+    hooks.isStarted() ? voterClocks.agreedMs(log.status().confState.voters, log.id) : undefined,
+  );
+  const stateMachine = options.makeStateMachine(hooks.onStamp);
+  const periodicTasks = new PeriodicTasks(clock, () => {
+    const expiresAtMs = log.isLeader ? stateMachine.store.nextExpiryMs() : undefined;
+    return expiresAtMs === undefined ? Number.POSITIVE_INFINITY : expiresAtMs - time.nowMs();
+  });
+  const changes = new ChangeFeed({
+    maxBytes: settings.watchBytes,
+    segmentBytes: options.watchSegmentBytes,
+    appliedIndex: () => stateMachine.appliedIndex,
+    guard: options.guard,
+  });
+  stateMachine.onChange = changes.take;
+  stateMachine.onLibraries = changes.takeLibraries;
+  stateMachine.onWarning = (message) => logger.warn({}, message);
+
+  return { log, timeSource, voterClocks, time, periodicTasks, stateMachine, changes };
+}
