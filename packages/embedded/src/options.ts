@@ -107,7 +107,7 @@ export interface EmbeddedEvents {
   readonly backup: (status: BackupStatus) => void;
   /** A newer instance has taken over the backup. This node refuses all commands and stands by. It can be stopped. */
   readonly 'handed-over': () => void;
-  /** The node serves again after it has stood by. It has closed all connections before, because its data has changed. */
+  /** The node serves again after a failover or a time as a standby, possibly with other data. Connections stay open through a failover. */
   readonly resumed: () => void;
   /**
    * The node cannot continue, and has stopped. Without a listener, this is an uncaught exception. The `code` is `superseded` if its
