@@ -152,6 +152,12 @@ await build({
   plugins: [moved, versions, builtins, threadFromText, { name: 'the server on demand', setup: serverOnDemand }],
 });
 
+// esbuild imports shared chunks for their side effects, although they have none. An application's bundler would warn of each.
+for (const file of readdirSync(lib, { recursive: true }).filter((name) => name.endsWith('.js'))) {
+  const text = readFileSync(join(lib, file), 'utf8');
+  writeFileSync(join(lib, file), text.replace(/^import "\.\/(parts\/)?chunk-\w+\.js";\n/gm, ''));
+}
+
 const serverAsModule = {
   ...common,
   format: 'esm',

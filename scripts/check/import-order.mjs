@@ -8,7 +8,7 @@ import { posix, sep } from 'node:path';
  */
 const orders = {
   base: '. host bytes time settings command-line clients values files',
-  client: `errors options connection calls near . output redis command-line import/report import/time import/target import/comparison
+  client: `errors options connection calls near order . output redis command-line import/report import/time import/target import/comparison
     import/source import/copy import/files import/follow import/export import cli`,
   raft: 'core errors.ts histogram.ts state-machine.ts log wire net disk snapshot read write members options.ts loop',
   redis: 'node syntax shared command execution types rdb scripts admin connection rest',

@@ -1,6 +1,6 @@
-// Tests bcache's adapter for Keyv with Keyv itself: runs Keyv's test suite for stores, with Keyv 5 and 6. Installs the
+// Tests bcache's Keyv adapter and ClientStore: runs Keyv's test suite for stores, with Keyv 5 and 6. Installs the
 // packages into a temporary folder. Exits with 1 if a test fails.
-import { installPacked, isInstallOnly, run } from './packed.mjs';
+import { freePortFiles, installPacked, isInstallOnly, run } from './packed.mjs';
 
 const suite = `import keyvTestSuite, { keyvIteratorTests } from '@keyv/test-suite';
 import { createCache } from 'dcache/bcache';
@@ -14,7 +14,34 @@ keyvTestSuite(test, Keyv, store);
 keyvIteratorTests(test, Keyv, store);
 `;
 
-const files = { 'package.json': '{ "private": true, "type": "module" }', 'suite.test.js': suite };
+const clientSuite = `import keyvTestSuite, { keyvIteratorTests } from '@keyv/test-suite';
+import { Client, ClientStore } from 'dcache/client';
+import { Server } from 'dcache/server';
+import { Keyv } from 'keyv';
+import * as test from 'vitest';
+import { freePort } from './free-port.mjs';
+
+const rpcPort = await freePort();
+const server = new Server({ grpc: true, standalone: true, rpcPort, serfAddr: '127.0.0.1:' + (await freePort()) });
+await server.start();
+const client = new Client({ address: '127.0.0.1:' + rpcPort });
+await client.set('outside', 'stays');
+test.afterAll(async () => {
+  test.expect(String(await client.get('outside'))).toBe('stays');
+  await client.close();
+  await server.stop();
+});
+const store = () => new ClientStore(client, { prefix: 'cache:' });
+keyvTestSuite(test, Keyv, store);
+keyvIteratorTests(test, Keyv, store);
+`;
+
+const files = {
+  'package.json': '{ "private": true, "type": "module" }',
+  'suite.test.js': suite,
+  'client.test.js': clientSuite,
+  ...freePortFiles,
+};
 const runs = [
   { name: 'Keyv 5', packages: ['keyv@5', '@keyv/test-suite@2', 'vitest@4'], args: [] },
   // With Keyv 6, deleting many keys returns a list for every store. The test suite expects the result of Keyv 5.

@@ -17,7 +17,7 @@ async function passes(script: string): Promise<void> {
   assert.equal(code, 0, (stdout + stderr).slice(-4_000));
 }
 
-test('bcache passes the test suite for Keyv stores', () => passes('interop-keyv.mjs'));
+test('bcache and ClientStore pass the test suite for Keyv stores', () => passes('interop-keyv.mjs'));
 
 test('the server for tests passes the tests of ioredis and Keyv', { skip: onlyInFullRun }, () =>
   passes('interop-clients.mjs'),

@@ -1,41 +1,84 @@
+import { ArgumentError, type Known, tryFromUtf8 } from '@dcache/base';
+import { maxManyKeys } from '@dcache/protocol';
 import type { Client } from './client.js';
 import { ClientError } from './errors/errors.js';
+import { checkKnown, checkText } from './options/argument.js';
+
+export interface ClientStoreOptions {
+  /** Precedes every key in the cluster, such as `'cache:'`. Without a Keyv namespace, `clear` requires it. Default: none. */
+  readonly prefix?: string | undefined;
+}
+
+const known: Known<ClientStoreOptions> = { prefix: true };
+/** Number of values that `iterator` reads in one call. */
+const pageKeys = 100;
 
 /**
- * Uses a cluster as the `store` of bcache, or of another library that accepts a Keyv store without `clear`. Does not
- * close the client.
+ * Uses a cluster as the `store` of bcache, or of Keyv 5 or 6, on which cache-manager and NestJS build. Does not close the
+ * client.
  *
  * ```ts
  * const cache = await createCache<string>({ maxKeys: 10_000, store: new ClientStore(client) });
+ * const keyv = new Keyv({ store: new ClientStore(client), namespace: 'users' });
  * ```
+ *
+ * Keyv 5 sets `namespace`. Keyv 6 adds its namespace to the keys itself and clears it through `iterator`, as long as a store
+ * does not have all of the optional methods.
  */
 export class ClientStore {
+  /** Keyv 5 only iterates over stores whose url mentions a database that it knows. */
+  readonly opts: { readonly dialect: string; readonly url: string } = { dialect: 'dcache', url: 'dcache:like-redis' };
   readonly #client: Client;
+  readonly #prefix: string;
+  #namespace: string | undefined;
+  readonly #namespaces = new Set<string | undefined>();
+  #users = 0;
+  /** Whether keys arrive without their namespace, as with `useKeyPrefix: false`. */
+  #addsNamespace = false;
 
-  constructor(client: Client) {
+  constructor(client: Client, options: ClientStoreOptions = {}) {
+    checkKnown('new ClientStore', options, known);
+    const { prefix = '' } = options;
+    checkText('prefix', prefix, 'text that keys begin with');
     this.#client = client;
+    this.#prefix = prefix;
   }
 
+  get namespace(): string | undefined {
+    return this.#namespace;
+  }
+
+  set namespace(namespace: string | undefined) {
+    this.#namespace = namespace;
+    this.#namespaces.add(namespace);
+  }
+
+  /** Each Keyv calls this once. There are no events, because every failure rejects its call. */
+  on(_event: string, _listener: (...args: never[]) => void): this {
+    this.#users++;
+    return this;
+  }
+
+  get<Value = string>(key: string): Promise<Value | undefined>;
+  get(key: string): Promise<string | undefined>;
   async get(key: string): Promise<string | undefined> {
-    return toText(await this.#client.get(key));
+    return toText(await this.#client.get(this.#keyOf(key)));
   }
 
-  /** At most 1,024 keys. */
+  getMany<Value = string>(keys: string[]): Promise<(Value | undefined)[]>;
+  getMany(keys: string[]): Promise<(string | undefined)[]>;
   async getMany(keys: string[]): Promise<(string | undefined)[]> {
-    try {
-      return (await this.#client.getMany(keys)).map((entry) => toText(entry?.value));
-    } catch (error) {
-      if (!isTooLarge(error)) throw error;
-      // Together, the values are too large for one response.
-      return Promise.all(keys.map((key) => this.get(key)));
-    }
+    const pages = [];
+    for (let at = 0; at < keys.length; at += maxManyKeys)
+      pages.push(this.#read(keys.slice(at, at + maxManyKeys).map((key) => this.#keyOf(key))));
+    return (await Promise.all(pages)).flat();
   }
 
   /** `ttl` is in milliseconds. Without it, the value stays until it is deleted or evicted. */
   async set(key: string, value: string, ttl?: number): Promise<void> {
     const ttlMs = ttl === undefined ? Number.POSITIVE_INFINITY : Math.max(1, Math.ceil(ttl));
     try {
-      await this.#client.set(key, value, { ttlMs });
+      await this.#client.set(this.#keyOf(key), value, { ttlMs });
     } catch (error) {
       if (!isTooLarge(error)) throw error;
       // The value is too large. Delete the old one, because a cache may have no value, but not an outdated one.
@@ -45,11 +88,65 @@ export class ClientStore {
 
   async delete(key: string): Promise<boolean> {
     try {
-      return await this.#client.delete(key);
+      return await this.#client.delete(this.#keyOf(key));
     } catch (error) {
       // If the key itself is too large, it cannot exist.
       if (isTooLarge(error)) return false;
       throw error;
+    }
+  }
+
+  /** Deletes the keys of this store. Rejects if they cannot be told from other keys of the cluster. */
+  async clear(): Promise<void> {
+    if (this.#isShared)
+      throw new ArgumentError('clear cannot tell which namespace is meant; give each Keyv its own ClientStore');
+    await this.#client.deletePrefix(this.#scopeOf('clear', this.#namespace));
+  }
+
+  /** Returns the keys of a namespace with their values. */
+  async *iterator(namespace: string | undefined = this.#namespace): AsyncGenerator<[key: string, value: string], void> {
+    const scope = this.#scopeOf('iterator', namespace);
+    const start = (this.#addsNamespace ? scope : this.#prefix).length;
+    for await (const keys of this.#pages(scope))
+      for (const [at, value] of (await this.#read(keys)).entries())
+        if (value !== undefined) yield [keys[at]!.slice(start), value];
+  }
+
+  /** Whether several instances of Keyv 5 have overwritten each other's namespace. */
+  get #isShared(): boolean {
+    return this.#users > 1 && this.#namespaces.size > 1;
+  }
+
+  #scopeOf(call: string, namespace: string | undefined): string {
+    if (namespace) return `${this.#prefix}${namespace}:`;
+    if (this.#prefix !== '') return this.#prefix;
+    throw new ArgumentError(
+      `${call} would include all keys of the cluster; give Keyv a namespace, or use new ClientStore(client, { prefix: 'cache:' })`,
+    );
+  }
+
+  #keyOf(key: string): string {
+    if (!this.#namespace || this.#isShared || key.startsWith(`${this.#namespace}:`)) return this.#prefix + key;
+    this.#addsNamespace = true;
+    return `${this.#prefix}${this.#namespace}:${key}`;
+  }
+
+  async *#pages(scope: string): AsyncGenerator<string[]> {
+    const keys: string[] = [];
+    for await (const { key } of this.#client.scan(scope)) {
+      const text = tryFromUtf8(key);
+      if (text !== undefined && keys.push(text) === pageKeys) yield keys.splice(0);
+    }
+    yield keys;
+  }
+
+  async #read(keys: readonly string[]): Promise<(string | undefined)[]> {
+    try {
+      return (await this.#client.getMany(keys)).map((entry) => toText(entry?.value));
+    } catch (error) {
+      if (!isTooLarge(error)) throw error;
+      // Together, the values are too large for one response.
+      return Promise.all(keys.map(async (key) => toText(await this.#client.get(key))));
     }
   }
 }

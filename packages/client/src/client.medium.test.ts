@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server as NetServer, type Socket } from 'node:net';
 import { afterEach, test } from 'node:test';
-import { until } from '@dcache/testing';
+import { freePort, turn, until } from '@dcache/testing';
 import { ServerCredentials } from '@grpc/grpc-js';
 import { certificate, key } from '#test/certificate.js';
 import { FakeServer } from '#test/fake-server.js';
@@ -48,8 +48,8 @@ async function mute(): Promise<{ address: string; server: NetServer }> {
 }
 
 const stampOf = (fake: FakeServer, at = 0) => {
-  const { session, sequence, lowestUnanswered } = fake.sets[at]!.session!;
-  return [session, sequence, lowestUnanswered].map(Number);
+  const { session, sequence, lowestUnanswered, ordered } = fake.sets[at]!.session!;
+  return [session, ordered?.sequence ?? sequence, lowestUnanswered].map(Number);
 };
 
 test('writes and lease reads go to the leader, other reads to all servers in turn', async () => {
@@ -471,4 +471,66 @@ test('the types refuse options that exclude each other', async () => {
   await client.set('k', 'v', { ifAbsent: false, ifPresent: true, ttlMs: 1_000 });
   const found: { readonly name: string } | undefined = await client.getJson<{ readonly name: string }>('k');
   assert.equal(found, undefined);
+});
+
+test('a write that close interrupts between two attempts has an unknown outcome', async () => {
+  const [server] = (await servers(1)) as [FakeServer];
+  const client = await connect(server.address, { timeoutMs: 60_000 });
+  server.onSet.shift = () => (server.sets.length === 1 ? 'unknown-outcome' : 'no-leader');
+  const failed = assert.rejects(client.set('k', 'v'), { code: 'unknown-outcome' });
+  await until('the write was repeated', () => server.sets.length > 1);
+  await Promise.all([client.close(), failed]);
+});
+
+test('without waitForReady, calls fail during an outage, also behind calls that wait, and the client reconnects by itself', async (t) => {
+  const [server] = (await servers(1)) as [FakeServer];
+  const front = createServer((socket) => server.take(socket));
+  t.after(() => front.close());
+  const port = await freePort();
+  await once(front.listen(port, '127.0.0.1'), 'listening');
+  const client = await connect(`127.0.0.1:${port}`, { discover: false, waitForReady: false, timeoutMs: 3_600_000 });
+  server.onGet.push('no-leader', 'break', 'no-leader');
+  await client.get('k');
+  const failure = { code: 'unavailable', message: /waitForReady is false/ };
+  for (const hasPatientCall of [true, false]) {
+    front.close();
+    server.breakAll();
+    const patient = hasPatientCall && client.set('k', 'v', { waitForReady: true });
+    await assert.rejects(client.get('k'), failure);
+    for (const call of [() => client.set('other', 'v'), () => client.deletePrefix('p'), () => client.scan().next()])
+      await assert.rejects(Promise.race([call(), turn()]), failure);
+    await once(front.listen(port, '127.0.0.1'), 'connection');
+    await patient;
+    await until('calls succeed again', () =>
+      client.get('k').then(
+        () => true,
+        () => false,
+      ),
+    );
+  }
+});
+
+test('empty batches need no server, a promise is not JSON, and the cause of an error has the fields of a gRPC error', async () => {
+  const client = await connect(`127.0.0.1:${await freePort()}`, { discover: false, timeoutMs: 100 });
+  assert.deepEqual([await client.getMany([]), await client.setMany([])], [[], []]);
+  await assert.rejects(client.setJson('k', Promise.resolve(1)), /await it first/);
+  let cause = await client.get('k').catch((error) => error);
+  while (cause.name === 'ClientError') cause = cause.cause;
+  assert.deepEqual([cause.code, { ...cause.metadata.getMap() }], [14, {}]);
+});
+
+test('the size of the near cache may have a unit', () => {
+  assert.equal(resolveOptions({ address: 'h:1', near: { maxBytes: '64mb' } }).near?.maxBytes, 2 ** 26);
+  assert.throws(() => resolveOptions({ address: 'h:1', near: { maxBytes: 'much' } }), /near.maxBytes is "much"/);
+});
+
+test('a call under the fake nextTick of Jest does not block the client', async () => {
+  const [server] = (await servers(1)) as [FakeServer];
+  const client = await connect(server.address);
+  await turn();
+  const { nextTick } = process;
+  process.nextTick = Object.assign(() => {}, { clock: {} });
+  const faked = client.get('k');
+  process.nextTick = nextTick;
+  await Promise.all([faked, client.set('k', 'v')]);
 });

@@ -1,4 +1,4 @@
-import { ArgumentError, assert, type Known } from '@dcache/base';
+import { ArgumentError, type Known } from '@dcache/base';
 import {
   cacheServiceV1,
   type EntryView,
@@ -7,24 +7,22 @@ import {
   type ReadLevel,
   type ServerInfo,
   type SessionStamp,
-  v1CloseSessionRequest,
   v1DeleteManyRequest,
   v1DeleteRequest,
   v1GetManyRequest,
   v1GetRequest,
-  v1IncrementRequest,
-  v1OpenSessionRequest,
   v1SetManyRequest,
   v1SetRequest,
   v1TouchRequest,
 } from '@dcache/protocol';
 import { Admin } from './calls/admin.js';
 import { fromJson, toInteger64, toJson } from './calls/json.js';
-import { type ScannedKey, scan, scanPages } from './calls/scan.js';
+import { RunningCalls } from './calls/running-calls.js';
+import { type ScannedKey, scanPages } from './calls/scan.js';
 import { type Change, type WatchOptions, watch } from './calls/watch.js';
+import type { CallLimit, CallOptions, TracedOptions } from './connection/call-limit.js';
 import { CallQueue } from './connection/call-queue.js';
-import { Caller, type CallOptions } from './connection/caller.js';
-import { again, Session } from './connection/session.js';
+import { Caller } from './connection/caller.js';
 import type { Near } from './near/near.js';
 import { NearReads } from './near/near-reads.js';
 import {
@@ -49,6 +47,10 @@ import {
   toTtl,
   ttlOptions,
 } from './options/write-options.js';
+import { Increments } from './order/increments.js';
+import { type Access, keyName, Place } from './order/key-order.js';
+import { Turns } from './order/turns.js';
+import { Writer } from './order/writer.js';
 
 export type { Bytes } from './options/argument.js';
 
@@ -71,26 +73,31 @@ const knownOfSet: Known<SetOptions> = { ...ttlOptions, ifAbsent: true, ...condit
 
 /** Maximum number of concurrent reads. Further ones wait for their turn. */
 const maxPendingReads = 250;
-/** How long `close` waits for the cluster to end the session, in milliseconds. */
+/** A larger value takes several frames, so the next write would overtake it. */
+const smallValueBytes = 16_000;
+/** How long `close` waits for running calls and the end of the session, in milliseconds. */
 const closeMs = 1_000;
 
 /**
  * A client for a whole cluster. It gets the list of servers from any of them, sends writes to the leader and reads to
  * all servers, and uses the others if one fails. A write is applied once, even if it must be sent several times. If its
- * outcome cannot be determined in time, it fails with `unknown-outcome`.
+ * outcome cannot be determined in time, it fails with `unknown-outcome`. Calls on the same key take effect in the
+ * order in which they were made.
  *
  * With `level: 'local'`, different servers can answer two reads, so the second result can be older than the first.
  */
 export class Client {
   readonly #options: ResolvedOptions;
   readonly #caller: Caller;
-  readonly #session: Session;
+  readonly #calls = new RunningCalls();
+  readonly #turns: Turns;
   readonly #reads: CallQueue;
-  readonly #writes: CallQueue;
+  readonly #writer: Writer;
+  readonly #increments: Increments;
   readonly #near: Near | undefined;
   readonly #nearReads: NearReads | undefined;
-  /** The latest time at which the current attempt to open a session ends. */
-  #openingUntilMs = 0;
+  #closing: Promise<void> | undefined;
+  #hasWarnedOfWildcard = false;
   /** Operations for administrators. */
   readonly admin: Admin;
 
@@ -98,13 +105,14 @@ export class Client {
   constructor(options: ClientOptions) {
     this.#options = resolveOptions(options);
     this.#caller = new Caller(this.#options);
-    this.#session = new Session(() => this.#openSession());
+    this.#turns = new Turns(this.#caller.closing);
     this.#reads = new CallQueue(maxPendingReads, this.#caller.closing);
-    this.#writes = new CallQueue(this.#options.maxPendingWrites, this.#caller.closing);
-    this.admin = new Admin(this.#caller);
+    this.admin = new Admin(this.#caller, this.#calls);
     const { near } = this.#options;
     if (near) this.#nearReads = new NearReads(near, this.#caller);
     this.#near = this.#nearReads?.near;
+    this.#writer = new Writer(this.#options, this.#caller, this.#turns, this.#near);
+    this.#increments = new Increments(this.#writer, this.#turns);
   }
 
   /**
@@ -112,7 +120,11 @@ export class Client {
    * option, rejects with an `ArgumentError` before anything is sent, like all calls.
    */
   get(key: Bytes, options?: ReadOptions): Promise<Buffer | undefined> {
-    return (options === undefined ? this.#near?.answer(key) : undefined) ?? this.#getValue(key, options);
+    // A running `deletePrefix` has not removed its keys from the near cache yet.
+    return (
+      (options === undefined && !this.#turns.hasPrefixes ? this.#near?.answer(key) : undefined) ??
+      this.#getValue(key, options)
+    );
   }
 
   /** Returns the value of a key with its revision and remaining time to live, or undefined. */
@@ -129,16 +141,22 @@ export class Client {
     const level = options.level ?? this.#options.level;
     // `map` would skip empty slots.
     const bytes = Array.from(keys, (key, at) => toBytes(`keys[${at}]`, key));
+    if (bytes.length === 0) return [];
+    const names = bytes.map((key, at) => keyName(key, keys[at]));
     const request = v1GetManyRequest(bytes, level);
-    return (await this.#read(cacheServiceV1.getMany, request, level, options)).results.map(fromV1GetResponse);
+    const send = (limit: CallLimit) => this.#sendRead(cacheServiceV1.getMany, request, level, limit);
+    return (await this.#read('getMany', names, level, options, send)).results.map(fromV1GetResponse);
   }
 
   /** Writes one key and returns its new revision. */
   async set(key: Bytes, value: Bytes, options: SetOptions = {}): Promise<number> {
     checkCall('set', options, knownOfSet);
     const init = toInit(key, value, options);
-    const response = await this.#write(cacheServiceV1.set, [init.key], (stamp) => v1SetRequest(init, stamp), options);
-    return Number(response.revision);
+    const access = init.value.length <= smallValueBytes ? 'small-write' : 'write';
+    const toRequest = (stamp: SessionStamp) => v1SetRequest(init, stamp);
+    return Number(
+      (await this.#write('set', cacheServiceV1.set, toRequest, [init.key], [key], access, options)).revision,
+    );
   }
 
   /** Writes several different keys, all or none. Returns their new revisions in order. At most 1,024 keys. */
@@ -150,12 +168,11 @@ export class Client {
       checkKnown(name, entry, knownOfEntry);
       return toInit(entry.key, entry.value, entry, `${name}.`);
     });
-    const response = await this.#write(
-      cacheServiceV1.setMany,
-      inits.map((init) => init.key),
-      (stamp) => v1SetManyRequest(inits, stamp),
-      options,
-    );
+    if (inits.length === 0) return [];
+    const keys = inits.map(({ key }) => key);
+    const given = entries.map(({ key }) => key);
+    const toRequest = (stamp: SessionStamp) => v1SetManyRequest(inits, stamp);
+    const response = await this.#write('setMany', cacheServiceV1.setMany, toRequest, keys, given, 'write', options);
     return response.revisions.map(Number);
   }
 
@@ -164,13 +181,9 @@ export class Client {
     checkCall('delete', options, knownOfDelete);
     const bytes = toBytes('key', key);
     const condition = toCondition(options);
-    const response = await this.#write(
-      cacheServiceV1.delete,
-      [bytes],
-      (stamp) => v1DeleteRequest(bytes, condition, stamp),
-      options,
-    );
-    return response.deleted;
+    const toRequest = (stamp: SessionStamp) => v1DeleteRequest(bytes, condition, stamp);
+    return (await this.#write('delete', cacheServiceV1.delete, toRequest, [bytes], [key], 'small-write', options))
+      .deleted;
   }
 
   /**
@@ -184,8 +197,9 @@ export class Client {
     const bytes = toBytes('key', key);
     const by = toInteger64('amount', amount);
     const ttlMs = toTtl(options);
-    const toRequest = (stamp: SessionStamp) => v1IncrementRequest(bytes, by, ttlMs, stamp);
-    const { value } = await this.#write(cacheServiceV1.increment, [bytes], toRequest, options);
+    const value = await this.#calls.run('increment', options, (call) =>
+      this.#increments.add(bytes, keyName(bytes, key), by, ttlMs, this.#caller.limit(call, true)),
+    );
     return typeof amount === 'bigint' ? value : Number(value);
   }
 
@@ -200,7 +214,8 @@ export class Client {
       throw new ArgumentError("ttlMs is undefined; it takes milliseconds, a string such as '1h', or Infinity");
     const ttlMs = toTtl(typeof ttl === 'string' ? { ttl } : { ttlMs: ttl });
     const toRequest = (stamp: SessionStamp) => v1TouchRequest(bytes, ttlMs, stamp);
-    return (await this.#write(cacheServiceV1.touch, [bytes], toRequest, options)).touched;
+    return (await this.#write('touch', cacheServiceV1.touch, toRequest, [bytes], [key], 'small-write', options))
+      .touched;
   }
 
   /**
@@ -209,7 +224,8 @@ export class Client {
    */
   scan(prefix: Bytes = '', options: ReadOptions = {}): AsyncGenerator<ScannedKey, void, undefined> {
     checkCall('scan', options, knownOfRead);
-    return scan(this.#caller, toBytes('prefix', prefix), options.level ?? this.#options.level, options);
+    const bytes = toBytes('prefix', prefix);
+    return this.#calls.stream('scan', options, (call) => this.#scan(bytes, options.level ?? this.#options.level, call));
   }
 
   /**
@@ -217,11 +233,12 @@ export class Client {
    * continues at another one. Ends with `signal`, `close()` or an error, or when the loop is left.
    */
   watch(options: WatchOptions = {}): AsyncGenerator<Change, void, undefined> {
-    return watch(this.#caller, options);
+    return watch(this.#caller, this.#calls, options);
   }
 
   /**
-   * Deletes all keys with this prefix, and returns their number. Keys that are written at the same time may remain.
+   * Deletes all keys with this prefix, and returns their number. The prefix is not a pattern. The call scans all keys of
+   * the cluster, and keys that other clients write meanwhile may remain.
    * Works in steps of up to 1,024 keys, and the options apply to each step. If a step fails, the earlier ones remain
    * done.
    */
@@ -230,12 +247,10 @@ export class Client {
     const bytes = toBytes('prefix', prefix);
     if (bytes.length === 0)
       throw new ArgumentError('prefix is empty, which every key begins with; it takes 1 byte or more');
-    let deleted = 0;
-    for await (const page of scanPages(this.#caller, bytes, 'linearizable', options)) {
-      if (page.length === 0) continue;
-      const keys = page.map(({ key }) => key);
-      const toRequest = (stamp: SessionStamp) => v1DeleteManyRequest(keys, stamp);
-      deleted += (await this.#write(cacheServiceV1.deleteMany, keys, toRequest, options)).deleted;
+    const deleted = await this.#calls.run('deletePrefix', options, (call) => this.#deletePrefix(bytes, call));
+    if (deleted === 0 && keyName(bytes).endsWith('*') && !this.#hasWarnedOfWildcard) {
+      this.#hasWarnedOfWildcard = true;
+      process.emitWarning('no key was deleted: a prefix is not a pattern, so remove the * at its end');
     }
     return deleted;
   }
@@ -257,94 +272,121 @@ export class Client {
   /** Returns the servers of the cluster, as known to any server. */
   async servers(options: CallOptions = {}): Promise<ServerInfo[]> {
     checkCall('servers', options);
-    return this.#caller.servers(options);
+    return this.#calls.run('servers', options, (call) => this.#caller.servers(call));
   }
 
   /**
-   * Ends the session, then all connections. Calls in progress fail with `closed`, and writes with `unknown-outcome`.
-   * Takes at most one second. It is not necessary to call this before the process ends.
+   * Completes the calls that were made before, and closes all connections. Takes at most one second: calls that are still
+   * running then fail with `closed`, and sent writes with `unknown-outcome`. Watches, scans and new calls fail immediately.
+   * It is not necessary to call this before the process exits.
    */
-  async close(): Promise<void> {
-    if (this.#caller.isClosed) return;
-    this.#near?.stop();
-    const { id } = this.#session;
-    if (id !== 0) {
-      const request = v1CloseSessionRequest(id);
-      // If this fails, the cluster removes the session when it expires.
-      const limit = this.#caller.limit({ timeoutMs: closeMs }, true);
-      await this.#caller.call(cacheServiceV1.closeSession, request, 'leader', 'read', limit).catch(() => {});
-    }
-    this.#caller.close();
+  close(): Promise<void> {
+    this.#closing ??= this.#close();
+    return this.#closing;
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close();
   }
 
+  async #close(): Promise<void> {
+    const limit = this.#caller.limit({ timeoutMs: closeMs }, true);
+    this.#near?.stop();
+    if (await this.#calls.drain(closeMs)) await this.#writer.closeSession(limit);
+    this.#caller.close();
+  }
+
   async #getValue(key: Bytes, options: ReadOptions = {}): Promise<Buffer | undefined> {
     return (await this.#getEntry('get', key, options))?.value;
   }
 
-  async #getEntry(of: string, key: Bytes, options: ReadOptions): Promise<EntryView | undefined> {
+  #getEntry(of: string, key: Bytes, options: ReadOptions): Promise<EntryView | undefined> {
     checkCall(of, options, knownOfRead);
     const bytes = toBytes('key', key);
     const near = options.level === undefined && this.#near?.keeps(key) ? this.#nearReads : undefined;
-    if (near)
-      return near.entry(
-        key,
-        () => this.#caller.limit(options, true),
-        () => this.#readEntry(bytes, 'linearizable', options),
-      );
-    return this.#readEntry(bytes, options.level ?? this.#options.level, options);
+    const hit = this.#turns.hasPrefixes ? undefined : near?.near.view(key);
+    if (hit) return Promise.resolve(hit);
+    const level = near ? 'linearizable' : (options.level ?? this.#options.level);
+    return this.#read(of, [keyName(bytes, key)], level, options, (limit) => {
+      const read = () =>
+        this.#sendRead(cacheServiceV1.get, v1GetRequest(bytes, level), level, limit).then(fromV1GetResponse);
+      return near ? near.entry(key, () => limit, read) : read();
+    });
   }
 
-  async #readEntry(
-    key: Uint8Array,
+  /** Calls `send` after the earlier writes of these keys. */
+  #read<Result>(
+    operation: string,
+    names: readonly string[],
     level: ReadLevel | undefined,
     options: CallOptions,
-  ): Promise<EntryView | undefined> {
-    return fromV1GetResponse(await this.#read(cacheServiceV1.get, v1GetRequest(key, level), level, options));
+    send: (limit: CallLimit) => Promise<Result>,
+  ): Promise<Result> {
+    const read = (call: TracedOptions): Promise<Result> => {
+      const limit = this.#caller.limit(call, level !== 'local');
+      return this.#turns.run(this.#turns.enter(names, 'read'), limit, () => send(limit));
+    };
+    return this.#calls.run(operation, options, read, names.length);
   }
 
-  async #read<Request, Response>(
+  #sendRead<Request, Response>(
     method: GrpcMethod<Request, Response>,
     request: Request,
     level: ReadLevel | undefined,
-    options: CallOptions,
+    limit: CallLimit,
   ): Promise<Response> {
     // The lease of the leader delays no write, and a learner has none.
     const target = level === 'lease' ? 'leader' : 'any';
-    const limit = this.#caller.limit(options, level !== 'local');
-    return (await this.#reads.run(limit, () => this.#caller.call(method, request, target, 'read', limit))) as Response;
+    return this.#reads.run(limit, () => this.#caller.call(method, request, target, 'read', limit)) as Promise<Response>;
   }
 
-  async #write<Request, Response>(
+  /** `given` has the keys as the application has passed them. */
+  #write<Request, Response>(
+    operation: string,
     method: GrpcMethod<Request, Response>,
+    toRequest: (stamp: SessionStamp) => Request,
     keys: readonly Uint8Array[],
-    request: (stamp: SessionStamp) => Request,
+    given: readonly Bytes[],
+    access: Access,
     options: CallOptions,
   ): Promise<Response> {
-    const limit = this.#caller.limit(options, true);
-    const done = this.#near?.write(keys);
-    try {
-      return await this.#writes.run(limit, () =>
-        this.#session.run(
-          (stamp) => this.#caller.call(method, request(stamp), 'leader', 'stamped', limit),
-          (opening) => this.#caller.inTime(opening, limit, this.#openingUntilMs),
-        ),
-      );
-    } finally {
-      done?.();
-    }
+    const names = keys.map((key, at) => keyName(key, given[at]));
+    const write = (call: TracedOptions): Promise<Response> => {
+      const limit = this.#caller.limit(call, true);
+      return this.#writer.write({ method, toRequest, keys, names, place: this.#turns.enter(names, access), limit });
+    };
+    return this.#calls.run(operation, options, write, keys.length);
   }
 
-  async #openSession(): Promise<number> {
-    const request = v1OpenSessionRequest(this.#options.sessionTtlMs);
-    // If a response was lost, there may be a second session. It expires by itself.
-    const limit = this.#caller.limit({}, true);
-    this.#openingUntilMs = limit.deadlineMs;
-    const response = await this.#caller.call(cacheServiceV1.openSession, request, 'leader', 'prepare', limit);
-    assert(response !== again, 'opening a session requires no session');
-    return Number(response.session);
+  /** Waits for earlier writes, but does not keep its place: the application may write within its loop. */
+  async *#scan(prefix: Uint8Array, level: ReadLevel | undefined, options: TracedOptions): AsyncGenerator<ScannedKey> {
+    const limit = this.#caller.limit(options, false);
+    await this.#turns.run(this.#turns.enterPrefix(keyName(prefix), 'read'), limit, async () => {});
+    for await (const page of scanPages(this.#caller, prefix, level, options)) yield* page;
+  }
+
+  #deletePrefix(prefix: Uint8Array, options: TracedOptions): Promise<number> {
+    const name = keyName(prefix);
+    const limit = this.#caller.limit(options, true);
+    const place = this.#turns.enterPrefix(name, 'write');
+    return this.#turns.run(place, limit, async () => {
+      await this.#writer.fencePrefix(name, place, limit);
+      let deleted = 0;
+      for await (const page of scanPages(this.#caller, prefix, 'linearizable', options)) {
+        if (page.length === 0) continue;
+        const keys = page.map(({ key }) => key);
+        const response = await this.#writer.write({
+          method: cacheServiceV1.deleteMany,
+          toRequest: (stamp) => v1DeleteManyRequest(keys, stamp),
+          keys,
+          names: keys.map((key) => keyName(key)),
+          // The place of the prefix already covers these keys.
+          place: new Place('write'),
+          limit: this.#caller.limit(options, true),
+        });
+        deleted += response.deleted;
+      }
+      return deleted;
+    });
   }
 }

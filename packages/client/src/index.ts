@@ -30,8 +30,8 @@ export {
   type ReadOptions,
   type SetOptions,
 } from './client.js';
-export { ClientStore } from './client-store.js';
-export type { CallOptions } from './connection/caller.js';
+export { ClientStore, type ClientStoreOptions } from './client-store.js';
+export type { CallOptions } from './connection/call-limit.js';
 export type { ClientErrorReason } from './errors/connect-fault.js';
 export { ClientError, type ClientErrorCode } from './errors/errors.js';
 export type { ClientOptions, NearOptions } from './options/options.js';

@@ -90,7 +90,8 @@ export class FakeServer {
         this.#behave(this.onSet.shift(), callback, v1SetResponse({ type: ReplyType.ok, revision: this.sets.length }));
       },
       setMany: unanswered,
-      delete: unanswered,
+      // Only fences arrive here, and their condition is never true.
+      delete: (_: unknown, callback: sendUnaryData<unknown>) => this.#behave('precondition-failed', callback, {}),
       openSession: (_: unknown, callback: sendUnaryData<unknown>) => {
         this.sessions++;
         const reply = { type: ReplyType.ok, revision: this.sessions * 1_000 };
@@ -102,10 +103,11 @@ export class FakeServer {
 
   /** Implements only the admin calls that tests use. */
   #addAdmin(): void {
-    const { identify, status, transferLeadership, leave } = adminService;
+    const { identify, status, transferLeadership, leave, snapshotRestore } = adminService;
     this.#grpc.addService(
-      { identify, status, transferLeadership, leave },
+      { identify, status, transferLeadership, leave, snapshotRestore },
       {
+        snapshotRestore: (_: unknown, callback: sendUnaryData<unknown>) => this.#behave('unsupported', callback, {}),
         identify: (call: { metadata: Metadata }, callback: sendUnaryData<unknown>) => {
           this.identifyTokens.push(call.metadata.get('authorization')[0]);
           if (this.identifyStatus !== undefined) callback({ code: this.identifyStatus } as ServiceError);

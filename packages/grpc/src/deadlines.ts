@@ -21,6 +21,8 @@ export class Deadlines {
   /** The time of the timer, or Infinity. */
   #dueMs = Number.POSITIVE_INFINITY;
   #cancelTimer: () => void = () => {};
+  /** The global function at the time of `#arm`. When a test removes its fake timers, their callbacks never run. */
+  #armedWith: unknown;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -33,7 +35,8 @@ export class Deadlines {
 
   add(dated: Dated, nowMs: number): void {
     this.#dated.add(dated);
-    if (dated.deadlineMs < this.#dueMs) this.#arm(dated.deadlineMs, nowMs);
+    if (dated.deadlineMs < this.#dueMs || this.#armedWith !== setTimeout)
+      this.#arm(Math.min(dated.deadlineMs, Math.max(this.#dueMs, nowMs)), nowMs);
   }
 
   delete(dated: Dated): void {
@@ -49,6 +52,7 @@ export class Deadlines {
   #arm(dueMs: number, nowMs: number): void {
     this.#cancelTimer();
     this.#dueMs = dueMs;
+    this.#armedWith = setTimeout;
     this.#cancelTimer = this.#clock.after(Math.min(dueMs - nowMs, maxDelayMs), () => this.#poll());
   }
 

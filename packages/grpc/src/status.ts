@@ -50,12 +50,15 @@ export interface StatusError {
 /** Names that a handler cannot set as trailers, because the transport uses them. */
 const reserved = /^(grpc-(status|message)$|:|content-type$|te$|connection$|transfer-encoding$)/;
 
+/** A header value must not begin or end with a space (RFC 9113 §8.2.1). */
+const outerSpace = /^ | $/g;
+
 /** The headers of an error: alternating names and values. Values of `…-bin` names are encoded as Base64. */
 export function statusHeaders(error: StatusError): readonly string[] {
   const { code, details, message } = error;
   const headers = ['grpc-status', String(Number.isInteger(code) ? code : Status.unknown)];
   const text = details ?? message ?? '';
-  if (text !== '') headers.push('grpc-message', percentEncode(text));
+  if (text !== '') headers.push('grpc-message', percentEncode(text).replace(outerSpace, '%20'));
   return [...headers, ...metadataHeaders(error)];
 }
 
@@ -70,7 +73,13 @@ export function metadataHeaders({ metadata }: StatusError): readonly string[] {
         : Buffer.from(value)
             .toString('base64')
             .replace(/={1,2}$/, '');
-    headers.push(name.toLowerCase(), bytes ?? String(value).replace(/[^\x20-\x7e]/g, '?'));
+    headers.push(
+      name.toLowerCase(),
+      bytes ??
+        String(value)
+          .replace(/[^\x20-\x7e]/g, '?')
+          .trim(),
+    );
   }
   return headers;
 }

@@ -9,7 +9,7 @@ import { readError } from './reply-codec.js';
 const page = readFileSync(new URL('../../../docs/http.md', import.meta.url), 'utf8');
 
 /** Answers to gRPC calls only. */
-const notInHttp = new Set(['not-leader', 'session-expired']);
+const notInHttp = new Set(['not-leader', 'session-expired', 'out-of-order']);
 
 test('the manual of HTTP has each error code with its status', () => {
   const statuses = new Map<string, readonly string[]>();

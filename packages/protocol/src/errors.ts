@@ -28,6 +28,7 @@ export type ErrorCode =
   | 'stopping'
   | 'unknown-outcome'
   | 'session-expired'
+  | 'out-of-order'
   | 'full'
   | 'disk-full'
   | 'unsupported';
@@ -71,6 +72,8 @@ export const errorTable: Readonly<Record<ErrorCode, ErrorRow>> = {
   'unknown-outcome': { grpc: 4, http: 504, resp: 'UNKNOWN' },
   /** The session of the write has expired. It was not applied now, but may have been applied before. */
   'session-expired': { grpc: 10, http: 504, resp: 'UNKNOWN' },
+  /** The write that this one must follow was not processed first. No attempt with this number has any effect. */
+  'out-of-order': { grpc: 10, http: 409, resp: 'ERR' },
   /** The cache is full, and its policy evicts nothing more. */
   full: { grpc: 8, http: 507, resp: 'OOM' },
   'disk-full': { grpc: 8, http: 507, resp: 'MISCONF' },

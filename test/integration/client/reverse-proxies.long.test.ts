@@ -6,10 +6,10 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
-import { after, before, test } from 'node:test';
+import { after, before, type TestContext, test } from 'node:test';
 import { Client } from '@dcache/client';
 import { type Certificate, eventually, freePort, TestCa } from '@dcache/testing';
-import { Node } from '../support/harness.js';
+import { Cluster, Node, ofCluster } from '../support/harness.js';
 
 const directory = mkdtempSync(join(tmpdir(), 'dcache-reverse-proxies-'));
 let node: Node;
@@ -35,25 +35,27 @@ function file(name: string, text: string): string {
 }
 
 /** The arguments of each proxy. All allow few streams, and nginx replaces its connections after 50 requests. */
-const proxies: Record<string, (plain: number, secure: number) => string[]> = {
-  nginx: (plain, secure) => {
+const proxies: Record<string, (plain: number, secure: number, ports: number[]) => string[]> = {
+  nginx: (plain, secure, ports) => {
     const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${name};`);
     const config = `daemon off; master_process off; pid nginx.pid; events {}
       http { access_log off; ${paths.join(' ')}
+        upstream nodes { ${ports.map((port) => `server 127.0.0.1:${port};`).join(' ')} }
+        add_header Content-Security-Policy "default-src 'self'; " always;
         server {
           listen 127.0.0.1:${plain} http2; listen 127.0.0.1:${secure} ssl http2;
           ssl_certificate ${certificate.cert}; ssl_certificate_key ${certificate.key};
           keepalive_requests 50; http2_max_concurrent_streams 8; client_max_body_size 0;
-          location / { grpc_pass 127.0.0.1:${node.rpcPort}; }
+          location / { grpc_pass nodes; }
         }
       }`;
     return ['-p', directory, '-e', 'stderr', '-c', file('nginx.conf', config)];
   },
-  nghttpx: (plain, secure) => [
+  nghttpx: (plain, secure, ports) => [
     `--conf=${file('nghttpx.conf', '')}`,
     `--frontend=127.0.0.1,${plain};no-tls`,
     `--frontend=127.0.0.1,${secure}`,
-    `--backend=127.0.0.1,${node.rpcPort};;proto=h2`,
+    ...ports.map((port) => `--backend=127.0.0.1,${port};;proto=h2`),
     '--single-process',
     '--no-ocsp',
     '--log-level=ERROR',
@@ -65,25 +67,38 @@ const proxies: Record<string, (plain: number, secure: number) => string[]> = {
     certificate.key,
     certificate.cert,
   ],
-  haproxy: (plain, secure) => {
+  haproxy: (plain, secure, ports) => {
     const pem = file('haproxy.pem', readFileSync(certificate.cert, 'utf8') + readFileSync(certificate.key, 'utf8'));
     const config = [
       'global\n maxconn 100\n tune.h2.max-concurrent-streams 8',
       'defaults\n mode http\n timeout connect 10s\n timeout client 1m\n timeout server 1m',
       `listen cache\n bind 127.0.0.1:${plain} proto h2\n bind 127.0.0.1:${secure} ssl crt ${pem} alpn h2`,
-      ` server node 127.0.0.1:${node.rpcPort} proto h2\n`,
+      ' balance roundrobin\n timeout connect 1s\n option redispatch 1',
+      ...ports.map((port) => ` server node${port} 127.0.0.1:${port} proto h2\n`),
     ];
     return ['-db', '-f', file('haproxy.cfg', config.join('\n'))];
   },
 };
 
-for (const [program, argumentsOf] of Object.entries(proxies)) {
-  const skip = spawnSync(program, ['-v']).error !== undefined && `there is no ${program}`;
+const missing = (program: string) => spawnSync(program, ['-v']).error !== undefined && `there is no ${program}`;
+
+async function startProxy(
+  t: TestContext,
+  program: string,
+  nodes: readonly Node[],
+): Promise<[plain: number, secure: number]> {
+  const [plain, secure] = [await freePort(), await freePort()];
+  const ports = nodes.map(({ rpcPort }) => rpcPort);
+  const proxy = spawn(program, proxies[program]!(plain, secure, ports), { stdio: ['ignore', 'ignore', 'inherit'] });
+  const exited = once(proxy, 'exit');
+  t.after(() => proxy.kill('SIGKILL') && exited);
+  return [plain, secure];
+}
+
+for (const program of Object.keys(proxies)) {
+  const skip = missing(program);
   test(`all kinds of calls work through ${program}, and each write is applied once`, { skip }, async (t) => {
-    const [plain, secure] = [await freePort(), await freePort()];
-    const proxy = spawn(program, argumentsOf(plain, secure), { stdio: ['ignore', 'ignore', 'inherit'] });
-    const exited = once(proxy, 'exit');
-    t.after(() => proxy.kill('SIGKILL') && exited);
+    const [plain, secure] = await startProxy(t, program, [node]);
     for (const tls of [undefined, { ca: readFileSync(ca.cert) }]) {
       const options = { address: `127.0.0.1:${tls ? secure : plain}`, tls, discover: false, timeoutMs: 60_000 };
       const prefix = `${program}:${tls ? 'secure' : 'plain'}:`;
@@ -120,3 +135,69 @@ for (const [program, argumentsOf] of Object.entries(proxies)) {
     }
   });
 }
+
+test('behind HAProxy and nginx, every outcome during a leader crash agrees with the stored data', {
+  skip: missing('haproxy') || missing('nginx') || ofCluster.skip,
+}, async (t) => {
+  const cluster = await Cluster.start(3);
+  t.after(() => cluster.destroy());
+  const outcomes = new Map<string, string>();
+  const loops: Promise<void>[] = [];
+  let isOver = false;
+  t.after(() => (isOver = true));
+  for (const program of ['haproxy', 'nginx']) {
+    const [port] = await startProxy(t, program, cluster.nodes);
+    const client = new Client({ address: `127.0.0.1:${port}`, discover: false, timeoutMs: 120_000 });
+    t.after(() => client.close());
+    await eventually('the proxy serves', async () => (await client.set('first', 'x')) > 0);
+    const writeImpatiently = async (timeoutMs: number): Promise<void> => {
+      for (let at = 0; !isOver; at++) {
+        const key = `${program}:${timeoutMs}:${at}`;
+        outcomes.set(
+          key,
+          await client.increment(key, 1, { timeoutMs }).then(
+            () => 'applied',
+            (error) => error.code,
+          ),
+        );
+      }
+    };
+    const writeInOrder = async (): Promise<void> => {
+      for (let at = 0; !isOver; at += 10) {
+        const calls = [
+          client.set(program, `${at}`),
+          client.increment(program),
+          client.increment(program),
+          client.get(program),
+        ];
+        assert.deepEqual((await Promise.all(calls)).slice(1).map(Number), [at + 1, at + 2, at + 2]);
+      }
+    };
+    loops.push(writeInOrder(), ...[40, 100, 300, 1_000].map(writeImpatiently));
+  }
+  const progress = (): Promise<unknown> => {
+    const { size } = outcomes;
+    return eventually(
+      'writes succeed',
+      async () => [...outcomes.values()].slice(size).filter((one) => one === 'applied').length > 50,
+    );
+  };
+  await progress();
+  await (await cluster.leader()).kill();
+  await progress();
+  isOver = true;
+  await Promise.all(loops);
+  await using direct = new Client({
+    address: cluster.nodes.map(({ rpcPort }) => `127.0.0.1:${rpcPort}`),
+    timeoutMs: 60_000,
+  });
+  const counts: Record<string, number> = {};
+  await Promise.all(
+    [...outcomes].map(async ([key, outcome]) => {
+      const allowed = { applied: [1], 'unknown-outcome': [0, 1] }[outcome] ?? [0];
+      assert.ok(allowed.includes(Number((await direct.get(key)) ?? 0)), `${key}: ${outcome}`);
+      counts[outcome] = (counts[outcome] ?? 0) + 1;
+    }),
+  );
+  t.diagnostic(JSON.stringify(counts));
+});

@@ -15,13 +15,15 @@ import {
   v1StatusRequest,
   v1TransferLeadershipRequest,
 } from '@dcache/protocol';
-import type { Caller, CallLimit, CallOptions } from '../connection/caller.js';
+import type { CallLimit, CallOptions, TracedOptions } from '../connection/call-limit.js';
+import type { Caller } from '../connection/caller.js';
 import { AttemptError } from '../connection/link.js';
 import { again } from '../connection/session.js';
 import { ClientError } from '../errors/errors.js';
-import { finalError } from '../errors/final-error.js';
+import { finalError, leavesDoubt } from '../errors/final-error.js';
 import { checkAddress } from '../options/address.js';
 import { callOptions, checkBoolean, checkBytes, checkCall, checkText } from '../options/argument.js';
+import type { RunningCalls } from './running-calls.js';
 
 export interface SaveOptions {
   readonly signal?: AbortSignal | undefined;
@@ -37,8 +39,7 @@ export interface SaveOptions {
   readonly onMoment?: (moment: SavedMoment) => void;
 }
 
-export interface RestoreOptions {
-  readonly signal?: AbortSignal | undefined;
+export interface RestoreOptions extends CallOptions {
   /** Deletes all entries first. Otherwise, a cluster with entries refuses the snapshot. Default false. */
   readonly replace?: boolean | undefined;
   /** Time limit for the whole operation in milliseconds. Default one hour. */
@@ -54,9 +55,11 @@ const pieceBytes = 256 * 1024;
 /** Operations for administrators. Rejects with a `ClientError`, like the client. */
 export class Admin {
   readonly #caller: Caller;
+  readonly #calls: RunningCalls;
 
   /** @internal */
-  constructor(caller: Caller) {
+  constructor(caller: Caller, calls: RunningCalls) {
+    this.#calls = calls;
     this.#caller = caller;
   }
 
@@ -64,6 +67,13 @@ export class Admin {
   async status(address?: string, options: CallOptions = {}): Promise<NodeStatus & { readonly version: string }> {
     checkCall('admin.status', options);
     if (address !== undefined) checkAddress(address);
+    return this.#calls.run('admin.status', options, (call) => this.#status(address, call));
+  }
+
+  async #status(
+    address: string | undefined,
+    options: TracedOptions,
+  ): Promise<NodeStatus & { readonly version: string }> {
     const request = v1StatusRequest();
     if (address !== undefined)
       return fromGrpcStatus(
@@ -81,14 +91,18 @@ export class Admin {
   async transferLeadership(to?: string, options: CallOptions = {}): Promise<string> {
     checkCall('admin.transferLeadership', options);
     if (to !== undefined) checkText('to', to, 'the name of a voter');
-    const request = v1TransferLeadershipRequest(to);
-    const response = await this.#caller.call(
-      adminService.transferLeadership,
-      request,
-      'leader',
-      'once',
-      this.#caller.limit(options, true),
-    );
+    const response = await this.#calls.run('admin.transferLeadership', options, async (call) => {
+      const limit = this.#caller.limit(call, true);
+      // A wrong address must fail a read, because the outcome of the transfer would be unknown.
+      if (!this.#caller.hasReachedServer) await this.#caller.servers(call);
+      return this.#caller.call(
+        adminService.transferLeadership,
+        v1TransferLeadershipRequest(to),
+        'leader',
+        'once',
+        limit,
+      );
+    });
     assert(response !== again, 'this call has no session');
     void this.#caller.refresh();
     return response.leader;
@@ -102,6 +116,10 @@ export class Admin {
   async leave(name: string, options: CallOptions = {}): Promise<void> {
     checkCall('admin.leave', options);
     checkText('name', name, 'the name of a member');
+    return this.#calls.run('admin.leave', options, (call) => this.#leave(name, call));
+  }
+
+  async #leave(name: string, options: TracedOptions): Promise<void> {
     const limit = this.#caller.limit(options, true);
     const isMeant = (server: ServerInfo): boolean => server.id === name;
     // Any server may answer first. If it has just joined, it may not know all members yet, but the leader does.
@@ -127,12 +145,17 @@ export class Admin {
   /** Returns a snapshot file with all entries as of one moment. Must be read to its end. */
   async *saveSnapshot(options: SaveOptions = {}): AsyncGenerator<Uint8Array, void, undefined> {
     checkCall('admin.saveSnapshot', options, knownOfSave);
-    const { level, address, signal } = options;
+    const { address } = options;
     if (address !== undefined) checkAddress(address);
     if (options.onMoment !== undefined && typeof options.onMoment !== 'function')
       throw new ArgumentError(`onMoment is ${show(options.onMoment)}; it takes a function`);
+    yield* this.#calls.stream('admin.saveSnapshot', options, ({ signal }) => this.#save({ ...options, signal }));
+  }
+
+  async *#save(options: SaveOptions): AsyncGenerator<Uint8Array, void, undefined> {
+    const { level, address, signal } = options;
     // The stream has no time limit, so check first that the server answers.
-    if (address !== undefined) await this.status(address, { signal });
+    if (address !== undefined) await this.#status(address, { signal });
     const link =
       address === undefined
         ? await this.#caller.reach({ signal })
@@ -155,9 +178,14 @@ export class Admin {
     checkBoolean('replace', options.replace);
     if (typeof (Object(file) as Partial<typeof file>)[Symbol.asyncIterator] !== 'function')
       throw new ArgumentError(`file is ${show(file)}; it takes a stream of bytes, such as createReadStream gives`);
-    const { replace = false, timeoutMs = 3_600_000, signal } = options;
-    const limit = this.#caller.limit({ timeoutMs, signal }, true);
-    const link = await this.#caller.reach({ signal });
+    return this.#calls.run('admin.restoreSnapshot', options, (call) =>
+      this.#restore(file, options.replace ?? false, call),
+    );
+  }
+
+  async #restore(file: AsyncIterable<Uint8Array>, replace: boolean, options: TracedOptions): Promise<RestoreResult> {
+    const limit = this.#caller.limit({ ...options, timeoutMs: options.timeoutMs ?? 3_600_000 }, true);
+    const link = await this.#caller.reach({ ...options, timeoutMs: undefined });
     let isWhole = false;
     const requests = async function* (): ReturnType<typeof inPieces> {
       yield* inPieces(file, replace);
@@ -175,7 +203,7 @@ export class Admin {
       if (!(error instanceof AttemptError)) throw error;
       const { kind, error: cause } = error.failure;
       // The server writes nothing before it has the end of the file.
-      if (isWhole && (kind === 'unknown' || cause.code === 'internal'))
+      if (isWhole && leavesDoubt(error.failure))
         throw new ClientError('unknown-outcome', `${cause.message}; a part of the snapshot may have been restored`, {
           cause,
         });

@@ -3,6 +3,8 @@ import { isInteger64 } from '@dcache/protocol';
 import { ClientError } from '../errors/errors.js';
 
 export function toJson(value: unknown): string {
+  if (typeof (value as Partial<PromiseLike<unknown>> | undefined)?.then === 'function')
+    throw new ArgumentError('value is a promise, which JSON would store as {}; await it first');
   let text: string | undefined;
   try {
     text = JSON.stringify(value);

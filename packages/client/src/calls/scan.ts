@@ -1,5 +1,6 @@
 import { cacheServiceV1, type ReadLevel, ttlOfMessage, v1ScanRequest } from '@dcache/protocol';
-import type { Caller, CallOptions } from '../connection/caller.js';
+import type { TracedOptions } from '../connection/call-limit.js';
+import type { Caller } from '../connection/caller.js';
 import { AttemptError, type Link } from '../connection/link.js';
 import { finalError } from '../errors/final-error.js';
 
@@ -11,15 +12,6 @@ export interface ScannedKey {
   readonly ttlMs: number | undefined;
 }
 
-export async function* scan(
-  caller: Caller,
-  prefix: Uint8Array,
-  level: ReadLevel | undefined,
-  options: CallOptions,
-): AsyncGenerator<ScannedKey, void, undefined> {
-  for await (const page of scanPages(caller, prefix, level, options)) yield* page;
-}
-
 /**
  * Reads the pages of a scan. Up to 0.3.0, a cursor is only valid on its own server, so one server returns all pages. If
  * it fails, the scan starts again on another one. Keys may then be returned twice, but none is missing.
@@ -28,7 +20,7 @@ export async function* scanPages(
   caller: Caller,
   prefix: Uint8Array,
   level: ReadLevel | undefined,
-  options: CallOptions,
+  options: TracedOptions,
 ): AsyncGenerator<readonly ScannedKey[], void, undefined> {
   let link: Link | undefined;
   let cursor = '';
@@ -36,7 +28,7 @@ export async function* scanPages(
     const limit = caller.limit(options, level !== 'local');
     for (;;) {
       const leftMs = Math.max(1, limit.deadlineMs - performance.now());
-      link ??= await caller.reach({ signal: options.signal, timeoutMs: leftMs });
+      link ??= await caller.reach({ ...options, timeoutMs: leftMs });
       try {
         const response = await link.call(cacheServiceV1.scan, v1ScanRequest(prefix, cursor, level), limit);
         cursor = response.cursor;

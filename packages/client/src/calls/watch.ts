@@ -12,6 +12,7 @@ import type { ServerLink, Servers } from '../connection/servers.js';
 import { ClientError, type ClientErrorCode } from '../errors/errors.js';
 import { finalError } from '../errors/final-error.js';
 import { type Bytes, checkArray, checkCall, checkText, toBytes } from '../options/argument.js';
+import type { RunningCalls } from './running-calls.js';
 
 export type WatchOptions = WatchedKeys & {
   /** The position of an earlier watch, after which this one continues. Default: only new changes. */
@@ -55,7 +56,11 @@ const maxUnsupported = 10;
 const passing: ReadonlySet<ClientErrorCode> = new Set(['unavailable', 'timeout', 'busy', 'not-leader']);
 
 /** Throws an `ArgumentError`. */
-export function watch(caller: Servers, options: WatchOptions): AsyncGenerator<Change, void, undefined> {
+export function watch(
+  caller: Servers,
+  calls: RunningCalls,
+  options: WatchOptions,
+): AsyncGenerator<Change, void, undefined> {
   checkCall('watch', options, known);
   const { prefix, keys, position, onStart, signal } = options;
   if (prefix !== undefined && keys !== undefined) throw new ArgumentError('prefix and keys are both given; give one');
@@ -67,7 +72,8 @@ export function watch(caller: Servers, options: WatchOptions): AsyncGenerator<Ch
     : { prefix: toBytes('prefix', prefix ?? '') };
   if ('keys' in filter && filter.keys.length === 0)
     throw new ArgumentError('keys is empty; it takes 1 key or more, or leave it out for all');
-  return changes(caller, filter, position ?? '', signal, onStart);
+  // A watch can last as long as the process, so it has no span.
+  return calls.stream(undefined, { signal }, (call) => changes(caller, filter, position ?? '', call.signal, onStart));
 }
 
 async function* changes(

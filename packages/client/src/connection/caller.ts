@@ -2,44 +2,24 @@ import { setMaxListeners } from 'node:events';
 import { assert, type Clock, pause } from '@dcache/base';
 import { cacheService, type GrpcMethod, grpcEmpty, type ServerInfo } from '@dcache/protocol';
 import { ClientError, type Failure } from '../errors/errors.js';
-import { finalError, type Repeat } from '../errors/final-error.js';
+import { finalError, isChange, leavesDoubt, type Repeat, unknownOutcome } from '../errors/final-error.js';
 import type { ResolvedOptions } from '../options/options.js';
+import { type CallLimit, stopReason, type TracedOptions } from './call-limit.js';
 import { AttemptError, Link, stopped } from './link.js';
+import { OutageDetector, sharedController } from './outage.js';
+import { decideRetry, type FirstContact, firstContactMs, type RetryAction } from './retry-rule.js';
 import { again } from './session.js';
 import { type Target, Topology } from './topology.js';
-
-export interface CallOptions {
-  /** Aborts the call. A write that was already sent may still be applied. */
-  readonly signal?: AbortSignal | undefined;
-  /** Time limit for the call with all its attempts, in milliseconds. Default: that of the client. */
-  readonly timeoutMs?: number | undefined;
-}
-
-/** The limits of a call, which all its attempts share. */
-export interface CallLimit {
-  /** According to `performance.now()`. */
-  readonly deadlineMs: number;
-  readonly signal: AbortSignal | undefined;
-  /** Whether the call must wait for a leader. */
-  readonly needsLeader: boolean;
-}
 
 /** Pause after all servers were tried. It doubles up to the second value. */
 const firstWaitMs = 25;
 const lastWaitMs = 1_000;
-/** If no server has ever answered, a call fails after this time instead of its timeout, in milliseconds. */
-const firstContactMs = 1_000;
 /** Time limit for a connection if there is another server to try, in milliseconds. */
 const connectMs = 1_000;
 /** How long to wait for the announced address of a member that a seed leads to. The seed may be a load balancer. */
 const directMs = 200;
 /** Time limit for a request for the list of servers, in milliseconds. */
 const refreshTimeoutMs = 2_000;
-/**
- * With less time left than this, in milliseconds, a call is not sent again. The outcome of a write would probably be
- * unknown, while now it is certain that nothing was done.
- */
-const minMs: Readonly<Record<Repeat, number>> = { read: 1, prepare: 1, stamped: 50, once: 500 };
 /** Additional time in which a call can receive the reason for its failure, in milliseconds. */
 const reasonGraceMs = 500;
 /** If no leader is known, the list of servers is requested at this interval. */
@@ -53,11 +33,22 @@ const holdingClock: Pick<Clock, 'after'> = {
   },
 };
 
+interface CallHooks {
+  /** Whether an earlier attempt with the same stamp may have been applied. */
+  readonly wasSent?: boolean;
+  /** Receives the server that has sent the response. */
+  readonly onReply?: (link: Link) => void;
+}
+
+const noLinks: ReadonlySet<Link> = new Set();
+const noHooks: CallHooks = {};
+
 /** Sends a call to one server after the other, until one answers or refuses it, or the time is over. */
 export class Caller {
   readonly #options: ResolvedOptions;
   readonly #topology: Topology;
-  readonly #closing = new AbortController();
+  readonly #closing = sharedController();
+  readonly #outages: OutageDetector;
   #refreshing: Promise<void> | undefined;
   #refreshedMs = Number.NEGATIVE_INFINITY;
   /** The error for a write whose session could not be opened. Set after a failed attempt to open one. */
@@ -67,19 +58,22 @@ export class Caller {
 
   constructor(options: ResolvedOptions) {
     this.#options = options;
-    // Every waiting call adds a listener, and there can be a thousand.
-    setMaxListeners(0, this.#closing.signal);
     this.#topology = new Topology({
       seeds: options.addresses,
       discover: options.discover,
       makeLink: (address) => new Link(address, options),
       start: Math.floor(Math.random() * 1_000_000),
     });
+    this.#outages = new OutageDetector(this.#topology, this.closing);
   }
 
   /** Aborted when the client is closed. */
   get closing(): AbortSignal {
     return this.#closing.signal;
+  }
+
+  get hasReachedServer(): boolean {
+    return this.#hasReachedServer;
   }
 
   get isClosed(): boolean {
@@ -88,7 +82,7 @@ export class Caller {
 
   /**
    * Sends a call, with all its attempts. Returns `again` if the session of a stamped write had expired before the write
-   * was applied. Rejects with a `ClientError`.
+   * was applied. Rejects with a `ClientError`, or with an `AttemptError` if the write needs a new stamp.
    */
   async call<Request, Response>(
     method: GrpcMethod<Request, Response>,
@@ -96,89 +90,107 @@ export class Caller {
     target: Target,
     repeat: Repeat,
     limit: CallLimit,
+    { wasSent = false, onReply }: CallHooks = noHooks,
   ): Promise<Response | typeof again> {
-    return (await this.#callWithRetries(method, request, target, repeat, limit)).response;
-  }
-
-  /** Sends a call. Returns the response and the server that sent it. */
-  async #callWithRetries<Request, Response>(
-    method: GrpcMethod<Request, Response>,
-    request: Request,
-    target: Target,
-    repeat: Repeat,
-    limit: CallLimit,
-  ): Promise<{ readonly response: Response | typeof again; readonly link: Link }> {
-    const { signal, deadlineMs } = limit;
-    const tried = new Set<Link>();
+    let tried = noLinks;
     /** The last failure of each server that could not be reached. */
     let unreached: Map<Link, Failure> | undefined;
     let isLeaderless = false;
-    let mayBeApplied = false;
+    let mayBeApplied = wasSent;
     let waitMs = firstWaitMs;
-    // Timers can be early by less than a millisecond, in which no response can arrive.
-    const isLate = (): boolean => deadlineMs - performance.now() < (mayBeApplied ? 1 : minMs[repeat]);
-    let last: Failure;
     const startMs = performance.now();
+    const stop = stopReason(limit, this.closing);
+    if (stop) throw wasSent ? unknownOutcome(stop, 'stamped') : stop;
     if (repeat === 'prepare') this.#whyNoSession = undefined;
-    for (;;) {
-      this.#checkOpen();
-      const link = this.#pick(target, tried);
-      const beganMs = performance.now();
-      const attemptMs = Math.min(deadlineMs, beganMs + this.#options.attemptTimeoutMs);
-      tried.add(link);
-      // A server that accepts connections without answering must leave enough time for the others.
-      const isLast = link.isConnected || !this.#topology.hasOther(tried);
-      const connectByMs = isLast ? undefined : beganMs + Math.min(connectMs, (attemptMs - beganMs) / 2);
+    for (let beganMs = startMs; ; beganMs = performance.now()) {
+      const link = this.#pick(target, tried, beganMs);
+      let failure: Failure;
       try {
-        const response = await link.call(method, request, { deadlineMs: attemptMs, signal, connectByMs });
+        const response = await this.#send(link, method, request, limit, tried, beganMs);
         this.#hasReachedServer = true;
-        return { response, link };
+        this.#outages.onReply();
+        onReply?.(link);
+        return response;
       } catch (error) {
         if (!(error instanceof AttemptError)) throw error;
-        const { failure } = error;
-        // The time of a failed connection does not predict the response time of another server.
-        const tookMs = failure.isUnreached ? 0 : performance.now() - beganMs;
-        if (!signal?.aborted && !this.isClosed) this.#hasReachedServer ||= !failure.isUnreached;
-        unreached ??= new Map();
-        if (failure.isUnreached) unreached.set(link, failure);
-        const isInDoubt = repeat === 'once' && failure.kind === 'unknown';
-        if (!this.#hasReachedServer && !isInDoubt && !signal?.aborted && !this.isClosed) {
-          // If only a change of the configuration can help, fail at once.
-          const isRetryUseless = !this.#topology.hasOther(new Set(unreached.keys())) && isLasting(unreached);
-          const isAllTried = !this.#topology.hasOther(tried) && performance.now() - startMs >= firstContactMs;
-          if (isRetryUseless || isAllTried) throw this.#noServer(unreached, failure);
-        }
-        isLeaderless ||= failure.error.reason === 'no-leader';
-        if (repeat === 'prepare')
-          this.#whyNoSession = () => this.#toFinalError(failure, link, repeat, false, isLeaderless, limit);
-        // Find the new leader before the next attempt, within the timeout of this call.
-        if (failure.error.code === 'not-leader') {
-          await this.#within(this.refresh(), limit);
-          await this.#leaderLink(limit);
-        }
-        if (failure.kind === 'session-expired' && !mayBeApplied) return { response: again, link };
-        mayBeApplied ||= failure.kind === 'unknown';
-        // This attempt was refused, but an earlier one may have been applied. A later attempt with the same session
-        // will tell.
-        const mayTellLater = mayBeApplied && repeat === 'stamped' && failure.error.code === 'busy';
-        const isOver =
-          (failure.kind === 'final' && !mayTellLater) ||
-          failure.kind === 'session-expired' ||
-          (mayBeApplied && repeat === 'once') ||
-          (repeat === 'once' && deadlineMs - performance.now() < tookMs * 1.5) ||
-          signal?.aborted ||
-          this.isClosed ||
-          isLate();
-        if (isOver) throw this.#toFinalError(failure, link, repeat, mayBeApplied, isLeaderless, limit);
-        last = failure;
-        if (failure.isLinkDown) void this.refresh();
+        failure = error.failure;
       }
-      if (this.#topology.hasOther(tried)) continue;
-      tried.clear();
-      await this.#pause(Math.min(waitMs * (0.5 + Math.random()), deadlineMs - performance.now()), signal);
-      if (isLate()) throw this.#toFinalError(last, link, repeat, mayBeApplied, isLeaderless, limit);
-      waitMs = Math.min(this.#hasReachedServer ? lastWaitMs : firstContactMs / 5, waitMs * 2);
+      tried = new Set(tried).add(link);
+      // The time of a failed connection does not predict the response time of another server.
+      const attemptMs = failure.isUnreached ? 0 : performance.now() - beganMs;
+      if (!limit.signal?.aborted && !this.isClosed) this.#hasReachedServer ||= !failure.isUnreached;
+      unreached ??= new Map();
+      if (failure.isUnreached) unreached.set(link, failure);
+      if (failure.isLinkDown) this.#outages.onLinkDown();
+      isLeaderless ||= failure.error.reason === 'no-leader';
+      mayBeApplied ||= leavesDoubt(failure);
+      const toError = (): ClientError => this.#toFinalError(failure, link, repeat, mayBeApplied, isLeaderless, limit);
+      if (repeat === 'prepare') this.#whyNoSession = toError;
+      const firstContact = this.#firstContact(tried, unreached, startMs);
+      const decide = (): RetryAction => {
+        const isStopped = stopReason(limit, this.closing) !== undefined;
+        const leftMs = limit.deadlineMs - performance.now();
+        return decideRetry({ repeat, failure, mayBeApplied, isStopped, leftMs, attemptMs, firstContact });
+      };
+      // Find the new leader before the next attempt, within the timeout of this call.
+      if (failure.error.code === 'not-leader') {
+        await this.#within(this.refresh(), limit);
+        await this.#leaderLink(limit);
+      }
+      let action = decide();
+      if (action === 'retry' && failure.isLinkDown) void this.refresh();
+      if (action === 'retry' && !this.#topology.hasOther(tried)) {
+        tried = noLinks;
+        const pauseMs = Math.min(waitMs * (0.5 + Math.random()), limit.deadlineMs - performance.now());
+        await this.#pause(pauseMs, limit.signal, limit.outage);
+        waitMs = Math.min(this.#hasReachedServer ? lastWaitMs : firstContactMs / 5, waitMs * 2);
+        action = decide();
+      }
+      if (action === 'new-session') return again;
+      if (action === 'new-stamp') throw new AttemptError(failure);
+      if (action === 'no-server') throw this.#noServer(unreached, failure);
+      if (action === 'fail') throw toError();
     }
+  }
+
+  /** Sends a write once. Fails with an `AttemptError`, or with a `ClientError` before sending. */
+  attempt<Request, Response>(
+    method: GrpcMethod<Request, Response>,
+    request: Request,
+    limit: CallLimit,
+  ): Promise<Response> {
+    const stop = stopReason(limit, this.closing);
+    if (stop) throw stop;
+    const nowMs = performance.now();
+    return this.#send(this.#pick('leader', noLinks, nowMs), method, request, limit, noLinks, nowMs);
+  }
+
+  #send<Request, Response>(
+    link: Link,
+    method: GrpcMethod<Request, Response>,
+    request: Request,
+    limit: CallLimit,
+    tried: ReadonlySet<Link>,
+    nowMs: number,
+  ): Promise<Response> {
+    const deadlineMs = Math.min(limit.deadlineMs, nowMs + this.#options.attemptTimeoutMs);
+    // A server that accepts connections without answering must leave time for the others, or to detect an outage.
+    const isLast = link.isConnected || (!limit.outage && !this.#topology.hasOther(new Set(tried).add(link)));
+    const connectByMs = isLast ? undefined : nowMs + Math.min(connectMs, (deadlineMs - nowMs) / 2);
+    return link.call(method, request, { deadlineMs, signal: limit.signal, connectByMs, span: limit.span });
+  }
+
+  #firstContact(
+    tried: ReadonlySet<Link>,
+    unreached: ReadonlyMap<Link, Failure>,
+    startMs: number,
+  ): FirstContact | undefined {
+    if (this.#hasReachedServer || this.isClosed) return undefined;
+    return {
+      elapsedMs: performance.now() - startMs,
+      hasTriedAll: !this.#topology.hasOther(tried),
+      isMisconfigured: !this.#topology.hasOther(new Set(unreached.keys())) && isLasting(unreached),
+    };
   }
 
   /** The error for a call that ends with `failure`. */
@@ -190,35 +202,35 @@ export class Caller {
     isLeaderless: boolean,
     limit: CallLimit,
   ): ClientError {
-    const { signal, needsLeader } = limit;
-    const isEnded = signal?.aborted || this.isClosed;
-    const isLate = failure.kind !== 'final' && !isEnded;
-    const isInDoubt = mayBeApplied && (repeat === 'stamped' || repeat === 'once');
-    if (isLate && !isInDoubt && needsLeader && (isLeaderless || this.#isLeaderless))
+    const stop = stopReason(limit, this.closing);
+    const isLate = failure.kind !== 'final' && !stop;
+    const isInDoubt = mayBeApplied && isChange(repeat);
+    if (isLate && !isInDoubt && limit.needsLeader && (isLeaderless || this.#isLeaderless))
       return this.#noLeader(failure.error);
-    const reported = failure.kind === 'undone' && isEnded ? { ...failure, error: stopped(signal) } : failure;
+    const reported = stop && failure.kind !== 'final' ? { ...failure, error: stop, stated: undefined } : failure;
     return finalError(reported, repeat, mayBeApplied, link.address);
   }
 
   /** The limits of a call with these options that starts now. Throws a `TypeError`. */
-  limit(options: CallOptions, needsLeader: boolean): CallLimit {
-    const { signal, timeoutMs = this.#options.timeoutMs } = options;
+  limit(options: TracedOptions, needsLeader: boolean): CallLimit {
+    const { signal, span, timeoutMs = this.#options.timeoutMs, waitForReady = this.#options.waitForReady } = options;
     // One signal may be used for a thousand calls.
     if (signal) setMaxListeners(0, signal);
-    return { deadlineMs: performance.now() + timeoutMs, signal, needsLeader };
+    const outage = waitForReady ? undefined : this.#outages.signal();
+    return { deadlineMs: performance.now() + timeoutMs, signal, needsLeader, outage, span };
   }
 
   /** Waits for `promise` within the limit. `untilMs` is the latest time at which it should settle. */
   async inTime(promise: Promise<void>, limit: CallLimit, untilMs: number): Promise<void> {
     const waiting = new AbortController();
-    const late = this.#pause(limit.deadlineMs - performance.now(), limit.signal, waiting.signal).then(async () => {
+    const ends = [limit.signal, limit.outage, waiting.signal];
+    const late = this.#pause(limit.deadlineMs - performance.now(), ...ends).then(async () => {
       // If both end at the same time, the promise will soon reject with the reason, which is more useful than a
       // timeout.
-      if (untilMs - limit.deadlineMs < 1) await this.#pause(reasonGraceMs, limit.signal, waiting.signal);
+      if (untilMs - limit.deadlineMs < 1) await this.#pause(reasonGraceMs, ...ends);
       if (waiting.signal.aborted) return;
-      if (limit.signal?.aborted)
-        throw new ClientError('aborted', 'the call was aborted', { cause: limit.signal.reason });
-      this.#checkOpen();
+      const stop = stopReason(limit, this.closing);
+      if (stop) throw stop;
       if (this.#isLeaderless) throw this.#noLeader();
       if (this.#whyNoSession) throw this.#whyNoSession();
       const asked = this.#options.addresses.join(', ');
@@ -234,7 +246,7 @@ export class Caller {
   }
 
   /** Returns the servers of the cluster, as known to any server. */
-  async servers(options: CallOptions): Promise<ServerInfo[]> {
+  async servers(options: TracedOptions): Promise<ServerInfo[]> {
     return (await this.#askServers(this.limit(options, false))).servers;
   }
 
@@ -245,7 +257,7 @@ export class Caller {
   }
 
   /** Returns a server that answers. For streams, which cannot be sent again. */
-  async reach(options: CallOptions): Promise<Link> {
+  async reach(options: TracedOptions): Promise<Link> {
     const limit = this.limit(options, false);
     const { link } = await this.#askServers(limit);
     // The response may show that this server is no longer in the cluster. Its connection was then closed.
@@ -253,7 +265,7 @@ export class Caller {
   }
 
   /** Returns the leader, or another server if no leader can be reached. That server will refuse the request. */
-  async reachLeader(options: CallOptions): Promise<Link> {
+  async reachLeader(options: TracedOptions): Promise<Link> {
     const link = await this.reach(options);
     return (await this.#leaderLink(this.limit(options, true))) ?? link;
   }
@@ -271,7 +283,8 @@ export class Caller {
   /** The connection to the server at this address. Rejects if the address was announced, and does not lead to this cluster. */
   async linkTo(address: string, limit: CallLimit): Promise<Link> {
     const topology = this.#topology;
-    this.#checkOpen();
+    const stop = stopReason(limit, this.closing);
+    if (stop) throw stop;
     if (topology.mayUse(address)) return topology.link(address);
     const seed = topology.seedOf(address);
     const fault = await this.#within(topology.check(address), limit, seed === undefined ? undefined : directMs);
@@ -306,9 +319,9 @@ export class Caller {
     this.#topology.close();
   }
 
-  #pick(target: Target, tried: ReadonlySet<Link>): Link {
+  #pick(target: Target, tried: ReadonlySet<Link>, nowMs: number): Link {
     const link = this.#topology.pick(target, tried);
-    const ageMs = performance.now() - this.#refreshedMs;
+    const ageMs = nowMs - this.#refreshedMs;
     const isElsewhere = target === 'leader' && this.#topology.leader?.rpcAddr !== link.address;
     if (ageMs > (isElsewhere ? leaderlessRefreshMs : this.#options.refreshMs)) void this.refresh();
     return link;
@@ -344,7 +357,11 @@ export class Caller {
     limit: CallLimit,
     target: Target = 'any',
   ): Promise<{ readonly servers: ServerInfo[]; readonly link: Link }> {
-    const { response, link } = await this.#callWithRetries(cacheService.getServers, grpcEmpty(), target, 'read', limit);
+    let link!: Link;
+    const onReply = (source: Link): void => {
+      link = source;
+    };
+    const response = await this.call(cacheService.getServers, grpcEmpty(), target, 'read', limit, { onReply });
     assert(response !== again, 'a read has no session');
     const servers = toServers(response);
     await this.#within(this.#updateServers(servers, link), limit);
@@ -380,10 +397,6 @@ export class Caller {
       `${this.#options.addresses.join(', ')}: the cluster has no leader; a majority of its voters${whose} must run and reach each other. Nothing was done`,
       { cause, reason: 'no-leader' },
     );
-  }
-
-  #checkOpen(): void {
-    if (this.isClosed) throw new ClientError('closed', 'the client was closed');
   }
 
   /** Waits until the time has passed, one of the signals aborts, or the client is closed. */

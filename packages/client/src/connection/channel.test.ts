@@ -8,6 +8,7 @@ import { until } from '@dcache/testing';
 import type { ConnectError } from '../errors/connect-fault.js';
 import { Channel } from './channel.js';
 import { dial } from './dial.js';
+import { Resolver } from './resolver.js';
 
 async function channelTo(t: TestContext, server: Server): Promise<Channel> {
   await once(server.listen(0, '127.0.0.1'), 'listening');
@@ -95,7 +96,11 @@ test('a connection attempt leaves no listener at the signal of its channel', asy
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const target = { host: '127.0.0.1', port: (server.address() as AddressInfo).port };
   const { signal } = new AbortController();
-  const attempt = () => dial({ target, proxy: undefined, tls: undefined }, signal, () => {});
+  const attempt = () =>
+    dial({ target, proxy: undefined, tls: undefined, resolver: new Resolver(target.host) }, signal, {
+      isAwaited: () => true,
+      onClose: () => {},
+    });
   (await attempt()).close();
   server.close();
   await assert.rejects(attempt(), /refuses connections/);

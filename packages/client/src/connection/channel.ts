@@ -10,9 +10,10 @@ import {
 import { splitAddress } from '../options/address.js';
 import { secureContext, type TlsOptions } from '../options/tls.js';
 import { dial } from './dial.js';
-import type { Route } from './handshake.js';
+import type { Dialer, Route } from './handshake.js';
 import { answersHttp2, answersTls } from './probe.js';
 import { proxyFor } from './proxy.js';
+import { Resolver } from './resolver.js';
 
 /** Pause after a failed connection, in milliseconds. It grows up to the second value. */
 const firstBackoffMs = 100;
@@ -41,9 +42,11 @@ export class Channel {
   constructor(address: string, tls: TlsOptions | undefined) {
     const target = splitAddress(address);
     const name = tls?.serverName ?? target.host;
+    const proxy = proxyFor(target.host);
     this.#route = {
       target,
-      proxy: proxyFor(target.host),
+      proxy,
+      resolver: new Resolver((proxy ?? target).host),
       tls: tls && { context: secureContext(tls), name, hasCertificate: tls.cert !== undefined },
     };
   }
@@ -99,7 +102,11 @@ export class Channel {
       // The jitter separates clients that have lost their server at the same time.
       this.#retryAtMs = performance.now() + this.#backoffMs * (0.8 + 0.4 * Math.random());
     };
-    void dial(this.#route, this.#closing.signal, (session) => this.#sessions.delete(session))
+    const dialer: Dialer = {
+      isAwaited: () => this.#waiting.size > 0,
+      onClose: (session) => this.#sessions.delete(session),
+    };
+    void dial(this.#route, this.#closing.signal, dialer)
       .then(onConnected, onFailed)
       .then(() => {
         this.#isDialing = false;

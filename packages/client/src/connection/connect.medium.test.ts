@@ -108,18 +108,12 @@ test('an HTTP/2 server without gRPC is detected, whatever it answers', async () 
   const strict = await answering(404, 'text/html');
   await refused('not-grpc', { address: strict }, /answers with HTTP status 404, and does not speak gRPC/);
   const refusal = { code: 'unavailable', reason: 'not-grpc' };
-  const others = [web, strict, await answering(200, 'text/plain', ''), await answering(302)];
+  const others = [web, strict, await answering(200, 'text/plain', ''), await answering(302), await answering(200)];
   for (const address of others) {
     await using client = new Client({ address });
     await assert.rejects(client.set('k', 'v'), refusal);
     await assert.rejects(client.admin.transferLeadership(), refusal);
   }
-  await using doubtful = new Client({ address: await answering(200) });
-  await assert.rejects(
-    doubtful.admin.transferLeadership(),
-    { code: 'unknown-outcome' },
-    'nobody knows what the page says',
-  );
 });
 
 test('a server that closes without sending anything may be full, so the client tries again, as after a refused connection', async () => {

@@ -145,3 +145,19 @@ test('a process waits for its calls, and then ends without close', async (t) => 
   const run = promisify(execFile)(process.execPath, ['--input-type=module', '--eval', program], { timeout: 60_000 });
   assert.equal((await run).stdout, 'undefined\n');
 });
+
+test('the client reconnects to the last addresses if the resolver fails or hangs', async (t) => {
+  const [server, port] = await fake(t);
+  const addresses = ['127.0.0.1'];
+  resolveTo(t, addresses);
+  await using client = new Client({ address: `cache.test:${port}`, discover: false });
+  await client.get('k');
+  addresses.pop();
+  server.onGet.push('break');
+  await client.get('k');
+  t.mock.restoreAll();
+  const hanging = t.mock.method(dns, 'lookup', () => {});
+  server.onGet.push('break', 'break');
+  await client.get('k');
+  assert.equal(hanging.mock.callCount(), 1);
+});

@@ -1,9 +1,7 @@
-import dns from 'node:dns';
 import { setMaxListeners } from 'node:events';
-import { isIP } from 'node:net';
 import type { ClientSession } from '@dcache/grpc/client';
 import { ConnectError, noAnswer, socketFault, unknownHost } from '../errors/connect-fault.js';
-import { handshake, type Route } from './handshake.js';
+import { type Dialer, handshake, type Route } from './handshake.js';
 
 /** Time after which the next address of a name is tried as well, in milliseconds (RFC 8305 §5). */
 const nextAddressMs = 250;
@@ -14,15 +12,13 @@ const dialMs = 20_000;
  * Connects to a server. Its name is resolved each time, and the first address that completes the handshake wins. Rejects
  * with a `ConnectError`, also if `signal` ends the attempt.
  */
-export function dial(
-  route: Route,
-  signal: AbortSignal,
-  onClose: (session: ClientSession) => void,
-): Promise<ClientSession> {
+export function dial(route: Route, signal: AbortSignal, dialer: Dialer): Promise<ClientSession> {
   return new Promise((resolve, reject) => {
     const over = new AbortController();
     setMaxListeners(0, over.signal);
     const errors: ConnectError[] = [];
+    const addresses: string[] = [];
+    let tried = 0;
     let nextTimer: NodeJS.Timeout | undefined;
     const end = (): void => {
       clearTimeout(limitTimer);
@@ -34,12 +30,12 @@ export function dial(
       reject(errors.length > 0 ? mostUseful(errors) : new ConnectError(noAnswer));
       end();
     };
-    const tryNext = (untried: string[], count: number): void => {
+    const tryNext = (): void => {
       clearTimeout(nextTimer);
-      const ip = untried.shift();
-      if (ip === undefined || over.signal.aborted) return;
-      if (untried.length > 0) nextTimer = setTimeout(tryNext, nextAddressMs, untried, count).unref();
-      handshake(ip, route, over.signal, onClose).then(
+      if (tried === addresses.length || over.signal.aborted) return;
+      const ip = addresses[tried++]!;
+      if (tried < addresses.length) nextTimer = setTimeout(tryNext, nextAddressMs).unref();
+      handshake(ip, route, over.signal, dialer).then(
         (session) => {
           if (over.signal.aborted) return session.close();
           resolve(session);
@@ -47,28 +43,20 @@ export function dial(
         },
         (error: Error) => {
           errors.push(error instanceof ConnectError ? error : new ConnectError(socketFault(error), error));
-          if (errors.length === count) giveUp();
-          else tryNext(untried, count);
+          if (errors.length === addresses.length) giveUp();
+          else tryNext();
         },
       );
     };
     const limitTimer = setTimeout(giveUp, dialMs).unref();
     signal.addEventListener('abort', giveUp);
-    const { host } = route.proxy ?? route.target;
-    if (isIP(host) !== 0) return tryNext([host], 1);
-    dns.lookup(host, { all: true }, (error, addresses) => {
-      if (!error && addresses.length > 0) return tryNext(alternateFamilies(addresses), addresses.length);
-      errors.push(new ConnectError(unknownHost, error ?? undefined));
+    route.resolver.resolve((found, error) => {
+      addresses.push(...found.filter((ip) => !addresses.includes(ip)));
+      if (addresses.length > 0) return tryNext();
+      errors.push(new ConnectError(unknownHost, error));
       giveUp();
     });
   });
-}
-
-/** One family may not work at all (RFC 8305 §4). */
-function alternateFamilies(addresses: readonly dns.LookupAddress[]): string[] {
-  const first = addresses.filter(({ family }) => family === addresses[0]!.family);
-  const others = addresses.filter(({ family }) => family !== addresses[0]!.family);
-  return addresses.flatMap((_, at) => [first[at], others[at]].flatMap((one) => one?.address ?? []));
 }
 
 /** The error of the address that came closest to a connection. */

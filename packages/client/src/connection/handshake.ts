@@ -5,6 +5,7 @@ import { ClientSession } from '@dcache/grpc/client';
 import {
   ConnectError,
   type ConnectFault,
+  noAnswer,
   notGrpc,
   silence,
   silenceAtCertificate,
@@ -12,12 +13,22 @@ import {
   tlsFault,
 } from '../errors/connect-fault.js';
 import { type HttpProxy, openTunnel } from './proxy.js';
+import type { Resolver } from './resolver.js';
 
 /** How to reach one server. */
 export interface Route {
   readonly target: Address;
   readonly proxy: HttpProxy | undefined;
   readonly tls: RouteTls | undefined;
+  /** Resolves the name of the proxy if there is one, and otherwise the name of the target. */
+  readonly resolver: Resolver;
+}
+
+/** The owner of a connection attempt. */
+export interface Dialer {
+  /** Whether a call waits for the connection. */
+  isAwaited(): boolean;
+  onClose(session: ClientSession): void;
 }
 
 interface RouteTls {
@@ -30,6 +41,8 @@ interface RouteTls {
 
 /** Far above the largest response of a server, which has 32 MiB of values. */
 const maxMessageBytes = 256 * 1_048_576;
+/** Interval of the check whether a pending TCP connection is still needed, in milliseconds. It allows one lost SYN. */
+const awaitedCheckMs = 1_500;
 
 /**
  * Connects to one IP address of the server, or of its proxy: TCP, the tunnel, TLS, and the server's HTTP/2 settings. No
@@ -39,7 +52,7 @@ export async function handshake(
   ip: string,
   { target, proxy, tls }: Route,
   signal: AbortSignal,
-  onClose: (session: ClientSession) => void,
+  { isAwaited, onClose }: Dialer,
 ): Promise<ClientSession> {
   // The timers of the waiting calls keep the process alive.
   const plain = openSocket({ host: ip, port: (proxy ?? target).port }, tls === undefined).unref();
@@ -50,7 +63,7 @@ export async function handshake(
   };
   signal.addEventListener('abort', destroy);
   try {
-    await reached(plain, 'connect', socketFault);
+    await connected(plain, isAwaited);
     if (proxy) await openTunnel(plain, proxy, target);
     if (tls) {
       socket = encrypt(plain, tls);
@@ -79,6 +92,15 @@ function openSocket(address: Address, sharesBuffer: boolean): Socket {
   };
   const socket = connect({ ...address, noDelay: true, onread: { buffer, callback } });
   return socket;
+}
+
+/** A pending TCP connection keeps the process alive despite `unref`, so it is given up if no call waits for it. */
+function connected(socket: Socket, isAwaited: () => boolean): Promise<void> {
+  let timer: NodeJS.Timeout;
+  return new Promise<void>((resolve, reject) => {
+    timer = setInterval(() => isAwaited() || reject(new ConnectError(noAnswer)), awaitedCheckMs).unref();
+    reached(socket, 'connect', socketFault).then(resolve, reject);
+  }).finally(() => clearInterval(timer));
 }
 
 /** The listener for errors remains, because a socket without one would end the process. */

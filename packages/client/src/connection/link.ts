@@ -14,6 +14,7 @@ import { addressesMetadata, adminService, cacheService, type GrpcMethod } from '
 import { ConnectError } from '../errors/connect-fault.js';
 import { ClientError, type Failure, noConnection, toFailure } from '../errors/errors.js';
 import type { TlsOptions } from '../options/tls.js';
+import type { CallSpan } from './call-span.js';
 import { Channel } from './channel.js';
 
 export interface LinkOptions {
@@ -31,6 +32,7 @@ export interface AttemptOptions {
    * `deadlineMs`.
    */
   readonly connectByMs?: number | undefined;
+  readonly span?: CallSpan | undefined;
 }
 
 /** A failed attempt, and what to do next. */
@@ -100,6 +102,7 @@ export class Link {
     request: Request,
     options: AttemptOptions,
   ): Promise<Response> {
+    options.span?.onAttempt(this.address);
     this.#calls++;
     try {
       const session = this.#channel.session ?? (await this.#connect(options));
@@ -149,6 +152,7 @@ export class Link {
     requests: AsyncIterable<Request>,
     options: AttemptOptions,
   ): Promise<Response> {
+    options.span?.onAttempt(this.address);
     return this.#stream(method, options, (setup) => clientStreamCall(setup, requests));
   }
 
@@ -189,14 +193,14 @@ export class Link {
   #setup<Request, Response>(
     session: ClientSession,
     method: GrpcMethod<Request, Response>,
-    { deadlineMs, signal }: CallLimits,
+    { deadlineMs, signal, span }: CallLimits & Pick<AttemptOptions, 'span'>,
   ): CallSetup<Request, Response> {
     let headers = this.#headers.get(method.path);
     if (!headers) {
       headers = this.#makeHeaders(method.path);
       this.#headers.set(method.path, headers);
     }
-    return { session, method, headers, deadlineMs, signal };
+    return { session, method, headers, deadlineMs, signal, metadata: span?.metadata };
   }
 
   /** Returns errors of the caller's own code unchanged. If the server could not be reached, avoids it for some time. */

@@ -1,4 +1,5 @@
-import type { Caller, CallOptions } from './caller.js';
+import type { CallOptions } from './call-limit.js';
+import type { Caller } from './caller.js';
 import type { Link } from './link.js';
 
 /** The functions of one server that a watch and a near cache need. */

@@ -58,6 +58,11 @@ export class Topology {
     return this.#leader;
   }
 
+  /** The seeds, and the announced addresses that calls may use after their check. */
+  get addresses(): string[] {
+    return [...this.#options.seeds, ...(this.#options.discover ? this.#discovered.keys() : [])];
+  }
+
   /**
    * Takes the list of servers that `source` has sent. Connections to removed servers close when their calls have ended.
    * Resolves when the cluster of the source is known.

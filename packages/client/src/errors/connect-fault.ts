@@ -1,5 +1,6 @@
 import type { PeerCertificate } from 'node:tls';
 import { type Address, formatAddress } from '@dcache/base';
+import { CallMetadata, Status } from '@dcache/grpc/client';
 
 /**
  * The reason why there is no response, if it is known. It supplements the code of a `ClientError`:
@@ -53,6 +54,10 @@ export interface ConnectFault {
 export class ConnectError extends Error {
   override readonly name = 'ConnectError';
   readonly fault: ConnectFault;
+  // Programs read the `cause` of a `ClientError` as a gRPC error.
+  readonly code: number = Status.unavailable;
+  readonly details: string = this.message;
+  readonly metadata: CallMetadata = new CallMetadata([]);
 
   constructor(fault: ConnectFault, cause?: unknown) {
     super(`the server ${fault.text}`, cause === undefined ? {} : { cause });

@@ -33,11 +33,11 @@ test('a response that no gRPC server would send has the reason not-grpc, but tem
     const { kind, isUnreached, fault } = toFailure(error, 'h:1');
     return [kind, isUnreached ?? false, fault?.reason, fault?.isLasting];
   };
-  assert.deepEqual(reason(404, status.UNIMPLEMENTED), ['undone', true, 'not-grpc', true]);
-  assert.deepEqual(reason(401, status.UNAUTHENTICATED), ['undone', true, 'not-grpc', true]);
-  for (const http of [301, 302, 307]) assert.deepEqual(reason(http), ['undone', true, 'not-grpc', true]);
+  assert.deepEqual(reason(404, status.UNIMPLEMENTED), ['unknown', true, 'not-grpc', true]);
+  assert.deepEqual(reason(401, status.UNAUTHENTICATED), ['unknown', true, 'not-grpc', true]);
+  for (const http of [301, 302, 307]) assert.deepEqual(reason(http), ['unknown', true, 'not-grpc', true]);
   for (const type of ['text/html', 'text/plain; charset=utf-8', 'application/json'])
-    assert.deepEqual(reason(200, status.UNKNOWN, type), ['undone', true, 'not-grpc', true], type);
+    assert.deepEqual(reason(200, status.UNKNOWN, type), ['unknown', true, 'not-grpc', true], type);
   for (const type of ['application/grpc', 'application/grpc+proto', undefined])
     assert.deepEqual(reason(200, status.UNKNOWN, type), ['unknown', true, 'not-grpc', true], type);
   for (const http of [408, 429, 502, 503, 504])
@@ -118,4 +118,11 @@ test('a node without gRPC counts as unreachable for good, so that a call does no
   const { kind, isUnreached, fault, error } = toFailure(refusal as ServiceError, 'h:1');
   assert.deepEqual([kind, isUnreached, fault?.isLasting], ['undone', true, true]);
   assert.deepEqual([error.reason, error.message], ['grpc-disabled', 'h:1 does not serve gRPC']);
+});
+
+test('no status without the error code of a dcache server proves that a write was not applied', () => {
+  for (let code = 1; code <= 16; code++) {
+    const failed = toFailure({ code, details: 'from a proxy' }, 'h:1');
+    assert.equal(finalError(failed, 'stamped', false, 'h:1').code, 'unknown-outcome', `status ${code}`);
+  }
 });

@@ -52,13 +52,16 @@ export class ClientError extends Error {
 
 /**
  * The result of a failed attempt. `final`: the server has decided, and trying again changes nothing. `undone`: the call
- * was certainly not applied, so another server can be tried. `unknown`: it may have been applied.
+ * was certainly not applied, so another server can be tried. `unknown`: it may have been applied. `out-of-order`:
+ * no attempt with this stamp is ever applied.
  */
 export interface Failure {
-  readonly kind: 'final' | 'undone' | 'unknown' | 'session-expired';
+  readonly kind: 'final' | 'undone' | 'unknown' | 'session-expired' | 'out-of-order';
   readonly error: ClientError;
   /** The server cannot be reached or does not answer. Prefer other servers for some time. */
   readonly isLinkDown: boolean;
+  /** The status is not from a dcache server. A proxy may have sent it after forwarding the call. */
+  readonly isForeign?: boolean;
   /** Whether there was no connection at all. */
   readonly isUnreached?: boolean;
   /** Why there was no connection, if it is known. */
@@ -96,16 +99,17 @@ export function toFailure(error: CallFailure, address: string): Failure {
   if (typeof code === 'string' && Object.hasOwn(errorTable, code)) return fromServer(code as ErrorCode, error, address);
   const { details, isUnprocessed } = error;
   const foreign = error.http && nonGrpcFault(error.http);
-  if (foreign) return noConnection(address, error, foreign.fault, foreign.kind);
+  if (foreign) return noConnection(address, error, foreign, 'unknown');
   const fail = (kind: Failure['kind'], code: ClientErrorCode, isLinkDown: boolean, message = details): Failure => ({
     kind,
     isLinkDown,
+    isForeign: kind === 'final' && !earlierTexts.noMethod.test(details),
     error: new ClientError(code, `${address}: ${message}`, { cause: error }),
   });
   switch (error.code) {
     case Status.unavailable:
       // A working server or proxy also refuses calls, when it replaces a connection.
-      return isUnprocessed ? fail('undone', 'unavailable', false) : fail('unknown', 'unavailable', true);
+      return isUnprocessed ? fail('undone', 'unavailable', false) : fail('unknown', 'unavailable', !error.isRefused);
     case Status.deadlineExceeded:
       return fail(isUnprocessed ? 'undone' : 'unknown', 'timeout', true, 'no response in time');
     case Status.cancelled:
@@ -114,7 +118,8 @@ export function toFailure(error: CallFailure, address: string): Failure {
     case Status.dataLoss:
       return fail('unknown', 'internal', false);
     case Status.resourceExhausted:
-      if (/larger than max/.test(details) || earlierTexts.tooLarge.test(details)) return tooLarge(error, address);
+      if (earlierTexts.tooLarge.test(details)) return tooLarge(error, address);
+      if (/larger than max/.test(details)) return { ...tooLarge(error, address), isForeign: true };
       return fail('final', 'busy', false);
     case Status.unimplemented:
       return fail(
@@ -135,25 +140,12 @@ function unknownMethod(details: string): string {
   return `this server does not know the call ${name}, because it runs an earlier version; upgrade every node of the cluster, then try again`;
 }
 
-/**
- * Detects an HTTP/2 server without gRPC, by a status that gRPC servers never send, or by a page. A refused or
- * redirected request was not processed, and neither was one with a page of another type: all gRPC responses, also
- * through a gRPC proxy, have a content type. (gRPC over HTTP/2, Responses) Without a type, or if the response is
- * incomplete, the outcome is unknown.
- */
-function nonGrpcFault({
-  status,
-  contentType,
-}: NonNullable<CallFailure['http']>): { readonly fault: ConnectFault; readonly kind: Failure['kind'] } | undefined {
+/** Detects an HTTP/2 server without gRPC, by a status that gRPC servers never send, or by a page. */
+function nonGrpcFault({ status }: NonNullable<CallFailure['http']>): ConnectFault | undefined {
   // 408 and 429 mean "try again later". They come from a proxy and concern a server behind it.
   if (status >= 300 && status < 500 && status !== 408 && status !== 429)
-    return {
-      fault: { ...notGrpc, text: `answers with HTTP status ${status}, and does not speak gRPC` },
-      kind: 'undone',
-    };
-  if (status !== 200) return undefined;
-  const hasOtherType = contentType !== undefined && !/^application\/grpc\b/i.test(contentType);
-  return { fault: notGrpc, kind: hasOtherType ? 'undone' : 'unknown' };
+    return { ...notGrpc, text: `answers with HTTP status ${status}, and does not speak gRPC` };
+  return status === 200 ? notGrpc : undefined;
 }
 
 /** The failure if there was no connection. Nothing was sent, unless `kind` says otherwise. */
@@ -200,6 +192,7 @@ function fromServer(code: ErrorCode, error: CallFailure, address: string): Failu
   if (code === 'no-leader' || code === 'not-ready' || code === 'stopping') return fail('undone', 'unavailable');
   if (code === 'unknown-outcome') return fail('unknown', 'unknown-outcome');
   if (code === 'session-expired') return fail('session-expired', 'unknown-outcome');
+  if (code === 'out-of-order') return fail('out-of-order', 'unavailable');
   // Redis clients can give a key another type.
   if (code === 'wrong-type') return fail('final', 'precondition-failed');
   // Only HTTP has idempotency keys.

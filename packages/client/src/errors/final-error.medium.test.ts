@@ -4,7 +4,7 @@ import { afterEach, test } from 'node:test';
 import { freePort, HandClock, until } from '@dcache/testing';
 import { type Behaviour, FakeServer } from '#test/fake-server.js';
 import { Client } from '../client.js';
-import type { CallOptions } from '../connection/caller.js';
+import type { CallOptions } from '../connection/call-limit.js';
 import type { ClientError } from './errors.js';
 
 const started: { stop(): Promise<void> }[] = [];

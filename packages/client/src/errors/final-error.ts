@@ -18,23 +18,35 @@ const doubts = {
   once: 'it may or may not have been done',
 } as const;
 
+export function isChange(repeat: Repeat): repeat is 'stamped' | 'once' {
+  return repeat === 'stamped' || repeat === 'once';
+}
+
+/** Whether a failure is the result of applying the write. */
+export function isOutcome({ kind, isForeign, error }: Failure): boolean {
+  return kind === 'final' && !isForeign && answers.has(error.code);
+}
+
+/** Whether an attempt may have changed something. A handler may have done so before an internal error. */
+export function leavesDoubt({ kind, isForeign, error }: Failure): boolean {
+  return kind === 'unknown' || (kind === 'final' && (isForeign || error.code === 'internal'));
+}
+
+/** The error of a call that ends with `cause` after an attempt that may have been applied. */
+export function unknownOutcome(cause: Error, repeat: 'stamped' | 'once'): ClientError {
+  return new ClientError('unknown-outcome', `${cause.message}; ${doubts[repeat]}`, { cause });
+}
+
 /**
  * The error of a call after its last attempt. `mayBeApplied`: this attempt or an earlier one may have changed
  * something. `address` is the server of the last attempt.
  */
-export function finalError(
-  { kind, error, stated }: Failure,
-  repeat: Repeat,
-  mayBeApplied: boolean,
-  address: string,
-): ClientError {
-  const isChange = repeat === 'stamped' || repeat === 'once';
-  // The handler may have changed something before it failed.
-  const isInDoubt = mayBeApplied || kind === 'session-expired' || (kind === 'final' && error.code === 'internal');
-  if (isChange && isInDoubt) {
-    if (kind === 'final' && answers.has(error.code)) return error;
-    const message = stated === 'unknown' ? error.message : `${error.message}; ${doubts[repeat]}`;
-    return new ClientError('unknown-outcome', message, { cause: error });
+export function finalError(failure: Failure, repeat: Repeat, mayBeApplied: boolean, address: string): ClientError {
+  const { kind, error, stated } = failure;
+  if (isChange(repeat) && (mayBeApplied || kind === 'session-expired' || leavesDoubt(failure))) {
+    if (isOutcome(failure)) return error;
+    if (stated !== 'unknown') return unknownOutcome(error, repeat);
+    return new ClientError('unknown-outcome', error.message, { cause: error });
   }
   if (!vague.has(error.code)) return error;
   const isOfTime = error.code !== 'internal';

@@ -8,7 +8,7 @@ import {
   v1GetNearRequest,
   v1NearRequest,
 } from '@dcache/protocol';
-import type { CallLimit } from '../connection/caller.js';
+import type { CallLimit } from '../connection/call-limit.js';
 import type { Servers } from '../connection/servers.js';
 import { again } from '../connection/session.js';
 import { ClientError } from '../errors/errors.js';

@@ -1,7 +1,7 @@
 import { type Clock, systemClock } from '@dcache/base';
 import type { EntryView } from '@dcache/protocol';
 import { watchNews } from '../calls/watch.js';
-import type { CallLimit } from '../connection/caller.js';
+import type { CallLimit } from '../connection/call-limit.js';
 import type { Servers } from '../connection/servers.js';
 import { type Bytes, toBytes } from '../options/argument.js';
 import type { NearOptions } from '../options/options.js';

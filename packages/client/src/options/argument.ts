@@ -6,8 +6,8 @@ import { maxManyKeys, ReadLevel } from '@dcache/protocol';
 export type Bytes = Uint8Array | string;
 
 /** The options of every call. */
-export const callOptions = { signal: true, timeoutMs: true } as const;
-export const readOptions = { signal: true, timeoutMs: true, level: true } as const;
+export const callOptions = { signal: true, timeoutMs: true, waitForReady: true } as const;
+export const readOptions = { signal: true, timeoutMs: true, waitForReady: true, level: true } as const;
 
 /** Maximum of `timeoutMs` and other durations of this client: one day. */
 export const maxTimeoutMs = 86_400_000;
@@ -29,13 +29,19 @@ export function checkKnown(of: string, options: unknown, known: Readonly<Record<
 /** Checks the options of every call. `known` must include them. */
 export function checkCall(
   of: string,
-  options: { readonly signal?: unknown; readonly timeoutMs?: unknown; readonly level?: unknown },
+  options: {
+    readonly signal?: unknown;
+    readonly timeoutMs?: unknown;
+    readonly level?: unknown;
+    readonly waitForReady?: unknown;
+  },
   known: Readonly<Record<string, true>> = callOptions,
 ): void {
   checkKnown(of, options, known);
   const { signal, timeoutMs, level } = options;
   checkTimeout(timeoutMs);
   checkLevel(level);
+  checkBoolean('waitForReady', options.waitForReady);
   // Does not use `instanceof`, because other realms and libraries have their own classes.
   const methods = signal as Partial<AbortSignal> | null;
   if (signal !== undefined && (typeof methods?.aborted !== 'boolean' || typeof methods.addEventListener !== 'function'))

@@ -1,4 +1,4 @@
-import { ArgumentError, type Known, show } from '@dcache/base';
+import { ArgumentError, type Known, parseSize, show } from '@dcache/base';
 import type { ReadLevel } from '@dcache/protocol';
 import { checkAddress } from './address.js';
 import { checkBoolean, checkInteger, checkKnown, checkLevel, checkText, maxTimeoutMs } from './argument.js';
@@ -14,6 +14,11 @@ export interface ClientOptions {
    * Otherwise, a write that waits for an election is sent twice. Default 6,000.
    */
   readonly attemptTimeoutMs?: number;
+  /**
+   * With `false`, calls fail immediately with `unavailable` while no server can be reached, and the client reconnects in the
+   * background. Calls still wait for an election. Default true: calls wait for a server until their timeout.
+   */
+  readonly waitForReady?: boolean | undefined;
   /**
    * The default consistency level of reads. Default: the setting of the server, which is linearizable unless it was
    * changed.
@@ -36,14 +41,14 @@ export interface ClientOptions {
    * Caches read values in this process and keeps them up to date. The process then ends only after `close`. Default: no
    * cache.
    */
-  readonly near?: NearOptions | undefined;
+  readonly near?: NearOptions<number | string> | undefined;
   /** How long the cluster remembers the last write of this client, in milliseconds of log time. Default 300,000. */
   readonly sessionTtlMs?: number;
 }
 
-export interface NearOptions {
-  /** Approximate limit for the size of values and keys. */
-  readonly maxBytes: number;
+export interface NearOptions<Size extends number | string = number> {
+  /** Approximate limit for the size of values and keys: bytes, or a string such as `'64mb'`. */
+  readonly maxBytes: Size;
   /**
    * Only keys with this prefix are cached. The cache is informed about every write to such keys, so a specific prefix
    * costs less. Default: all keys.
@@ -64,6 +69,7 @@ export interface ResolvedOptions {
   readonly level: ReadLevel | undefined;
   readonly token: string | undefined;
   readonly tls: TlsOptions | undefined;
+  readonly waitForReady: boolean;
   readonly discover: boolean;
   readonly refreshMs: number;
   readonly maxPendingWrites: number;
@@ -77,6 +83,7 @@ const known: Known<ClientOptions> = {
   level: true,
   token: true,
   tls: true,
+  waitForReady: true,
   discover: true,
   refreshMs: true,
   maxPendingWrites: true,
@@ -93,11 +100,13 @@ const knownOfNear: Known<NearOptions> = { maxBytes: true, prefix: true, level: t
 export function resolveOptions(options: ClientOptions): ResolvedOptions {
   checkKnown('new Client', options, known);
   const addresses = resolveAddresses(options.address);
-  const { level, discover = true } = options;
+  const { level, discover = true, waitForReady = true } = options;
   checkLevel(level);
   checkBoolean('discover', discover);
+  checkBoolean('waitForReady', waitForReady);
   return {
     addresses,
+    waitForReady,
     timeoutMs: milliseconds('timeoutMs', options.timeoutMs ?? 10_000),
     attemptTimeoutMs: milliseconds('attemptTimeoutMs', options.attemptTimeoutMs ?? 6_000),
     level,
@@ -144,7 +153,10 @@ function resolveTls(tls: ClientOptions['tls']): TlsOptions | undefined {
 function resolveNear(near: ClientOptions['near']): NearOptions | undefined {
   if (near === undefined) return undefined;
   checkKnown('near', near, knownOfNear);
-  const { maxBytes, prefix, level = 'local' } = near;
+  const { prefix, level = 'local' } = near;
+  const maxBytes = typeof near.maxBytes === 'string' ? parseSize(near.maxBytes) : near.maxBytes;
+  if (maxBytes === undefined)
+    throw new ArgumentError(`near.maxBytes is ${show(near.maxBytes)}; it takes bytes, or a size such as '64mb'`);
   if (prefix !== undefined) checkText('near.prefix', prefix, 'text that keys begin with');
   if (level !== 'local' && level !== 'lease')
     throw new ArgumentError(`near.level is ${show(level)}; it takes local, lease`);

@@ -15,8 +15,13 @@ export interface CallFailure {
   readonly details: string;
   /** The trailers. */
   readonly metadata?: { get(name: string): readonly unknown[] } | undefined;
-  /** True only if no handler can have seen the call: it was not sent, or the server refused its stream (RFC 9113 §8.7). */
+  /** True only if the call was never sent. */
   readonly isUnprocessed?: boolean | undefined;
+  /**
+   * The peer has refused the stream, with REFUSED_STREAM or GOAWAY. Despite RFC 9113 §8.7, the call may have been processed:
+   * HAProxy also refuses requests that it has already forwarded.
+   */
+  readonly isRefused?: boolean | undefined;
   /** Set if the response had no gRPC status. It may come from a proxy or a web server. */
   readonly http?: HttpResponseHead | undefined;
 }
@@ -27,18 +32,20 @@ export class CallError extends Error implements CallFailure {
   readonly details: string;
   readonly metadata: CallMetadata;
   readonly isUnprocessed: boolean;
+  readonly isRefused: boolean;
   readonly http: HttpResponseHead | undefined;
 
   constructor(
     code: number,
     details: string,
-    facts: Pick<CallFailure, 'isUnprocessed' | 'http'> & { readonly trailers?: HeaderList } = {},
+    facts: Pick<CallFailure, 'isUnprocessed' | 'isRefused' | 'http'> & { readonly trailers?: HeaderList } = {},
   ) {
     super(`gRPC status ${code}: ${details}`);
     this.code = code;
     this.details = details;
     this.metadata = new CallMetadata(facts.trailers ?? []);
     this.isUnprocessed = facts.isUnprocessed ?? false;
+    this.isRefused = facts.isRefused ?? false;
     this.http = facts.http;
   }
 }

@@ -31,6 +31,8 @@ export interface CallLimits {
   /** According to `Clock.monotonicMs`. Default: no deadline. */
   readonly deadlineMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
+  /** Headers of this call alone: alternating names and values. */
+  readonly metadata?: HeaderList | undefined;
 }
 
 const prefix = new Uint8Array(5);
@@ -42,6 +44,7 @@ export class ClientCall implements Dated {
   readonly deadlineMs: number;
   readonly #host: ClientCallHost;
   readonly #headers: readonly FixedHeader[];
+  readonly #metadata: HeaderList | undefined;
   readonly #listener: CallListener;
   readonly #signal: AbortSignal | undefined;
   readonly #onAbort: (() => void) | undefined;
@@ -60,6 +63,7 @@ export class ClientCall implements Dated {
     this.deadlineMs = limits.deadlineMs ?? Number.POSITIVE_INFINITY;
     this.#host = host;
     this.#headers = headers;
+    this.#metadata = limits.metadata;
     this.#listener = listener;
     this.#signal = limits.signal;
     if (this.#signal) {
@@ -120,8 +124,9 @@ export class ClientCall implements Dated {
   /** Sends the headers, and the messages that have waited for a stream. */
   open(nowMs: number): void {
     const leftMs = this.deadlineMs - nowMs;
-    const timeout = leftMs === Number.POSITIVE_INFINITY ? noHeaders : ['grpc-timeout', formatTimeout(leftMs)];
-    this.#stream = this.#host.connection.request(this, this.#headers, timeout);
+    const timeout = leftMs === Number.POSITIVE_INFINITY ? noHeaders : timeoutHeader(Math.ceil(leftMs));
+    const others = this.#metadata ? [...timeout, ...this.#metadata] : timeout;
+    this.#stream = this.#host.connection.request(this, this.#headers, others);
     const unsent = this.#unsent;
     this.#unsent = undefined;
     if (!unsent) return this.#isRequestEnded ? this.endRequest() : undefined;
@@ -136,11 +141,9 @@ export class ClientCall implements Dated {
   }
 
   onResponse(status: number, headers: HeaderList, isEnd: boolean): void {
-    const type = headerValue(headers, 'content-type');
-    this.#contentType = type;
-    const isGrpc = status === 200 && (type === 'application/grpc' || type === undefined || grpcType.test(type));
-    // The body of another protocol is not read. A proxy may still report a gRPC status beside its error page.
-    if (isEnd || !isGrpc) this.onTrailers(headers, status);
+    this.#contentType = headerValue(headers, 'content-type');
+    // An error page is not read, but may have a gRPC status. The content type decides nothing: a proxy may rewrite it.
+    if (isEnd || status !== 200) this.onTrailers(headers, status);
   }
 
   onData(bytes: Uint8Array, start: number, end: number, isEnd: boolean): void {
@@ -149,8 +152,8 @@ export class ClientCall implements Dated {
       this.#reader ??= new ResponseReader(maxMessageBytes);
       const part = Buffer.from(bytes.buffer, bytes.byteOffset + start, end - start);
       const messages = this.#reader.read(part);
+      if (typeof messages === 'string' && !grpcType.test(this.#contentType ?? '')) return this.onTrailers(noHeaders);
       if (messages === 'too-large') throw new Error(`a message is larger than ${maxMessageBytes} bytes`);
-      if (messages === 'malformed' && this.#contentType === undefined) return this.onTrailers(noHeaders);
       if (typeof messages === 'string') throw new Error('a message begins with neither 0 nor 1');
       for (const { bytes: message, isCompressed } of messages) {
         if (isCompressed) throw new Error('a message is compressed, although this client accepts no compression');
@@ -174,13 +177,11 @@ export class ClientCall implements Dated {
     else this.#end(undefined);
   }
 
-  /** `fault` is set if this side has reset the stream. Only REFUSED_STREAM promises that nothing was done. */
+  /** `fault` is set if this side has reset the stream. */
   onReset(code: number, fault: string | undefined): void {
     if (fault !== undefined) this.fail(Status.internal, `the response violates HTTP/2: ${fault}`);
     else if (code === ErrorCode.refusedStream)
-      this.#end(
-        new CallError(Status.unavailable, 'the server refused the call', { isUnprocessed: !this.#stream?.hasHeaders }),
-      );
+      this.#end(new CallError(Status.unavailable, 'the server refused the call', { isRefused: true }));
     else
       this.fail(
         code === ErrorCode.cancel ? Status.cancelled : Status.internal,
@@ -198,4 +199,12 @@ export class ClientCall implements Dated {
     this.#host.callOver(this);
     this.#listener.end(error);
   }
+}
+
+let lastTimeout = { ms: Number.NaN, header: noHeaders };
+
+/** Most calls have the same timeout. With the same array, the encoder reuses its last header block. */
+function timeoutHeader(ms: number): readonly string[] {
+  if (ms !== lastTimeout.ms) lastTimeout = { ms, header: ['grpc-timeout', formatTimeout(ms)] };
+  return lastTimeout.header;
 }

@@ -1,16 +1,14 @@
 import type { Clock } from '@dcache/base';
-import { KeepaliveWatch } from '../keepalive.js';
 
-/** Interval of the checks in milliseconds. A PING must be answered within this time. */
-const tickMs = 5_000;
-/** The server gets a PING after this many checks without a byte from it. */
-const pingAfter = 3;
+/** The server gets a PING after this time without a reply, in milliseconds. */
+const silenceMs = 15_000;
+/** Time limit for any reply after a PING, in milliseconds. */
+const replyMs = 5_000;
 /** Interval of the check for a connection that no call has used, in milliseconds. */
 const unusedMs = 1_800_000;
 
 export interface KeepaliveTarget {
   hasCalls(): boolean;
-  receivedBytes(): number;
   ping(): void;
   /** The server has not answered a PING. */
   onDead(): void;
@@ -24,47 +22,56 @@ export interface KeepaliveTarget {
 export class ClientKeepalive {
   readonly #clock: Clock;
   readonly #target: KeepaliveTarget;
-  readonly #watch = new KeepaliveWatch(tickMs, pingAfter);
   readonly #stopUnusedChecks: () => void;
-  /** Undefined while a PING waits for the next call. */
-  #cancelTick: (() => void) | undefined;
+  /** Undefined while the checks wait for the next call. */
+  #cancelCheck: (() => void) | undefined;
+  #repliedMs: number;
+  #awaitsReply = false;
   #wasUsed = false;
-  #isStopped = false;
 
   constructor(clock: Clock, target: KeepaliveTarget) {
     this.#clock = clock;
     this.#target = target;
-    this.#schedule();
+    this.#repliedMs = clock.monotonicMs();
     this.#stopUnusedChecks = clock.every(unusedMs, () => {
       if (!this.#wasUsed && !target.hasCalls()) target.onUnused();
       this.#wasUsed = false;
     });
   }
 
-  onCall(): void {
+  onCall(nowMs: number): void {
     this.#wasUsed = true;
-    if (this.#cancelTick) return;
-    this.#target.ping();
-    this.#schedule();
+    if (!this.#awaitsReply && (!this.#cancelCheck || nowMs - this.#repliedMs >= silenceMs)) this.#watch(nowMs);
+  }
+
+  /** The server has sent something other than its own PING. Such a PING may be older than the loss of the connection. */
+  onReply(): void {
+    this.#repliedMs = this.#clock.monotonicMs();
+    this.#awaitsReply = false;
   }
 
   stop(): void {
-    this.#isStopped = true;
-    this.#cancelTick?.();
+    this.#cancelCheck?.();
+    this.#cancelCheck = undefined;
     this.#stopUnusedChecks();
   }
 
-  /** After a pause of this process, timers run first, while the server's reply is still unread in the socket. */
-  #schedule(): void {
-    this.#cancelTick = this.#clock.after(tickMs, () => setImmediate(() => this.#tick()));
+  /** Sends a PING if one is due, and schedules the next check. */
+  #watch(nowMs: number): void {
+    const leftMs = this.#repliedMs + silenceMs - nowMs;
+    this.#awaitsReply = leftMs <= 0;
+    if (this.#awaitsReply) this.#target.ping();
+    this.#cancelCheck?.();
+    // After a pause of this process, timers run first, while the server's reply is still unread in the socket.
+    const cancel = this.#clock.after(this.#awaitsReply ? replyMs : leftMs, () =>
+      setImmediate(() => this.#cancelCheck === cancel && this.#check()),
+    );
+    this.#cancelCheck = cancel;
   }
 
-  #tick(): void {
-    if (this.#isStopped) return;
-    this.#cancelTick = undefined;
-    const state = this.#watch.tick(this.#target.receivedBytes(), 0, false);
-    if (state === 'dead') this.#target.onDead();
-    else if (state === 'alive') this.#schedule();
-    else if (this.#target.hasCalls()) this.onCall();
+  #check(): void {
+    this.#cancelCheck = undefined;
+    if (this.#awaitsReply) this.#target.onDead();
+    else if (this.#target.hasCalls()) this.#watch(this.#clock.monotonicMs());
   }
 }

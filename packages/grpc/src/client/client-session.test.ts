@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { getEventListeners } from 'node:events';
 import { test } from 'node:test';
+import { turn } from '@dcache/testing';
 import { type Frame, frame, literal, u32 } from '#test/connection.js';
 import {
   connected,
@@ -14,6 +15,7 @@ import {
 } from '#test/scripted-server.js';
 import { Flag, FrameType, maxStreamId, Setting } from '../core/frame.js';
 import { ErrorCode } from '../core/http2-error.js';
+import { statusHeaders } from '../status.js';
 import { clientStreamCall, serverStreamCall } from './call-kinds.js';
 
 const { data, headers, continuation, resetStream, goAway, ping, windowUpdate } = FrameType;
@@ -89,21 +91,22 @@ test('a deadline resets the stream, and its late response still updates the head
   assert.equal(await next, 'ok');
 });
 
-test('after a GOAWAY, accepted calls complete, and the others are known to be unprocessed (RFC 9113 §6.8)', async () => {
+test('after a GOAWAY, accepted calls complete, and the others fail (RFC 9113 §6.8)', async () => {
   const server = await connected([Setting.maxConcurrentStreams, 2]);
   const [accepted, excluded, queued] = [server.call(), server.call(), server.call()];
   await server.send(goAwayFrame(maxStreamId));
   assert.equal(server.session.isUsable, false);
   await server.send(goAwayFrame(1));
-  for (const result of [excluded, queued, server.call()]) assert.match(await result, /^14 unprocessed/);
+  assert.match(await excluded, /^14 unknown: the server refused/);
+  for (const result of [queued, server.call()]) assert.match(await result, /^14 unprocessed/);
   assert.deepEqual(idsOf(await server.send(response(1, 'ok')), goAway), [0]);
   assert.deepEqual([await accepted, server.socket.destroyed], ['ok', true]);
 });
 
-test('a sent call counts as unprocessed only after REFUSED_STREAM before any response (RFC 9113 §8.7)', async () => {
+test('a sent call never counts as unprocessed, because a proxy may have forwarded it', async () => {
   const reset = (code: number): Buffer => frame(resetStream, 0, 1, u32(code));
   const cases: [Buffer[], RegExp][] = [
-    [[reset(ErrorCode.refusedStream)], /^14 unprocessed/],
+    [[reset(ErrorCode.refusedStream)], /^14 unknown/],
     [[head(1), reset(ErrorCode.refusedStream)], /^14 unknown/],
     [[head(1), goAwayFrame(0)], /^14 unknown/],
     [[reset(ErrorCode.cancel)], /^1 unknown/],
@@ -222,7 +225,7 @@ test('a silent server gets a PING after 15 seconds, only during calls, and has 5
   const result = server.call();
   assert.deepEqual(idsOf(await server.send(), ping), [0], 'the PING that was due');
   await server.send(frame(ping, Flag.ack, 0, Buffer.alloc(8)));
-  assert.deepEqual([await pingsIn(15), await pingsIn(5), server.session.isUsable], [0, 1, true]);
+  assert.deepEqual([await pingsIn(10), await pingsIn(5), server.session.isUsable], [0, 1, true]);
   await pingsIn(5);
   assert.equal(await result, '14 unknown: the server does not answer a PING');
   assert.equal(server.clock.pendingTimers, 0);
@@ -235,4 +238,64 @@ test('a connection without calls closes within an hour', async () => {
   assert.equal(server.session.isUsable, true);
   server.clock.pass(1_800_000);
   assert.equal(server.socket.destroyed, true);
+});
+
+test("after an idle time or a freeze, the server's own PINGs do not hide a lost connection", async () => {
+  for (const idleMs of [15_000, 22_000, 58_000, 61_000]) {
+    const server = await connected();
+    const serverPing = frame(ping, 0, 0, Buffer.alloc(8));
+    server.clock.pass(idleMs);
+    await server.send(serverPing);
+    const result = server.call();
+    await server.send(serverPing);
+    server.clock.pass(5_000);
+    await server.send();
+    assert.equal(server.session.isUsable, false);
+    assert.match(await result, /does not answer a PING/);
+  }
+});
+
+test('a response may have spaces around a header value and a rewritten content type, and our server sends no such spaces', async () => {
+  const server = await connected();
+  const result = server.call();
+  const block = Buffer.concat([Buffer.of(0x88), literal('content-type', 'text/plain'), literal('x', ' y; ')]);
+  await server.send(
+    head(1, block),
+    frame(data, 0, 1, prefixed('ok')),
+    head(1, literal('grpc-status', '0 '), Flag.endStream),
+  );
+  assert.equal(await result, 'ok');
+  assert.equal(statusHeaders({ code: 5, details: ' a b ' })[3], '%20a b%20');
+});
+
+test('a small call starts while a large request keeps a slow socket full', async () => {
+  const server = await connected([Setting.initialWindowSize, 2 ** 30]);
+  server.isReading = false;
+  void server.call({}, Buffer.alloc(4_000_000));
+  server.socket.emit('data', frame(windowUpdate, 0, 0, u32(1_000_000)));
+  await turn();
+  void server.call();
+  assert.equal(server.session.connection.size, 1);
+  server.socket.emit('drain');
+  assert.equal(server.session.connection.size, 2);
+  server.session.close();
+});
+
+test('calls on a lost connection do not touch its socket', async () => {
+  const server = await connected();
+  server.session.close();
+  server.isReferenced = true;
+  await server.call({ signal: AbortSignal.abort() });
+  assert.equal(server.isReferenced, true);
+});
+
+test('deadlines work after a test has removed its fake timers', async (t) => {
+  const server = await connected();
+  t.mock.method(globalThis, 'setTimeout');
+  t.mock.method(server.clock, 'after', () => () => {});
+  void server.call({ deadlineMs: server.clock.monotonicMs() + 100 });
+  t.mock.restoreAll();
+  void server.call({ deadlineMs: server.clock.monotonicMs() + 200 });
+  server.clock.pass(200);
+  assert.equal(server.session.connection.size, 0);
 });

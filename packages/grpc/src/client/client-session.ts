@@ -23,6 +23,7 @@ export interface ClientSessionOptions {
 
 /** A server that does not read may send this many PING and SETTINGS frames. Each one adds a reply to the output. */
 const maxUnreadAcknowledgements = 10_000;
+const pingFrameBytes = 17;
 
 /**
  * One connection of a client: connects the socket, the HTTP/2 state and the calls. It never sends a call twice. It keeps
@@ -41,7 +42,6 @@ export class ClientSession implements ClientCallHost {
   readonly #queued = new Set<ClientCall>();
   readonly #waitForDrain = new Set<ClientCall>();
   #calls = 0;
-  #receivedBytes = 0;
   #isFlushing = false;
   /** The number of acknowledgements when the socket became full. Undefined while it has room. */
   #fullSince: number | undefined;
@@ -60,7 +60,6 @@ export class ClientSession implements ClientCallHost {
     this.connection = new ClientConnection(this.#events(), {}, options.firstStream);
     this.#keepalive = new ClientKeepalive(this.#clock, {
       hasCalls: () => this.#calls > 0,
-      receivedBytes: () => this.#receivedBytes,
       ping: () => this.connection.ping(),
       onDead: () => this.#abandon('the server does not answer a PING'),
       onUnused: () => this.close(),
@@ -91,7 +90,7 @@ export class ClientSession implements ClientCallHost {
     else if (this.connection.isDraining) this.#refuse(call);
     else {
       const nowMs = this.#clock.monotonicMs();
-      this.#keepalive.onCall();
+      this.#keepalive.onCall(nowMs);
       if (limits.deadlineMs !== undefined) this.#deadlines.add(call, nowMs);
       if (this.#queued.size === 0 && this.#canOpen) call.open(nowMs);
       else this.#queued.add(call);
@@ -117,7 +116,8 @@ export class ClientSession implements ClientCallHost {
   callOver(call: ClientCall): void {
     this.#deadlines.delete(call);
     if (this.#waitForDrain.size > 0) this.#waitForDrain.delete(call);
-    if (--this.#calls === 0) this.#socket.unref();
+    // On a closed socket, each `unref` would add a listener.
+    if (--this.#calls === 0 && !this.#socket.destroyed) this.#socket.unref();
     if (this.#queued.size === 0 && !this.connection.isDraining) return;
     this.#queued.delete(call);
     this.#flushSoon();
@@ -163,9 +163,9 @@ export class ClientSession implements ClientCallHost {
 
   #onChunk(chunk: Buffer): void {
     const { connection } = this;
-    const wasReady = connection.isReady;
-    this.#receivedBytes += chunk.length;
+    const { isReady: wasReady, acknowledgements } = connection;
     connection.receive(chunk);
+    if (chunk.length > (connection.acknowledgements - acknowledgements) * pingFrameBytes) this.#keepalive.onReply();
     if (this.#fullSince !== undefined && connection.acknowledgements - this.#fullSince > maxUnreadAcknowledgements)
       connection.close(ErrorCode.enhanceYourCalm, 'it sends PING or SETTINGS frames without reading the replies');
     if (connection.isDraining) this.#flushSoon();
@@ -176,7 +176,9 @@ export class ClientSession implements ClientCallHost {
   #flushSoon(): void {
     if (this.#isFlushing) return;
     this.#isFlushing = true;
-    process.nextTick(this.#flush);
+    // The fake `nextTick` of Jest and Sinon may never call back, which would block this connection permanently.
+    if ('clock' in process.nextTick) void Promise.resolve().then(this.#flush);
+    else process.nextTick(this.#flush);
   }
 
   readonly #flush = (): void => {
@@ -203,8 +205,11 @@ export class ClientSession implements ClientCallHost {
   }
 
   #onDrain(): void {
-    if (!this.#writer.flush()) return;
+    const fullSince = this.#fullSince ?? this.connection.acknowledgements;
+    // The server reads. Waiting calls start now, because a large message may keep the socket full until its end.
     this.#fullSince = undefined;
+    this.#openQueued();
+    if (!this.#writer.flush()) this.#fullSince = fullSince;
     this.#flushSoon();
   }
 

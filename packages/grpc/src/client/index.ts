@@ -15,6 +15,7 @@
  * `../core/client-connection.ts` (HTTP/2 without sockets).
  */
 
+export { CallMetadata } from '../metadata.js';
 export { Status } from '../status.js';
 export { CallError, type CallFailure } from './call-error.js';
 export {

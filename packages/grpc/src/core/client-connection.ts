@@ -70,8 +70,11 @@ export class ClientConnection<Owner> extends Endpoint<Owner> {
       if (this.isIdle(id)) throw broken(`HEADERS on stream ${id}, which was never opened`);
     } else if (dependsOn === id) this.breakMessage(stream, 'a stream that depends on itself');
     else if (headers === tooLong) this.breakMessage(stream, `a header list above ${this.limits.maxListBytes} bytes`);
-    else if (!stream.hasHeaders) this.#onResponse(stream, headers, isEnd);
-    else if (this.endWithTrailers(stream, headers, isEnd)) this.#events.trailers(stream, headers);
+    else if (!stream.hasHeaders) this.#onResponse(stream, trimmed(headers), isEnd);
+    else {
+      const trailers = trimmed(headers);
+      if (this.endWithTrailers(stream, trailers, isEnd)) this.#events.trailers(stream, trailers);
+    }
   }
 
   #onResponse(stream: Stream<Owner>, headers: HeaderList, isEnd: boolean): void {
@@ -115,4 +118,11 @@ export class ClientConnection<Owner> extends Endpoint<Owner> {
       this.#events.reset(stream, ErrorCode.refusedStream);
     }
   }
+}
+
+/** RFC 9113 §8.2.1 forbids white space around a value, but nginx and servers up to 0.9.0 send it. */
+function trimmed(headers: HeaderList): HeaderList {
+  for (let i = 1; i < headers.length; i += 2)
+    if (headers[i] !== headers[i]!.trim()) return headers.map((text, at) => (at % 2 === 1 ? text.trim() : text));
+  return headers;
 }

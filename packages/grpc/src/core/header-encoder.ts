@@ -18,8 +18,9 @@ const firstIndex = 62;
 /** If the table is smaller, it is not used, because the fixed headers would evict each other. */
 const minTableBytes = 1_024;
 
-/** A cached block without other headers. Valid until the table changes. */
+/** A cached block. Valid until the table changes. */
 interface KnownBlock {
+  readonly others: readonly string[];
   readonly status: number;
   readonly fixed: readonly FixedHeader[];
   readonly inserted: number;
@@ -43,7 +44,7 @@ export class HeaderEncoder {
   #limit = defaultTableBytes;
   /** The smallest limit since the last block, if the next block must contain it. */
   #smallest: number | undefined;
-  /** The last blocks of response headers and of trailers. The next ones are usually the same. */
+  /** The last blocks of response headers and of requests or trailers. The next ones are usually the same. */
   #lastAnswer: KnownBlock | undefined;
   #lastTrailers: KnownBlock | undefined;
 
@@ -57,17 +58,18 @@ export class HeaderEncoder {
     this.#limit = bytes;
   }
 
-  /** Encodes a block. `status` is the HTTP status, or 0 for requests and trailers. The caller must not modify the result. */
+  /** Encodes a block. `status` is the HTTP status, or 0 for requests and trailers. The caller must not modify the arguments or the result. */
   encode(status: number, fixed: readonly FixedHeader[], others: readonly string[] = []): readonly number[] {
-    const isPlain = others.length === 0 && this.#smallest === undefined;
+    const isPlain = this.#smallest === undefined;
     const last = status === 0 ? this.#lastTrailers : this.#lastAnswer;
-    if (isPlain && last?.fixed === fixed && last.status === status && last.inserted === this.#inserted)
+    const hasSameOthers = last?.others === others || (others.length === 0 && last?.others.length === 0);
+    if (isPlain && hasSameOthers && last?.fixed === fixed && last.status === status && last.inserted === this.#inserted)
       return last.bytes;
     const inserted = this.#inserted;
     const bytes = this.#encode(status, fixed, others);
     // A newly inserted header becomes an index in the next block, so this block cannot be reused.
     if (!isPlain || inserted !== this.#inserted) return bytes;
-    const known = { status, fixed, inserted, bytes };
+    const known = { status, fixed, others, inserted, bytes };
     if (status === 0) this.#lastTrailers = known;
     else this.#lastAnswer = known;
     return bytes;

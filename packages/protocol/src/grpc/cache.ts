@@ -45,7 +45,13 @@ import {
 import { checkKey, checkValueBytes, type Limits, maxManyBytes, maxManyKeys } from '../limits.js';
 import { parseReadLevel } from '../read-level.js';
 import { ttlLeft } from '../ttl.js';
-import { decodeGetResponse, decodeSetResponse, encodeGetRequest, encodeSetRequest } from './client-codec.js';
+import {
+  decodeGetResponse,
+  decodeSetResponse,
+  encodeGetRequest,
+  encodeIncrementRequest,
+  encodeSetRequest,
+} from './client-codec.js';
 import { encodeGetResponse } from './large-entry.js';
 import { type GrpcMethods, grpcMethods } from './method.js';
 
@@ -55,7 +61,7 @@ import { type GrpcMethods, grpcMethods } from './method.js';
 export const cacheServiceV1: GrpcMethods<typeof Cache> = withFastCodecs(grpcMethods(Cache));
 
 function withFastCodecs(methods: GrpcMethods<typeof Cache>): GrpcMethods<typeof Cache> {
-  const { get, set } = methods;
+  const { get, increment, set } = methods;
   return {
     ...methods,
     get: {
@@ -63,6 +69,10 @@ function withFastCodecs(methods: GrpcMethods<typeof Cache>): GrpcMethods<typeof 
       requestSerialize: (request) => encodeGetRequest(request) ?? get.requestSerialize(request),
       responseSerialize: encodeGetResponse,
       responseDeserialize: (bytes) => decodeGetResponse(bytes) ?? get.responseDeserialize(bytes),
+    },
+    increment: {
+      ...increment,
+      requestSerialize: (request) => encodeIncrementRequest(request) ?? increment.requestSerialize(request),
     },
     set: {
       ...set,
@@ -191,6 +201,11 @@ export function v1CloseSessionResponse(): CloseSessionResponse {
  * send it again.
  */
 export function checkStamped(reply: Reply): number {
+  if (reply.type === ReplyType.outOfOrder)
+    throw new DcacheError(
+      'out-of-order',
+      'the preceding write was not processed first; nothing was done: send this write with a new number',
+    );
   if (reply.type === ReplyType.sessionExpired)
     throw new DcacheError(
       'session-expired',
@@ -262,14 +277,15 @@ function toCondition(condition: SetRequest['condition'] | DeleteRequest['conditi
 export function sessionStamp(stamp: SessionStampMessage | undefined): SessionStamp | undefined {
   if (!stamp) return undefined;
   const session = toNumber(stamp.session, 'session');
-  const sequence = toNumber(stamp.sequence, 'sequence');
+  const sequence = toNumber((stamp.ordered ?? stamp).sequence, 'sequence');
   const lowestUnanswered = toNumber(stamp.lowestUnanswered, 'lowest_unanswered');
   if (session === 0 || sequence === 0 || lowestUnanswered > sequence)
     throw new DcacheError(
       'bad-argument',
       `the session stamp is ${session}, ${sequence}, ${lowestUnanswered}; session and sequence are at least 1, and lowest_unanswered is at most the sequence`,
     );
-  return { session, sequence, lowestUnanswered };
+  if (!stamp.ordered) return { session, sequence, lowestUnanswered };
+  return { session, sequence, lowestUnanswered, after: toNumber(stamp.ordered.after, 'after') };
 }
 
 function checkCount(count: number, name: string): void {

@@ -3,10 +3,16 @@ import { test } from 'node:test';
 import { create, type DescMessage, fromBinary, toBinary } from '@bufbuild/protobuf';
 import fc from 'fast-check';
 import { ConditionType, noTtl } from '../command.js';
-import { GetRequestSchema, GetResponseSchema, SetRequestSchema, SetResponseSchema } from '../gen/dcache/v1/cache_pb.js';
+import {
+  GetRequestSchema,
+  GetResponseSchema,
+  IncrementRequestSchema,
+  SetRequestSchema,
+  SetResponseSchema,
+} from '../gen/dcache/v1/cache_pb.js';
 import { cacheServiceV1 } from './cache.js';
 import { decodeGetResponse, decodeSetResponse, encodeGetRequest, encodeSetRequest } from './client-codec.js';
-import { v1GetRequest, v1SetRequest } from './requests.js';
+import { v1GetRequest, v1IncrementRequest, v1SetRequest } from './requests.js';
 
 const bytes = fc
   .constantFrom(0, 1, 127, 128, 16_383, 16_384, 70_000)
@@ -18,13 +24,21 @@ test('requests have the same bytes as with the protobuf library', () => {
   const level = fc.constantFrom(undefined, 'local', 'lease', 'linearizable' as const);
   const condition = optional(fc.record({ type: fc.constantFrom(...Object.values(ConditionType)), revision: number }));
   const write = fc.record({ key: bytes, value: bytes, ttlMs: fc.oneof(number, fc.constant(noTtl)), condition });
-  const stamp = optional(fc.record({ session: number, sequence: number, lowestUnanswered: number }));
+  const stamp = optional(
+    fc.record({ session: number, sequence: number, lowestUnanswered: number, after: optional(number) }),
+  );
   fc.assert(
     fc.property(write, stamp, level, (init, session, consistency) => {
       const get = v1GetRequest(init.key, consistency);
       assert.ok(encodeGetRequest(get)!.equals(toBinary(GetRequestSchema, get)));
       const set = v1SetRequest(init, session);
       assert.ok(encodeSetRequest(set)!.equals(toBinary(SetRequestSchema, set)));
+      for (const amount of session ? [0n, 1n, -64n, 64n, 2n ** 52n, -(2n ** 63n)] : []) {
+        const increment = v1IncrementRequest(init.key, amount, init.ttlMs, session!);
+        assert.ok(
+          cacheServiceV1.increment.requestSerialize(increment).equals(toBinary(IncrementRequestSchema, increment)),
+        );
+      }
     }),
     { numRuns: 300 },
   );

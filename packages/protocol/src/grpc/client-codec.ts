@@ -1,8 +1,16 @@
 import { ByteReader, BytesError, ByteWriter, largeBytes } from '@dcache/base';
-import type { Entry, GetRequest, GetResponse, SetRequest, SetResponse } from '../gen/dcache/v1/cache_pb.js';
+import type {
+  Entry,
+  GetRequest,
+  GetResponse,
+  IncrementRequest,
+  SessionStamp,
+  SetRequest,
+  SetResponse,
+} from '../gen/dcache/v1/cache_pb.js';
 
 /*
- * A client's side of `Get` and `Set`, without reflection. The protobuf library would take longer than the rest of a small
+ * A client's side of `Get`, `Set` and `Increment`, without reflection. The protobuf library would take longer than the rest of a small
  * call. The encoders write the same bytes as the library. The decoders read only the usual encoding: known fields, once
  * each and in order. Every function returns undefined for a message that the library must handle.
  */
@@ -13,7 +21,6 @@ const bytesTag = (field: number): number => (field << 3) | 2;
 
 const maxNumber = BigInt(Number.MAX_SAFE_INTEGER);
 const writer = new ByteWriter(2 * largeBytes);
-const stampWriter = new ByteWriter(32);
 
 export function encodeGetRequest({ key, consistency, $unknown }: GetRequest): Buffer | undefined {
   if ($unknown || consistency < 0) return undefined;
@@ -26,21 +33,59 @@ export function encodeSetRequest(request: SetRequest): Buffer | undefined {
   const { key, value, ttlMs, condition, session } = request;
   if (request.$unknown || !isNumber(ttlMs) || (condition.case === 'ifRevision' && !isNumber(condition.value)))
     return undefined;
-  if (session && (session.$unknown || ![session.session, session.sequence, session.lowestUnanswered].every(isNumber)))
-    return undefined;
+  if (session && !isPlainStamp(session)) return undefined;
   writeBytes(1, key);
   writeBytes(2, value);
-  writeNumber(writer, 3, ttlMs);
+  writeNumber(3, ttlMs);
   if (condition.case) writer.u8(varintTag(conditionFields[condition.case])).varint(Number(condition.value));
-  if (session) {
-    writeNumber(stampWriter, 1, session.session);
-    writeNumber(stampWriter, 2, session.sequence);
-    writeNumber(stampWriter, 3, session.lowestUnanswered);
-    writer.u8(bytesTag(7)).bytes(stampWriter.finish());
-    stampWriter.reset();
-  }
+  if (session) writeStamp(7, session);
   if (request.noTtl) writer.u8(varintTag(8)).u8(1);
   return takeMessage();
+}
+
+export function encodeIncrementRequest({
+  key,
+  amount,
+  ttlMs,
+  noTtl,
+  session,
+  $unknown,
+}: IncrementRequest): Buffer | undefined {
+  const zigzag = amount < 0n ? -2n * amount - 1n : 2n * amount;
+  if ($unknown || !isNumber(zigzag) || !isNumber(ttlMs) || (session && !isPlainStamp(session))) return undefined;
+  writeBytes(1, key);
+  writeNumber(2, zigzag);
+  writeNumber(3, ttlMs);
+  if (noTtl) writer.u8(varintTag(4)).u8(1);
+  if (session) writeStamp(5, session);
+  return takeMessage();
+}
+
+function isPlainStamp({ session, sequence, lowestUnanswered, ordered, $unknown }: SessionStamp): boolean {
+  if (ordered && (ordered.$unknown || !isNumber(ordered.sequence) || !isNumber(ordered.after))) return false;
+  return !$unknown && isNumber(session) && isNumber(sequence) && isNumber(lowestUnanswered);
+}
+
+function writeStamp(field: number, { session, sequence, lowestUnanswered, ordered }: SessionStamp): void {
+  // A stamp has fewer than 128 bytes, so each length takes one byte.
+  const orderedBytes = ordered ? numberBytes(ordered.sequence) + numberBytes(ordered.after) : 0;
+  const ownBytes = numberBytes(session) + numberBytes(sequence) + numberBytes(lowestUnanswered);
+  writer.u8(bytesTag(field)).u8(ownBytes + (ordered ? 2 + orderedBytes : 0));
+  writeNumber(1, session);
+  writeNumber(2, sequence);
+  writeNumber(3, lowestUnanswered);
+  if (!ordered) return;
+  writer.u8(bytesTag(4)).u8(orderedBytes);
+  writeNumber(1, ordered.sequence);
+  writeNumber(2, ordered.after);
+}
+
+/** How many bytes `writeNumber` writes. */
+function numberBytes(value: bigint): number {
+  if (value === 0n) return 0;
+  let bytes = 2;
+  for (let rest = Number(value); rest >= 128; rest /= 128) bytes++;
+  return bytes;
 }
 
 const conditionFields = { ifAbsent: 4, ifPresent: 5, ifRevision: 6 } as const;
@@ -76,8 +121,8 @@ function isNumber(value: bigint): boolean {
 }
 
 /** Fields with the default value are left out. */
-function writeNumber(to: ByteWriter, field: number, value: bigint): void {
-  if (value !== 0n) to.u8(varintTag(field)).varint(Number(value));
+function writeNumber(field: number, value: bigint): void {
+  if (value !== 0n) writer.u8(varintTag(field)).varint(Number(value));
 }
 
 function writeBytes(field: number, bytes: Uint8Array): void {

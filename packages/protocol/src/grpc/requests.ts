@@ -202,10 +202,14 @@ function conditionInit(condition: Condition): SetRequest['condition'] {
 }
 
 function stampInit(stamp: SessionStamp): SessionStampMessage {
-  return {
+  const message: SessionStampMessage = {
     $typeName: 'dcache.v1.SessionStamp',
     session: BigInt(stamp.session),
     sequence: BigInt(stamp.sequence),
     lowestUnanswered: BigInt(stamp.lowestUnanswered),
   };
+  if (!stamp.after) return message;
+  message.ordered = { $typeName: 'dcache.v1.OrderedSequence', sequence: message.sequence, after: BigInt(stamp.after) };
+  message.sequence = 0n;
+  return message;
 }

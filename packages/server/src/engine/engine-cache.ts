@@ -114,6 +114,8 @@ export class EngineCache implements CommandHandler, RequestTarget {
 
   async write(command: Command): Promise<Reply> {
     const link = this.#link;
+    // The engine cannot check the order. The client sends the write again after the preceding one.
+    if ('session' in command && command.session?.after) return { type: ReplyType.outOfOrder, revision: 0 };
     switch (command.type) {
       case CommandType.set:
       case CommandType.delete:

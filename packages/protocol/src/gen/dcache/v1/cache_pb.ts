@@ -17,7 +17,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file dcache/v1/cache.proto.
  */
 export const file_dcache_v1_cache: GenFile = /*@__PURE__*/
-  fileDesc("ChVkY2FjaGUvdjEvY2FjaGUucHJvdG8SCWRjYWNoZS52MSI4CgVFbnRyeRINCgV2YWx1ZRgBIAEoDBIQCghyZXZpc2lvbhgCIAEoBBIOCgZ0dGxfbXMYAyABKAQiRgoKR2V0UmVxdWVzdBILCgNrZXkYASABKAwSKwoLY29uc2lzdGVuY3kYAiABKA4yFi5kY2FjaGUudjEuQ29uc2lzdGVuY3kiLgoLR2V0UmVzcG9uc2USHwoFZW50cnkYASABKAsyEC5kY2FjaGUudjEuRW50cnkiSwoOR2V0TWFueVJlcXVlc3QSDAoEa2V5cxgBIAMoDBIrCgtjb25zaXN0ZW5jeRgCIAEoDjIWLmRjYWNoZS52MS5Db25zaXN0ZW5jeSI6Cg9HZXRNYW55UmVzcG9uc2USJwoHcmVzdWx0cxgBIAMoCzIWLmRjYWNoZS52MS5HZXRSZXNwb25zZSJMCgxTZXNzaW9uU3RhbXASDwoHc2Vzc2lvbhgBIAEoBBIQCghzZXF1ZW5jZRgCIAEoBBIZChFsb3dlc3RfdW5hbnN3ZXJlZBgDIAEoBCLBAQoKU2V0UmVxdWVzdBILCgNrZXkYASABKAwSDQoFdmFsdWUYAiABKAwSDgoGdHRsX21zGAMgASgEEhMKCWlmX2Fic2VudBgEIAEoCEgAEhQKCmlmX3ByZXNlbnQYBSABKAhIABIVCgtpZl9yZXZpc2lvbhgGIAEoBEgAEigKB3Nlc3Npb24YByABKAsyFy5kY2FjaGUudjEuU2Vzc2lvblN0YW1wEg4KBm5vX3R0bBgIIAEoCEILCgljb25kaXRpb24iHwoLU2V0UmVzcG9uc2USEAoIcmV2aXNpb24YASABKAQiXwoOU2V0TWFueVJlcXVlc3QSIwoEc2V0cxgBIAMoCzIVLmRjYWNoZS52MS5TZXRSZXF1ZXN0EigKB3Nlc3Npb24YAiABKAsyFy5kY2FjaGUudjEuU2Vzc2lvblN0YW1wIiQKD1NldE1hbnlSZXNwb25zZRIRCglyZXZpc2lvbnMYASADKAQigAEKDURlbGV0ZVJlcXVlc3QSCwoDa2V5GAEgASgMEhQKCmlmX3ByZXNlbnQYAiABKAhIABIVCgtpZl9yZXZpc2lvbhgDIAEoBEgAEigKB3Nlc3Npb24YBCABKAsyFy5kY2FjaGUudjEuU2Vzc2lvblN0YW1wQgsKCWNvbmRpdGlvbiIzCg5EZWxldGVSZXNwb25zZRIPCgdkZWxldGVkGAEgASgIEhAKCHJldmlzaW9uGAIgASgEIiQKEk9wZW5TZXNzaW9uUmVxdWVzdBIOCgZ0dGxfbXMYASABKAQiNgoTT3BlblNlc3Npb25SZXNwb25zZRIPCgdzZXNzaW9uGAEgASgEEg4KBnR0bF9tcxgCIAEoBCImChNDbG9zZVNlc3Npb25SZXF1ZXN0Eg8KB3Nlc3Npb24YASABKAQiFgoUQ2xvc2VTZXNzaW9uUmVzcG9uc2UieQoQSW5jcmVtZW50UmVxdWVzdBILCgNrZXkYASABKAwSDgoGYW1vdW50GAIgASgSEg4KBnR0bF9tcxgDIAEoBBIOCgZub190dGwYBCABKAgSKAoHc2Vzc2lvbhgFIAEoCzIXLmRjYWNoZS52MS5TZXNzaW9uU3RhbXAiNAoRSW5jcmVtZW50UmVzcG9uc2USDQoFdmFsdWUYASABKBISEAoIcmV2aXNpb24YAiABKAQiZQoMVG91Y2hSZXF1ZXN0EgsKA2tleRgBIAEoDBIOCgZ0dGxfbXMYAiABKAQSDgoGbm9fdHRsGAMgASgIEigKB3Nlc3Npb24YBCABKAsyFy5kY2FjaGUudjEuU2Vzc2lvblN0YW1wIjIKDVRvdWNoUmVzcG9uc2USDwoHdG91Y2hlZBgBIAEoCBIQCghyZXZpc2lvbhgCIAEoBCJpCgtTY2FuUmVxdWVzdBIOCgZwcmVmaXgYASABKAwSDgoGY3Vyc29yGAIgASgJEg0KBWxpbWl0GAMgASgNEisKC2NvbnNpc3RlbmN5GAQgASgOMhYuZGNhY2hlLnYxLkNvbnNpc3RlbmN5IjsKClNjYW5uZWRLZXkSCwoDa2V5GAEgASgMEhAKCHJldmlzaW9uGAIgASgEEg4KBnR0bF9tcxgDIAEoBCJDCgxTY2FuUmVzcG9uc2USIwoEa2V5cxgBIAMoCzIVLmRjYWNoZS52MS5TY2FubmVkS2V5Eg4KBmN1cnNvchgCIAEoCSJLChFEZWxldGVNYW55UmVxdWVzdBIMCgRrZXlzGAEgAygMEigKB3Nlc3Npb24YAiABKAsyFy5kY2FjaGUudjEuU2Vzc2lvblN0YW1wIiUKEkRlbGV0ZU1hbnlSZXNwb25zZRIPCgdkZWxldGVkGAEgASgNIj4KDFdhdGNoUmVxdWVzdBIOCgZwcmVmaXgYASABKAwSDAoEa2V5cxgCIAMoDBIQCghwb3NpdGlvbhgDIAEoCSJeCgZDaGFuZ2USIwoEa2luZBgBIAEoDjIVLmRjYWNoZS52MS5DaGFuZ2VLaW5kEgsKA2tleRgCIAEoDBIQCghyZXZpc2lvbhgDIAEoBBIQCghwb3NpdGlvbhgEIAEoCSJYCg1XYXRjaFJlc3BvbnNlEiIKB2NoYW5nZXMYASADKAsyES5kY2FjaGUudjEuQ2hhbmdlEhAKCHBvc2l0aW9uGAIgASgJEhEKCWNvbXBhY3RlZBgDIAEoCCItCgtOZWFyUmVxdWVzdBILCgNhc2sYASABKAQSEQoJZm9yZ290dGVuGAIgASgEImcKDE5lYXJSZXNwb25zZRINCgVjYWNoZRgBIAEoBBILCgNhc2sYAiABKAQSEAoIbGVhc2VfbXMYAyABKA0SDgoGbnVtYmVyGAQgASgEEgwKBGtleXMYBSADKAwSCwoDYWxsGAYgASgIIiwKDkdldE5lYXJSZXF1ZXN0EgsKA2tleRgBIAEoDBINCgVjYWNoZRgCIAEoBCJACg9HZXROZWFyUmVzcG9uc2USHwoFZW50cnkYASABKAsyEC5kY2FjaGUudjEuRW50cnkSDAoEa2VlcBgCIAEoCCp2CgtDb25zaXN0ZW5jeRIbChdDT05TSVNURU5DWV9VTlNQRUNJRklFRBAAEhUKEUNPTlNJU1RFTkNZX0xPQ0FMEAESFQoRQ09OU0lTVEVOQ1lfTEVBU0UQAhIcChhDT05TSVNURU5DWV9MSU5FQVJJWkFCTEUQAyq2AQoKQ2hhbmdlS2luZBIbChdDSEFOR0VfS0lORF9VTlNQRUNJRklFRBAAEhMKD0NIQU5HRV9LSU5EX1NFVBABEhYKEkNIQU5HRV9LSU5EX0RFTEVURRACEhUKEUNIQU5HRV9LSU5EX1RPVUNIEAMSFwoTQ0hBTkdFX0tJTkRfRVhQSVJFRBAEEhcKE0NIQU5HRV9LSU5EX0VWSUNURUQQBRIVChFDSEFOR0VfS0lORF9DTEVBUhAGMpoHCgVDYWNoZRI0CgNHZXQSFS5kY2FjaGUudjEuR2V0UmVxdWVzdBoWLmRjYWNoZS52MS5HZXRSZXNwb25zZRJACgdHZXRNYW55EhkuZGNhY2hlLnYxLkdldE1hbnlSZXF1ZXN0GhouZGNhY2hlLnYxLkdldE1hbnlSZXNwb25zZRI0CgNTZXQSFS5kY2FjaGUudjEuU2V0UmVxdWVzdBoWLmRjYWNoZS52MS5TZXRSZXNwb25zZRJACgdTZXRNYW55EhkuZGNhY2hlLnYxLlNldE1hbnlSZXF1ZXN0GhouZGNhY2hlLnYxLlNldE1hbnlSZXNwb25zZRI9CgZEZWxldGUSGC5kY2FjaGUudjEuRGVsZXRlUmVxdWVzdBoZLmRjYWNoZS52MS5EZWxldGVSZXNwb25zZRJMCgtPcGVuU2Vzc2lvbhIdLmRjYWNoZS52MS5PcGVuU2Vzc2lvblJlcXVlc3QaHi5kY2FjaGUudjEuT3BlblNlc3Npb25SZXNwb25zZRJPCgxDbG9zZVNlc3Npb24SHi5kY2FjaGUudjEuQ2xvc2VTZXNzaW9uUmVxdWVzdBofLmRjYWNoZS52MS5DbG9zZVNlc3Npb25SZXNwb25zZRJGCglJbmNyZW1lbnQSGy5kY2FjaGUudjEuSW5jcmVtZW50UmVxdWVzdBocLmRjYWNoZS52MS5JbmNyZW1lbnRSZXNwb25zZRI6CgVUb3VjaBIXLmRjYWNoZS52MS5Ub3VjaFJlcXVlc3QaGC5kY2FjaGUudjEuVG91Y2hSZXNwb25zZRI3CgRTY2FuEhYuZGNhY2hlLnYxLlNjYW5SZXF1ZXN0GhcuZGNhY2hlLnYxLlNjYW5SZXNwb25zZRJJCgpEZWxldGVNYW55EhwuZGNhY2hlLnYxLkRlbGV0ZU1hbnlSZXF1ZXN0Gh0uZGNhY2hlLnYxLkRlbGV0ZU1hbnlSZXNwb25zZRI8CgVXYXRjaBIXLmRjYWNoZS52MS5XYXRjaFJlcXVlc3QaGC5kY2FjaGUudjEuV2F0Y2hSZXNwb25zZTABEjsKBE5lYXISFi5kY2FjaGUudjEuTmVhclJlcXVlc3QaFy5kY2FjaGUudjEuTmVhclJlc3BvbnNlKAEwARJACgdHZXROZWFyEhkuZGNhY2hlLnYxLkdldE5lYXJSZXF1ZXN0GhouZGNhY2hlLnYxLkdldE5lYXJSZXNwb25zZWIGcHJvdG8z");
+  fileDesc("ChVkY2FjaGUvdjEvY2FjaGUucHJvdG8SCWRjYWNoZS52MSI4CgVFbnRyeRINCgV2YWx1ZRgBIAEoDBIQCghyZXZpc2lvbhgCIAEoBBIOCgZ0dGxfbXMYAyABKAQiRgoKR2V0UmVxdWVzdBILCgNrZXkYASABKAwSKwoLY29uc2lzdGVuY3kYAiABKA4yFi5kY2FjaGUudjEuQ29uc2lzdGVuY3kiLgoLR2V0UmVzcG9uc2USHwoFZW50cnkYASABKAsyEC5kY2FjaGUudjEuRW50cnkiSwoOR2V0TWFueVJlcXVlc3QSDAoEa2V5cxgBIAMoDBIrCgtjb25zaXN0ZW5jeRgCIAEoDjIWLmRjYWNoZS52MS5Db25zaXN0ZW5jeSI6Cg9HZXRNYW55UmVzcG9uc2USJwoHcmVzdWx0cxgBIAMoCzIWLmRjYWNoZS52MS5HZXRSZXNwb25zZSJ5CgxTZXNzaW9uU3RhbXASDwoHc2Vzc2lvbhgBIAEoBBIQCghzZXF1ZW5jZRgCIAEoBBIZChFsb3dlc3RfdW5hbnN3ZXJlZBgDIAEoBBIrCgdvcmRlcmVkGAQgASgLMhouZGNhY2hlLnYxLk9yZGVyZWRTZXF1ZW5jZSIyCg9PcmRlcmVkU2VxdWVuY2USEAoIc2VxdWVuY2UYASABKAQSDQoFYWZ0ZXIYAiABKAQiwQEKClNldFJlcXVlc3QSCwoDa2V5GAEgASgMEg0KBXZhbHVlGAIgASgMEg4KBnR0bF9tcxgDIAEoBBITCglpZl9hYnNlbnQYBCABKAhIABIUCgppZl9wcmVzZW50GAUgASgISAASFQoLaWZfcmV2aXNpb24YBiABKARIABIoCgdzZXNzaW9uGAcgASgLMhcuZGNhY2hlLnYxLlNlc3Npb25TdGFtcBIOCgZub190dGwYCCABKAhCCwoJY29uZGl0aW9uIh8KC1NldFJlc3BvbnNlEhAKCHJldmlzaW9uGAEgASgEIl8KDlNldE1hbnlSZXF1ZXN0EiMKBHNldHMYASADKAsyFS5kY2FjaGUudjEuU2V0UmVxdWVzdBIoCgdzZXNzaW9uGAIgASgLMhcuZGNhY2hlLnYxLlNlc3Npb25TdGFtcCIkCg9TZXRNYW55UmVzcG9uc2USEQoJcmV2aXNpb25zGAEgAygEIoABCg1EZWxldGVSZXF1ZXN0EgsKA2tleRgBIAEoDBIUCgppZl9wcmVzZW50GAIgASgISAASFQoLaWZfcmV2aXNpb24YAyABKARIABIoCgdzZXNzaW9uGAQgASgLMhcuZGNhY2hlLnYxLlNlc3Npb25TdGFtcEILCgljb25kaXRpb24iMwoORGVsZXRlUmVzcG9uc2USDwoHZGVsZXRlZBgBIAEoCBIQCghyZXZpc2lvbhgCIAEoBCIkChJPcGVuU2Vzc2lvblJlcXVlc3QSDgoGdHRsX21zGAEgASgEIjYKE09wZW5TZXNzaW9uUmVzcG9uc2USDwoHc2Vzc2lvbhgBIAEoBBIOCgZ0dGxfbXMYAiABKAQiJgoTQ2xvc2VTZXNzaW9uUmVxdWVzdBIPCgdzZXNzaW9uGAEgASgEIhYKFENsb3NlU2Vzc2lvblJlc3BvbnNlInkKEEluY3JlbWVudFJlcXVlc3QSCwoDa2V5GAEgASgMEg4KBmFtb3VudBgCIAEoEhIOCgZ0dGxfbXMYAyABKAQSDgoGbm9fdHRsGAQgASgIEigKB3Nlc3Npb24YBSABKAsyFy5kY2FjaGUudjEuU2Vzc2lvblN0YW1wIjQKEUluY3JlbWVudFJlc3BvbnNlEg0KBXZhbHVlGAEgASgSEhAKCHJldmlzaW9uGAIgASgEImUKDFRvdWNoUmVxdWVzdBILCgNrZXkYASABKAwSDgoGdHRsX21zGAIgASgEEg4KBm5vX3R0bBgDIAEoCBIoCgdzZXNzaW9uGAQgASgLMhcuZGNhY2hlLnYxLlNlc3Npb25TdGFtcCIyCg1Ub3VjaFJlc3BvbnNlEg8KB3RvdWNoZWQYASABKAgSEAoIcmV2aXNpb24YAiABKAQiaQoLU2NhblJlcXVlc3QSDgoGcHJlZml4GAEgASgMEg4KBmN1cnNvchgCIAEoCRINCgVsaW1pdBgDIAEoDRIrCgtjb25zaXN0ZW5jeRgEIAEoDjIWLmRjYWNoZS52MS5Db25zaXN0ZW5jeSI7CgpTY2FubmVkS2V5EgsKA2tleRgBIAEoDBIQCghyZXZpc2lvbhgCIAEoBBIOCgZ0dGxfbXMYAyABKAQiQwoMU2NhblJlc3BvbnNlEiMKBGtleXMYASADKAsyFS5kY2FjaGUudjEuU2Nhbm5lZEtleRIOCgZjdXJzb3IYAiABKAkiSwoRRGVsZXRlTWFueVJlcXVlc3QSDAoEa2V5cxgBIAMoDBIoCgdzZXNzaW9uGAIgASgLMhcuZGNhY2hlLnYxLlNlc3Npb25TdGFtcCIlChJEZWxldGVNYW55UmVzcG9uc2USDwoHZGVsZXRlZBgBIAEoDSI+CgxXYXRjaFJlcXVlc3QSDgoGcHJlZml4GAEgASgMEgwKBGtleXMYAiADKAwSEAoIcG9zaXRpb24YAyABKAkiXgoGQ2hhbmdlEiMKBGtpbmQYASABKA4yFS5kY2FjaGUudjEuQ2hhbmdlS2luZBILCgNrZXkYAiABKAwSEAoIcmV2aXNpb24YAyABKAQSEAoIcG9zaXRpb24YBCABKAkiWAoNV2F0Y2hSZXNwb25zZRIiCgdjaGFuZ2VzGAEgAygLMhEuZGNhY2hlLnYxLkNoYW5nZRIQCghwb3NpdGlvbhgCIAEoCRIRCgljb21wYWN0ZWQYAyABKAgiLQoLTmVhclJlcXVlc3QSCwoDYXNrGAEgASgEEhEKCWZvcmdvdHRlbhgCIAEoBCJnCgxOZWFyUmVzcG9uc2USDQoFY2FjaGUYASABKAQSCwoDYXNrGAIgASgEEhAKCGxlYXNlX21zGAMgASgNEg4KBm51bWJlchgEIAEoBBIMCgRrZXlzGAUgAygMEgsKA2FsbBgGIAEoCCIsCg5HZXROZWFyUmVxdWVzdBILCgNrZXkYASABKAwSDQoFY2FjaGUYAiABKAQiQAoPR2V0TmVhclJlc3BvbnNlEh8KBWVudHJ5GAEgASgLMhAuZGNhY2hlLnYxLkVudHJ5EgwKBGtlZXAYAiABKAgqdgoLQ29uc2lzdGVuY3kSGwoXQ09OU0lTVEVOQ1lfVU5TUEVDSUZJRUQQABIVChFDT05TSVNURU5DWV9MT0NBTBABEhUKEUNPTlNJU1RFTkNZX0xFQVNFEAISHAoYQ09OU0lTVEVOQ1lfTElORUFSSVpBQkxFEAMqtgEKCkNoYW5nZUtpbmQSGwoXQ0hBTkdFX0tJTkRfVU5TUEVDSUZJRUQQABITCg9DSEFOR0VfS0lORF9TRVQQARIWChJDSEFOR0VfS0lORF9ERUxFVEUQAhIVChFDSEFOR0VfS0lORF9UT1VDSBADEhcKE0NIQU5HRV9LSU5EX0VYUElSRUQQBBIXChNDSEFOR0VfS0lORF9FVklDVEVEEAUSFQoRQ0hBTkdFX0tJTkRfQ0xFQVIQBjKaBwoFQ2FjaGUSNAoDR2V0EhUuZGNhY2hlLnYxLkdldFJlcXVlc3QaFi5kY2FjaGUudjEuR2V0UmVzcG9uc2USQAoHR2V0TWFueRIZLmRjYWNoZS52MS5HZXRNYW55UmVxdWVzdBoaLmRjYWNoZS52MS5HZXRNYW55UmVzcG9uc2USNAoDU2V0EhUuZGNhY2hlLnYxLlNldFJlcXVlc3QaFi5kY2FjaGUudjEuU2V0UmVzcG9uc2USQAoHU2V0TWFueRIZLmRjYWNoZS52MS5TZXRNYW55UmVxdWVzdBoaLmRjYWNoZS52MS5TZXRNYW55UmVzcG9uc2USPQoGRGVsZXRlEhguZGNhY2hlLnYxLkRlbGV0ZVJlcXVlc3QaGS5kY2FjaGUudjEuRGVsZXRlUmVzcG9uc2USTAoLT3BlblNlc3Npb24SHS5kY2FjaGUudjEuT3BlblNlc3Npb25SZXF1ZXN0Gh4uZGNhY2hlLnYxLk9wZW5TZXNzaW9uUmVzcG9uc2USTwoMQ2xvc2VTZXNzaW9uEh4uZGNhY2hlLnYxLkNsb3NlU2Vzc2lvblJlcXVlc3QaHy5kY2FjaGUudjEuQ2xvc2VTZXNzaW9uUmVzcG9uc2USRgoJSW5jcmVtZW50EhsuZGNhY2hlLnYxLkluY3JlbWVudFJlcXVlc3QaHC5kY2FjaGUudjEuSW5jcmVtZW50UmVzcG9uc2USOgoFVG91Y2gSFy5kY2FjaGUudjEuVG91Y2hSZXF1ZXN0GhguZGNhY2hlLnYxLlRvdWNoUmVzcG9uc2USNwoEU2NhbhIWLmRjYWNoZS52MS5TY2FuUmVxdWVzdBoXLmRjYWNoZS52MS5TY2FuUmVzcG9uc2USSQoKRGVsZXRlTWFueRIcLmRjYWNoZS52MS5EZWxldGVNYW55UmVxdWVzdBodLmRjYWNoZS52MS5EZWxldGVNYW55UmVzcG9uc2USPAoFV2F0Y2gSFy5kY2FjaGUudjEuV2F0Y2hSZXF1ZXN0GhguZGNhY2hlLnYxLldhdGNoUmVzcG9uc2UwARI7CgROZWFyEhYuZGNhY2hlLnYxLk5lYXJSZXF1ZXN0GhcuZGNhY2hlLnYxLk5lYXJSZXNwb25zZSgBMAESQAoHR2V0TmVhchIZLmRjYWNoZS52MS5HZXROZWFyUmVxdWVzdBoaLmRjYWNoZS52MS5HZXROZWFyUmVzcG9uc2ViBnByb3RvMw");
 
 /**
  * The data of a key, without the key itself. Responses have the same order as the requested keys.
@@ -160,6 +160,14 @@ export type SessionStamp = Message<"dcache.v1.SessionStamp"> & {
    * @generated from field: uint64 lowest_unanswered = 3;
    */
   lowestUnanswered: bigint;
+
+  /**
+   * Replaces `sequence` for a write that must not overtake an earlier one. Servers up to 0.9.0 return
+   * INVALID_ARGUMENT because `sequence` is missing, so they never ignore the order.
+   *
+   * @generated from field: dcache.v1.OrderedSequence ordered = 4;
+   */
+  ordered?: OrderedSequence | undefined;
 };
 
 /**
@@ -168,6 +176,35 @@ export type SessionStamp = Message<"dcache.v1.SessionStamp"> & {
  */
 export const SessionStampSchema: GenMessage<SessionStamp> = /*@__PURE__*/
   messageDesc(file_dcache_v1_cache, 5);
+
+/**
+ * The write is applied only if an earlier write of its session was processed first. Otherwise it fails with ABORTED
+ * and the code out-of-order, and must be sent with a new number.
+ *
+ * @generated from message dcache.v1.OrderedSequence
+ */
+export type OrderedSequence = Message<"dcache.v1.OrderedSequence"> & {
+  /**
+   * The number of this write.
+   *
+   * @generated from field: uint64 sequence = 1;
+   */
+  sequence: bigint;
+
+  /**
+   * The number of the earlier write.
+   *
+   * @generated from field: uint64 after = 2;
+   */
+  after: bigint;
+};
+
+/**
+ * Describes the message dcache.v1.OrderedSequence.
+ * Use `create(OrderedSequenceSchema)` to create a new message.
+ */
+export const OrderedSequenceSchema: GenMessage<OrderedSequence> = /*@__PURE__*/
+  messageDesc(file_dcache_v1_cache, 6);
 
 /**
  * @generated from message dcache.v1.SetRequest
@@ -235,7 +272,7 @@ export type SetRequest = Message<"dcache.v1.SetRequest"> & {
  * Use `create(SetRequestSchema)` to create a new message.
  */
 export const SetRequestSchema: GenMessage<SetRequest> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_cache, 6);
+  messageDesc(file_dcache_v1_cache, 7);
 
 /**
  * @generated from message dcache.v1.SetResponse
@@ -254,7 +291,7 @@ export type SetResponse = Message<"dcache.v1.SetResponse"> & {
  * Use `create(SetResponseSchema)` to create a new message.
  */
 export const SetResponseSchema: GenMessage<SetResponse> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_cache, 7);
+  messageDesc(file_dcache_v1_cache, 8);
 
 /**
  * @generated from message dcache.v1.SetManyRequest
@@ -276,7 +313,7 @@ export type SetManyRequest = Message<"dcache.v1.SetManyRequest"> & {
  * Use `create(SetManyRequestSchema)` to create a new message.
  */
 export const SetManyRequestSchema: GenMessage<SetManyRequest> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_cache, 8);
+  messageDesc(file_dcache_v1_cache, 9);
 
 /**
  * @generated from message dcache.v1.SetManyResponse
@@ -295,7 +332,7 @@ export type SetManyResponse = Message<"dcache.v1.SetManyResponse"> & {
  * Use `create(SetManyResponseSchema)` to create a new message.
  */
 export const SetManyResponseSchema: GenMessage<SetManyResponse> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_cache, 9);
+  messageDesc(file_dcache_v1_cache, 10);
 
 /**
  * @generated from message dcache.v1.DeleteRequest
@@ -336,7 +373,7 @@ export type DeleteRequest = Message<"dcache.v1.DeleteRequest"> & {
  * Use `create(DeleteRequestSchema)` to create a new message.
  */
 export const DeleteRequestSchema: GenMessage<DeleteRequest> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_cache, 10);
+  messageDesc(file_dcache_v1_cache, 11);
 
 /**
  * @generated from message dcache.v1.DeleteResponse
@@ -360,7 +397,7 @@ export type DeleteResponse = Message<"dcache.v1.DeleteResponse"> & {
  * Use `create(DeleteResponseSchema)` to create a new message.
  */
 export const DeleteResponseSchema: GenMessage<DeleteResponse> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_cache, 11);
+  messageDesc(file_dcache_v1_cache, 12);
 
 /**
  * @generated from message dcache.v1.OpenSessionRequest
@@ -379,7 +416,7 @@ export type OpenSessionRequest = Message<"dcache.v1.OpenSessionRequest"> & {
  * Use `create(OpenSessionRequestSchema)` to create a new message.
  */
 export const OpenSessionRequestSchema: GenMessage<OpenSessionRequest> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_cache, 12);
+  messageDesc(file_dcache_v1_cache, 13);
 
 /**
  * @generated from message dcache.v1.OpenSessionResponse
@@ -401,7 +438,7 @@ export type OpenSessionResponse = Message<"dcache.v1.OpenSessionResponse"> & {
  * Use `create(OpenSessionResponseSchema)` to create a new message.
  */
 export const OpenSessionResponseSchema: GenMessage<OpenSessionResponse> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_cache, 13);
+  messageDesc(file_dcache_v1_cache, 14);
 
 /**
  * @generated from message dcache.v1.CloseSessionRequest
@@ -418,7 +455,7 @@ export type CloseSessionRequest = Message<"dcache.v1.CloseSessionRequest"> & {
  * Use `create(CloseSessionRequestSchema)` to create a new message.
  */
 export const CloseSessionRequestSchema: GenMessage<CloseSessionRequest> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_cache, 14);
+  messageDesc(file_dcache_v1_cache, 15);
 
 /**
  * @generated from message dcache.v1.CloseSessionResponse
@@ -431,7 +468,7 @@ export type CloseSessionResponse = Message<"dcache.v1.CloseSessionResponse"> & {
  * Use `create(CloseSessionResponseSchema)` to create a new message.
  */
 export const CloseSessionResponseSchema: GenMessage<CloseSessionResponse> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_cache, 15);
+  messageDesc(file_dcache_v1_cache, 16);
 
 /**
  * @generated from message dcache.v1.IncrementRequest
@@ -472,7 +509,7 @@ export type IncrementRequest = Message<"dcache.v1.IncrementRequest"> & {
  * Use `create(IncrementRequestSchema)` to create a new message.
  */
 export const IncrementRequestSchema: GenMessage<IncrementRequest> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_cache, 16);
+  messageDesc(file_dcache_v1_cache, 17);
 
 /**
  * @generated from message dcache.v1.IncrementResponse
@@ -498,7 +535,7 @@ export type IncrementResponse = Message<"dcache.v1.IncrementResponse"> & {
  * Use `create(IncrementResponseSchema)` to create a new message.
  */
 export const IncrementResponseSchema: GenMessage<IncrementResponse> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_cache, 17);
+  messageDesc(file_dcache_v1_cache, 18);
 
 /**
  * @generated from message dcache.v1.TouchRequest
@@ -534,7 +571,7 @@ export type TouchRequest = Message<"dcache.v1.TouchRequest"> & {
  * Use `create(TouchRequestSchema)` to create a new message.
  */
 export const TouchRequestSchema: GenMessage<TouchRequest> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_cache, 18);
+  messageDesc(file_dcache_v1_cache, 19);
 
 /**
  * @generated from message dcache.v1.TouchResponse
@@ -558,7 +595,7 @@ export type TouchResponse = Message<"dcache.v1.TouchResponse"> & {
  * Use `create(TouchResponseSchema)` to create a new message.
  */
 export const TouchResponseSchema: GenMessage<TouchResponse> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_cache, 19);
+  messageDesc(file_dcache_v1_cache, 20);
 
 /**
  * @generated from message dcache.v1.ScanRequest
@@ -597,7 +634,7 @@ export type ScanRequest = Message<"dcache.v1.ScanRequest"> & {
  * Use `create(ScanRequestSchema)` to create a new message.
  */
 export const ScanRequestSchema: GenMessage<ScanRequest> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_cache, 20);
+  messageDesc(file_dcache_v1_cache, 21);
 
 /**
  * @generated from message dcache.v1.ScannedKey
@@ -626,7 +663,7 @@ export type ScannedKey = Message<"dcache.v1.ScannedKey"> & {
  * Use `create(ScannedKeySchema)` to create a new message.
  */
 export const ScannedKeySchema: GenMessage<ScannedKey> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_cache, 21);
+  messageDesc(file_dcache_v1_cache, 22);
 
 /**
  * @generated from message dcache.v1.ScanResponse
@@ -652,7 +689,7 @@ export type ScanResponse = Message<"dcache.v1.ScanResponse"> & {
  * Use `create(ScanResponseSchema)` to create a new message.
  */
 export const ScanResponseSchema: GenMessage<ScanResponse> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_cache, 22);
+  messageDesc(file_dcache_v1_cache, 23);
 
 /**
  * @generated from message dcache.v1.DeleteManyRequest
@@ -674,7 +711,7 @@ export type DeleteManyRequest = Message<"dcache.v1.DeleteManyRequest"> & {
  * Use `create(DeleteManyRequestSchema)` to create a new message.
  */
 export const DeleteManyRequestSchema: GenMessage<DeleteManyRequest> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_cache, 23);
+  messageDesc(file_dcache_v1_cache, 24);
 
 /**
  * @generated from message dcache.v1.DeleteManyResponse
@@ -693,7 +730,7 @@ export type DeleteManyResponse = Message<"dcache.v1.DeleteManyResponse"> & {
  * Use `create(DeleteManyResponseSchema)` to create a new message.
  */
 export const DeleteManyResponseSchema: GenMessage<DeleteManyResponse> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_cache, 24);
+  messageDesc(file_dcache_v1_cache, 25);
 
 /**
  * @generated from message dcache.v1.WatchRequest
@@ -727,7 +764,7 @@ export type WatchRequest = Message<"dcache.v1.WatchRequest"> & {
  * Use `create(WatchRequestSchema)` to create a new message.
  */
 export const WatchRequestSchema: GenMessage<WatchRequest> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_cache, 25);
+  messageDesc(file_dcache_v1_cache, 26);
 
 /**
  * @generated from message dcache.v1.Change
@@ -764,7 +801,7 @@ export type Change = Message<"dcache.v1.Change"> & {
  * Use `create(ChangeSchema)` to create a new message.
  */
 export const ChangeSchema: GenMessage<Change> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_cache, 26);
+  messageDesc(file_dcache_v1_cache, 27);
 
 /**
  * @generated from message dcache.v1.WatchResponse
@@ -798,7 +835,7 @@ export type WatchResponse = Message<"dcache.v1.WatchResponse"> & {
  * Use `create(WatchResponseSchema)` to create a new message.
  */
 export const WatchResponseSchema: GenMessage<WatchResponse> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_cache, 27);
+  messageDesc(file_dcache_v1_cache, 28);
 
 /**
  * @generated from message dcache.v1.NearRequest
@@ -824,7 +861,7 @@ export type NearRequest = Message<"dcache.v1.NearRequest"> & {
  * Use `create(NearRequestSchema)` to create a new message.
  */
 export const NearRequestSchema: GenMessage<NearRequest> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_cache, 28);
+  messageDesc(file_dcache_v1_cache, 29);
 
 /**
  * @generated from message dcache.v1.NearResponse
@@ -878,7 +915,7 @@ export type NearResponse = Message<"dcache.v1.NearResponse"> & {
  * Use `create(NearResponseSchema)` to create a new message.
  */
 export const NearResponseSchema: GenMessage<NearResponse> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_cache, 29);
+  messageDesc(file_dcache_v1_cache, 30);
 
 /**
  * @generated from message dcache.v1.GetNearRequest
@@ -900,7 +937,7 @@ export type GetNearRequest = Message<"dcache.v1.GetNearRequest"> & {
  * Use `create(GetNearRequestSchema)` to create a new message.
  */
 export const GetNearRequestSchema: GenMessage<GetNearRequest> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_cache, 30);
+  messageDesc(file_dcache_v1_cache, 31);
 
 /**
  * @generated from message dcache.v1.GetNearResponse
@@ -926,7 +963,7 @@ export type GetNearResponse = Message<"dcache.v1.GetNearResponse"> & {
  * Use `create(GetNearResponseSchema)` to create a new message.
  */
 export const GetNearResponseSchema: GenMessage<GetNearResponse> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_cache, 31);
+  messageDesc(file_dcache_v1_cache, 32);
 
 /**
  * Which writes a read must see.

@@ -1,0 +1,90 @@
+import { setMaxListeners } from 'node:events';
+import type { CallOptions, TracedOptions } from '../connection/call-limit.js';
+import { type CallSpan, startSpan } from '../connection/call-span.js';
+import { stopped } from '../connection/link.js';
+
+/** The calls that the application has made. Gives each its span, and lets `close` wait for them. */
+export class RunningCalls {
+  readonly #streams = new Set<AbortController>();
+  #count = 0;
+  /** Set when the client begins to close. */
+  #onIdle: (() => void) | undefined;
+
+  /** Starts `call` synchronously, so that calls take their places in the order in which they are made. Throws after `drain`. */
+  run<Result>(
+    operation: string,
+    options: CallOptions,
+    call: (options: TracedOptions) => Promise<Result>,
+    batchSize?: number,
+  ): Promise<Result> {
+    if (this.#onIdle) throw stopped(undefined);
+    const span = startSpan(operation, batchSize);
+    const result = span ? traced(span, () => call({ ...options, span })) : call(options);
+    this.#count++;
+    // An async function with `finally` would cost each call more.
+    result.then(this.#end, this.#end);
+    return result;
+  }
+
+  /** Runs a stream, which fails with `closed` as soon as the client begins to close. Without `operation` it has no span. */
+  async *stream<Item>(
+    operation: string | undefined,
+    options: CallOptions,
+    open: (options: TracedOptions) => AsyncIterable<Item>,
+  ): AsyncGenerator<Item, void, undefined> {
+    if (this.#onIdle) throw stopped(undefined);
+    const { signal } = options;
+    const span = operation === undefined ? undefined : startSpan(operation);
+    const ending = new AbortController();
+    const abort = (): void => ending.abort(signal?.reason);
+    if (signal) setMaxListeners(0, signal);
+    if (signal?.aborted) abort();
+    signal?.addEventListener('abort', abort);
+    try {
+      // The stream is registered only while it waits, because the application may drop it without ending it.
+      this.#streams.add(ending);
+      for await (const item of open({ ...options, signal: ending.signal, span })) {
+        this.#streams.delete(ending);
+        yield item;
+        if (this.#onIdle) throw stopped(undefined);
+        this.#streams.add(ending);
+      }
+    } catch (cause) {
+      const error = this.#onIdle ? stopped(signal) : cause;
+      span?.fail(error);
+      throw error;
+    } finally {
+      this.#streams.delete(ending);
+      signal?.removeEventListener('abort', abort);
+      span?.end();
+    }
+  }
+
+  /** Rejects new calls and ends all streams. Resolves with true when the other calls have ended, or with false after `ms`. */
+  drain(ms: number): Promise<boolean> {
+    return new Promise((resolve) => {
+      const timer = setTimeout(resolve, ms, false);
+      this.#onIdle = () => {
+        clearTimeout(timer);
+        resolve(true);
+      };
+      for (const stream of this.#streams) stream.abort();
+      if (this.#count === 0) this.#onIdle();
+    });
+  }
+
+  readonly #end = (): void => {
+    if (--this.#count === 0) this.#onIdle?.();
+  };
+}
+
+async function traced<Result>(span: CallSpan, call: () => Promise<Result>): Promise<Result> {
+  try {
+    return await call();
+  } catch (error) {
+    span.fail(error);
+    throw error;
+  } finally {
+    span.end();
+  }
+}

@@ -1,0 +1,37 @@
+import { ClientError } from '../errors/errors.js';
+import type { CallSpan } from './call-span.js';
+import { stopped } from './link.js';
+
+export interface CallOptions {
+  /** Aborts the call. A write that was already sent may still be applied. */
+  readonly signal?: AbortSignal | undefined;
+  /** Time limit for the call with all its attempts, in milliseconds. Default: the client's option. */
+  readonly timeoutMs?: number | undefined;
+  /** With `false`, the call fails immediately while no server can be reached. Default: the client's option. */
+  readonly waitForReady?: boolean | undefined;
+}
+
+/** The options of a running call. */
+export interface TracedOptions extends CallOptions {
+  readonly span?: CallSpan | undefined;
+}
+
+/** The limits of a call, which all its attempts share. */
+export interface CallLimit {
+  /** According to `performance.now()`. */
+  readonly deadlineMs: number;
+  readonly signal: AbortSignal | undefined;
+  /** Whether the call must wait for a leader. */
+  readonly needsLeader: boolean;
+  /** Set if the call does not wait for a server. Aborts with a `ClientError` when none can be reached. */
+  readonly outage?: AbortSignal | undefined;
+  readonly span?: CallSpan | undefined;
+}
+
+/** The error of a call that must stop before its deadline, or undefined. */
+export function stopReason({ signal, outage }: CallLimit, closing: AbortSignal): ClientError | undefined {
+  if (signal?.aborted || closing.aborted) return stopped(signal);
+  if (!outage?.aborted) return undefined;
+  const { code, message, cause, reason } = outage.reason as ClientError;
+  return new ClientError(code, message, { cause, reason });
+}

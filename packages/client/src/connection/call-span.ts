@@ -1,0 +1,77 @@
+import type { Context, ContextManager, Span, TextMapPropagator, Tracer, TracerProvider } from '@opentelemetry/api';
+import { splitAddress } from '../options/address.js';
+
+/** What the application has registered. All 1.x versions of `@opentelemetry/api` share this object, so none is loaded here. */
+interface Registry {
+  readonly trace?: TracerProvider & { getDelegateTracer?(name: string): Tracer | undefined };
+  readonly context?: ContextManager;
+  readonly propagation?: TextMapPropagator;
+}
+
+const registryKey = Symbol.for('opentelemetry.js.api.1');
+const spanKey = Symbol.for('OpenTelemetry Context Key SPAN');
+const scope = 'dcache/client';
+/** `SpanKind.CLIENT` and `SpanStatusCode.ERROR`. */
+const clientKind = 2;
+const errorStatus = 2;
+
+/** The span of a call with all its attempts (OpenTelemetry, "Semantic conventions for database client spans"). */
+export interface CallSpan {
+  /** The trace context for the server: alternating names and values. */
+  readonly metadata: readonly string[];
+  onAttempt(address: string): void;
+  fail(error: unknown): void;
+  end(): void;
+}
+
+/** Returns undefined if the application has registered no provider. */
+export function startSpan(operation: string, batchSize = 1): CallSpan | undefined {
+  const registry = (globalThis as { [name: symbol]: Registry | undefined })[registryKey];
+  const provider = registry?.trace;
+  if (!provider) return undefined;
+  const tracer = provider.getDelegateTracer ? provider.getDelegateTracer(scope) : provider.getTracer(scope);
+  if (!tracer) return undefined;
+  const parent = registry.context?.active() ?? contextOf({});
+  const attributes = {
+    'db.system.name': 'dcache',
+    'db.operation.name': operation,
+    ...(batchSize > 1 && { 'db.operation.batch.size': batchSize }),
+  };
+  const span = tracer.startSpan(operation, { kind: clientKind, attributes }, parent);
+  const carrier: Record<string, unknown> = {};
+  registry.propagation?.inject(parent.setValue(spanKey, span), carrier, { set: Reflect.set });
+  return toCallSpan(span, toMetadata(carrier));
+}
+
+function toCallSpan(span: Span, metadata: readonly string[]): CallSpan {
+  return {
+    metadata,
+    onAttempt(address) {
+      const { host, port } = splitAddress(address);
+      span.setAttributes({ 'server.address': host, 'server.port': port });
+    },
+    fail(error) {
+      // The message may contain a key.
+      span.setAttribute('error.type', String((error as { code?: unknown } | undefined)?.code ?? '_OTHER'));
+      span.setStatus({ code: errorStatus });
+    },
+    end: () => span.end(),
+  };
+}
+
+/** Omits what could make the server reject the call: invalid headers, and baggage, which can be large. */
+function toMetadata(carrier: Record<string, unknown>): string[] {
+  return Object.entries(carrier)
+    .map(([name, value]) => [name.toLowerCase(), String(value).trim()] as const)
+    .filter(([name, value]) => name !== 'baggage' && /^[\w.-]+$/.test(name) && /^[\x20-\x7e]{1,1024}$/.test(value))
+    .flat();
+}
+
+/** The context for an application without a context manager. */
+function contextOf(values: Readonly<Record<symbol, unknown>>): Context {
+  return {
+    getValue: (key) => values[key],
+    setValue: (key, value) => contextOf({ ...values, [key]: value }),
+    deleteValue: (key) => contextOf({ ...values, [key]: undefined }),
+  };
+}

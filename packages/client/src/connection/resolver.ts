@@ -1,0 +1,45 @@
+import dns from 'node:dns';
+import { isIP } from 'node:net';
+
+/** How long a connection waits for a lookup before it tries the last addresses, in milliseconds. */
+const patienceMs = 50;
+
+type Listener = (addresses: readonly string[], error?: Error) => void;
+
+/** Resolves one name. If the lookup fails or is slow, the server is probably still at its last addresses. */
+export class Resolver {
+  readonly #host: string;
+  #last: readonly string[] = [];
+  /** Set during a lookup. Only one runs at a time, because each blocks a thread of Node.js. */
+  #listener: Listener | undefined;
+
+  constructor(host: string) {
+    this.#host = host;
+  }
+
+  /** Calls `listener` with the addresses, and again if a slow lookup completes. It replaces the previous listener. */
+  resolve(listener: Listener): void {
+    if (isIP(this.#host) !== 0) return listener([this.#host]);
+    const useLast = (): void => {
+      if (this.#last.length > 0) listener(this.#last);
+    };
+    const isRunning = this.#listener !== undefined;
+    this.#listener = listener;
+    if (isRunning) return useLast();
+    const timer = setTimeout(useLast, patienceMs).unref();
+    dns.lookup(this.#host, { all: true }, (error, addresses) => {
+      clearTimeout(timer);
+      if (!error && addresses.length > 0) this.#last = alternateFamilies(addresses);
+      const latest = this.#listener!;
+      this.#listener = undefined;
+      latest(this.#last, error ?? undefined);
+    });
+  }
+}
+
+/** One family may not work at all (RFC 8305 §4). */
+function alternateFamilies(addresses: readonly dns.LookupAddress[]): string[] {
+  const first = addresses.filter(({ family }) => family === addresses[0]!.family);
+  const others = addresses.filter(({ family }) => family !== addresses[0]!.family);
+  return addresses.flatMap((_, at) => [first[at], others[at]].flatMap((one) => one?.address ?? []));
+}

@@ -1,0 +1,208 @@
+import assert from 'node:assert/strict';
+import { after, before, type TestContext, test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { SeededRandom } from '@dcache/base';
+import { Client, type ClientOptions, ClientStore } from '@dcache/client';
+import { cacheServiceV1 } from '@dcache/protocol';
+import { eventually, until } from '@dcache/testing';
+import { propagation, SpanKind, type SpanOptions, type TracerProvider, trace } from '@opentelemetry/api';
+import { Keyv } from 'keyv';
+import { Cluster, ofCluster } from '../support/harness.js';
+import { type RelayedCall, startRelay } from './call-relay.js';
+
+/** Tests what a service relies on: the order of calls, `close`, traces and Keyv. */
+
+let cluster: Cluster;
+let port: number;
+
+before(async () => {
+  cluster = await Cluster.start(1);
+  port = cluster.nodes[0]!.rpcPort;
+});
+after(() => cluster?.destroy());
+
+const connect = (options: Partial<ClientOptions> = {}): Client =>
+  new Client({ address: `127.0.0.1:${port}`, discover: false, timeoutMs: 120_000, ...options });
+const relayed = async (t: TestContext, onCall: (call: RelayedCall) => unknown): Promise<Client> =>
+  connect({ address: await startRelay(t, port, onCall), attemptTimeoutMs: 60_000 });
+const upTo = (length: number): number[] => Array.from({ length }, (_, at) => at + 1);
+
+test('a delete is not overtaken by an earlier large set, nor a deletePrefix by a hit in the near cache', async () => {
+  await using client = connect({ near: { maxBytes: '1mb' } });
+  await client.set('page:near', 'x');
+  const results = await Promise.all([
+    client.set('page', 'x'.repeat(100_000)),
+    client.delete('page'),
+    client.get('page'),
+  ]);
+  assert.deepEqual(results.slice(1), [true, undefined]);
+  const read = () => client.get('page:near');
+  await eventually('the key is cached', async () => Object.is(await read(), await read()));
+  assert.deepEqual(await Promise.all([client.deletePrefix('page:'), read()]), [1, undefined]);
+});
+
+test('concurrent calls return what sequential ones would, although a proxy reorders, repeats and refuses them', async (t) => {
+  const faults = new SeededRandom(1);
+  await using client = await relayed(t, async (call) => {
+    if (faults.below(15) === 0) call.refuse();
+    await sleep(faults.below(4));
+    await call.forward();
+  });
+  await using reference = connect();
+  const program = (one: Client, prefix: string): (() => Promise<unknown>)[] => {
+    const random = new SeededRandom(2);
+    return upTo(400).map((step) => {
+      const [key, other] = [0, 1].map((side) => `${prefix}${side}${random.below(2)}`) as [string, string];
+      const value = String(step * 1_000);
+      const rare = [
+        () => one.get(key),
+        () => one.delete(key),
+        () => one.getMany([key, other]).then((entries) => entries.map((entry) => entry?.value)),
+        () => one.setMany([key, other].map((each) => ({ key: each, value }))).then(Boolean),
+        () => one.set(key, value, { ifAbsent: true }).then(Boolean, (error) => error.code),
+        () => one.deletePrefix(`${prefix}0`),
+      ];
+      return (
+        rare[random.below(20)] ?? (() => (step % 2 ? one.increment(key, step) : one.set(key, value).then(Boolean)))
+      );
+    });
+  };
+  const expected = [];
+  for (const call of program(reference, 'sequential:')) expected.push(await call());
+  const calls = program(client, 'concurrent:');
+  const actual = [];
+  while (calls.length > 0) actual.push(...(await Promise.all(calls.splice(0, 100).map((call) => call()))));
+  assert.deepEqual(actual, expected);
+});
+
+test('increments of one key are sent concurrently, and are added up if the server cannot check their order', async (t) => {
+  const held: RelayedCall[] = [];
+  await using client = await relayed(t, (call) =>
+    call.method !== 'Increment' || held.push(call) > 50 ? call.forward() : undefined,
+  );
+  const first = upTo(50).map(() => client.increment('hot'));
+  await until('all increments were sent without a reply', () => held.length === 50);
+  await client.set('another key', 'does not wait');
+  const { requestSerialize, requestDeserialize } = cacheServiceV1.increment;
+  for (const call of held.toReversed()) {
+    // This is what a server up to 0.9.0 reads.
+    const request = requestDeserialize(Buffer.from(call.body.subarray(5)));
+    delete request.session!.ordered;
+    const bytes = requestSerialize(request);
+    call.body = Buffer.concat([Buffer.of(0, 0, 0, 0, bytes.length), bytes]);
+    void call.forward();
+  }
+  const nowMs = performance.now();
+  t.mock.method(performance, 'now', () => nowMs);
+  const sums = await Promise.all(first);
+  const sent = held.length;
+  sums.push(...(await Promise.all(upTo(50).map(() => client.increment('hot')))));
+  assert.deepEqual([sums, held.length - sent], [upTo(100), 2]);
+});
+
+test('a write with an unknown outcome is never applied after a later write of its key', ofCluster, async (t) => {
+  for (const remove of ['delete', 'deletePrefix'] as const) {
+    const held: RelayedCall[] = [];
+    await using client = await relayed(t, (call) => (call.method === 'Set' ? held.push(call) : call.forward()));
+    // While an older write runs, the session still accepts the abandoned number.
+    const older = client.set('older', 'x');
+    const aborting = new AbortController();
+    const abandoned = client.set('late', 'stale', { signal: aborting.signal });
+    await until('both writes were sent', () => held.length === 2);
+    aborting.abort();
+    await assert.rejects(abandoned, { code: 'unknown-outcome' });
+    await client[remove]('late');
+    await Promise.all([older, ...held.map((call) => call.forward())]);
+    assert.equal(await client.get('late'), undefined);
+  }
+});
+
+test('an aborted write does not let its successor overtake an earlier write that is being repeated', async (t) => {
+  const held: RelayedCall[] = [];
+  await using client = await relayed(t, (call) => (call.method !== 'Set' || held.push(call) > 5) && call.forward());
+  const aborting = new AbortController();
+  const writes = upTo(4).map((at) => client.set('chain', `${at}`, at === 3 ? { signal: aborting.signal } : {}));
+  await until('all writes were sent', () => held.length === 4);
+  aborting.abort();
+  await assert.rejects(writes[2]!, { code: 'unknown-outcome' });
+  held[1]!.refuse();
+  await held[0]!.forward();
+  await until('the second write is repeated', () => held.length === 5);
+  for (const call of held.slice(3)) await call.forward();
+  assert.equal(String(await client.get('chain')), '4');
+});
+
+test('close completes earlier calls, and immediately ends watches, scans and new calls', async (t) => {
+  await using other = connect();
+  await other.setMany(upTo(10).map((at) => ({ key: `closing:${at}`, value: 'x' })));
+  const client = connect();
+  const scan = client.scan('closing:');
+  await scan.next();
+  const watching = client.watch({ prefix: 'quiet' }).next();
+  const deletions = upTo(10).map((at) => client.delete(`closing:${at}`));
+  // The time limit must not expire on a slow machine.
+  t.mock.method(globalThis, 'setTimeout', () => undefined, { times: 1 });
+  const closing = client.close();
+  await Promise.all([watching, scan.next(), client.get('k')].map((call) => assert.rejects(call, { code: 'closed' })));
+  await closing;
+  assert.deepEqual(await Promise.all(deletions), Array(10).fill(true));
+});
+
+test('each call is one client span without keys or values, and the server receives its context', async (t) => {
+  const spans: object[] = [];
+  const startSpan = (name: string, { kind, attributes }: SpanOptions) => {
+    const fields: Record<string, unknown> = { name, kind, ...attributes };
+    return {
+      spanContext: () => ({ spanId: `of-${name}` }),
+      setAttribute: (key: string, value: unknown) => (fields[key] = value),
+      setAttributes: (more: object) => Object.assign(fields, more),
+      setStatus: (status: object) => Object.assign(fields, status),
+      end: () => spans.push(fields),
+    };
+  };
+  trace.setGlobalTracerProvider({ getTracer: () => ({ startSpan }) } as unknown as TracerProvider);
+  propagation.setGlobalPropagator({
+    inject: (context, carrier, { set }) => set(carrier, 'traceparent', trace.getSpanContext(context)!.spanId),
+    extract: (context) => context,
+    fields: () => [],
+  });
+  t.after(() => trace.disable());
+  const parents: unknown[] = [];
+  const address = await startRelay(t, port, (call) => parents.push(call.headers['traceparent']) && call.forward());
+  await using client = connect({ address });
+  await client.getMany(['secret', 'other secret']);
+  await assert.rejects(client.set('secret', 'value', { ifPresent: true }));
+  const server = { 'server.address': '127.0.0.1', 'server.port': Number(address.split(':')[1]) };
+  const common = { kind: SpanKind.CLIENT, 'db.system.name': 'dcache', ...server };
+  assert.deepEqual(spans, [
+    { ...common, name: 'getMany', 'db.operation.name': 'getMany', 'db.operation.batch.size': 2 },
+    { ...common, name: 'set', 'db.operation.name': 'set', 'error.type': 'precondition-failed', code: 2 },
+  ]);
+  assert.deepEqual(parents.filter(Boolean), ['of-getMany', 'of-set']);
+});
+
+test('Keyv clears only its own namespace, and nothing if that is not known', async () => {
+  await using client = connect();
+  const others = ['users', 'users2:a', 'orders:a'];
+  await client.setMany(others.map((key) => ({ key, value: 'x' })));
+  for (const useKeyPrefix of [true, false]) {
+    const keyv = new Keyv(new ClientStore(client), { namespace: 'users', useKeyPrefix, throwOnErrors: true });
+    await keyv.set('a', 1);
+    assert.deepEqual((await keyv.iterator!(undefined).next()).value, ['a', 1]);
+    assert.equal((await keyv.getMany([...upTo(1_100).map(String), 'a'])).at(-1), 1);
+    await keyv.clear();
+    assert.equal(await keyv.get('a'), undefined);
+  }
+  const store = new ClientStore(client);
+  await assert.rejects(store.clear(), /give Keyv a namespace/);
+  const [users] = ['users', 'orders'].map((namespace) => new Keyv({ store, namespace, throwOnErrors: true }));
+  await assert.rejects(users!.clear(), /its own ClientStore/);
+  assert.ok((await client.getMany(others)).every(Boolean));
+});
+
+test('deletePrefix warns once if a prefix that looks like a pattern matches nothing', async (t) => {
+  const warn = t.mock.method(process, 'emitWarning', () => {});
+  await using client = connect();
+  for (const prefix of ['nothing:', 'user:*', 'user:*']) await client.deletePrefix(prefix);
+  assert.equal(warn.mock.callCount(), 1);
+});
