@@ -272,12 +272,14 @@ test('a small call starts while a large request keeps a slow socket full', async
   const server = await connected([Setting.initialWindowSize, 2 ** 30]);
   server.isReading = false;
   void server.call({}, Buffer.alloc(4_000_000));
-  server.socket.emit('data', frame(windowUpdate, 0, 0, u32(1_000_000)));
+  server.socket.emit('data', frame(windowUpdate, 0, 0, u32(2 ** 30)));
   await turn();
   void server.call();
-  assert.equal(server.session.connection.size, 1);
-  server.socket.emit('drain');
-  assert.equal(server.session.connection.size, 2);
+  server.resumeReading();
+  const frames = await server.send();
+  const small = frames.findIndex(({ type, stream }) => type === data && stream === 3);
+  assert.ok(small > 0 && bytesOf(frames.slice(0, small)) < 600_000);
+  assert.ok(bytesOf(frames) > 4_000_000);
   server.session.close();
 });
 

@@ -24,6 +24,8 @@ export interface ClientSessionOptions {
 /** A server that does not read may send this many PING and SETTINGS frames. Each one adds a reply to the output. */
 const maxUnreadAcknowledgements = 10_000;
 const pingFrameBytes = 17;
+/** How much of large messages is passed to the socket at a time. A new call waits for no more than this. */
+const burstBytes = 262_144;
 
 /**
  * One connection of a client: connects the socket, the HTTP/2 state and the calls. It never sends a call twice. It keeps
@@ -190,7 +192,10 @@ export class ClientSession implements ClientCallHost {
     if (output.length > 0 && !this.#socket.destroyed && !this.#writer.write(output))
       this.#fullSince ??= connection.acknowledgements;
     if (connection.isClosed) this.#abandon(this.#endReason);
-    else if (this.#fullSince === undefined && this.#waitForDrain.size > 0) this.#wakeSenders();
+    else if (this.#fullSince === undefined) {
+      if (this.#waitForDrain.size > 0) this.#wakeSenders();
+      connection.allow(burstBytes);
+    }
   };
 
   #openQueued(): void {
@@ -205,11 +210,8 @@ export class ClientSession implements ClientCallHost {
   }
 
   #onDrain(): void {
-    const fullSince = this.#fullSince ?? this.connection.acknowledgements;
-    // The server reads. Waiting calls start now, because a large message may keep the socket full until its end.
+    if (!this.#writer.flush()) return;
     this.#fullSince = undefined;
-    this.#openQueued();
-    if (!this.#writer.flush()) this.#fullSince = fullSince;
     this.#flushSoon();
   }
 

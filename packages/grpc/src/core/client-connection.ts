@@ -59,6 +59,12 @@ export class ClientConnection<Owner> extends Endpoint<Owner> {
     return stream;
   }
 
+  /** The socket has room. Large messages may add about this many bytes to the output until the next call. */
+  allow(bytes: number): void {
+    this.sender.allow(bytes);
+    this.noteOutput();
+  }
+
   /** Ends all streams, and leaves a GOAWAY in the output. */
   close(code: ErrorCode, reason: string): void {
     if (!this.isClosed) this.fail(new Http2Error(code, reason));

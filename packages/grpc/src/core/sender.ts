@@ -25,7 +25,7 @@ export class Sender<Owner> {
   readonly #encoder = new HeaderEncoder();
   readonly #events: SenderEvents<Owner>;
   /**
-   * Streams with waiting data that only the window of the connection blocks, in the order of their turn. Streams
+   * Streams with waiting data that only the connection's window or `allow` blocks, in the order of their turn. Streams
    * without a window of their own are not here, so that updates for the connection do not visit them.
    */
   readonly #blocked = new Set<Stream<Owner>>();
@@ -33,6 +33,8 @@ export class Sender<Owner> {
   #streamWindow = defaultWindow;
   #frameBytes = defaultFrameBytes;
   #waitingBytes = 0;
+  /** Bytes of messages with several frames that may be sent before the next `allow`. The last frame may exceed it. */
+  #allowedBytes = Number.POSITIVE_INFINITY;
 
   constructor(events: SenderEvents<Owner>) {
     this.#events = events;
@@ -131,6 +133,12 @@ export class Sender<Owner> {
     this.flushAll();
   }
 
+  /** Limits the output of large messages, so that small messages do not queue behind a whole window. */
+  allow(bytes: number): void {
+    this.#allowedBytes = bytes;
+    if (this.#blocked.size > 0) this.flushAll();
+  }
+
   /** Increases the window of a stream. Returns false if it would exceed the maximum. */
   openStreamWindow(stream: Stream<Owner>, more: number): boolean {
     stream.sendWindow += more;
@@ -144,7 +152,7 @@ export class Sender<Owner> {
     // Streams that must wait again move to the end of the set.
     let left = this.#blocked.size;
     for (const stream of this.#blocked) {
-      if (this.#window <= 0 || left-- === 0) return;
+      if (this.#window <= 0 || this.#allowedBytes <= 0 || left-- === 0) return;
       this.#flush(stream);
     }
   }
@@ -178,7 +186,7 @@ export class Sender<Owner> {
     if (stream.waitingBytes === 0) {
       while (at < bytes.length) {
         const length = Math.min(bytes.length - at, this.#window, stream.sendWindow, this.#frameBytes);
-        if (length <= 0) break;
+        if (length <= 0 || this.#allowedBytes <= 0) break;
         this.#dataFrame(stream, at + length === bytes.length ? tailOf(bytes, at) : bytes.subarray(at, at + length));
         at += length;
       }
@@ -234,6 +242,7 @@ export class Sender<Owner> {
   }
 
   #dataFrame(stream: Stream<Owner>, bytes: Uint8Array): void {
+    this.#allowedBytes -= bytes.length;
     this.#dataHead(stream, bytes.length, 0);
     this.#out.bytes(bytes);
   }
@@ -250,7 +259,7 @@ export class Sender<Owner> {
     while (stream.waitingBytes > 0) {
       const first = waiting[0]!;
       const length = Math.min(first.length, this.#window, stream.sendWindow, this.#frameBytes);
-      if (length <= 0) {
+      if (length <= 0 || this.#allowedBytes <= 0) {
         this.#blocked.delete(stream);
         // Moves this stream to the end, so that one large message does not delay the others.
         if (stream.sendWindow > 0) this.#blocked.add(stream);
