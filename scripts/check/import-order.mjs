@@ -8,6 +8,9 @@ import { posix, sep } from 'node:path';
  */
 const orders = {
   base: '. host bytes time settings command-line clients values files',
+  bcache: `core/record core/memory core/deletions core/store core/replication errors.ts arguments time value eviction replica bus events
+    net locks fill/options.ts tier/store.ts options.ts node/network.ts node/host.ts fill/retries.ts fill/lease.ts fill/fill-leases.ts
+    tier fill update saved node api rate-limit . adapters`,
   client: `errors options connection calls near order . output redis command-line import/report import/time import/target import/comparison
     import/source import/copy import/files import/follow import/export import cli`,
   raft: 'core errors.ts histogram.ts state-machine.ts log wire net disk snapshot read write members options.ts loop',
@@ -32,9 +35,11 @@ function partOf(order, file) {
 /** Says why a file must not import a relative path. Undefined if it may. */
 export function againstOrder(name, file, target) {
   const importer = file.replaceAll(sep, '/');
+  const imported = posix.join(posix.dirname(importer), target).replace(/\.js$/, '.ts');
+  if (importer.startsWith('core/') && !imported.startsWith('core/'))
+    return 'a core is pure, and may import only its own files and @dcache/base';
   if (orders[name] === undefined || importer === 'index.ts') return undefined;
   const order = orderOf(name);
-  const imported = posix.join(posix.dirname(importer), target).replace(/\.js$/, '.ts');
   const [from, to] = [partOf(order, importer), partOf(order, imported)];
   if (from === undefined || order.indexOf(to) <= order.indexOf(from)) return undefined;
   return `${from} may import only from the parts before it in: ${order.join(', ')}`;

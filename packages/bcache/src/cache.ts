@@ -1,14 +1,14 @@
 import { ArgumentError, type Known, show } from '@dcache/base';
-import { checkKnown, oneOf } from './argument.js';
-import type { BusMember, BusStats } from './bus.js';
-import type { ReplicatorStats } from './core/effects.js';
-import { Driver } from './driver.js';
-import { type Duration, toTimerMs } from './duration.js';
-import { type CacheEvents, eventNames } from './events.js';
-import { Namespace } from './namespace.js';
-import { type NamespaceStats, statsOf } from './namespace-stats.js';
+import { Namespace } from './api/namespace.js';
+import { type NamespaceStats, statsOf } from './api/namespace-stats.js';
+import { checkKnown, oneOf } from './arguments/argument.js';
+import { type Duration, toTimerMs } from './arguments/duration.js';
+import type { BusMember, BusStats } from './bus/bus.js';
+import type { ReplicatorStats } from './core/replication/effects.js';
+import { type CacheEvents, eventNames } from './events/events.js';
+import { Driver } from './node/driver.js';
+import { type ReadyOptions, waitUntilReady } from './node/ready.js';
 import { type CacheOptions, resolveOptions } from './options.js';
-import { type ReadyOptions, waitUntilReady } from './ready.js';
 import { Saver } from './saved/saver.js';
 
 /** The figures of all namespaces together, and those of this node. */

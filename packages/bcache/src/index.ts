@@ -12,34 +12,34 @@
  * await cache.close();
  * ```
  *
- * Read next: `memory-namespace.ts`, `namespace.ts` and `cache.ts` (the API), `driver.ts` (time, turns and events),
- * `parts.ts` (the parts of a node), `replica.ts` (what one node holds), `core/replicator.ts` (how nodes exchange records,
+ * Read next: `api/memory-namespace.ts`, `api/namespace.ts` and `cache.ts` (the API), `node/driver.ts` (time, turns and events),
+ * `node/parts.ts` (the parts of a node), `replica/replica.ts` (what one node holds), `core/replication/replicator.ts` (how nodes exchange records,
  * and which of two values wins), `fill/loader.ts` (`getOrSet`), `update/updates.ts` (`update`).
  */
 export { ArgumentError } from '@dcache/base';
-export { AsyncNamespace } from './async-namespace.js';
-export { type Bus, type BusHandlers, type BusMember, type BusStats, busProtocol } from './bus.js';
+export { AsyncNamespace } from './api/async-namespace.js';
+export { Namespace } from './api/namespace.js';
+export type { CounterOptions, NamespaceOptions } from './api/namespace-options.js';
+export type { NamespaceStats } from './api/namespace-stats.js';
+export type { Duration } from './arguments/duration.js';
+export { type Bus, type BusHandlers, type BusMember, type BusStats, busProtocol } from './bus/bus.js';
+export { MemoryHub } from './bus/memory-bus.js';
 export { Cache, type CacheStats, createCache } from './cache.js';
-export type { EvictReason } from './core/entry.js';
-export type { SpaceMode } from './core/space.js';
-export type { Duration } from './duration.js';
+export type { SpaceMode } from './core/memory/space.js';
+export type { EvictReason } from './core/record/entry.js';
 export { CacheError, type CacheErrorCode } from './errors.js';
-export type { CacheEvents, KeyEvent } from './events.js';
+export type { CacheEvents, KeyEvent } from './events/events.js';
 export type { EvictionName } from './eviction/policies.js';
 export type { ManyContext, ManyFiller } from './fill/batch.js';
 export type { FillContext, Filler, FillOptions, SetOptions, SureFiller } from './fill/options.js';
 export type { WrapOptions, Wrapped } from './fill/wrap.js';
-export { MemoryHub } from './memory-bus.js';
-export { Namespace } from './namespace.js';
-export type { CounterOptions, NamespaceOptions } from './namespace-options.js';
-export type { NamespaceStats } from './namespace-stats.js';
 export type { TlsMaterial } from './net/listener.js';
+export type { ReadyOptions } from './node/ready.js';
 export type { CacheOptions } from './options.js';
 export { RateCounters } from './rate-limit/counters.js';
 export { type RateLimit, RateLimiter, type RateLimiterOptions } from './rate-limit/limiter.js';
-export type { ReadyOptions } from './ready.js';
-export { Replica } from './replica.js';
-export type { ReplicaOptions } from './replica-options.js';
+export { Replica } from './replica/replica.js';
+export type { ReplicaOptions } from './replica/replica-options.js';
 export type { KeyvStore } from './tier/store.js';
 export type { Counted } from './update/count.js';
 export type { SureUpdater, UpdateOptions, Updater } from './update/options.js';

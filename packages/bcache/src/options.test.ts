@@ -5,8 +5,8 @@ import { until } from '@dcache/testing';
 import fastify from 'fastify';
 import { connected, local } from '#test/local.js';
 import { fastifyBcache } from './adapters/fastify.js';
+import { MemoryHub } from './bus/memory-bus.js';
 import { ArgumentError, type CacheOptions, createCache, type Namespace } from './index.js';
-import { MemoryHub } from './memory-bus.js';
 
 /** Checks that the error is an `ArgumentError` and that its message contains all of these words. */
 const refuses =

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { until } from '@dcache/testing';
-import type { Bus, BusHandlers } from '#src/bus.js';
+import type { Bus, BusHandlers } from '#src/bus/bus.js';
 
 /** Records the calls that a bus makes. */
 export interface Heard {

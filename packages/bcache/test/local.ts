@@ -1,6 +1,6 @@
 import { HandClock } from '@dcache/testing';
+import { MemoryHub } from '#src/bus/memory-bus.js';
 import { type Cache, createCache } from '#src/cache.js';
-import { MemoryHub } from '#src/memory-bus.js';
 import type { CacheOptions } from '#src/options.js';
 
 /** A cache without other nodes, and its clock. */

@@ -1,5 +1,5 @@
 import type { KeyvStore } from '#src/tier/store.js';
-import { inNextTurn } from '#src/turn.js';
+import { inNextTurn } from '#src/time/turn.js';
 
 /** A store in memory. Reads and writes take a turn of the event loop. */
 export class MapStore implements KeyvStore {

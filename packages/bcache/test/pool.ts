@@ -1,6 +1,6 @@
 import { SeededRandom } from '@dcache/base';
-import { Replica } from '#src/replica.js';
-import type { ReplicaOptions } from '#src/replica-options.js';
+import { Replica } from '#src/replica/replica.js';
+import type { ReplicaOptions } from '#src/replica/replica-options.js';
 
 const start = Date.UTC(2026, 0, 1);
 

@@ -72,7 +72,7 @@ export class AgedPool {
     return this.#faults;
   }
 
-  /** The earlier of two new nodes ends its refill after 100 s, and then no longer reports that it may lack keys. */
+  /** The earlier of two new nodes ends its top-up after 100 s, and then no longer reports that it may lack keys. */
   async joinLater(): Promise<string[]> {
     await this.#age(2);
     await this.#time.finish(this.#join(2, [0]));

@@ -64,7 +64,7 @@ test('the manual of bcache lists every option, event and error code', async () =
     ...(await declaredIn('fill/options.ts', 'SetOptions', /readonly (\w+)\?:/g)),
     ...(await declaredIn('fill/options.ts', 'FillOptions', /readonly (\w+)\?:/g)),
   ];
-  const events = await declaredIn('events.ts', 'CacheEvents', /^ {2}'?([\w-]+)'?: \[/gm);
+  const events = await declaredIn('events/events.ts', 'CacheEvents', /^ {2}'?([\w-]+)'?: \[/gm);
   const codes = await declaredIn('errors.ts', 'CacheErrorCode', /\| '([\w-]+)'/g);
   assert.ok(options.length > 30 && events.length > 12 && codes.length > 14, `${options} ${events} ${codes}`);
   for (const name of [...options, ...events, ...codes]) assert.ok(manual.includes(`\`${name}\``), name);

@@ -1,7 +1,7 @@
 import { EventEmitter } from 'node:events';
 import { ArgumentError, show } from '@dcache/base';
-import { exactMs } from '../duration.js';
-import type { Namespace } from '../namespace.js';
+import type { Namespace } from '../api/namespace.js';
+import { exactMs } from '../arguments/duration.js';
 
 /** The type of a value that a store returns to Keyv. */
 type Stored<T> = T | undefined;

@@ -1,6 +1,6 @@
 import type { Known } from '@dcache/base';
+import { Namespace } from '../api/namespace.js';
 import { createCache } from '../cache.js';
-import { Namespace } from '../namespace.js';
 import { type NetworkOptions, networkNames } from '../net/options.js';
 import type { CacheOptions } from '../options.js';
 

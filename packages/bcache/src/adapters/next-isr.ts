@@ -1,5 +1,5 @@
 import { createRequire } from 'node:module';
-import { exactMs } from '../duration.js';
+import { exactMs } from '../arguments/duration.js';
 import { type NextCacheSource, openNextCache } from './next-cache.js';
 import { NextTags } from './next-tags.js';
 import { toNextMs } from './next-time.js';

@@ -1,4 +1,4 @@
-import type { Namespace } from '../namespace.js';
+import type { Namespace } from '../api/namespace.js';
 
 /** The state of a tag. Times are in milliseconds since 1970. */
 interface TagState {

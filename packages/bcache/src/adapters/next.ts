@@ -1,5 +1,5 @@
-import { exactMs } from '../duration.js';
-import type { Namespace } from '../namespace.js';
+import type { Namespace } from '../api/namespace.js';
+import { exactMs } from '../arguments/duration.js';
 import { type NextCacheSource, openNextCache } from './next-cache.js';
 import { NextTags } from './next-tags.js';
 import { toNextMs, toWallMs } from './next-time.js';

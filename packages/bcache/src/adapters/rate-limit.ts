@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { ArgumentError } from '@dcache/base';
-import type { Namespace } from '../namespace.js';
+import type { Namespace } from '../api/namespace.js';
 import { RateCounters } from '../rate-limit/counters.js';
 import type { Counted } from '../update/count.js';
 

@@ -1,4 +1,4 @@
-import type { Slots } from '../core/slots.js';
+import type { Slots } from '../core/memory/slots.js';
 
 /**
  * A doubly linked list of slots, from the oldest (head) to the newest (tail). A slot is in at most one list. All

@@ -1,5 +1,5 @@
-import type { Policy } from '../core/policy.js';
-import type { Slots } from '../core/slots.js';
+import type { Policy } from '../core/memory/policy.js';
+import type { Slots } from '../core/memory/slots.js';
 import { SlotList } from './list.js';
 
 /** Evicts the entry that was not used for the longest time. */

@@ -1,5 +1,5 @@
-import type { Policy } from '../core/policy.js';
-import type { Slots } from '../core/slots.js';
+import type { Policy } from '../core/memory/policy.js';
+import type { Slots } from '../core/memory/slots.js';
 import { LruPolicy } from './lru.js';
 import { S3FifoPolicy } from './s3fifo.js';
 import { TinyLfuPolicy } from './tinylfu.js';

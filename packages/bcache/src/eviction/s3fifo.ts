@@ -1,6 +1,6 @@
 import { QueueSet } from '@dcache/base';
-import type { Policy } from '../core/policy.js';
-import type { Slots } from '../core/slots.js';
+import type { Policy } from '../core/memory/policy.js';
+import type { Slots } from '../core/memory/slots.js';
 import { SlotList } from './list.js';
 
 const frequencyMask = 3;

@@ -1,5 +1,5 @@
 import { ArgumentError } from '@dcache/base';
-import { kindOf } from '../argument.js';
+import { kindOf } from '../arguments/argument.js';
 import type { Activities } from '../locks/activities.js';
 import type { Flight } from '../locks/flight.js';
 

@@ -1,5 +1,5 @@
 import type { Random } from '@dcache/base';
-import { type Duration, toTtlMs } from '../duration.js';
+import { type Duration, toTtlMs } from '../arguments/duration.js';
 import type { Flight } from '../locks/flight.js';
 import { checkTags, type FillContext, type FillDefaults } from './options.js';
 

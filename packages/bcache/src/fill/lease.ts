@@ -1,6 +1,15 @@
 import { BytesError } from '@dcache/base';
-import type { Change } from '../core/change.js';
-import { decodeFields, encodeFields, type Field, type Formats, record, span, text, varint } from '../core/fields.js';
+import type { Change } from '../core/record/change.js';
+import {
+  decodeFields,
+  encodeFields,
+  type Field,
+  type Formats,
+  record,
+  span,
+  text,
+  varint,
+} from '../core/record/fields.js';
 
 /** First byte of a lease message. Those of the replicator are below 32. Append only. */
 export const LeaseType = { ask: 32, grant: 33, done: 34, release: 35 } as const;

@@ -1,6 +1,6 @@
 import { ArgumentError, type Known, show } from '@dcache/base';
-import { checkKnown, checkWellFormed } from '../argument.js';
-import { type Duration, type OnSeconds, toSpanMs, toTimerMs, toTtlMs } from '../duration.js';
+import { checkKnown, checkWellFormed } from '../arguments/argument.js';
+import { type Duration, type OnSeconds, toSpanMs, toTimerMs, toTtlMs } from '../arguments/duration.js';
 import { ownText } from '../value/own-text.js';
 
 /** Options for storing a value. */

@@ -1,5 +1,5 @@
 import { type Clock, QueueMap } from '@dcache/base';
-import { fullKey } from '../core/space.js';
+import { fullKey } from '../core/memory/space.js';
 
 /** An expired value within its grace. */
 export interface Expired {

@@ -1,7 +1,7 @@
 import { ArgumentError, type Known, show } from '@dcache/base';
-import { checkKnown, checkWellFormed } from '../argument.js';
-import type { Duration } from '../duration.js';
-import { versionMark } from '../version-mark.js';
+import { checkKnown, checkWellFormed } from '../arguments/argument.js';
+import type { Duration } from '../arguments/duration.js';
+import { versionMark } from '../arguments/version-mark.js';
 import { type Classes, identityOf, type Loading, textOf } from './identity.js';
 import { checkTags, type Filler, type FillOptions, fillNames } from './options.js';
 

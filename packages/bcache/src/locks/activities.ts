@@ -1,6 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { CacheError } from '../errors.js';
-import { inNextTurn } from '../turn.js';
+import { inNextTurn } from '../time/turn.js';
 import type { Flight } from './flight.js';
 
 /**

@@ -1,7 +1,7 @@
 import { type Clock, redactKey } from '@dcache/base';
-import type { Stored } from '../core/entry.js';
+import type { Stored } from '../core/record/entry.js';
 import { CacheError } from '../errors.js';
-import { afterWait } from '../wait.js';
+import { afterWait } from '../time/wait.js';
 
 /**
  * The result of a fill: a value as the cache holds it, no value, or a value that cannot be cached and therefore belongs

@@ -1,5 +1,5 @@
 import { type Clock, QueueMap } from '@dcache/base';
-import { fullKey } from '../core/space.js';
+import { fullKey } from '../core/memory/space.js';
 import type { PeerWatch } from './peer-watch.js';
 
 /** A node that wants to fill or change a key. `peer` and `id` identify the claim. */

@@ -1,6 +1,6 @@
 import { utf8 } from '@dcache/base';
-import { mix } from '../core/hashed-tombstones.js';
-import { fullKey } from '../core/space.js';
+import { mix } from '../core/deletions/hashed-tombstones.js';
+import { fullKey } from '../core/memory/space.js';
 
 /**
  * The member that coordinates the fills and updates of a key: the one with the highest hash of its name and the key. All

@@ -1,4 +1,4 @@
-import { decodeFields, encodeFields, type Field, type Formats, flag, text, varint } from '../core/fields.js';
+import { decodeFields, encodeFields, type Field, type Formats, flag, text, varint } from '../core/record/fields.js';
 
 /** First byte of a message about nodes that wait for each other. Those about updates are below 64. Append only. */
 export const WaitType = { probe: 64, yield: 65 } as const;

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { until } from '@dcache/testing';
 import { connected } from '#test/local.js';
-import type { Bus, BusHandlers } from '../bus.js';
+import type { Bus, BusHandlers } from '../bus/bus.js';
+import { MemoryHub } from '../bus/memory-bus.js';
 import { type Cache, createCache } from '../cache.js';
-import { MemoryHub } from '../memory-bus.js';
 import { decodeWait, encodeWait, type WaitMessage, WaitType } from './wait-message.js';
 
 // Without the detection, these tests would wait for ever.

@@ -1,8 +1,8 @@
 import { type Clock, type Logger, pause, type Random } from '@dcache/base';
 import { lan, listenAddresses, type Member, type Seeker, Serf } from '@dcache/serf';
-import { type Bus, type BusHandlers, type BusMember, type BusStats, busProtocol, minProtocol } from '../bus.js';
+import { type Bus, type BusHandlers, type BusMember, type BusStats, busProtocol, minProtocol } from '../bus/bus.js';
 import { CacheError } from '../errors.js';
-import { withTimeout } from '../wait.js';
+import { withTimeout } from '../time/wait.js';
 import { endpointOf, readHostPort } from './endpoint.js';
 import { frame } from './frame.js';
 import type { Identity } from './handshake.js';
@@ -283,7 +283,7 @@ export class GossipBus implements Bus {
   #refuse({ name, address }: Member): void {
     this.#unlink(name);
     this.#refused.add(name);
-    const message = `peer '${name}' at ${address} runs a version before the last state of 0.1.0, and exchanges no data with this node. Install that state there first, and then this version`;
+    const message = `peer '${name}' at ${address} runs an unsupported build of 0.1.0; stop it, and start it with this version`;
     this.#report(name, new CacheError('handshake-refused', message), name);
   }
 

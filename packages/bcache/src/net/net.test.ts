@@ -6,11 +6,11 @@ import { BytesError, SeededRandom, silentLogger, systemClock, systemRandom } fro
 import { until } from '@dcache/testing';
 import fc from 'fast-check';
 import { listen, testBus } from '#test/bus-suite.js';
-import { decodeMessage, encodeMessage, MessageType, readBatch } from '../core/message.js';
+import { MemoryHub } from '../bus/memory-bus.js';
+import { decodeMessage, encodeMessage, MessageType, readBatch } from '../core/replication/message.js';
 import { CacheError } from '../errors.js';
 import { decodeLease, encodeLease, LeaseType, LeaseWait } from '../fill/lease.js';
 import { ownerOf } from '../locks/owner.js';
-import { MemoryHub } from '../memory-bus.js';
 import { FrameSeal, frame, maxMessageBytes, messageReader } from './frame.js';
 import { GossipBus } from './gossip-bus.js';
 import { type Identity, readAnswer, readHello, readProof, writeAnswer, writeHello } from './handshake.js';

@@ -1,7 +1,7 @@
 import { createSecureContext } from 'node:tls';
 import { ArgumentError, type Known, show } from '@dcache/base';
 import { Keyring } from '@dcache/serf';
-import { checkInteger, checkKnown, checkWellFormed } from '../argument.js';
+import { checkInteger, checkKnown, checkWellFormed } from '../arguments/argument.js';
 import { readHostPort } from './endpoint.js';
 import type { TlsMaterial } from './listener.js';
 

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { ArgumentError, show } from '@dcache/base';
-import type { Namespace } from '../namespace.js';
+import type { Namespace } from '../api/namespace.js';
 import type { Counted } from '../update/count.js';
 
 /** Clients choose some keys. A longer one is stored as its hash. */

@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import { HandClock, until } from '@dcache/testing';
 import { closeAll, connected, local } from '#test/local.js';
 import { MapStore } from '#test/map-store.js';
+import { MemoryHub } from '../bus/memory-bus.js';
 import type { Cache } from '../cache.js';
-import { MemoryHub } from '../memory-bus.js';
 import { RateLimiter } from './limiter.js';
 
 const names = ['a', 'b', 'c'];

@@ -1,7 +1,7 @@
 import type { Known } from '@dcache/base';
-import { checkInteger, checkKnown } from '../argument.js';
-import { type Duration, toTimerMs } from '../duration.js';
-import type { Namespace } from '../namespace.js';
+import type { Namespace } from '../api/namespace.js';
+import { checkInteger, checkKnown } from '../arguments/argument.js';
+import { type Duration, toTimerMs } from '../arguments/duration.js';
 import { RateCounters } from './counters.js';
 
 export interface RateLimiterOptions {

@@ -1,10 +1,10 @@
 import { BytesError } from '@dcache/base';
-import type { Change } from '../core/change.js';
-import { isCounter } from '../core/counter.js';
-import type { HashedTombstone } from '../core/hashed-tombstones.js';
-import { StateDonor, StateReceiver } from '../core/state-transfer.js';
+import type { HashedTombstone } from '../core/deletions/hashed-tombstones.js';
+import type { Change } from '../core/record/change.js';
+import { isCounter } from '../core/record/counter.js';
+import { StateDonor, StateReceiver } from '../core/replication/state-transfer.js';
 import { CacheError } from '../errors.js';
-import type { Host } from '../host.js';
+import type { Host } from '../node/host.js';
 import { openChunks, readChunks, writeChunks } from './file.js';
 
 /** Saves the full state that a new node would get, and loads it like a new node. */

@@ -1,7 +1,7 @@
 import { ByteReader, ByteWriter, QueueMap } from '@dcache/base';
-import { type Change, ChangeKind, noBytes, noTags, prefixOf, prefixTag } from '../core/change.js';
-import { Prefixes } from '../core/prefixes.js';
-import { fullKey } from '../core/space.js';
+import { Prefixes } from '../core/memory/prefixes.js';
+import { fullKey } from '../core/memory/space.js';
+import { type Change, ChangeKind, noBytes, noTags, prefixOf, prefixTag } from '../core/record/change.js';
 import { OldMarks } from './old-marks.js';
 import { readRecord, writeRecord } from './record.js';
 

@@ -1,7 +1,7 @@
 import type { ByteReader, ByteWriter } from '@dcache/base';
-import { type Change, ChangeKind, prefixOf, prefixTag } from '../core/change.js';
-import { isOwnTag } from '../core/counter.js';
-import { tagTombstoneTag, tombstoneTag } from '../core/hashed-tombstones.js';
+import { keyHash, tagHash } from '../core/deletions/hashed-tombstones.js';
+import { type Change, ChangeKind, prefixOf, prefixTag } from '../core/record/change.js';
+import { isOwnTag } from '../core/record/counter.js';
 
 const maxHashes = 16_384;
 const familiesOfKind = 1_024;
@@ -14,8 +14,8 @@ const stemOf = (name: string): string => /^[^\d:]*/.exec(name)![0];
 
 /** A hash of a deletion. Its remainder by `familyCount` is its family. */
 function idOf(kind: number, space: string, tag: string): number {
-  const stem = tombstoneTag(kind === Kind.clear ? stemOf(space) : space, kind === Kind.tag ? stemOf(tag) : '');
-  return (tagTombstoneTag(space, tag) % 2 ** 36) * familyCount + kind * familiesOfKind + (stem % familiesOfKind);
+  const stem = keyHash(kind === Kind.clear ? stemOf(space) : space, kind === Kind.tag ? stemOf(tag) : '');
+  return (tagHash(space, tag) % 2 ** 36) * familyCount + kind * familiesOfKind + (stem % familiesOfKind);
 }
 
 function idOfMark({ kind, space, key }: Change): number {

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { ByteReader, ByteWriter } from '@dcache/base';
-import type { Change } from '../core/change.js';
-import { readChange, writeChange } from '../core/change-codec.js';
+import type { Change } from '../core/record/change.js';
+import { readChange, writeChange } from '../core/record/change-codec.js';
 
 /** Keys that every store accepts. The limit of memcached is 250 characters without spaces. */
 const plainKey = /^[\x21-\x7e]{1,150}$/;

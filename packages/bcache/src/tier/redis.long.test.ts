@@ -6,8 +6,8 @@ import { freePort, until } from '@dcache/testing';
 import KeyvRedis from '@keyv/redis';
 import { Keyv } from 'keyv';
 import { RedisServer, skipRedis } from '#test/redis.js';
+import { MemoryHub } from '../bus/memory-bus.js';
 import { createCache } from '../cache.js';
-import { MemoryHub } from '../memory-bus.js';
 import type { KeyvStore } from './store.js';
 
 const fails = (): never => assert.fail('a filler ran');

@@ -1,7 +1,7 @@
 import type { Clock } from '@dcache/base';
-import { toError } from '../foreign.js';
-import { atEndOfTurn } from '../turn.js';
-import { shared } from '../wait.js';
+import { toError } from '../events/foreign.js';
+import { atEndOfTurn } from '../time/turn.js';
+import { shared } from '../time/wait.js';
 import { Breaker, type BreakerOptions } from './breaker.js';
 import { TimeLimit } from './time-limit.js';
 

@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { HandClock, until } from '@dcache/testing';
+import { MemoryHub } from '../bus/memory-bus.js';
 import { createCache } from '../cache.js';
-import { MemoryHub } from '../memory-bus.js';
 import type { KeyvStore } from './store.js';
 
 /** A store with the API of Keyv. The test can make it fail. */

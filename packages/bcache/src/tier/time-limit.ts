@@ -1,5 +1,5 @@
 import type { Clock } from '@dcache/base';
-import { KeepAlive } from '../wait.js';
+import { KeepAlive } from '../time/wait.js';
 
 interface Waiting {
   readonly untilMs: number;

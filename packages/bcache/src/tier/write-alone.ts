@@ -1,4 +1,4 @@
-import type { Change } from '../core/change.js';
+import type { Change } from '../core/record/change.js';
 import type { FillLeases } from '../fill/fill-leases.js';
 import { LeaseOutcome, LeaseWait, storedMark } from '../fill/lease.js';
 

@@ -1,7 +1,7 @@
 import { QueueMap, QueueSet } from '@dcache/base';
-import { type Change, ChangeKind, noBytes } from '../core/change.js';
-import { isCounter } from '../core/counter.js';
-import type { Host } from '../host.js';
+import { type Change, ChangeKind, noBytes } from '../core/record/change.js';
+import { isCounter } from '../core/record/counter.js';
+import type { Host } from '../node/host.js';
 
 /** A write that the store does not have yet. */
 export interface Waiting {

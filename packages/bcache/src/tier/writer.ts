@@ -1,8 +1,8 @@
 import { pause } from '@dcache/base';
-import { type Change, ChangeKind } from '../core/change.js';
-import { isCounter } from '../core/counter.js';
-import { inNextTurn } from '../turn.js';
-import { Changes } from '../wait.js';
+import { type Change, ChangeKind } from '../core/record/change.js';
+import { isCounter } from '../core/record/counter.js';
+import { inNextTurn } from '../time/turn.js';
+import { Changes } from '../time/wait.js';
 import { writeRecord } from './record.js';
 import { type GuardedStore, type StoreEntry, WriteError } from './store.js';
 import { deletionOf, type QueueOptions, type Waiting, WriteQueue } from './write-queue.js';
@@ -79,7 +79,7 @@ export class StoreWriter {
 
   close(): void {
     this.#isClosed = true;
-    this.#changes.tell();
+    this.#changes.notify();
   }
 
   #soon(delayMs: number): void {
@@ -148,7 +148,7 @@ export class StoreWriter {
     for (const [name] of writes) this.#underWay.delete(name);
     this.#calls--;
     if (this.#calls === 0) this.#isAlone = false;
-    this.#changes.tell();
+    this.#changes.notify();
     const hasFailed = !isWritten || results.includes(false);
     if (this.queue.size > 0) this.#soon(hasFailed ? Math.max(50, this.#options.store.breaker.waitMs) : 0);
   }
@@ -205,7 +205,7 @@ export class StoreWriter {
    */
   async #hasEnded(error: unknown): Promise<boolean> {
     if (!(error instanceof WriteError)) return false;
-    this.#changes.tell();
+    this.#changes.notify();
     return (await Promise.race([error.ended, pause(this.#options.host.options.clock, lostMs)])) ?? false;
   }
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { BusMember } from '../bus.js';
+import type { BusMember } from '../bus/bus.js';
 import { candidatesOf } from './candidates.js';
 
 const member = (id: string, startedMs?: number, protocol = 3): BusMember => ({

@@ -1,4 +1,4 @@
-import type { BusMember } from '../bus.js';
+import type { BusMember } from '../bus/bus.js';
 
 /** The members that can coordinate updates. */
 export interface Candidates {

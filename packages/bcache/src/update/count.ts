@@ -1,6 +1,6 @@
-import { totalOf } from '../core/counter.js';
-import type { Space } from '../core/space.js';
-import type { Replica } from '../replica.js';
+import type { Space } from '../core/memory/space.js';
+import { totalOf } from '../core/record/counter.js';
+import type { Replica } from '../replica/replica.js';
 
 /** A change of a counter that must not exceed a limit. */
 export interface Count {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BytesError } from '@dcache/base';
-import { type Change, ChangeKind } from '../core/change.js';
+import { type Change, ChangeKind } from '../core/record/change.js';
 import { decodeUpdate, encodeUpdate, type UpdateMessage, UpdateType } from './message.js';
 
 const record: Change = {

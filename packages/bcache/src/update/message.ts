@@ -1,4 +1,4 @@
-import type { Change } from '../core/change.js';
+import type { Change } from '../core/record/change.js';
 import {
   decimal,
   decodeFields,
@@ -10,7 +10,7 @@ import {
   stamp,
   text,
   varint,
-} from '../core/fields.js';
+} from '../core/record/fields.js';
 import type { Count } from './count.js';
 
 /** First byte of a message about updates. Those about leases are below 48. Append only. */

@@ -4,10 +4,10 @@ import { pause, systemClock } from '@dcache/base';
 import { HandClock, until } from '@dcache/testing';
 import { closeAll, connected, local } from '#test/local.js';
 import { MapStore } from '#test/map-store.js';
-import type { Bus, BusMember } from '../bus.js';
+import type { Bus, BusMember } from '../bus/bus.js';
+import { MemoryHub } from '../bus/memory-bus.js';
 import { type Cache, createCache } from '../cache.js';
 import { ownerOf } from '../locks/owner.js';
-import { MemoryHub } from '../memory-bus.js';
 import type { CacheOptions } from '../options.js';
 
 const names = ['a', 'b', 'c'];

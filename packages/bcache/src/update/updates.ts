@@ -1,16 +1,16 @@
 import { ArgumentError, redactKey } from '@dcache/base';
-import { type Change, ChangeKind, noBytes, noTags } from '../core/change.js';
-import { isOwnTag } from '../core/counter.js';
-import type { Space } from '../core/space.js';
+import type { Space } from '../core/memory/space.js';
+import { type Change, ChangeKind, noBytes, noTags } from '../core/record/change.js';
+import { isOwnTag } from '../core/record/counter.js';
 import { CacheError } from '../errors.js';
 import type { Loader } from '../fill/loader.js';
 import type { FillDefaults } from '../fill/options.js';
-import type { Host } from '../host.js';
 import type { Activities } from '../locks/activities.js';
 import { Flight } from '../locks/flight.js';
 import type { WaitedLock } from '../locks/wait-message.js';
 import type { Waits } from '../locks/waits.js';
-import type { Held } from '../replica.js';
+import type { Host } from '../node/host.js';
+import type { Held } from '../replica/replica.js';
 import type { Coordinator, Lock } from './coordinator.js';
 import type { Updater } from './options.js';
 

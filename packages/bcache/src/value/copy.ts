@@ -1,4 +1,4 @@
-import { type Stored, UnreadableValue, type ValueCodec } from '../core/entry.js';
+import { type Stored, UnreadableValue, type ValueCodec } from '../core/record/entry.js';
 import { cloneValue } from './clone.js';
 import { decodeValue } from './decode.js';
 import { encodeValue } from './encode.js';

@@ -30,7 +30,7 @@ test('an aged pool of the released version upgrades under traffic without losing
 });
 
 const noOverflow = ['this.#overflow ??= new Overflow()', ''] as const;
-const noWitness = ['change, receiver.witness)', 'change)'] as const;
+const noVoucher = ['change, receiver.voucher)', 'change)'] as const;
 const anySurplus = ['isClearlyMore(status.keys, reachable)', 'status.keys > store.entries.size'] as const;
 const allKeys = ['entries.countLasting(lastingMs)', 'entries.size'] as const;
 
@@ -44,10 +44,10 @@ for (const [bug, story, fault, ...changes] of [
     /full states/,
     ['status === undefined ||', '!status.isPartial ||'],
   ],
-  ['a donor does not vouch', 'catchUp', /lacks/, noWitness],
-  ['a filler does not watch its key', 'fill', /lacks/, ['!this.fills.isUnchangedSince(tag, stamp)', 'true']],
+  ['a donor does not vouch', 'catchUp', /lacks/, noVoucher],
+  ['a filler does not watch its key', 'fill', /lacks/, ['!this.fills.isUnchangedSince(hash, stamp)', 'true']],
   ['a filler does not vouch', 'fill', /lacks/, ['replicator.vouch(updates)', '{}']],
-  ['a filler forgets writes of its key', 'fill', /outdated/, ['this.fills.removed(tag, stamp)', '']],
+  ['a filler forgets writes of its key', 'fill', /outdated/, ['this.fills.removed(hash, stamp)', '']],
 ] as const)
   test(`the simulation of aged pools finds a planted bug: ${bug}`, async () => {
     const { createCache } = await bcacheWith(smallTable, ...changes);
@@ -61,9 +61,9 @@ test('a node that forgets its tombstones never takes an outdated value, on any n
 });
 
 for (const [bug, ...changes] of [
-  ['updates that the sender has not seen are ignored', ['this.tags.add(tagOf(change))', '']],
+  ['updates that the sender has not seen are ignored', ['this.#hashes.add(hashOf(change))', '']],
   ['updates that have left the history are ignored', ['stamp > unseen.unknownUpTo', 'true']],
-  ['the overflow raises no floors', ['this.#forget(tag, stamp);', '']],
+  ['the overflow raises no floors', ['this.#forget(hash, stamp);', '']],
 ] as const)
   test(`the simulation of forgetting nodes finds a planted bug: ${bug}`, async () => {
     const { Replica } = await bcacheWith(...changes);

@@ -31,10 +31,10 @@ test('a pool of the released version upgrades node by node without losing a key'
 
 for (const [bug, story, right, wrong] of [
   ['a closing node leaves at once', 'restart', '!replicator.isHandedOver', 'false'],
-  ['a closing node takes a slow node as absent', 'restart', '!state.isSearching && staying', 'staying'],
+  ['a closing node takes a slow node as absent', 'restart', '!context.isSearching && staying', 'staying'],
   ['a closing node relies on a small peer', 'restart', 'report?.status?.isPartial === false', 'true'],
   ['a partial state counts as complete', 'grow', 'this.store.hasDropped ||', ''],
-  ['a new node does not wait for slow peers', 'grow', '!state.peerReports.has(peer) ||', ''],
+  ['a new node does not wait for slow peers', 'grow', '!context.peerReports.has(peer) ||', ''],
   ['the lease passes through all nodes', 'fill', 'if (claim.hasSeenFailure)', 'if (false)'],
   ['one failure lets all nodes fill', 'fill', 'if (claim.hasSeenFailure)', 'if (true)'],
 ] as const)

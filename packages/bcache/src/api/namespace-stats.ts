@@ -1,0 +1,12 @@
+import type { Space, SpaceCounters } from '../core/memory/space.js';
+
+/** The content of a namespace on one node, and counts since the start. */
+export interface NamespaceStats extends Readonly<SpaceCounters> {
+  readonly keys: number;
+  /** Size of keys, tags and encoded values. */
+  readonly bytes: number;
+}
+
+export function statsOf({ index, bytes, hits, misses, evictions, expirations }: Space): NamespaceStats {
+  return { keys: index.size, bytes, hits, misses, evictions, expirations };
+}

@@ -1,0 +1,26 @@
+import type { Limits } from '../core/memory/budget.js';
+import { maxSlots } from '../core/memory/slots.js';
+import { checkInteger } from './argument.js';
+import { toBytes } from './duration.js';
+
+/** Limits as a program gives them. */
+export interface LimitOptions {
+  readonly maxKeys?: number | undefined;
+  readonly maxBytes?: number | string | undefined;
+}
+
+const maxPossibleKeys = maxSlots - 1;
+export const noLimits: Limits = { maxKeys: maxPossibleKeys, maxBytes: Number.POSITIVE_INFINITY };
+
+/** Checks the limits of a cache or namespace. With `maxBytes` alone there is no limit on keys. */
+export function resolveLimits({ maxKeys, maxBytes }: LimitOptions, defaults: Limits): Limits {
+  return {
+    maxKeys:
+      maxKeys === undefined
+        ? maxBytes === undefined
+          ? defaults.maxKeys
+          : maxPossibleKeys
+        : checkInteger('maxKeys', maxKeys, 1, maxPossibleKeys),
+    maxBytes: maxBytes === undefined ? defaults.maxBytes : toBytes(maxBytes, 'maxBytes'),
+  };
+}

@@ -1,0 +1,56 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { HandClock } from '@dcache/testing';
+import { CacheError } from '../errors.js';
+import { Contacts } from './contacts.js';
+
+const member = { id: 'b', address: 'b:1', streams: 'b:2' };
+
+function contacts(): { contacts: Contacts; clock: HandClock; said: string[] } {
+  const clock = new HandClock();
+  const said: string[] = [];
+  const own = () => ({ id: 'a', address: 'a:1', streams: 'a:2' });
+  const onSilent = ({ code, message }: CacheError): void => void said.push(`${code}: ${message}`);
+  return { contacts: new Contacts({ clock, own, onSilent }), clock, said };
+}
+
+test('a member that never answers is reported once, although it has failed and returned meanwhile', () => {
+  const { contacts: all, clock, said } = contacts();
+  all.joined(member);
+  all.failed('b', new CacheError('unreachable', 'connection refused'));
+  clock.pass(9_000);
+  all.joined(member);
+  assert.deepEqual(said, []);
+  assert.match(all.fault!.message, /connection refused/);
+  clock.pass(1_000);
+  assert.match(said.join(), /^unreachable: peer 'b' at b:2 .*: connection refused\. Correct its option advertise/);
+  clock.pass(60_000);
+  all.joined(member);
+  clock.pass(60_000);
+  assert.equal(said.length, 1);
+});
+
+test('if a member can be reached, the message names the address of this node; a refusal names the options', () => {
+  const { contacts: all, clock, said } = contacts();
+  all.joined(member);
+  all.failed('b', new CacheError('unreachable', 'not yet'));
+  all.reached('b');
+  all.joined({ id: 'c', address: '' });
+  all.failed('c', new CacheError('handshake-refused', 'it has another key'));
+  clock.pass(10_000);
+  assert.match(said[0]!, /cannot reach this node, which announces the address a:2: correct the option advertise/);
+  assert.match(said[1]!, /^handshake-refused: peer 'c' is a member.*another key.*cluster, keyring and tls/);
+});
+
+test('a member that answers or leaves is not reported, and close ends the timers', () => {
+  const { contacts: all, clock, said } = contacts();
+  for (const id of ['b', 'c']) {
+    all.joined({ ...member, id });
+    all.settled(id);
+  }
+  all.joined({ ...member, id: 'd' });
+  all.close();
+  assert.equal(clock.pendingTimers, 0);
+  clock.pass(60_000);
+  assert.deepEqual([said, all.fault], [[], undefined]);
+});

@@ -1,0 +1,119 @@
+import { CacheError } from '../errors.js';
+import { inNextTurn } from '../time/turn.js';
+import { type Bus, type BusHandlers, type BusMember, type BusStats, busProtocol, noStats } from './bus.js';
+
+/**
+ * Connects caches of one process, for tests and experiments. It behaves as a network does: messages arrive in a later
+ * turn of the event loop, also with fake timers.
+ */
+export class MemoryHub {
+  readonly #buses = new Map<string, { bus: MemoryBus; handlers: BusHandlers }>();
+
+  /** Returns the option `bus` of a cache. `id` becomes its `peerId`. */
+  bus(id: string): Bus {
+    return new MemoryBus(this, id);
+  }
+
+  /** Members that are separated from the rest by a partition. They still reach each other. */
+  readonly #cut = new Set<string>();
+
+  cut(id: string): void {
+    this.#change(() => this.#cut.add(id));
+  }
+
+  heal(id: string): void {
+    this.#change(() => this.#cut.delete(id));
+  }
+
+  enter(bus: MemoryBus, handlers: BusHandlers): void {
+    this.#replace(bus.id);
+    const isFirst = this.#buses.size === 0;
+    this.#change(() => this.#buses.set(bus.id, { bus, handlers }));
+    if (isFirst) handlers.alone();
+  }
+
+  leave(bus: MemoryBus): void {
+    if (this.holds(bus)) this.#change(() => this.#buses.delete(bus.id));
+  }
+
+  /** As in a network, a later node takes over an id, and the earlier one works alone. */
+  #replace(id: string): void {
+    const held = this.#buses.get(id);
+    if (held === undefined) return;
+    this.leave(held.bus);
+    held.handlers.peers([]);
+    held.handlers.error(new CacheError('duplicate-id', `another cache uses the id '${id}'; give each its own`));
+    held.handlers.alone();
+  }
+
+  others(id: string): string[] {
+    if (!this.#buses.has(id)) return [];
+    return [...this.#buses.keys()].filter((other) => other !== id && this.#cut.has(id) === this.#cut.has(other));
+  }
+
+  /** Whether the bus is started, and no later one has taken over its id. */
+  holds(bus: MemoryBus): boolean {
+    return this.#buses.get(bus.id)?.bus === bus;
+  }
+
+  deliver(from: string, to: string, bytes: Uint8Array): void {
+    // Delivered in a later turn, as from a socket. Each receiver gets its own copy.
+    inNextTurn(() => {
+      if (this.others(to).includes(from)) this.#buses.get(to)?.handlers.message(from, bytes.slice());
+    });
+  }
+
+  #change(change: () => void): void {
+    const before = new Map([...this.#buses.keys()].map((id) => [id, this.others(id)]));
+    change();
+    for (const [id, { handlers }] of this.#buses) {
+      const was = before.get(id) ?? [];
+      const now = this.others(id);
+      handlers.peers(now);
+      for (const other of now.filter((name) => !was.includes(name))) {
+        handlers.member('member-join', { id: other, address: '' });
+        handlers.connected(other);
+      }
+      for (const other of was.filter((name) => !now.includes(name)))
+        handlers.member('member-failed', { id: other, address: '' });
+    }
+  }
+}
+
+class MemoryBus implements Bus {
+  readonly id: string;
+  readonly #hub: MemoryHub;
+
+  constructor(hub: MemoryHub, id: string) {
+    this.#hub = hub;
+    this.id = id;
+  }
+
+  get #others(): string[] {
+    return this.#hub.holds(this) ? this.#hub.others(this.id) : [];
+  }
+
+  async start(handlers: BusHandlers): Promise<void> {
+    this.#hub.enter(this, handlers);
+  }
+
+  members(): readonly BusMember[] {
+    return [this.id, ...this.#others].map((id) => ({ id, address: '', protocol: busProtocol }));
+  }
+
+  broadcast(bytes: Uint8Array): void {
+    for (const other of this.#others) this.#hub.deliver(this.id, other, bytes);
+  }
+
+  send(to: string, bytes: Uint8Array): void {
+    if (this.#others.includes(to)) this.#hub.deliver(this.id, to, bytes);
+  }
+
+  async stop(): Promise<void> {
+    this.#hub.leave(this);
+  }
+
+  stats(): BusStats {
+    return noStats;
+  }
+}

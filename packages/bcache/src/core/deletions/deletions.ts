@@ -1,0 +1,177 @@
+// What was deleted must not come back with a late message, so a node remembers the versions of deletions.
+//
+// Example: a deletes k while b is disconnected. b still sends its older value of k afterwards. a finds its deletion,
+// ignores the value, and b gets the deletion.
+
+import type { Space } from '../memory/space.js';
+import { type Change, ChangeKind, noBytes, noTags, prefixOf, prefixTag } from '../record/change.js';
+import { type Floor, higherFloor } from '../record/counter.js';
+import { compareVersions, rankOf, type Tombstone, type Version } from '../record/version.js';
+import { freedHash, HashedTombstones, keyHash, tagHash } from './hashed-tombstones.js';
+
+/** Most invalidated tags of a namespace that are kept for a slow fill. */
+const maxTagsForFills = 65_536;
+
+/**
+ * The versions of what is gone, so that nothing older comes back. Each deletion of a key, a namespace, a tag or a
+ * prefix is kept as a tombstone for some time, and after that as a hashed tombstone.
+ */
+export class Deletions {
+  readonly hashedTombstones: HashedTombstones;
+  readonly #now: () => number;
+  readonly #delayMs: number;
+
+  constructor(hashedTombstones: number, delayMs: number, now: () => number) {
+    this.hashedTombstones = new HashedTombstones(hashedTombstones);
+    this.#delayMs = delayMs;
+    this.#now = now;
+  }
+
+  /**
+   * Whether a write of this version was deleted together with its namespace, a tag or a prefix. With `isCertain`,
+   * dropped hashed tombstones do not count.
+   */
+  covers(space: Space, key: string, version: Version, tags: readonly string[], isCertain = false): boolean {
+    if (space.cleared !== undefined && !beats(version, space.cleared)) return true;
+    if (space.floor.stamp >= version.stamp && higherFloor(space.floor, floorOf(version)) === space.floor) return true;
+    const mayBeHashed = version.stamp <= this.hashedTombstones.lastGroupStamp;
+    if (mayBeHashed && this.#isOutdated(freedHash(space.name), version, isCertain)) return true;
+    const isInvalidated = (tag: string): boolean => {
+      const invalidated = space.invalidated.get(tag);
+      if (invalidated !== undefined && !beats(version, invalidated)) return true;
+      return mayBeHashed && this.#isOutdated(tagHash(space.name, tag), version, isCertain);
+    };
+    return someTag(space, key, tags, isInvalidated);
+  }
+
+  /**
+   * Whether a newer version of a key that is not held is known. With `isCertain`, dropped hashed tombstones do not
+   * count.
+   */
+  outdates(space: Space, key: string, version: Version, isCertain = false): boolean {
+    const tombstone = space.tombstones.get(key);
+    if (tombstone !== undefined && !beats(version, tombstone)) return true;
+    return this.#isOutdated(keyHash(space.name, key), version, isCertain);
+  }
+
+  /** Whether a key was deleted at a stamp or later, by itself or with a tag, a prefix or its namespace. */
+  knowsSince(stamp: number, space: Space, key: string, tags: readonly string[]): boolean {
+    const deletedAt = space.tombstones.get(key)?.stamp ?? 0;
+    return deletedAt >= stamp || this.covers(space, key, { stamp, dot: stamp, origin: '' }, tags, true);
+  }
+
+  /** Whether this node has learned of such a deletion after a monotonic time, however old the deletion itself is. */
+  hasLearnedAfter(ms: number, space: Space, key: string, tags: readonly string[]): boolean {
+    const isNews = (dead: Tombstone | undefined): boolean => dead !== undefined && dead.atMs > ms;
+    if (isNews(space.cleared) || isNews(space.tombstones.get(key))) return true;
+    return someTag(space, key, tags, (tag) => isNews(space.invalidated.get(tag)));
+  }
+
+  #isOutdated(tag: number, { stamp, origin }: Version, isCertain: boolean): boolean {
+    const rank = rankOf(origin);
+    return isCertain
+      ? this.hashedTombstones.knowsNewer(tag, stamp, rank)
+      : this.hashedTombstones.outdates(tag, stamp, rank);
+  }
+
+  /** The latest known deletion of a key, by itself or with its tags, prefix or namespace. */
+  floorOf(space: Space, key: string, tags: readonly string[]): Floor {
+    const floors = [space.floor, this.#floor(space.tombstones.get(key), keyHash(space.name, key))];
+    if (space.cleared !== undefined) floors.push(floorOf(space.cleared));
+    someTag(space, key, tags, (tag) => {
+      floors.push(this.#floor(space.invalidated.get(tag), tagHash(space.name, tag)));
+      return false;
+    });
+    return floors.reduce(higherFloor);
+  }
+
+  #floor(dead: Tombstone | undefined, hash: number): Floor {
+    const hashed = this.hashedTombstones.versionOf(hash);
+    return dead === undefined ? hashed : higherFloor(hashed, floorOf(dead));
+  }
+
+  delete(space: Space, change: Change): void {
+    // Deleted first, so that the map stays in the order of age.
+    space.tombstones.delete(change.key);
+    space.tombstones.set(change.key, this.#tombstone(change));
+  }
+
+  /** False if a newer one is known. */
+  clear(space: Space, change: Change): boolean {
+    if (space.cleared !== undefined && !beats(change, space.cleared)) return false;
+    space.cleared = this.#tombstone(change);
+    for (const [key, tombstone] of space.tombstones) if (beats(change, tombstone)) space.tombstones.delete(key);
+    return true;
+  }
+
+  /** False if a newer one is known. */
+  invalidate(space: Space, change: Change): boolean {
+    const { key: tag } = change;
+    const known = space.invalidated.get(tag);
+    if (known !== undefined && !beats(change, known)) return false;
+    if (this.#isOutdated(tagHash(space.name, tag), change, true)) return false;
+    space.invalidated.delete(tag);
+    space.invalidated.set(tag, this.#tombstone(change));
+    const prefix = prefixOf(tag);
+    if (prefix !== undefined) space.prefixes.add(prefix);
+    return true;
+  }
+
+  /** Deletions from before this time are old. */
+  get beforeMs(): number {
+    return this.#now() - this.#delayMs;
+  }
+
+  /** Old tombstones become hashed tombstones. */
+  tick(space: Space): void {
+    const { hashedTombstones, beforeMs: before } = this;
+    for (const [key, tombstone] of space.tombstones) {
+      if (tombstone.atMs > before) break;
+      space.tombstones.delete(key);
+      hashedTombstones.add(keyHash(space.name, key), tombstone.stamp, rankOf(tombstone.origin));
+    }
+    let fillStart: number | undefined;
+    for (const [tag, tombstone] of space.invalidated) {
+      if (tombstone.atMs > before) break;
+      // The tags of a fill are known only at its end.
+      fillStart ??= hashedTombstones.fills.oldestStart();
+      if (tombstone.stamp >= fillStart && space.invalidated.size <= maxTagsForFills) break;
+      space.invalidated.delete(tag);
+      const prefix = prefixOf(tag);
+      if (prefix !== undefined) space.prefixes.retire(prefix, tombstone);
+      hashedTombstones.addGroup(tagHash(space.name, tag), tombstone.stamp, rankOf(tombstone.origin));
+    }
+  }
+
+  /** The tombstones of a namespace as records. */
+  *of(space: Space): Generator<Change> {
+    if (space.cleared !== undefined) yield deadRecord(ChangeKind.clear, space, '', space.cleared);
+    for (const [tag, tombstone] of space.invalidated) yield deadRecord(ChangeKind.invalidate, space, tag, tombstone);
+    for (const [prefix, tombstone] of space.prefixes.retired)
+      yield deadRecord(ChangeKind.invalidate, space, prefixTag(prefix), tombstone);
+    for (const [key, tombstone] of space.tombstones) yield deadRecord(ChangeKind.delete, space, key, tombstone);
+  }
+
+  #tombstone({ stamp, dot, origin }: Change): Tombstone {
+    return { stamp, dot, origin, atMs: this.#now() };
+  }
+}
+
+/** A deletion as counters contain it. */
+export function floorOf({ stamp, origin }: Version): Floor {
+  return { stamp, rank: rankOf(origin) };
+}
+
+export function deadRecord(kind: ChangeKind, space: Space, key: string, version: Version): Change {
+  const { stamp, dot, origin } = version;
+  return { kind, space: space.name, key, stamp, dot, origin, expiresAtMs: 0, graceMs: 0, tags: noTags, value: noBytes };
+}
+
+/** Whether one of the tags matches, or a deleted prefix of the key, which is a tag too. */
+function someTag(space: Space, key: string, tags: readonly string[], matches: (tag: string) => boolean): boolean {
+  return tags.some(matches) || space.prefixes.some(key, (prefix) => matches(prefixTag(prefix)));
+}
+
+function beats(version: Version, other: Version): boolean {
+  return compareVersions(version, other) > 0;
+}

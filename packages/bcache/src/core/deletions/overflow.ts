@@ -1,0 +1,62 @@
+// While a node takes old records, it must not forget any hashed tombstone.
+//
+// Example: b joins and takes sessions from yesterday, while other keys expire on b. Their hashed tombstones overflow the
+// table. If b dropped them, it could no longer tell whether a session was among them, and would have to refuse it.
+
+/** 16 MiB, for 786,432 tombstones. */
+const maxPlaces = 2 ** 20;
+
+/**
+ * The hashed tombstones that did not fit their table: the highest stamp of each hash. Open addressing with linear
+ * probing, at most three quarters full, 16 bytes for each place.
+ */
+export class Overflow {
+  /** Hash and stamp of place p at 2p and 2p + 1. The stamp 0 marks a free place. */
+  #places = new Float64Array(2 * 16);
+  #size = 0;
+
+  get isFull(): boolean {
+    return this.#size >= maxPlaces * 0.75;
+  }
+
+  /** Returns false if there is no room. */
+  add(hash: number, stamp: number): boolean {
+    if (this.isFull) return false;
+    if (this.#size >= (this.#places.length / 2) * 0.75) this.#grow();
+    const at = this.#find(hash);
+    const held = this.#places[at + 1]!;
+    if (held === 0) this.#size++;
+    this.#places[at] = hash;
+    this.#places[at + 1] = Math.max(held, stamp);
+    return true;
+  }
+
+  /** 0 if the hash is unknown. */
+  stampOf(hash: number): number {
+    return this.#places[this.#find(hash) + 1]!;
+  }
+
+  forEach(visit: (hash: number, stamp: number) => void): void {
+    visitAll(this.#places, visit);
+  }
+
+  /** The index of the place of a hash, or of the free place for it. */
+  #find(hash: number): number {
+    const places = this.#places;
+    const mask = places.length - 1;
+    let at = ((hash >>> 0) << 1) & mask;
+    while (places[at + 1] !== 0 && places[at] !== hash) at = (at + 2) & mask;
+    return at;
+  }
+
+  #grow(): void {
+    const old = this.#places;
+    this.#places = new Float64Array(old.length * 2);
+    this.#size = 0;
+    visitAll(old, (hash, stamp) => this.add(hash, stamp));
+  }
+}
+
+function visitAll(places: Float64Array, visit: (hash: number, stamp: number) => void): void {
+  for (let at = 0; at < places.length; at += 2) if (places[at + 1] !== 0) visit(places[at]!, places[at + 1]!);
+}

@@ -1,0 +1,46 @@
+// The result of a filler has the stamp of its start, so it is old when it is stored. The node watches the key meanwhile.
+//
+// Example: a fills k for ten seconds, while a million other keys are evicted. The table of hashed tombstones has long
+// forgotten the first of them. But none of them was k, so a keeps the result.
+
+interface Watched {
+  /** The start stamps of the fills of the key, in ascending order. */
+  readonly starts: number[];
+  /** The highest stamp of the versions of the key that were removed since the first start. */
+  removed: number;
+}
+
+/** The keys that this node fills or has locked for an update, by the hashes of their tombstones. */
+export class RunningFills {
+  readonly #watched = new Map<number, Watched>();
+
+  /** `stamp` is higher than all that this node has seen. Returns the function that ends the fill. Call it once. */
+  begin(hash: number, stamp: number): () => void {
+    const watched = this.#watched.get(hash) ?? { starts: [], removed: 0 };
+    this.#watched.set(hash, watched);
+    watched.starts.push(stamp);
+    return () => {
+      watched.starts.splice(watched.starts.indexOf(stamp), 1);
+      if (watched.starts.length === 0) this.#watched.delete(hash);
+    };
+  }
+
+  /** A version of a key was removed. */
+  removed(hash: number, stamp: number): void {
+    const watched = this.#watched.size === 0 ? undefined : this.#watched.get(hash);
+    if (watched !== undefined) watched.removed = Math.max(watched.removed, stamp);
+  }
+
+  /** Whether a key was watched since a stamp, and no version from then on was removed. */
+  isUnchangedSince(hash: number, stamp: number): boolean {
+    const watched = this.#watched.get(hash);
+    return watched !== undefined && watched.starts[0]! <= stamp && watched.removed < stamp;
+  }
+
+  /** The start of the oldest fill, or Infinity. */
+  oldestStart(): number {
+    let oldest = Number.POSITIVE_INFINITY;
+    for (const { starts } of this.#watched.values()) oldest = Math.min(oldest, starts[0]!);
+    return oldest;
+  }
+}

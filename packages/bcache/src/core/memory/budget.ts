@@ -1,0 +1,54 @@
+import type { EvictReason } from '../record/entry.js';
+import type { Policy } from './policy.js';
+
+export interface Limits {
+  readonly maxKeys: number;
+  /** Greatest number of bytes of keys, tags and values. Infinity for no limit. */
+  readonly maxBytes: number;
+}
+
+/** An entry above this share of `maxBytes` would evict nearly all others. */
+const largestShare = 0.9;
+
+/**
+ * The entries that share a limit, and the policy that chooses which of them is evicted. Example: a cache has a budget of
+ * 1,000 keys, and its namespace `reports` one of 10. The 11th report evicts another report, and never a session. All
+ * other namespaces share the budget of the cache.
+ */
+export class Budget {
+  readonly policy: Policy;
+  readonly #limits: Limits;
+  /** Number of entries, and their size. */
+  count = 0;
+  bytes = 0;
+
+  constructor(policy: Policy, limits: Limits) {
+    this.policy = policy;
+    this.#limits = limits;
+  }
+
+  hasLimits({ maxKeys, maxBytes }: Limits): boolean {
+    return this.#limits.maxKeys === maxKeys && this.#limits.maxBytes === maxBytes;
+  }
+
+  /** Whether an entry of this size may evict others. */
+  mayEvictFor(bytes: number): boolean {
+    return bytes <= this.#limits.maxBytes * largestShare;
+  }
+
+  get freeBytes(): number {
+    return this.#limits.maxBytes - this.bytes;
+  }
+
+  /** Whether next to no room is left. */
+  get isFull(): boolean {
+    return this.count >= this.#limits.maxKeys || this.freeBytes < this.bytes / 1000;
+  }
+
+  /** Why an entry has to be evicted. The last one stays. */
+  get excess(): EvictReason | undefined {
+    if (this.count <= 1) return undefined;
+    if (this.count > this.#limits.maxKeys) return 'maxKeys';
+    return this.bytes > this.#limits.maxBytes ? 'maxBytes' : undefined;
+  }
+}

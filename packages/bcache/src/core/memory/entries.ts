@@ -1,0 +1,393 @@
+// The values that a node holds. Each node decides for itself what it evicts and expires.
+//
+// Example: a has room for 1,000 keys and b for 10. Both get all records. b evicts most of them, and sends nothing about
+// this: a still has them.
+
+import { assert } from '@dcache/base';
+import { noTags } from '../record/change.js';
+import { isOwnTag } from '../record/counter.js';
+import type { EvictReason, Extra, Put, RemoveReason, Stored, ValueCodec } from '../record/entry.js';
+import type { Version } from '../record/version.js';
+import { Budget, type Limits } from './budget.js';
+import type { EntriesOptions, Removal } from './entries-options.js';
+import { Extras } from './extras.js';
+import { cloneBit, extraBit, partialBit, policyMask, Slots } from './slots.js';
+import { Names, type Space } from './space.js';
+
+const noExtra: Extra = { dot: 0, graceMs: 0, tags: noTags, fillMs: 0 };
+const sweepSlots = 8192;
+/** Unused origins are dropped when there are this many new ones. */
+const originSlack = 1024;
+
+/**
+ * The values of this node, limited by number and by size. It evicts and expires them. It does not compare versions:
+ * `merge.ts` does this before it stores a value.
+ */
+export class Entries {
+  readonly slots: Slots;
+  /** Of all namespaces without limits of their own. */
+  #shared: Budget;
+  #bytes = 0;
+  #count = 0;
+  /** Whether any value was ever stored that a `get` has to copy. If not, a hit need not read the marks. */
+  #hasClones = false;
+  readonly #options: EntriesOptions;
+  readonly #now: (deadlineMs?: number) => number;
+  readonly #codec: ValueCodec;
+  readonly #origins = new Names();
+  #originsChecked = originSlack;
+  readonly #extras: Extras;
+  #sweepAt = 0;
+  /** Makes the error for each access after `release`. */
+  #released: (() => Error) | undefined;
+
+  constructor(options: EntriesOptions) {
+    this.#options = options;
+    this.#now = options.now;
+    this.#codec = options.codec;
+    // One more than the limit: a new entry is added before another one is evicted.
+    this.slots = new Slots(options.maxKeys + 1);
+    this.#extras = new Extras(this.slots);
+    this.#shared = this.#budget(options);
+  }
+
+  #budget(limits: Limits): Budget {
+    return new Budget(this.#options.createPolicy(this.slots, limits.maxKeys), limits);
+  }
+
+  /** Gives a namespace a budget of its own. Its entries no longer count towards the limits of the cache. */
+  limit(space: Space, limits: Limits): void {
+    if (space.budget?.hasLimits(limits) === true && space.budget !== this.#shared) return;
+    const held = space.index.slots();
+    for (const slot of held) this.#leave(space, slot);
+    space.budget = this.#budget(limits);
+    this.slots.unlimit();
+    for (const slot of held) {
+      space.budget.policy.inserted(slot);
+      space.budget.count++;
+      space.budget.bytes += this.slots.sizes[slot]!;
+    }
+    const { budget } = space;
+    for (const slot of held)
+      if (budget.freeBytes < 0 && !budget.mayEvictFor(this.slots.sizes[slot]!)) this.evict(slot, 'maxBytes');
+    this.#evictExcess(budget, space.index.slots().at(-1) ?? -1);
+  }
+
+  /** Whether an entry of this size can be stored without emptying its budget. */
+  admits(space: Space, key: string, bytes: number): boolean {
+    const budget = space.budget ?? this.#shared;
+    if (budget.mayEvictFor(bytes)) return true;
+    const slot = space.index.find(key);
+    return bytes <= budget.freeBytes + (slot < 0 ? 0 : this.slots.sizes[slot]!);
+  }
+
+  /** Whether the limits of the cache are reached. */
+  get isFull(): boolean {
+    return this.#shared.isFull;
+  }
+
+  /** An entry no longer counts towards its budget. */
+  #leave({ budget }: Space, slot: number): void {
+    budget!.policy.removed(slot);
+    budget!.count--;
+    budget!.bytes -= this.slots.sizes[slot]!;
+  }
+
+  /** `written` was just written, and stays. */
+  #evictExcess(budget: Budget, written: number): void {
+    for (let cause = budget.excess; cause !== undefined; cause = budget.excess)
+      this.evict(budget.policy.victim(written), cause);
+  }
+
+  /** Number of entries, including expired ones within their grace. */
+  get size(): number {
+    return this.#count;
+  }
+
+  /** Number of entries that are kept for longer than this time. Takes a millisecond for a million entries. */
+  countLasting(forMs: number): number {
+    const { deadlines, highWater } = this.slots;
+    const untilMs = this.#now() + forMs;
+    let count = this.#count;
+    for (let slot = 0; slot < highWater; slot++)
+      if (deadlines[slot]! <= untilMs && deadlines[slot]! + this.#graceAt(slot) <= untilMs) count--;
+    return count;
+  }
+
+  #graceAt(slot: number): number {
+    return (this.slots.marks[slot]! & extraBit) === 0 ? 0 : this.#extras.graceAt(slot);
+  }
+
+  /** Size of their keys, tags and values. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** The fresh value, or undefined. Throws after `release`. */
+  get(space: Space, key: string): unknown {
+    const slot = space.index.find(key);
+    if (slot < 0) {
+      // Only a miss has to check this: after `release` there are no hits.
+      if (this.#released !== undefined) throw this.#released();
+      space.misses++;
+      return undefined;
+    }
+    const { slots } = this;
+    const deadlineMs = slots.deadlines[slot]!;
+    if (deadlineMs !== Infinity && deadlineMs <= this.#now(deadlineMs) && !this.#renew(slot)) {
+      space.misses++;
+      this.#expireIfDue(slot);
+      return undefined;
+    }
+    space.hits++;
+    // A namespace with entries has a budget.
+    space.budget!.policy.touched(slot);
+    const value = slots.pairs[slot * 2 + 1];
+    return !this.#hasClones || (slots.marks[slot]! & cloneBit) === 0 ? value : this.#codec.clone(value);
+  }
+
+  /** The slot of a key, fresh or expired, or -1. Has no effect on statistics and eviction. */
+  find(space: Space, key: string): number {
+    return space.index.find(key);
+  }
+
+  /** The slot of a fresh value, or -1. */
+  findFresh(space: Space, key: string): number {
+    const slot = space.index.find(key);
+    return slot >= 0 && this.#isFresh(slot) ? slot : -1;
+  }
+
+  #isFresh(slot: number): boolean {
+    const deadlineMs = this.slots.deadlines[slot]!;
+    return deadlineMs > this.#now(deadlineMs) || this.#renew(slot);
+  }
+
+  #renew(slot: number): boolean {
+    return (this.slots.marks[slot]! & extraBit) !== 0 && this.#options.renew(slot);
+  }
+
+  /** Whether there is a fresh value. The knowledge that there is none is kept as an entry with the value undefined. */
+  holdsValue(space: Space, key: string): boolean {
+    const slot = this.findFresh(space, key);
+    return slot >= 0 && this.slots.pairs[slot * 2 + 1] !== undefined;
+  }
+
+  valueAt(slot: number): unknown {
+    const value = this.slots.pairs[slot * 2 + 1];
+    return (this.slots.marks[slot]! & cloneBit) === 0 ? value : this.#codec.clone(value);
+  }
+
+  /** The value as it is held. The caller must copy it if `cloneOnGet` is set. */
+  storedAt(slot: number): Stored {
+    return { value: this.slots.pairs[slot * 2 + 1], cloneOnGet: (this.slots.marks[slot]! & cloneBit) !== 0 };
+  }
+
+  deadlineAt(slot: number): number {
+    return this.slots.deadlines[slot]!;
+  }
+
+  stampAt(slot: number): number {
+    return this.slots.stamps[slot]!;
+  }
+
+  dotAt(slot: number): number {
+    return Math.max(this.slots.stamps[slot]!, this.extraAt(slot).dot);
+  }
+
+  originAt(slot: number): string {
+    return this.#origins.name(Math.floor(this.slots.owners[slot]! / 4096));
+  }
+
+  versionAt(slot: number): Version {
+    return { stamp: this.stampAt(slot), origin: this.originAt(slot), dot: this.dotAt(slot) };
+  }
+
+  /** The hash of the origin. */
+  rankAt(slot: number): number {
+    return this.#origins.rank(Math.floor(this.slots.owners[slot]! / 4096));
+  }
+
+  spaceAt(slot: number): Space {
+    return this.#options.spaceOf(this.slots.owners[slot]! & 0xfff);
+  }
+
+  extraAt(slot: number): Extra {
+    return slot < 0 || (this.slots.marks[slot]! & extraBit) === 0 ? noExtra : this.#extras.at(slot);
+  }
+
+  /** When this process began its part of the counter in a slot, as a stamp. 0 if it has none. */
+  begunAt(slot: number): number {
+    return slot < 0 || (this.slots.marks[slot]! & extraBit) === 0 ? 0 : this.#extras.begunAt(slot);
+  }
+
+  /** Whether the second tier may have parts of the counter in a slot that this node has evicted, or never had. */
+  isPartial(slot: number): boolean {
+    return (this.slots.marks[slot]! & partialBit) !== 0;
+  }
+
+  /** The counter in a slot now has all parts that the second tier had, unless the entry is younger than `minAgeMs`. */
+  complete(slot: number, minAgeMs: number): void {
+    if (this.#now() - this.#extras.createdAt(slot) >= minAgeMs) this.slots.marks[slot]! &= ~partialBit;
+  }
+
+  /** Slots of all entries, or of those of one namespace. Entries may be added and removed meanwhile. */
+  *all(space?: Space): Generator<number> {
+    // With many entries of other namespaces, a list of these few is faster.
+    if (space !== undefined && space.index.size * 8 < this.slots.highWater) {
+      for (const slot of space.index.slots())
+        if (this.slots.keyAt(slot) !== undefined && (this.slots.owners[slot]! & 0xfff) === space.id) yield slot;
+      return;
+    }
+    for (let slot = 0; slot < this.slots.highWater; slot++) {
+      if (this.slots.keyAt(slot) === undefined) continue;
+      if (space === undefined || (this.slots.owners[slot]! & 0xfff) === space.id) yield slot;
+    }
+  }
+
+  /** Slots of the keys with a prefix. Visits each key of the namespace. */
+  *withPrefix(space: Space, prefix: string): Generator<number> {
+    for (const slot of this.all(space)) if (this.slots.keyAt(slot)!.startsWith(prefix)) yield slot;
+  }
+
+  /** Fresh keys of a namespace. */
+  *keysOf(space: Space): Generator<string> {
+    const { slots } = this;
+    for (const slot of this.all(space))
+      if (this.#isFresh(slot) && slots.pairs[slot * 2 + 1] !== undefined) yield slots.keyAt(slot)!;
+  }
+
+  /** Stores a value in place of the present one. If there are too many entries or bytes, others are evicted. */
+  put(space: Space, key: string, put: Put): void {
+    // A getter of the value may have closed the cache.
+    if (this.#released !== undefined) throw this.#released();
+    let slot = space.index.find(key);
+    const { slots } = this;
+    if (slot < 0) {
+      if (space.id < 0) this.#options.onFirst(space);
+      space.budget ??= this.#shared;
+      slot = slots.take();
+      slots.pairs[slot * 2] = key;
+      slots.marks[slot] = partialBit;
+      space.index.add(key, slot);
+      this.#count++;
+      space.budget.count++;
+      this.#write(slot, space, put);
+      if (put.begun !== undefined) this.#extras.create(slot, this.#now());
+      space.budget.policy.inserted(slot);
+    } else {
+      this.#untag(space, slot);
+      this.#resize(space, -slots.sizes[slot]!);
+      this.#write(slot, space, put);
+      space.budget!.policy.touched(slot);
+    }
+    for (const tag of put.tags) if (isOwnTag(tag)) space.tagged.add(tag, slot);
+    this.#evictExcess(space.budget!, slot);
+  }
+
+  /** Removes an entry on this node only. */
+  evict(slot: number, cause: EvictReason): void {
+    this.spaceAt(slot).evictions++;
+    this.remove(slot, 'evict', true, cause);
+  }
+
+  /** `keepsVersion`: nothing older than the entry may come back. */
+  remove(slot: number, reason: RemoveReason, keepsVersion = true, cause?: EvictReason): void {
+    const space = this.spaceAt(slot);
+    const key = this.slots.keyAt(slot)!;
+    space.index.remove(key, slot);
+    this.#free({ slot, space, key, reason, cause, keepsVersion });
+    if (space.index.size === 0) this.#options.onLast(space);
+  }
+
+  /** Deletes the entries of a namespace that match, and keeps no versions. A new index is faster than many removals. */
+  clear(space: Space, matches: (slot: number) => boolean): void {
+    if (space.index.size === 0) return;
+    const kept: number[] = [];
+    for (const slot of this.all(space)) {
+      const key = this.slots.keyAt(slot)!;
+      if (matches(slot)) this.#free({ slot, space, key, reason: 'delete', cause: undefined, keepsVersion: false });
+      else kept.push(slot);
+    }
+    space.index.release();
+    for (const slot of kept) space.index.add(this.slots.keyAt(slot)!, slot);
+    if (kept.length === 0) this.#options.onLast(space);
+  }
+
+  #free(removal: Removal): void {
+    const { slot, space } = removal;
+    this.#untag(space, slot);
+    space.budget!.policy.removed(slot);
+    space.budget!.count--;
+    this.#resize(space, -this.slots.sizes[slot]!);
+    this.#count--;
+    this.#options.onRemove(removal);
+    this.#extras.free(slot);
+    this.slots.give(slot);
+  }
+
+  #resize(space: Space, bytes: number): void {
+    this.#bytes += bytes;
+    space.bytes += bytes;
+    space.budget!.bytes += bytes;
+  }
+
+  /** Removes everything. From then on each access throws the error that `fault` makes. */
+  release(fault: () => Error): void {
+    this.#released = fault;
+    this.#count = 0;
+    this.#bytes = 0;
+    this.slots.release();
+    this.#extras.release();
+    this.#shared = this.#budget(this.#options);
+  }
+
+  /** Removes expired entries. Each call visits a few thousand slots. */
+  tick(): void {
+    const now = this.#now();
+    const end = this.slots.highWater;
+    for (let i = Math.min(sweepSlots, end); i > 0; i--) {
+      if (this.#sweepAt >= end) this.#sweepAt = 0;
+      const slot = this.#sweepAt++;
+      if (this.slots.deadlines[slot]! <= now && this.slots.keyAt(slot) !== undefined) this.#expireIfDue(slot);
+    }
+    if (this.#origins.size > this.#originsChecked) this.#forgetOrigins();
+  }
+
+  #write(slot: number, space: Space, put: Put): void {
+    const { slots } = this;
+    const { graceMs, tags, fillMs } = put;
+    const needsExtra = graceMs > 0 || tags.length > 0 || fillMs > 0 || put.dot !== put.stamp;
+    const origin = this.#origins.id(put.origin);
+    assert(origin < 2 ** 20, 'origins have 20 bits');
+    slots.pairs[slot * 2 + 1] = put.value;
+    slots.deadlines[slot] = put.deadlineMs;
+    slots.stamps[slot] = put.stamp;
+    slots.sizes[slot] = put.bytes;
+    slots.owners[slot] = origin * 4096 + space.id;
+    const kept = slots.marks[slot]! & (put.begun === undefined ? policyMask : policyMask | partialBit);
+    slots.marks[slot] = kept | (put.cloneOnGet ? cloneBit : 0) | (needsExtra ? extraBit : 0);
+    if (put.cloneOnGet) this.#hasClones = true;
+    if (needsExtra) this.#extras.set(slot, put);
+    else this.#extras.free(slot);
+    this.#resize(space, put.bytes);
+  }
+
+  #untag(space: Space, slot: number): void {
+    if ((this.slots.marks[slot]! & extraBit) === 0) return;
+    for (const tag of this.#extras.tagsAt(slot)) space.tagged.remove(tag, slot);
+  }
+
+  #expireIfDue(slot: number): void {
+    if (this.#renew(slot)) return;
+    if (this.slots.deadlines[slot]! + this.#graceAt(slot) > this.#now()) return;
+    this.spaceAt(slot).expirations++;
+    this.remove(slot, 'expire');
+  }
+
+  #forgetOrigins(): void {
+    const used = new Set<number>();
+    for (const slot of this.all()) used.add(Math.floor(this.slots.owners[slot]! / 4096));
+    this.#origins.retain(used);
+    this.#originsChecked = this.#origins.size + originSlack;
+  }
+}

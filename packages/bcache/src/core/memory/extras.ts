@@ -1,0 +1,86 @@
+// The fields that only some entries have. They are in arrays like the others (`slots.ts`), because every value of a
+// filler has two of them, and an object for each entry would take more memory than the entry itself.
+//
+// Example: a fills k, and the filler takes 20 ms. The time of the filler and the dot are stored at the slot of k. As
+// long as no value has tags, the array of tags is empty.
+
+import { noTags } from '../record/change.js';
+import type { Extra, Put } from '../record/entry.js';
+import { copyInto, lengthen, type Slots } from './slots.js';
+
+const noNumbers = new Float64Array(0);
+
+/** The `Extra` of entries by slot. An array is allocated when an entry first needs it. */
+export class Extras {
+  readonly #slots: Slots;
+  #dots: Float64Array = noNumbers;
+  #graces: Float64Array = noNumbers;
+  #fillTimes: Float64Array = noNumbers;
+  #begun: Float64Array = noNumbers;
+  #created: Float64Array = noNumbers;
+  /** A single tag needs no array. */
+  #tags: (string | readonly string[] | undefined)[] = [];
+
+  constructor(slots: Slots) {
+    this.#slots = slots;
+  }
+
+  at(slot: number): Extra {
+    return {
+      dot: this.#dots[slot] ?? 0,
+      graceMs: this.graceAt(slot),
+      fillMs: this.#fillTimes[slot] ?? 0,
+      tags: this.tagsAt(slot),
+    };
+  }
+
+  tagsAt(slot: number): readonly string[] {
+    const tags = this.#tags[slot] ?? noTags;
+    return typeof tags === 'string' ? [tags] : tags;
+  }
+
+  graceAt(slot: number): number {
+    return this.#graces[slot] ?? 0;
+  }
+
+  begunAt(slot: number): number {
+    return this.#begun[slot] ?? 0;
+  }
+
+  /** When the entry of a counter came into the slot. */
+  createdAt(slot: number): number {
+    return this.#created[slot] ?? 0;
+  }
+
+  create(slot: number, nowMs: number): void {
+    this.#created = this.#write(this.#created, slot, nowMs);
+  }
+
+  set(slot: number, { stamp, dot, graceMs, fillMs, begun = 0, tags }: Put): void {
+    this.#dots = this.#write(this.#dots, slot, dot === stamp ? 0 : dot);
+    this.#graces = this.#write(this.#graces, slot, graceMs);
+    this.#fillTimes = this.#write(this.#fillTimes, slot, fillMs);
+    this.#begun = this.#write(this.#begun, slot, begun);
+    if (tags.length > 0 && slot >= this.#tags.length) this.#tags = lengthen(this.#tags, this.#slots.capacity);
+    if (slot < this.#tags.length) this.#tags[slot] = tags.length > 1 ? tags : tags[0];
+  }
+
+  /** Frees the tags of a slot. The numbers stay until `set` replaces them. */
+  free(slot: number): void {
+    if (slot < this.#tags.length) this.#tags[slot] = undefined;
+  }
+
+  release(): void {
+    this.#dots = this.#graces = this.#fillTimes = this.#begun = this.#created = noNumbers;
+    this.#tags = [];
+  }
+
+  #write(numbers: Float64Array, slot: number, value: number): Float64Array {
+    if (slot >= numbers.length) {
+      if (value === 0) return numbers;
+      numbers = copyInto(new Float64Array(this.#slots.capacity), numbers);
+    }
+    numbers[slot] = value;
+    return numbers;
+  }
+}

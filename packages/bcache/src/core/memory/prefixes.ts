@@ -1,0 +1,52 @@
+// A deletion by prefix also applies to values that arrive after it, so a node must find the deleted prefixes of a key.
+//
+// Example: a deletes `user:`. An older value of `user:7` reaches b later. b looks up the beginnings of this key that
+// are as long as a deleted prefix, finds `user:`, and ignores the value.
+
+import type { Tombstone } from '../record/version.js';
+
+/** Number of old deletions of prefixes that are kept. */
+const maxRetired = 1_024;
+
+/** Deleted prefixes. A key finds its prefixes with one lookup for each length that occurs. */
+export class Prefixes {
+  readonly #held = new Set<string>();
+  /** Prefixes whose deletion is old. New nodes need them, because a hashed tombstone does not contain the prefix. */
+  readonly retired: Map<string, Tombstone> = new Map();
+  /** Number of prefixes of each length. */
+  readonly #lengths = new Map<number, number>();
+
+  get isEmpty(): boolean {
+    return this.#held.size === 0;
+  }
+
+  add(prefix: string): void {
+    if (!this.#held.has(prefix)) this.#lengths.set(prefix.length, (this.#lengths.get(prefix.length) ?? 0) + 1);
+    this.#held.add(prefix);
+    this.retired.delete(prefix);
+  }
+
+  /** The deletion of the prefix is old. It is dropped when there are many others. */
+  retire(prefix: string, tombstone: Tombstone): void {
+    this.retired.set(prefix, tombstone);
+    if (this.retired.size > maxRetired) this.delete(this.retired.keys().next().value!);
+  }
+
+  delete(prefix: string): void {
+    this.retired.delete(prefix);
+    if (!this.#held.delete(prefix)) return;
+    const count = this.#lengths.get(prefix.length)! - 1;
+    if (count === 0) this.#lengths.delete(prefix.length);
+    else this.#lengths.set(prefix.length, count);
+  }
+
+  /** Whether a prefix of `key` is held for which `matches` returns true. */
+  some(key: string, matches: (prefix: string) => boolean): boolean {
+    for (const length of this.#lengths.keys()) {
+      if (length > key.length) continue;
+      const prefix = key.slice(0, length);
+      if (this.#held.has(prefix) && matches(prefix)) return true;
+    }
+    return false;
+  }
+}

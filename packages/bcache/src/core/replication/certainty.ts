@@ -1,0 +1,127 @@
+// A node that has dropped hashed tombstones cannot tell by itself whether an old record is outdated. The sender can.
+//
+// Example: a has filled k for ten seconds, and b has evicted a million keys meanwhile. Before the result, a sends its
+// positions. They show that a has seen all updates that b has seen, except for the last three. b finds these three in
+// its log, and none of them concerns k. So b knows of no version that a did not know, and keeps the result.
+
+import { freedHash, keyHash, tagHash } from '../deletions/hashed-tombstones.js';
+import { Prefixes } from '../memory/prefixes.js';
+import { type Change, ChangeKind, prefixOf, prefixTag } from '../record/change.js';
+import type { Voucher } from '../store/merge.js';
+import type { ReplicatorContext } from './context.js';
+import { changesOf, type UpdateLog } from './log.js';
+import { type PositionEntry, statusOf } from './message.js';
+import type { LastPosition, Position } from './positions.js';
+import { flush } from './send.js';
+
+/** Most updates that one voucher reads from the log. Each takes about a microsecond. */
+const maxRead = 65_536;
+
+/**
+ * The voucher for the records that a peer has accepted after it had these positions. Undefined if the peer does not vouch
+ * for them. The caller answers for the updates of the origin `except`.
+ */
+export function voucherOf(
+  context: ReplicatorContext,
+  entries: readonly PositionEntry[],
+  except?: string,
+): Voucher | undefined {
+  const since = statusOf(entries)?.vouchesSince;
+  if (since === undefined) return undefined;
+  const { hashedTombstones } = context.store.deletions;
+  let unseen: Unseen | undefined;
+  let forgotten = -1;
+  return (stamp) => {
+    if (stamp < since) return undefined;
+    unseen ??= new Unseen(entries, except);
+    // A tombstone that was dropped since the last question can belong to a later update.
+    if (forgotten !== hashedTombstones.forgotten) unseen.catchUp(context);
+    forgotten = hashedTombstones.forgotten;
+    return stamp > unseen.unknownUpTo ? unseen : undefined;
+  };
+}
+
+/** The updates that this node has seen, and a peer has not. */
+class Unseen {
+  /** The hashes that their tombstones have. */
+  readonly #hashes = new Set<number>();
+  /** The prefixes that they delete in any namespace. A namespace that was freed no longer knows its own. */
+  readonly #prefixes = new Prefixes();
+  /** The highest dot of those that could not be read; 0 for none. */
+  unknownUpTo = 0;
+  /** For each origin, the last update that the peer has seen, or that was read. */
+  readonly #done: Map<string, LastPosition>;
+  readonly #except: string | undefined;
+  #read = 0;
+
+  constructor(entries: readonly PositionEntry[], except: string | undefined) {
+    this.#done = new Map(entries.map((entry) => [entry.origin, entry]));
+    this.#except = except;
+  }
+
+  /** Whether one of the updates is for a record's key, its tags, its prefixes or its namespace. */
+  concerns({ space, key, tags }: Change): boolean {
+    if (this.#hashes.has(keyHash(space, key)) || this.#hashes.has(freedHash(space))) return true;
+    const isInvalidated = (tag: string): boolean => this.#hashes.has(tagHash(space, tag));
+    return tags.some(isInvalidated) || this.#prefixes.some(key, (prefix) => isInvalidated(prefixTag(prefix)));
+  }
+
+  catchUp(context: ReplicatorContext): void {
+    if (this.unknownUpTo === Infinity) return;
+    // Adds the own updates to the log.
+    flush(context);
+    for (const [origin, { dot }] of context.positions.last())
+      if (dot > (this.#done.get(origin)?.dot ?? 0)) this.#miss(dot);
+    for (const [origin, dot] of context.positions.ahead())
+      if (origin !== this.#except && dot > (this.#done.get(origin)?.dot ?? 0)) this.#miss(dot);
+    for (const position of context.positions.all())
+      if (position.origin !== this.#except) this.#add(context.log, position);
+  }
+
+  #add(log: UpdateLog, { origin, seen, latest, dot, early }: Position): void {
+    const done = this.#done.get(origin) ?? { seen: 0, dot: 0 };
+    if (early.size === 0 && dot <= done.dot) return;
+    this.#read += Math.max(0, latest - done.seen);
+    if (this.#read > maxRead) {
+      this.#miss(Infinity);
+      return;
+    }
+    const found = new Set<number>();
+    for (const batch of log.range(origin, done.seen + 1, latest, Infinity)) {
+      let sequence = batch.first - 1;
+      for (const change of changesOf(batch)) {
+        if (++sequence <= done.seen) continue;
+        found.add(sequence);
+        this.#hashes.add(hashOf(change));
+        const prefix = change.kind === ChangeKind.invalidate ? prefixOf(change.key) : undefined;
+        if (prefix !== undefined) this.#prefixes.add(prefix);
+      }
+    }
+    for (let sequence = done.seen + 1; sequence <= latest; sequence++)
+      if (!found.has(sequence)) this.#miss(sequence <= seen ? dot : (early.get(sequence) ?? 0));
+    if (dot > done.dot) this.#done.set(origin, { seen, dot });
+  }
+
+  #miss(dot: number): void {
+    this.unknownUpTo = Math.max(this.unknownUpTo, dot);
+  }
+}
+
+function hashOf({ kind, space, key }: Change): number {
+  if (kind === ChangeKind.clear) return freedHash(space);
+  return kind === ChangeKind.invalidate ? tagHash(space, key) : keyHash(space, key);
+}
+
+/**
+ * Decides whether this node keeps the hashed tombstones that overflow their table. It does while it takes a state. A new
+ * or isolated node can also get old updates from a peer that it has not met yet. It keeps them until it has had peers
+ * for `deletionDelayMs`, or until there are too many.
+ */
+export function tickOverflow(context: ReplicatorContext): void {
+  const { hashedTombstones } = context.store.deletions;
+  const isTaking = context.receiver !== undefined || context.topUp !== undefined || context.isStale;
+  if (isTaking || context.peers.length === 0 || context.unsettledAtMs < 0) context.unsettledAtMs = context.monotonicMs;
+  if (isTaking) return;
+  if (hashedTombstones.isOverflowFull || context.monotonicMs - context.unsettledAtMs > context.deletionDelayMs)
+    hashedTombstones.dropOverflow();
+}

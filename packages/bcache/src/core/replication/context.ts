@@ -1,0 +1,209 @@
+// All that a node knows for replication. The functions of `send.ts`, `receive-*.ts`, `full-state.ts` and `departed.ts`
+// work on it. Example: b knows here that it has seen the updates of a up to 3, and that it waits for the rest.
+
+import type { Random } from '@dcache/base';
+import { ClusterTime } from '../record/cluster-time.js';
+import type { Voucher } from '../store/merge.js';
+import type { LocalStore } from '../store/store.js';
+import type { Effects, ReplicatorEvent, ReplicatorStats } from './effects.js';
+import { UpdateLog } from './log.js';
+import { encodeMessage, type Message, type PositionEntry, Readiness, type Status } from './message.js';
+import { Outbox } from './outbox.js';
+import { type Position, Positions } from './positions.js';
+import type { StateDonor, StateReceiver } from './state-transfer.js';
+
+export interface ReplicatorOptions {
+  /** This node's id. Unique among the living nodes. */
+  readonly node: string;
+  /** Distinguishes this start of the node from all others: 1 to 2^52. */
+  readonly incarnation: number;
+  readonly store: LocalStore;
+  readonly random: Random;
+  /** How long deletions and departed nodes are remembered. */
+  readonly deletionDelayMs: number;
+  /** Interval at which a node compares positions with a random peer. Default 1000. */
+  readonly exchangeMs?: number;
+  /** Size of the recent updates that are kept for peers. Default 32 MiB. */
+  readonly logBytes?: number;
+}
+
+/** What the last positions of a peer have shown. */
+export interface PeerReport {
+  readonly entries: readonly PositionEntry[];
+  readonly status: Status | undefined;
+  readonly readiness: number;
+  readonly hasData: boolean;
+  /** It is ready and has data, so its state makes a new node ready. */
+  readonly isSource: boolean;
+}
+
+/** A peer has vouched for the records that it issues after `dot`. */
+export interface PeerVoucher {
+  readonly origin: string;
+  readonly dot: number;
+  readonly voucher: Voucher;
+}
+
+/** What a node remembers after it has taken a partial state. */
+export interface TopUp {
+  /** The positions of that state. A peer that is behind them may hold values that were deleted or overwritten. */
+  readonly positions: readonly PositionEntry[];
+  /** Peers whose records this node has merged. */
+  readonly taken: Set<string>;
+  /** Whether the last transfer added keys. If not, peers of the same size are not worth a transfer. */
+  hasGained: boolean;
+  /**
+   * How many more keys than this node a peer may report without being worth a transfer. A transfer that adds no keys
+   * shows this: its sender counts keys that have expired, or that do not fit their namespace here.
+   */
+  surplus: number;
+  /** Monotonic time at which the node stops waiting for further peers. */
+  readonly endMs: number;
+}
+
+/** A status does not count the keys that expire within this time. They would be gone before a peer has taken them. */
+const lastingMs = 2_000;
+/** The count visits all keys. It is reused for this time, unless the store has grown or shrunk. */
+const recountMs = 200;
+
+export class ReplicatorContext {
+  readonly stats: ReplicatorStats = {
+    sent: 0,
+    received: 0,
+    applied: 0,
+    pulls: 0,
+    states: 0,
+    nonsense: 0,
+    refused: 0,
+    invalidated: 0,
+    restamped: 0,
+  };
+  readonly store: LocalStore;
+  readonly random: Random;
+  readonly deletionDelayMs: number;
+  readonly exchangeMs: number;
+  readonly time: ClusterTime = new ClusterTime();
+  /** The monotonic time of the last `advance`; -1 before it is known. */
+  monotonicMs = -1;
+
+  /** How much this node has seen of each origin. `own` is its own origin, under which it issues its updates. */
+  readonly positions: Positions = new Positions();
+  readonly own: Position;
+  /** Recent updates of all origins. */
+  readonly log: UpdateLog;
+  /** Own updates that wait for the end of the event loop's turn. */
+  readonly outbox: Outbox = new Outbox();
+
+  /** The living members other than this node. */
+  peers: readonly string[] = [];
+  /** The present origin of each peer, as the peer itself has named it. */
+  readonly peerOrigins: Map<string, string> = new Map();
+  /** Monotonic time when any peer was last heard; -1 before the first message. */
+  heardAtMs = -1;
+  /** Monotonic time of the next comparison with a random peer. */
+  exchangeAtMs = 0;
+
+  /** This node has what a ready peer has, or there is no such peer. */
+  isReady = false;
+  /** The transport has not yet tried all addresses, so `peers` may lack the nodes that have the data. */
+  isSearching = false;
+  /** The event `ready` was emitted. It follows `isReady` when no top-up is awaited. */
+  isAnnounced = false;
+  topUp: TopUp | undefined;
+  /** Monotonic time since which this node has put off the state of a smaller peer. */
+  putOffAtMs: number = Number.NEGATIVE_INFINITY;
+  /** The positions of this node when it began to close. */
+  handover: readonly PositionEntry[] | undefined;
+  readonly peerReports: Map<string, PeerReport> = new Map();
+  /** All peers have reported, and none is a source. */
+  hasNoSource = false;
+  /**
+   * This node was away for so long that others may have forgotten deletions. It takes a full state before it sends
+   * anything.
+   */
+  isStale = false;
+  /** The full state that this node is taking. */
+  receiver: StateReceiver | undefined;
+  /** The full states that this node is giving. */
+  donors: StateDonor[] = [];
+  /** The last request for a full state of each peer. */
+  readonly requests: Map<string, number> = new Map();
+  nextRequest: number;
+
+  /** This node has received each update from this dot on itself. A full state has replaced some earlier ones. */
+  receivedSince = 1;
+  /** The number of updates that this node had seen when it last vouched for its records. */
+  vouchedAt: number = Number.NEGATIVE_INFINITY;
+  readonly vouchers: Map<string, PeerVoucher> = new Map();
+  /** Monotonic time when this node last took a state or had no peer; -1 before the first tick. */
+  unsettledAtMs = -1;
+  /** The last result of `lastingKeys`, with the size of the store and the monotonic time at that moment. */
+  #counted = { keys: 0, size: 0, atMs: Number.NEGATIVE_INFINITY };
+
+  #messages: { to: string | undefined; bytes: Uint8Array }[] = [];
+  #events: ReplicatorEvent[] = [];
+
+  constructor(options: ReplicatorOptions) {
+    this.store = options.store;
+    this.random = options.random;
+    this.deletionDelayMs = options.deletionDelayMs;
+    this.exchangeMs = options.exchangeMs ?? 1_000;
+    this.log = new UpdateLog(options.logBytes ?? 32 * 1024 * 1024);
+    this.own = this.positions.get(`${options.node}/${options.incarnation.toString(36)}`);
+    // A peer recognizes a repeated request by its number, so two starts of one node must not use the same ones.
+    this.nextRequest = 1 + options.random.below(2 ** 40);
+  }
+
+  /** What this node reports to its peers. A node that was alone is ready, but no source while it takes a state. */
+  get readiness(): number {
+    if (this.isReady) return this.receiver === undefined ? Readiness.ready : Readiness.waiting;
+    return this.hasNoSource ? Readiness.withoutSource : Readiness.waiting;
+  }
+
+  get status(): Status {
+    const isPartial = this.store.hasDropped || this.topUp !== undefined;
+    return { keys: this.lastingKeys, isPartial, isClosing: this.handover !== undefined };
+  }
+
+  /** Number of keys that do not expire soon. */
+  get lastingKeys(): number {
+    const { entries } = this.store;
+    const { size, atMs } = this.#counted;
+    if (this.monotonicMs - atMs > recountMs || Math.abs(entries.size - size) > size / 1000)
+      this.#counted = { keys: entries.countLasting(lastingMs), size: entries.size, atMs: this.monotonicMs };
+    return this.#counted.keys;
+  }
+
+  /** Number of updates that this node has issued or received. */
+  get updates(): number {
+    return this.own.seen + this.stats.received;
+  }
+
+  randomPeer(): string | undefined {
+    return this.peers.length === 0 ? undefined : this.peers[this.random.below(this.peers.length)];
+  }
+
+  send(to: string, message: Message): void {
+    this.sendBytes(to, encodeMessage(message));
+  }
+
+  /** `to` is undefined for all peers. */
+  sendBytes(to: string | undefined, bytes: Uint8Array): void {
+    this.#messages.push({ to, bytes });
+  }
+
+  emit(event: ReplicatorEvent): void {
+    this.#events.push(event);
+  }
+
+  take(): Effects {
+    const effects = {
+      messages: this.#messages,
+      events: this.#events,
+      hasMore: this.donors.some((donor) => donor.mayGive) || (this.receiver?.unconfirmed ?? 0) > 0,
+    };
+    this.#messages = [];
+    this.#events = [];
+    return effects;
+  }
+}

@@ -1,0 +1,202 @@
+// A node that is new, or was away for long, takes all records of another one in chunks, while it already serves
+// requests. Example: b joins and asks a for its state. A value that b gets meanwhile from c stays, if it is newer than
+// that in the state. `send.ts` requests the state, and `state-transfer.ts` has its format.
+
+import { type Change, ChangeKind } from '../record/change.js';
+import { holds } from '../store/contents.js';
+import { voucherOf } from './certainty.js';
+import type { ReplicatorContext } from './context.js';
+import { MessageType, type PositionEntry, statusEntry, statusOf } from './message.js';
+import { covers } from './positions.js';
+import { advanceReadiness, becomeReady } from './readiness.js';
+import { receiveRecord } from './receive-updates.js';
+import { askAllPositions, flush, sendPositions } from './send.js';
+import { StateDonor, type StatePart, type StateReceiver } from './state-transfer.js';
+import { isClearlyMore, minSurplus, topUpMs } from './top-up.js';
+
+/** A transfer has failed if its sender sends nothing for this time, in milliseconds. */
+const silenceMs = 5_000;
+const maxDonors = 4;
+
+/** A peer asks for this node's full state. `isStale`: the peer was away for long. */
+export function receiveStateRequest(context: ReplicatorContext, from: string, id: number, isStale: boolean): void {
+  // A duplicate of a request. A second state, begun later, would get mixed up with the first.
+  if (context.requests.get(from) === id) return;
+  context.requests.set(from, id);
+  context.donors = context.donors.filter((donor) => donor.to !== from);
+  // If all nodes were away for long, none has a better state.
+  const mayGive = !context.isStale || isStale;
+  if (context.donors.length >= maxDonors || !mayGive) {
+    context.send(from, { type: MessageType.stateBusy, id });
+    return;
+  }
+  flush(context);
+  const entries: PositionEntry[] = [];
+  for (const { origin, seen, dot } of context.positions.all()) entries.push({ origin, seen, dot, reach: 0 });
+  for (const [origin, { seen, dot }] of context.positions.last())
+    entries.push({ origin, seen, dot, reach: isGoneMark });
+  entries.push(statusEntry({ ...context.status, vouchesSince: context.receivedSince }));
+  context.donors.push(new StateDonor(id, from, context.store, context.monotonicMs));
+  context.send(from, { type: MessageType.stateBegin, id, entries });
+}
+
+/** `reach` of an origin that is gone, at the beginning of a full state. */
+const isGoneMark = 1;
+
+/** Makes the next chunk for each node that takes a state from this one. */
+export function sendChunks(context: ReplicatorContext): void {
+  for (const donor of context.donors.filter(({ mayGive }) => mayGive)) {
+    const { id, to } = donor;
+    const body = donor.chunk();
+    if (body !== undefined) context.send(to, { type: MessageType.stateChunk, id, index: donor.index++, body });
+    else {
+      // The first eviction can have happened since the state began.
+      if (context.store.hasDropped) sendPositions(context, to, false, 0);
+      context.send(to, { type: MessageType.stateEnd, id, index: donor.index });
+      context.donors.splice(context.donors.indexOf(donor), 1);
+    }
+  }
+}
+
+/**
+ * Asks for one more chunk in each turn of the event loop. If the node asked at once, the next chunk would arrive while it
+ * still reads the socket, and the application would wait for dozens of chunks.
+ */
+export function askForChunk(context: ReplicatorContext): void {
+  const { receiver } = context;
+  if (receiver === undefined || receiver.unconfirmed === 0) return;
+  receiver.unconfirmed--;
+  context.send(receiver.from, { type: MessageType.stateMore, id: receiver.id });
+}
+
+/** The receiver of a state is ready for another chunk. */
+export function receiveStateMore(context: ReplicatorContext, from: string, id: number): void {
+  context.donors.find((donor) => donor.to === from && donor.id === id)?.more(context.monotonicMs);
+}
+
+/** The peer cannot give its state now. Another exchange of positions leads to another request. */
+export function receiveStateBusy(context: ReplicatorContext, from: string, id: number): void {
+  if (receiverOf(context, from, id) !== undefined) abortState(context);
+}
+
+export function receiveStatePart(context: ReplicatorContext, from: string, index: number, message: StatePart): void {
+  const receiver = receiverOf(context, from, message.id);
+  if (receiver === undefined) return;
+  receiver.heardAtMs = context.monotonicMs;
+  for (const part of receiver.due(index, message)) {
+    if (part.type === MessageType.stateBegin)
+      receiver.begin(context.store, part.entries, voucherOf(context, part.entries));
+    else if (part.type === MessageType.stateChunk) takeChunk(context, receiver, part);
+    else finish(context, receiver);
+  }
+}
+
+type StateChunk = Extract<StatePart, { readonly type: typeof MessageType.stateChunk }>;
+
+function takeChunk(context: ReplicatorContext, receiver: StateReceiver, { body }: StateChunk): void {
+  const { store, time } = context;
+  const restores = isRestoring(context, receiver);
+  receiver.read(
+    body,
+    (change) => {
+      if (!(receiver.isTopUp ? restores && change.kind === ChangeKind.set : isNews(context, change))) return;
+      const { size } = store.entries;
+      receiveRecord(context, change, receiver.voucher);
+      context.positions.cameAhead(change.origin, change.dot);
+      if (receiver.isTopUp && context.positions.hasSeen(change.origin, change.dot))
+        receiver.keysGained += store.entries.size - size;
+    },
+    (tombstone) => {
+      receiver.hasHashedTombstones = true;
+      if (receiver.isTopUp) return;
+      time.observe(tombstone[1]);
+      store.deletions.hashedTombstones.addFromPeer(tombstone);
+    },
+  );
+  receiver.unconfirmed++;
+}
+
+/**
+ * Whether a record is new to this node. If the node has seen the record before but no longer has it, the record was
+ * overwritten, deleted or evicted here, and is not restored.
+ */
+function isNews({ positions, store }: ReplicatorContext, change: Change): boolean {
+  return !positions.hasSeen(change.origin, change.dot) || holds(store, change);
+}
+
+/** Whether a transfer restores values that this node counts as seen. */
+function isRestoring({ topUp }: ReplicatorContext, receiver: StateReceiver): boolean {
+  return receiver.isTopUp && topUp !== undefined && covers(receiver.positions, topUp.positions);
+}
+
+/** Version 0.7.0 sends no status, but each of its evictions leaves a hashed tombstone. */
+function isPartial({ peerReports }: ReplicatorContext, receiver: StateReceiver): boolean {
+  if (peerReports.get(receiver.from)?.status?.isPartial === true) return true;
+  return statusOf(receiver.positions)?.isPartial ?? receiver.hasHashedTombstones;
+}
+
+function finishTopUp(context: ReplicatorContext, receiver: StateReceiver): void {
+  const topUp = context.topUp!;
+  topUp.taken.add(receiver.from);
+  const { size } = context.store.entries;
+  topUp.hasGained = isClearlyMore(size, size - receiver.keysGained);
+  // Version 0.8.0, which does not vouch, also counts the keys that have expired since its last sweep.
+  const expired = receiver.voucher === undefined ? size / 10 : 0;
+  if (!topUp.hasGained) topUp.surplus = Math.max(topUp.surplus * 2, minSurplus, 2 * receiver.surplus, expired);
+  if (isRestoring(context, receiver) && !isPartial(context, receiver)) context.topUp = undefined;
+}
+
+/** This node now has all that the sender had when it began. */
+function adopt(context: ReplicatorContext, receiver: StateReceiver): void {
+  const { positions, own } = context;
+  receiver.end(context.store);
+  for (const { origin, seen, dot, reach } of receiver.positions) {
+    if (origin === own.origin) continue;
+    if (seen > positions.seen(origin)) context.receivedSince = Math.max(context.receivedSince, dot + 1);
+    if (reach === isGoneMark) positions.raiseLast(origin, seen, dot);
+    else positions.raise(origin, seen, dot);
+  }
+  if (!isPartial(context, receiver) && context.topUp === undefined) return;
+  context.topUp = {
+    positions: [
+      ...(context.topUp?.positions ?? []).filter((entry) => !covers(receiver.positions, [entry])),
+      ...receiver.positions,
+    ],
+    // A later state has skipped the records that the earlier state counted as seen.
+    taken: new Set(context.topUp === undefined ? [receiver.from] : []),
+    hasGained: true,
+    surplus: 0,
+    endMs: context.monotonicMs + topUpMs,
+  };
+}
+
+function finish(context: ReplicatorContext, receiver: StateReceiver): void {
+  if (receiver.isTopUp) finishTopUp(context, receiver);
+  else adopt(context, receiver);
+  context.receiver = undefined;
+  context.emit({ type: 'sync-end', peer: receiver.from, records: receiver.records, ok: true });
+  context.isStale = false;
+  becomeReady(context);
+  askAllPositions(context);
+}
+
+/** Ends an incomplete transfer. The records that have arrived stay. */
+export function abortState(context: ReplicatorContext): void {
+  const { receiver } = context;
+  if (receiver === undefined) return;
+  context.receiver = undefined;
+  context.emit({ type: 'sync-end', peer: receiver.from, records: receiver.records, ok: false });
+}
+
+export function tickStates(context: ReplicatorContext): void {
+  const { monotonicMs: nowMs } = context;
+  if (context.receiver !== undefined && nowMs - context.receiver.heardAtMs > silenceMs) abortState(context);
+  context.donors = context.donors.filter((donor) => nowMs - donor.heardAtMs <= silenceMs * 2);
+  if (context.topUp === undefined || context.receiver !== undefined) return;
+  if (nowMs > context.topUp.endMs) context.topUp = undefined;
+  advanceReadiness(context);
+}
+
+function receiverOf({ receiver }: ReplicatorContext, from: string, id: number): StateReceiver | undefined {
+  return receiver?.from === from && receiver.id === id ? receiver : undefined;
+}

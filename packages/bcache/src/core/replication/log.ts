@@ -1,0 +1,177 @@
+// Each node keeps the recent updates of all nodes, so that any of them can help. Example: a sends update 7 to b and
+// crashes before it reaches c. c hears from b that there are 7 updates, and gets the last one from b.
+
+import { ByteReader } from '@dcache/base';
+import type { Change } from '../record/change.js';
+import { type Run, readChange } from '../record/change-codec.js';
+
+/** A message with updates of one origin: consecutive sequence numbers and the bytes of their changes. */
+export interface Batch {
+  readonly origin: string;
+  /** Sequence number of the first change; numbers start at 1. */
+  readonly first: number;
+  readonly count: number;
+  /** The whole message, so that it can be sent again. */
+  readonly bytes: Uint8Array;
+  /** Offset of the run of changes in `bytes`; `change-codec.ts` describes it. */
+  readonly runAt: number;
+}
+
+/**
+ * Recent updates of all origins, for peers that missed some. Limited in bytes: the updates that arrived first are
+ * dropped first. A sequence number is found by binary search.
+ */
+export class UpdateLog {
+  readonly #maxBytes: number;
+  readonly #origins = new Map<string, OriginLog>();
+  /** In the order of arrival. */
+  #arrivals = new BatchList();
+  #bytes = 0;
+
+  constructor(maxBytes: number) {
+    this.#maxBytes = maxBytes;
+  }
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  add(batch: Batch): void {
+    const log = this.#origins.get(batch.origin) ?? { batches: new BatchList(), runFrom: 0, runEnd: 0 };
+    this.#origins.set(batch.origin, log);
+    const at = indexFrom(log.batches, batch.first);
+    const next = log.batches.at(at);
+    // The same batch can arrive from two peers.
+    if (next?.first === batch.first && next.count >= batch.count) return;
+    log.batches.insert(at, batch);
+    this.#arrivals.insert(this.#arrivals.length, batch);
+    this.#bytes += batch.bytes.length + overheadBytes;
+    while (this.#bytes > this.#maxBytes && this.#arrivals.length > 0) this.#dropOldest();
+  }
+
+  /** Lowest number from which all updates up to `seen` are available; `seen + 1` if there is none. */
+  reach(origin: string, seen: number): number {
+    const log = this.#origins.get(origin);
+    let reach = seen + 1;
+    if (log === undefined) return reach;
+    const { batches, runFrom, runEnd } = log;
+    for (let i = indexFrom(batches, reach) - 1; i >= 0; i--) {
+      const { first, count } = batches.at(i)!;
+      if (first + count < reach) break;
+      reach = Math.min(reach, first);
+      if (reach > runFrom && reach <= runEnd) {
+        reach = runFrom;
+        i = indexFrom(batches, reach);
+      }
+    }
+    log.runFrom = reach;
+    log.runEnd = seen + 1;
+    return reach;
+  }
+
+  /** Batches with the numbers from `from` to `to`: at most `maxBytes`, but at least one batch. */
+  range(origin: string, from: number, to: number, maxBytes: number): Batch[] {
+    const batches = this.#origins.get(origin)?.batches ?? new BatchList();
+    const found: Batch[] = [];
+    let bytes = 0;
+    for (let at = Math.max(0, indexFrom(batches, from) - 1); at < batches.length; at++) {
+      const batch = batches.at(at)!;
+      if (batch.first > to) break;
+      if (batch.first + batch.count <= from) continue;
+      if (found.length > 0 && bytes + batch.bytes.length > maxBytes) break;
+      found.push(batch);
+      bytes += batch.bytes.length;
+    }
+    return found;
+  }
+
+  /** Frees all memory. */
+  release(): void {
+    this.#origins.clear();
+    this.#arrivals = new BatchList();
+    this.#bytes = 0;
+  }
+
+  /** Drops the updates of an origin. */
+  forget(origin: string): void {
+    if (!this.#origins.delete(origin)) return;
+    const arrivals = this.#arrivals;
+    this.#arrivals = new BatchList();
+    for (let at = 0; at < arrivals.length; at++) {
+      const batch = arrivals.at(at)!;
+      if (batch.origin === origin) this.#bytes -= batch.bytes.length + overheadBytes;
+      else this.#arrivals.insert(this.#arrivals.length, batch);
+    }
+  }
+
+  #dropOldest(): void {
+    const batch = this.#arrivals.at(0)!;
+    this.#arrivals.remove(0);
+    const log = this.#origins.get(batch.origin)!;
+    let at = indexFrom(log.batches, batch.first);
+    while (log.batches.at(at) !== batch) at++;
+    log.batches.remove(at);
+    log.runFrom = Math.max(log.runFrom, batch.first + batch.count);
+    if (log.batches.length === 0) this.#origins.delete(batch.origin);
+    this.#bytes -= batch.bytes.length + overheadBytes;
+  }
+}
+
+interface OriginLog {
+  /** In the order of their numbers. */
+  readonly batches: BatchList;
+  /** The numbers from `runFrom` to before `runEnd` have no gap. `reach` has found this, and need not visit them again. */
+  runFrom: number;
+  runEnd: number;
+}
+
+/** An array whose first item is removed in constant time. `Array.shift` moves all items of a large array. */
+class BatchList {
+  #items: (Batch | undefined)[] = [];
+  #head = 0;
+
+  get length(): number {
+    return this.#items.length - this.#head;
+  }
+
+  at(index: number): Batch | undefined {
+    return this.#items[this.#head + index];
+  }
+
+  insert(index: number, batch: Batch): void {
+    if (index === this.length) this.#items.push(batch);
+    else this.#items.splice(this.#head + index, 0, batch);
+  }
+
+  /** Takes time in proportion to the index. */
+  remove(index: number): void {
+    for (let at = this.#head + index; at > this.#head; at--) this.#items[at] = this.#items[at - 1];
+    this.#items[this.#head++] = undefined;
+    if (this.#head < 1024 || this.#head < this.length) return;
+    this.#items = this.#items.slice(this.#head);
+    this.#head = 0;
+  }
+}
+
+export function* changesOf({ origin, bytes, runAt, count }: Batch): Generator<Change> {
+  const reader = new ByteReader(bytes, runAt);
+  const run: Run = { dot: 0, space: undefined };
+  for (let i = 0; i < count; i++) yield readChange(reader, run, origin);
+}
+
+/** Approximate size of a batch besides its bytes. */
+const overheadBytes = 128;
+
+/** Index of the first batch whose `first` is at or above `sequence`. */
+function indexFrom(batches: BatchList, sequence: number): number {
+  let low = 0;
+  let high = batches.length;
+  // Nearly always the batch belongs at the end.
+  if (high > 0 && batches.at(high - 1)!.first < sequence) return high;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (batches.at(middle)!.first < sequence) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}

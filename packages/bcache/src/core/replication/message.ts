@@ -1,0 +1,174 @@
+// The messages between two replicators. Example: b asks a for the updates 6 to 8 with `pull`, and a answers with
+// `updates`, or with `tooOld` if it no longer has them.
+
+import { ByteReader, BytesError, ByteWriter } from '@dcache/base';
+import { decodeFields, encodeFields, type Field, type Formats, flag, text, varint } from '../record/fields.js';
+import type { Batch } from './log.js';
+
+/** First byte of every message between replicators. Append only: these numbers are the protocol. */
+export const MessageType = {
+  updates: 1,
+  positions: 2,
+  pull: 3,
+  tooOld: 4,
+  // 5 is not used any more.
+  stateRequest: 6,
+  stateBegin: 7,
+  stateChunk: 8,
+  stateEnd: 9,
+  stateMore: 10,
+  stateBusy: 11,
+} as const;
+export type MessageType = (typeof MessageType)[keyof typeof MessageType];
+
+/** Whether a node has the data of its cluster (`readiness.ts`). Append only: these numbers are the protocol. */
+export const Readiness = {
+  ready: 0,
+  /** It waits for a peer that has data, or may have some. */
+  waiting: 1,
+  /** It has heard all its peers, and none of them is ready with data. */
+  withoutSource: 2,
+} as const;
+
+export interface PositionEntry {
+  readonly origin: string;
+  /** The sender has seen all updates up to this number. */
+  readonly seen: number;
+  /** The dot of update `seen`. */
+  readonly dot: number;
+  /** The sender can send all updates from this number to `seen`. */
+  readonly reach: number;
+  /** In the sender's own entry: its `Readiness`. Default `ready`. See also `statusEntry`. */
+  readonly readiness?: number;
+}
+
+/** What a node says of itself beside its positions. Version 0.7.0 sends none. */
+export interface Status {
+  readonly keys: number;
+  /** It may lack values that its positions count as seen (`top-up.ts`). */
+  readonly isPartial: boolean;
+  readonly isClosing: boolean;
+  /**
+   * The sender vouches for the records that follow, from this stamp on: no update that its positions count outdates
+   * them (`certainty.ts`). Version 0.8.0 vouches for none.
+   */
+  readonly vouchesSince?: number;
+}
+
+/** A status travels as the position of a departed origin without a name or updates, which version 0.7.0 ignores. */
+export function statusEntry({ keys, isPartial, isClosing, vouchesSince = 0 }: Status): PositionEntry {
+  return {
+    origin: '',
+    seen: 0,
+    dot: vouchesSince,
+    reach: 1,
+    readiness: keys * 4 + Number(isPartial) * 2 + Number(isClosing),
+  };
+}
+
+export function statusOf(entries: readonly PositionEntry[]): Status | undefined {
+  const last = entries.at(-1);
+  if (last?.origin !== '') return undefined;
+  const bits = last.readiness ?? 0;
+  const status = { keys: Math.floor(bits / 4), isPartial: (bits & 2) !== 0, isClosing: (bits & 1) !== 0 };
+  return last.dot === 0 ? status : { ...status, vouchesSince: last.dot };
+}
+
+export type Message =
+  | {
+      readonly type: typeof MessageType.positions;
+      readonly wantsAnswer: boolean;
+      /** The sender's cluster time. */
+      readonly nowMs: number;
+      /** In an answer: `nowMs` of the message that it answers; 0 in all others. */
+      readonly echoMs: number;
+      readonly entries: readonly PositionEntry[];
+    }
+  | { readonly type: typeof MessageType.pull; readonly origin: string; readonly from: number; readonly to: number }
+  | { readonly type: typeof MessageType.tooOld; readonly origin: string; readonly reach: number }
+  | { readonly type: typeof MessageType.stateRequest; readonly id: number; readonly isStale: boolean }
+  | { readonly type: typeof MessageType.stateBegin; readonly id: number; readonly entries: readonly PositionEntry[] }
+  | {
+      readonly type: typeof MessageType.stateChunk;
+      readonly id: number;
+      /** Its place: `stateBegin` is 0, chunks follow, `stateEnd` is the last. */
+      readonly index: number;
+      readonly body: Uint8Array;
+    }
+  | { readonly type: typeof MessageType.stateEnd; readonly id: number; readonly index: number }
+  | { readonly type: typeof MessageType.stateMore; readonly id: number }
+  | { readonly type: typeof MessageType.stateBusy; readonly id: number };
+
+const maxEntries = 100_000;
+
+/** A time or a span, rounded down to whole milliseconds. */
+const ms: Field<number> = {
+  write: (writer, value) => writer.varint(Math.max(0, Math.floor(value))),
+  read: varint.read,
+};
+
+const entries: Field<readonly PositionEntry[]> = {
+  write: (writer, list) => {
+    if (list.length > maxEntries) throw new BytesError(`${list.length} positions; at most ${maxEntries} are allowed`);
+    writer.varint(list.length);
+    for (const { origin, seen, dot, reach, readiness = Readiness.ready } of list)
+      writer.text(origin).varint(seen).varint(dot).varint(reach).varint(readiness);
+  },
+  read: (reader) => {
+    const count = reader.varint();
+    if (count > maxEntries || count * 5 > reader.remaining)
+      throw new BytesError(`${count} positions in ${reader.remaining} bytes; at most ${maxEntries} are allowed`);
+    return Array.from({ length: count }, () => {
+      const entry = { origin: reader.text(), seen: reader.varint(), dot: reader.varint(), reach: reader.varint() };
+      const readiness = reader.varint();
+      return readiness === Readiness.ready ? entry : { ...entry, readiness };
+    });
+  },
+};
+
+/** All bytes up to the end of the message. */
+const rest: Field<Uint8Array> = {
+  write: (writer, bytes) => writer.raw(bytes),
+  read: (reader) => reader.raw(reader.remaining),
+};
+
+const formats: Formats<Message> = {
+  [MessageType.positions]: { wantsAnswer: flag, nowMs: ms, echoMs: ms, entries },
+  [MessageType.pull]: { origin: text, from: varint, to: varint },
+  [MessageType.tooOld]: { origin: text, reach: varint },
+  [MessageType.stateRequest]: { id: varint, isStale: flag },
+  [MessageType.stateBegin]: { id: varint, entries },
+  [MessageType.stateChunk]: { id: varint, index: varint, body: rest },
+  [MessageType.stateEnd]: { id: varint, index: varint },
+  [MessageType.stateMore]: { id: varint },
+  [MessageType.stateBusy]: { id: varint },
+};
+
+export function encodeMessage(message: Message): Uint8Array {
+  return encodeFields(formats, message, message.type === MessageType.stateChunk ? message.body.length + 16 : 64);
+}
+
+/** Throws a `BytesError` for anything that `encodeMessage` does not write. `readBatch` reads updates. */
+export function decodeMessage(bytes: Uint8Array): Message {
+  return decodeFields(formats, bytes);
+}
+
+/** A batch of updates: `u8 1, text origin, varint first, varint count`, then a run of changes. */
+export function encodeBatch(origin: string, first: number, count: number, run: Uint8Array): Batch {
+  const writer = new ByteWriter(run.length + origin.length * 3 + 24);
+  writer.u8(MessageType.updates).text(origin).varint(first).varint(count);
+  const runAt = writer.length;
+  writer.raw(run);
+  return { origin, first, count, bytes: writer.finish(), runAt };
+}
+
+/** The batch keeps `bytes`: pass a copy that nothing else uses. */
+export function readBatch(bytes: Uint8Array): Batch {
+  const reader = new ByteReader(bytes, 1);
+  const origin = reader.text();
+  const first = reader.varint();
+  const count = reader.varint();
+  if (first < 1 || count < 1 || count > reader.remaining)
+    throw new BytesError(`a batch from number ${first} of ${count} changes in ${reader.remaining} bytes`);
+  return { origin, first, count, bytes, runAt: reader.offset };
+}

@@ -1,0 +1,40 @@
+// Collects the updates of one turn of the event loop. Example: a handler on a sets 50 keys. b gets one message with 50
+// updates instead of 50 messages.
+
+import { ByteWriter } from '@dcache/base';
+import type { Change } from '../record/change.js';
+import { type Run, writeChange } from '../record/change-codec.js';
+import type { Batch } from './log.js';
+import { encodeBatch } from './message.js';
+
+const fullBytes = 64 * 1024;
+
+export class Outbox {
+  readonly #writer = new ByteWriter(fullBytes);
+  #run: Run = { dot: 0, space: undefined };
+  #count = 0;
+
+  /** Number of updates. */
+  get count(): number {
+    return this.#count;
+  }
+
+  /** Whether the message is large enough to be sent before the turn ends. */
+  get isFull(): boolean {
+    return this.#writer.length >= fullBytes;
+  }
+
+  add(change: Change): void {
+    writeChange(this.#writer, this.#run, change);
+    this.#count++;
+  }
+
+  /** Returns all updates as one batch of `origin`. `last` is the number of the last one. There must be at least one. */
+  take(origin: string, last: number): Batch {
+    const batch = encodeBatch(origin, last - this.#count + 1, this.#count, this.#writer.finish());
+    this.#writer.reset();
+    this.#run = { dot: 0, space: undefined };
+    this.#count = 0;
+    return batch;
+  }
+}

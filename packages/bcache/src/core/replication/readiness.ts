@@ -1,0 +1,38 @@
+// A new node is ready when it has the data of a ready peer, or knows that all peers are new.
+//
+// Example: b and c start together, while a has the data. c answers b first, but says that it is not ready. So b waits
+// for the answer of a, and takes its state.
+
+import type { ReplicatorContext } from './context.js';
+import { Readiness } from './message.js';
+import { askAllPositions, requestState } from './send.js';
+import { awaitsTopUp } from './top-up.js';
+
+/** Takes the next step of a node that is not ready. Call it when the peers, their reports or the search have changed. */
+export function advanceReadiness(context: ReplicatorContext): void {
+  const { peers, peerReports } = context;
+  if (context.isReady) announce(context);
+  if (context.isReady || peers.length === 0) return;
+  const hadNoSource = context.hasNoSource;
+  context.hasNoSource = !context.isSearching && peers.every((peer) => peerReports.get(peer)?.isSource === false);
+  if (!context.hasNoSource) return;
+  if (!hadNoSource) askAllPositions(context);
+  // A waiting peer may know a node that this one has not met yet.
+  if (peers.some((peer) => peerReports.get(peer)!.readiness === Readiness.waiting)) return;
+  // New nodes can have writes of their own, or a part of the state of a node that is gone.
+  const writer = peers.find((peer) => peerReports.get(peer)!.hasData);
+  if (writer === undefined) becomeReady(context);
+  else requestState(context, writer);
+}
+
+/** This node has what its peers have. */
+export function becomeReady(context: ReplicatorContext): void {
+  context.isReady = true;
+  announce(context);
+}
+
+function announce(context: ReplicatorContext): void {
+  if (context.isAnnounced || context.receiver?.isTopUp === true || awaitsTopUp(context)) return;
+  context.isAnnounced = true;
+  context.emit({ type: 'ready' });
+}

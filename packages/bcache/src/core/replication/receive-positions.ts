@@ -1,0 +1,80 @@
+// Two nodes compare how many updates they have seen of each node. Example: a has seen 9 updates of c, and b only 7. b
+// asks a for 8 and 9, although c is gone.
+
+import { clockErrorMs } from '../record/cluster-time.js';
+import { voucherOf } from './certainty.js';
+import type { ReplicatorContext } from './context.js';
+import { type Message, type MessageType, type PositionEntry, Readiness, statusOf } from './message.js';
+import { nodeOf } from './positions.js';
+import { advanceReadiness } from './readiness.js';
+import { pull, requestState, sendPositions } from './send.js';
+import { mayTopUpFrom } from './top-up.js';
+
+export type PositionsMessage = Extract<Message, { readonly type: typeof MessageType.positions }>;
+
+/**
+ * Compares how much this node and a peer have seen of each origin. What this node is missing is fetched. An exchange is
+ * a question and an answer, and a third message if the answer shows that the peer is missing something.
+ */
+export function receivePositions(context: ReplicatorContext, from: string, message: PositionsMessage): void {
+  const { entries, nowMs, echoMs, wantsAnswer } = message;
+  const isNewPeer = entries.every(({ dot }) => dot === 0);
+  adjustTime(context, message, isNewPeer);
+  if (echoMs > 0) context.emit({ type: 'answered', peer: from });
+  const own = entries[0]?.origin;
+  if (own !== undefined && nodeOf(own) === from) context.peerOrigins.set(from, own);
+  const voucher = voucherOf(context, entries, own);
+  if (voucher !== undefined) context.vouchers.set(from, { origin: entries[0]!.origin, dot: entries[0]!.dot, voucher });
+  let needsState = context.isStale;
+  for (const entry of entries) if (compare(context, from, entry)) needsState = true;
+  const readiness = entries[0]?.readiness ?? Readiness.ready;
+  const isSource = readiness === Readiness.ready && !isNewPeer;
+  context.peerReports.set(from, { readiness, hasData: !isNewPeer, isSource, entries, status: statusOf(entries) });
+  if (!context.isReady) {
+    // A new node takes a full state even if the logs contain all updates of the living nodes: they have none of those
+    // that are gone.
+    needsState = isSource && context.peers.includes(from);
+  }
+  if (needsState) requestState(context, from);
+  else if (mayTopUpFrom(context, from, entries)) requestState(context, from, true);
+  advanceReadiness(context);
+  if (wantsAnswer) sendPositions(context, from, false, nowMs);
+  else if (echoMs > 0 && isPeerBehind(context, entries)) sendPositions(context, from, false, 0);
+}
+
+/**
+ * Requests the updates of one origin that the peer has and this node has not. True if only a full state contains them.
+ */
+function compare(context: ReplicatorContext, from: string, entry: PositionEntry): boolean {
+  const { positions } = context;
+  const { origin, seen, dot, reach } = entry;
+  if (origin === context.own.origin) return false;
+  if (seen === 0) return reach > 1 && positions.hasMissed({ origin, seen: reach - 1, dot });
+  if (seen <= positions.seen(origin)) return false;
+  const position = positions.get(origin);
+  position.latest = Math.max(position.latest, seen);
+  if (reach > position.seen + 1) return true;
+  pull(context, from, position);
+  return false;
+}
+
+function isPeerBehind({ positions }: ReplicatorContext, entries: readonly PositionEntry[]): boolean {
+  const seen = new Map(entries.map((entry) => [entry.origin, entry.seen]));
+  for (const position of positions.all()) if (position.seen > (seen.get(position.origin) ?? 0)) return true;
+  return false;
+}
+
+/**
+ * Adopts the time of the peer if it is later. The exception is a new peer whose time is far ahead: it must not change
+ * the time of all others, and sets its own time back, as long as nothing depends on it. Both sides compare the same two
+ * times, so that only one of them adjusts.
+ */
+function adjustTime(context: ReplicatorContext, { nowMs, echoMs }: PositionsMessage, isNewPeer: boolean): void {
+  const { time } = context;
+  if (!isNewPeer || nowMs - time.nowMs <= clockErrorMs) time.advanceTo(nowMs);
+  const aheadMs = echoMs - nowMs;
+  // The peer repeats the time of this node's question. If that is later than now, this node has set its time back since,
+  // and the difference is no longer true.
+  const isCurrent = echoMs > 0 && echoMs <= time.nowMs;
+  if (isCurrent && aheadMs > clockErrorMs && !(context.isReady && time.last > 0)) time.setBack(aheadMs);
+}

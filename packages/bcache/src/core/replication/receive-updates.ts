@@ -1,0 +1,110 @@
+// Processes the updates of other nodes. Example: b has seen the updates of a up to 5, and gets 8. It merges 8 at once,
+// because the order does not matter, and asks for 6 and 7.
+
+import { ByteReader } from '@dcache/base';
+import { type Change, unwrapForwarded } from '../record/change.js';
+import { type Run, readChange } from '../record/change-codec.js';
+import { merge, type Voucher } from '../store/merge.js';
+import type { ReplicatorContext } from './context.js';
+import { MessageType, readBatch } from './message.js';
+import { nodeOf, type Position } from './positions.js';
+import { flush, pull } from './send.js';
+
+/** Merges a record that another node has made. All records take this path, however they arrive. */
+export function receiveRecord(context: ReplicatorContext, change: Change, voucher?: Voucher): void {
+  const record = unwrapForwarded(change);
+  // First the time: it decides how long the value still lives, and the stamp of this node's next write.
+  context.time.observe(change.dot);
+  // A node forwards a record whether or not it is outdated.
+  if (merge(context.store, record, record === change ? voucher : undefined)) context.stats.applied++;
+}
+
+/** The voucher for a record whose origin has vouched for it. Only a fill has a stamp that is older than its dot. */
+function voucherFor({ vouchers, positions }: ReplicatorContext, { origin, stamp, dot }: Change): Voucher | undefined {
+  const peer = stamp === dot ? undefined : vouchers.get(nodeOf(origin));
+  if (peer?.origin !== origin || peer.dot >= dot) return undefined;
+  return (asked) => {
+    // A later record of the origin itself may have outdated this one.
+    const position = positions.get(origin);
+    const isLast = position.early.size === 0 && Math.max(position.dot, positions.ahead().get(origin) ?? 0) <= dot;
+    return isLast ? peer.voucher(asked) : undefined;
+  };
+}
+
+/** Takes a record outside its origin's sequence, for example the value that a node filled for all. */
+export function receiveOutOfSequence(context: ReplicatorContext, change: Change): void {
+  receiveRecord(context, change, voucherFor(context, change));
+  context.positions.receivedOutOfSequence(change.origin, change.dot);
+}
+
+/** Takes a batch of one origin's updates, from that node or any other, and asks for what is missing before it. */
+export function receiveUpdates(context: ReplicatorContext, from: string, bytes: Uint8Array): void {
+  const { positions } = context;
+  const batch = readBatch(bytes);
+  if (batch.origin === context.own.origin) return;
+  const position = positions.get(batch.origin);
+  const before = position.seen;
+  const reader = new ByteReader(bytes, batch.runAt);
+  const run: Run = { dot: 0, space: undefined };
+  let isNews = false;
+  for (let i = 0; i < batch.count; i++) {
+    const change = readChange(reader, run, batch.origin);
+    if (!positions.mark(position, batch.first + i, change.dot)) continue;
+    isNews = true;
+    context.stats.received++;
+    receiveRecord(context, change, voucherFor(context, change));
+  }
+  reader.end();
+  if (isNews) context.log.add(batch);
+  if (position.seen >= position.latest) position.pullUntilMs = 0;
+  else if (position.seen > before) continuePull(context, position, from, bytes.length);
+  else pullFromOrigin(context, position, from);
+}
+
+/** Bytes of one answer to a request for updates. */
+const answerBytes = 1024 * 1024;
+/** An answer of this size may have been cut off. */
+const cutBytes = answerBytes - 64 * 1024;
+/** Longest pause between two messages of one answer. */
+const partMs = 250;
+
+/** Some missing updates have arrived, and not all. The next ones are requested after the last message of the answer. */
+function continuePull(context: ReplicatorContext, position: Position, from: string, bytes: number): void {
+  position.pulledBytes += bytes;
+  const isOver =
+    context.monotonicMs >= position.pullUntilMs ||
+    position.seen >= position.pulledTo ||
+    position.pulledBytes >= cutBytes;
+  position.pullUntilMs = isOver ? 0 : context.monotonicMs + partMs;
+  if (isOver) pullFromOrigin(context, position, from);
+}
+
+/** Asks the origin itself if it lives, otherwise the node that mentioned the updates. */
+function pullFromOrigin(context: ReplicatorContext, position: Position, other: string): void {
+  pull(context, context.peers.includes(position.node) ? position.node : other, position);
+}
+
+/** Asks again for updates that are still missing: the origin half of the time, otherwise any peer. */
+export function pullAgain(context: ReplicatorContext, position: Position): void {
+  if (position.seen >= position.latest || context.monotonicMs < position.pullUntilMs) return;
+  const { node } = position;
+  const peer = context.peers.includes(node) && context.random.next() < 0.5 ? node : context.randomPeer();
+  if (peer !== undefined) pull(context, peer, position);
+}
+
+/** A peer is missing the updates from `first` to `last` of an origin. */
+export function receivePull(
+  context: ReplicatorContext,
+  from: string,
+  origin: string,
+  first: number,
+  last: number,
+): void {
+  if (context.isStale) return;
+  if (origin === context.own.origin) flush(context);
+  const seen = context.positions.seen(origin);
+  const reach = context.log.reach(origin, seen);
+  if (reach <= first) {
+    for (const { bytes } of context.log.range(origin, first, last, answerBytes)) context.sendBytes(from, bytes);
+  } else if (seen >= first) context.send(from, { type: MessageType.tooOld, origin, reach });
+}

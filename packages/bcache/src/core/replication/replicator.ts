@@ -1,0 +1,250 @@
+// Brings the records of each node to all others, over a network that may lose, repeat and reorder messages.
+//
+// Example: a sends its updates 1, 2 and 3, and the message with 2 is lost. b gets 3, sees that 2 is missing, and asks
+// for it. If a has crashed meanwhile, b asks c.
+
+import { BytesError, unreachable } from '@dcache/base';
+import type { Change } from '../record/change.js';
+import { clockErrorMs } from '../record/cluster-time.js';
+import { tickOverflow } from './certainty.js';
+import { ReplicatorContext } from './context.js';
+import { tickDeparted } from './departed.js';
+import {
+  abortState,
+  askForChunk,
+  receiveStateBusy,
+  receiveStateMore,
+  receiveStatePart,
+  receiveStateRequest,
+  sendChunks,
+  tickStates,
+} from './full-state.js';
+import { beginHandover, isHandedOver } from './handover.js';
+import { decodeMessage, type Message, MessageType } from './message.js';
+import { advanceReadiness, becomeReady } from './readiness.js';
+import { receivePositions } from './receive-positions.js';
+import { pullAgain, receiveOutOfSequence, receivePull, receiveUpdates } from './receive-updates.js';
+import { askAllPositions, askPositions, flush, forward, publish, requestState, vouch } from './send.js';
+import { awaitsTopUp } from './top-up.js';
+
+/**
+ * Replicates records to all nodes. The driver reports the time (`advance`), the peers (`setPeers`) and messages
+ * (`step`), and carries out what `take` returns.
+ *
+ * Each node numbers its updates. A gap in the numbers shows at once which updates are missing, and any node can send
+ * them. Once a second, a node compares positions with a random peer. Nodes never compare values, so an eviction on one
+ * node is not repaired by another.
+ *
+ * All functions work on one `ReplicatorContext` (`context.ts`):
+ *
+ * - `version.ts` decides which of two records wins, `cluster-time.ts` issues the stamps for that, `store.ts` merges.
+ * - `send.ts` sends updates and requests. `receive-updates.ts` and `receive-positions.ts` process those of others.
+ * - `readiness.ts` decides when a new node has the data of its cluster, `handover.ts` when a closing node may leave.
+ * - `certainty.ts` lets a node that has dropped tombstones accept old records.
+ * - `top-up.ts` completes the state of a peer that has evicted keys.
+ * - `full-state.ts` is for new nodes and those that were away for long, `departed.ts` for what dead nodes have left.
+ */
+export class Replicator extends ReplicatorContext {
+  /** The origin of this node's records. */
+  get origin(): string {
+    return this.own.origin;
+  }
+
+  /** Cluster time, in milliseconds since 1970. */
+  get nowMs(): number {
+    return this.time.nowMs;
+  }
+
+  get hasPeers(): boolean {
+    return this.peers.length > 0;
+  }
+
+  /** Whether this node takes a full state, or has to. */
+  get isSyncing(): boolean {
+    return this.receiver !== undefined || this.isStale;
+  }
+
+  /** Whether this node has all updates that its peers have mentioned. */
+  get isComplete(): boolean {
+    if (!this.isReady || this.isSyncing || awaitsTopUp(this)) return false;
+    for (const { seen, latest } of this.positions.all()) if (seen < latest) return false;
+    return true;
+  }
+
+  get origins(): number {
+    return this.positions.size;
+  }
+
+  /**
+   * Reports the time. Call it before anything else that happens at that time. `suspendedMs` is the part of `monotonicMs` that may be
+   * an error of this node's clock. It does not advance the time of the cluster.
+   */
+  advance(wallMs: number, monotonicMs: number, suspendedMs = 0): void {
+    // A long pause of the process is an absence too.
+    const isPaused = this.monotonicMs >= 0 && monotonicMs - this.monotonicMs > this.deletionDelayMs;
+    this.monotonicMs = monotonicMs;
+    this.time.advance(wallMs, monotonicMs - suspendedMs);
+    if (isPaused) this.#becomeStale();
+  }
+
+  /** Issues a stamp that is higher than all that this node has seen. */
+  stamp(): number {
+    return this.time.stamp();
+  }
+
+  /** A stamp was read from a file or a store. This node's next stamp is higher. */
+  observe(stamp: number): void {
+    this.time.observe(stamp);
+  }
+
+  /** Takes a record outside its origin's sequence: a value that another node has filled. */
+  takeOutOfSequence(change: Change): void {
+    receiveOutOfSequence(this, change);
+  }
+
+  /** A record was taken from the second tier. */
+  recovered({ origin, dot }: Change): void {
+    this.positions.receivedOutOfSequence(origin, dot);
+  }
+
+  /** Sends a record that this node has made, or renewed, and merged. Its dot is the latest `stamp()`. */
+  publish(change: Change): void {
+    if (change.origin === this.origin) publish(this, change);
+    else forward(this, change);
+  }
+
+  /** Call it before the result of a filler is published. `updatesBefore` is `updates` at the start of the filler. */
+  vouch(updatesBefore: number): void {
+    vouch(this, updatesBefore);
+  }
+
+  /** Sends all published records as one message. */
+  flush(): void {
+    flush(this);
+  }
+
+  /** Reports the living members other than this node. */
+  setPeers(peers: readonly string[]): void {
+    if (peers.length === 0 && this.peers.length > 0) this.store.deletions.hashedTombstones.keepOverflow();
+    this.peers = peers;
+    if (this.receiver !== undefined && !peers.includes(this.receiver.from)) abortState(this);
+    this.donors = this.donors.filter((donor) => peers.includes(donor.to));
+    for (const known of [this.requests, this.peerOrigins, this.peerReports, this.vouchers])
+      for (const peer of known.keys()) if (!peers.includes(peer)) known.delete(peer);
+    advanceReadiness(this);
+  }
+
+  /** Reports whether the transport is looking for other nodes. */
+  setSearching(isSearching: boolean): void {
+    this.isSearching = isSearching;
+    advanceReadiness(this);
+  }
+
+  /** Reports that a peer can be reached from now on, or again. */
+  connected(peer: string): void {
+    askPositions(this, peer);
+  }
+
+  /** Reports that there is no other node, so that this one has all data. */
+  alone(): void {
+    becomeReady(this);
+  }
+
+  /** Reports that this node closes. Keep driving it until `isHandedOver`. */
+  beginHandover(): void {
+    beginHandover(this);
+  }
+
+  get isHandedOver(): boolean {
+    return isHandedOver(this);
+  }
+
+  /** Frees the history. Call `take` before, so that no published record is lost. */
+  release(): void {
+    this.log.release();
+    this.donors = [];
+    this.receiver = undefined;
+  }
+
+  /** Makes the next chunk for each node that takes a state from this one, and asks for the next one of its own. */
+  pump(): void {
+    sendChunks(this);
+    askForChunk(this);
+  }
+
+  /** Call it a few times a second. */
+  tick(): void {
+    flush(this);
+    if (this.heardAtMs >= 0 && this.monotonicMs - this.heardAtMs > this.deletionDelayMs) this.#becomeStale();
+    tickStates(this);
+    tickOverflow(this);
+    if (!this.isSyncing) for (const position of this.positions.all()) pullAgain(this, position);
+    if (this.handover !== undefined) askAllPositions(this);
+    if (this.monotonicMs < this.exchangeAtMs) return;
+    this.exchangeAtMs = this.monotonicMs + this.exchangeMs * (0.75 + this.random.next() / 2);
+    tickDeparted(this);
+    this.positions.pruneAhead();
+    const peer = this.randomPeer();
+    if ((!this.isReady || awaitsTopUp(this)) && this.receiver === undefined) askAllPositions(this);
+    else if (peer !== undefined) askPositions(this, peer);
+  }
+
+  /**
+   * Processes a message of a peer. The log keeps the bytes of updates: pass an array that nothing else uses. Throws a
+   * `BytesError` for an invalid message. What was read before the error remains.
+   */
+  step(from: string, bytes: Uint8Array): void {
+    this.heardAtMs = this.monotonicMs;
+    const before = this.nowMs;
+    try {
+      if (bytes[0] === MessageType.updates) receiveUpdates(this, from, bytes);
+      else this.#receive(from, decodeMessage(bytes));
+    } catch (error) {
+      if (error instanceof BytesError) this.stats.nonsense++;
+      throw error;
+    }
+    const adjustedMs = this.nowMs - before;
+    if (Math.abs(adjustedMs) > clockErrorMs) this.emit({ type: 'clocks-differ', peer: from, adjustedMs });
+  }
+
+  #receive(from: string, message: Message): void {
+    switch (message.type) {
+      case MessageType.positions:
+        receivePositions(this, from, message);
+        return;
+      case MessageType.pull:
+        receivePull(this, from, message.origin, message.from, message.to);
+        return;
+      case MessageType.tooOld:
+        requestState(this, from);
+        return;
+      case MessageType.stateRequest:
+        receiveStateRequest(this, from, message.id, message.isStale);
+        return;
+      case MessageType.stateBegin:
+        receiveStatePart(this, from, 0, message);
+        return;
+      case MessageType.stateChunk:
+      case MessageType.stateEnd:
+        receiveStatePart(this, from, message.index, message);
+        return;
+      case MessageType.stateMore:
+        receiveStateMore(this, from, message.id);
+        return;
+      case MessageType.stateBusy:
+        receiveStateBusy(this, from, message.id);
+        return;
+      default:
+        unreachable(message);
+    }
+  }
+
+  /** This node was away for so long that the others may have forgotten deletions that it has missed. */
+  #becomeStale(): void {
+    if (this.isStale || this.heardAtMs < 0) return;
+    this.isStale = true;
+    abortState(this);
+    this.emit({ type: 'stale' });
+    askAllPositions(this);
+  }
+}

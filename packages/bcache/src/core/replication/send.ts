@@ -1,0 +1,149 @@
+// What a node sends without being asked: its updates, and questions about missing ones. Example: once a second, a tells
+// b how many updates it has seen of each node. b answers with its own numbers.
+
+import { type Change, unwrapForwarded, wrapForwarded } from '../record/change.js';
+import type { ReplicatorContext } from './context.js';
+import { MessageType, type PositionEntry, Readiness, statusEntry } from './message.js';
+import type { Position } from './positions.js';
+import { StateReceiver } from './state-transfer.js';
+import { isClearlyMore, mayNeed } from './top-up.js';
+
+/** Sends a record that this node has made and merged. Its dot is the latest stamp. */
+export function publish(context: ReplicatorContext, change: Change): void {
+  context.positions.mark(context.own, context.own.seen + 1, change.dot);
+  context.outbox.add(change);
+  if (context.outbox.isFull) flush(context);
+}
+
+/** Sends a record of another node, unchanged, among this node's own updates. */
+export function forward(context: ReplicatorContext, change: Change): void {
+  publish(context, wrapForwarded(unwrapForwarded(change), context.time.stamp()));
+}
+
+/** Sends all published updates as one message. */
+export function flush(context: ReplicatorContext): void {
+  const { outbox, own } = context;
+  const { count } = outbox;
+  if (count === 0) return;
+  const batch = outbox.take(own.origin, own.seen);
+  context.stats.sent += count;
+  context.log.add(batch);
+  // Peers fetch the updates of a stale node after it has taken a full state.
+  if (!context.isStale && context.peers.length > 0) context.sendBytes(undefined, batch.bytes);
+}
+
+/** Exchanges positions with a peer: sends those of this node, and requests those of the peer. */
+export function askPositions(context: ReplicatorContext, peer: string): void {
+  sendPositions(context, peer, true, 0);
+}
+
+export function askAllPositions(context: ReplicatorContext): void {
+  for (const peer of context.peers) askPositions(context, peer);
+}
+
+/**
+ * Call it before the result of a filler is published. `updatesBefore` is `context.updates` at the start of the filler. If
+ * many updates have followed, peers may have dropped their tombstones, and need the positions of this node to accept the
+ * result (`certainty.ts`). After updates for a sixteenth of the rows, one row in 100 million has dropped one of them.
+ */
+export function vouch(context: ReplicatorContext, updatesBefore: number): void {
+  const many = context.store.deletions.hashedTombstones.rows / 16;
+  if (context.updates - Math.max(updatesBefore, context.vouchedAt) < many) return;
+  context.vouchedAt = context.updates;
+  for (const peer of context.peers) sendPositions(context, peer, false, 0, true);
+}
+
+/** `echoMs`: the sender's time in the message that this one answers; 0 for none. */
+export function sendPositions(
+  context: ReplicatorContext,
+  to: string,
+  wantsAnswer: boolean,
+  echoMs: number,
+  vouches = false,
+): void {
+  // Adds the published updates to the log, because the positions already count them.
+  flush(context);
+  const { positions, log, time } = context;
+  const entries: PositionEntry[] = [];
+  // The first entry is that of this node, because `Positions` keeps the order of insertion.
+  for (const { origin, seen, dot } of positions.all())
+    entries.push({ origin, seen, dot, reach: log.reach(origin, seen) });
+  // Before the first update, the dot shows that this node has issued stamps.
+  const dot = context.own.seen === 0 ? time.last : context.own.dot;
+  // A closing peer must stay for the top-up.
+  const readiness = mayNeed(context, to) ? Readiness.waiting : context.readiness;
+  entries[0] = { ...entries[0]!, dot, readiness };
+  const status = vouches ? { ...context.status, vouchesSince: context.receivedSince } : context.status;
+  entries.push(...someLastPositions(context), statusEntry(status));
+  context.send(to, { type: MessageType.positions, wantsAnswer, nowMs: time.nowMs, echoMs, entries });
+}
+
+/** Last positions in one message. */
+const maxLast = 64;
+
+/**
+ * Origins that are gone. Their updates are in no log any more, so a node that missed some takes a full state. If there
+ * are many, each message contains another part of them.
+ */
+function someLastPositions({ positions, random }: ReplicatorContext): PositionEntry[] {
+  const all = [...positions.last()].filter(([, { seen }]) => seen > 0);
+  const start = all.length > maxLast ? random.below(all.length) : 0;
+  return [...all.slice(start), ...all.slice(0, start)].slice(0, maxLast).map(([origin, { seen, dot }]) =>
+    // `seen` is 0, and `reach` contains the number after the last one.
+    ({ origin, seen: 0, dot, reach: seen + 1 }),
+  );
+}
+
+/** How long an answer to a request for updates may take. */
+const pullMs = 2_000;
+
+/** Asks a peer for the first updates of an origin that this node is missing, unless it waits for an answer. */
+export function pull(context: ReplicatorContext, peer: string, position: Position): void {
+  // A node that is not ready takes a full state first.
+  if (!context.isReady || context.monotonicMs < position.pullUntilMs) return;
+  position.pullUntilMs = context.monotonicMs + pullMs;
+  const from = position.seen + 1;
+  position.pulledTo = Math.max(from, position.early.size > 0 ? lowestOf(position.early.keys()) - 1 : position.latest);
+  position.pulledBytes = 0;
+  context.stats.pulls++;
+  context.send(peer, { type: MessageType.pull, origin: position.origin, from, to: position.pulledTo });
+}
+
+/**
+ * The lowest of the first 64 numbers. There may be a lower one, but then the next request fetches the missing updates.
+ */
+function lowestOf(numbers: Iterable<number>): number {
+  let lowest = Infinity;
+  let count = 0;
+  for (const number of numbers) {
+    lowest = Math.min(lowest, number);
+    if (++count === 64) break;
+  }
+  return lowest;
+}
+
+/** Asks a peer for its full state, unless this node is already taking one. */
+export function requestState(context: ReplicatorContext, peer: string, isTopUp = false): void {
+  if (context.receiver !== undefined || (!isTopUp && putsOff(context, peer))) return;
+  const id = context.nextRequest++;
+  context.receiver = new StateReceiver(id, peer, context.monotonicMs, isTopUp);
+  context.store.deletions.hashedTombstones.keepOverflow();
+  context.stats.states++;
+  context.emit({ type: 'sync-start', peer });
+  context.send(peer, { type: MessageType.stateRequest, id, isStale: context.isStale });
+}
+
+/** How long a node looks for missing updates elsewhere before it takes the state of a smaller peer. */
+const putOffMs = 5_000;
+
+/** A full state removes the values that its sender has evicted, so that of a smaller peer is the last resort. */
+function putsOff(context: ReplicatorContext, peer: string): boolean {
+  const status = context.peerReports.get(peer)?.status;
+  const isSmaller = status?.isPartial === true && isClearlyMore(context.lastingKeys, status.keys);
+  if (!isSmaller || !context.isReady || context.peers.length < 2) return false;
+  if (context.monotonicMs - context.putOffAtMs > putOffMs * 12) {
+    context.putOffAtMs = context.monotonicMs;
+    askAllPositions(context);
+  }
+  return context.monotonicMs - context.putOffAtMs < putOffMs;
+}

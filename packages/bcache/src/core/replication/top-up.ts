@@ -1,0 +1,53 @@
+// The state of a peer lacks what that peer has evicted, although its positions count those updates as seen.
+//
+// Example: a has 1,000 keys, and b has room for 100. c joins and takes the state of b, which says that it is partial.
+// So c also merges the records of a. Such a top-up removes nothing and changes no position.
+
+import type { ReplicatorContext } from './context.js';
+import { type PositionEntry, Readiness } from './message.js';
+import { covers } from './positions.js';
+
+export const topUpMs = 100_000;
+
+/** After a transfer that added no keys, a peer needs at least this many more keys for another one. */
+export const minSurplus = 16;
+
+/** Whether a number of keys exceeds another by more than concurrent writes and expirations explain. */
+export function isClearlyMore(keys: number, otherKeys: number): boolean {
+  return keys > otherKeys * 1.01;
+}
+
+/** Whether the report of a peer suggests that it has keys that this node lacks and has room for. */
+export function offersKeys(context: ReplicatorContext, peer: string): boolean {
+  const { topUp, peerReports, positions, store } = context;
+  const report = peerReports.get(peer);
+  if (topUp === undefined || topUp.taken.has(peer) || report?.hasData !== true || store.entries.isFull) return false;
+  const { status, readiness, entries } = report;
+  // Each update that is still on its way to this node can add a key.
+  const pending = entries.reduce((sum, { origin, seen }) => sum + Math.max(0, seen - positions.seen(origin)), 0);
+  const reachable = context.lastingKeys + pending + topUp.surplus;
+  if (status !== undefined && isClearlyMore(status.keys, reachable)) return true;
+  return readiness === Readiness.ready && (status === undefined || topUp.hasGained);
+}
+
+/** Whether to merge the records of a peer now. `entries` are its positions, which name only some departed origins. */
+export function mayTopUpFrom(context: ReplicatorContext, peer: string, entries: readonly PositionEntry[]): boolean {
+  if (!offersKeys(context, peer)) return false;
+  const living = context.topUp!.positions.filter(({ reach }) => reach === 0);
+  return covers(entries, living);
+}
+
+/** Whether a peer may take keys with it if it leaves now. A peer that is still starting has none of its own. */
+export function mayNeed(context: ReplicatorContext, peer: string): boolean {
+  const report = context.peerReports.get(peer);
+  if (report === undefined) return context.topUp !== undefined;
+  return offersKeys(context, peer) && (report.isSource || report.status?.isClosing === true);
+}
+
+/** Whether a peer offers more keys, or has not answered yet. */
+export function awaitsTopUp(context: ReplicatorContext): boolean {
+  if (context.topUp === undefined || context.store.entries.isFull) return false;
+  return (
+    context.isSearching || context.peers.some((peer) => !context.peerReports.has(peer) || offersKeys(context, peer))
+  );
+}

@@ -1,0 +1,63 @@
+// Lists what a node has, for another one, which then removes what the first one no longer has. Example: c joins and takes
+// all records of b: first the deletions, then the values.
+
+import { keyHash, tagHash } from '../deletions/hashed-tombstones.js';
+import { type Change, ChangeKind } from '../record/change.js';
+import { higherFloor, isCounter } from '../record/counter.js';
+import type { LocalStore } from './store.js';
+
+/**
+ * All records for another node, deletions first. If a record changes during the iteration, it may be missing or
+ * outdated, but its update is sent as well.
+ */
+export function* allRecords(store: LocalStore): Generator<Change> {
+  const { entries, deletions } = store;
+  for (const space of [...store.spaces.all()]) yield* deletions.of(space);
+  for (const slot of entries.all()) {
+    if (entries.spaceAt(slot).mode !== 'replicate') continue;
+    const change = store.recordAt(slot);
+    if (change.kind === ChangeKind.set) yield change;
+  }
+}
+
+export function* recordsOf(store: LocalStore, origin: string): Generator<Change> {
+  const { entries, deletions } = store;
+  for (const space of store.spaces.all())
+    for (const change of deletions.of(space)) if (change.origin === origin) yield change;
+  for (const slot of entries.all()) if (entries.originAt(slot) === origin) yield store.recordAt(slot);
+}
+
+/** Whether the store holds a value or a deletion of the key, tag or namespace of a record. */
+export function holds(store: LocalStore, change: Change): boolean {
+  const space = store.space(change.space);
+  if (change.kind === ChangeKind.clear) return space.cleared !== undefined;
+  if (change.kind === ChangeKind.invalidate) return space.invalidated.has(change.key);
+  // A counter combines many records. A node that has seen the last one may still miss others.
+  return isCounter(change.tags) || space.index.find(change.key) >= 0 || space.tombstones.has(change.key);
+}
+
+/** Removes the values that stay on one node. This node may have missed the writes that invalidated them. */
+export function removeLocal({ entries, spaces }: LocalStore): void {
+  for (const space of spaces.all())
+    if (space.mode === 'invalidate') for (const slot of entries.all(space)) entries.remove(slot, 'delete');
+}
+
+/** Removes values that are older than the hashed tombstones of their keys or tags. They arrived before the tombstones did. */
+export function removeOutdated(store: LocalStore): void {
+  const { entries, counters, deletions } = store;
+  const { hashedTombstones } = deletions;
+  store.spaces.raiseFloors();
+  for (const slot of entries.all()) {
+    const space = entries.spaceAt(slot);
+    const tags = [keyHash(space.name, entries.slots.keyAt(slot)!)];
+    for (const tag of entries.extraAt(slot).tags) tags.push(tagHash(space.name, tag));
+    const isHidden = (): boolean =>
+      counters.hides(space, entries.slots.keyAt(slot)!, entries.stampAt(slot), () => entries.storedAt(slot).value);
+    const isOutdated = (tag: number): boolean =>
+      hashedTombstones.knowsNewer(tag, entries.stampAt(slot), entries.rankAt(slot));
+    if (counters.has(slot)) {
+      const floor = tags.map((tag) => hashedTombstones.versionOf(tag)).reduce(higherFloor);
+      if (floor.stamp > 0) counters.cut(space, slot, floor);
+    } else if (tags.some(isOutdated) || isHidden()) entries.remove(slot, 'delete');
+  }
+}

@@ -1,0 +1,328 @@
+// Connects the counters (`counter.ts`) with the entries of a node.
+//
+// Example: a counts to 3 and b to 4 during a partition. When they meet, each merges the part of the other one, stores 7
+// as the value of the key, and keeps the parts beside it.
+
+import type { Deletions } from '../deletions/deletions.js';
+import { keyHash } from '../deletions/hashed-tombstones.js';
+import type { Entries } from '../memory/entries.js';
+import type { Space } from '../memory/space.js';
+import type { Change } from '../record/change.js';
+import { settingMs } from '../record/cluster-time.js';
+import {
+  type Counter,
+  cutCounter,
+  endsOf,
+  type Floor,
+  freshCounter,
+  higherFloor,
+  isCounter,
+  isOwnTag,
+  lastBirthOf,
+  mergeCounters,
+  noCounter,
+  readCounter,
+  setPartId,
+  totalOf,
+  writeCounter,
+} from '../record/counter.js';
+import { type Put, sizeOf, type ValueCodec } from '../record/entry.js';
+import { compareVersions, rankOf, type Version } from '../record/version.js';
+
+export interface CounterOptions {
+  readonly entries: Entries;
+  readonly deletions: Deletions;
+  readonly codec: ValueCodec;
+  /** Monotonic milliseconds. */
+  readonly now: () => number;
+  /** The difference between cluster time and monotonic time. */
+  readonly clusterOffset: () => number;
+  /** Stores a counter as the value of its key. `change` is the record if another node wrote it. */
+  readonly put: (space: Space, key: string, put: Put, change: Change | undefined) => void;
+}
+
+/** The result of merging a record if it, or the present value of its key, is a counter. */
+export type Merged =
+  /** The record replaces the present value, like any other. */
+  | 'replace'
+  /** The record contains nothing new. */
+  | 'late'
+  | 'merged';
+
+interface State {
+  readonly counter: Counter;
+  /** Stamp of the last change; 0 if there is none. */
+  readonly stamp: number;
+  /** The tags that the application has given. */
+  readonly tags: readonly string[];
+  /** When this process began its part, as a stamp. 0 if it has none, or if it has lost the entry since. */
+  readonly begun: number;
+}
+
+/** The fields of a record, or of an entry, that matter for merging. */
+interface Mergeable extends Version {
+  readonly tags: readonly string[];
+  readonly expiresAtMs: number;
+  readonly value: unknown;
+}
+
+/**
+ * The counters among the entries of this node. The value of a counter is its total, and its tags contain the count of
+ * each node. Counters are merged part by part.
+ */
+export class Counters {
+  readonly #options: CounterOptions;
+
+  constructor(options: CounterOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Cluster time, in milliseconds since 1970. Rounded up, because the wall clock has whole milliseconds: a counter must
+   * not continue after its deadline.
+   */
+  #nowMs(offsetMs: number = this.#options.clusterOffset()): number {
+    return Math.ceil(this.#options.now() + offsetMs - inexactMs);
+  }
+
+  /**
+   * The difference between cluster time and monotonic time for the counter in a slot. A suspension of the machine advances only the
+   * latter (docs/design/bcache.md#time). The deadline of the entry is from before it, and so tells the earlier difference. With the present one, the
+   * counter would live on for the time of the suspension.
+   */
+  #offsetAt(slot: number, counter: Counter): number {
+    const presentMs = this.#options.clusterOffset();
+    const earlierMs = endsOf(counter).firstMs - this.#options.entries.deadlineAt(slot);
+    return earlierMs > presentMs + settingMs ? earlierMs : presentMs;
+  }
+
+  /** The counter in a slot, without the parts that have expired during a suspension. */
+  #stateAt(slot: number): Counter {
+    const counter = stateOf(this.#at(slot));
+    const offsetMs = this.#offsetAt(slot, counter);
+    return offsetMs > this.#options.clusterOffset() ? freshCounter(counter, this.#nowMs(offsetMs)) : counter;
+  }
+
+  /** The first part to expire ends the value; `renew` continues with the rest. `slot` has the counter before its change, or is -1. */
+  #deadlineOf(counter: Counter, slot: number): number {
+    const { firstMs } = endsOf(counter);
+    if (firstMs === 0) return Number.POSITIVE_INFINITY;
+    const { entries, clusterOffset } = this.#options;
+    const deadlineMs = exactOrBefore(firstMs - clusterOffset());
+    if (slot < 0 || entries.deadlineAt(slot) >= deadlineMs - settingMs) return deadlineMs;
+    // The deadline would move ahead. That is right for a later window, but not for one that began before a suspension.
+    const old = stateOf(this.#at(slot));
+    const isOld = [...counter.parts].some(([id, { expiresAtMs }]) => expiresAtMs === firstMs && old.parts.has(id));
+    return isOld ? exactOrBefore(firstMs - this.#offsetAt(slot, old)) : deadlineMs;
+  }
+
+  has(slot: number): boolean {
+    return isCounter(this.#options.entries.extraAt(slot).tags);
+  }
+
+  /** The last deletion that the counter in a slot contains. */
+  floorAt(slot: number): Floor {
+    return stateOf(this.#at(slot)).floor;
+  }
+
+  /** The present counter of a key, empty if there is no value. Undefined if the value is no number. */
+  read(space: Space, key: string): State | undefined {
+    const { entries } = this.#options;
+    const slot = entries.findFresh(space, key);
+    const held = slot < 0 ? undefined : this.#at(slot);
+    if (held?.value !== undefined && typeof held.value !== 'number') return undefined;
+    const tags = (held?.tags ?? []).filter(isOwnTag);
+    const state = held === undefined ? noCounter : stateOf(held);
+    const expired = slot < 0 ? entries.find(space, key) : -1;
+    let floor = this.#options.deletions.floorOf(space, key, tags);
+    // An expired entry that is still held knows the last deletion.
+    if (expired >= 0) floor = higherFloor(floor, this.floorAt(expired));
+    const counter = freshCounter(cutCounter(state, floor), this.#nowMs());
+    return { counter, stamp: held?.stamp ?? 0, tags, begun: entries.begunAt(slot) };
+  }
+
+  /** Stores a counter that this process has changed. It began its part at the stamp `begun`. */
+  write(space: Space, change: Change, counter: Counter, begun: number): void {
+    this.#write(space, change.key, { ...change, value: undefined }, counter, begun, undefined);
+  }
+
+  /** Merges a record. `slot` is that of its key, or -1. */
+  merge(space: Space, change: Change, slot: number): Merged {
+    const { entries, deletions, codec } = this.#options;
+    const incoming: Mergeable = { ...change, value: codec.decode(change.value).value };
+    const floor = deletions.floorOf(space, change.key, change.tags);
+    const isPlain = !isCounter(change.tags);
+    if (isPlain && isBelow(change, floor)) return 'late';
+    const state = cutCounter(stateOf(incoming), floor);
+    if (slot < 0) {
+      const fresh = this.#fresh(space, change.key, state);
+      if (fresh.parts.size === 0) {
+        // This may be the only record that still contains the deletion.
+        this.#keepFloor(space, change.key, state.floor);
+        return 'late';
+      }
+      this.#write(space, change.key, incoming, fresh, 0, change);
+      return 'merged';
+    }
+    const held = this.#at(slot);
+    const order = compareVersions(incoming, held);
+    const heldState = this.#stateAt(slot);
+    const merged = mergeCounters(state, heldState);
+    // All counts are older than the value that was set.
+    if (isSame(merged, heldState)) return 'late';
+    if (isPlain && isSame(merged, state)) return 'replace';
+    const fresh = this.#fresh(space, change.key, merged);
+    if (fresh.parts.size === 0) {
+      // The count has expired before it arrived. It has replaced a text nevertheless.
+      if (merged.parts.size > 0) entries.remove(slot, 'expire');
+      this.#keepFloor(space, change.key, merged.floor);
+      return 'late';
+    }
+    const version = { ...(order > 0 ? incoming : held), tags: [...new Set([...incoming.tags, ...held.tags])] };
+    this.#write(space, change.key, version, fresh, entries.begunAt(slot), change);
+    return 'merged';
+  }
+
+  /** The counter without the parts that have expired. */
+  #fresh(space: Space, key: string, counter: Counter): Counter {
+    const fresh = freshCounter(counter, this.#nowMs());
+    if (fresh !== counter) this.#keepCounts(space, key, counter);
+    return fresh;
+  }
+
+  /** Remembers that a key was counted. */
+  #keepCounts(space: Space, key: string, counter: Counter): void {
+    this.#options.deletions.hashedTombstones.addCount(space.name, key, lastBirthOf(counter));
+  }
+
+  /**
+   * The counter in a slot is removed, but was not deleted. Late parts still count, unless they are older than its last
+   * deletion.
+   */
+  keepFloorAt(slot: number): void {
+    const { entries } = this.#options;
+    const [space, key, counter] = [entries.spaceAt(slot), entries.slots.keyAt(slot)!, stateOf(this.#at(slot))];
+    this.#keepFloor(space, key, counter.floor);
+    this.#keepCounts(space, key, counter);
+  }
+
+  /**
+   * Whether a value was replaced by a count that this node no longer holds. A count replaces an older value, unless
+   * that is a number: then it is added.
+   */
+  hides(space: Space, key: string, stamp: number, decode: () => unknown): boolean {
+    const { hashedTombstones } = this.#options.deletions;
+    return hashedTombstones.hasLaterCount(space.name, key, stamp) && typeof decode() !== 'number';
+  }
+
+  /** A part of a counter has expired. The rest becomes the value. False if nothing remains. */
+  renew(slot: number): boolean {
+    const { entries } = this.#options;
+    if (!this.has(slot)) return false;
+    const held = this.#at(slot);
+    const key = entries.slots.keyAt(slot)!;
+    const counter = this.#fresh(entries.spaceAt(slot), key, this.#stateAt(slot));
+    if (counter.parts.size === 0) return false;
+    entries.put(entries.spaceAt(slot), key, this.#putOf(held, counter, entries.begunAt(slot), key, slot));
+    return true;
+  }
+
+  /** Removes the parts that are older than a deletion. False if nothing remains. */
+  cut(space: Space, slot: number, floor: Floor): boolean {
+    const { entries } = this.#options;
+    const held = this.#at(slot);
+    const counter = this.#fresh(space, entries.slots.keyAt(slot)!, cutCounter(this.#stateAt(slot), floor));
+    if (counter.parts.size === 0) {
+      // The deletion that the counter contains stays known.
+      this.#keepFloor(space, entries.slots.keyAt(slot)!, this.floorAt(slot));
+      // The version of the entry is not kept: writes between the deletion and the counter's last change can still arrive.
+      entries.remove(slot, 'delete', false);
+    } else this.#write(space, entries.slots.keyAt(slot)!, held, counter, entries.begunAt(slot), undefined);
+    return counter.parts.size > 0;
+  }
+
+  #keepFloor(space: Space, key: string, { stamp, rank }: Floor): void {
+    this.#options.deletions.hashedTombstones.add(keyHash(space.name, key), stamp, rank);
+  }
+
+  #write(
+    space: Space,
+    key: string,
+    version: Mergeable,
+    counter: Counter,
+    begun: number,
+    change: Change | undefined,
+  ): void {
+    const slot = this.#options.entries.find(space, key);
+    this.#options.put(space, key, this.#putOf(version, counter, begun, key, slot), change);
+  }
+
+  #putOf({ stamp, dot, origin, tags }: Mergeable, counter: Counter, begun: number, key: string, slot: number): Put {
+    const value = totalOf(counter);
+    const written = writeCounter(counter, tags);
+    return {
+      stamp,
+      dot,
+      origin,
+      tags: written,
+      value,
+      begun,
+      graceMs: 0,
+      fillMs: 0,
+      cloneOnGet: false,
+      deadlineMs: this.#deadlineOf(counter, slot),
+      bytes: sizeOf(key, this.#options.codec.encode(value).length, written),
+    };
+  }
+
+  #at(slot: number): Mergeable {
+    const { entries, clusterOffset } = this.#options;
+    const deadlineMs = entries.deadlineAt(slot);
+    const { tags } = entries.extraAt(slot);
+    const isEndless = deadlineMs === Number.POSITIVE_INFINITY || isCounter(tags);
+    return {
+      ...entries.versionAt(slot),
+      tags,
+      // Each part of a counter has its own expiry time.
+      expiresAtMs: isEndless ? 0 : Math.max(1, Math.round(deadlineMs + clusterOffset())),
+      value: entries.storedAt(slot).value,
+    };
+  }
+}
+
+/** Sums and differences of times since 1970 are inexact by less than this. */
+const inexactMs = 2 ** -10;
+
+/** A deadline that is not later than the exact one. */
+function exactOrBefore(ms: number): number {
+  const whole = Math.round(ms);
+  return Math.abs(ms - whole) < inexactMs ? whole : ms - inexactMs;
+}
+
+/**
+ * A record as a counter. A number that was set is a counter with a single part, which has the same name on every node.
+ * Any other value has no parts. Both invalidate all older counts.
+ */
+export function stateOf({ stamp, origin, tags, expiresAtMs, value }: Mergeable): Counter {
+  if (isCounter(tags)) return readCounter(tags);
+  const rank = rankOf(origin);
+  if (typeof value !== 'number') return { floor: { stamp, rank }, parts: new Map() };
+  // Of two numbers with equal stamps, the one with the higher rank wins, like other records.
+  const part = { born: stamp, changed: stamp + rank, amount: value, expiresAtMs };
+  return { floor: { stamp, rank }, parts: new Map([[setPartId(stamp), part]]) };
+}
+
+function isBelow({ stamp, origin }: Version, floor: Floor): boolean {
+  return stamp < floor.stamp || (stamp === floor.stamp && rankOf(origin) < floor.rank);
+}
+
+function isSame(counter: Counter, other: Counter): boolean {
+  const [floor, otherFloor] = [counter.floor, other.floor];
+  if (floor.stamp !== otherFloor.stamp || floor.rank !== otherFloor.rank) return false;
+  if (counter.parts.size !== other.parts.size) return false;
+  for (const [id, { changed, born, expiresAtMs }] of counter.parts) {
+    const part = other.parts.get(id);
+    if (part?.changed !== changed || part.born !== born || part.expiresAtMs !== expiresAtMs) return false;
+  }
+  return true;
+}

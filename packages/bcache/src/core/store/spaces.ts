@@ -1,0 +1,138 @@
+// Namespaces exist as long as they have values, deletions, or a program that uses them.
+//
+// Example: a uses 10,000 tenants one after the other. When the last value of a tenant has expired, b frees its
+// namespace too, although no program on b has ever used it.
+
+import { ArgumentError } from '@dcache/base';
+import { freedHash, type HashedTombstones } from '../deletions/hashed-tombstones.js';
+import type { KeyIndex } from '../memory/key-index.js';
+import { Space, type SpaceCounters } from '../memory/space.js';
+import { higherFloor } from '../record/counter.js';
+import { rankOf } from '../record/version.js';
+
+/** An entry has 12 bits for the number of its namespace. */
+const maxNumbers = 4096;
+
+/**
+ * The namespaces of a node. A namespace with values has a number. A namespace without values that no program uses is
+ * freed.
+ */
+export class Spaces {
+  readonly #byName = new Map<string, Space>();
+  readonly #numbered: (Space | undefined)[] = [];
+  readonly #free: number[] = [];
+  /** Replaces the namespace in objects that a program has closed. */
+  readonly none: Space;
+  readonly #hashed: HashedTombstones;
+  readonly #createIndex: () => KeyIndex;
+  /** The counters of the namespaces that were freed. */
+  readonly #gone: SpaceCounters = { hits: 0, misses: 0, evictions: 0, expirations: 0 };
+
+  constructor(hashed: HashedTombstones, createIndex: () => KeyIndex) {
+    this.#hashed = hashed;
+    this.#createIndex = createIndex;
+    this.none = new Space('', createIndex());
+    this.none.isFreed = true;
+  }
+
+  /** All of them. They may be freed meanwhile. */
+  all(): IterableIterator<Space> {
+    return this.#byName.values();
+  }
+
+  get(name: string): Space {
+    let space = this.#byName.get(name);
+    if (space === undefined) {
+      space = new Space(name, this.#createIndex());
+      space.floor = this.#hashed.versionOf(freedHash(name));
+      this.#byName.set(name, space);
+    }
+    return space;
+  }
+
+  /** The namespace itself, or the present one of its name if it was freed. */
+  present(space: Space): Space {
+    if (!space.isFreed) return space;
+    const present = this.get(space.name);
+    present.mode = space.mode;
+    present.budget = space.budget;
+    return present;
+  }
+
+  numbered(id: number): Space {
+    return this.#numbered[id]!;
+  }
+
+  /** Whether a namespace can hold values. */
+  hasRoom(space: Space): boolean {
+    return space.id >= 0 || this.#free.length > 0 || this.#numbered.length < maxNumbers;
+  }
+
+  /** Gives a namespace its number, for its first value. */
+  number(space: Space): void {
+    if (space.id >= 0) return;
+    if (!this.hasRoom(space))
+      throw new ArgumentError(
+        `${maxNumbers} namespaces hold values, and no more can; close those that are not needed, or clear them`,
+      );
+    space.id = this.#free.pop() ?? this.#numbered.length;
+    this.#numbered[space.id] = space;
+  }
+
+  /** The namespace has lost its last value. */
+  emptied(space: Space): void {
+    this.#numbered[space.id] = undefined;
+    this.#free.push(space.id);
+    space.id = -1;
+  }
+
+  /** Frees a namespace if nothing is left of it but deletions from before `beforeMs`. */
+  freeIfIdle(space: Space, beforeMs: number): void {
+    const { cleared, tombstones, invalidated, prefixes } = space;
+    if (space.isOpen || space.id >= 0 || tombstones.size > 0 || invalidated.size > 0) return;
+    if (cleared !== undefined && cleared.atMs > beforeMs) return;
+    let { floor } = space;
+    for (const { stamp, origin } of [...(cleared === undefined ? [] : [cleared]), ...prefixes.retired.values()])
+      floor = higherFloor(floor, { stamp, rank: rankOf(origin) });
+    // This also refuses writes that are older than the deletion of any prefix. Such writes would arrive very late.
+    if (floor.stamp > 0) this.#hashed.addGroup(freedHash(space.name), floor.stamp, floor.rank);
+    this.#remove(space);
+  }
+
+  #remove(space: Space): void {
+    for (const name of figureNames) this.#gone[name] += space[name];
+    space.isFreed = true;
+    this.#byName.delete(space.name);
+  }
+
+  /** Frees all, whatever they hold. */
+  release(): void {
+    for (const space of this.all()) {
+      space.index.release();
+      space.tagged.clear();
+      space.bytes = 0;
+      space.id = -1;
+      space.budget = undefined;
+      space.tombstones.clear();
+      space.invalidated.clear();
+      this.#remove(space);
+    }
+    this.#numbered.length = 0;
+    this.#free.length = 0;
+  }
+
+  /** Hashed tombstones of another node have arrived. */
+  raiseFloors(): void {
+    for (const space of this.all())
+      space.floor = higherFloor(space.floor, this.#hashed.versionOf(freedHash(space.name)));
+  }
+
+  /** The figures of all namespaces since the start. */
+  counters(): SpaceCounters {
+    const sum = { ...this.#gone };
+    for (const space of this.all()) for (const name of figureNames) sum[name] += space[name];
+    return sum;
+  }
+}
+
+const figureNames = ['hits', 'misses', 'evictions', 'expirations'] as const;

@@ -1,0 +1,288 @@
+// Everything that a node knows about keys: values, counters and deletions.
+//
+// Example: a sets k, and b gets the record. On b, `merge.ts` asks this store whether it knows anything newer of k, and
+// then stores the value here.
+
+import { Deletions, deadRecord } from '../deletions/deletions.js';
+import { keyHash } from '../deletions/hashed-tombstones.js';
+import type { Limits } from '../memory/budget.js';
+import { Entries } from '../memory/entries.js';
+import type { EntriesOptions, Removal } from '../memory/entries-options.js';
+import { KeyIndex } from '../memory/key-index.js';
+import { maxSlots } from '../memory/slots.js';
+import type { Space } from '../memory/space.js';
+import { type Change, ChangeKind } from '../record/change.js';
+import { endsOf, isCounter, readCounter } from '../record/counter.js';
+import { type EvictReason, type Put, type RemoveReason, type Stored, sizeOf } from '../record/entry.js';
+import { compareVersions, rankOf, type Version } from '../record/version.js';
+import { Counters } from './counters.js';
+import { Spaces } from './spaces.js';
+
+export interface StoreOptions extends Limits, Pick<EntriesOptions, 'createPolicy' | 'codec' | 'now'> {
+  readonly deletionDelayMs: number;
+  /** Number of hashed tombstones. Default 1024 to 65,536, depending on `maxKeys`. */
+  readonly hashedTombstones?: number;
+  /** Seed for the hashes of keys. It must be secret, because users choose keys. */
+  readonly hashSeed: number;
+  /** The difference between cluster time and monotonic time. */
+  readonly clusterOffset: () => number;
+  /** Called after a value was stored. `change` is its record if another node wrote it. */
+  readonly onSet?: ((space: string, key: string, change: Change | undefined) => void) | undefined;
+  /** Called after a namespace was cleared, or a tag or prefix invalidated, here or on another node. */
+  readonly onMark?: ((change: Change) => void) | undefined;
+  /** Called if the application cannot read the value of another node. */
+  readonly onUnreadable?: ((space: string, key: string, error: Error) => void) | undefined;
+  /** Called if a value of this size was not kept. */
+  readonly onTooLarge?: ((space: string, key: string, bytes: number) => void) | undefined;
+  /** Called before a value is evicted. `record` returns it. */
+  readonly onEvict?: ((space: string, key: string, record: () => Change) => void) | undefined;
+  /** Called after a value was removed. `cause` says why it was evicted. */
+  readonly onRemove?:
+    | ((space: string, key: string, reason: RemoveReason, cause: EvictReason | undefined) => void)
+    | undefined;
+}
+
+/** Maximum size of an encoded value, in bytes. */
+const maxValueBytes = 32 * 1024 * 1024;
+
+/**
+ * The values of this node with their versions, and the versions of what is gone. `merge.ts` merges the records of all
+ * nodes into it. `maxKeys` and `maxBytes` limit the values. Deletions do not count towards these limits and are dropped
+ * by age.
+ */
+export class LocalStore {
+  readonly entries: Entries;
+  readonly counters: Counters;
+  readonly deletions: Deletions;
+  readonly spaces: Spaces;
+  readonly options: StoreOptions;
+  /** Number of records that were older than what this node had. */
+  late = 0;
+  /** Number of values that were refused because this node may have forgotten a newer version. */
+  uncertain = 0;
+  /** Whether a replicated value was ever evicted, too large or uncertain. Other nodes may still hold it. */
+  hasDropped = false;
+
+  constructor(options: StoreOptions) {
+    const { maxKeys, codec, now, clusterOffset, onEvict, onRemove } = options;
+    this.options = options;
+    this.deletions = new Deletions(
+      options.hashedTombstones ?? Math.min(65_536, Math.max(1_024, maxKeys)),
+      options.deletionDelayMs,
+      now,
+    );
+    this.entries = new Entries({
+      ...options,
+      maxKeys: Math.min(maxKeys, maxSlots - 1),
+      spaceOf: (id) => this.spaces.numbered(id),
+      onFirst: (space) => this.spaces.number(space),
+      onLast: (space) => this.spaces.emptied(space),
+      renew: (slot) => this.counters.renew(slot),
+      onRemove: (removal) => {
+        if (removal.reason === 'evict') onEvict?.(removal.space.name, removal.key, () => this.recordAt(removal.slot));
+        if (removal.reason === 'evict' && removal.space.mode === 'replicate') this.hasDropped = true;
+        if (removal.keepsVersion) this.#keepVersion(removal);
+        onRemove?.(removal.space.name, removal.key, removal.reason, removal.cause);
+      },
+    });
+    this.spaces = new Spaces(
+      this.deletions.hashedTombstones,
+      () => new KeyIndex(this.entries.slots, this.options.hashSeed),
+    );
+    this.counters = new Counters({
+      entries: this.entries,
+      deletions: this.deletions,
+      codec,
+      now,
+      clusterOffset,
+      put: (space, key, put, change) => this.put(space, key, put, change),
+    });
+  }
+
+  /** Number of deletions that are kept in full. */
+  get tombstones(): number {
+    let sum = 0;
+    for (const { tombstones, invalidated } of this.spaces.all()) sum += tombstones.size + invalidated.size;
+    return sum;
+  }
+
+  space(name: string): Space {
+    return this.spaces.get(name);
+  }
+
+  /** Frees the values of a namespace on this node, and the namespace itself as soon as its deletions are old. */
+  close(space: Space): void {
+    for (const slot of space.index.slots()) this.entries.evict(slot, 'close');
+    space.isOpen = false;
+    this.spaces.freeIfIdle(space, this.deletions.beforeMs);
+  }
+
+  /**
+   * A fresh value as a record for another node. Undefined if there is none, or if values of the namespace stay on their
+   * node.
+   */
+  recordOf(space: Space, key: string): Change | undefined {
+    const slot = this.entries.findFresh(space, key);
+    if (slot < 0 || space.mode !== 'replicate') return undefined;
+    const change = this.recordAt(slot);
+    return change.kind === ChangeKind.set ? change : undefined;
+  }
+
+  /**
+   * The record of an entry, as another node can merge it. With `copy: 'none'` the application can have changed the value
+   * to one that cannot be encoded. Then the record is a deletion.
+   */
+  recordAt(slot: number): Change {
+    const { entries } = this;
+    const space = entries.spaceAt(slot);
+    const key = entries.slots.keyAt(slot)!;
+    const version = entries.versionAt(slot);
+    const { graceMs, tags } = entries.extraAt(slot);
+    const deadlineMs = entries.deadlineAt(slot);
+    const endMs = deadlineMs === Infinity ? 0 : Math.max(1, Math.round(deadlineMs + this.options.clusterOffset()));
+    const expiresAtMs = isCounter(tags) ? endsOf(readCounter(tags)).lastMs : endMs;
+    try {
+      const value = this.options.codec.encode(entries.storedAt(slot).value);
+      return { kind: ChangeKind.set, space: space.name, key, ...version, expiresAtMs, graceMs, tags, value };
+    } catch {
+      return deadRecord(ChangeKind.delete, space, key, version);
+    }
+  }
+
+  /**
+   * Whether a value with this version would be stored: no newer version of the key is known, and no later deletion. With
+   * `isCertain`, dropped hashed tombstones do not count.
+   */
+  wins(space: Space, key: string, version: Version, tags: readonly string[], isCertain = false): boolean {
+    return (
+      !this.deletions.covers(space, key, version, tags, isCertain) && this.isNewest(space, key, version, isCertain)
+    );
+  }
+
+  /** The same without the deletions of tags, prefixes and the namespace. */
+  isNewest(space: Space, key: string, version: Version, isCertain = false): boolean {
+    const slot = space.index.find(key);
+    return slot >= 0 ? this.beats(version, slot) : !this.deletions.outdates(space, key, version, isCertain);
+  }
+
+  beats(version: Version, slot: number): boolean {
+    const held = this.entries.stampAt(slot);
+    return version.stamp === held ? compareVersions(version, this.entries.versionAt(slot)) > 0 : version.stamp > held;
+  }
+
+  /** Whether a value of this size is kept. If not, it is reported, and still replaces the older value of its key. */
+  admit(space: Space, key: string, version: Version, bytes: number): boolean {
+    if (this.entries.admits(space, key, bytes)) return true;
+    this.outdate(space, key, version, 'delete');
+    this.hasDropped = true;
+    this.options.onTooLarge?.(space.name, key, bytes);
+    return false;
+  }
+
+  /** Refuses a value that may be outdated. It still replaces the older value of its key. */
+  refuseUncertain(space: Space, key: string, version: Version): void {
+    this.uncertain++;
+    this.hasDropped = true;
+    this.outdate(space, key, version, 'delete');
+  }
+
+  /** Removes the value of a key and remembers the version of a record that replaces it without being kept. */
+  outdate(space: Space, key: string, { stamp, origin }: Version, reason: RemoveReason): void {
+    const slot = space.index.find(key);
+    if (slot >= 0) this.entries.remove(slot, reason);
+    this.deletions.hashedTombstones.add(keyHash(space.name, key), stamp, rankOf(origin));
+  }
+
+  /** Stores a value. The caller has checked that its version wins, and has called `admit` unless it is a counter. */
+  put(space: Space, key: string, put: Put, change?: Change): void {
+    if (space.tombstones.size > 0) space.tombstones.delete(key);
+    this.entries.put(space, key, put);
+    this.options.onSet?.(space.name, key, change);
+  }
+
+  /**
+   * Takes back a record that this node has evicted, from the second tier, and returns its value. Undefined if a newer
+   * version or a deletion is known. Other nodes are not informed.
+   */
+  recover(change: Change): Stored | undefined {
+    const space = this.space(change.space);
+    const { key, stamp, origin, dot, graceMs, tags } = change;
+    if (!this.wins(space, key, change, tags, true)) return undefined;
+    let stored: Stored;
+    try {
+      stored = this.options.codec.decode(change.value);
+    } catch {
+      return undefined;
+    }
+    if (this.counters.hides(space, key, stamp, () => stored.value)) return undefined;
+    const bytes = sizeOf(key, this.options.codec.measure(change.value), tags);
+    const version = { stamp, origin, dot };
+    const deadlineMs = this.deadlineOf(change);
+    if (this.spaces.hasRoom(space) && this.admit(space, key, version, bytes))
+      this.entries.put(space, key, { ...version, ...stored, graceMs, tags, fillMs: 0, bytes, deadlineMs });
+    return stored;
+  }
+
+  /** Whether this node holds the value of a record. */
+  holds({ kind, space, key, stamp }: Change): boolean {
+    const slot = this.space(space).index.find(key);
+    return kind === ChangeKind.set && slot >= 0 && this.entries.stampAt(slot) === stamp;
+  }
+
+  /**
+   * The present record of the key of `change`: a value, or a deletion. Undefined if the key is neither held nor
+   * deleted.
+   */
+  present(change: Change): Change | undefined {
+    const { kind, key, stamp, tags, value } = change;
+    const space = this.space(change.space);
+    const slot = space.index.find(key);
+    // A counter may have more parts than the record.
+    const hasAll = kind !== ChangeKind.set || (value.length > 0 && !isCounter(tags));
+    if (slot >= 0) return hasAll && this.entries.stampAt(slot) <= stamp ? change : this.recordAt(slot);
+    if (!this.deletions.knowsSince(stamp, space, key, tags)) return undefined;
+    return deadRecord(ChangeKind.delete, space, key, change);
+  }
+
+  /** The limit for a key and its value together, in bytes. */
+  get maxEntryBytes(): number {
+    return Math.min(this.options.maxBytes, maxValueBytes);
+  }
+
+  /** Whether a write accepts a value. `admit` decides whether this node keeps it. */
+  fits(key: string, value: Uint8Array): boolean {
+    return value.length + key.length <= this.maxEntryBytes;
+  }
+
+  /** Monotonic time at which the value of a record expires. */
+  deadlineOf({ expiresAtMs }: Change): number {
+    return expiresAtMs === 0 ? Infinity : expiresAtMs - this.options.clusterOffset();
+  }
+
+  /** Removes what has expired, and turns old tombstones into hashed tombstones. */
+  tick(): void {
+    this.entries.tick();
+    const { beforeMs } = this.deletions;
+    for (const space of this.spaces.all()) {
+      this.deletions.tick(space);
+      this.spaces.freeIfIdle(space, beforeMs);
+    }
+  }
+
+  /** Frees everything. From then on each access throws the error that `fault` makes. */
+  release(fault: () => Error): void {
+    this.entries.release(fault);
+    this.deletions.hashedTombstones.release();
+    this.spaces.release();
+  }
+
+  /** Remembers the version of a value that is removed, so that nothing older comes back. */
+  #keepVersion({ slot, space, key, reason }: Removal): void {
+    if (reason !== 'delete' && this.counters.has(slot)) {
+      this.counters.keepFloorAt(slot);
+      return;
+    }
+    const tag = keyHash(space.name, key);
+    this.deletions.hashedTombstones.add(tag, this.entries.stampAt(slot), this.entries.rankAt(slot));
+  }
+}

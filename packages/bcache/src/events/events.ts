@@ -1,0 +1,147 @@
+import { EventEmitter } from 'node:events';
+import type { Known } from '@dcache/base';
+import type { BusMember } from '../bus/bus.js';
+import type { EvictReason } from '../core/record/entry.js';
+import { CacheError } from '../errors.js';
+import { afterThisCall } from '../time/turn.js';
+import { callForeign } from './foreign.js';
+
+/** A key and its namespace. The namespace of the cache itself is `''`. */
+export interface KeyEvent {
+  readonly namespace: string;
+  readonly key: string;
+}
+
+/**
+ * The events of a cache and the arguments of their listeners. Events without listeners cost nothing. A listener is
+ * called after the change is complete. If it throws, the event `error` reports this. If a listener of `error` throws,
+ * the logger does.
+ */
+export interface CacheEvents {
+  hit: [event: KeyEvent];
+  miss: [event: KeyEvent];
+  /** A value was stored, by this node or another one. */
+  set: [event: KeyEvent & { readonly isLocal: boolean }];
+  /** A value was deleted, cleared or invalidated, by this node or another one. */
+  delete: [event: KeyEvent];
+  /** A value was removed on this node only. */
+  evict: [event: KeyEvent & { readonly reason: EvictReason }];
+  expire: [event: KeyEvent];
+  /** A filler ran on this node. */
+  fill: [event: KeyEvent & { readonly fillMs: number }];
+  /** A problem with a peer, a background fill or a listener. Without a listener it is logged. It never throws. */
+  error: [error: Error];
+  'member-join': [member: BusMember];
+  'member-leave': [member: BusMember];
+  'member-failed': [member: BusMember];
+  /** This node receives the full state of a peer. It serves requests meanwhile. */
+  'sync-start': [event: { readonly peer: string }];
+  'sync-end': [event: { readonly peer: string; readonly records: number; readonly ok: boolean }];
+}
+
+export const eventNames: Known<CacheEvents> = {
+  hit: true,
+  miss: true,
+  set: true,
+  delete: true,
+  evict: true,
+  expire: true,
+  fill: true,
+  error: true,
+  'member-join': true,
+  'member-leave': true,
+  'member-failed': true,
+  'sync-start': true,
+  'sync-end': true,
+};
+
+/**
+ * Limit for the events that listeners cause by changing the cache: `maxCaused`, plus `maxCausedByEach` for each event
+ * with another cause.
+ */
+const maxCaused = 1_000;
+const maxCausedByEach = 16;
+
+interface PendingEvent {
+  readonly type: keyof CacheEvents;
+  readonly event: unknown;
+}
+
+/**
+ * Calls the listeners. `note` records an event during a change, and `settle` calls the listeners in order when the
+ * change is complete, so that they can use the cache. Only `onFault` receives the errors of listeners.
+ */
+export class Events extends EventEmitter<CacheEvents> {
+  /** Whether reads must check for events: there are listeners for reads or recorded events, or the cache is closed. */
+  watchesReads = false;
+  #isClosed = false;
+  #waiting: PendingEvent[] = [];
+  #isEmitting = false;
+  /** The number of events that listeners may still cause. */
+  #mayCause = 0;
+  readonly #onFault: (fault: unknown, type: keyof CacheEvents) => void;
+
+  constructor(onFault: (fault: unknown, type: keyof CacheEvents) => void) {
+    super();
+    this.#onFault = onFault;
+    const own = this as unknown as EventEmitter;
+    own.on('newListener', (event: string) => {
+      if (event === 'hit' || event === 'miss') this.watchesReads = true;
+      afterThisCall(() => this.#updateWatchesReads());
+    });
+    own.on('removeListener', () => this.#updateWatchesReads());
+  }
+
+  /** Ends the events about keys, because their listeners can no longer use the cache. */
+  close(): void {
+    this.#isClosed = true;
+    this.watchesReads = true;
+  }
+
+  /** Records an event during a change. */
+  note<E extends keyof CacheEvents>(type: E, event: CacheEvents[E][0]): void {
+    if (this.listenerCount(type) === 0 || (this.#isClosed && 'namespace' in event)) return;
+    if (this.#isEmitting && this.#mayCause-- <= 0) return;
+    this.#waiting.push({ type, event });
+    this.watchesReads = true;
+  }
+
+  /** Calls the listeners for all recorded events. Call it when the change is complete. */
+  settle(): void {
+    if (this.#isEmitting || this.#waiting.length === 0) return;
+    this.#isEmitting = true;
+    this.#mayCause = this.#waiting.length * maxCausedByEach + maxCaused;
+    let last: PendingEvent | undefined;
+    while (this.#waiting.length > 0) {
+      const batch = this.#waiting;
+      this.#waiting = [];
+      for (const pending of batch) this.#callListeners(pending);
+      last = batch.at(-1);
+    }
+    this.#isEmitting = false;
+    this.#updateWatchesReads();
+    if (this.#mayCause >= 0 || last === undefined) return;
+    const message = `listeners of '${last.type}' change the cache endlessly; further events are dropped`;
+    // Reported as an error of an `error` listener, so that it is logged and no listener is called again.
+    this.#onFault(new CacheError('endless-events', message), 'error');
+  }
+
+  /** Calls the listeners immediately, for an event outside of a change. */
+  emitNow<E extends keyof CacheEvents>(type: E, event: CacheEvents[E][0]): void {
+    this.note(type, event);
+    this.settle();
+  }
+
+  #callListeners({ type, event }: PendingEvent): void {
+    for (const listener of this.rawListeners(type as never))
+      callForeign(
+        () => Reflect.apply(listener, this, [event]) as unknown,
+        (fault) => this.#onFault(fault, type),
+      );
+  }
+
+  #updateWatchesReads(): void {
+    this.watchesReads =
+      this.#isClosed || this.#waiting.length > 0 || this.listenerCount('hit') + this.listenerCount('miss') > 0;
+  }
+}

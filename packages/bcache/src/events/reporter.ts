@@ -1,0 +1,153 @@
+import { type Clock, type Logger, redactKey, show, silentLogger } from '@dcache/base';
+import type { BusMember } from '../bus/bus.js';
+import type { CacheError, CacheErrorCode } from '../errors.js';
+import type { Events } from './events.js';
+import { toError } from './foreign.js';
+
+export interface ReporterOptions {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly events: Events;
+  /** Whether there is no other member. */
+  readonly isAlone: () => boolean;
+}
+
+/** What an error concerns. */
+export interface ReportFields {
+  readonly namespace?: string;
+  readonly key?: string;
+  readonly event?: string;
+}
+
+/** Time after the start in which the application can add a listener, and in which another node can still appear. */
+const patienceMs = 2_000;
+const maxEarly = 100;
+/** Errors that a change of the program prevents. */
+const warnedCodes: ReadonlySet<unknown> = new Set<CacheErrorCode>([
+  'join-failed',
+  'duplicate-id',
+  'not-cloneable',
+  'too-large',
+  'writes-lost',
+  'unreadable',
+]);
+/**
+ * Reports errors that no call throws: to the logger at once, and to the listeners of `error`. Errors of the start are
+ * kept until the application has had time to add a listener. Without a logger and a listener, errors that a change of the
+ * program prevents become warnings of the process.
+ */
+export class Reporter {
+  readonly #options: ReporterOptions;
+  readonly #warned = new Set<unknown>();
+  #isStarted = false;
+  /** Errors of the start that no listener has got. */
+  #early: Error[] = [];
+  /** Why no other node was found at the last search. */
+  joinFault: Error | undefined;
+  #cancel: () => void = () => {};
+
+  constructor(options: ReporterOptions) {
+    this.#options = options;
+  }
+
+  report(thrown: unknown, fields: ReportFields = {}): void {
+    const error = toError(thrown);
+    this.log(error, fields);
+    if (codeOf(error) === 'join-failed') this.joinFault = error;
+    if (this.#isStarted) this.#emit(error, fields);
+    else if (this.#early.length < maxEarly) this.#early.push(error);
+  }
+
+  /** Reports an error that does not end without a change of the program or the network. */
+  reportLasting(error: CacheError): void {
+    this.report(error);
+    if (!this.#isSeen) this.#warn(error);
+  }
+
+  log(error: Error, fields: object): void {
+    const redacted = 'key' in fields && typeof fields.key === 'string' ? { key: redactKey(fields.key) } : {};
+    this.#options.logger.warn({ ...fields, ...redacted, code: codeOf(error), error: error.message }, 'cache error');
+  }
+
+  started(): void {
+    this.#isStarted = true;
+    this.#cancel = this.#options.clock.after(patienceMs, () => this.#emitEarly());
+  }
+
+  /** Reports that another node was found, if `join-failed` was reported before. */
+  joined({ id, address }: BusMember): void {
+    if (this.joinFault === undefined) return;
+    this.joinFault = undefined;
+    this.#options.logger.info({ peer: id, address }, 'another node was found');
+    if (this.#warned.delete('join-failed')) warn('peer-found', `another node was found: '${id}' at ${address}`);
+  }
+
+  /** A program stores the frozen object that it has read. It may have tried to change it. */
+  unchanged(key: string): void {
+    const code = 'unchanged-value';
+    if (this.#warned.has(code)) return;
+    this.#warned.add(code);
+    const message = `set(${show(redactKey(key))}) got the frozen object that the cache has returned. Changes to it have no effect: store a copy such as { ...value }, or use the option copy: 'clone'. To extend only the TTL, use touch`;
+    advise(this.#options.logger, code, message);
+  }
+
+  /** Other machines can reach this node, and it has no key for its gossip. */
+  unprotected(address: string, hasTls: boolean): void {
+    const risk = hasTls ? 'add and remove members' : 'read and change all values';
+    advise(
+      this.#options.logger,
+      'no-keyring',
+      `the cache listens on ${address} without a key, so any host that reaches this address can ${risk}. Give all nodes the option keyring; \`openssl rand -base64 32\` generates a key`,
+    );
+  }
+
+  notHandedOver(limitMs: number): void {
+    const message = `the peers did not confirm within ${Math.round(limitMs)} ms that they have the data of this closing node. If they are slow or the cache is large, give close a longer timeout`;
+    advise(this.#options.logger, 'handover-incomplete', message);
+  }
+
+  close(): void {
+    this.#cancel();
+    this.#emitEarly();
+  }
+
+  #emitEarly(): void {
+    const early = this.#early;
+    this.#early = [];
+    for (const error of early) if (codeOf(error) !== 'join-failed' || this.#options.isAlone()) this.#emit(error, {});
+  }
+
+  #emit(error: Error, { key }: ReportFields): void {
+    const isSeen = this.#isSeen;
+    this.#options.events.emitNow('error', error);
+    if (!isSeen && warnedCodes.has(codeOf(error)))
+      this.#warn(error, key === undefined ? '' : `. The key is ${show(redactKey(key))}`);
+  }
+
+  /** Whether the application gets to know of errors. */
+  get #isSeen(): boolean {
+    return this.#options.events.listenerCount('error') > 0 || this.#options.logger !== silentLogger;
+  }
+
+  /** Warns once for each code. */
+  #warn(error: Error, details = ''): void {
+    const code = codeOf(error) as string;
+    if (this.#warned.has(code)) return;
+    this.#warned.add(code);
+    warn(code, error.message + details);
+  }
+}
+
+/** Logs a warning. Without a logger, it is a warning of the process. */
+export function advise(logger: Logger, code: string, message: string): void {
+  if (logger === silentLogger) warn(code, message);
+  else logger.warn({ code }, message);
+}
+
+function warn(code: string, message: string): void {
+  process.emitWarning(`bcache: ${message}`, { type: 'CacheWarning', code });
+}
+
+function codeOf(error: Error): unknown {
+  return (error as { code?: unknown }).code;
+}

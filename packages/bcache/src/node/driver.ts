@@ -1,0 +1,273 @@
+import { randomInt } from 'node:crypto';
+import { hostname } from 'node:os';
+import { isLoopback, parseAddress, unreachable } from '@dcache/base';
+import type { Limits } from '../core/memory/budget.js';
+import type { Space } from '../core/memory/space.js';
+import type { ReplicatorEvent } from '../core/replication/effects.js';
+import { CacheError } from '../errors.js';
+import { Events } from '../events/events.js';
+import { toError } from '../events/foreign.js';
+import { Reporter } from '../events/reporter.js';
+import type { Loading } from '../fill/identity.js';
+import type { ResolvedOptions } from '../options.js';
+import type { Replica } from '../replica/replica.js';
+import { readClock } from '../time/clock.js';
+import { inNextTurn } from '../time/turn.js';
+import { Changes, within, withTimeout } from '../time/wait.js';
+import { WakingClock } from '../time/waking-clock.js';
+import type { Host } from './host.js';
+import { Network } from './network.js';
+import { Parts } from './parts.js';
+import type { ReadySource } from './ready.js';
+
+const tickMs = 200;
+/** How long `createCache` waits for the first answer of a peer. */
+const firstAnswerMs = 1_000;
+/** Share of the timeout of `close` for the handover. The rest is for leaving the cluster. */
+const handoverShare = 0.8;
+
+/**
+ * Runs a node: reports the time to its parts (`parts.ts`), carries out what they want, and starts and closes them. The
+ * changes of one turn of the event loop are sent together.
+ */
+export class Driver implements ReadySource, Host {
+  readonly options: ResolvedOptions;
+  readonly peerId: string;
+  readonly incarnation: number;
+  readonly events: Events = new Events((fault, type) => {
+    // Otherwise a listener of `error` would be called with its own error.
+    if (type === 'error') this.reporter.log(toError(fault), { event: type });
+    else this.reporter.report(fault, { event: type });
+  });
+  readonly reporter: Reporter;
+  readonly network: Network;
+  readonly now: (deadlineMs?: number) => number;
+  readonly #clock: WakingClock;
+  readonly #setReadClock: (nowMs: number) => void;
+  readonly parts: Parts;
+  readonly replica: Replica;
+  /** Functions that `wrap` distinguishes by their names and sources, for each namespace. */
+  readonly #wrapped = new Map<string, Map<string, Loading>>();
+  readonly changes: Changes = new Changes();
+  #isClosed = false;
+  /** The data is freed. Between `close` and this moment, only replication runs. */
+  #isReleased = false;
+  #isFlushing = false;
+  #isPumping = false;
+  #stopTicks: () => void = () => {};
+  readonly ready: Promise<void>;
+  #settleReady!: { resolve: () => void; reject: (error: Error) => void };
+  #closing: Promise<void> | undefined;
+  /** Resolves with the first answer of a peer, or if there is none. */
+  readonly #answered: Promise<void>;
+  #settleAnswered!: () => void;
+
+  constructor(options: ResolvedOptions) {
+    const { logger, bus } = options;
+    const clock = new WakingClock(options.clock);
+    this.#clock = clock;
+    this.options = { ...options, clock };
+    this.peerId =
+      (typeof bus?.id === 'string' ? bus.id : undefined) ??
+      options.peerId ??
+      `${hostname().replaceAll('/', '-').slice(0, 64)}-${randomInt(2 ** 40).toString(36)}`;
+    this.incarnation = Math.floor(clock.wallMs()) * 256 + randomInt(256);
+    ({ now: this.now, set: this.#setReadClock } = readClock(clock));
+    const isAlone = (): boolean => this.network.peers.length === 0;
+    this.reporter = new Reporter({ clock, events: this.events, logger, isAlone });
+    this.network = new Network(this);
+    this.parts = new Parts(this);
+    this.replica = this.parts.replica;
+    this.ready = new Promise((resolve, reject) => {
+      this.#settleReady = { resolve, reject };
+    });
+    this.ready.catch(() => {});
+    this.#answered = new Promise((resolve) => {
+      this.#settleAnswered = resolve;
+    });
+    this.advance();
+  }
+
+  async start(): Promise<void> {
+    const { replicator } = this.replica;
+    this.#stopTicks = this.options.clock.every(tickMs, () => this.run(() => this.replica.tick()));
+    if (!this.network.isShared) {
+      replicator.alone();
+      this.#runEffects();
+      this.reporter.started();
+      return;
+    }
+    try {
+      await this.network.start({
+        message: (from, bytes) => this.parts.step(from, bytes),
+        peers: (ids) => this.run(() => this.parts.setPeers(ids)),
+        connected: (peer) => this.run(() => replicator.connected(peer)),
+        searching: (isSearching) => this.run(() => replicator.setSearching(isSearching)),
+        alone: () => this.run(() => replicator.alone()),
+        duplicate: (error) => this.#settleReady.reject(error),
+      });
+    } catch (error) {
+      this.#isClosed = true;
+      this.#isReleased = true;
+      this.#stopTicks();
+      throw error;
+    }
+    const { listen, keyring, tls } = this.options;
+    if (listen !== undefined && !keyring && !isLoopback(parseAddress(listen)?.host ?? ''))
+      this.reporter.unprotected(listen, tls !== undefined);
+    // A node whose clock is ahead takes the time of the others before it writes. Otherwise it would advance theirs.
+    await withTimeout(this.options.clock, firstAnswerMs, this.#answered);
+    this.reporter.started();
+  }
+
+  get joined(): number {
+    return this.replica.replicator.isComplete ? this.network.known : 0;
+  }
+
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
+  wrappedIn(namespace: string): Map<string, Loading> {
+    const wrapped = this.#wrapped.get(namespace) ?? new Map<string, Loading>();
+    this.#wrapped.set(namespace, wrapped);
+    return wrapped;
+  }
+
+  limit(namespace: string, limits: Limits): void {
+    const { store } = this.replica;
+    this.advance();
+    store.entries.limit(store.space(namespace), limits);
+    this.changed();
+  }
+
+  closeNamespace(space: Space): void {
+    this.advance();
+    this.#wrapped.delete(space.name);
+    this.replica.store.close(space);
+    this.changed();
+  }
+
+  /** Reports the time to the replica. */
+  advance(): void {
+    const clock = this.#clock;
+    const nowMs = clock.monotonicMs();
+    this.#setReadClock(nowMs);
+    this.replica.advance(clock.wallMs(), nowMs, clock.suspendedMs);
+  }
+
+  /** A change is complete. Calls its listeners, and sends it at the end of the turn with all others. */
+  changed(): void {
+    this.events.settle();
+    if (this.#isFlushing || !this.network.isShared) return;
+    this.#isFlushing = true;
+    inNextTurn(() => {
+      this.#isFlushing = false;
+      if (!this.#isClosed) this.flush();
+    });
+  }
+
+  flush(): void {
+    this.replica.replicator.flush();
+    this.#runEffects();
+  }
+
+  run(action: () => void): void {
+    if (this.#isReleased) return;
+    this.advance();
+    try {
+      action();
+    } finally {
+      // An invalid message of a peer throws. What was read before the error remains.
+      this.#runEffects();
+      this.events.settle();
+      this.changes.notify();
+    }
+  }
+
+  close(timeoutMs: number): Promise<void> {
+    this.#closing ??= this.#close(timeoutMs);
+    return this.#closing;
+  }
+
+  async #close(timeoutMs: number): Promise<void> {
+    this.#isClosed = true;
+    this.flush();
+    this.events.close();
+    this.parts.close();
+    this.#settleReady.reject(new CacheError('closed', 'the cache was closed'));
+    this.#settleAnswered();
+    this.changes.notify();
+    // All published records have been encoded.
+    this.parts.tier?.holdAll();
+    this.#wrapped.clear();
+    this.reporter.close();
+    await Promise.all([this.#leave(timeoutMs), this.parts.tier?.close(timeoutMs)]);
+  }
+
+  async #leave(timeoutMs: number): Promise<void> {
+    const endMs = this.#clock.monotonicMs() + timeoutMs;
+    if (timeoutMs > 0 && this.network.search()) await this.#handOver(timeoutMs * handoverShare);
+    this.#isReleased = true;
+    this.#stopTicks();
+    this.replica.store.release(() => new CacheError('closed', 'the cache was closed'));
+    this.replica.replicator.release();
+    await this.network.stop(Math.max(0, Math.ceil(endMs - this.#clock.monotonicMs())));
+  }
+
+  async #handOver(limitMs: number): Promise<void> {
+    const { replicator } = this.replica;
+    this.run(() => replicator.beginHandover());
+    const handedOver = async (): Promise<void> => {
+      while (!replicator.isHandedOver) await this.changes.next();
+    };
+    await within(this.#clock, limitMs, handedOver(), () => this.reporter.notHandedOver(limitMs));
+  }
+
+  /** Carries out the effects of the replicator. */
+  #runEffects(): void {
+    const { messages, events, hasMore } = this.replica.replicator.take();
+    for (const { to, bytes } of messages) this.network.send(to, bytes);
+    for (const event of events) this.#on(event);
+    if (!hasMore || this.#isPumping) return;
+    this.#isPumping = true;
+    inNextTurn(() => {
+      this.#isPumping = false;
+      this.run(() => this.replica.replicator.pump());
+    });
+  }
+
+  #on(event: ReplicatorEvent): void {
+    const { logger } = this.options;
+    switch (event.type) {
+      case 'answered':
+        this.parts.watch.answered(event.peer);
+        this.network.answered(event.peer);
+        this.#settleAnswered();
+        return;
+      case 'ready':
+        this.#settleReady.resolve();
+        this.#settleAnswered();
+        return;
+      case 'sync-start':
+        this.events.note('sync-start', { peer: event.peer });
+        return;
+      case 'sync-end': {
+        const { peer, records, ok } = event;
+        this.events.note('sync-end', { peer, records, ok });
+        return;
+      }
+      case 'clocks-differ': {
+        const { peer, adjustedMs } = event;
+        const message = 'clocks-differ: the clock of this node or of the peer was wrong when it started';
+        logger.warn({ peer, adjustedMs }, message);
+        return;
+      }
+      case 'stale':
+        logger.warn({}, 'this node was away for longer than deletionDelay; it takes the state of a peer');
+        return;
+      default:
+        unreachable(event);
+    }
+  }
+}

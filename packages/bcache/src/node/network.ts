@@ -1,0 +1,138 @@
+import { type Bus, type BusHandlers, type BusMember, type BusStats, noStats } from '../bus/bus.js';
+import { Contacts } from '../bus/contacts.js';
+import { guardBus } from '../bus/guarded-bus.js';
+import { CacheError } from '../errors.js';
+import type { Events } from '../events/events.js';
+import type { Reporter } from '../events/reporter.js';
+import { GossipBus } from '../net/gossip-bus.js';
+import type { ResolvedOptions } from '../options.js';
+
+export interface NetworkHost {
+  readonly peerId: string;
+  /** Distinguishes this start of the node from all others. */
+  readonly incarnation: number;
+  readonly options: ResolvedOptions;
+  readonly events: Events;
+  readonly reporter: Reporter;
+}
+
+/** What the rest of the node does after an event of the network. */
+export interface NetworkHandlers extends Required<Omit<BusHandlers, 'member' | 'error'>> {
+  /** Another member has the id of this node. */
+  duplicate(error: Error): void;
+}
+
+/** The other members, as this node sees them, and the transport to them. Without `listen` and `bus` there are none. */
+export class Network {
+  readonly #host: NetworkHost;
+  readonly #bus: Bus | undefined;
+  readonly #contacts: Contacts;
+  /** Members whose positions this node knows. */
+  readonly #known = new Set<string>();
+  /** The ids of the other living members. */
+  peers: readonly string[] = [];
+
+  constructor(host: NetworkHost) {
+    const { options, reporter } = host;
+    this.#host = host;
+    if (options.bus !== undefined) this.#bus = guardBus(options.bus, (error) => reporter.report(error));
+    else if (options.listen !== undefined)
+      this.#bus = new GossipBus({
+        ...options,
+        node: host.peerId,
+        incarnation: host.incarnation.toString(36),
+        listen: options.listen,
+      });
+    this.#contacts = new Contacts({
+      clock: options.clock,
+      own: () => this.members()[0]!,
+      onSilent: (error) => reporter.reportLasting(error),
+    });
+  }
+
+  /** Whether other nodes can exist. */
+  get isShared(): boolean {
+    return this.#bus !== undefined;
+  }
+
+  async start(handlers: NetworkHandlers): Promise<void> {
+    const { events, reporter } = this.#host;
+    await this.#bus?.start({
+      message: (from, bytes) => handlers.message(from, bytes),
+      peers: (ids) => {
+        this.peers = ids;
+        for (const peer of this.#known) if (!ids.includes(peer)) this.#known.delete(peer);
+        handlers.peers(ids);
+      },
+      connected: (peer) => {
+        this.#contacts.reached(peer);
+        handlers.connected(peer);
+      },
+      searching: (isSearching) => handlers.searching(isSearching),
+      alone: () => handlers.alone(),
+      member: (type, member) => {
+        if (type === 'member-join') {
+          this.#contacts.joined(member);
+          reporter.joined(member);
+        } else if (type === 'member-leave') this.#contacts.settled(member.id);
+        events.emitNow(type, member);
+      },
+      error: (error, peer) => {
+        if (peer !== undefined) this.#contacts.failed(peer, error);
+        if (error instanceof CacheError && error.code === 'duplicate-id') handlers.duplicate(error);
+        reporter.report(error);
+      },
+    });
+  }
+
+  /** All living members, this node first. */
+  members(): readonly BusMember[] {
+    const members = this.#bus?.members() ?? [];
+    return members.length > 0 ? members : [{ id: this.#host.peerId, address: '' }];
+  }
+
+  stats(): BusStats {
+    return this.#bus?.stats() ?? noStats;
+  }
+
+  /** Sends to one member, or to all. */
+  send(to: string | undefined, bytes: Uint8Array): void {
+    if (to === undefined) this.#bus?.broadcast(bytes);
+    else this.#bus?.send(to, bytes);
+  }
+
+  /** A member has answered a comparison of positions. */
+  answered(peer: string): void {
+    this.#contacts.settled(peer);
+    this.#known.add(peer);
+  }
+
+  /** Number of members whose positions this node knows, itself included. */
+  get known(): number {
+    return this.#known.size + 1;
+  }
+
+  /** Why no other node was found, or why none of those that were found answers. */
+  get joinFault(): Error | undefined {
+    return this.peers.length === 0 ? this.#host.reporter.joinFault : this.#contacts.fault;
+  }
+
+  /** A member does not answer the requests of this node. */
+  reportSilent(peer: string): void {
+    const member = this.members().find(({ id }) => id === peer);
+    const address = member?.streams ?? member?.address;
+    const message = `peer '${peer}' does not answer on ${address}; fillers run without it. Check that it runs, and that this port can be reached`;
+    this.#host.options.logger.warn({ peer, address }, message);
+  }
+
+  /** Looks for nodes that do not know of this node. False if the transport has no such nodes. */
+  search(): boolean {
+    this.#bus?.search?.();
+    return this.#bus?.search !== undefined;
+  }
+
+  async stop(timeoutMs: number): Promise<void> {
+    this.#contacts.close();
+    await this.#bus?.stop(timeoutMs);
+  }
+}

@@ -1,0 +1,144 @@
+import { redactKey, show } from '@dcache/base';
+import { minProtocol, waitProtocol } from '../bus/bus.js';
+import { CacheError } from '../errors.js';
+import { FillLeases } from '../fill/fill-leases.js';
+import { decodeLease, storedMark } from '../fill/lease.js';
+import { Loader } from '../fill/loader.js';
+import type { Expired } from '../fill/retries.js';
+import { Activities } from '../locks/activities.js';
+import { PeerWatch } from '../locks/peer-watch.js';
+import { decodeWait, encodeWait } from '../locks/wait-message.js';
+import { Waits } from '../locks/waits.js';
+import { Replica } from '../replica/replica.js';
+import { Tier } from '../tier/tier.js';
+import { afterThisCall } from '../time/turn.js';
+import { Coordinator } from '../update/coordinator.js';
+import { decodeUpdate } from '../update/message.js';
+import { Updates } from '../update/updates.js';
+import type { Host } from './host.js';
+
+/** The first byte of a message determines its subject: replication below 32, then leases, updates and waits. */
+const firstLeaseType = 32;
+const firstUpdateType = 48;
+const firstWaitType = 64;
+
+/** The parts of a node: creates them, connects them, and gives each its messages. */
+export class Parts {
+  readonly replica: Replica;
+  readonly loader: Loader;
+  readonly tier: Tier | undefined;
+  readonly coordinator: Coordinator;
+  readonly updates: Updates;
+  readonly watch: PeerWatch;
+  readonly #host: Host;
+  readonly #desk: FillLeases;
+  readonly #activities = new Activities();
+  readonly #waits: Waits;
+
+  constructor(host: Host) {
+    const { options, events, reporter, network, peerId: node } = host;
+    const { clock, store: tierStore } = options;
+    this.#host = host;
+    this.tier = tierStore && new Tier(host, tierStore, () => this.#desk);
+    const { tier } = this;
+    this.replica = new Replica({
+      ...options,
+      node,
+      incarnation: host.incarnation,
+      logBytes: options.historyBytes,
+      isShared: network.isShared,
+      now: host.now,
+      onSet: (namespace, key, change) => {
+        if (change !== undefined) this.#desk.stored(namespace, key);
+        if (events.listenerCount('set') > 0) events.note('set', { namespace, key, isLocal: change === undefined });
+      },
+      onRemove: (namespace, key, reason, cause) => {
+        if (events.listenerCount(reason) === 0) return;
+        if (reason === 'evict') events.note(reason, { namespace, key, reason: cause! });
+        else events.note(reason, { namespace, key });
+      },
+      onWrite: tier && ((change) => tier.write(change)),
+      onUnreadable: (namespace, key, cause) => {
+        const message = `the codec of this node cannot decode the value of ${show(redactKey(key))} from another node, which may run other code. The key has no value here`;
+        reporter.report(new CacheError('unreadable', message, { cause }), { namespace, key });
+      },
+      onTooLarge: (namespace, key, bytes) => {
+        const message = `the value of ${show(redactKey(key))} takes ${bytes} bytes of memory and would empty the cache, so this node does not keep it. Raise maxBytes of the cache or its namespace, or store a smaller value`;
+        // Listeners must not run during the write.
+        afterThisCall(() => reporter.report(new CacheError('too-large', message), { namespace, key }));
+      },
+      onEvict: tier && ((space, key, record) => tier.evicting(space, key, record)),
+      onMark: (change) => {
+        this.loader.invalidated();
+        tier?.mark(change, change.origin === replica.replicator.origin);
+      },
+    });
+    const { replica } = this;
+    const { replicator, store } = replica;
+    this.watch = new PeerWatch({
+      clock,
+      ping: (peer) => host.run(() => replicator.connected(peer)),
+      onSilent: (peer) => network.reportSilent(peer),
+    });
+    const send = (to: string, bytes: Uint8Array): void => network.send(to, bytes);
+    const expiredOf = (name: string, key: string): Expired => {
+      const slot = store.entries.find(store.space(name), key);
+      return slot < 0
+        ? { stamp: 0, graceMs: 0 }
+        : { stamp: store.entries.stampAt(slot), graceMs: store.entries.extraAt(slot).graceMs };
+    };
+    this.#desk = new FillLeases({
+      node,
+      clock,
+      watch: this.watch,
+      send,
+      expiredOf,
+      // A node that was away for long sends no values before it has taken a state: they may have been deleted.
+      recordOf: (space, key) =>
+        replicator.isSyncing || space.startsWith(storedMark) ? undefined : store.recordOf(store.space(space), key),
+      take: (record) => replicator.takeOutOfSequence(record),
+    });
+    this.#waits = new Waits({
+      node,
+      send: (to, message) => {
+        const member = network.members().find(({ id }) => id === to);
+        if ((member?.protocol ?? minProtocol) >= waitProtocol) send(to, encodeWait(message));
+      },
+      holderOf: ({ isFill, space, key }) => (isFill ? this.#desk : this.coordinator).holderOf(space, key),
+    });
+    const calls = { host, activities: this.#activities, waits: this.#waits };
+    this.loader = new Loader({ ...calls, tier, clock, desk: this.#desk, expiredOf });
+    this.coordinator = new Coordinator({ host, tier, watch: this.watch, loader: this.loader });
+    this.updates = new Updates({ ...calls, coordinator: this.coordinator, loader: this.loader });
+  }
+
+  /** Gives a message of a peer to the part that it concerns. Throws a `BytesError` if it is invalid. */
+  step(from: string, bytes: Uint8Array): void {
+    const host = this.#host;
+    const type = bytes[0] ?? 0;
+    if (type >= firstWaitType) {
+      const message = decodeWait(bytes);
+      host.run(() => this.#waits.step(message));
+    } else if (type >= firstUpdateType) {
+      const message = decodeUpdate(bytes);
+      if (host.isClosed) this.coordinator.step(from, message);
+      else host.run(() => this.coordinator.step(from, message));
+    } else if (type >= firstLeaseType) {
+      const message = decodeLease(bytes);
+      host.run(() => this.#desk.step(from, message));
+    } else host.run(() => this.replica.replicator.step(from, bytes));
+  }
+
+  /** Reports the living members other than this node. */
+  setPeers(ids: readonly string[]): void {
+    for (const part of [this.replica.replicator, this.watch, this.#desk, this.coordinator]) part.setPeers(ids);
+  }
+
+  /** Ends all fills, updates and locks. */
+  close(): void {
+    this.loader.close();
+    this.#activities.close(new CacheError('closed', 'the cache was closed'));
+    this.coordinator.close();
+    this.#desk.close();
+  }
+}

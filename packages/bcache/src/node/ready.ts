@@ -1,0 +1,64 @@
+import { ArgumentError, type Clock, type Known, show, untilAborted } from '@dcache/base';
+import { checkInteger, checkKnown } from '../arguments/argument.js';
+import { type Duration, toTimerMs } from '../arguments/duration.js';
+import { CacheError } from '../errors.js';
+import { checkSignal } from '../fill/options.js';
+import { type Changes, within } from '../time/wait.js';
+import type { Network } from './network.js';
+
+export interface ReadyOptions {
+  /** Number of members whose data this node must have, itself included. Default 1. */
+  readonly members?: number | undefined;
+  /** After this time the call rejects. Default 30 s with `members`, otherwise Infinity. */
+  readonly timeout?: Duration | undefined;
+  /** Ends the wait. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** What `waitUntilReady` has to know of the node. */
+export interface ReadySource {
+  readonly options: { readonly clock: Clock };
+  readonly network: Pick<Network, 'isShared' | 'joinFault'>;
+  readonly ready: Promise<void>;
+  /** Number of members whose data this node has, itself included. */
+  readonly joined: number;
+  /** Changes of `joined`, and the end of the cache. */
+  readonly changes: Changes;
+  readonly isClosed: boolean;
+}
+
+const names: Known<ReadyOptions> = { members: true, timeout: true, signal: true };
+const maxMembers = 100_000;
+
+export async function waitUntilReady(source: ReadySource, options: ReadyOptions): Promise<void> {
+  checkKnown(options, names, 'ready');
+  const { members, timeout, signal } = options;
+  const wanted = members === undefined ? 1 : checkInteger('members', members, 1, maxMembers);
+  const timeoutMs = toTimerMs(timeout ?? (members === undefined ? Infinity : 30_000), 'timeout', 0, true);
+  if (signal !== undefined) checkSignal(signal);
+  if (wanted > 1 && !source.network.isShared)
+    throw new ArgumentError(`ready waits for ${show(members)} members, but a cache without listen has no others`);
+  signal?.throwIfAborted();
+  let isOver = false;
+  const late = (): Promise<never> => Promise.reject(lateFault(source, wanted, timeoutMs));
+  const isJoined = async (): Promise<void> => {
+    await source.ready;
+    for (;;) {
+      if (source.isClosed) throw new CacheError('closed', 'the cache was closed');
+      if (source.joined >= wanted || isOver) return;
+      await source.changes.next();
+    }
+  };
+  try {
+    await untilAborted(within(source.options.clock, timeoutMs, isJoined(), late), signal);
+  } finally {
+    isOver = true;
+  }
+}
+
+function lateFault({ joined, network }: ReadySource, wanted: number, timeoutMs: number): CacheError {
+  const { joinFault } = network;
+  const reason = joinFault?.message ?? 'check that the others run, and that peers has the address of one of them';
+  const message = `this node has the data of ${joined} of ${wanted} members after ${timeoutMs} ms: ${reason}`;
+  return new CacheError('join-failed', message, { cause: joinFault });
+}

@@ -1,0 +1,24 @@
+import type { Limits } from '../core/memory/budget.js';
+import type { Change } from '../core/record/change.js';
+import type { ReplicatorOptions } from '../core/replication/context.js';
+import type { StoreOptions } from '../core/store/store.js';
+import type { EvictionName } from '../eviction/policies.js';
+import type { Codec, CopyMode } from '../value/copy.js';
+
+type Listeners = Pick<StoreOptions, 'onSet' | 'onRemove' | 'onMark' | 'onUnreadable' | 'onEvict' | 'onTooLarge'>;
+
+export interface ReplicaOptions extends Limits, Listeners, Omit<ReplicatorOptions, 'store'> {
+  readonly eviction: EvictionName;
+  readonly copy: CopyMode;
+  readonly codec?: Codec | undefined;
+  /** Size of the table of hashed tombstones. Simulations choose a small one, which is soon full. */
+  readonly hashedTombstones?: number;
+  /** @deprecated It has no effect. */
+  readonly maxClockSkewMs?: number;
+  /** False for a cache without other nodes. Then no data is kept for them. */
+  readonly isShared: boolean;
+  /** Monotonic milliseconds for reads between two calls of `advance`. Default: the time of the last `advance`. */
+  readonly now?: (deadlineMs?: number) => number;
+  /** Called with the complete record after this node has stored a value or deleted a key. */
+  readonly onWrite?: ((change: Change) => void) | undefined;
+}

@@ -1,0 +1,406 @@
+import { redactKey } from '@dcache/base';
+import { deadRecord } from '../core/deletions/deletions.js';
+import { keyHash } from '../core/deletions/hashed-tombstones.js';
+import type { Space } from '../core/memory/space.js';
+import { type Change, ChangeKind, noTags, prefixTag } from '../core/record/change.js';
+import {
+  addToPart,
+  type Counter,
+  endsOf,
+  freshCounter,
+  isCounter,
+  mergeCounters,
+  partId,
+  readCounter,
+  totalOf,
+  writeCounter,
+} from '../core/record/counter.js';
+import { type Stored, sizeOf, UnreadableValue } from '../core/record/entry.js';
+import { Suspensions, shifted, withLag, withoutLag } from '../core/record/suspensions.js';
+import { compareVersions, rankOf, type Version } from '../core/record/version.js';
+import { Replicator } from '../core/replication/replicator.js';
+import { stateOf } from '../core/store/counters.js';
+import { merge } from '../core/store/merge.js';
+import { LocalStore } from '../core/store/store.js';
+import { CacheError } from '../errors.js';
+import { createPolicy } from '../eviction/policies.js';
+import { type Copier, createCopier } from '../value/copy.js';
+import { ownText } from '../value/own-text.js';
+import type { ReplicaOptions } from './replica-options.js';
+
+export interface WriteOptions {
+  /** Infinity for never. */
+  readonly ttlMs: number;
+  readonly graceMs?: number;
+  readonly tags?: readonly string[];
+}
+
+/** A value that was checked and copied, and its bytes. */
+export interface Held extends Stored {
+  readonly bytes: Uint8Array;
+}
+
+/** A filler, or the function of an update, that runs. */
+export interface RunningFill {
+  /** The stamp of its result. */
+  readonly stamp: number;
+  /** Call it directly before the result is stored. */
+  vouch(): void;
+  /** Call it once, after the result was stored or the fill has failed. */
+  end(): void;
+}
+
+/** Nodes exchange their hashed tombstones, so the tables of all nodes have this size, whatever their `maxKeys`. */
+const sharedTombstones = 65_536;
+
+/** Maximum number of parts of a counter. A record has space for 1,024 tags. */
+const maxParts = 500;
+
+/** A node writes its counts to the second tier within this time. Before that, a counter read there may lack some of them. */
+const writtenMs = 10_000;
+
+/**
+ * The complete state of one node, without clock, sockets and timers: the values, and their replication. The driver, or
+ * a simulation, reports the time and carries out the effects that `replicator.take()` returns. Its fields are private,
+ * so that no serializer shows the values.
+ */
+export class Replica {
+  readonly #store: LocalStore;
+  readonly #replicator: Replicator;
+  readonly #copier: Copier;
+  readonly #isShared: boolean;
+  readonly #onWrite: ((change: Change) => void) | undefined;
+  readonly #suspensions = new Suspensions();
+  #monotonicMs = 0;
+  #wallMs = 0;
+  #suspendedMs = 0;
+
+  constructor(options: ReplicaOptions) {
+    this.#copier = createCopier(options.copy, options.codec);
+    this.#isShared = options.isShared;
+    this.#onWrite = options.onWrite;
+    this.#store = new LocalStore({
+      ...(options.isShared && { hashedTombstones: sharedTombstones }),
+      ...options,
+      createPolicy: (slots, capacity) => createPolicy(options.eviction, slots, capacity),
+      hashSeed: options.random.below(2 ** 32),
+      codec: this.copier,
+      now: options.now ?? (() => this.#monotonicMs),
+      clusterOffset: () => this.replicator.nowMs - this.#monotonicMs,
+    });
+    this.#replicator = new Replicator({ ...options, store: this.store });
+    if (options.isShared) this.store.deletions.hashedTombstones.keepOverflow();
+  }
+
+  get store(): LocalStore {
+    return this.#store;
+  }
+
+  get replicator(): Replicator {
+    return this.#replicator;
+  }
+
+  get copier(): Copier {
+    return this.#copier;
+  }
+
+  /** Reports the time. Call it before anything else that happens at that time. */
+  advance(wallMs: number, monotonicMs: number, suspendedMs = 0): void {
+    const offsetMs = suspendedMs > this.#suspendedMs ? this.replicator.nowMs - this.#monotonicMs : undefined;
+    this.#monotonicMs = monotonicMs;
+    this.#wallMs = wallMs;
+    this.#suspendedMs = suspendedMs;
+    this.replicator.advance(wallMs, monotonicMs, suspendedMs);
+    if (offsetMs !== undefined) this.#suspensions.add(this.replicator.stamp(), offsetMs);
+  }
+
+  /** A record of a file or the second tier, corrected for suspensions. Undefined if they have also ended its grace. */
+  aged(stored: Change): Change | undefined {
+    const { nowMs } = this.replicator;
+    const record = withoutLag(stored, Math.max(0, this.#wallMs - nowMs), nowMs) ?? this.shortened(stored);
+    return record.expiresAtMs >= stored.expiresAtMs || record.expiresAtMs + record.graceMs > nowMs ? record : undefined;
+  }
+
+  /** A record with a TTL that is shorter by the suspensions since it was issued. */
+  shortened(record: Change): Change {
+    const offsetMs = this.replicator.nowMs - this.#monotonicMs;
+    const missedMs = record.expiresAtMs === 0 ? 0 : this.#suspensions.missedMs(record, offsetMs);
+    return missedMs === 0 ? record : shifted(record, -missedMs);
+  }
+
+  /** A record with a current TTL, in the form for a file or the second tier. */
+  toStored(record: Change): Change {
+    return this.#suspendedMs === 0 ? record : withLag(record, this.#wallMs - this.replicator.nowMs);
+  }
+
+  tick(): void {
+    this.store.tick();
+    this.replicator.tick();
+  }
+
+  /** Copies a value as the option `copy` requires. Throws a `CacheError` if it cannot be encoded or is too large. */
+  hold(key: string, value: unknown): Held {
+    const bytes = this.copier.encode(value);
+    this.#checkSize(key, bytes);
+    const { value: held, cloneOnGet } = this.copier.store(value, bytes);
+    return { bytes, value: held, cloneOnGet };
+  }
+
+  /** Throws a `CacheError` if a value cannot be encoded or is too large. Then nothing has changed. */
+  set(space: Space, key: string, value: unknown, options: WriteOptions): void {
+    const held = this.hold(key, value);
+    const stamp = this.replicator.stamp();
+    this.#put(space, key, held, options, { stamp, dot: stamp, origin: this.replicator.origin }, 0);
+  }
+
+  /** Watches a key while its filler runs, so that the tombstones of other keys do not refuse the result. */
+  beginFill(space: Space, key: string): RunningFill {
+    const { replicator } = this;
+    const { updates } = replicator;
+    const stamp = replicator.stamp();
+    const end = this.store.deletions.hashedTombstones.fills.begin(keyHash(space.name, key), stamp);
+    const vouch = (): void => {
+      if (space.mode === 'replicate') replicator.vouch(updates);
+    };
+    return { stamp, vouch, end };
+  }
+
+  /**
+   * Stores the result of a filler that started at the stamp `startedAt`. False if the key was written, deleted or
+   * invalidated since. Then the later change stays, on every node.
+   */
+  fill(space: Space, key: string, value: unknown, options: WriteOptions, startedAt: number, fillMs: number): boolean {
+    return this.fillHeld(space, key, this.hold(key, value), options, startedAt, fillMs);
+  }
+
+  /** The same for a value that `hold` has returned. */
+  fillHeld(space: Space, key: string, held: Held, options: WriteOptions, startedAt: number, fillMs: number): boolean {
+    const version = { stamp: startedAt, origin: this.replicator.origin, dot: this.replicator.stamp() };
+    // The namespace was closed while the filler ran.
+    if (space.isFreed) return false;
+    const { tags = noTags } = options;
+    if (!this.store.wins(space, key, version, tags)) {
+      if (this.store.wins(space, key, version, tags, true)) this.store.uncertain++;
+      return false;
+    }
+    if (this.store.counters.hides(space, key, startedAt, () => held.value)) return false;
+    this.#put(space, key, held, options, version, fillMs);
+    return true;
+  }
+
+  /**
+   * Writes a record that another node has made, as a record of this node. It keeps its stamp, so that a `set` or
+   * `delete` with a later one wins.
+   */
+  issue(record: Change): void {
+    const { kind, key, value, expiresAtMs, graceMs, tags, stamp } = record;
+    const space = this.store.space(record.space);
+    const stored = kind === ChangeKind.set && this.store.fits(key, value) ? this.#decode(value) : undefined;
+    if (stored !== undefined) {
+      const ttlMs = expiresAtMs === 0 ? Infinity : expiresAtMs - this.replicator.nowMs;
+      this.fillHeld(space, key, { ...stored, bytes: value }, { ttlMs, graceMs, tags }, stamp, 0);
+      return;
+    }
+    const change = { ...record, dot: this.replicator.stamp(), origin: this.replicator.origin };
+    if (this.#merge(change)) this.#onWrite?.(change);
+  }
+
+  /** Merges a record as one of this node, and sends it. Returns false if it contains nothing new. */
+  #merge(change: Change): boolean {
+    if (!merge(this.store, change)) return false;
+    if (this.#isShared) this.replicator.publish(change);
+    return true;
+  }
+
+  /** Undefined if the codec cannot decode the value. */
+  #decode(value: Uint8Array): Stored | undefined {
+    try {
+      return this.copier.decode(value);
+    } catch (error) {
+      if (error instanceof UnreadableValue) return undefined;
+      throw error;
+    }
+  }
+
+  /**
+   * Adds to a counter and returns its total. It starts at 0 or at the number that was set. Undefined if the key holds
+   * another value, or if the total would not be a safe integer; then nothing has changed. `ttlMs` starts with the first
+   * change.
+   */
+  increment(space: Space, key: string, by: number, ttlMs: number): number | undefined {
+    const known = this.store.counters.read(space, key);
+    if (known === undefined) return undefined;
+    const { replicator } = this;
+    const stamp = replicator.stamp();
+    const isNew = known.counter.parts.size === 0;
+    const ownEndMs = ttlMs === Infinity ? 0 : Math.max(1, Math.ceil(replicator.nowMs + ttlMs));
+    const endMs = isNew ? ownEndMs : endsOf(known.counter).lastMs;
+    const rank = rankOf(replicator.origin);
+    const isSummed = known.counter.parts.size >= maxParts;
+    const counter = isSummed ? { floor: { stamp, rank }, parts: new Map() } : known.counter;
+    const sum = isSummed ? totalOf(known.counter) : 0;
+    const isBegun = !isSummed && known.counter.parts.has(partId(known.begun, rank));
+    const begun = isBegun ? known.begun : stamp;
+    const next = addToPart(counter, partId(begun, rank), by + sum, stamp, endMs);
+    const total = totalOf(next);
+    if (!(Math.abs(total) <= Number.MAX_SAFE_INTEGER)) return undefined;
+    const version = { stamp, dot: stamp, origin: replicator.origin, tags: writeCounter(next, known.tags) };
+    const record = { kind: ChangeKind.set, space: space.name, key: ownText(key), ...version };
+    const change = { ...record, expiresAtMs: endsOf(next).lastMs, graceMs: 0, value: this.copier.encode(total) };
+    this.store.counters.write(space, change, next, begun);
+    this.#onWrite?.(change);
+    if (this.#isShared) replicator.publish(change);
+    return total;
+  }
+
+  /** Deletes a key on all nodes. Returns whether this node held a fresh value. */
+  delete(space: Space, key: string): boolean {
+    const wasHeld = this.store.entries.findFresh(space, key) >= 0;
+    this.#kill(ChangeKind.delete, space, key);
+    return wasHeld;
+  }
+
+  /** Takes back a record from the second tier, and returns its value. Undefined if a newer version is known. */
+  recover(record: Change): Stored | undefined {
+    const { entries, counters } = this.store;
+    this.replicator.observe(record.dot);
+    const slot = entries.findFresh(this.store.space(record.space), record.key);
+    const counter = isCounter(record.tags) || (slot >= 0 && counters.has(slot)) ? this.#counterOf(record) : undefined;
+    if (counter !== undefined) return this.#recoverCounter({ ...record, tags: writeCounter(counter, record.tags) });
+    const stored = this.store.recover(record);
+    if (stored !== undefined && this.#isShared) this.replicator.recovered(record);
+    return stored;
+  }
+
+  /** The counter that a record contains. A number that was set is one, too. Undefined for everything else. */
+  #counterOf(record: Change): Counter | undefined {
+    if (isCounter(record.tags)) return readCounter(record.tags);
+    const value = record.value.length > 0 ? this.#decode(record.value)?.value : undefined;
+    return typeof value === 'number' ? stateOf({ ...record, value }) : undefined;
+  }
+
+  /** A record of a counter, with the parts that another record of its key has. */
+  joinCounters(change: Change, other: Change): Change {
+    const otherCounter = this.#counterOf(other);
+    if (otherCounter === undefined) return change;
+    const newer = compareVersions(change, other) < 0 ? other : change;
+    const counter = freshCounter(mergeCounters(readCounter(change.tags), otherCounter), this.replicator.nowMs);
+    const tags = writeCounter(counter, [...new Set([...change.tags, ...other.tags])]);
+    return { ...newer, tags, value: this.copier.encode(totalOf(counter)), expiresAtMs: endsOf(counter).lastMs };
+  }
+
+  /** Adds the parts of a counter that the second tier has to those of all nodes. */
+  #recoverCounter(record: Change): Stored | undefined {
+    const { entries } = this.store;
+    this.#merge({ ...record, dot: this.replicator.stamp(), origin: this.replicator.origin });
+    const slot = entries.findFresh(this.store.space(record.space), record.key);
+    if (slot < 0) return undefined;
+    entries.complete(slot, this.replicator.hasPeers ? writtenMs : 0);
+    return entries.storedAt(slot);
+  }
+
+  /**
+   * Takes a record from a saved file, and sends it to the other nodes. It keeps its stamp, so that later writes and
+   * deletions win. Returns whether this node now holds its value.
+   */
+  restore(saved: Change): boolean {
+    this.replicator.observe(saved.dot);
+    const record = this.aged(saved);
+    if (!record) return false;
+    const space = this.store.space(record.space);
+    const slot = space.index.find(record.key);
+    const dot = this.replicator.stamp();
+    // Another node may have loaded the same file, or may never have stopped.
+    const isKnown = record.kind === ChangeKind.set && slot >= 0 && this.store.entries.stampAt(slot) >= record.stamp;
+    if (isKnown || space.mode !== 'replicate') return false;
+    if (!this.#merge({ ...record, dot, origin: this.replicator.origin })) return false;
+    return record.kind === ChangeKind.set && this.store.entries.findFresh(space, record.key) >= 0;
+  }
+
+  clear(space: Space): void {
+    this.#kill(ChangeKind.clear, space, '');
+  }
+
+  invalidate(space: Space, tag: string): void {
+    this.#kill(ChangeKind.invalidate, space, tag);
+  }
+
+  /** Deletes all keys with a prefix on all nodes. Returns how many fresh values this node held. */
+  deletePrefix(space: Space, prefix: string): number {
+    const { entries } = this.store;
+    let count = 0;
+    for (const slot of entries.withPrefix(space, prefix))
+      if (entries.holdsValue(space, entries.slots.keyAt(slot)!)) count++;
+    this.#kill(ChangeKind.invalidate, space, prefixTag(prefix));
+    return count;
+  }
+
+  /**
+   * Sets a new time to live for a fresh value on all nodes. The new record is a renewal of the same write: it keeps the
+   * stamp and the origin, so that every later write and deletion wins, and has a later dot, so that it wins over the
+   * present record. Returns whether there was a fresh value.
+   */
+  touch(space: Space, key: string, ttlMs: number): boolean {
+    const { entries } = this.store;
+    if (!entries.holdsValue(space, key)) return false;
+    const slot = entries.find(space, key);
+    const { graceMs, tags, fillMs } = entries.extraAt(slot);
+    const stored = entries.storedAt(slot);
+    const held = { ...stored, bytes: this.copier.encode(stored.value) };
+    const version = { stamp: entries.stampAt(slot), origin: entries.originAt(slot), dot: this.replicator.stamp() };
+    this.#put(space, key, held, { ttlMs, graceMs, tags }, version, fillMs);
+    return true;
+  }
+
+  #put(
+    space: Space,
+    key: string,
+    { bytes, value, cloneOnGet }: Held,
+    options: WriteOptions,
+    { stamp, dot, origin }: Version,
+    fillMs: number,
+  ): void {
+    const { ttlMs, graceMs = 0, tags = noTags } = options;
+    key = ownText(key);
+    const deadlineMs = this.#monotonicMs + ttlMs;
+    const size = sizeOf(key, this.copier.measure(bytes), tags);
+    const entry = { stamp, dot, origin, deadlineMs, graceMs, tags, fillMs, bytes: size, value, cloneOnGet };
+    // Other nodes and the second tier may have room for a value that this node does not keep.
+    if (this.store.admit(space, key, entry, size)) this.store.put(space, key, entry);
+    if (!this.#isShared && this.#onWrite === undefined) return;
+    const expiresAtMs = ttlMs === Infinity ? 0 : Math.max(1, this.replicator.nowMs + ttlMs);
+    const change: Change = {
+      kind: ChangeKind.set,
+      space: space.name,
+      key,
+      stamp,
+      dot,
+      origin,
+      expiresAtMs,
+      graceMs,
+      tags,
+      value: bytes,
+    };
+    this.#onWrite?.(change);
+    if (!this.#isShared) return;
+    if (space.mode === 'replicate') this.replicator.publish(change);
+    // If values stay on their node, a write makes the others drop theirs. A filled value replaces none.
+    else if (dot === stamp) this.replicator.publish(deadRecord(ChangeKind.delete, space, key, change));
+  }
+
+  #kill(kind: ChangeKind, space: Space, name: string): void {
+    const stamp = this.replicator.stamp();
+    const change = deadRecord(kind, space, ownText(name), { stamp, dot: stamp, origin: this.replicator.origin });
+    merge(this.store, change);
+    if (kind === ChangeKind.delete) this.#onWrite?.(change);
+    if (this.#isShared) this.replicator.publish(change);
+  }
+
+  #checkSize(key: string, bytes: Uint8Array): void {
+    if (!this.store.fits(key, bytes))
+      throw new CacheError(
+        'too-large',
+        `the value of '${redactKey(key)}' has ${bytes.length} bytes; at most ${this.store.maxEntryBytes} are allowed`,
+      );
+  }
+}

@@ -1,0 +1,81 @@
+import type { Clock } from '@dcache/base';
+import { isSystemClock } from './waking-clock.js';
+
+/**
+ * Calls `run` once after `delayMs`. The returned function cancels it. Use it if a caller waits for `run`: unlike the
+ * timers of `systemClock`, this one keeps the process alive.
+ */
+export function afterWait(clock: Clock, delayMs: number, run: () => void): () => void {
+  if (!isSystemClock(clock)) return clock.after(delayMs, run);
+  const timer = setTimeout(run, delayMs);
+  return () => clearTimeout(timer);
+}
+
+/** Settles like `promise`, or like `late` after `delayMs`. Keeps the process alive until then. Infinity for no limit. */
+export function within<T>(
+  clock: Clock,
+  delayMs: number,
+  promise: Promise<T>,
+  late: () => T | Promise<never>,
+): Promise<T> {
+  if (delayMs === Number.POSITIVE_INFINITY) return promise;
+  return new Promise((resolve, reject) => {
+    const cancel = afterWait(clock, delayMs, () => resolve(late()));
+    promise.then(resolve, reject).finally(cancel);
+  });
+}
+
+/** Settles like `promise`, or resolves with undefined after `delayMs`. */
+export function withTimeout<T>(clock: Clock, delayMs: number, promise: Promise<T>): Promise<T | undefined> {
+  return within<T | undefined>(clock, delayMs, promise, () => undefined);
+}
+
+/** Returns a function that calls `run`. Calls during a run share its result. */
+export function shared<T>(run: () => Promise<T>): () => Promise<T> {
+  let running: Promise<T> | undefined;
+  const end = (): void => {
+    running = undefined;
+  };
+  return () => {
+    running ??= run().finally(end);
+    return running;
+  };
+}
+
+/** Lets callers wait for the next change of something. */
+export class Changes {
+  #waiting: (() => void)[] = [];
+
+  next(): Promise<void> {
+    return new Promise((resolve) => this.#waiting.push(resolve));
+  }
+
+  notify(): void {
+    const waiting = this.#waiting;
+    this.#waiting = [];
+    for (const resolve of waiting) resolve();
+  }
+}
+
+/** Keeps the process alive while a caller waits for something without a timer of its own. */
+export class KeepAlive {
+  readonly #isNeeded: boolean;
+  #timer: NodeJS.Timeout | undefined;
+
+  /** With a clock other than the system's, its owner decides how long the process lives. */
+  constructor(clock: Clock) {
+    this.#isNeeded = isSystemClock(clock);
+  }
+
+  begin(): void {
+    if (this.#isNeeded) this.#timer ??= setInterval(() => {}, longestMs);
+  }
+
+  end(): void {
+    clearInterval(this.#timer);
+    this.#timer = undefined;
+  }
+}
+
+/** The longest interval of a timer. */
+const longestMs = 2 ** 31 - 1;

@@ -1,0 +1,52 @@
+import { type Clock, systemClock } from '@dcache/base';
+import { settingMs } from '../core/record/cluster-time.js';
+
+/**
+ * A clock whose monotonic time also advances while the machine is suspended. Only the wall clock shows that time, so each step
+ * forward of the wall clock counts as a suspension. Steps back are ignored. (docs/design/bcache.md#time)
+ */
+export class WakingClock implements Clock {
+  readonly beat: Clock['beat'];
+  readonly source: Clock;
+  /** The wall clock minus the monotonic one, at the last reading. */
+  #differenceMs: number;
+  /** The part of the last `monotonicMs()` that only the wall clock has shown. It can be an error of that clock. */
+  suspendedMs = 0;
+
+  constructor(clock: Clock) {
+    this.source = clock;
+    this.beat = clock.beat;
+    this.#differenceMs = clock.wallMs() - clock.monotonicMs();
+  }
+
+  monotonicMs(): number {
+    let nowMs = this.source.monotonicMs();
+    let differenceMs = this.source.wallMs() - nowMs;
+    if (differenceMs - this.#differenceMs > settingMs) {
+      // The process may only have paused between the two readings.
+      nowMs = this.source.monotonicMs();
+      differenceMs = this.source.wallMs() - nowMs;
+      const stepMs = Math.round(differenceMs - this.#differenceMs);
+      if (stepMs > settingMs) this.suspendedMs += stepMs;
+    }
+    this.#differenceMs = differenceMs;
+    return nowMs + this.suspendedMs;
+  }
+
+  wallMs(): number {
+    return this.source.wallMs();
+  }
+
+  after(delayMs: number, run: () => void): () => void {
+    return this.source.after(delayMs, run);
+  }
+
+  every(intervalMs: number, run: () => void): () => void {
+    return this.source.every(intervalMs, run);
+  }
+}
+
+/** False for the clock of a test. */
+export function isSystemClock(clock: Clock): boolean {
+  return (clock instanceof WakingClock ? clock.source : clock) === systemClock;
+}

@@ -1,0 +1,136 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { BytesError } from '@dcache/base';
+import { boundaryIntegers, boundaryTexts } from '@dcache/testing';
+import fc from 'fast-check';
+import { type Change, ChangeKind, maxTags } from '../core/record/change.js';
+import { latestStamp } from '../core/record/cluster-time.js';
+import { decodeMessage, encodeMessage, MessageType } from '../core/replication/message.js';
+import { decodeLease, encodeLease, LeaseOutcome, LeaseType, LeaseWait } from '../fill/lease.js';
+import { decodeWait, encodeWait, WaitType } from '../locks/wait-message.js';
+import { readRecord, writeRecord } from '../tier/record.js';
+import { decodeUpdate, encodeUpdate, UpdateType } from '../update/message.js';
+
+const integer = fc.oneof(fc.constantFrom(...boundaryIntegers), fc.maxSafeNat());
+const text = fc.oneof(fc.constantFrom(...boundaryTexts), fc.string({ unit: 'binary' }));
+const bytes = fc.uint8Array({ maxLength: 200, size: 'max' });
+const plain = { noNullPrototype: true } as const;
+const flag = fc.boolean();
+const span = fc.nat(2 ** 31 - 1);
+const stamp = integer.map((value) => Math.min(value, latestStamp));
+// Adding 0 turns -0 into 0.
+const decimal = fc
+  .double({ min: Number.MIN_SAFE_INTEGER, max: Number.MAX_SAFE_INTEGER, noNaN: true })
+  .map((value) => value + 0);
+const key = { space: text, key: text };
+
+const change: fc.Arbitrary<Change> = fc
+  .record({
+    kind: fc.constantFrom(...Object.values(ChangeKind)),
+    ...key,
+    stamp,
+    dot: stamp,
+    origin: text,
+    expiresAtMs: integer,
+    graceMs: integer,
+    tags: fc.array(text),
+    value: bytes,
+  })
+  .map((one) => ({
+    ...one,
+    stamp: Math.min(one.stamp, one.dot),
+    value: one.kind === ChangeKind.set ? one.value : new Uint8Array(),
+  }));
+const record = fc.option(change, { nil: undefined });
+
+/** Checks messages of the given types, with these fields. */
+function checkCodec<Message extends { readonly type: number }>(
+  encode: (message: Message) => Uint8Array,
+  decode: (bytes: Uint8Array) => Message,
+  formats: Readonly<Record<Message['type'], Record<string, fc.Arbitrary<unknown>>>>,
+): void {
+  for (const [type, fields] of Object.entries<Record<string, fc.Arbitrary<unknown>>>(formats))
+    fc.assert(
+      fc.property(fc.record(fields), (values) => {
+        const message = { type: Number(type), ...values } as Message;
+        assert.deepEqual(decode(encode(message)), message);
+      }),
+      { numRuns: 50 },
+    );
+}
+
+test('messages between replicators are decoded as they were encoded', () => {
+  const entries = fc.array(fc.record({ origin: text, seen: integer, dot: integer, reach: integer }, plain));
+  checkCodec(encodeMessage, decodeMessage, {
+    [MessageType.positions]: { wantsAnswer: flag, nowMs: integer, echoMs: integer, entries },
+    [MessageType.pull]: { origin: text, from: integer, to: integer },
+    [MessageType.tooOld]: { origin: text, reach: integer },
+    [MessageType.stateRequest]: { id: integer, isStale: flag },
+    [MessageType.stateBegin]: { id: integer, entries },
+    [MessageType.stateChunk]: { id: integer, index: integer, body: bytes },
+    [MessageType.stateEnd]: { id: integer, index: integer },
+    [MessageType.stateMore]: { id: integer },
+    [MessageType.stateBusy]: { id: integer },
+  });
+});
+
+test('messages about leases, waits and updates are decoded as they were encoded', () => {
+  const outcome = fc.constantFrom(...Object.values(LeaseOutcome));
+  checkCodec(encodeLease, decodeLease, {
+    [LeaseType.ask]: { id: integer, ...key, leaseMs: span, wait: fc.constantFrom(...Object.values(LeaseWait)) },
+    [LeaseType.grant]: { id: integer },
+    [LeaseType.done]: { id: integer, outcome, record },
+    [LeaseType.release]: { ...key, outcome },
+  });
+  const waiter = fc.record({ node: text, id: integer, isFill: flag }, plain);
+  checkCodec(encodeWait, decodeWait, {
+    [WaitType.probe]: { isFill: flag, ...key, from: waiter, round: integer, victim: waiter, isForHolder: flag },
+    [WaitType.yield]: { id: integer },
+  });
+  checkCodec(encodeUpdate, decodeUpdate, {
+    [UpdateType.lock]: { id: integer, ...key, known: stamp, leaseMs: span },
+    [UpdateType.locked]: { id: integer, ...key, stamp, floor: stamp, record },
+    [UpdateType.write]: { id: integer, ...key, record },
+    [UpdateType.written]: { id: integer, isWritten: flag },
+    [UpdateType.count]: { id: integer, ...key, by: decimal, ttlMs: span, max: integer },
+    [UpdateType.counted]: { id: integer, total: decimal, leftMs: span, isCounted: flag },
+  });
+});
+
+test('a record of the second tier is decoded as it was encoded', () => {
+  fc.assert(
+    fc.property(change, (one) => {
+      const read = readRecord(writeRecord(one))!;
+      assert.deepEqual({ ...read, value: new Uint8Array(read.value) }, one);
+    }),
+  );
+});
+
+test('the encoders refuse what the decoders would refuse', () => {
+  const [valid] = fc.sample(change, 1) as [Change];
+  const longest = 'é'.repeat(32_768);
+  const tags = new Array<string>(maxTags).fill('t');
+  assert.ok(readRecord(writeRecord({ ...valid, key: longest, space: longest, tags, dot: latestStamp })));
+  const tooLong = `${longest}x`;
+  for (const fault of [
+    { key: tooLong },
+    { space: tooLong },
+    { tags: [tooLong] },
+    { tags: [...tags, 't'] },
+    { dot: latestStamp + 1 },
+  ])
+    assert.throws(() => writeRecord({ ...valid, ...fault }), BytesError);
+  const ofKey = { id: 1, space: '', key: 'k' };
+  assert.throws(
+    () => encodeUpdate({ type: UpdateType.lock, ...ofKey, known: latestStamp + 1, leaseMs: 1 }),
+    BytesError,
+  );
+  assert.throws(() => encodeUpdate({ type: UpdateType.count, ...ofKey, by: Number.NaN, ttlMs: 1, max: 1 }), BytesError);
+  const entries = new Array(100_001).fill({ origin: 'a', seen: 1, dot: 1, reach: 1 });
+  assert.throws(() => encodeMessage({ type: MessageType.stateBegin, id: 1, entries }), BytesError);
+});
+
+test('a total above the largest safe integer is sent as that integer', () => {
+  const counted = { type: UpdateType.counted, id: 1, total: 2 ** 54, leftMs: 1, isCounted: false };
+  assert.deepEqual(decodeUpdate(encodeUpdate(counted)), { ...counted, total: Number.MAX_SAFE_INTEGER });
+});
