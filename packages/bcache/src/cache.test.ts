@@ -304,3 +304,16 @@ test('events report all changes, and stats count them', async () => {
   assert.deepEqual([hits, misses, fills, members], [1, 2, 1, 2]);
   await Promise.all([a!.close(), b!.close()]);
 });
+
+test('a deletion reports a key that had already expired as expired', async () => {
+  const { cache, clock } = await local<number>();
+  const events: string[] = [];
+  for (const type of ['delete', 'expire'] as const) cache.on(type, ({ key }) => events.push(`${type} ${key}`));
+  for (const remove of [() => cache.clear(), () => cache.deletePrefix('k'), () => cache.deleteMany(['k1', 'k2'])]) {
+    cache.set('k1', 1, '1ms').set('k2', 2, '1h');
+    clock.stand(5);
+    remove();
+    assert.deepEqual(events.splice(0).sort(), ['delete k2', 'expire k1']);
+  }
+  await cache.close();
+});

@@ -109,7 +109,8 @@ export class Cache<V = unknown> extends Namespace<V> {
   }
 
   /**
-   * Loads a file of `save`. Later writes and deletions win, and expired values are left out. Returns the number of
+   * Loads a file of `save`, after a new node has received the data of its pool.
+   * Later writes and deletions win, and expired values are left out. Returns the number of
    * loaded values, or undefined if there is no such file. Rejects with a `CacheError` `damaged-file`; then nothing was
    * loaded.
    */

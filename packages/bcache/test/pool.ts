@@ -129,3 +129,12 @@ export class Pool {
     this.get(name).advance(start + this.nowMs + (this.skewMs.get(name) ?? 0), this.nowMs);
   }
 }
+
+/** Options with which a node soon forgets its tombstones. */
+export const forgetful = { hashedTombstones: 8, deletionDelayMs: 2_000 } as const;
+
+/** Lets keys come and go on a node, until each row of its table has dropped some. */
+export function churn(pool: Pool, node: string): void {
+  for (let i = 0; i < 100; i++) pool.set(node, `seen:${i}`, true, 10);
+  pool.pass(400);
+}

@@ -27,6 +27,7 @@ export { isFullRun, onlyInFullRun, paceLoad, seedCount } from './full-run.js';
 export { HandClock } from './hand-clock.js';
 export { heapGrowth } from './heap-growth.js';
 export { forceIoThreads, noThreads } from './io-threads.js';
+export { passUntil } from './pass-until.js';
 export { clientBin, dcacheBin, embeddedModule } from './programs.js';
 export { type S3Program, startRealS3 } from './real-s3.js';
 export { conformanceDirectory, noConformanceData, onlyOnLinux } from './requirements.js';

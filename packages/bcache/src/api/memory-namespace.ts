@@ -9,6 +9,7 @@ import type { Events } from '../events/events.js';
 import { checkTags, type FillDefaults, resolveFill, type SetOptions, setNames } from '../fill/options.js';
 import type { Driver } from '../node/driver.js';
 import type { Replica } from '../replica/replica.js';
+import { warnOfExtraArgument, warnOfPattern } from './mistaken-calls.js';
 import { type CounterOptions, counterNames, iterable, maxKeyLength, noKey } from './namespace-options.js';
 import { type NamespaceStats, statsOf } from './namespace-stats.js';
 
@@ -68,7 +69,9 @@ export class MemoryNamespace<V> {
    * Returns the fresh value, or undefined. The type `T` is not checked. The value is frozen, unless the cache has
    * another option `copy`: copy it to change it.
    */
-  get<T extends V = V>(key: string): T | undefined {
+  get<T extends V = V>(key: string): T | undefined;
+  get<T extends V = V>(key: string, extra?: unknown, third?: unknown): T | undefined {
+    if (extra !== undefined) warnOfExtraArgument(this.#driver.reporter, 'get', third);
     if (typeof key !== 'string') throw noKey(key);
     let value = this.#entries.get(this.#space, key) as T | undefined;
     if (value === undefined && this.#space.isFreed) {
@@ -86,7 +89,9 @@ export class MemoryNamespace<V> {
   }
 
   /** Whether there is a fresh value. Has no effect on statistics and eviction. */
-  has(key: string): boolean {
+  has(key: string): boolean;
+  has(key: string, extra?: unknown, third?: unknown): boolean {
+    if (extra !== undefined) warnOfExtraArgument(this.#driver.reporter, 'has', third);
     return this.peek(key) !== undefined;
   }
 
@@ -94,7 +99,9 @@ export class MemoryNamespace<V> {
    * Stores a value on this node at once, and on all others soon. A `ttl` of 0 or less deletes the key. Throws a
    * `CacheError` `too-large`, which also deletes the outdated value. `not-cloneable` and an `ArgumentError` change nothing.
    */
-  set(key: string, value: V, options?: SetOptions | Duration): this {
+  set(key: string, value: V, options?: SetOptions | Duration): this;
+  set(key: string, value: V, options?: SetOptions | Duration, extra?: unknown): this {
+    if (extra !== undefined) warnOfExtraArgument(this.#driver.reporter, 'set');
     this.check(key);
     if (value === undefined)
       throw new ArgumentError(`the value of '${redactKey(key)}' is undefined, which means a miss; null is a value`);
@@ -133,7 +140,9 @@ export class MemoryNamespace<V> {
   }
 
   /** Deletes a key on all nodes. Returns whether this node held a value. */
-  delete(key: string): boolean {
+  delete(key: string): boolean;
+  delete(key: string, extra?: unknown, third?: unknown): boolean {
+    if (extra !== undefined) warnOfExtraArgument(this.#driver.reporter, 'delete', third);
     this.check(key);
     return this.#change((replica) => replica.delete(this.#space, key));
   }
@@ -142,12 +151,15 @@ export class MemoryNamespace<V> {
    * Deletes all keys that begin with `prefix`, on all nodes. Returns how many of them this node held. It visits every
    * key of the namespace. If you need it often, use a tag.
    */
-  deletePrefix(prefix: string): number {
+  deletePrefix(prefix: string): number;
+  deletePrefix(prefix: string, extra?: unknown, third?: unknown): number {
+    if (extra !== undefined) warnOfExtraArgument(this.#driver.reporter, 'deletePrefix', third);
     if (typeof prefix !== 'string' || prefix === '')
       throw new ArgumentError(
         `deletePrefix takes a string of one character or more, got ${show(prefix)}; clear deletes all`,
       );
     this.check(prefix);
+    warnOfPattern(this.#driver.reporter, prefix);
     return this.#change((replica) => replica.deletePrefix(this.#space, prefix));
   }
 
@@ -178,7 +190,9 @@ export class MemoryNamespace<V> {
   }
 
   /** Deletes all keys of this namespace on all nodes. */
-  clear(): void {
+  clear(): void;
+  clear(extra?: unknown): void {
+    if (extra !== undefined) warnOfExtraArgument(this.#driver.reporter, 'clear');
     this.checkOpen();
     this.#change((replica) => replica.clear(this.#space));
   }
@@ -205,7 +219,9 @@ export class MemoryNamespace<V> {
   }
 
   /** Returns how many of the keys this node held. */
-  deleteMany(keys: Iterable<string>): number {
+  deleteMany(keys: Iterable<string>): number;
+  deleteMany(keys: Iterable<string>, extra?: unknown, third?: unknown): number {
+    if (extra !== undefined) warnOfExtraArgument(this.#driver.reporter, 'deleteMany', third);
     this.checkOpen();
     let count = 0;
     for (const key of iterable('deleteMany', 'keys', keys)) if (this.delete(key)) count++;
@@ -213,13 +229,17 @@ export class MemoryNamespace<V> {
   }
 
   /** Iterates over the keys with a fresh value, in any order. */
-  keys(): IterableIterator<string> {
+  keys(): IterableIterator<string>;
+  keys(extra?: unknown): IterableIterator<string> {
+    if (extra !== undefined) warnOfExtraArgument(this.#driver.reporter, 'keys');
     this.checkOpen();
     return this.#entries.keysOf(this.#space);
   }
 
   /** Deletes all values with one of the tags, on all nodes. Each namespace has its own tags. */
-  invalidateTags(tags: string | readonly string[]): void {
+  invalidateTags(tags: string | readonly string[]): void;
+  invalidateTags(tags: string | readonly string[], extra?: unknown, third?: unknown): void {
+    if (extra !== undefined) warnOfExtraArgument(this.#driver.reporter, 'invalidateTags', third);
     const all = checkTags(typeof tags === 'string' ? [tags] : tags);
     this.checkOpen();
     this.#change((replica) => {

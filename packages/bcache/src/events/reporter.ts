@@ -91,6 +91,13 @@ export class Reporter {
     advise(this.#options.logger, code, message);
   }
 
+  /** A call probably has another effect than intended. Warns once for each message, which must be a constant. */
+  mistakenCall(message: string): void {
+    if (this.#warned.has(message)) return;
+    this.#warned.add(message);
+    advise(this.#options.logger, 'mistaken-call', message);
+  }
+
   /** Other machines can reach this node, and it has no key for its gossip. */
   unprotected(address: string, hasTls: boolean): void {
     const risk = hasTls ? 'add and remove members' : 'read and change all values';

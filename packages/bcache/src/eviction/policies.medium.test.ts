@@ -97,6 +97,16 @@ test('sieve and s3fifo are at most 4 points below exact LRU when keys are abando
     }
 });
 
+test('s3fifo evicts abandoned sessions before sessions that it has just promoted', async () => {
+  await using cache = await createCache<number>({ eviction: 's3fifo', maxKeys: 500, random: new SeededRandom(1) });
+  let misses = 0;
+  for (let i = 0; i < 10_000; i++) {
+    cache.set(`${i}`, i);
+    for (const age of [5, 175, 200, 225]) if (cache.get(`${i - age}`) === undefined && i >= 5_000) misses++;
+  }
+  assert.equal(misses, 0);
+});
+
 test('lru evicts exactly the least recently used entry', async () => {
   const cache = await createCache<number>({ maxKeys: 100 });
   const order: string[] = [];

@@ -3,13 +3,16 @@ import type { Policy } from '../core/memory/policy.js';
 import type { Slots } from '../core/memory/slots.js';
 import { SlotList } from './list.js';
 
-const frequencyMask = 3;
+const readBit = 1;
 const mainBit = 4;
 const smallShare = 0.25;
 
 /**
  * S3-FIFO: new entries go into a small queue, and those that are read there into the main queue. The hashes of evicted
  * keys of the small queue are remembered. If such a key returns soon, it goes into the main queue at once.
+ *
+ * An entry has one mark for its reads, and keeps it when it is promoted. With the paper's three marks, and none after a
+ * promotion, one write can pass over a main queue of abandoned entries, and evict those that were just promoted.
  *
  * (Yang, Zhang, Qiu, Yue, Rashmi: FIFO queues are all you need for cache eviction, SOSP 2023, §4. Its small queue of 10 % and its
  * two reads for a promotion lose sessions, so here they are 25 % and one read.)
@@ -33,14 +36,13 @@ export class S3FifoPolicy implements Policy {
   }
 
   touched(slot: number): void {
-    const { marks } = this.#slots;
-    if ((marks[slot]! & frequencyMask) < frequencyMask) marks[slot]! += 1;
+    this.#slots.marks[slot]! |= readBit;
   }
 
   removed(slot: number): void {
     const { marks } = this.#slots;
     ((marks[slot]! & mainBit) !== 0 ? this.#main : this.#small).remove(slot);
-    marks[slot]! &= ~(frequencyMask | mainBit);
+    marks[slot]! &= ~(readBit | mainBit);
   }
 
   victim(written: number): number {
@@ -54,7 +56,7 @@ export class S3FifoPolicy implements Policy {
       if (isMainSpent || this.#small.length > smallTarget) {
         const slot = this.#small.head;
         if (slot === written) this.#small.moveToTail(slot);
-        else if ((marks[slot]! & frequencyMask) === 0) {
+        else if ((marks[slot]! & readBit) === 0) {
           this.#remember(this.#slots.hashes[slot]!, entries - smallTarget);
           return slot;
         } else {
@@ -63,16 +65,15 @@ export class S3FifoPolicy implements Policy {
         }
       } else {
         const slot = this.#main.head;
-        if (slot !== written && (marks[slot]! & frequencyMask) === 0) return slot;
-        if (slot !== written) marks[slot]! -= 1;
+        if (slot !== written && (marks[slot]! & readBit) === 0) return slot;
+        if (slot !== written) marks[slot]! &= ~readBit;
         this.#main.moveToTail(slot);
       }
     }
   }
 
   #toMain(slot: number): void {
-    const { marks } = this.#slots;
-    marks[slot] = (marks[slot]! & ~frequencyMask) | mainBit;
+    this.#slots.marks[slot]! |= mainBit;
     this.#main.pushTail(slot);
   }
 

@@ -1,5 +1,6 @@
 import { ArgumentError } from '@dcache/base';
 import { kindOf } from '../arguments/argument.js';
+import type { Reporter } from '../events/reporter.js';
 import type { Activities } from '../locks/activities.js';
 import type { Flight } from '../locks/flight.js';
 
@@ -14,6 +15,9 @@ export type ManyFiller<V> = (
   keys: readonly string[],
   context: ManyContext,
 ) => Iterable<readonly [key: string, value: V]> | Promise<Iterable<readonly [key: string, value: V]>>;
+
+const unrequestedKeys =
+  'the filler of getOrSetMany returned keys that were not requested, and their values are discarded. Return each key as the string that the filler received, and store other keys with setMany';
 
 interface Taken {
   readonly key: string;
@@ -30,10 +34,12 @@ export class Batch<V> {
   readonly #undecided: Set<string>;
   readonly #filler: ManyFiller<V>;
   readonly #activities: Activities;
+  readonly #reporter: Reporter;
   #taken: Taken[] = [];
   #reported: unknown;
 
-  constructor(keys: Iterable<string>, filler: ManyFiller<V>, activities: Activities) {
+  constructor(keys: Iterable<string>, filler: ManyFiller<V>, activities: Activities, reporter: Reporter) {
+    this.#reporter = reporter;
     this.#undecided = new Set(keys);
     this.#filler = filler;
     this.#activities = activities;
@@ -69,7 +75,11 @@ export class Batch<V> {
     for (const other of taken.slice(1)) other.flight.follow(flight);
     const signal = abortOfAll(taken.map((one) => one.flight.signal));
     const keys = taken.map(({ key }) => key);
-    const filled = this.#activities.run(flight, async () => valuesOf(await this.#filler(keys, { signal })));
+    const filled = this.#activities.run(flight, async () => {
+      const values = valuesOf(await this.#filler(keys, { signal }));
+      if (values.size > taken.filter(({ key }) => values.has(key)).length) this.#reporter.mistakenCall(unrequestedKeys);
+      return values;
+    });
     for (const { key, settle } of taken) settle(filled.then((values) => values.get(key)));
   }
 }

@@ -6,6 +6,8 @@ export interface Host extends NetworkHost {
   readonly replica: Replica;
   readonly network: Network;
   readonly isClosed: boolean;
+  /** Resolves when the node has the data of its pool. */
+  readonly ready: Promise<void>;
   /** Monotonic milliseconds for reads. */
   readonly now: (deadlineMs?: number) => number;
   /** Reports the time to the replica. */

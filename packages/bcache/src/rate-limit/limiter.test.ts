@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { HandClock, until } from '@dcache/testing';
+import { HandClock, passUntil, until } from '@dcache/testing';
 import { closeAll, connected, local } from '#test/local.js';
 import { MapStore } from '#test/map-store.js';
 import { MemoryHub } from '../bus/memory-bus.js';
@@ -52,10 +52,7 @@ test('if the node that counts does not answer, the others count themselves', asy
   const calls = Array.from({ length: 20 }, (_, i) => allowed(limiters.slice(1), 150, `client ${i}`));
   let results: number[] | undefined;
   void Promise.all(calls).then((all) => (results = all));
-  await until('all are answered', async () => {
-    clock.pass(100);
-    return results !== undefined;
-  });
+  await passUntil(clock, 'all calls have returned', () => results !== undefined);
   for (const count of results!) assert.ok(count >= 100 && count <= 200, `${count} were allowed`);
   assert.ok(results!.some((count) => count === 100));
   await Promise.all(caches.map((cache) => cache.close()));

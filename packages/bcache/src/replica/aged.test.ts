@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Pool } from '#test/pool.js';
+import { churn, forgetful, Pool } from '#test/pool.js';
 import { createCache } from '../cache.js';
 import { HashedTombstones } from '../core/deletions/hashed-tombstones.js';
 import type { Space } from '../core/memory/space.js';
@@ -8,14 +8,6 @@ import { voucherOf } from '../core/replication/certainty.js';
 import { statusEntry } from '../core/replication/message.js';
 import { merge } from '../core/store/merge.js';
 import type { Replica } from './replica.js';
-
-const forgetful = { hashedTombstones: 8, deletionDelayMs: 2_000 };
-
-/** Lets keys come and go on a node, until each row of its table has dropped some. */
-function churn(pool: Pool, node: string): void {
-  for (let i = 0; i < 100; i++) pool.set(node, `seen:${i}`, true, 10);
-  pool.pass(400);
-}
 
 test('a small cache keeps the result of a filler during which it has evicted many times its size', async () => {
   await using cache = await createCache({ maxKeys: 10 });
@@ -60,11 +52,11 @@ test('a cleared value does not return after the namespace was freed and its tomb
 test('a table that keeps its overflow refuses exactly the outdated versions, and afterwards at least those', () => {
   const table = new HashedTombstones(8);
   table.keepOverflow();
-  for (let tag = 0; tag < 1_000; tag++) table.add(tag * 2 ** 31 + tag, 100 + tag, 0);
+  for (let hash = 0; hash < 1_000; hash++) table.add(hash * 2 ** 31 + hash, 100 + hash, 0);
   const refused = (): number[] => {
-    const tags = Array.from({ length: 1_000 }, (_, tag) => tag);
-    const older = tags.filter((tag) => table.outdates(tag * 2 ** 31 + tag, 99 + tag, 0));
-    return [older.length, tags.filter((tag) => table.outdates(2 ** 50 + tag, 1, 0)).length];
+    const hashes = Array.from({ length: 1_000 }, (_, hash) => hash);
+    const older = hashes.filter((hash) => table.evidence(hash * 2 ** 31 + hash, 99 + hash, 0) !== 'none');
+    return [older.length, hashes.filter((hash) => table.evidence(2 ** 50 + hash, 1, 0) !== 'none').length];
   };
   assert.deepEqual(refused(), [1_000, 0]);
   table.dropOverflow();
@@ -153,4 +145,61 @@ test('a sender cannot vouch against a write that this node has received outside 
   churn(pool, 'b');
   const voucher = voucherOf(replicator, [statusEntry({ ...replicator.status, vouchesSince: 1 })]);
   assert.deepEqual([merge(store, old!, voucher), store.uncertain], [false, 1]);
+});
+
+test('a renewal in an aged pool extends the value on all nodes', () => {
+  const pool = new Pool(['a', 'b', 'c'], forgetful);
+  const a = pool.now('a');
+  a.set(a.store.space(''), 'k', 1, { ttlMs: 5_000, tags: ['sessions'] });
+  a.invalidate(a.store.space(''), 'products');
+  pool.pass(3_000);
+  churn(pool, 'a');
+  const b = pool.now('b');
+  b.touch(b.store.space(''), 'k', 60_000);
+  pool.pass(5_000);
+  assert.deepEqual(pool.values('k'), [1, 1, 1]);
+});
+
+for (const [tag, expected] of [
+  ['sessions', 2],
+  ['products', undefined],
+] as const)
+  test(`a held value rules out forgotten deletions only of its own groups: a late write with the tag ${tag}`, () => {
+    const pool = new Pool(['a', 'b'], forgetful);
+    const a = pool.now('a');
+    const write = (value: number, tags: string[]) => {
+      a.set(a.store.space(''), 'k', value, { ttlMs: Infinity, tags });
+      return a.store.recordOf(a.store.space(''), 'k')!;
+    };
+    write(1, ['sessions']);
+    pool.pass(3_000);
+    pool.loses = () => true;
+    const late = write(2, [tag]);
+    pool.pass(200);
+    const b = pool.now('b');
+    b.invalidate(b.store.space(''), 'products');
+    pool.pass(3_000);
+    churn(pool, 'b');
+    merge(b.store, late);
+    assert.equal(pool.values('k')[1], expected);
+  });
+
+test('a value that has expired in a file does not remove its renewal from other nodes', () => {
+  // The names decide between equal stamps, so both orders are tried.
+  for (const [writer, loader] of [
+    ['a', 'b'],
+    ['b', 'a'],
+  ] as const) {
+    const pool = new Pool(['a', 'b']);
+    pool.set(writer, 'k', 1, 1_000);
+    const { store } = pool.get(writer);
+    const saved = store.recordOf(store.space(''), 'k')!;
+    pool.now(writer).touch(store.space(''), 'k', 60_000);
+    pool.pass(2_000);
+    const loading = pool.now(loader);
+    loading.store.close(loading.store.space(''));
+    loading.restore(saved);
+    pool.deliver();
+    assert.equal(store.entries.get(store.space(''), 'k'), 1);
+  }
 });

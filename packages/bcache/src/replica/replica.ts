@@ -20,7 +20,7 @@ import { Suspensions, shifted, withLag, withoutLag } from '../core/record/suspen
 import { compareVersions, rankOf, type Version } from '../core/record/version.js';
 import { Replicator } from '../core/replication/replicator.js';
 import { stateOf } from '../core/store/counters.js';
-import { merge } from '../core/store/merge.js';
+import { merge, type Source } from '../core/store/merge.js';
 import { LocalStore } from '../core/store/store.js';
 import { CacheError } from '../errors.js';
 import { createPolicy } from '../eviction/policies.js';
@@ -179,10 +179,9 @@ export class Replica {
     // The namespace was closed while the filler ran.
     if (space.isFreed) return false;
     const { tags = noTags } = options;
-    if (!this.store.wins(space, key, version, tags)) {
-      if (this.store.wins(space, key, version, tags, true)) this.store.uncertain++;
-      return false;
-    }
+    const verdict = this.store.classify(space, key, version, tags);
+    if (verdict === 'unknown') this.store.uncertain++;
+    if (verdict !== 'newer') return false;
     if (this.store.counters.hides(space, key, startedAt, () => held.value)) return false;
     this.#put(space, key, held, options, version, fillMs);
     return true;
@@ -206,8 +205,8 @@ export class Replica {
   }
 
   /** Merges a record as one of this node, and sends it. Returns false if it contains nothing new. */
-  #merge(change: Change): boolean {
-    if (!merge(this.store, change)) return false;
+  #merge(change: Change, source?: Source): boolean {
+    if (!merge(this.store, change, source)) return false;
     if (this.#isShared) this.replicator.publish(change);
     return true;
   }
@@ -308,12 +307,12 @@ export class Replica {
     const record = this.aged(saved);
     if (!record) return false;
     const space = this.store.space(record.space);
-    const slot = space.index.find(record.key);
-    const dot = this.replicator.stamp();
-    // Another node may have loaded the same file, or may never have stopped.
-    const isKnown = record.kind === ChangeKind.set && slot >= 0 && this.store.entries.stampAt(slot) >= record.stamp;
-    if (isKnown || space.mode !== 'replicate') return false;
-    if (!this.#merge({ ...record, dot, origin: this.replicator.origin })) return false;
+    if (space.mode !== 'replicate') return false;
+    // A peer may hold a renewal of a value that has expired in the file. With a lower stamp, the record removes only older writes.
+    const hasExpired = !isCounter(record.tags) && this.store.deadlineOf(record) + record.graceMs <= this.#monotonicMs;
+    const stamp = hasExpired ? Math.max(0, record.stamp - 1) : record.stamp;
+    const change = { ...record, stamp, dot: this.replicator.stamp(), origin: this.replicator.origin };
+    if (!this.#merge(change, 'file')) return false;
     return record.kind === ChangeKind.set && this.store.entries.findFresh(space, record.key) >= 0;
   }
 

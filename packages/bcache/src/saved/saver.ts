@@ -5,7 +5,11 @@ import { isCounter } from '../core/record/counter.js';
 import { StateDonor, StateReceiver } from '../core/replication/state-transfer.js';
 import { CacheError } from '../errors.js';
 import type { Host } from '../node/host.js';
+import { withTimeout } from '../time/wait.js';
 import { openChunks, readChunks, writeChunks } from './file.js';
+
+/** How long `load` waits for a pool that sends no state. */
+const joinMs = 10_000;
 
 /** Saves the full state that a new node would get, and loads it like a new node. */
 export class Saver {
@@ -27,11 +31,16 @@ export class Saver {
     this.#checkOpen();
     const file = await openChunks(path);
     if (file === undefined) return undefined;
+    const { hashedTombstones } = this.#host.replica.store.deletions;
+    const { isShared } = this.#host.network;
     try {
       // The file is read twice, so that damage at its end is found before anything is loaded.
       const check = new StateReceiver(0, '', 0);
       const ignore = (): void => {};
       for await (const chunk of readChunks(path, file)) this.#parse(path, check, chunk, ignore, ignore);
+      await this.#awaitJoin();
+      // The file's expired values must not raise floors that reject its other values. A new node of a pool already prevents this.
+      if (!isShared) hashedTombstones.keepOverflow();
       const receiver = new StateReceiver(0, '', 0);
       let taken = 0;
       for await (const chunk of readChunks(path, file)) {
@@ -41,13 +50,25 @@ export class Saver {
         const take = (change: Change): void => void (replica.restore(change) && taken++);
         this.#parse(path, receiver, chunk, take, (tombstone) => {
           replica.replicator.observe(tombstone[1]);
-          replica.store.deletions.hashedTombstones.addFromPeer(tombstone);
+          hashedTombstones.addFromPeer(tombstone);
         });
         this.#host.changed();
       }
       return taken;
     } finally {
+      if (!isShared) hashedTombstones.dropOverflow();
       await file.close();
+    }
+  }
+
+  /** Only the pool knows what was deleted after the file was saved. */
+  async #awaitJoin(): Promise<void> {
+    const { options, replica, ready } = this.#host;
+    // A node with a duplicate id never becomes ready, and works alone.
+    const isOver = Promise.allSettled([ready]);
+    for (;;) {
+      const result = await withTimeout(options.clock, joinMs, isOver);
+      if (result !== undefined || replica.replicator.receiver === undefined) return;
     }
   }
 

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { HandClock, until } from '@dcache/testing';
+import { HandClock, passUntil, until } from '@dcache/testing';
 import { MemoryHub } from '../bus/memory-bus.js';
 import { createCache } from '../cache.js';
 import type { KeyvStore } from './store.js';
@@ -107,22 +107,14 @@ test('while the store is down, the cache continues, reports this once, and write
   for (let i = 0; i < 20; i++) cache.set(`k${i}`, `${i}`);
   cache.set('k', 'new');
   assert.equal(await cache.getOrSet('none', () => 'filled'), 'filled');
-  await until('it is given up', async () => {
-    clock.pass(100);
-    await new Promise(setImmediate);
-    return lines.length > 0;
-  });
+  await passUntil(clock, 'the store counts as down', () => lines.length > 0);
   assert.deepEqual(lines, ['the store of the cache is down; the cache continues without it']);
   const calls = store.asked.length;
   assert.equal(await cache.getOrSet('other', () => 'filled'), 'filled');
   assert.equal(store.asked.length, calls);
   await assert.rejects(cache.flush(), { code: 'store-unavailable', message: /writes wait for it/ });
   store.isDown = false;
-  await until('it is back', async () => {
-    clock.pass(500);
-    await new Promise(setImmediate);
-    return cache.stats().storePending === 0;
-  });
+  await passUntil(clock, 'the store is back', () => cache.stats().storePending === 0);
   assert.deepEqual(lines.slice(1), ['the store of the cache is back']);
   for (let i = 0; i < 20; i++) assert.equal(await cache.getOrSet(`k${i}`, fails), `${i}`);
   assert.equal(await cache.getOrSet('k', fails), 'new');

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { HandClock, until } from '@dcache/testing';
+import { HandClock, passUntil } from '@dcache/testing';
 import { closeAll, local } from '#test/local.js';
 import { MemoryHub } from '../bus/memory-bus.js';
 import { createCache } from '../cache.js';
@@ -30,11 +30,13 @@ test('a clock that jumps forward on one node ends no value and no count on anoth
   a.set('of a', 1, '30s');
   b.set('of b', 2, '30s');
   b.increment('count', 5, { ttl: '30s' });
-  const arrives = (arrived: () => boolean): Promise<unknown> =>
-    until('the values have arrived', () => {
-      for (const clock of [wrong, right]) clock.pass(50);
-      return arrived();
-    });
+  const both = {
+    pass(ms: number): void {
+      for (const clock of [wrong, right]) clock.pass(ms);
+    },
+  };
+  const arrives = (arrived: () => boolean): Promise<void> =>
+    passUntil(both, 'the values have arrived', arrived, { stepMs: 50 });
   await arrives(() => a.get('count') === 5 && b.get('of a') === 1);
   wrong.wallAheadMs += hourMs;
   a.set('later', 3, '30s');
@@ -75,10 +77,7 @@ test('nodes that were suspended together do not give each other an expired count
   const [hub, clock] = [new MemoryHub(), new HandClock()];
   const [a, b] = await Promise.all(['a', 'b'].map((name) => createCache<number>({ bus: hub.bus(name), clock })));
   const bothHave = (total: number): Promise<unknown> =>
-    until(`both have ${total}`, () => {
-      clock.pass(1);
-      return a!.get('count') === total && b!.get('count') === total;
-    });
+    passUntil(clock, `both have ${total}`, () => a!.get('count') === total && b!.get('count') === total, { stepMs: 1 });
   for (const cache of [a!, b!]) cache.increment('count', 5, { ttl: '1h' });
   await bothHave(10);
   clock.wallAheadMs += 8 * hourMs;

@@ -5,9 +5,18 @@
 
 import type { Space } from '../memory/space.js';
 import { type Change, ChangeKind, noBytes, noTags, prefixOf, prefixTag } from '../record/change.js';
+import type { Evidence } from '../record/classify.js';
 import { type Floor, higherFloor } from '../record/counter.js';
 import { compareVersions, rankOf, type Tombstone, type Version } from '../record/version.js';
 import { freedHash, HashedTombstones, keyHash, tagHash } from './hashed-tombstones.js';
+
+/** A write that a node compares with what it knows. */
+export interface Candidate {
+  readonly version: Version;
+  readonly tags: readonly string[];
+  /** It comes from a saved file. */
+  readonly isSaved?: boolean;
+}
 
 /** Most invalidated tags of a namespace that are kept for a slow fill. */
 const maxTagsForFills = 65_536;
@@ -28,36 +37,43 @@ export class Deletions {
   }
 
   /**
-   * Whether a write of this version was deleted together with its namespace, a tag or a prefix. With `isCertain`,
-   * dropped hashed tombstones do not count.
+   * Whether a write was deleted together with its namespace, a tag or a prefix. `heldTags` are the tags of an older value
+   * of the key that this node still holds. That value proves that none of its groups has a forgotten deletion.
    */
-  covers(space: Space, key: string, version: Version, tags: readonly string[], isCertain = false): boolean {
-    if (space.cleared !== undefined && !beats(version, space.cleared)) return true;
-    if (space.floor.stamp >= version.stamp && higherFloor(space.floor, floorOf(version)) === space.floor) return true;
+  ofGroups(space: Space, key: string, candidate: Candidate, heldTags?: readonly string[]): Evidence {
+    const { version, tags } = candidate;
+    if (space.cleared !== undefined && !beats(version, space.cleared)) return 'later';
+    if (space.floor.stamp >= version.stamp && higherFloor(space.floor, floorOf(version)) === space.floor)
+      return 'later';
     const mayBeHashed = version.stamp <= this.hashedTombstones.lastGroupStamp;
-    if (mayBeHashed && this.#isOutdated(freedHash(space.name), version, isCertain)) return true;
+    const ofSpace = mayBeHashed ? this.#hashed(freedHash(space.name), candidate) : 'none';
+    if (ofSpace === 'later') return 'later';
+    let isForgotten = ofSpace === 'forgotten' && heldTags === undefined;
     const isInvalidated = (tag: string): boolean => {
       const invalidated = space.invalidated.get(tag);
       if (invalidated !== undefined && !beats(version, invalidated)) return true;
-      return mayBeHashed && this.#isOutdated(tagHash(space.name, tag), version, isCertain);
+      const evidence = mayBeHashed ? this.#hashed(tagHash(space.name, tag), candidate) : 'none';
+      if (evidence === 'forgotten')
+        isForgotten ||= heldTags === undefined || (prefixOf(tag) === undefined && !heldTags.includes(tag));
+      return evidence === 'later';
     };
-    return someTag(space, key, tags, isInvalidated);
+    if (someTag(space, key, tags, isInvalidated)) return 'later';
+    return isForgotten ? 'forgotten' : 'none';
   }
 
-  /**
-   * Whether a newer version of a key that is not held is known. With `isCertain`, dropped hashed tombstones do not
-   * count.
-   */
-  outdates(space: Space, key: string, version: Version, isCertain = false): boolean {
+  /** Whether a key that is not held had a later version. */
+  ofKey(space: Space, key: string, candidate: Candidate): Evidence {
     const tombstone = space.tombstones.get(key);
-    if (tombstone !== undefined && !beats(version, tombstone)) return true;
-    return this.#isOutdated(keyHash(space.name, key), version, isCertain);
+    if (tombstone !== undefined && !beats(candidate.version, tombstone)) return 'later';
+    return this.#hashed(keyHash(space.name, key), candidate);
   }
 
   /** Whether a key was deleted at a stamp or later, by itself or with a tag, a prefix or its namespace. */
   knowsSince(stamp: number, space: Space, key: string, tags: readonly string[]): boolean {
     const deletedAt = space.tombstones.get(key)?.stamp ?? 0;
-    return deletedAt >= stamp || this.covers(space, key, { stamp, dot: stamp, origin: '' }, tags, true);
+    return (
+      deletedAt >= stamp || this.ofGroups(space, key, { version: { stamp, dot: stamp, origin: '' }, tags }) === 'later'
+    );
   }
 
   /** Whether this node has learned of such a deletion after a monotonic time, however old the deletion itself is. */
@@ -67,11 +83,11 @@ export class Deletions {
     return someTag(space, key, tags, (tag) => isNews(space.invalidated.get(tag)));
   }
 
-  #isOutdated(tag: number, { stamp, origin }: Version, isCertain: boolean): boolean {
-    const rank = rankOf(origin);
-    return isCertain
-      ? this.hashedTombstones.knowsNewer(tag, stamp, rank)
-      : this.hashedTombstones.outdates(tag, stamp, rank);
+  #hashed(hash: number, { version: { stamp, origin }, isSaved }: Candidate): Evidence {
+    const evidence = this.hashedTombstones.evidence(hash, stamp, rankOf(origin));
+    // Peers have applied the deletions from before this node's join. A file has not.
+    const predatesJoin = isSaved === true && this.hashedTombstones.isBelowInheritedFloor(hash, stamp);
+    return evidence === 'none' && predatesJoin ? 'forgotten' : evidence;
   }
 
   /** The latest known deletion of a key, by itself or with its tags, prefix or namespace. */
@@ -109,7 +125,7 @@ export class Deletions {
     const { key: tag } = change;
     const known = space.invalidated.get(tag);
     if (known !== undefined && !beats(change, known)) return false;
-    if (this.#isOutdated(tagHash(space.name, tag), change, true)) return false;
+    if (this.#hashed(tagHash(space.name, tag), { version: change, tags: noTags }) === 'later') return false;
     space.invalidated.delete(tag);
     space.invalidated.set(tag, this.#tombstone(change));
     const prefix = prefixOf(tag);

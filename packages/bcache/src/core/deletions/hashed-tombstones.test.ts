@@ -19,9 +19,9 @@ test('a table refuses versions that are older than the known ones, and those tha
         ({ hash, stamp, rank }) =>
           hash === asked.hash && (stamp > asked.stamp || (stamp === asked.stamp && rank > asked.rank)),
       );
-      if (isOlder) assert.ok(hashedTombstones.outdates(asked.hash, asked.stamp, asked.rank));
+      if (isOlder) assert.ok(hashedTombstones.evidence(asked.hash, asked.stamp, asked.rank) !== 'none');
       // Newer than all versions in the table, so it is never refused.
-      assert.ok(!hashedTombstones.outdates(asked.hash, 101, 0));
+      assert.ok(hashedTombstones.evidence(asked.hash, 101, 0) === 'none');
       assert.ok(hashedTombstones.size <= 8);
     }),
     { numRuns: 2000 },
@@ -32,8 +32,8 @@ test('hashed tombstones of another node use only free places, and refuse only th
   const hashedTombstones = new HashedTombstones(4);
   for (let hash = 0; hash < 100; hash++) hashedTombstones.addFromPeer([hash, 50, 1]);
   assert.equal(hashedTombstones.size, 4);
-  assert.ok(hashedTombstones.outdates(0, 49, 1));
-  assert.ok(!hashedTombstones.outdates(99, 1, 1));
+  assert.ok(hashedTombstones.evidence(0, 49, 1) !== 'none');
+  assert.ok(hashedTombstones.evidence(99, 1, 1) === 'none');
 });
 
 test('a tag and a key with the same name have different hashed tombstones', () => {

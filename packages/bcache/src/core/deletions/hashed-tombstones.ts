@@ -3,6 +3,7 @@
 // Example: b has evicted k at version 7. A message of a with version 5 of k was delayed, and arrives now. b finds the
 // hash of k with version 7 and ignores the message. Otherwise b would have an older value than a.
 
+import type { Evidence } from '../record/classify.js';
 import { Overflow } from './overflow.js';
 import { RunningFills } from './running-fills.js';
 
@@ -16,7 +17,7 @@ import { RunningFills } from './running-fills.js';
  * wrongly. The result is a miss, never an outdated value. Joins and fills bring old records, and avoid the floors by
  * `overflow.ts`, `running-fills.ts` and `certainty.ts`.
  *
- * 20 bytes for each entry and 8 for each row, at most 1.4 MiB.
+ * 20 bytes for each entry and 16 for each row, at most 1.5 MiB.
  */
 export class HashedTombstones {
   #rows!: number;
@@ -24,6 +25,8 @@ export class HashedTombstones {
   #stamps!: Float64Array;
   #ranks!: Uint32Array;
   #floors!: Float64Array;
+  /** For each row, the highest stamp that the senders of states may have forgotten. Undefined before the first state. */
+  #inheritedFloors: Float64Array | undefined;
   #size = 0;
   /** Whether there can be any tombstones of counts. Most caches have none. */
   hasCounts = false;
@@ -42,6 +45,7 @@ export class HashedTombstones {
   release(): void {
     this.#size = 0;
     this.#overflow = undefined;
+    this.#inheritedFloors = undefined;
     this.#allocate(1);
   }
 
@@ -101,6 +105,21 @@ export class HashedTombstones {
     this.add(hash, stamp, rank, true);
   }
 
+  /**
+   * Adds a tombstone of a full state. A state contains no floors, but they can be inferred: only a full row has dropped
+   * entries, and those were older than the entries that remain.
+   */
+  inherit(tombstone: HashedTombstone): void {
+    const [hash, stamp] = tombstone;
+    this.addFromPeer(tombstone);
+    const row = hash % this.#rows;
+    let floor = stamp;
+    if (this.#find(hash) >= 0)
+      for (let at = row * 4; at < row * 4 + 4; at++) floor = Math.min(floor, this.#stamps[at]!);
+    this.#inheritedFloors ??= new Float64Array(this.#rows);
+    this.#inheritedFloors[row] = Math.max(this.#inheritedFloors[row]!, floor);
+  }
+
   /** Adds one of a count. Of a count and another value with equal stamps, the count stays. */
   addCount(space: string, key: string, stamp: number): void {
     this.hasCounts ||= stamp > 0;
@@ -108,7 +127,7 @@ export class HashedTombstones {
   }
 
   hasLaterCount(space: string, key: string, stamp: number): boolean {
-    return this.hasCounts && this.knowsNewer(countHash(space, key), stamp, 0);
+    return this.hasCounts && this.evidence(countHash(space, key), stamp, 0) === 'later';
   }
 
   add(hash: number, stamp: number, rank: number, isFromPeer = false): void {
@@ -139,18 +158,21 @@ export class HashedTombstones {
     this.#ranks[oldest] = rank;
   }
 
-  /** Whether a version newer than this one was held, or may have been. */
-  outdates(hash: number, stamp: number, rank: number): boolean {
+  /** Whether a later version is known, or may have been forgotten. */
+  evidence(hash: number, stamp: number, rank: number): Evidence {
     const at = this.#find(hash);
-    if (at >= 0) return this.#isAbove(at, stamp, rank);
-    if (this.#overflow !== undefined && stamp <= this.#overflow.stampOf(hash)) return true;
-    return stamp <= this.#floors[hash % this.#rows]! && !this.fills.isUnchangedSince(hash, stamp);
+    if (at >= 0) return this.#isAbove(at, stamp, rank) ? 'later' : 'none';
+    const overflowed = this.#overflow?.stampOf(hash) ?? -1;
+    // The overflow has no ranks, so it cannot order equal stamps.
+    if (stamp <= overflowed) return stamp < overflowed ? 'later' : 'forgotten';
+    return stamp <= this.#floors[hash % this.#rows]! && !this.fills.isUnchangedSince(hash, stamp)
+      ? 'forgotten'
+      : 'none';
   }
 
-  /** Whether a version newer than this one was certainly held: the floors of the rows do not count. */
-  knowsNewer(hash: number, stamp: number, rank: number): boolean {
-    const at = this.#find(hash);
-    return at >= 0 ? this.#isAbove(at, stamp, rank) : stamp < (this.#overflow?.stampOf(hash) ?? 0);
+  /** Whether the pool may have forgotten a later version before this node took its state. */
+  isBelowInheritedFloor(hash: number, stamp: number): boolean {
+    return stamp <= (this.#inheritedFloors?.[hash % this.#rows] ?? -1);
   }
 
   /** The version that is remembered. Its stamp is 0 if there is none. */

@@ -305,12 +305,19 @@ export class Entries {
     const kept: number[] = [];
     for (const slot of this.all(space)) {
       const key = this.slots.keyAt(slot)!;
-      if (matches(slot)) this.#free({ slot, space, key, reason: 'delete', cause: undefined, keepsVersion: false });
+      if (matches(slot))
+        this.#free({ slot, space, key, reason: this.reasonOfDeletion(slot), cause: undefined, keepsVersion: false });
       else kept.push(slot);
     }
     space.index.release();
     for (const slot of kept) space.index.add(this.slots.keyAt(slot)!, slot);
     if (kept.length === 0) this.#options.onLast(space);
+  }
+
+  /** An entry that has expired before its deletion is reported as expired, although no sweep has removed it yet. */
+  reasonOfDeletion(slot: number): RemoveReason {
+    const deadlineMs = this.slots.deadlines[slot]!;
+    return deadlineMs !== Infinity && deadlineMs + this.#graceAt(slot) <= this.#now(deadlineMs) ? 'expire' : 'delete';
   }
 
   #free(removal: Removal): void {

@@ -6,7 +6,7 @@
 
 import { freedHash, keyHash, tagHash } from '../deletions/hashed-tombstones.js';
 import { Prefixes } from '../memory/prefixes.js';
-import { type Change, ChangeKind, prefixOf, prefixTag } from '../record/change.js';
+import { type Change, ChangeKind, prefixOf, prefixTag, unwrapForwarded } from '../record/change.js';
 import type { Voucher } from '../store/merge.js';
 import type { ReplicatorContext } from './context.js';
 import { changesOf, type UpdateLog } from './log.js';
@@ -112,16 +112,19 @@ function hashOf({ kind, space, key }: Change): number {
   return kind === ChangeKind.invalidate ? tagHash(space, key) : keyHash(space, key);
 }
 
-/**
- * Decides whether this node keeps the hashed tombstones that overflow their table. It does while it takes a state. A new
- * or isolated node can also get old updates from a peer that it has not met yet. It keeps them until it has had peers
- * for `deletionDelayMs`, or until there are too many.
- */
-export function tickOverflow(context: ReplicatorContext): void {
-  const { hashedTombstones } = context.store.deletions;
-  const isTaking = context.receiver !== undefined || context.topUp !== undefined || context.isStale;
-  if (isTaking || context.peers.length === 0 || context.unsettledAtMs < 0) context.unsettledAtMs = context.monotonicMs;
-  if (isTaking) return;
-  if (hashedTombstones.isOverflowFull || context.monotonicMs - context.unsettledAtMs > context.deletionDelayMs)
-    hashedTombstones.dropOverflow();
+/** The highest dot up to which a peer with these positions has seen every update that this node has seen. */
+export function dotSharedWith(context: ReplicatorContext, entries: readonly PositionEntry[]): number {
+  flush(context);
+  const ofPeer = new Map<string, LastPosition>(entries.map((entry) => [entry.origin, entry]));
+  const { positions, log } = context;
+  const living = Array.from(positions.all(), ({ origin, latest }) => [origin, { seen: latest }] as const);
+  let shared = Infinity;
+  for (const [origin, own] of [...living, ...positions.last()]) {
+    const { seen, dot } = ofPeer.get(origin) ?? { seen: 0, dot: 0 };
+    if (own.seen <= seen) continue;
+    const [batch] = log.range(origin, seen + 1, seen + 1, Infinity);
+    const missed = batch && [...changesOf(batch)][seen + 1 - batch.first];
+    shared = Math.min(shared, missed === undefined ? dot : unwrapForwarded(missed).dot - 1);
+  }
+  return shared;
 }

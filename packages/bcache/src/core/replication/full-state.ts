@@ -4,7 +4,7 @@
 
 import { type Change, ChangeKind } from '../record/change.js';
 import { holds } from '../store/contents.js';
-import { voucherOf } from './certainty.js';
+import { dotSharedWith, voucherOf } from './certainty.js';
 import type { ReplicatorContext } from './context.js';
 import { MessageType, type PositionEntry, statusEntry, statusOf } from './message.js';
 import { covers } from './positions.js';
@@ -110,7 +110,7 @@ function takeChunk(context: ReplicatorContext, receiver: StateReceiver, { body }
       receiver.hasHashedTombstones = true;
       if (receiver.isTopUp) return;
       time.observe(tombstone[1]);
-      store.deletions.hashedTombstones.addFromPeer(tombstone);
+      store.deletions.hashedTombstones.inherit(tombstone);
     },
   );
   receiver.unconfirmed++;
@@ -149,7 +149,7 @@ function finishTopUp(context: ReplicatorContext, receiver: StateReceiver): void 
 /** This node now has all that the sender had when it began. */
 function adopt(context: ReplicatorContext, receiver: StateReceiver): void {
   const { positions, own } = context;
-  receiver.end(context.store);
+  receiver.end(context.store, dotSharedWith(context, receiver.positions));
   for (const { origin, seen, dot, reach } of receiver.positions) {
     if (origin === own.origin) continue;
     if (seen > positions.seen(origin)) context.receivedSince = Math.max(context.receivedSince, dot + 1);

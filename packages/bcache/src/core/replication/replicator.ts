@@ -6,7 +6,6 @@
 import { BytesError, unreachable } from '@dcache/base';
 import type { Change } from '../record/change.js';
 import { clockErrorMs } from '../record/cluster-time.js';
-import { tickOverflow } from './certainty.js';
 import { ReplicatorContext } from './context.js';
 import { tickDeparted } from './departed.js';
 import {
@@ -21,6 +20,7 @@ import {
 } from './full-state.js';
 import { beginHandover, isHandedOver } from './handover.js';
 import { decodeMessage, type Message, MessageType } from './message.js';
+import { tickOverflow } from './overflow-period.js';
 import { advanceReadiness, becomeReady } from './readiness.js';
 import { receivePositions } from './receive-positions.js';
 import { pullAgain, receiveOutOfSequence, receivePull, receiveUpdates } from './receive-updates.js';
@@ -37,7 +37,7 @@ import { awaitsTopUp } from './top-up.js';
  *
  * All functions work on one `ReplicatorContext` (`context.ts`):
  *
- * - `version.ts` decides which of two records wins, `cluster-time.ts` issues the stamps for that, `store.ts` merges.
+ * - `version.ts` decides which of two records wins, `cluster-time.ts` issues the stamps for that, `merge.ts` merges.
  * - `send.ts` sends updates and requests. `receive-updates.ts` and `receive-positions.ts` process those of others.
  * - `readiness.ts` decides when a new node has the data of its cluster, `handover.ts` when a closing node may leave.
  * - `certainty.ts` lets a node that has dropped tombstones accept old records.

@@ -185,8 +185,11 @@ export class StateReceiver {
     this.#hasNewTombstones = false;
   }
 
-  /** Removes what the sender has seen and no longer holds. It was deleted, however long ago. */
-  end(store: LocalStore): void {
+  /**
+   * Removes what the sender has seen and no longer holds. It was deleted, however long ago. The sender has seen all updates
+   * that this node has seen up to the dot `sharedUpTo`.
+   */
+  end(store: LocalStore, sharedUpTo: number): void {
     const { entries, counters } = store;
     const seen = new Map(this.positions.map(({ origin, dot }) => [origin, dot]));
     this.#applyTombstones();
@@ -194,7 +197,10 @@ export class StateReceiver {
     for (let slot = this.#unnamed.indexOf(1); slot >= 0; slot = this.#unnamed.indexOf(1, slot + 1)) {
       // For a counter, the deletions that the sender has sent determine what remains.
       if (entries.slots.keyAt(slot) === undefined || counters.has(slot)) continue;
-      if (entries.dotAt(slot) <= (seen.get(entries.originAt(slot)) ?? 0)) entries.remove(slot, 'delete');
+      const { stamp, origin, dot } = entries.versionAt(slot);
+      const seenDot = seen.get(origin) ?? 0;
+      // A renewal has the dot of the renewing node, which the position of its origin may never reach.
+      if (dot <= seenDot || (stamp <= seenDot && dot <= sharedUpTo)) entries.remove(slot, 'delete');
     }
   }
 

@@ -49,15 +49,15 @@ export function removeOutdated(store: LocalStore): void {
   store.spaces.raiseFloors();
   for (const slot of entries.all()) {
     const space = entries.spaceAt(slot);
-    const tags = [keyHash(space.name, entries.slots.keyAt(slot)!)];
-    for (const tag of entries.extraAt(slot).tags) tags.push(tagHash(space.name, tag));
+    const hashes = [keyHash(space.name, entries.slots.keyAt(slot)!)];
+    for (const tag of entries.extraAt(slot).tags) hashes.push(tagHash(space.name, tag));
     const isHidden = (): boolean =>
       counters.hides(space, entries.slots.keyAt(slot)!, entries.stampAt(slot), () => entries.storedAt(slot).value);
-    const isOutdated = (tag: number): boolean =>
-      hashedTombstones.knowsNewer(tag, entries.stampAt(slot), entries.rankAt(slot));
+    const isOutdated = (hash: number): boolean =>
+      hashedTombstones.evidence(hash, entries.stampAt(slot), entries.rankAt(slot)) === 'later';
     if (counters.has(slot)) {
-      const floor = tags.map((tag) => hashedTombstones.versionOf(tag)).reduce(higherFloor);
+      const floor = hashes.map((hash) => hashedTombstones.versionOf(hash)).reduce(higherFloor);
       if (floor.stamp > 0) counters.cut(space, slot, floor);
-    } else if (tags.some(isOutdated) || isHidden()) entries.remove(slot, 'delete');
+    } else if (hashes.some(isOutdated) || isHidden()) entries.remove(slot, 'delete');
   }
 }

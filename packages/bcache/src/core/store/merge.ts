@@ -7,6 +7,7 @@ import { floorOf } from '../deletions/deletions.js';
 import { keyHash } from '../deletions/hashed-tombstones.js';
 import type { Space } from '../memory/space.js';
 import { type Change, ChangeKind, noTags, prefixOf } from '../record/change.js';
+import { classify, type Facts, supersedes } from '../record/classify.js';
 import { isCounter } from '../record/counter.js';
 import { sizeOf, UnreadableValue } from '../record/entry.js';
 import type { LocalStore } from './store.js';
@@ -17,6 +18,9 @@ import type { LocalStore } from './store.js';
  */
 export type Voucher = (stamp: number) => { concerns(record: Change): boolean } | undefined;
 
+/** Where a record comes from: a saved file, or a node, which may vouch for it. */
+export type Source = 'file' | Voucher | undefined;
+
 /**
  * Merges a record into a store. True if the record was news.
  *
@@ -24,12 +28,12 @@ export type Voucher = (stamp: number) => { concerns(record: Change): boolean } |
  * every value with a lower version. It is remembered, so that no older value comes back. Counters are merged part by
  * part instead (`counter.ts`).
  */
-export function merge(store: LocalStore, change: Change, voucher?: Voucher): boolean {
+export function merge(store: LocalStore, change: Change, source?: Source): boolean {
   const space = store.space(change.space);
   switch (change.kind) {
     case ChangeKind.set:
       try {
-        return mergeSet(store, space, change, voucher);
+        return mergeSet(store, space, change, source);
       } catch (error) {
         if (!(error instanceof UnreadableValue)) throw error;
         return mergeUnreadable(store, space, change, error);
@@ -43,18 +47,21 @@ export function merge(store: LocalStore, change: Change, voucher?: Voucher): boo
   }
 }
 
-function mergeSet(store: LocalStore, space: Space, change: Change, voucher: Voucher | undefined): boolean {
+function mergeSet(store: LocalStore, space: Space, change: Change, source: Source): boolean {
   const { key, stamp, origin, dot, graceMs, tags } = change;
   const slot = space.index.find(key);
   if (!store.spaces.hasRoom(space)) {
     if (!isCounter(tags)) store.outdate(space, change.key, change, 'expire');
     return true;
   }
-  if (isCounter(tags) || (slot >= 0 && store.counters.has(slot))) {
+  const isCounted = isCounter(tags) || (slot >= 0 && store.counters.has(slot));
+  // An older record of a peer can still add parts to a counter.
+  if ((!isCounted || source === 'file') && !accept(store, space, change, source, isCounted)) return false;
+  if (isCounted) {
     const merged = store.counters.merge(space, change, slot);
     if (merged === 'late') store.late++;
     if (merged !== 'replace') return merged === 'merged';
-  } else if (!store.wins(space, key, change, tags) && refuses(store, space, change, voucher)) return false;
+  }
   const { codec, now } = store.options;
   const deadlineMs = store.deadlineOf(change);
   const isUseless =
@@ -72,23 +79,30 @@ function mergeSet(store: LocalStore, space: Space, change: Change, voucher: Vouc
   return true;
 }
 
-/** Handles a value that is outdated, or may be. Returns false if the voucher shows that it is not. */
-function refuses(store: LocalStore, space: Space, change: Change, voucher: Voucher | undefined): boolean {
-  const { key, stamp, tags } = change;
-  if (store.wins(space, key, change, tags, true)) {
-    const unseen = voucher?.(stamp);
-    if (unseen !== undefined && !unseen.concerns(change)) return false;
-    store.refuseUncertain(space, key, change);
-  } else if (store.isNewest(space, key, change, true)) {
-    // Only a tag, prefix or namespace was deleted since. Values that are older than this one are outdated too.
-    store.outdate(space, key, change, 'delete');
-  } else store.late++;
-  return true;
+function factsOf(store: LocalStore, space: Space, change: Change, source: Source): Facts {
+  const vouches = typeof source === 'function' ? () => source(change.stamp)?.concerns(change) === false : undefined;
+  return store.factsOf(space, change.key, { version: change, tags: change.tags, isSaved: source === 'file' }, vouches);
+}
+
+/** Returns whether a value is newer. Any other value is counted, and still replaces an older write of its key. */
+function accept(store: LocalStore, space: Space, change: Change, source: Source, isCounted: boolean): boolean {
+  const facts = factsOf(store, space, change, source);
+  const verdict = classify(facts);
+  if (verdict === 'newer') return true;
+  if (verdict === 'unknown') {
+    store.uncertain++;
+    // The node still has all that its peers have, so they need no top-up after taking its state.
+    if (source === 'file' && facts.held === 'none') return false;
+    store.hasDropped = true;
+  }
+  if (supersedes(facts) && !isCounted) store.outdate(space, change.key, change, 'delete');
+  else if (verdict === 'outdated' && source !== 'file') store.late++;
+  return false;
 }
 
 /** The value counts as missing on this node. It replaces an older one nevertheless. */
 function mergeUnreadable(store: LocalStore, space: Space, change: Change, error: UnreadableValue): boolean {
-  if (!store.wins(space, change.key, change, change.tags, true)) return false;
+  if (!supersedes(factsOf(store, space, change, undefined))) return false;
   store.outdate(space, change.key, change, 'delete');
   store.options.onUnreadable?.(space.name, change.key, error);
   return true;
@@ -97,11 +111,14 @@ function mergeUnreadable(store: LocalStore, space: Space, change: Change, error:
 function mergeDelete(store: LocalStore, space: Space, change: Change): boolean {
   const slot = space.index.find(change.key);
   const isCounted = slot >= 0 && store.counters.has(slot);
-  if (isCounted ? !cutCounter(store, space, slot, change) : !store.wins(space, change.key, change, noTags, true)) {
+  const isLate = isCounted
+    ? !cutCounter(store, space, slot, change)
+    : store.classify(space, change.key, change, noTags) === 'outdated';
+  if (isLate) {
     store.late++;
     return false;
   }
-  if (slot >= 0 && !isCounted) store.entries.remove(slot, 'delete');
+  if (slot >= 0 && !isCounted) store.entries.remove(slot, store.entries.reasonOfDeletion(slot));
   store.deletions.delete(space, change);
   return true;
 }
@@ -128,7 +145,7 @@ function mergeInvalidate(store: LocalStore, space: Space, change: Change): boole
 /** Removes an entry if it is older than a deletion. Of a counter, only the older parts are removed. */
 function removeOlder(store: LocalStore, space: Space, slot: number, deletion: Change): void {
   if (store.counters.has(slot)) cutCounter(store, space, slot, deletion);
-  else if (store.beats(deletion, slot)) store.entries.remove(slot, 'delete');
+  else if (store.beats(deletion, slot)) store.entries.remove(slot, store.entries.reasonOfDeletion(slot));
 }
 
 /** Removes the parts of a counter that are older than a deletion. True if nothing remains of it. */

@@ -3,7 +3,7 @@
 // Example: a sets k, and b gets the record. On b, `merge.ts` asks this store whether it knows anything newer of k, and
 // then stores the value here.
 
-import { Deletions, deadRecord } from '../deletions/deletions.js';
+import { type Candidate, Deletions, deadRecord } from '../deletions/deletions.js';
 import { keyHash } from '../deletions/hashed-tombstones.js';
 import type { Limits } from '../memory/budget.js';
 import { Entries } from '../memory/entries.js';
@@ -12,6 +12,7 @@ import { KeyIndex } from '../memory/key-index.js';
 import { maxSlots } from '../memory/slots.js';
 import type { Space } from '../memory/space.js';
 import { type Change, ChangeKind } from '../record/change.js';
+import { classify, type Facts, type Verdict } from '../record/classify.js';
 import { endsOf, isCounter, readCounter } from '../record/counter.js';
 import { type EvictReason, type Put, type RemoveReason, type Stored, sizeOf } from '../record/entry.js';
 import { compareVersions, rankOf, type Version } from '../record/version.js';
@@ -149,20 +150,28 @@ export class LocalStore {
     }
   }
 
-  /**
-   * Whether a value with this version would be stored: no newer version of the key is known, and no later deletion. With
-   * `isCertain`, dropped hashed tombstones do not count.
-   */
-  wins(space: Space, key: string, version: Version, tags: readonly string[], isCertain = false): boolean {
-    return (
-      !this.deletions.covers(space, key, version, tags, isCertain) && this.isNewest(space, key, version, isCertain)
-    );
+  /** Collects the input of `classify`. `vouches` is called only if a tombstone may have been forgotten. */
+  factsOf(space: Space, key: string, candidate: Candidate, vouches?: () => boolean): Facts {
+    const slot = space.index.find(key);
+    const held = slot < 0 ? 'none' : this.#compareHeld(slot, candidate);
+    const ofKey = slot < 0 ? this.deletions.ofKey(space, key, candidate) : 'none';
+    const heldTags = slot < 0 ? undefined : this.entries.extraAt(slot).tags;
+    const ofGroups = this.deletions.ofGroups(space, key, candidate, heldTags);
+    const isVouched = (ofKey === 'forgotten' || ofGroups === 'forgotten') && vouches?.() === true;
+    return { held, ofKey, ofGroups, isVouched };
   }
 
-  /** The same without the deletions of tags, prefixes and the namespace. */
-  isNewest(space: Space, key: string, version: Version, isCertain = false): boolean {
-    const slot = space.index.find(key);
-    return slot >= 0 ? this.beats(version, slot) : !this.deletions.outdates(space, key, version, isCertain);
+  #compareHeld(slot: number, { version, isSaved }: Candidate): Facts['held'] {
+    if (!this.beats(version, slot)) return 'current';
+    if (version.stamp !== this.entries.stampAt(slot)) return 'older';
+    // A loaded record gets a new origin and dot, so only its stamp identifies the write.
+    if (isSaved) return 'current';
+    return version.origin === this.entries.originAt(slot) ? 'renewed' : 'older';
+  }
+
+  /** Classifies a write for which no peer vouches. */
+  classify(space: Space, key: string, version: Version, tags: readonly string[]): Verdict {
+    return classify(this.factsOf(space, key, { version, tags }));
   }
 
   beats(version: Version, slot: number): boolean {
@@ -177,13 +186,6 @@ export class LocalStore {
     this.hasDropped = true;
     this.options.onTooLarge?.(space.name, key, bytes);
     return false;
-  }
-
-  /** Refuses a value that may be outdated. It still replaces the older value of its key. */
-  refuseUncertain(space: Space, key: string, version: Version): void {
-    this.uncertain++;
-    this.hasDropped = true;
-    this.outdate(space, key, version, 'delete');
   }
 
   /** Removes the value of a key and remembers the version of a record that replaces it without being kept. */
@@ -207,7 +209,8 @@ export class LocalStore {
   recover(change: Change): Stored | undefined {
     const space = this.space(change.space);
     const { key, stamp, origin, dot, graceMs, tags } = change;
-    if (!this.wins(space, key, change, tags, true)) return undefined;
+    // The second tier has the deletions that this node has forgotten.
+    if (this.classify(space, key, change, tags) === 'outdated') return undefined;
     let stored: Stored;
     try {
       stored = this.options.codec.decode(change.value);
@@ -282,7 +285,7 @@ export class LocalStore {
       this.counters.keepFloorAt(slot);
       return;
     }
-    const tag = keyHash(space.name, key);
-    this.deletions.hashedTombstones.add(tag, this.entries.stampAt(slot), this.entries.rankAt(slot));
+    const hash = keyHash(space.name, key);
+    this.deletions.hashedTombstones.add(hash, this.entries.stampAt(slot), this.entries.rankAt(slot));
   }
 }
