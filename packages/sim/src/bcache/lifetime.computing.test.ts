@@ -52,7 +52,7 @@ test('under kills and pauses, keys are lost or return only in the documented exc
 for (const [bug, incidents, fault, ...changes] of [
   [
     'floors apply to the renewal of a held value',
-    ['restart'],
+    ['restart', 'restart'],
     'lost',
     ["? 'renewed' : 'older'", "? 'older' : 'older'"],
     ['candidate, heldTags);', 'candidate);'],
