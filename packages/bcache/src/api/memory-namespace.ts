@@ -69,9 +69,7 @@ export class MemoryNamespace<V> {
    * Returns the fresh value, or undefined. The type `T` is not checked. The value is frozen, unless the cache has
    * another option `copy`: copy it to change it.
    */
-  get<T extends V = V>(key: string): T | undefined;
-  get<T extends V = V>(key: string, extra?: unknown, third?: unknown): T | undefined {
-    if (extra !== undefined) warnOfExtraArgument(this.#driver.reporter, 'get', third);
+  get<T extends V = V>(key: string): T | undefined {
     if (typeof key !== 'string') throw noKey(key);
     let value = this.#entries.get(this.#space, key) as T | undefined;
     if (value === undefined && this.#space.isFreed) {

@@ -14,7 +14,6 @@ async function watched() {
 for (const [method, given, advice, remaining] of [
   ['clear', ['a'], 'deletePrefix(prefix)', ''],
   ['keys', ['a'], 'startsWith(prefix)', 'ab'],
-  ['get', ['c', () => 1], 'getOrSet(key, filler)', 'ab'],
   ['has', ['a', 'b'], 'every(', 'ab'],
   ['set', ['c', 1, '1h', { tags: ['c'] }], '{ ttl, tags }', 'abc'],
   ['delete', ['a', 'b', 'c'], 'deleteMany([a, b])', 'b'],
@@ -37,7 +36,7 @@ for (const [method, given, advice, remaining] of [
 
 test('methods that are callbacks of a collection cause no warning', async () => {
   const { cache, warnings } = await watched();
-  assert.deepEqual(['a', 'b'].map(cache.get, cache), [1, 1]);
+  assert.deepEqual(['a', 'b'].map(cache.has, cache), [true, true]);
   ['a'].forEach(cache.delete, cache);
   new Set(['b']).forEach(cache.invalidateTags, cache);
   assert.deepEqual([...cache.keys(), ...warnings], []);

@@ -1,5 +1,5 @@
 // JavaScript ignores extra arguments, so `clear('user:')` deletes all keys. Such calls cause a warning. An exception would
-// break working programs.
+// break working programs. `get` is not checked, because that would slow down each hit.
 
 import type { Reporter } from '../events/reporter.js';
 
@@ -7,7 +7,6 @@ const advice = {
   clear:
     'clear() takes no argument, and has deleted all keys of the namespace. Use deletePrefix(prefix) or delete(key)',
   keys: 'keys() takes no argument, and returns all keys. Use [...cache.keys()].filter((key) => key.startsWith(prefix))',
-  get: 'get(key) ignores further arguments. Use getMany([a, b]) or getOrSet(key, filler)',
   has: 'has(key) ignores further arguments. Use [a, b].every((key) => cache.has(key))',
   set: 'set(key, value, options) ignores further arguments. Use set(key, value, { ttl, tags })',
   delete: 'delete(key) ignores further arguments. Use deleteMany([a, b])',
