@@ -14,6 +14,7 @@ import { scriptCommands } from '../scripts/commands.js';
 import { functionCommands } from '../scripts/function-commands.js';
 import { CommandTable } from '../syntax/command-table.js';
 import { bitmapCommands } from '../types/bitmaps.js';
+import { blockingCommands } from '../types/blocking-commands.js';
 import { conditionalCommands } from '../types/conditional-writes.js';
 import { databaseCommands } from '../types/databases.js';
 import { geoCommands } from '../types/geo.js';
@@ -31,7 +32,6 @@ import { streamInfoCommands } from '../types/stream-info.js';
 import { streamReadCommands } from '../types/stream-reads.js';
 import { streamCommands } from '../types/streams.js';
 import { stringCommands } from '../types/strings.js';
-import { blockingCommands } from '../types/blocking-commands.js';
 import { transactionCommands } from './transactions.js';
 
 /** The definition of every command. No name may occur twice. */

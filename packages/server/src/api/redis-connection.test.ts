@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DcacheError, ReplyType } from '@dcache/protocol';
 import type { FindView } from '@dcache/state';
-import { HandClock, turn, until } from '@dcache/testing';
+import { HandClock, passUntil, turn, until } from '@dcache/testing';
 import { visit } from '#test/redis-visit.js';
 import { ClientResources } from './client-resources.js';
 
@@ -351,11 +351,11 @@ test('large replies of one client that wait for memory get it in their order', a
   const clock = new HandClock();
   const one = visit({ valueBytes: 1_000_000, resources: new ClientResources({ maxBytes: 3_000_000, clock }) });
   await one.tell('GET a\r\n'.repeat(8));
-  await until('all are answered', async () => {
+  const areAnswered = async (): Promise<boolean> => {
     await one.answer();
-    clock.pass(1);
     return one.said.length > 8_000_000;
-  });
+  };
+  await passUntil(clock, 'all are answered', areAnswered, { stepMs: 1 });
 });
 
 test('a client is read from while its replies wait for memory, because this shows that it has disconnected', async () => {

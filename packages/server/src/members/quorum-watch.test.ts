@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { silentLogger } from '@dcache/base';
 import { HandClock } from '@dcache/testing';
 import type { GossipMember } from './membership-view.js';
-import { type LostVoters, lostVoters, QuorumWatch, logAgainMs, settleMs } from './quorum-watch.js';
+import { type LostVoters, logAgainMs, lostVoters, QuorumWatch, settleMs } from './quorum-watch.js';
 
 /** The voters 1, 2, 3 and so on have the names n1, n2, n3. Members in gossip are written as `n1=7` or `n1=7 failed`. */
 function judge(voters: number[], gossip: string[], votersOutgoing: number[] = []): LostVoters {
