@@ -104,7 +104,7 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
   }
 
   get sizeBytes(): number {
-    return this.store.stats().liveBytes;
+    return this.store.liveBytes;
   }
 
   /** The number of entries that clients see. */

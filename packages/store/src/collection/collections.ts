@@ -1,5 +1,5 @@
 import { type CollectionType, type Combining, collectionTypeOf, type Item, type Steps } from '@dcache/base';
-import type { Epochs } from '../memory/epochs.js';
+import type { IndexPool } from '../memory/index-pool.js';
 import { Pages, pageOf } from '../memory/pages.js';
 import type { SegmentPool } from '../memory/segment-pool.js';
 import { ENTRY_OVERHEAD_BYTES } from '../options.js';
@@ -60,11 +60,11 @@ export class Collections implements TreeMemory {
   readonly #roots: Pages;
   #owedBytes = 0;
 
-  constructor(epochs: Epochs, pool: SegmentPool) {
+  constructor(indexPool: IndexPool, pool: SegmentPool) {
     this.memory = new PageMemory((id) => this.#visitor.childrenOf(id), pool);
     this.tree = new Tree(this.memory);
     this.#visitor = new Tree(this.memory);
-    this.#roots = new Pages(4, epochs);
+    this.#roots = new Pages(4, indexPool);
   }
 
   get allocatedBytes(): number {

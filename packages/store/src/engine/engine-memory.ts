@@ -1,9 +1,16 @@
+import { MIN_INDEX_BYTES } from '../sharing/shared-layout.js';
 import type { Engine } from './engine.js';
 
 /** Number of pages of deleted collections that `tidy` frees. This takes about a millisecond. */
 const IDLE_PAGES = 2_000;
 /** Number of segments that `tidy` moves to another slab. Each takes about 0.1 ms. */
 const MOVED_SEGMENTS = 8;
+/** A rebuild must free at least this much. */
+const MIN_SPARED_BYTES = 1 << 20;
+/** Copying this many entries, or pages of collections, causes no noticeable pause. */
+const FEW = 1_000;
+/** Limits for a longer rebuild, which must free `sparedBytes` for each entry that it copies. */
+const LONG_REBUILD = { entries: 20_000, liveBytes: 8 << 20, sparedBytes: 1_024 };
 
 /** The memory that the engine has taken from the system. */
 export function allocatedBytesOf(engine: Engine): number {
@@ -16,7 +23,7 @@ export function allocatedBytesOf(engine: Engine): number {
     engine.fieldExpiry.allocatedBytes +
     engine.history.allocatedBytes +
     ghosts.allocatedBytes;
-  const free = engine.pools.reduce((sum, pool) => sum + pool.freeBytes, 0);
+  const free = engine.pools.reduce((sum, pool) => sum + pool.freeBytes, engine.indexPool.freeBytes);
   return free + rows + arena.allocatedBytes + engine.collections.allocatedBytes + (engine.index?.allocatedBytes ?? 0);
 }
 
@@ -26,4 +33,18 @@ export function tidy(engine: Engine): void {
   engine.arena.tidy();
   for (const pool of engine.pools) pool.compact(MOVED_SEGMENTS);
   engine.compactor.idle();
+}
+
+/** Rows never shrink. If few entries are left, it pays to copy them to a new engine, which happens in one step. */
+export function isWorthRebuilding(engine: Engine): boolean {
+  const { entries, ghosts, liveBytes, local, collections } = engine;
+  if (collections.memory.usedPages > FEW) return false;
+  const emptyBytes = 4 * local.segmentBytes + (local.sharing ? MIN_INDEX_BYTES : 0);
+  const neededBytes = emptyBytes + 2 * liveBytes + 1.5 * ghosts.allocatedBytes;
+  const sparedBytes = allocatedBytesOf(engine) - neededBytes;
+  if (sparedBytes <= MIN_SPARED_BYTES) return false;
+  if (entries.count <= FEW) return true;
+  const copied = entries.count + ghosts.size;
+  const isShort = copied <= LONG_REBUILD.entries && liveBytes <= LONG_REBUILD.liveBytes;
+  return isShort && sparedBytes >= copied * LONG_REBUILD.sparedBytes;
 }

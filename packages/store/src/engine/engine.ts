@@ -14,6 +14,7 @@ import { hasExpired } from '../expiry/has-expired.js';
 import { ContentHash } from '../large/content-hash.js';
 import { overwrite, placeRecord } from '../large/overwrite.js';
 import { Epochs } from '../memory/epochs.js';
+import { IndexPool } from '../memory/index-pool.js';
 import { SegmentPool } from '../memory/segment-pool.js';
 import { ENTRY_OVERHEAD_BYTES, type EvictionVersion, type Local, type Settings } from '../options.js';
 import { Arena, Stream } from '../records/arena.js';
@@ -54,7 +55,7 @@ export class Engine {
   peakBytes: number = 0;
   readonly entries: Entries;
   readonly arena: Arena;
-  readonly table: Table = new Table();
+  readonly table: Table;
   readonly expiry: ExpiryTree;
   /** The hashes with expiring fields, by the earliest of their times. */
   readonly fieldExpiry: ExpiryTree;
@@ -78,6 +79,7 @@ export class Engine {
   /** The record that was read last. */
   readonly record: RecordView = new RecordView();
   readonly epochs: Epochs = new Epochs();
+  readonly indexPool: IndexPool = new IndexPool(this.epochs);
   readonly collections: Collections;
   /** One for records and pages together, if their segments have the same size. */
   readonly pools: readonly SegmentPool[];
@@ -92,14 +94,15 @@ export class Engine {
   constructor(settings: Settings, local: Local, ghostsFrom: number = 0) {
     this.settings = settings;
     this.local = local;
-    this.entries = new Entries(local.segmentBytes, this.epochs);
+    this.entries = new Entries(local.segmentBytes, this.indexPool);
+    this.table = new Table(this.indexPool);
     this.index = local.sharing && new SharedIndex();
     this.pools = [...new Set([local.segmentBytes, SEGMENT_BYTES])].map((bytes) => new SegmentPool(bytes));
     this.arena = new Arena(this.pools[0]!, this.epochs, this.index);
-    this.collections = new Collections(this.epochs, this.pools.at(-1)!);
-    this.expiry = new ExpiryTree(this.epochs, (a, b) => this.#isBefore(a, b));
-    this.fieldExpiry = new ExpiryTree(this.epochs, (a, b) => this.#isBefore(a, b));
-    this.ghosts = new Ghosts(local.seed, ghostsFrom);
+    this.collections = new Collections(this.indexPool, this.pools.at(-1)!);
+    this.expiry = new ExpiryTree(this.indexPool, (a, b) => this.#isBefore(a, b));
+    this.fieldExpiry = new ExpiryTree(this.indexPool, (a, b) => this.#isBefore(a, b));
+    this.ghosts = new Ghosts(this.indexPool, local.seed, ghostsFrom);
     this.eviction = createEviction(settings.eviction, this.evictionVersion, this);
     this.compactor = new Compactor(this.arena, this.entries, this.table, local.hash, this.record, this.index);
   }

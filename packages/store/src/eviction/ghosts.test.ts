@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { IndexPool } from '../memory/index-pool.js';
 import { fingerprintOf, fingerprintOfKey, Ghosts } from './ghosts.js';
 
 test('a key that is remembered twice loses its oldest place, whatever the layout of the table', () => {
   const keys = Array.from({ length: 100 }, (_, number) => new Uint8Array(Uint32Array.of(number).buffer));
   for (let seed = 0; seed < 50; seed++) {
-    const ghosts = new Ghosts(seed);
+    const ghosts = new Ghosts(new IndexPool(), seed);
     for (const key of keys.flatMap((one) => [one, one])) ghosts.push(fingerprintOfKey(key), 1_000);
     for (const [number, key] of keys.entries()) {
       assert.ok(ghosts.take(key));

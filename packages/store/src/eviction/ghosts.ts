@@ -1,5 +1,6 @@
 import { Digest } from '../hashing/digest.js';
 import { scramble } from '../hashing/hash.js';
+import type { IndexPool } from '../memory/index-pool.js';
 import { Table } from '../records/table.js';
 
 const CHUNK_SHIFT = 12;
@@ -38,15 +39,18 @@ export function fingerprintOfKey(key: Uint8Array): readonly [number, number] {
 export class Ghosts {
   readonly digest: Digest = new Digest();
   readonly #seed: number;
-  readonly #table: Table = new Table();
+  readonly #pool: IndexPool;
+  readonly #table: Table;
   /** The places from `#chunksFrom` on, with two words each. 0, 0 is an empty place. */
   #chunks: Uint32Array[] = [];
-  #isShared: boolean[] = [];
+  #births: number[] = [];
   #chunksFrom = 0;
   #from = 0;
   #to = 0;
 
-  constructor(seed: number, from: number = 0) {
+  constructor(pool: IndexPool, seed: number, from: number = 0) {
+    this.#pool = pool;
+    this.#table = new Table(pool);
     this.#seed = seed;
     this.#from = from;
     this.#to = from;
@@ -76,8 +80,8 @@ export class Ghosts {
   append(a: number, b: number): void {
     const at = this.#to - this.#chunksFrom;
     if (at >>> CHUNK_SHIFT === this.#chunks.length) {
-      this.#chunks.push(new Uint32Array(CHUNK_PLACES * 2));
-      this.#isShared.push(false);
+      this.#chunks.push(this.#pool.take(CHUNK_PLACES * 2));
+      this.#births.push(this.#pool.epochs.current);
     }
     const chunk = this.#chunks[at >>> CHUNK_SHIFT]!;
     chunk[(at & (CHUNK_PLACES - 1)) * 2] = a;
@@ -112,7 +116,6 @@ export class Ghosts {
 
   /** The current places, for a snapshot, as a function from the number of a place to its two words. */
   view(): (place: number) => readonly [number, number] {
-    this.#isShared.fill(true);
     const chunks = this.#chunks.slice();
     const chunksFrom = this.#chunksFrom;
     return (place) => {
@@ -134,9 +137,10 @@ export class Ghosts {
     this.digest.ofNumbers(place, a, b).subtract();
     this.#table.remove(this.#hash(a, b), idOf(place));
     const number = (place - this.#chunksFrom) >>> CHUNK_SHIFT;
-    if (this.#isShared[number]) {
-      this.#chunks[number] = this.#chunks[number]!.slice();
-      this.#isShared[number] = false;
+    const { epochs } = this.#pool;
+    if (epochs.isSeen(this.#births[number]!)) {
+      this.#chunks[number] = this.#pool.replace(this.#chunks[number]!, this.#births[number]!);
+      this.#births[number] = epochs.current;
     }
     const at = ((place - this.#chunksFrom) & (CHUNK_PLACES - 1)) * 2;
     this.#chunks[number]![at] = 0;
@@ -146,8 +150,7 @@ export class Ghosts {
   #shift(): void {
     this.#empty(this.#from++);
     if (this.#from - this.#chunksFrom < CHUNK_PLACES) return;
-    this.#chunks.shift();
-    this.#isShared.shift();
+    this.#pool.retire(this.#chunks.shift()!, this.#births.shift()!);
     this.#chunksFrom += CHUNK_PLACES;
   }
 

@@ -1,4 +1,5 @@
 import type { Epochs } from '../memory/epochs.js';
+import type { IndexPool } from '../memory/index-pool.js';
 
 const PAGE_SHIFT = 10;
 const PAGE_IDS = 1 << PAGE_SHIFT;
@@ -27,11 +28,13 @@ interface Page {
  */
 export class ExpiryTimes {
   readonly #epochs: Epochs;
+  readonly #pool: IndexPool;
   readonly #pages: (Page | undefined)[] = [];
   #allocatedBytes = 0;
 
-  constructor(epochs: Epochs) {
-    this.#epochs = epochs;
+  constructor(pool: IndexPool) {
+    this.#pool = pool;
+    this.#epochs = pool.epochs;
   }
 
   get allocatedBytes(): number {
@@ -63,6 +66,7 @@ export class ExpiryTimes {
     // Without times, the page can become compact again.
     if (page.count === 0 && page.whole !== undefined) {
       this.#pages[number] = undefined;
+      this.#pool.give(asBlock(page.whole));
       this.#allocatedBytes -= page.whole.byteLength;
     }
     return before;
@@ -79,10 +83,12 @@ export class ExpiryTimes {
     if (page !== undefined && page.birth > this.#epochs.newestView) return page;
     while (this.#pages.length < number) this.#pages.push(undefined);
     const birth = this.#epochs.current;
-    const owned: Page =
-      page !== undefined
-        ? { ...page, offsets: page.offsets?.slice(), whole: page.whole?.slice(), birth }
-        : { baseMs: baseFor(timeMs, timeMs), offsets: newOffsets(), whole: undefined, count: 0, birth };
+    const owned: Page = page
+      ? { ...page, birth }
+      : { baseMs: baseFor(timeMs, timeMs), offsets: undefined, whole: undefined, count: 0, birth };
+    if (page?.whole) owned.whole = asTimes(this.#pool.replace(asBlock(page.whole), page.birth));
+    else if (page) owned.offsets = this.#pool.replace(page.offsets!, page.birth);
+    else owned.offsets = this.#pool.take(PAGE_IDS).fill(NO_OFFSET);
     if (page === undefined) this.#allocatedBytes += PAGE_IDS * 4;
     this.#pages[number] = owned;
     return owned;
@@ -100,8 +106,10 @@ export class ExpiryTimes {
       max = Math.max(max, time);
     }
     if (max - min > MAX_SPAN_MS) {
+      page.whole = asTimes(this.#pool.take(2 * PAGE_IDS));
+      page.whole.set(whole);
+      this.#pool.give(page.offsets!);
       page.offsets = undefined;
-      page.whole = whole;
       this.#allocatedBytes += PAGE_IDS * 4;
       return;
     }
@@ -118,8 +126,12 @@ function baseFor(minMs: number, maxMs: number): number {
   return Math.max(0, minMs - Math.floor((NO_OFFSET - (maxMs - minMs)) / 2));
 }
 
-function newOffsets(): Uint32Array {
-  return new Uint32Array(PAGE_IDS).fill(NO_OFFSET);
+function asTimes({ buffer, byteOffset }: Uint32Array): Float64Array {
+  return new Float64Array(buffer, byteOffset, PAGE_IDS);
+}
+
+function asBlock({ buffer, byteOffset }: Float64Array): Uint32Array {
+  return new Uint32Array(buffer, byteOffset, 2 * PAGE_IDS);
 }
 
 function timeOf(page: Page | undefined, at: number): number {

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
 import { Epochs } from '../memory/epochs.js';
+import { IndexPool } from '../memory/index-pool.js';
 import { ExpiryTree } from './expiry-tree.js';
 
 const never = Number.POSITIVE_INFINITY;
@@ -27,7 +28,7 @@ test('entries expire in the order of their times and then in the given order, af
   // A second order that is independent of the ids and changes with each write, like revisions.
   const ranks = new Map<number, number>();
   const rank = (id: number): number => ranks.get(id)!;
-  const tree = new ExpiryTree(new Epochs(), (a, b) => rank(a) < rank(b));
+  const tree = new ExpiryTree(new IndexPool(), (a, b) => rank(a) < rank(b));
   const model = new Map<number, number>();
   let written = 0;
   const bands = [() => random.below(5), () => 1e12 + random.below(1000), () => random.below(2 ** 53)];
@@ -51,7 +52,7 @@ test('entries expire in the order of their times and then in the given order, af
 
 test('entries with the same time expire in the given order, even if it changes meanwhile', () => {
   const revisions = new Uint32Array(5001);
-  const tree = new ExpiryTree(new Epochs(), (a, b) => revisions[a]! < revisions[b]!);
+  const tree = new ExpiryTree(new IndexPool(), (a, b) => revisions[a]! < revisions[b]!);
   for (let id = 1; id <= 5000; id++) {
     revisions[id] = 10_000 - id;
     tree.set(id, 77);
@@ -70,7 +71,7 @@ test('entries with the same time expire in the given order, even if it changes m
 test('a time needs four bytes if all times lie within days, and is exact in any case', () => {
   const ids = 64 * 1024;
   const filled = (timeOf: (id: number) => number): ExpiryTree => {
-    const tree = new ExpiryTree(new Epochs(), (a, b) => a < b);
+    const tree = new ExpiryTree(new IndexPool(), (a, b) => a < b);
     for (let id = 1; id <= ids; id++) tree.set(id, timeOf(id));
     for (let id = 1; id <= ids; id++) assert.equal(tree.timeMs(id), timeOf(id));
     return tree;
@@ -91,7 +92,7 @@ test('a time needs four bytes if all times lie within days, and is exact in any 
 });
 
 test('a time at the limit of its page is exact, and a single entry that advances by years does not enlarge its page', () => {
-  const tree = new ExpiryTree(new Epochs(), (a, b) => a < b);
+  const tree = new ExpiryTree(new IndexPool(), (a, b) => a < b);
   tree.set(1, 1e12);
   // The base of the page is half the range below its first time. This time is at the end of the range.
   const edge = 1e12 - Math.floor(0xffff_ffff / 2) + 0xffff_ffff;
@@ -109,7 +110,7 @@ test('a time at the limit of its page is exact, and a single entry that advances
 
 test('later changes do not affect the times in a view', () => {
   const epochs = new Epochs();
-  const tree = new ExpiryTree(epochs, (a, b) => a < b);
+  const tree = new ExpiryTree(new IndexPool(epochs), (a, b) => a < b);
   for (let id = 1; id <= 3000; id++) tree.set(id, id);
   const view = tree.view();
   const epoch = epochs.open();
@@ -121,7 +122,7 @@ test('later changes do not affect the times in a view', () => {
 
 test('a change compares at most 32 entries with the same time on each level', () => {
   let compared = 0;
-  const tree = new ExpiryTree(new Epochs(), (a, b) => {
+  const tree = new ExpiryTree(new IndexPool(), (a, b) => {
     compared++;
     return a < b;
   });

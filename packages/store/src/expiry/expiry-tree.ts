@@ -1,4 +1,4 @@
-import type { Epochs } from '../memory/epochs.js';
+import type { IndexPool } from '../memory/index-pool.js';
 import { ExpiryTimes } from './expiry-times.js';
 
 const FAN_SHIFT = 5;
@@ -49,8 +49,8 @@ export class ExpiryTree {
   #reached = 0;
 
   /** `isBefore` orders two entries with the same time. The order must be total. */
-  constructor(epochs: Epochs, isBefore: (a: number, b: number) => boolean) {
-    this.#times = new ExpiryTimes(epochs);
+  constructor(pool: IndexPool, isBefore: (a: number, b: number) => boolean) {
+    this.#times = new ExpiryTimes(pool);
     this.#isBefore = isBefore;
     this.#levels[0]!.reach(0);
   }

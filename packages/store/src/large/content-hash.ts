@@ -1,5 +1,5 @@
 import { Digest } from '../hashing/digest.js';
-import { Epochs } from '../memory/epochs.js';
+import { IndexPool } from '../memory/index-pool.js';
 import { Pages } from '../memory/pages.js';
 import type { Arena } from '../records/arena.js';
 import type { Entries } from '../records/entries.js';
@@ -28,7 +28,7 @@ export class ContentHash {
   readonly #source: Source;
   readonly #sum = new Digest();
   /** The hashes of large records that do not wait. No view reads them. */
-  readonly #kept = new Pages(2, new Epochs());
+  readonly #kept = new Pages(2, new IndexPool());
   /** The large entries that `#sum` lacks, in the order of their last write. */
   readonly #waiting = new Set<number>();
   #waitingBytes = 0;

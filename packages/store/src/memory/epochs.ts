@@ -25,7 +25,8 @@ export class Epochs {
 
   /** Whether an open view sees memory that was created in the epoch `birth`, and freed in the epoch `end`. */
   wasSeen(birth: number, end: number): boolean {
-    return [...this.#open].some((view) => birth <= view && view < end);
+    for (const view of this.#open) if (birth <= view && view < end) return true;
+    return false;
   }
 
   /** Whether memory from this epoch may be visible to an open view. */

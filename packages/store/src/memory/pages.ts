@@ -1,4 +1,5 @@
 import type { Epochs } from './epochs.js';
+import type { IndexPool } from './index-pool.js';
 
 /** The size of a page: 1,024 rows. */
 const PAGE_SHIFT = 10;
@@ -12,14 +13,16 @@ const PAGE_ROWS = 1 << PAGE_SHIFT;
  */
 export class Pages {
   readonly #epochs: Epochs;
+  readonly #pool: IndexPool;
   readonly #stride: number;
   #pages: (Uint32Array | undefined)[] = [];
   #births: number[] = [];
   #count = 0;
 
-  constructor(stride: number, epochs: Epochs) {
+  constructor(stride: number, pool: IndexPool) {
     this.#stride = stride;
-    this.#epochs = epochs;
+    this.#pool = pool;
+    this.#epochs = pool.epochs;
   }
 
   get allocatedBytes(): number {
@@ -54,7 +57,7 @@ export class Pages {
       this.#pages.push(undefined);
       this.#births.push(0);
     }
-    const page = seen?.slice() ?? new Uint32Array(PAGE_ROWS * this.#stride);
+    const page = seen ? this.#pool.replace(seen, this.#births[number]!) : this.#pool.take(PAGE_ROWS * this.#stride);
     if (seen === undefined) this.#count++;
     this.#pages[number] = page;
     this.#births[number] = this.#epochs.current;

@@ -1,7 +1,7 @@
 import { markReusable } from '@dcache/base';
 
 /** glibc maps allocations of this size separately, so that freeing one returns it to the system (mallopt(3), M_MMAP_THRESHOLD). */
-const SLAB_BYTES = 32 * 2 ** 20;
+export const SLAB_BYTES: number = 32 * 2 ** 20;
 /** The first segments are ordinary buffers, so that a small store needs no slab. */
 const LOOSE_BYTES = 8 * 2 ** 20;
 /** A slab is emptied if the others have room for its segments, and for this many bytes more. */

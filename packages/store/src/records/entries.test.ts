@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Epochs } from '../memory/epochs.js';
+import { IndexPool } from '../memory/index-pool.js';
 import { Entries, type Queue } from './entries.js';
 import { maxSegments } from './entry-row.js';
 
 /** Creates entries with the revisions 1, 2, … in the given queues. */
 function entriesIn(...queues: Queue[]): Entries {
-  const entries = new Entries(2 ** 20, new Epochs());
+  const entries = new Entries(2 ** 20, new IndexPool());
   queues.forEach((queue, i) => {
     entries.start(entries.take(), i + 1, queue);
   });
@@ -49,7 +49,7 @@ test('the digest depends on the queues, their order, the accesses and the revisi
 test('revision, bits and position share a row and do not affect each other, up to their limits', () => {
   const revisions = [0, 1, 2 ** 32 - 1, 2 ** 32, Number.MAX_SAFE_INTEGER];
   for (const segmentBytes of [4096, 5000, 2 ** 20, 2 ** 26]) {
-    const entries = new Entries(segmentBytes, new Epochs());
+    const entries = new Entries(segmentBytes, new IndexPool());
     entries.start(entries.take(), 1, 1);
     const last = maxSegments(segmentBytes) - 1;
     for (const revision of revisions)

@@ -1,5 +1,5 @@
 import { Digest } from '../hashing/digest.js';
-import type { Epochs } from '../memory/epochs.js';
+import type { IndexPool } from '../memory/index-pool.js';
 import { Pages, pageOf } from '../memory/pages.js';
 import { bitsOf, NEWER, OLDER, RowLayout, revisionOf, STRIDE, setBits, setRevision } from './entry-row.js';
 
@@ -42,9 +42,9 @@ export class Entries {
   #free = 0;
 
   /** `segmentBytes` is at most 64 MiB. */
-  constructor(segmentBytes: number, epochs: Epochs) {
+  constructor(segmentBytes: number, pool: IndexPool) {
     this.#layout = new RowLayout(segmentBytes);
-    this.#pages = new Pages(STRIDE, epochs);
+    this.#pages = new Pages(STRIDE, pool);
   }
 
   get count(): number {

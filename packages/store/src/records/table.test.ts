@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
 import fc from 'fast-check';
+import { IndexPool } from '../memory/index-pool.js';
 import { Table } from './table.js';
 
 function idsOf(table: Table, hash: number): number[] {
@@ -30,7 +31,7 @@ const hash = fc.oneof(
 test('a table contains exactly the pairs that were added, for any hashes', () => {
   fc.assert(
     fc.property(fc.array(fc.tuple(hash, fc.boolean()), { maxLength: 200 }), (steps) => {
-      const table = new Table();
+      const table = new Table(new IndexPool());
       const model = new Map<number, number>();
       steps.forEach(([at, removes], step) => {
         const oldest = [...model].find(([, other]) => other === at) ?? [...model][0];
@@ -58,7 +59,7 @@ test('a table contains exactly the pairs that were added, for any hashes', () =>
 
 test('a table grows to 300,000 ids and back without losing any, with 9 to 14 bytes for each', () => {
   const random = new SeededRandom(1);
-  const table = new Table();
+  const table = new Table(new IndexPool());
   const hashes = Array.from({ length: 300_000 }, () => random.below(2 ** 32));
   hashes.forEach((at, i) => {
     table.add(at, i + 1);
@@ -79,7 +80,7 @@ test('a table grows to 300,000 ids and back without losing any, with 9 to 14 byt
 });
 
 test('ten thousand ids with the same hash are found, and their shard grows instead of splitting endlessly', () => {
-  const table = new Table();
+  const table = new Table(new IndexPool());
   for (let id = 1; id <= 10_000; id++) table.add(0xdeadbeef, id);
   assert.equal(idsOf(table, 0xdeadbeef).length, 10_000);
   assert.ok(table.remove(0xdeadbeef, 5000));
@@ -88,7 +89,7 @@ test('ten thousand ids with the same hash are found, and their shard grows inste
 });
 
 test('a walk can stop between two ids with the same hash and continue there', () => {
-  const table = new Table();
+  const table = new Table(new IndexPool());
   for (let id = 1; id <= 10; id++) table.add(7, id);
   const seen: number[] = [];
   assert.equal(
@@ -99,7 +100,7 @@ test('a walk can stop between two ids with the same hash and continue there', ()
 });
 
 test('hashes that were chosen for their equal high bits do not fill one large shard', () => {
-  const table = new Table();
+  const table = new Table(new IndexPool());
   for (let id = 1; id <= 30_000; id++) table.add(id * 0x1_0000, id);
   let inFirst = 0;
   table.walkShard(0, 0, () => ++inFirst > 0);

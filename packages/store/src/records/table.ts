@@ -1,4 +1,5 @@
 import { randomInt } from 'node:crypto';
+import type { IndexPool } from '../memory/index-pool.js';
 
 /** Maximum number of slots in a shard before it is split: 32 KiB. Rehashing it takes about ten microseconds. */
 const MAX_SLOTS = 4096;
@@ -32,14 +33,21 @@ interface Shard {
  * lookups. Storing the hashes in the entries instead of here, which costs a cache miss for each visited slot.
  */
 export class Table {
-  #directory: Shard[] = [newShard(MIN_SLOTS, 0)];
+  readonly #pool: IndexPool;
+  #directory: Shard[];
   /** The directory has 2^depth elements. */
   #depth = 0;
   #allocatedBytes = MIN_SLOTS * 8;
   /** The position of the last result, for `next`. */
-  #slots: Uint32Array = this.#directory[0]!.slots;
+  #slots: Uint32Array;
   #hash = 0;
   #at = 0;
+
+  constructor(pool: IndexPool) {
+    this.#pool = pool;
+    this.#directory = [newShard(pool, MIN_SLOTS, 0)];
+    this.#slots = this.#directory[0]!.slots;
+  }
 
   get allocatedBytes(): number {
     return this.#allocatedBytes + this.#directory.length * 8;
@@ -160,10 +168,11 @@ export class Table {
 
   #resize(shard: Shard, slots: number): void {
     const size = Math.max(MIN_SLOTS, Math.ceil(slots));
-    const resized = newShard(size, shard.depth);
+    const resized = newShard(this.#pool, size, shard.depth);
     for (let i = 0; i < shard.slots.length; i += 2)
       if (shard.slots[i + 1] !== 0) place(resized.slots, size, shard.slots[i]!, shard.slots[i + 1]!);
     this.#allocatedBytes += (size - shard.size) * 8;
+    this.#pool.give(shard.slots);
     shard.slots = resized.slots;
     shard.size = size;
   }
@@ -181,7 +190,7 @@ export class Table {
       this.#depth++;
     }
     const halves = [shard.count - ones, ones].map((count) =>
-      newShard(Math.max(MIN_SLOTS, Math.ceil(count / FRESH_LOAD)), shard.depth + 1),
+      newShard(this.#pool, Math.max(MIN_SLOTS, Math.ceil(count / FRESH_LOAD)), shard.depth + 1),
     );
     for (let i = 0; i < shard.slots.length; i += 2) {
       if (shard.slots[i + 1] === 0) continue;
@@ -190,6 +199,7 @@ export class Table {
       half.count++;
     }
     this.#allocatedBytes += (halves[0]!.size + halves[1]!.size - shard.size) * 8;
+    this.#pool.give(shard.slots);
     const span = 2 ** (this.#depth - shard.depth);
     const from = this.#directory.indexOf(shard);
     for (let i = 0; i < span; i++) this.#directory[from + i] = halves[i < span / 2 ? 0 : 1]!;
@@ -197,8 +207,8 @@ export class Table {
   }
 }
 
-function newShard(size: number, depth: number): Shard {
-  return { slots: new Uint32Array(size * 2), size, count: 0, depth };
+function newShard(pool: IndexPool, size: number, depth: number): Shard {
+  return { slots: pool.take(size * 2), size, count: 0, depth };
 }
 
 /** The preferred slot for a hash: its product with `MULTIPLIER` in 32 bits, scaled to the number of slots. */

@@ -14,6 +14,7 @@ import {
   SLOT_WORDS,
   SLOTS,
   Slot,
+  slabOf,
 } from './shared-layout.js';
 
 /** Number of used slots above which a shard is divided. */
@@ -241,7 +242,7 @@ export class SharedIndex {
   #addShard(depth: number): number {
     const shard = this.#depths.length;
     if (shard % SHARDS_OF_SLAB === 0) {
-      const slab = new Int32Array(new SharedArrayBuffer(SHARDS_OF_SLAB * SHARD_WORDS * 4));
+      const slab = slabOf(mappedBytes(SharedArrayBuffer, SHARDS_OF_SLAB * SHARD_WORDS * 4, this.slabs.length).buffer);
       this.slabs.push(slab);
       this.listener?.slab(slab.buffer as SharedArrayBuffer);
     }

@@ -54,3 +54,8 @@ export function directoryPlace(hash: number): number {
 export function homeOf(hash: number): number {
   return hash & (SLOTS - 1);
 }
+
+/** The length is explicit, because access is slower through a view that tracks the length of a mapped buffer. */
+export function slabOf(buffer: ArrayBufferLike): Int32Array {
+  return new Int32Array(buffer, 0, SHARDS_OF_SLAB * SHARD_WORDS);
+}

@@ -1,0 +1,138 @@
+import { Epochs } from './epochs.js';
+import { SLAB_BYTES } from './segment-pool.js';
+
+/** Blocks start at multiples of this size. */
+const UNIT_BYTES = 512;
+/** Larger blocks are rare, and get their own buffer. */
+const MAX_UNITS = 128;
+/** The first blocks get their own buffer, so that a small store needs no slab. */
+const LOOSE_BYTES = 2 ** 20;
+
+/** Blocks that were allocated in the epoch `birth`, and replaced in the epoch `end`. */
+interface Retired {
+  readonly birth: number;
+  readonly end: number;
+  readonly blocks: Uint32Array[];
+}
+
+/**
+ * Allocates the small arrays of the index from large slabs, which return to the system when their engine is collected
+ * (docs/design/store.md#off-heap-memory). It uses the smallest free run that fits, and merges adjacent free runs.
+ *
+ * An address counts units across all slabs. One address after each slab is unused, so that no run spans two slabs.
+ */
+export class IndexPool {
+  readonly epochs: Epochs;
+  readonly #slabUnits: number;
+  readonly #slabs: ArrayBuffer[] = [];
+  /** The units of the last slab that have been used. The system provides memory only for these. */
+  #touchedUnits: number;
+  #looseBytes = 0;
+  #freeBytes = 0;
+  /** The free runs, by their start and by their end. */
+  readonly #endOf = new Map<number, number>();
+  readonly #startOf = new Map<number, number>();
+  /** The starts of the free runs, by their length. The set at `MAX_UNITS` also has all longer runs. */
+  readonly #byLength: (Set<number> | undefined)[] = [];
+  readonly #retired = new Map<string, Retired>();
+
+  constructor(epochs: Epochs = new Epochs(), slabBytes: number = SLAB_BYTES) {
+    this.epochs = epochs;
+    this.#slabUnits = slabBytes / UNIT_BYTES;
+    this.#touchedUnits = this.#slabUnits;
+  }
+
+  /** The memory of freed blocks that waits for reuse. */
+  get freeBytes(): number {
+    return this.#freeBytes;
+  }
+
+  /** Returns a block of zeros. */
+  take(words: number): Uint32Array {
+    this.#reclaim();
+    const units = Math.ceil((words * 4) / UNIT_BYTES);
+    for (let length = units; length < this.#byLength.length; length++) {
+      const start = this.#byLength[length]?.values().next().value;
+      if (start === undefined) continue;
+      const end = this.#removeRun(start);
+      if (end > start + units) this.#addRun(start + units, end);
+      return this.#blockAt(start, words).fill(0);
+    }
+    if (units > MAX_UNITS || this.#looseBytes < LOOSE_BYTES) {
+      this.#looseBytes += words * 4;
+      return new Uint32Array(words);
+    }
+    if (this.#touchedUnits + units > this.#slabUnits) {
+      this.#slabs.push(new ArrayBuffer(this.#slabUnits * UNIT_BYTES));
+      this.#touchedUnits = 0;
+    }
+    const start = (this.#slabs.length - 1) * (this.#slabUnits + 1) + this.#touchedUnits;
+    this.#touchedUnits += units;
+    return this.#blockAt(start, words);
+  }
+
+  /** Frees a block that no view can see. */
+  give(block: Uint32Array): void {
+    const slab = this.#slabs.indexOf(block.buffer as ArrayBuffer);
+    if (slab < 0) {
+      this.#looseBytes -= block.byteLength;
+      return;
+    }
+    const start = slab * (this.#slabUnits + 1) + block.byteOffset / UNIT_BYTES;
+    const end = start + Math.ceil(block.byteLength / UNIT_BYTES);
+    const before = this.#startOf.get(start);
+    if (before !== undefined) this.#removeRun(before);
+    this.#addRun(before ?? start, this.#endOf.has(end) ? this.#removeRun(end) : end);
+  }
+
+  /** Frees a block from the epoch `birth` after the views that see it have closed. */
+  retire(block: Uint32Array, birth: number): void {
+    if (!this.epochs.isSeen(birth) || !this.#slabs.includes(block.buffer as ArrayBuffer)) return this.give(block);
+    const end = this.epochs.current;
+    const key = `${birth}-${end}`;
+    if (!this.#retired.has(key)) this.#retired.set(key, { birth, end, blocks: [] });
+    this.#retired.get(key)!.blocks.push(block);
+  }
+
+  /** Copy on write: returns a copy of a block, and retires the original. */
+  replace(block: Uint32Array, birth: number): Uint32Array {
+    const copy = this.take(block.length);
+    copy.set(block);
+    this.retire(block, birth);
+    return copy;
+  }
+
+  /** Frees a few retired blocks. Freeing all of them when a view closes would pause a large store. */
+  #reclaim(): void {
+    for (const [key, { birth, end, blocks }] of this.#retired) {
+      if (this.epochs.wasSeen(birth, end)) continue;
+      for (const block of blocks.splice(-16)) this.give(block);
+      if (blocks.length === 0) this.#retired.delete(key);
+      return;
+    }
+  }
+
+  #blockAt(address: number, words: number): Uint32Array {
+    const span = this.#slabUnits + 1;
+    return new Uint32Array(this.#slabs[Math.floor(address / span)]!, (address % span) * UNIT_BYTES, words);
+  }
+
+  #addRun(start: number, end: number): void {
+    const length = Math.min(end - start, MAX_UNITS);
+    this.#endOf.set(start, end);
+    this.#startOf.set(end, start);
+    this.#byLength[length] ??= new Set();
+    this.#byLength[length].add(start);
+    this.#freeBytes += (end - start) * UNIT_BYTES;
+  }
+
+  /** Returns the end of the run. */
+  #removeRun(start: number): number {
+    const end = this.#endOf.get(start)!;
+    this.#endOf.delete(start);
+    this.#startOf.delete(end);
+    this.#byLength[Math.min(end - start, MAX_UNITS)]!.delete(start);
+    this.#freeBytes -= (end - start) * UNIT_BYTES;
+    return end;
+  }
+}
