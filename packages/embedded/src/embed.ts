@@ -24,9 +24,7 @@ import { settingNamesOf } from './setting-names.js';
 import { startThread } from './start-thread.js';
 import { threadEnvironment } from './thread-environment.js';
 
-/** A larger young generation saves a tenth of the CPU time of a BullMQ job. V8 uses three times a power of two. */
-const youngMib = [48, 24, 12].find((mib) => mib * 1_048_576 <= hostLimits().youngHeapBytes) ?? 6;
-const resourceLimits = { maxYoungGenerationSizeMb: youngMib };
+const resourceLimits = { maxYoungGenerationSizeMb: hostLimits().youngHeapBytes / 1_048_576 };
 
 /** Time limit for the status and the metrics, in milliseconds. */
 const answerMs = 2_000;

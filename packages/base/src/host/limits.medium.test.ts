@@ -89,7 +89,7 @@ test('a small host keeps a small limit for values, and collects garbage early', 
     [8, 8, 16, 32, 32],
   );
   assert.deepEqual(
-    hosts.map(({ heapGrowthPercent }) => heapGrowthPercent),
-    [100, 100, 100, 100, 300],
+    hosts.map(({ youngHeapBytes }) => youngHeapBytes / mib),
+    [6, 6, 12, 12, 12],
   );
 });

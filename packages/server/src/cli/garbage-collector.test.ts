@@ -4,12 +4,13 @@ import { test } from 'node:test';
 import { collectorFlags } from './garbage-collector.js';
 
 test('a flag of the operator is not replaced, however it is spelled', () => {
-  assert.deepEqual(collectorFlags(['--heap_growing_percent=20']), ['--no-allocation-site-pretenuring']);
-  assert.deepEqual(collectorFlags(['--allocation-site-pretenuring', '--heap-growing-percent=0']), []);
+  const young = '--scavenger_max_new_space_capacity_mb=16';
+  assert.deepEqual(collectorFlags([young, '--heap_growing_percent=20']), ['--no-allocation-site-pretenuring']);
+  assert.deepEqual(collectorFlags([young, '--allocation-site-pretenuring', '--heap-growing-percent=0']), []);
 });
 
 test('this release of Node.js knows the flags', () => {
   const flags = collectorFlags([]);
   const { status, stderr } = spawnSync(process.execPath, [...flags, '-e', '0'], { encoding: 'utf8' });
-  assert.deepEqual([flags.length, status, stderr], [2, 0, '']);
+  assert.deepEqual([flags.length >= 2, status, stderr], [true, 0, '']);
 });

@@ -1,5 +1,5 @@
 import { MessageChannel, type MessagePort, Worker } from 'node:worker_threads';
-import type { Clock, Logger } from '@dcache/base';
+import { type Clock, hostLimits, type Logger } from '@dcache/base';
 import type { GrpcServer } from '@dcache/grpc';
 import { type DcacheError, type RequestOptions, toDcacheError } from '@dcache/protocol/commands';
 import type { StoreSharing } from '@dcache/store';
@@ -72,6 +72,7 @@ export class ThreadHandle {
       // Files of --import and --require are for the process: they would bind their ports in each thread.
       execArgv: [],
       env: { ...process.env, NODE_OPTIONS: '' },
+      resourceLimits: { maxYoungGenerationSizeMb: hostLimits().youngHeapBytes / 1_048_576 },
       name: `io-${options.start.place + 1}`,
     });
     this.#outbox = new Outbox(
