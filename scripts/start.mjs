@@ -11,7 +11,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 
-const bin = join(dirname(fileURLToPath(import.meta.url)), '../packages/server/bin/dcache.js');
+const bin = join(dirname(fileURLToPath(import.meta.url)), '../lib/dcache-bin.js');
 const isWindows = process.platform === 'win32';
 const host = '127.0.0.1';
 const [rpcPort, serfPort] = firstPorts();

@@ -30,6 +30,7 @@ const libraries = {
 const programs = {
   'dcache-bin': built('server/bin/dcache.js'),
   'dcache-client-bin': built('client/bin/dcache-client.js'),
+  'healthcheck-bin': built('server/bin/healthcheck.js'),
   'io-worker': built('server/dist/io/io-worker.js'),
 };
 
