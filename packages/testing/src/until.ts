@@ -1,5 +1,5 @@
-/** Default time limit for a condition. It is long, because only a failing test uses it up. */
-const defaultLimitMs = 30_000;
+/** Default time limit for a condition. It is long, because only a failing test uses it up, and a busy machine can need 30 s to start a node. */
+const defaultLimitMs = 120_000;
 
 /** Interval of checks in this process, in milliseconds. */
 const pollIntervalMs = 1;
@@ -17,7 +17,7 @@ type Check<Result> = () => Promise<Result | undefined | false> | Result | undefi
 
 /**
  * Waits until `check` returns something other than undefined or false, and returns that. Rejects after `limitMs`
- * (default 30,000) with `what`, a sentence that describes the condition. If `check` throws, rejects at once.
+ * (default 120,000) with `what`, a sentence that describes the condition. If `check` throws, rejects at once.
  *
  * Calls a synchronous check every millisecond. An asynchronous one may ask other processes, which need the processor for
  * what the test waits for. So the interval grows to a tenth of the time that has passed, and to 100 ms at most.

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
-import { until } from '@dcache/testing';
+import { steadyClock, until } from '@dcache/testing';
 import { codeOf, retry, TextMap, type TextNode } from '#test/cluster.js';
 import { DiskStorage } from '../disk/disk-storage.js';
 import { MemoryStorage } from '../log/storage.js';
@@ -39,6 +39,7 @@ class SocketNode implements AsyncDisposable {
       storage: options.storage ?? new MemoryStorage(),
       transport: this.transport,
       stateMachine: this.map,
+      clock: steadyClock,
       tickMs: 10,
       electionTicks: 30,
       heartbeatTicks: 3,

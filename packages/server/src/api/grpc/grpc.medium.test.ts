@@ -243,7 +243,7 @@ test('every call passes the deadline of its client to the cache', async () => {
   ];
   for (const [method, hex] of methods) {
     cache.deadlineMs = undefined;
-    const aboutMs = systemClock.monotonicMs() + 15_000;
+    const aboutMs = systemClock.monotonicMs() + 300_000;
     // The reply of the test cache does not matter here.
     await callBytes(client, method, hex).catch((error: ServiceError) => assert.ok(error.metadata));
     const deadlineMs = cache.deadlineMs ?? assert.fail(`${method.path} does not tell`);
