@@ -12,6 +12,8 @@ export interface LinkOptions {
   readonly watch?: (transport: Transport) => Transport;
   /** The clocks that another node sends when it connects. */
   readonly clocksOf?: (id: NodeId) => PeerTime | undefined;
+  /** The feature level that another node sends when it connects. Default: that of this version. */
+  readonly featureOf?: (id: NodeId) => number;
 }
 
 /**
@@ -23,7 +25,7 @@ export function linksOf(
   options: LinkOptions,
 ): Links & { attach(): void; receive(message: Message): void } {
   const { process, watch = (transport) => transport, clocksOf } = options;
-  const met = new Set<NodeId>();
+  const features = new Map<NodeId, number>();
   let handler: TransportHandler | undefined;
   let open: { readonly id: NodeId; readonly connections: Connections; readonly transport: Transport } | undefined;
 
@@ -43,7 +45,7 @@ export function linksOf(
     transport.start({
       ...handler,
       onConnect: (peer) => {
-        met.add(peer);
+        features.set(peer, options.featureOf?.(peer) ?? featureLevel);
         group.linkUp(peer, clocksOf?.(peer));
         handler?.onConnect(peer);
       },
@@ -74,7 +76,7 @@ export function linksOf(
     sendFrame,
     sendInOrder: sendFrame,
     ensureConnected: (peer) => open?.connections.isOpen(open.id, peer) ?? false,
-    featureOf: (peer) => (met.has(peer) ? featureLevel : undefined),
+    featureOf: (peer) => features.get(peer),
     accept: () => {},
   };
 }

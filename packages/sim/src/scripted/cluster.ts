@@ -1,7 +1,7 @@
 import { SeededRandom } from '@dcache/base';
 import { ReadLevel } from '@dcache/protocol';
 import { DiskStorage, MemoryStorage, type Message, type NodeId, SimulatedDisk } from '@dcache/raft';
-import { LeaseView, LocalLog } from 'dcache/simulation';
+import { featureLevel, LeaseView, LocalLog } from 'dcache/simulation';
 import { clusterId, hostOf } from '../nodes/layout.js';
 import { Connections } from '../platform/connections.js';
 import { Pool } from '../platform/pool.js';
@@ -14,7 +14,7 @@ import { Scheduler } from '../scheduler.js';
 import type { NodeVersion } from './released-node.js';
 
 const timeLimitMs = 120_000;
-const thisVersion: NodeVersion = { SimulatedNode, DiskStorage, LocalLog, LeaseView };
+const thisVersion: NodeVersion = { SimulatedNode, DiskStorage, LocalLog, LeaseView, featureLevel };
 
 export interface ScriptedOptions {
   /** The one-way delay between nodes. */
@@ -88,6 +88,7 @@ export class ScriptedMember {
   node!: SimulatedNode;
   readonly #cluster: ScriptedCluster;
   readonly #disk: SimulatedDisk;
+  #version = thisVersion;
   #find!: (key: Uint8Array) => unknown;
 
   constructor(id: NodeId, cluster: ScriptedCluster) {
@@ -113,6 +114,7 @@ export class ScriptedMember {
     const files = { directory: 'log', nodeId: id, segmentBytes: 2 ** 18, fileSystem, clock, random };
     const isInMemory = options.syncMs === 0;
     this.process = process;
+    this.#version = version;
     const disk = isInMemory ? undefined : await version.DiskStorage.open(files);
     const storage = disk ?? new MemoryStorage();
     const nodeOptions: SimulatedNodeOptions = {
@@ -131,6 +133,7 @@ export class ScriptedMember {
       },
       openLog: async () => new version.LocalLog(storage, id, disk, '', !isInMemory),
       connections: () => connections,
+      featureOf: (peer) => this.#cluster.members[peer - 1]!.#version.featureLevel,
       watch: (transport) => ({ ...transport, send: (to, messages) => transport.send(to, messages.map(rewrite)) }),
       onFatal: (error) => {
         if (!process.isEnded) throw error;

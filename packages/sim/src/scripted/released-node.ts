@@ -7,5 +7,6 @@ export interface NodeVersion {
   readonly SimulatedNode: typeof SimulatedNode;
   readonly DiskStorage: typeof DiskStorage;
   readonly LocalLog: typeof LocalLog;
+  readonly featureLevel: number;
   readonly LeaseView: typeof LeaseView;
 }
