@@ -62,6 +62,10 @@ export class CacheReplica {
     return this.#machine?.stateHash() ?? '';
   }
 
+  get level(): number {
+    return this.#machine?.level ?? 0;
+  }
+
   start(isFounder: boolean): void {
     const { scheduler, fail, note } = this.#world;
     const process = new VirtualProcess(scheduler, scheduler.between(0.9, 1.1), scheduler.between(-1000, 1000));

@@ -2,10 +2,11 @@
  * Simulates three replicas of the cache: the server's state machine and store behind complete `RaftNode`s. The random
  * load has times to live, exceeds the size of the cache, and includes reads and changed limits. One replica is isolated
  * until it needs a snapshot, and one has a power failure. Each replica reports a hash of its state after every entry.
- * Replicas with the same index must have the same hash.
+ * Replicas with the same index must have the same hash. The eviction algorithm switches at a random time before the power failure.
  */
 import { SeededRandom } from '@dcache/base';
 import { type Command, CommandType, type TransactionWrite, UpdateType } from '@dcache/protocol';
+import { adaptiveEvictionLevel } from '@dcache/protocol/commands';
 import type { NodeId } from '@dcache/raft';
 import type { EvictionPolicy } from '@dcache/store';
 import { Connections } from '../platform/connections.js';
@@ -31,6 +32,8 @@ export interface CacheRunResult {
   readonly expirations: readonly number[];
   /** Number of snapshots that were installed from another replica. */
   readonly snapshots: number;
+  /** The feature level of each replica at the end. */
+  readonly levels: readonly number[];
 }
 
 const ids: readonly NodeId[] = [1, 2, 3];
@@ -66,6 +69,7 @@ class CacheRun {
   #violation: Violation | undefined;
   #isLoaded = true;
   #writes = 0;
+  #switchAtMs = 0;
   /** Updates that the replicas prepare, before the next entries contain them. */
   readonly #announced: Command[] = [];
 
@@ -94,6 +98,7 @@ class CacheRun {
     for (const replica of this.#replicas) replica.start(replica.id === 1);
     await this.#until('a leader', () => this.#leader() !== undefined);
     for (const id of ids.slice(1)) await this.#join(id);
+    this.#switchAtMs = scheduler.nowMs + scheduler.between(0, 2 * thirdMs);
     this.#load();
     await this.#work(scheduler.nowMs + thirdMs);
 
@@ -130,6 +135,7 @@ class CacheRun {
       evictions: this.#replicas.map((replica) => replica.evictions),
       expirations: this.#replicas.map((replica) => replica.expirations),
       snapshots: this.#replicas.reduce((sum, replica) => sum + replica.snapshots, 0),
+      levels: this.#replicas.map((replica) => replica.level),
     };
   }
 
@@ -196,6 +202,8 @@ class CacheRun {
       const keys = reader.takeTouched(20);
       const missedBytes = reader.takeMissedBytes() || undefined;
       if (keys.length > 0 || missedBytes) commands.push({ type: CommandType.touch, keys, missedBytes });
+      if (scheduler.nowMs >= this.#switchAtMs && reader.level < adaptiveEvictionLevel)
+        commands.push({ type: CommandType.raise, level: adaptiveEvictionLevel });
       for (const replica of this.#replicas) if (replica.node?.status().role === 'leader') replica.propose(commands);
     });
   }

@@ -45,6 +45,13 @@ test('a miss asks for the size of its entry once, whether or not the key is refi
   assert.equal(store.takeMissedBytes(), 0, 'the deletion is the cause of this miss');
 });
 
+test('a raised memory limit does not multiply the misses of earlier evictions', () => {
+  const store = agedStore();
+  store.setMaxBytes(2 ** 30);
+  store.noteMiss(keyOf(98));
+  assert.deepEqual([store.takeMissedBytes(), store.stats().evictedMisses], [entryBytes, 1]);
+});
+
 test('a miss of the main queue shrinks the small queue, if that memory would have kept the key', () => {
   const store = new Store({ maxBytes: 100 * entryBytes, seed: 1 });
   for (let key = 0; key < 200; key++) for (const _ of ['write', 'mark']) write(store, key);
@@ -128,4 +135,15 @@ test('after a restore, misses in another thread count from the next eviction on,
   assert.equal(reader.view(keyOf(100)), undefined);
   store.noteMisses(reader.takeMisses()!);
   assert.deepEqual([store.takeMissedBytes(), store.stats().evictedMisses], [entryBytes, 2]);
+});
+
+test('only version 2 shrinks the small queue with each eviction, and keeps it at a quarter or more', () => {
+  for (const evictionVersion of [2, 3] as const) {
+    const store = agedStore(100, { evictionVersion });
+    store.resizeSmallQueue(500);
+    write(store, 1_000, 10);
+    assert.equal(store.extraSmallBytes < 500, evictionVersion === 2);
+    store.resizeSmallQueue(-1_000);
+    assert.equal(store.extraSmallBytes, evictionVersion === 2 ? 0 : -500);
+  }
 });

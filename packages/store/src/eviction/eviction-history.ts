@@ -45,6 +45,8 @@ export class EvictionHistory {
   readonly #host: HistoryHost;
   #words = new Int32Array();
   #buckets = 0;
+  /** The memory limit at the last eviction. It has set the sampling rate, and may have been raised since. */
+  #sampledMaxBytes = 0;
 
   constructor(host: HistoryHost) {
     this.#host = host;
@@ -61,6 +63,7 @@ export class EvictionHistory {
   /** Records an eviction. Call `forget` for the key first. */
   add(hash: number, bytes: number, queue: Queue): void {
     const { maxBytes } = this.#host;
+    this.#sampledMaxBytes = maxBytes;
     const isSmall = queue === Queue.small;
     const ticks = (TICKS_PER_TURNOVER * bytes) / Math.max(bytes, maxBytes);
     if (isSmall) this.smallClock += ticks;
@@ -90,7 +93,7 @@ export class EvictionHistory {
     const age = ageOf(record, isSmall ? smallClock : mainClock);
     // The key was written after the miss, and then evicted.
     if (age < 0) return 0;
-    const { maxBytes } = this.#host;
+    const maxBytes = this.#sampledMaxBytes;
     const bytes = bytesOf(record & SIZE_CLASS);
     const count = weight * Math.max(1, maxBytes / MAX_RECORDS / bytes);
     if ((record & IS_COUNTED) === 0 && age <= this.#maxAge(isSmall)) {
