@@ -120,7 +120,9 @@ export class ClusterHealth {
     // With full disks, a node still serves reads, and rejects writes with the reason.
     if (log.isLeader && !log.node.isOutOfSpace) indexes.push([commitKey, commitIndex]);
     this.#stalls.observe(indexes, lastIndex);
-    this.#overdueWrites = !isDiskFull && log.node.writingForMs >= intervalMs ? this.#overdueWrites + 1 : 0;
+    // On a busy node, each late tick can see another write that only waits for the event loop.
+    const isOverdue = log.node.writingForMs >= Math.min(this.#overdueWrites + 1, patience) * intervalMs;
+    this.#overdueWrites = isOverdue && !isDiskFull ? this.#overdueWrites + 1 : 0;
     this.#sent.clear();
     this.#send(() => true);
   }
