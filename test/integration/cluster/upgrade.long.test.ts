@@ -213,7 +213,8 @@ test('a full cluster of the released version is upgraded under writes, and switc
 
   // From now on, the way back is a snapshot file.
   const file = join(folder, 'full.dcache');
-  await run(process.execPath, [clientBin, '--addr', addressOf(first), 'snapshot-save', file]);
+  const saved = await run(process.execPath, [clientBin, '--addr', addressOf(first), 'snapshot-save', file]);
+  assert.equal(saved.code, 0, saved.stderr);
   const earlier = await Node.create('earlier', ['--grpc', '--resp']);
   t.after(() => earlier.kill());
   earlier.bin = old.server;

@@ -25,7 +25,8 @@ export class Batches {
       for (const end = this.#batch + batches; this.#batch < end; this.#batch++) {
         const keys = Array.from({ length: resultsPerBatch }, (_, at) => `result:${this.#batch}:${at}`);
         assert.equal(await wire.send('MSET', ...keys.flatMap((key) => [key, value])), '+OK\r\n');
-        const { appliedIndex } = await node.status();
+        // One request has only two seconds, which a node that has just started can exceed on a busy machine.
+        const { appliedIndex } = await eventually('the node reports its status', () => node.status());
         const replies = await wire.pipeline(keys.map((key) => ['GET', key]));
         hits = replies.filter((reply) => reply.includes(value)).length;
         await eventually('the reads are in the log', async () => (await node.status()).appliedIndex > appliedIndex);

@@ -230,6 +230,9 @@ export class Cluster {
             view.servers.filter((server) => server.isLeader).length === 1,
         ) && new Set(views.map((view) => view.leader)).size === 1
       );
+    }).catch((error: Error) => {
+      const logs = running.map(({ name, output }) => `${name}:\n${output.slice(-3_000)}`);
+      throw new Error([error.message, ...logs].join('\n'), { cause: error });
     });
   }
 
