@@ -54,3 +54,9 @@ test('an index is stalled only while it stands still behind its target', () => {
   });
   assert.deepEqual(stalls, [0, 0, 0, 0, 1, 0, 0, 0, 0]);
 });
+
+test('a restarted member is no longer stalled as soon as it stores an entry', () => {
+  const watch = new StallWatch(1);
+  for (const target of [8, 9]) watch.observe([[2, 5]], target);
+  assert.deepEqual([watch.isStalled(2, 5), watch.isStalled(2, 6)], [true, false]);
+});

@@ -161,6 +161,7 @@ export class ClusterHealth {
       const isSelf = id === log.id;
       const member = alive.get(id);
       const report = this.#reportOf(id);
+      const progress = status.progress.find((one) => one.id === id);
       const isAssumed = !isSelf && !report && (this.#isEarlierVersion(id) || !log.isLeader);
       const isDialled = (): boolean =>
         !log.isLeader || (member !== undefined && links.ensureConnected(id, member.name));
@@ -170,8 +171,8 @@ export class ClusterHealth {
         name: nameOf(id) ?? String(id),
         isAlive: isSelf || member !== undefined,
         isConnected: isSelf || (isAssumed ? isDialled() : report !== undefined),
-        hasRoom: isSelf ? !status.isDiskFull : status.progress.find((one) => one.id === id)?.hasRoom !== false,
-        isStalled: this.#stalls.isStalled(id),
+        hasRoom: isSelf ? !status.isDiskFull : progress?.hasRoom !== false,
+        isStalled: this.#stalls.isStalled(id, progress?.matchIndex),
         hears: (other) => !log.isLeader || this.#isEarlierVersion(other) || (heard?.includes(other) ?? isAssumed),
         isInMemory: member !== undefined && announcementOf(member).disk === undefined,
         backup: isSelf ? health : isAssumed ? { ...health, problem: undefined } : (report?.backup ?? noBackup),

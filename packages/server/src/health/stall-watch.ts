@@ -18,7 +18,9 @@ export class StallWatch {
     }
   }
 
-  isStalled(key: number): boolean {
-    return (this.#lagging.get(key)?.count ?? 0) >= this.#limit;
+  /** With the current `index`, progress ends a stall before the next observation. */
+  isStalled(key: number, index = 0): boolean {
+    const last = this.#lagging.get(key);
+    return last !== undefined && last.count >= this.#limit && index <= last.index;
   }
 }
