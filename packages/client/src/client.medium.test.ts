@@ -534,3 +534,16 @@ test('a call under the fake nextTick of Jest does not block the client', async (
   process.nextTick = nextTick;
   await Promise.all([faked, client.set('k', 'v')]);
 });
+
+test('without waitForReady, the calls that were sent to a frozen server do not wait for their timeout', async () => {
+  const [server] = (await servers(1)) as [FakeServer];
+  const times = { timeoutMs: 3_600_000, attemptTimeoutMs: 3_600_000 };
+  const client = await connect(server.address, { discover: false, waitForReady: false, ...times });
+  await client.set('k', 'v', { waitForReady: true });
+  for (const behaviours of [server.onGet, server.onSet, server.onServers])
+    behaviours.push(...Array(1_000).fill('silence'));
+  await Promise.all([
+    assert.rejects(client.get('other'), { code: 'unavailable', message: /waitForReady is false/ }),
+    assert.rejects(client.set('k', 'v'), { code: 'unknown-outcome' }),
+  ]);
+});

@@ -11,6 +11,7 @@ import {
   v1DeleteRequest,
   v1GetManyRequest,
   v1GetRequest,
+  v1IncrementRequest,
   v1SetManyRequest,
   v1SetRequest,
   v1TouchRequest,
@@ -47,9 +48,9 @@ import {
   toTtl,
   ttlOptions,
 } from './options/write-options.js';
-import { Increments } from './order/increments.js';
+import { Backlog, type ReadValue } from './order/backlog.js';
 import { type Access, keyName, Place } from './order/key-order.js';
-import { Turns } from './order/turns.js';
+import { Turns, type Wait } from './order/turns.js';
 import { Writer } from './order/writer.js';
 
 export type { Bytes } from './options/argument.js';
@@ -91,9 +92,9 @@ export class Client {
   readonly #caller: Caller;
   readonly #calls = new RunningCalls();
   readonly #turns: Turns;
+  readonly #backlog: Backlog;
   readonly #reads: CallQueue;
   readonly #writer: Writer;
-  readonly #increments: Increments;
   readonly #near: Near | undefined;
   readonly #nearReads: NearReads | undefined;
   #closing: Promise<void> | undefined;
@@ -106,13 +107,13 @@ export class Client {
     this.#options = resolveOptions(options);
     this.#caller = new Caller(this.#options);
     this.#turns = new Turns(this.#caller.closing);
+    this.#backlog = new Backlog(this.#turns);
     this.#reads = new CallQueue(maxPendingReads, this.#caller.closing);
     this.admin = new Admin(this.#caller, this.#calls);
     const { near } = this.#options;
     if (near) this.#nearReads = new NearReads(near, this.#caller);
     this.#near = this.#nearReads?.near;
-    this.#writer = new Writer(this.#options, this.#caller, this.#turns, this.#near);
-    this.#increments = new Increments(this.#writer, this.#turns);
+    this.#writer = new Writer(this.#options, this.#caller, this.#turns, this.#backlog, this.#near);
   }
 
   /**
@@ -129,7 +130,7 @@ export class Client {
 
   /** Returns the value of a key with its revision and remaining time to live, or undefined. */
   async getEntry(key: Bytes, options: ReadOptions = {}): Promise<EntryView | undefined> {
-    return this.#getEntry('getEntry', key, options);
+    return this.#getEntry<never>('getEntry', key, options);
   }
 
   /**
@@ -197,8 +198,17 @@ export class Client {
     const bytes = toBytes('key', key);
     const by = toInteger64('amount', amount);
     const ttlMs = toTtl(options);
-    const value = await this.#calls.run('increment', options, (call) =>
-      this.#increments.add(bytes, keyName(bytes, key), by, ttlMs, this.#caller.limit(call, true)),
+    // While overlapping fails, waiting increments are faster: they are sent as their sum.
+    const access = options.signal || this.#writer.overlaps ? 'small-write' : 'write';
+    const toRequest = (stamp: SessionStamp) => v1IncrementRequest(bytes, by, ttlMs, stamp);
+    const { value } = await this.#write(
+      'increment',
+      cacheServiceV1.increment,
+      toRequest,
+      [bytes],
+      [key],
+      access,
+      options,
     );
     return typeof amount === 'bigint' ? value : Number(value);
   }
@@ -260,8 +270,8 @@ export class Client {
    * `bad-argument` if the value is not valid JSON.
    */
   async getJson<T = unknown>(key: Bytes, options: ReadOptions = {}): Promise<T | undefined> {
-    const entry = await this.#getEntry('getJson', key, options);
-    return entry && (fromJson(entry.value, key) as T);
+    const entry = await this.#getEntry('getJson', key, options, this.#waitInBacklog);
+    return entry?.value && (fromJson(entry.value, key) as T);
   }
 
   /** Writes a value as JSON, and returns the new revision of the key. */
@@ -297,21 +307,29 @@ export class Client {
   }
 
   async #getValue(key: Bytes, options: ReadOptions = {}): Promise<Buffer | undefined> {
-    return (await this.#getEntry('get', key, options))?.value;
+    return (await this.#getEntry('get', key, options, this.#waitInBacklog))?.value;
   }
 
-  #getEntry(of: string, key: Bytes, options: ReadOptions): Promise<EntryView | undefined> {
+  readonly #waitInBacklog: Wait<ReadValue> = (place, limit) => this.#backlog.wait({ place, limit });
+
+  #getEntry<Merged>(
+    of: string,
+    key: Bytes,
+    options: ReadOptions,
+    wait?: Wait<Merged>,
+  ): Promise<EntryView | Merged | undefined> {
     checkCall(of, options, knownOfRead);
     const bytes = toBytes('key', key);
     const near = options.level === undefined && this.#near?.keeps(key) ? this.#nearReads : undefined;
     const hit = this.#turns.hasPrefixes ? undefined : near?.near.view(key);
     if (hit) return Promise.resolve(hit);
     const level = near ? 'linearizable' : (options.level ?? this.#options.level);
-    return this.#read(of, [keyName(bytes, key)], level, options, (limit) => {
+    const send = (limit: CallLimit): Promise<EntryView | Merged | undefined> => {
       const read = () =>
         this.#sendRead(cacheServiceV1.get, v1GetRequest(bytes, level), level, limit).then(fromV1GetResponse);
       return near ? near.entry(key, () => limit, read) : read();
-    });
+    };
+    return this.#read(of, [keyName(bytes, key)], level, options, send, wait);
   }
 
   /** Calls `send` after the earlier writes of these keys. */
@@ -321,10 +339,11 @@ export class Client {
     level: ReadLevel | undefined,
     options: CallOptions,
     send: (limit: CallLimit) => Promise<Result>,
+    wait?: Wait<Result>,
   ): Promise<Result> {
     const read = (call: TracedOptions): Promise<Result> => {
       const limit = this.#caller.limit(call, level !== 'local');
-      return this.#turns.run(this.#turns.enter(names, 'read'), limit, () => send(limit));
+      return this.#turns.run(this.#turns.enter(names, 'read'), limit, () => send(limit), wait);
     };
     return this.#calls.run(operation, options, read, names.length);
   }

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { after, before, type TestContext, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SeededRandom } from '@dcache/base';
+import { createCache } from 'bcache';
 import { Client, type ClientOptions, ClientStore } from '@dcache/client';
 import { cacheServiceV1 } from '@dcache/protocol';
 import { eventually, until } from '@dcache/testing';
@@ -98,6 +99,45 @@ test('increments of one key are sent concurrently, and are added up if the serve
   const sent = held.length;
   sums.push(...(await Promise.all(upTo(50).map(() => client.increment('hot')))));
   assert.deepEqual([sums, held.length - sent], [upTo(100), 2]);
+});
+
+/** Makes calls, and lets a fifth of their timeout pass. */
+function late<Result>(t: TestContext, makeCalls: () => Promise<Result>[]): Promise<Result[]> {
+  const earlierMs = performance.now() - 24_000;
+  const { mock } = t.mock.method(performance, 'now', () => earlierMs);
+  const calls = makeCalls();
+  mock.restore();
+  return Promise.all(calls);
+}
+
+test('a late backlog of one key takes few requests, and returns what sequential calls would', async (t) => {
+  let requests = 0;
+  await using client = await relayed(t, (call) => ++requests && call.forward());
+  await using reference = connect();
+  const program = (one: Client, key: string): (() => Promise<unknown>)[] =>
+    [
+      ...upTo(40).map((at) => () => one.set(key, `${100 - at}`).then(Boolean)),
+      () => one.set(key, '0', { ifAbsent: true }).catch((error) => error.code),
+      ...upTo(40).map((at) => () => one.increment(key, at)),
+      ...upTo(40).map(() => () => one.delete(key)),
+    ].flatMap((write) => [write, () => one.get(key)]);
+  const expected = [];
+  for (const call of program(reference, 'unhurried')) expected.push(await call());
+  assert.deepEqual(await late(t, () => program(client, 'backlog').map((call) => call())), expected);
+  assert.ok(requests < 12, `${requests} requests`);
+});
+
+test('merged sets keep the last value and its revision, and share an unknown outcome', async (t) => {
+  let sets = 0;
+  await using client: Client = await relayed(t, (call) =>
+    call.method === 'Set' && ++sets > 3 ? client.close() : call.forward(),
+  );
+  const setAll = () => upTo(40).map((at) => client.set('merged', `${at}`.padEnd(20_000)));
+  const revisions = await late(t, setAll);
+  const { value, revision } = (await client.getEntry('merged'))!;
+  assert.deepEqual([Number(value), revisions.indexOf(revision)], [40, 39]);
+  // The first set is sent alone, before the other calls are made.
+  await late(t, () => setAll().slice(1).map((set) => assert.rejects(set, { code: 'unknown-outcome' })));
 });
 
 test('a write with an unknown outcome is never applied after a later write of its key', ofCluster, async (t) => {
@@ -205,4 +245,12 @@ test('deletePrefix warns once if a prefix that looks like a pattern matches noth
   await using client = connect();
   for (const prefix of ['nothing:', 'user:*', 'user:*']) await client.deletePrefix(prefix);
   assert.equal(warn.mock.callCount(), 1);
+});
+
+test('bcache warns if its store is a client instead of a ClientStore', async (t) => {
+  const warn = t.mock.method(process, 'emitWarning', () => {});
+  await using client = connect();
+  for (const store of [new ClientStore(client), client as never]) await (await createCache({ store })).close();
+  assert.equal(warn.mock.callCount(), 1);
+  assert.match(String(warn.mock.calls[0]!.arguments[0]), /new ClientStore\(client\)/);
 });

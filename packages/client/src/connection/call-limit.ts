@@ -20,6 +20,7 @@ export interface TracedOptions extends CallOptions {
 export interface CallLimit {
   /** According to `performance.now()`. */
   readonly deadlineMs: number;
+  readonly timeoutMs: number;
   readonly signal: AbortSignal | undefined;
   /** Whether the call must wait for a leader. */
   readonly needsLeader: boolean;

@@ -6,6 +6,7 @@ import { CallQueue } from './call-queue.js';
 const limit = (more: { timeoutMs?: number; signal?: AbortSignal } = {}) => ({
   deadlineMs: performance.now() + (more.timeoutMs ?? 60_000),
   signal: more.signal,
+  timeoutMs: more.timeoutMs ?? 60_000,
   needsLeader: false,
 });
 

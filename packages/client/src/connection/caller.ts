@@ -177,7 +177,8 @@ export class Caller {
     // A server that accepts connections without answering must leave time for the others, or to detect an outage.
     const isLast = link.isConnected || (!limit.outage && !this.#topology.hasOther(new Set(tried).add(link)));
     const connectByMs = isLast ? undefined : nowMs + Math.min(connectMs, (deadlineMs - nowMs) / 2);
-    return link.call(method, request, { deadlineMs, signal: limit.signal, connectByMs, span: limit.span });
+    const reply = link.call(method, request, { deadlineMs, signal: limit.signal, connectByMs, span: limit.span });
+    return limit.outage && link.isConnected ? this.#outages.watch(reply) : reply;
   }
 
   #firstContact(
@@ -217,7 +218,7 @@ export class Caller {
     // One signal may be used for a thousand calls.
     if (signal) setMaxListeners(0, signal);
     const outage = waitForReady ? undefined : this.#outages.signal();
-    return { deadlineMs: performance.now() + timeoutMs, signal, needsLeader, outage, span };
+    return { deadlineMs: performance.now() + timeoutMs, timeoutMs, signal, needsLeader, outage, span };
   }
 
   /** Waits for `promise` within the limit. `untilMs` is the latest time at which it should settle. */

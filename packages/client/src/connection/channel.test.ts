@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { getEventListeners, once } from 'node:events';
 import { createServer as createHttp2Server } from 'node:http2';
-import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
+import { type AddressInfo, createServer, type Server, Socket } from 'node:net';
 import { type TestContext, test } from 'node:test';
 import { requestHeaders } from '@dcache/grpc/client';
-import { until } from '@dcache/testing';
+import { turn, until } from '@dcache/testing';
 import type { ConnectError } from '../errors/connect-fault.js';
 import { Channel } from './channel.js';
 import { dial } from './dial.js';
@@ -105,4 +105,23 @@ test('a connection attempt leaves no listener at the signal of its channel', asy
   server.close();
   await assert.rejects(attempt(), /refuses connections/);
   assert.deepEqual(getEventListeners(signal, 'abort'), []);
+});
+
+test('a pending TCP connection is given up when no call waits for it, because it keeps the process alive', async (t) => {
+  const channel = await channelTo(t, createServer());
+  const pending = t.mock.method(Socket.prototype, 'connect', function (this: Socket) {
+    return this;
+  });
+  const timers = t.mock.method(globalThis, 'setInterval');
+  const aborting = new AbortController();
+  const waiting = channel.connect(Number.POSITIVE_INFINITY, aborting.signal);
+  const isDestroyedByCheck = async (): Promise<boolean> => {
+    (timers.mock.calls[0]!.arguments[0] as () => void)();
+    await turn();
+    return (pending.mock.calls[0]!.this as Socket).destroyed;
+  };
+  assert.equal(await isDestroyedByCheck(), false);
+  aborting.abort();
+  await assert.rejects(waiting);
+  assert.equal(await isDestroyedByCheck(), true);
 });

@@ -1,4 +1,4 @@
-import type { ClientSession } from '@dcache/grpc/client';
+import { type ClientSession, PingInterval } from '@dcache/grpc/client';
 import {
   ConnectError,
   type ConnectFault,
@@ -46,6 +46,7 @@ export class Channel {
     this.#route = {
       target,
       proxy,
+      pingInterval: new PingInterval(),
       resolver: new Resolver((proxy ?? target).host),
       tls: tls && { context: secureContext(tls), name, hasCertificate: tls.cert !== undefined },
     };

@@ -1,7 +1,7 @@
 import { connect, isIP, type Socket } from 'node:net';
 import { checkServerIdentity, type SecureContext, connect as tlsConnect } from 'node:tls';
 import type { Address } from '@dcache/base';
-import { ClientSession } from '@dcache/grpc/client';
+import { ClientSession, type PingInterval } from '@dcache/grpc/client';
 import {
   ConnectError,
   type ConnectFault,
@@ -22,6 +22,7 @@ export interface Route {
   readonly tls: RouteTls | undefined;
   /** Resolves the name of the proxy if there is one, and otherwise the name of the target. */
   readonly resolver: Resolver;
+  readonly pingInterval?: PingInterval;
 }
 
 /** The owner of a connection attempt. */
@@ -50,7 +51,7 @@ const awaitedCheckMs = 1_500;
  */
 export async function handshake(
   ip: string,
-  { target, proxy, tls }: Route,
+  { target, proxy, tls, pingInterval }: Route,
   signal: AbortSignal,
   { isAwaited, onClose }: Dialer,
 ): Promise<ClientSession> {
@@ -69,7 +70,7 @@ export async function handshake(
       socket = encrypt(plain, tls);
       await reached(socket, 'secureConnect', (error) => tlsFault(error, tls.name, tls.hasCertificate));
     }
-    return await startSession(socket, tls, onClose);
+    return await startSession(socket, tls, pingInterval, onClose);
   } catch (error) {
     destroy();
     throw error;
@@ -126,6 +127,7 @@ function encrypt(socket: Socket, { context, name }: RouteTls): Socket {
 function startSession(
   socket: Socket,
   tls: RouteTls | undefined,
+  pingInterval: PingInterval | undefined,
   onClose: (session: ClientSession) => void,
 ): Promise<ClientSession> {
   return new Promise((resolve, reject) => {
@@ -134,6 +136,7 @@ function startSession(
       socket.on('error', (cause) => reject(new ConnectError(tlsFault(cause, tls.name, tls.hasCertificate), cause)));
     const session: ClientSession = new ClientSession(socket, {
       maxMessageBytes,
+      pingInterval,
       onReady: () => resolve(session),
       onClose: (violation) => {
         const closed = tls?.hasCertificate ? silenceAtCertificate : { ...silence, isGuess: !tls };

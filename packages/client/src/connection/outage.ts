@@ -11,9 +11,11 @@ const probeMs = 2_000;
 const probesPerAddress = 4;
 /** Average pause between two rounds of probes, in milliseconds. New connections have their own backoff. */
 const intervalMs = 250;
+/** Probes also begin if no attempt ends for this long, in milliseconds. */
+const silenceMs = 500;
 
 /**
- * Detects that no server can be reached, for calls with `waitForReady: false`. After a failure it asks every address for
+ * Detects that no server can be reached, for calls with `waitForReady: false`. After a failure or a silence it asks every address for
  * the list of servers, until one replies. That request needs no leader, so an election is not an outage.
  */
 export class OutageDetector {
@@ -23,6 +25,10 @@ export class OutageDetector {
   #outage: AbortController | undefined;
   #isProbing = false;
   #hasReply = false;
+  /** The functions that reject the running attempts. */
+  readonly #attempts = new Set<(error: AttemptError) => void>();
+  #endedAttempts = 0;
+  #isWatching = false;
 
   constructor(topology: Topology, closing: AbortSignal) {
     this.#topology = topology;
@@ -42,6 +48,31 @@ export class OutageDetector {
 
   onLinkDown(): void {
     if (this.#outage && !this.#isProbing) void this.#probeUntilReply();
+  }
+
+  /** Returns the result of a sent attempt, or rejects if all servers are silent. A frozen server keeps its connections open. */
+  watch<Response>(attempt: Promise<Response>): Promise<Response> {
+    return new Promise((resolve, reject) => {
+      this.#attempts.add(reject);
+      void attempt.then(resolve, reject).then(() => {
+        this.#attempts.delete(reject);
+        this.#endedAttempts++;
+      });
+      if (!this.#isWatching) void this.#watchForSilence();
+    });
+  }
+
+  async #watchForSilence(): Promise<void> {
+    this.#isWatching = true;
+    while (this.#attempts.size > 0 && !this.#closing.aborted) {
+      const ended = this.#endedAttempts;
+      await pause(systemClock, silenceMs, this.#closing);
+      if (this.#endedAttempts !== ended) continue;
+      const { aborted, reason: error } = this.signal();
+      if (!aborted) this.onLinkDown();
+      else for (const reject of this.#attempts) reject(new AttemptError({ kind: 'unknown', isLinkDown: true, error }));
+    }
+    this.#isWatching = false;
   }
 
   async #probeUntilReply(): Promise<void> {

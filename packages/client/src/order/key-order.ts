@@ -34,9 +34,9 @@ export class Place {
     return this.blocked === 0;
   }
 
-  /** Whether no later call uses its keys. */
-  get isLast(): boolean {
-    return this.entries.every(({ next }) => !next);
+  /** The next call on its first key. */
+  get next(): Place | undefined {
+    return this.entries[0]?.next?.place;
   }
 
   /** The stamp of a running write that this one may follow without waiting for its reply. */
@@ -85,7 +85,7 @@ export class KeyOrder {
   announce(place: Place, stamp: SessionStamp): void {
     if (place.access !== 'small-write') return;
     place.stamp = stamp;
-    const next = place.entries[0]!.next?.place;
+    const { next } = place;
     if (next?.precedingStamp) this.#wake(next);
   }
 

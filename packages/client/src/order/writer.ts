@@ -1,11 +1,5 @@
 import { assert } from '@dcache/base';
-import {
-  cacheServiceV1,
-  type GrpcMethod,
-  type SessionStamp,
-  v1CloseSessionRequest,
-  v1OpenSessionRequest,
-} from '@dcache/protocol';
+import { cacheServiceV1, type SessionStamp, v1CloseSessionRequest, v1OpenSessionRequest } from '@dcache/protocol';
 import type { CallLimit } from '../connection/call-limit.js';
 import { CallQueue } from '../connection/call-queue.js';
 import type { Caller } from '../connection/caller.js';
@@ -16,19 +10,9 @@ import { isOutcome, leavesDoubt, unknownOutcome } from '../errors/final-error.js
 import type { Near } from '../near/near.js';
 import type { ResolvedOptions } from '../options/options.js';
 import { AbandonedWrites } from './abandoned-writes.js';
+import { type Backlog, shareReply, type Write } from './backlog.js';
 import type { Place } from './key-order.js';
 import type { Turns } from './turns.js';
-
-export interface Write<Request, Response> {
-  readonly method: GrpcMethod<Request, Response>;
-  readonly toRequest: (stamp: SessionStamp) => Request;
-  readonly keys: readonly Uint8Array[];
-  /** The `keyName` of each key. */
-  readonly names: readonly string[];
-  /** The write leaves it when it ends. */
-  readonly place: Place;
-  readonly limit: CallLimit;
-}
 
 /** How long `overlaps` stays false after a failure, in milliseconds. */
 const overlapPauseMs = 10_000;
@@ -46,13 +30,15 @@ export class Writer {
   readonly #queue: CallQueue;
   readonly #session: Session;
   readonly #abandoned: AbandonedWrites;
+  readonly #backlog: Backlog;
   /** The latest time at which the current attempt to open a session ends. */
   #openingUntilMs = 0;
   #overlapFailedMs = Number.NEGATIVE_INFINITY;
 
-  constructor(options: ResolvedOptions, caller: Caller, turns: Turns, near: Near | undefined) {
+  constructor(options: ResolvedOptions, caller: Caller, turns: Turns, backlog: Backlog, near: Near | undefined) {
     this.#caller = caller;
     this.#turns = turns;
+    this.#backlog = backlog;
     this.#near = near;
     this.#queue = new CallQueue(options.maxPendingWrites, caller.closing);
     this.#session = new Session(() => this.#openSession(options.sessionTtlMs));
@@ -68,7 +54,10 @@ export class Writer {
     const { place, limit } = write;
     const done = this.#near?.write(write.keys);
     const send = (): Promise<Response> => this.#queue.run(limit, () => this.#stampAndSend(write));
-    const result = place.isClear || place.precedingStamp ? send() : this.#turns.wait(place, limit, true).then(send);
+    const result =
+      place.isClear || place.precedingStamp
+        ? send()
+        : this.#backlog.wait(write, true).then((response) => response ?? send());
     const end = (): void => {
       done?.();
       this.#turns.leave(place);
@@ -108,6 +97,8 @@ export class Writer {
     const { session, sequence, lowestUnanswered } = stamp;
     const preceding = place.precedingStamp;
     let wasSent = false;
+    /** False while an error may be the outcome of the write into which this one was merged. */
+    let isSender = false;
     try {
       if (mayOverlap && preceding?.session === session && !this.#abandoned.has(names)) {
         const request = toRequest({ session, sequence, lowestUnanswered, after: preceding.sequence });
@@ -115,17 +106,25 @@ export class Writer {
         try {
           return await this.#caller.attempt(method, request, limit);
         } catch (error) {
-          wasSent = this.#onOverlapFailed(place, error);
+          wasSent = this.#onOverlapFailed(write, error);
         }
       }
+      const shared = place.isClear || wasSent ? undefined : await this.#backlog.wait(write);
+      if (shared) return shared;
+      isSender = true;
       if (!place.isClear || this.#abandoned.has(names)) await this.#waitForEarlier(write, wasSent);
-      this.#turns.announce(place, stamp);
-      const response = await this.#caller.call(method, toRequest(stamp), 'leader', 'stamped', limit, { wasSent });
+      const merge = wasSent ? undefined : this.#backlog.merge(write, stamp);
+      if (!merge) this.#turns.announce(place, stamp);
+      const request = merge?.request ?? toRequest(stamp);
+      const reply = this.#caller.call(method, request, 'leader', 'stamped', limit, { wasSent });
+      const response = await (merge ? shareReply(merge, reply) : reply);
+      if (response !== again) this.#backlog.onApplied(request);
       this.#abandoned.onProcessed(stamp);
       return response;
     } catch (error) {
       if (error instanceof AttemptError) return renumber;
-      if (error instanceof ClientError && error.code === 'unknown-outcome') this.#abandoned.add(names, place, stamp);
+      if (error instanceof ClientError && error.code === 'unknown-outcome' && isSender)
+        this.#abandoned.add(names, place, stamp);
       throw error;
     } finally {
       place.stamp = undefined;
@@ -133,11 +132,12 @@ export class Writer {
   }
 
   /** Returns whether the attempt may have been applied. Throws if its stamp must not be sent again. */
-  #onOverlapFailed(place: Place, error: unknown): boolean {
+  #onOverlapFailed<Request, Response>(write: Write<Request, Response>, error: unknown): boolean {
     if (!(error instanceof AttemptError)) throw error;
     const { failure } = error;
     if (isOutcome(failure)) throw failure.error;
-    place.stamp = undefined;
+    write.place.stamp = undefined;
+    write.wasRejected = failure.kind === 'out-of-order' || failure.kind === 'final';
     this.#overlapFailedMs = performance.now();
     if (failure.kind === 'out-of-order') throw error;
     return leavesDoubt(failure);

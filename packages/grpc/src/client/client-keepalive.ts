@@ -1,11 +1,18 @@
 import type { Clock } from '@dcache/base';
 
 /** The server gets a PING after this time without a reply, in milliseconds. */
-const silenceMs = 15_000;
+const firstSilenceMs = 15_000;
+/** Servers must accept a PING every two hours (gRPC proposal A8). */
+const lastSilenceMs = 7_200_000;
 /** Time limit for any reply after a PING, in milliseconds. */
 const replyMs = 5_000;
 /** Interval of the check for a connection that no call has used, in milliseconds. */
 const unusedMs = 1_800_000;
+
+/** The silence before a PING. The connections to one server share it. */
+export class PingInterval {
+  ms: number = firstSilenceMs;
+}
 
 export interface KeepaliveTarget {
   hasCalls(): boolean;
@@ -22,6 +29,8 @@ export interface KeepaliveTarget {
 export class ClientKeepalive {
   readonly #clock: Clock;
   readonly #target: KeepaliveTarget;
+  readonly #interval: PingInterval;
+  readonly #silenceMs: number;
   readonly #stopUnusedChecks: () => void;
   /** Undefined while the checks wait for the next call. */
   #cancelCheck: (() => void) | undefined;
@@ -29,7 +38,9 @@ export class ClientKeepalive {
   #awaitsReply = false;
   #wasUsed = false;
 
-  constructor(clock: Clock, target: KeepaliveTarget) {
+  constructor(clock: Clock, target: KeepaliveTarget, interval: PingInterval = new PingInterval()) {
+    this.#interval = interval;
+    this.#silenceMs = interval.ms;
     this.#clock = clock;
     this.#target = target;
     this.#repliedMs = clock.monotonicMs();
@@ -41,13 +52,18 @@ export class ClientKeepalive {
 
   onCall(nowMs: number): void {
     this.#wasUsed = true;
-    if (!this.#awaitsReply && (!this.#cancelCheck || nowMs - this.#repliedMs >= silenceMs)) this.#watch(nowMs);
+    if (!this.#awaitsReply && (!this.#cancelCheck || nowMs - this.#repliedMs >= this.#silenceMs)) this.#watch(nowMs);
   }
 
   /** The server has sent something other than its own PING. Such a PING may be older than the loss of the connection. */
   onReply(): void {
     this.#repliedMs = this.#clock.monotonicMs();
     this.#awaitsReply = false;
+  }
+
+  /** Doubles the interval for new connections (gRPC proposal A8). */
+  onTooManyPings(): void {
+    this.#interval.ms = Math.max(this.#interval.ms, Math.min(lastSilenceMs, this.#silenceMs * 2));
   }
 
   stop(): void {
@@ -58,7 +74,7 @@ export class ClientKeepalive {
 
   /** Sends a PING if one is due, and schedules the next check. */
   #watch(nowMs: number): void {
-    const leftMs = this.#repliedMs + silenceMs - nowMs;
+    const leftMs = this.#repliedMs + this.#silenceMs - nowMs;
     this.#awaitsReply = leftMs <= 0;
     if (this.#awaitsReply) this.#target.ping();
     this.#cancelCheck?.();

@@ -17,6 +17,7 @@ import { Flag, FrameType, maxStreamId, Setting } from '../core/frame.js';
 import { ErrorCode } from '../core/http2-error.js';
 import { statusHeaders } from '../status.js';
 import { clientStreamCall, serverStreamCall } from './call-kinds.js';
+import { PingInterval } from './client-keepalive.js';
 
 const { data, headers, continuation, resetStream, goAway, ping, windowUpdate } = FrameType;
 const idsOf = (frames: readonly Frame[], type: number): number[] =>
@@ -269,7 +270,7 @@ test('a response may have spaces around a header value and a rewritten content t
 });
 
 test('a small call starts while a large request keeps a slow socket full', async () => {
-  const server = await connected([Setting.initialWindowSize, 2 ** 30]);
+  const server = await connected([Setting.initialWindowSize, 2 ** 30], [Setting.maxFrameSize, 2 ** 24 - 1]);
   server.isReading = false;
   void server.call({}, Buffer.alloc(4_000_000));
   server.socket.emit('data', frame(windowUpdate, 0, 0, u32(2 ** 30)));
@@ -300,4 +301,25 @@ test('deadlines work after a test has removed its fake timers', async (t) => {
   void server.call({ deadlineMs: server.clock.monotonicMs() + 200 });
   server.clock.pass(200);
   assert.equal(server.session.connection.size, 0);
+});
+
+test('after too_many_pings, the next connection waits twice as long before a PING', async () => {
+  const pingInterval = new PingInterval();
+  for (const [silenceMs, reason] of [
+    [15_000, 'overload'],
+    [15_000, 'too_many_pings'],
+    [30_000, 'too_many_pings'],
+    [60_000, ''],
+  ] as const) {
+    const server = new ScriptedServer({ pingInterval });
+    await server.send(settings());
+    const pings = [];
+    for (const ms of [silenceMs - 1, 1]) {
+      server.clock.pass(ms);
+      void server.call();
+      pings.push(idsOf(await server.send(), ping).length);
+    }
+    assert.deepEqual(pings, [0, 1]);
+    await server.send(goAwayFrame(0, ErrorCode.enhanceYourCalm, reason));
+  }
 });

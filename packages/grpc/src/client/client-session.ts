@@ -7,12 +7,13 @@ import { ErrorCode, errorName, type Http2Error } from '../core/http2-error.js';
 import { Deadlines } from '../deadlines.js';
 import { Status } from '../status.js';
 import { type CallLimits, type CallListener, ClientCall, type ClientCallHost } from './client-call.js';
-import { ClientKeepalive } from './client-keepalive.js';
+import { ClientKeepalive, type PingInterval } from './client-keepalive.js';
 
 export interface ClientSessionOptions {
   /** Maximum size of a received message in bytes. Default 4 MiB, as in other gRPC implementations. */
   readonly maxMessageBytes?: number;
   readonly clock?: Clock;
+  readonly pingInterval?: PingInterval | undefined;
   /** The id of the first stream. Tests begin near the last one. Default 1. */
   readonly firstStream?: number;
   /** The server has sent its settings, so it speaks HTTP/2. */
@@ -60,12 +61,16 @@ export class ClientSession implements ClientCallHost {
     this.#writer = new SocketWriter(socket);
     this.#deadlines = new Deadlines(this.#clock);
     this.connection = new ClientConnection(this.#events(), {}, options.firstStream);
-    this.#keepalive = new ClientKeepalive(this.#clock, {
-      hasCalls: () => this.#calls > 0,
-      ping: () => this.connection.ping(),
-      onDead: () => this.#abandon('the server does not answer a PING'),
-      onUnused: () => this.close(),
-    });
+    this.#keepalive = new ClientKeepalive(
+      this.#clock,
+      {
+        hasCalls: () => this.#calls > 0,
+        ping: () => this.connection.ping(),
+        onDead: () => this.#abandon('the server does not answer a PING'),
+        onUnused: () => this.close(),
+      },
+      options.pingInterval,
+    );
     socket.on('data', (chunk: Buffer) => this.#onChunk(chunk));
     socket.on('drain', () => this.#onDrain());
     socket.on('error', (error) => this.#abandon(`the connection failed: ${error.message}`));
@@ -137,6 +142,7 @@ export class ClientSession implements ClientCallHost {
       },
       goAway: (code, reason) => {
         if (code === ErrorCode.noError) return;
+        if (code === ErrorCode.enhanceYourCalm && reason === 'too_many_pings') this.#keepalive.onTooManyPings();
         this.#endReason = `the server closed the connection with ${errorName(code)}${reason && `: ${reason}`}`;
       },
       output: () => this.#flushSoon(),

@@ -27,5 +27,6 @@ export {
   unaryCall,
 } from './call-kinds.js';
 export type { CallLimits } from './client-call.js';
+export { PingInterval } from './client-keepalive.js';
 export { ClientSession, type ClientSessionOptions } from './client-session.js';
 export { type RequestHeaders, requestHeaders } from './request-headers.js';

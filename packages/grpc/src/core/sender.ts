@@ -136,6 +136,8 @@ export class Sender<Owner> {
   /** Limits the output of large messages, so that small messages do not queue behind a whole window. */
   allow(bytes: number): void {
     this.#allowedBytes = bytes;
+    // A peer may accept frames of 16 MiB, and nothing can interrupt a frame (RFC 9113 §4.2).
+    this.#frameBytes = Math.min(this.#frameBytes, bytes);
     if (this.#blocked.size > 0) this.flushAll();
   }
 

@@ -34,7 +34,7 @@ export class ClientCalls implements Servers {
   }
 
   limit({ signal }: { readonly signal?: AbortSignal | undefined }): ReturnType<Servers['limit']> {
-    return { deadlineMs: Number.POSITIVE_INFINITY, signal, needsLeader: true };
+    return { deadlineMs: Number.POSITIVE_INFINITY, timeoutMs: Number.POSITIVE_INFINITY, signal, needsLeader: true };
   }
 
   /** Random numbers from outside would make the run different each time, so the duration is selected here. */
