@@ -151,6 +151,7 @@ test('a write with an unknown outcome is never applied after a later write of it
     await until('both writes were sent', () => held.length === 2);
     aborting.abort();
     await assert.rejects(abandoned, { code: 'unknown-outcome' });
+    await client.delete('unrelated');
     await client[remove]('late');
     await Promise.all([older, ...held.map((call) => call.forward())]);
     assert.equal(await client.get('late'), undefined);

@@ -203,3 +203,15 @@ test('a value that has expired in a file does not remove its renewal from other 
     assert.equal(store.entries.get(store.space(''), 'k'), 1);
   }
 });
+
+test('a write of another node with the same stamp is not a renewal, so the deletion of its tag applies', () => {
+  const pool = new Pool(['a']);
+  pool.set('a', 'k', 1);
+  const a = pool.now('a');
+  const space = a.store.space('');
+  const held = a.store.recordOf(space, 'k')!;
+  a.invalidate(space, 'products');
+  const rivals = [...'bcdefghijk'].map((node) => ({ ...held, origin: `${node}/1` }));
+  const winner = rivals.find((rival) => a.store.classify(space, 'k', rival, []) === 'newer')!;
+  assert.equal(a.store.classify(space, 'k', winner, ['products']), 'outdated');
+});
