@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { after, before, type TestContext, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SeededRandom } from '@dcache/base';
-import { createCache } from 'bcache';
 import { Client, type ClientOptions, ClientStore } from '@dcache/client';
 import { cacheServiceV1 } from '@dcache/protocol';
 import { eventually, until } from '@dcache/testing';
 import { propagation, SpanKind, type SpanOptions, type TracerProvider, trace } from '@opentelemetry/api';
+import { createCache } from 'bcache';
 import { Keyv } from 'keyv';
 import { Cluster, ofCluster } from '../support/harness.js';
 import { type RelayedCall, startRelay } from './call-relay.js';
@@ -137,7 +137,11 @@ test('merged sets keep the last value and its revision, and share an unknown out
   const { value, revision } = (await client.getEntry('merged'))!;
   assert.deepEqual([Number(value), revisions.indexOf(revision)], [40, 39]);
   // The first set is sent alone, before the other calls are made.
-  await late(t, () => setAll().slice(1).map((set) => assert.rejects(set, { code: 'unknown-outcome' })));
+  await late(t, () =>
+    setAll()
+      .slice(1)
+      .map((set) => assert.rejects(set, { code: 'unknown-outcome' })),
+  );
 });
 
 test('a write with an unknown outcome is never applied after a later write of its key', ofCluster, async (t) => {
