@@ -53,7 +53,7 @@ export class Deadlines {
     this.#cancelTimer();
     this.#dueMs = dueMs;
     this.#armedWith = setTimeout;
-    this.#cancelTimer = this.#clock.after(Math.min(dueMs - nowMs, maxDelayMs), () => this.#poll());
+    this.#cancelTimer = this.#clock.after(Math.max(0, Math.min(dueMs - nowMs, maxDelayMs)), () => this.#poll());
   }
 
   #poll(): void {

@@ -103,11 +103,12 @@ test('increments of one key are sent concurrently, and are added up if the serve
 
 /** Makes calls, and lets a fifth of their timeout pass. */
 function late<Result>(t: TestContext, makeCalls: () => Promise<Result>[]): Promise<Result[]> {
-  const earlierMs = performance.now() - 24_000;
-  const { mock } = t.mock.method(performance, 'now', () => earlierMs);
+  const now = performance.now.bind(performance);
+  const startMs = now();
+  const { mock } = t.mock.method(performance, 'now', () => startMs);
   const calls = makeCalls();
-  mock.restore();
-  return Promise.all(calls);
+  mock.mockImplementation(() => now() + 24_000);
+  return Promise.all(calls).finally(() => mock.restore());
 }
 
 test('a late backlog of one key takes few requests, and returns what sequential calls would', async (t) => {

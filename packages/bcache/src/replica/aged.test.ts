@@ -211,7 +211,7 @@ test('a write of another node with the same stamp is not a renewal, so the delet
   const space = a.store.space('');
   const held = a.store.recordOf(space, 'k')!;
   a.invalidate(space, 'products');
-  const rivals = [...'bcdefghijk'].map((node) => ({ ...held, origin: `${node}/1` }));
+  const rivals = Array.from({ length: 1_000 }, (_, node) => ({ ...held, origin: `${node}/1` }));
   const winner = rivals.find((rival) => a.store.classify(space, 'k', rival, []) === 'newer')!;
   assert.equal(a.store.classify(space, 'k', winner, ['products']), 'outdated');
 });

@@ -323,3 +323,10 @@ test('after too_many_pings, the next connection waits twice as long before a PIN
     await server.send(goAwayFrame(0, ErrorCode.enhanceYourCalm, reason));
   }
 });
+
+test('a deadline in the past sets no negative timer, about which Node.js would warn', async (t) => {
+  const server = await connected();
+  const { mock } = t.mock.method(server.clock, 'after');
+  void server.call({ deadlineMs: server.clock.monotonicMs() - 10 });
+  assert.equal(Math.min(...mock.calls.map((call) => call.arguments[0])), 0);
+});
