@@ -11,20 +11,27 @@ const MIN_SPARED_BYTES = 1 << 20;
 const FEW = 1_000;
 /** Limits for a longer rebuild, which must free `sparedBytes` for each entry that it copies. */
 const LONG_REBUILD = { entries: 20_000, liveBytes: 8 << 20, sparedBytes: 1_024 };
+/** Calls of `tidy` after a rebuild, about a minute, in which only a sparse index justifies a longer one. */
+const COOLDOWN_CALLS = 600;
 
 /** The memory that the engine has taken from the system. */
 export function allocatedBytesOf(engine: Engine): number {
-  const { entries, arena, table, expiry, ghosts } = engine;
-  const rows =
-    entries.allocatedBytes +
-    table.allocatedBytes +
+  const free = engine.pools.reduce((sum, pool) => sum + pool.freeBytes, 0);
+  return free + indexBytesOf(engine) + engine.arena.allocatedBytes + engine.collections.allocatedBytes;
+}
+
+function indexBytesOf(engine: Engine): number {
+  return (
+    engine.entries.allocatedBytes +
+    engine.table.allocatedBytes +
     engine.content.allocatedBytes +
-    expiry.allocatedBytes +
+    engine.expiry.allocatedBytes +
     engine.fieldExpiry.allocatedBytes +
     engine.history.allocatedBytes +
-    ghosts.allocatedBytes;
-  const free = engine.pools.reduce((sum, pool) => sum + pool.freeBytes, engine.indexPool.freeBytes);
-  return free + rows + arena.allocatedBytes + engine.collections.allocatedBytes + (engine.index?.allocatedBytes ?? 0);
+    engine.ghosts.allocatedBytes +
+    engine.indexPool.freeBytes +
+    (engine.index?.allocatedBytes ?? 0)
+  );
 }
 
 /** Frees some memory of removed records, if there were no writes since the last call. */
@@ -36,15 +43,17 @@ export function tidy(engine: Engine): void {
 }
 
 /** Rows never shrink. If few entries are left, it pays to copy them to a new engine, which happens in one step. */
-export function isWorthRebuilding(engine: Engine): boolean {
+export function isWorthRebuilding(engine: Engine, callsSinceRebuild: number): boolean {
   const { entries, ghosts, liveBytes, local, collections } = engine;
   if (collections.memory.usedPages > FEW) return false;
-  const emptyBytes = 4 * local.segmentBytes + (local.sharing ? MIN_INDEX_BYTES : 0);
-  const neededBytes = emptyBytes + 2 * liveBytes + 1.5 * ghosts.allocatedBytes;
+  const emptyIndexBytes = local.sharing ? MIN_INDEX_BYTES : 0;
+  const neededBytes = emptyIndexBytes + 4 * local.segmentBytes + 2 * liveBytes + 1.5 * ghosts.allocatedBytes;
   const sparedBytes = allocatedBytesOf(engine) - neededBytes;
   if (sparedBytes <= MIN_SPARED_BYTES) return false;
   if (entries.count <= FEW) return true;
   const copied = entries.count + ghosts.size;
   const isShort = copied <= LONG_REBUILD.entries && liveBytes <= LONG_REBUILD.liveBytes;
-  return isShort && sparedBytes >= copied * LONG_REBUILD.sparedBytes;
+  // Without the cooldown, each burst of large values would cause a pause.
+  const countedBytes = callsSinceRebuild < COOLDOWN_CALLS ? indexBytesOf(engine) - emptyIndexBytes : sparedBytes;
+  return isShort && Math.min(sparedBytes, countedBytes) >= copied * LONG_REBUILD.sparedBytes;
 }
