@@ -82,3 +82,17 @@ test('a placeholder for a later or redefined variable causes a warning', () => {
     assert.match(parseDotenv(`${first}\nDCACHE_ID=$A\nA=2`, '.env').warnings.join(), /line 2: .* line 3, but Compose/);
   assert.deepEqual(parseDotenv('A=1\nA=2\nDCACHE_ID=$A$$B\nB=1', '.env').warnings, []);
 });
+
+test('a host, a user or a secret that begins like a setting appears in no warning', () => {
+  for (const text of ['DCACHE_JOIN=dcache_1:9000', 'DB=postgres://dcache_user:x@db', 'A=dcache_xyz=', 'dcache_xyz'])
+    assert.deepEqual(parseDotenv(text, '.env').warnings, [], text);
+});
+
+test('a secret in Base64 can be on the line after its name', () => {
+  assert.deepEqual(parseDotenv('DCACHE_SECRET:\n  eHl6eg==', '.env').variables, { DCACHE_SECRET: 'eHl6eg==' });
+});
+
+test('a dropped setting without the prefix causes a warning too', () => {
+  const { warnings } = parseDotenv('PORT:1\nOTHER:2', '.env', (name) => name === 'PORT');
+  assert.match(warnings.join('|'), /^\.env line 1: PORT [^|]*$/);
+});

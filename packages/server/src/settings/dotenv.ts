@@ -24,6 +24,11 @@ const hasPrefix = (text: string): boolean => /^[^\w#]*(?:export\s+)?DCACHE_/i.te
 /** The beginning of an assignment, up to its value. */
 const assignment = /^\s*(?:export\s+)?([\w.-]+)(?:\s*=|:\s)\s*/;
 
+/** In lower case, a name alone may be a secret on a line of its own. */
+const mention = /(?<![\w${])(?:DCACHE_\w+|[Dd]cache_\w+(?=\s*[=:]|\s+\S))/;
+/** Within a value, a name alone may be ordinary text, and `dcache_1:9000` is an address. */
+const mentionInValue = /(?<![\w${])DCACHE_\w+(?=\s*[=:])/;
+
 interface Statement {
   /** The number of its first line. */
   readonly line: number;
@@ -74,7 +79,7 @@ function statementsOf(content: string): Statement[] {
   const statements: Statement[] = [];
   for (let at = 0, offset = 0; at < lines.length; ) {
     const first = lines[at]!;
-    const isHeading = /^\s*(?:export\s+)?[\w.-]+:$/.test(first) && assignment.test(lines[at + 1] ?? '');
+    const isHeading = isHeadingOf(first, lines[at + 1] ?? '');
     const [head = '', name] = assignment.exec(first) ?? [];
     quotedValue.lastIndex = offset + head.length;
     const value = (name && quotedValue.exec(content)?.[0]) ?? first.slice(head.length);
@@ -86,6 +91,12 @@ function statementsOf(content: string): Statement[] {
   return statements;
 }
 
+function isHeadingOf(line: string, next: string): boolean {
+  // Because of its padding, a secret in Base64 looks like an assignment.
+  const isValue = hasPrefix(line) && !hasPrefix(next) && /^\s*[\w-]+==?\s*$/.test(next);
+  return !isValue && /^\s*(?:export\s+)?[\w.-]+:$/.test(line) && assignment.test(next);
+}
+
 /** A warning for each line that mentions a setting without assigning it. */
 function droppedSettings(
   { line, texts, name, isHeading }: Statement,
@@ -95,8 +106,7 @@ function droppedSettings(
   const isRead = name !== undefined && Object.hasOwn(variables, name);
   return texts.flatMap((text, at) => {
     const code = (isRead && at === 0 ? text.replace(assignment, '') : text).replace(/(^|\s)#.*/, '');
-    // Within a value, a name alone may be a placeholder or ordinary text.
-    const prefixed = (isRead ? /(?<![\w${])DCACHE_\w+(?=\s*[=:])/i : /(?<![\w${])DCACHE_\w+/i).exec(code)?.[0];
+    const prefixed = (isRead ? mentionInValue : mention).exec(code)?.[0];
     const leading = (isRead && at === 0) || isHeading ? undefined : /^\s*([\w.-]+)\s*[=:]/.exec(code)?.[1];
     const setting = prefixed ?? (leading && isSetting(leading) ? leading : undefined);
     if (setting === undefined) return [];
