@@ -25,8 +25,13 @@ WORKDIR /app
 COPY --from=build /src/node_modules node_modules
 COPY --from=build /src/package.json ./
 COPY --from=build /src/lib lib
+# The links in packages/ keep commands and probes working that name the paths of images up to 0.9.0.
 RUN ln -s /app/lib/dcache-bin.js /usr/local/bin/dcache \
   && ln -s /app/lib/dcache-client-bin.js /usr/local/bin/dcache-client \
+  && mkdir -p packages/server/bin packages/client/bin \
+  && ln -s /app/lib/dcache-bin.js packages/server/bin/dcache.js \
+  && ln -s /app/lib/healthcheck-bin.js packages/server/bin/healthcheck.js \
+  && ln -s /app/lib/dcache-client-bin.js packages/client/bin/dcache-client.js \
   && install -d -o node -g node /data
 USER node
 VOLUME /data
