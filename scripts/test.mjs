@@ -17,7 +17,7 @@
 // The list of files is made from the sources, because `tsc -b` keeps the output of deleted files. The files are passed
 // one by one, because not all versions of Node.js accept folders or globs.
 
-import { spawn } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { availableParallelism, getPriority, setPriority, tmpdir } from 'node:os';
@@ -127,6 +127,11 @@ process.env.OVERWRITE_REUSED_MEMORY = '1';
 
 // The gate always tests the same cases. The full run looks for new ones, and a failure prints its seed.
 process.env.PROPERTY_SEED ??= process.env.FULL_TESTS === '1' ? String(randomInt(2 ** 31)) : '1';
+
+// `npm start` and the image run lib/, which `npm run build` does not update. The gate has made it, and shares it between its steps.
+const usesLib = chosen.some(({ name, kind }) => kind !== 'fast' && name.startsWith('integration/deploy/'));
+if (usesLib && !process.env.PACKED_WORKSPACE)
+  execFileSync(process.execPath, ['scripts/build/bundle.mjs'], { cwd: root, stdio: 'inherit' });
 
 const children = [];
 for (const signal of ['SIGINT', 'SIGTERM'])
