@@ -1,0 +1,20 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { utf8 } from '@dcache/base';
+import { Network } from '#test/network.js';
+import { compactionFloor } from './compactor.js';
+
+test('a lagging follower keeps its entries across a quorum check, until it is silent', () => {
+  const network = new Network([1, 2, 3], { checkQuorum: true });
+  const leader = network.elect(1);
+  const follower = () => leader.status().peers.find(({ id }) => id === 3)!;
+  const floor = (trailingFrom: number) => compactionFloor(leader.status(), undefined, trailingFrom);
+  const { matchIndex } = follower();
+  network.isolate(3);
+  for (let at = 0; at < 5; at++) leader.propose(utf8('x'));
+  network.settle();
+  while (follower().mayBeActive) network.tick(1, [1]);
+  assert.deepEqual([floor(0), floor(matchIndex + 2)], [matchIndex, matchIndex + 2]);
+  network.tick(35, [1]);
+  assert.equal(floor(0), matchIndex + 5);
+});
