@@ -11,6 +11,9 @@ import type { LogEnd } from './recovery-plan.js';
 /** One election a second would need 30 years to reach it. */
 const termsPerEpoch = 1_000_000_000;
 
+/** No operator runs this many takeovers while a node is away. A term that is further ahead is corrupt, and must not stop the node. */
+const maxMissedTakeovers = 1_000;
+
 /** The `IdFile` that keeps an abandoned node from starting. It contains the Raft id of that node. */
 export const abandonedFileName = 'abandoned';
 
@@ -26,7 +29,8 @@ export function takeoverTermOf({ lastTerm }: LogEnd): number {
 
 /** Whether a node has a log from before a takeover that has led to `laterTerm`. */
 export function hasMissedTakeover(node: LogEnd & Pick<RaftStatus, 'term'>, laterTerm: number): boolean {
-  return node.lastIndex > 0 && epochOf(Math.max(node.term, node.lastTerm)) < epochOf(laterTerm);
+  const missed = epochOf(laterTerm) - epochOf(Math.max(node.term, node.lastTerm));
+  return node.lastIndex > 0 && missed > 0 && missed <= maxMissedTakeovers;
 }
 
 /** The node stops, because its cluster has continued without it after a takeover. */
