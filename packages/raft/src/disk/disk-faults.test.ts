@@ -335,6 +335,17 @@ test('entries that are read from disk later are checked again', async () => {
   assert.throws(() => allOf(storage), /log-0+1\.wal at offset \d+.*checksum of entry/);
 });
 
+test('the latest write stays in memory, and earlier ones only for followers', async () => {
+  for (const hasFollowers of [false, true]) {
+    const storage = await open(new SimulatedDisk());
+    if (hasFollowers) storage.noteOtherMembers();
+    const entries = entriesOf(1, 1, 2, 400_000);
+    for (const entry of entries) await storage.append([entry], undefined);
+    const areCached = storage.entries(1, 3, 1e6)!.map((entry, at) => entry === entries[at]);
+    assert.deepEqual(areCached, [hasFollowers, true]);
+  }
+});
+
 test('after a power failure, a snapshot is complete or does not exist (pitfall 7)', async () => {
   for (let seed = 1; seed <= 50; seed++) {
     const random = new SeededRandom(seed);

@@ -34,8 +34,8 @@ export interface DiskStorageOptions {
   /** Size of a log file, from 64 KiB to 1 GiB. There are always at least two. Default 16 MiB. */
   readonly segmentBytes?: number;
   /**
-   * Size of the newest entries that are kept in memory. Older ones are read synchronously from disk. Default 32 MiB.
-   * Mostly followers need them, so a node without other members keeps a quarter of it.
+   * Limit for the newest entries that are kept in memory. Older ones are read synchronously from disk. Default 32 MiB.
+   * Only a large write reaches it. Otherwise the log keeps up to 8 MiB, or 256 KiB without other members.
    */
   readonly cacheBytes?: number;
   /**
@@ -70,7 +70,6 @@ export class DiskStorage implements LogStorage {
   readonly #entries: StoredEntries;
   readonly #logger: Logger;
   readonly #chosenFsync: FsyncPolicy;
-  readonly #cacheBytes: number;
   #fsync: FsyncPolicy;
   #lockLoss: RaftError | undefined;
   #identity: Identity;
@@ -97,8 +96,7 @@ export class DiskStorage implements LogStorage {
     this.#logger = options.logger ?? silentLogger;
     this.#chosenFsync = options.fsync ?? 'always';
     this.#fsync = this.#chosenFsync;
-    this.#cacheBytes = options.cacheBytes ?? 32 * 1024 * 1024;
-    this.#entries = new StoredEntries(segments, this.#cacheBytes / 4);
+    this.#entries = new StoredEntries(segments, options.cacheBytes ?? 32 * 1024 * 1024);
     this.#writer = new LogWriter(segments, options.clock ?? systemClock, (written, segment, position) =>
       this.#entries.written(written, segment, position, this.#writer.firstWaiting),
     );
@@ -181,12 +179,12 @@ export class DiskStorage implements LogStorage {
   }
 
   noteAlone(): void {
-    this.#entries.cacheBytes = this.#cacheBytes / 4;
+    this.#entries.isAlone = true;
     this.#fsync = this.#chosenFsync;
   }
 
   noteOtherMembers(): void {
-    this.#entries.cacheBytes = this.#cacheBytes;
+    this.#entries.isAlone = false;
     if (this.#fsync === 'always') return;
     this.#fsync = 'always';
     this.#logger.warn(

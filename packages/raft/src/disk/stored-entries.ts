@@ -10,6 +10,11 @@ import type { Segment, SegmentStore } from './segment-store.js';
 /** Maximum size of one read for entries that are not in memory. */
 const maxReadBytes = 2 * 1024 * 1024;
 
+/** The entries that stay in memory for followers that are slightly behind. Slower followers are served from disk. */
+const followerBytes = 8 * 1_048_576;
+/** Without followers, entries are only read to be applied. If they stayed longer, only a full collection would free them. */
+const aloneBytes = 262_144;
+
 /**
  * The entries of a log: the newest in memory, and the positions of all others in the segments. Other parts write the
  * log and report here what they wrote or recovered.
@@ -17,14 +22,16 @@ const maxReadBytes = 2 * 1024 * 1024;
 export class StoredEntries {
   readonly #segments: SegmentStore;
   /** At most this many bytes of written entries stay in memory. */
-  cacheBytes: number;
+  readonly #cacheBytes: number;
+  /** Whether the cluster has no other member. */
+  isAlone = true;
   readonly #places = new EntryPlaces();
   /** The newest entries. Invariant: contains all entries that are in no frame yet. */
   readonly #cache = new EntryLog();
 
   constructor(segments: SegmentStore, cacheBytes: number) {
     this.#segments = segments;
-    this.cacheBytes = cacheBytes;
+    this.#cacheBytes = cacheBytes;
   }
 
   get firstIndex(): number {
@@ -67,7 +74,7 @@ export class StoredEntries {
     for (const { entry, offset, length } of written)
       if (this.#cache.at(entry.index) === entry)
         this.#places.place(entry.index, segment.sequence, position + offset, length);
-    this.#evict(firstWaiting);
+    this.#evict(firstWaiting, written[0]?.entry.index);
   }
 
   /** Removes everything. The log then starts after `index`. */
@@ -188,10 +195,13 @@ export class StoredEntries {
     this.#cache.append(entries);
   }
 
-  /** Removes written entries from memory above the limit. */
-  #evict(firstWaiting: number): void {
+  /** Removes written entries from memory above the limit. Those from `firstWritten` on are about to be applied. */
+  #evict(firstWaiting: number, firstWritten = firstWaiting): void {
     this.#cache.archive(firstWaiting - 1);
-    if (this.#cache.sizeBytes <= this.cacheBytes) return;
-    this.#cache.compact(Math.min(this.#cache.firstIndexWithin(this.cacheBytes), firstWaiting) - 1);
+    const usefulBytes = Math.min(this.#cacheBytes, this.isAlone ? aloneBytes : followerBytes);
+    if (this.#cache.sizeBytes <= usefulBytes) return;
+    const firstUseful = Math.min(this.#cache.firstIndexWithin(usefulBytes), firstWritten);
+    const firstKept = Math.max(firstUseful, this.#cache.firstIndexWithin(this.#cacheBytes));
+    this.#cache.compact(Math.min(firstKept, firstWaiting) - 1);
   }
 }
