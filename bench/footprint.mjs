@@ -1,7 +1,9 @@
-// The memory of one embedded node with a data directory while it ages: sessions and BullMQ jobs, a full store, a restart
-// after a kill, and a large cleanup. Prints a column of docs/sizing.md, beside Redis with appendonly and the same limit.
+// The memory of a server (aging/server-footprint.mjs), and of one embedded node with a data directory while it ages:
+// sessions and BullMQ jobs, a full store, a restart after a kill, and a large cleanup. Prints the figures of docs/sizing.md,
+// compared with Redis at the same limit.
 // Memory is anonymous memory in MiB. Needs Linux and unshare, with which it imitates the container.
-// Options: --container 256 (MiB)   --stores dcache,redis   --backup yes|no   --lib FOLDER (of another version)
+// Options: --cases empty,small,three,full,disk,join,embedded   --stores dcache,redis,node   --rest 20 (seconds)
+//          --lib FOLDER (of another version).   For the embedded node: --container 256 (MiB)   --backup yes|no
 //          --packages FOLDER (has bullmq and ioredis).   NEW_REDIS_SERVER names the program of Redis.
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -9,12 +11,24 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { payloadOf, retainJobs } from '../test/programs/retained-jobs.mjs';
+import { measureServer, serverCases } from './aging/server-footprint.mjs';
 import { loadClients, ownLib, startEmbedded } from './aging/stores.mjs';
 import { Bench, optionsOf, processorMs } from './cluster.mjs';
 import { startRedis } from './redis.mjs';
 
-const options = optionsOf({ container: '256', stores: 'dcache,redis', backup: 'yes', lib: ownLib, packages: '' });
-const { Queue, Worker, Redis } = loadClients(options.packages);
+const allCases = [...serverCases, 'embedded'];
+const options = optionsOf({
+  cases: allCases.join(),
+  rest: '20',
+  container: '256',
+  stores: 'dcache,redis,node',
+  backup: 'yes',
+  lib: ownLib,
+  packages: '',
+});
+const cases = options.cases.split(',');
+for (const name of cases) if (!allCases.includes(name)) throw new Error(`--cases has ${name}; choose from ${allCases}`);
+const { Queue, Worker, Redis } = cases.includes('embedded') ? loadClients(options.packages) : {};
 const bench = new Bench();
 const mib = 2 ** 20;
 let maxBytes = (options.container * mib) / 4;
@@ -101,7 +115,11 @@ async function measure(kind) {
 }
 
 try {
-  for (const kind of options.stores.split(',')) await measure(kind);
+  for (const name of cases)
+    for (const kind of options.stores.split(',')) {
+      if (name !== 'embedded') await measureServer(name, kind, options.lib, 1_000 * options.rest);
+      else if (kind !== 'node') await measure(kind);
+    }
 } finally {
   bench.end();
 }

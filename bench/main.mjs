@@ -24,7 +24,7 @@ const benchmarks = {
   backup: 'How much dearer is a write with a backup, and what does a start from 1 GB take?',
   engine: 'How much time does a node with --engine add to a request?',
   embedded: 'What does dcache/embedded cost an application at its start, and in memory?',
-  footprint: 'How much memory does an aged node take in a small container, and what does a restart cost?',
+  footprint: 'How much memory do a server and an aged embedded node take, compared with Redis and bare Node.js?',
   replay: 'How much processor time does an embedded node spend on a BullMQ job, and on a GET?',
   testing: 'How soon does the server for tests start and stop, beside redis-server?',
   client: 'How fast is the near cache beside lru-cache, and what does it cost writers?',

@@ -7,7 +7,8 @@ const mib = 2 ** 20;
 const value = utf8('v');
 
 function write(store: Store, from: number, to: number, expiresAtMs: (at: number) => number): void {
-  for (let at = from; at < to; at++) store.set(utf8(`k${at}`), value, { revision: at + 1, expiresAtMs: expiresAtMs(at) });
+  for (let at = from; at < to; at++)
+    store.set(utf8(`k${at}`), value, { revision: at + 1, expiresAtMs: expiresAtMs(at) });
 }
 
 function expireAndTidy(store: Store): void {
