@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { adaptiveEvictionLevel } from '@dcache/protocol/commands';
+import { adaptiveEvictionLevel } from '@dcache/protocol';
 import { seedCount } from '@dcache/testing';
 import { cacheMutations } from './replica.js';
 import { simulateCache } from './run.js';

@@ -5,8 +5,7 @@
  * Replicas with the same index must have the same hash. The eviction algorithm switches at a random time before the power failure.
  */
 import { SeededRandom } from '@dcache/base';
-import { type Command, CommandType, type TransactionWrite, UpdateType } from '@dcache/protocol';
-import { adaptiveEvictionLevel } from '@dcache/protocol/commands';
+import { adaptiveEvictionLevel, type Command, CommandType, type TransactionWrite, UpdateType } from '@dcache/protocol';
 import type { NodeId } from '@dcache/raft';
 import type { EvictionPolicy } from '@dcache/store';
 import { Connections } from '../platform/connections.js';
