@@ -35,7 +35,7 @@ interface MemberHooks {
   readonly appendProbe: () => Promise<void>;
 }
 
-/** Creates the components of a `Group` that decide who is a member, and that watch the members. */
+/** Creates the components of a `Group` that manage its membership and monitor its members. */
 export function createMemberParts(
   options: PartOptions,
   { log, time, stateMachine }: StateParts,

@@ -136,7 +136,7 @@ export class LocationCheck {
         if (group.links.featureOf(id)! >= healthLevel) peers.push(id);
       }
     }
-    // Without a leader, a node does not know who is a member.
+    // Without a leader, a node does not know the current members.
     if (group.hasLeader && group.isMember)
       for (const ids of [this.#separate, this.#shared, this.#suspects, this.#askedMs])
         for (const id of ids.keys()) if (!known.has(id)) ids.delete(id);
@@ -162,7 +162,7 @@ export class LocationCheck {
       const ask = async (id: number): Promise<void> => {
         const result = await this.lookup.ask(id, name);
         if (result === 'found') this.#record(id, true);
-        // Somebody may have emptied the location meanwhile.
+        // The location may have been emptied in the meantime.
         else if (result === 'missing' && (await chain.archive.storage.get(name))) this.#record(id, false);
       };
       const steps = [reading, ...peers.map(ask)];
