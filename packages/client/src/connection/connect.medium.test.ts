@@ -94,9 +94,11 @@ test('a server without gRPC is detected, whether it answers or closes the connec
 });
 
 test('an HTTP/2 server without gRPC is detected, whatever it answers', async () => {
+  const methods = new Set<string>();
   const answering = (status: number, type?: string, page = '<html></html>'): Promise<string> =>
     listen(
-      createHttp2Server((_, response) => {
+      createHttp2Server((request, response) => {
+        methods.add(request.url.split('/').at(-1)!);
         // An empty page has no body, so its headers end the stream.
         const head = { ':status': status, ...(type === undefined ? {} : { 'content-type': type }) };
         response.stream.respond(head, { endStream: page === '' });
@@ -114,6 +116,7 @@ test('an HTTP/2 server without gRPC is detected, whatever it answers', async () 
     await assert.rejects(client.set('k', 'v'), refusal);
     await assert.rejects(client.admin.transferLeadership(), refusal);
   }
+  assert.deepEqual([...methods].sort(), ['Get', 'GetServers', 'OpenSession'], 'no write or transfer was sent');
 });
 
 test('a server that closes without sending anything may be full, so the client tries again, as after a refused connection', async () => {
