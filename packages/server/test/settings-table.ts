@@ -11,11 +11,11 @@ export function settingsTable(): string {
         .map((setting) => {
           const { name, placeholder, description } = setting;
           // The default name is different on each host.
-          const byDefault = name === 'id' ? "the host's name" : shownDefault(setting).replace(/^none$/, '');
+          const byDefault = name === 'id' ? 'the host name' : shownDefault(setting).replace(/^none$/, '');
           const flag = placeholder ? `--${name} <${placeholder}>` : `--${name}`;
           return `| \`${flag}\` | ${byDefault} | ${description.replaceAll('|', '\\|')} |`;
         });
-      return `### ${heading.replace(/ \(.*|:$/g, '')}\n\n| | default | |\n|---|---|---|\n${rows.join('\n')}\n`;
+      return `### ${heading.replace(/ \(.*|:$/g, '')}\n\n| Flag | Default | Description |\n|---|---|---|\n${rows.join('\n')}\n`;
     })
     .join('\n');
 }

@@ -19,22 +19,29 @@ export function addBackupCommands(
   act: (action: BackupAction) => void,
 ): void {
   const at = (): Option =>
-    new Option('--at <time>', 'such as 2030-01-31T14:05:00Z, or 10m for ten minutes ago; default the latest').argParser(
-      (text) => pointInTime(text, Date.now()),
-    );
+    new Option(
+      '--at <time>',
+      'point in time, such as 2030-01-31T14:05:00Z, or 10m for ten minutes ago (default: latest)',
+    ).argParser((text) => pointInTime(text, Date.now()));
   command(
     'backup-list [url]',
-    'print the snapshots and the latest state of the backup at s3://bucket/prefix or file:///directory',
+    'list the snapshots and latest state of the backup at s3://bucket/prefix or file:///directory',
   ).action((url: string | undefined) => act({ kind: 'backup-list', url }));
-  command('backup-check [url]', 'read all objects of a backup and rebuild its state; with --at, only that state')
+  command(
+    'backup-check [url]',
+    'verify a backup by reading all its objects and rebuilding its state; with --at, verify only that point in time',
+  )
     .addOption(at())
     .action((url: string | undefined, options: { at?: number }) =>
       act({ kind: 'backup-check', url, atMs: options.at }),
     );
-  command('backup-restore [url]', 'write a state of a backup to the cluster')
+  command('backup-restore [url]', 'restore a backup to the cluster; use --at for point-in-time recovery')
     .addOption(at())
-    .option('--to <url>', 'instead, make it the latest state of this backup, which may be the same; needs no server')
-    .option('--replace', 'replace existing data; otherwise the cluster or the location of --to must be empty')
+    .option(
+      '--to <url>',
+      'instead of restoring to a cluster, write the data as the latest state of this backup, which may be the source backup; no server is required',
+    )
+    .option('--replace', 'replace existing data; otherwise the cluster or the --to location must be empty')
     .action((url: string | undefined, options: { at?: number; to?: string; replace?: true }) =>
       act({ kind: 'backup-restore', url, atMs: options.at, to: options.to, replace: options.replace ?? false }),
     );

@@ -41,15 +41,15 @@ export function addImportCommand(
 ): void {
   const importing = command(
     'import <source...>',
-    'copy the data of Redis or Valkey: RDB files, - for standard input, or redis://[[user]:password@]host[:port], with rediss:// for TLS',
+    'import Redis or Valkey data from RDB files, standard input (-), or redis://[[user]:password@]host[:port]; use rediss:// for TLS',
   )
-    .option('--dry-run', 'write nothing; tell what would be left out, and the memory needed')
+    .option('--dry-run', 'report what would be skipped and how much memory is needed, without writing anything')
     .addOption(
-      new Option('--follow', 'also copy the changes of the server until Ctrl-C, then compare both sides').conflicts(
+      new Option('--follow', 'keep copying changes until you press Ctrl-C, then compare source and target').conflicts(
         'dryRun',
       ),
     )
-    .option('--no-sync', 'with --follow: do not connect as a replica, for which the source may fork');
+    .option('--no-sync', 'with --follow: avoid connecting as a replica, which can cause the source to fork');
   addCopyOptions(importing, 'source').action((sources: string[], flags: Flags, self: Command) => {
     const given = sources.find(isUrl);
     const url = given === undefined ? undefined : parseSourceUrl(given);
@@ -72,8 +72,8 @@ export function addExportCommand(
 ): void {
   const exporting = command(
     'export <url>',
-    'copy all data to the Redis or Valkey at redis://[[user]:password@]host[:port] or rediss://, and compare both sides',
-  ).option('--follow', 'also copy the changes until Ctrl-C, then compare both sides');
+    'export all data to Redis or Valkey at redis://[[user]:password@]host[:port] or rediss://, then compare source and target',
+  ).option('--follow', 'keep copying changes until you press Ctrl-C, then compare source and target');
   addCopyOptions(exporting, 'target').action((text: string) => {
     const url = parseSourceUrl(text, 'the target');
     if (url.database) exporting.error('error: each key keeps its database, so give the URL without a database');
@@ -85,12 +85,19 @@ function addCopyOptions(command: Command, side: Side): Command {
   const target = side === 'source' ? 'the cluster' : 'the target';
   const scope = side === 'source' ? '' : ', but only in databases that the source uses';
   return command
-    .option('--replace', `delete all keys and functions of ${target} first${scope}; otherwise it must be empty`)
-    .addOption(new Option('--merge', `keep the keys of ${target}, unless the source has the same`).conflicts('replace'))
+    .option('--replace', `delete all keys and functions in ${target} first${scope}; otherwise ${target} must be empty`)
+    .addOption(
+      new Option('--merge', `keep existing keys in ${target}; source keys overwrite keys with the same name`).conflicts(
+        'replace',
+      ),
+    )
     .option(`--${side}-ca-file <file>`, `trust these certificate authorities for the ${side} (PEM)`)
-    .option(`--${side}-cert-file <file>`, `the client certificate for the ${side} (PEM)`)
-    .option(`--${side}-key-file <file>`, 'the key of that certificate (PEM)')
-    .option(`--${side}-server-name <name>`, `the name in the ${side}'s certificates, if it differs from the host name`);
+    .option(`--${side}-cert-file <file>`, `client certificate for the ${side} (PEM)`)
+    .option(`--${side}-key-file <file>`, 'private key for the client certificate (PEM)')
+    .option(
+      `--${side}-server-name <name>`,
+      `name to expect in the ${side}'s certificates, if it differs from the host name`,
+    );
 }
 
 function copyOptionsOf(command: Command, side: Side, url: SourceUrl | undefined): Omit<ExportAction, 'kind' | 'url'> {

@@ -21,36 +21,36 @@ export type KeyAction =
     };
 
 const nullDescription =
-  'print each key unquoted and followed by a null byte, as for xargs -0; otherwise a key with a line feed is quoted';
+  'print keys unquoted and null-terminated, for xargs -0; by default, keys that contain a newline are quoted';
 
 /** `command` adds a command to the program. `act` receives the requested action. */
 export function addKeyCommands(
   command: (name: string, description: string) => Command,
   act: (action: KeyAction) => void,
 ): void {
-  command('increment <key>', 'add to a number, and print the sum; a missing key counts as 0')
-    .option('--by <amount>', 'the amount to add; it may be negative', integer, 1n)
-    .option('--ttl <time>', 'TTL of a new key, such as 30s; an existing key keeps its own', timeToLive)
+  command('increment <key>', 'increment a counter and print its new value; a missing key counts as 0')
+    .option('--by <amount>', 'amount to add; may be negative', integer, 1n)
+    .option('--ttl <time>', 'TTL if the key is created, such as 30s; an existing key keeps its TTL', timeToLive)
     .action((key: string, { by, ttl }: { by: bigint; ttl?: number }) => {
       act({ kind: 'increment', key, amount: by, ttlMs: ttl });
     });
   command(
     'touch <key> <ttl>',
-    'set the TTL of a key, or none for no limit; exit code 3 if the key does not exist',
+    "set a key's TTL (none for no expiry); exits with code 3 if the key does not exist",
   ).action((key: string, ttl: string) => act({ kind: 'touch', key, ttlMs: timeToLive(ttl) }));
-  command('scan [prefix]', 'print the keys with this prefix, one per line, in any order')
+  command('scan [prefix]', 'list the keys with this prefix, one per line, in no particular order')
     .addOption(levelOption())
     .option('--null', nullDescription)
     .action((prefix: string | undefined, options: { consistency?: ReadLevel; null?: true }) => {
       act({ kind: 'scan', prefix: prefix ?? '', level: options.consistency, isNull: options.null ?? false });
     });
-  command('watch [prefix]', 'print the changes of keys with this prefix, one per line, until interrupted')
-    .option('--from <position>', 'continue after a position that an earlier watch printed with --json')
+  command('watch [prefix]', 'print changes to keys with this prefix, one per line, until interrupted')
+    .option('--from <position>', 'resume after a position printed by an earlier watch --json')
     .option('--null', nullDescription)
     .action((prefix: string | undefined, options: { from?: string; null?: true }) => {
       act({ kind: 'watch', prefix: prefix ?? '', position: options.from, isNull: options.null ?? false });
     });
-  command('delete-prefix <prefix>', 'delete the keys with this prefix, and print their number').action(
+  command('delete-prefix <prefix>', 'delete all keys with this prefix and print how many were deleted').action(
     (prefix: string) => act({ kind: 'delete-prefix', prefix }),
   );
 }

@@ -108,27 +108,27 @@ const minBenchMs = 100;
 export function parseCommandLine(args: readonly string[], version: string): Request {
   let action: Action | undefined;
   const program: Command = new Command('dcache-client')
-    .description('Reads, writes and manages a dcache cluster.')
+    .description('Reads and writes keys, and manages a dcache cluster.')
     .version(version)
     .usage('[options] [command]')
     .addOption(
-      new Option('--addr <host:port>', 'RPC address of any server, or several separated by commas')
+      new Option('--addr <host:port>', 'RPC address of any server, or a comma-separated list of addresses')
         .default('localhost:9200')
         .env('DCACHE_CLIENT_ADDR'),
     )
-    .option('--data-dir <directory>', 'connect to the embedded node that is running in this directory')
-    .addOption(durationOption('--timeout <time>', 'maximum time for a call, such as 500ms or 10s', 10_000))
-    .option('--db <number>', 'the Redis database of get, scan and redis; default 0', count(databaseCount - 1, 0))
+    .option('--data-dir <directory>', 'connect to the running embedded node that uses this data directory')
+    .addOption(durationOption('--timeout <time>', 'timeout per request, such as 500ms or 10s', 10_000))
+    .option('--db <number>', 'Redis database for get, scan and redis (default: 0)', count(databaseCount - 1, 0))
     .option('--json', 'print JSON, with values in base64')
-    .addOption(new Option('--token <token>', 'the token that the servers require').env('DCACHE_TOKEN'))
-    .option('--token-file <file>', 'a file with that token')
-    .option('--tls', 'use TLS and trust the certificate authorities of the system')
+    .addOption(new Option('--token <token>', 'authentication token').env('DCACHE_TOKEN'))
+    .option('--token-file <file>', 'read the authentication token from this file')
+    .option('--tls', "use TLS and trust the system's certificate authorities")
     .option('--tls-ca-file <file>', 'use TLS and trust these certificate authorities (PEM)')
-    .option('--tls-cert-file <file>', 'the client certificate (PEM)')
-    .option('--tls-key-file <file>', 'the key of the client certificate (PEM)')
-    .option('--tls-server-name <name>', 'the name in the certificates of the servers, if it differs from the host name')
-    .addOption(new Option('--get-servers', 'same as the command servers'))
-    .addOption(new Option('--key <key>', 'same as the command set, with standard input as the value'))
+    .option('--tls-cert-file <file>', 'client certificate for mTLS (PEM)')
+    .option('--tls-key-file <file>', 'private key for the client certificate (PEM)')
+    .option('--tls-server-name <name>', 'name to expect in server certificates, if it differs from the host name')
+    .addOption(new Option('--get-servers', 'same as the servers command'))
+    .addOption(new Option('--key <key>', 'same as the set command, reading the value from standard input'))
     .helpOption('-h, --help', 'show this help')
     .addHelpText('after', epilogue)
     .allowExcessArguments(true)
@@ -162,20 +162,20 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
   const command = (name: string, description: string): Command =>
     program.command(name).description(description).allowExcessArguments(true);
 
-  command('get <key>', 'write the value of a key to standard output; exit code 3 if it does not exist')
+  command('get <key>', "print a key's value; exits with code 3 if the key does not exist")
     .addOption(levelOption())
     .action((key: string, { consistency }: { consistency?: ReadLevel }) => {
       action = { kind: 'get', key, level: consistency };
     });
   command(
     'set <key> [value]',
-    "write a key; without a value or --file, reads standard input, which must not be empty; use '' for an empty value",
+    "set a key; without a value or --file, reads standard input, which must not be empty; use '' for an empty value",
   )
-    .option('--file <file>', 'the file with the value; - for standard input, which may be empty')
-    .option('--ttl <time>', 'TTL, such as 30s, 10m or 7d; none for no limit', timeToLive)
-    .option('--if-absent', 'only if the key is missing')
+    .option('--file <file>', 'read the value from this file, which may be empty; - for standard input')
+    .option('--ttl <time>', 'TTL, such as 30s, 10m or 7d; none for no expiry', timeToLive)
+    .option('--if-absent', 'only if the key does not exist')
     .option('--if-present', 'only if the key exists')
-    .option('--if-revision <revision>', 'only if the key has this revision', revision)
+    .option('--if-revision <revision>', 'only if the key has this revision (compare-and-swap)', revision)
     .action((key: string, value: string | undefined, options: ConditionOptions & { ttl?: number; file?: string }) => {
       const { ttl, file, ...conditions } = options;
       if (value !== undefined && file !== undefined) program.error('error: give a value or --file, not both');
@@ -183,8 +183,8 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
         program.error('error: give one of --if-absent, --if-present and --if-revision');
       action = { kind: 'set', key, value, file, ttlMs: ttl, conditions: conditions as ConditionOptions };
     });
-  command('delete <key>', 'delete a key; exit code 3 if it does not exist')
-    .option('--if-revision <revision>', 'only if the key has this revision', revision)
+  command('delete <key>', 'delete a key; exits with code 3 if the key does not exist')
+    .option('--if-revision <revision>', 'only if the key has this revision (compare-and-swap)', revision)
     .action((key: string, { ifRevision }: ConditionOptions) => {
       action = { kind: 'delete', key, ifRevision };
     });
@@ -193,14 +193,14 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
   });
   command(
     'redis <command> [arguments...]',
-    'send a Redis command, and print its reply; give flags before the command',
+    'send a Redis command and print the reply; put any flags before the command',
   ).action((name: string, rest: string[]) => {
     action = { kind: 'redis', words: [name, ...rest] };
   });
-  command('ui', 'enable the web UI of the embedded node on this machine, and print its URL').action(() => {
+  command('ui', "enable the local embedded node's web UI and print its URL").action(() => {
     action = { kind: 'ui' };
   });
-  command('servers', 'print all servers of the cluster, one per line').action(() => {
+  command('servers', 'list the servers in the cluster, one per line').action(() => {
     action = { kind: 'servers' };
   });
   command('status', 'print the state of each server: role, log indexes, entries, memory, backup lag').action(() => {
@@ -208,20 +208,21 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
   });
   command(
     'transfer-leadership [id]',
-    'transfer leadership to a voter; default: the one with the most complete log',
+    'transfer leadership to another voter; defaults to the voter with the most complete log',
   ).action((to: string | undefined) => {
     action = { kind: 'transfer-leadership', to };
   });
-  command('leave <id>', 'remove a member: a live one leaves and stops, a dead one is removed and forgotten').action(
-    (id: string) => {
-      action = { kind: 'leave', id };
-    },
-  );
+  command(
+    'leave <id>',
+    'remove a member from the cluster; a running member shuts down, and a failed member is forgotten',
+  ).action((id: string) => {
+    action = { kind: 'leave', id };
+  });
   command('snapshot-save <file>', 'save a consistent copy of all entries to a file; - for standard output')
     .addOption(
       new Option(
         '--consistency <level>',
-        'linearizable: all acknowledged writes, needs a majority; local: what the server at --addr has applied, works without a majority, but the last acknowledged writes may be missing',
+        'linearizable includes all acknowledged writes and requires a quorum; local saves what the server at --addr has applied and works without a quorum, but may miss the latest acknowledged writes',
       )
         .choices([ReadLevel.linearizable, ReadLevel.local] satisfies SaveLevel[])
         .default(ReadLevel.linearizable),
@@ -233,7 +234,7 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
         program.error('error: --consistency local saves the data of one server: give only one address in --addr');
       action = { kind: 'snapshot-save', file, level: consistency };
     });
-  command('snapshot-restore <file>', 'write the entries of a saved file to the cluster; - for standard input')
+  command('snapshot-restore <file>', 'restore a snapshot file to the cluster; - for standard input')
     .option('--replace', 'delete all existing entries first; otherwise the cluster must be empty')
     .action((file: string, { replace }: { replace?: boolean }) => {
       action = { kind: 'snapshot-restore', file, replace: replace ?? false };
@@ -247,11 +248,11 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
   addExportCommand(command, (asked) => {
     action = asked;
   });
-  command('bench', 'measure throughput and latency; writes keys with the prefix dcache-bench-, which expire')
-    .addOption(durationOption('--duration <time>', 'duration, at least 100ms', 5_000, minBenchMs))
+  command('bench', 'measure throughput and latency; writes expiring keys with the prefix dcache-bench-')
+    .addOption(durationOption('--duration <time>', 'how long to run; at least 100ms', 5_000, minBenchMs))
     .option('--clients <count>', 'number of concurrent operations', count(10_000), 32)
     .option('--keys <count>', 'number of keys', count(10_000_000), 1_000)
-    .option('--value-bytes <bytes>', 'size of a value', size(33_554_432), 100)
+    .option('--value-bytes <bytes>', 'size of each value', size(33_554_432), 100)
     .option('--reads <percent>', 'percentage of reads, 0 to 100', count(100, 0), 80)
     .addOption(levelOption())
     .action((options: { duration: number; clients: number; keys: number; valueBytes: number } & BenchReads) => {
@@ -259,13 +260,12 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
       action = { kind: 'bench', durationMs, clients, keys, valueBytes, readPercent: reads, level: consistency };
     });
 
-  command(
-    'completion <shell>',
-    `print the script that completes this command line: ${completionShells.join(', ')}`,
-  ).action((shell: string) => {
-    if (!completionShells.includes(shell)) program.error(`error: completion takes ${completionShells.join(', ')}`);
-    action = { kind: 'completion', script: completionScript(shell, completed(program)) };
-  });
+  command('completion <shell>', `print a shell completion script: ${completionShells.join(', ')}`).action(
+    (shell: string) => {
+      if (!completionShells.includes(shell)) program.error(`error: completion takes ${completionShells.join(', ')}`);
+      action = { kind: 'completion', script: completionScript(shell, completed(program)) };
+    },
+  );
 
   program.parse(checkedArguments(args, program), { from: 'user' });
   return { connection: toConnection(program), action: action! };

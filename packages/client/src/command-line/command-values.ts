@@ -6,7 +6,7 @@ import { hint } from '../output/output.js';
 /** Parsers for the arguments and options of `dcache-client`. */
 
 export function levelOption(): Option {
-  return new Option('--consistency <level>', "how fresh a read must be; default the server's setting").choices(
+  return new Option('--consistency <level>', "read consistency level; defaults to the server's setting").choices(
     Object.values(ReadLevel),
   );
 }

@@ -1,42 +1,42 @@
 /** The end of `--help`. Its lines fit into 80 columns. */
 export const epilogue = `
-Two flags work without a command: --get-servers prints the servers, and --key K
-writes standard input to the key K. Long flags also work with one dash, such as
--addr. Put -- before a key or value that begins with a dash. A time without a
-unit is in milliseconds.
+Two flags work without a command: --get-servers lists the servers, and --key K
+writes standard input to the key K. Long flags also work with a single dash, as
+in -addr. Put -- before a key or value that begins with a dash. Durations
+without a unit are in milliseconds.
 
-Without --addr, and without a server at its default, the client uses the
-embedded node of this machine that has the same DCACHE_SECRET, DCACHE_BACKUP,
-DCACHE_DATA_DIR or working directory. For a write, the secret alone is not
-enough.
+If you omit --addr and no server is listening at the default address, the client
+looks for a local embedded node with the same DCACHE_SECRET, DCACHE_BACKUP,
+DCACHE_DATA_DIR or working directory. For writes, a matching secret alone is not
+enough to select a node.
 
-Environment variables. Flags have priority:
+Environment variables (flags take precedence):
   DCACHE_CLIENT_ADDR
-      same as --addr; the client does not read DCACHE_ADDR, which is for servers
+      same as --addr; the client ignores DCACHE_ADDR, which is a server setting
   DCACHE_TOKEN
       same as --token
   DCACHE_SECRET, DCACHE_SECRET_FILE
-      the token, if there is no other; sent only to this machine, or with TLS
+      used as the token if none is given; sent only to this machine or over TLS
   DCACHE_BACKUP, DCACHE_BACKUP_KEY
-      the default location and the keys for the backup commands
+      default location and encryption keys for the backup commands
   DCACHE_SOURCE_PASSWORD, DCACHE_TARGET_PASSWORD
-      the password for import or export, if its URL has none
+      password for import or export, if the URL does not include a password
   AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION, AWS_ENDPOINT_URL
-      for a backup in s3://
+      credentials, region and endpoint for s3:// backups
 
 Exit codes:
   0  success
-  1  refused or failed; standard error contains the reason. From status: nothing
-     can be written, because too many voters have full disks
-  2  the command line is wrong, or one of its files for TLS or the token
+  1  the request was rejected or failed; see standard error for the reason.
+     For status: writes are blocked because too many voters have full disks
+  2  invalid command line, TLS file or token file
   3  the key, member or backup does not exist
-  4  the condition of a write was false
-  5  no server could be reached, or none responded in time; nothing was done.
-     From status: there is no leader, or no majority of the voters responds
+  4  the write's condition was not met
+  5  no server could be reached, or none responded in time; nothing was changed.
+     For status: there is no leader, or too few voters respond for a quorum
   6  the write may or may not have been applied
-  7  import, export: something was left out, or the two sides differ; standard
-     output has the list
-  130, 143  ended by SIGINT or SIGTERM
+  7  import or export skipped some data, or source and target differ; see
+     standard output for the list
+  130, 143  interrupted by SIGINT or SIGTERM
 
 Examples:
   dcache-client set greeting hello --ttl 10m

@@ -20,15 +20,16 @@ const flags: readonly Setting[] = [
     name: 'tls-names',
     kind: 'list',
     placeholder: 'names',
-    description: 'make the certificate valid only for these names; give all names of the node',
+    description: "restrict the certificate to these host names; list all of the node's names",
     group: 'security',
   },
 ];
 
 const epilogue = `
-DCACHE_SECRET has the secret of the node. During a rotation, give both secrets
-with a space between them.
+Set DCACHE_SECRET to the node's secret. During a secret rotation, specify both
+secrets, separated by a space.
 
+Example:
   dcache certificate --tls-names web > ca.pem
   NODE_EXTRA_CA_CERTS=ca.pem REDIS_URL=rediss://:$DCACHE_SECRET@web:6379 \\
     node worker.js`;
@@ -49,7 +50,7 @@ export async function certificate(args: readonly string[]): Promise<number> {
 
 function rootsFor(args: readonly string[]): string {
   const program = newProgram('dcache certificate', epilogue).description(
-    'Prints the CA certificate with which rediss:// clients verify an embedded node.',
+    'Prints the CA certificate that rediss:// clients use to verify an embedded node.',
   );
   addFlags(program, flags, () => 'Options:');
   parseArguments(program, args);

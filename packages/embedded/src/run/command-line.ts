@@ -28,12 +28,16 @@ export interface RunLine {
 }
 
 const epilogue = `
-The command gets ${Object.keys(usualVariables).join(', ')}.
-DCACHE_SECRET sets the password. Each flag is also an environment variable,
---data-dir as DCACHE_DATA_DIR. Flags win.
-The exit code is that of the command; 125 if the node fails or its shutdown
-loses writes, 126 if the command cannot run, 127 if it is missing.
+The command receives ${Object.keys(usualVariables).join(', ')}.
+Set the password with DCACHE_SECRET. You can also set each flag in the
+environment (--data-dir as DCACHE_DATA_DIR). Flags take precedence.
 
+dcache run exits with the command's exit code, except in these cases:
+  125  the node failed, or lost writes during shutdown
+  126  the command could not be executed
+  127  the command was not found
+
+Examples:
   dcache run --data-dir ./data -- node server.js
   dcache run --backup s3://bucket/app \\
     --env 'QUEUE_BULL_REDIS_PORT={port}' -- n8n start`;
@@ -47,7 +51,7 @@ export function parseRunLine(args: readonly string[], inherited: NodeJS.ProcessE
       'every user of the machine can read arguments; give the secret in DCACHE_SECRET or --secret-file',
     );
   const program = newProgram('dcache run', epilogue)
-    .description('Starts a Redis, and runs a command that uses it.')
+    .description('Starts a Redis-compatible node and runs a command that uses it.')
     .usage('[options] [--] command [arguments]')
     .allowExcessArguments()
     .passThroughOptions();

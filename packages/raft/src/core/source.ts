@@ -20,7 +20,7 @@ export const fromSource = 1;
 /** Number of heartbeats without progress after which the leader sends the entries itself. */
 const maxFailedChecks = 3;
 
-/** A member without a vote that reads the log of this node with its end in its own log. */
+/** The last entry in a learner's log. */
 export interface LogPosition {
   /** The current term of the learner. */
   readonly term: number;

@@ -6,10 +6,10 @@ import { type RedisPorts, redisPorts } from '../settings/redis-ports.js';
 import { defaultAddr } from '../settings/table.js';
 
 /** For `dcache` without any setting. */
-export const firstSteps = `dcache: nothing to start: no options were given. To begin with:
+export const firstSteps = `dcache: nothing to start: no options were given. To get started:
 
-  dcache --bootstrap       start a cache for HTTP, gRPC and Redis at port 9200
-  dcache dev               start a Redis for development
+  dcache --bootstrap       start a cache for HTTP, gRPC and Redis on port 9200
+  dcache dev               start a Redis server for development
   dcache run -- COMMAND    run an application with its own Redis
 
 dcache --help lists all commands and flags. dcache-client reads and writes keys.

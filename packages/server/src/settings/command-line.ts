@@ -32,29 +32,29 @@ const overview = `A Redis-compatible cache, replicated with Raft.
 Commands:
   dcache run [options] COMMAND  run an application with its own Redis
   dcache certificate            print the CA certificate for rediss:// clients
-  dcache dev [options]          start a Redis for development
+  dcache dev [options]          start a Redis server for development
   dcache [options]              start a server node, with the options below
   dcache config [options]       print the effective settings and their sources
   dcache completion SHELL       print a completion script: ${completionShells.join(', ')}
 
-dcache run --help and dcache dev --help list their own options.
-dcache-client reads and writes keys, and shows the status of a cluster.`;
+See dcache run --help and dcache dev --help for the options of those commands.
+Use dcache-client to read and write keys and to check the cluster status.`;
 
 /** Its lines fit into 80 columns. */
 const epilogue = `
-<bytes> is a number with kb, mb, gb or tb (1kb = 1024), <time> a number with ms,
-s, m, h, d or w; without a unit they are bytes and milliseconds. A flag without
-<...> takes --flag, --no-flag or --flag=false.
+<bytes> is a number followed by kb, mb, gb or tb (1kb = 1024 bytes). <time> is a
+number followed by ms, s, m, h, d or w. The default units are bytes and
+milliseconds. Write boolean flags as --flag, --no-flag or --flag=false.
 
-Each flag can also be set in the environment, --rpc-port as DCACHE_RPC_PORT, and
-in the file of --conf (or DCACHE_CONF) as rpc-port. Flags win over the
-environment, the environment over the file.
+You can also set each flag in the environment (--rpc-port as DCACHE_RPC_PORT),
+or in the file given by --conf or DCACHE_CONF (as rpc-port). Flags override
+environment variables, which override the file.
 
-The flags --listen, --peers, --expect, --port and --stream-port of dcache run
-are aliases of --serf-addr, --join, --bootstrap-expect, --redis-port and
---rpc-port.
+The dcache run flags --listen, --peers, --expect, --port and --stream-port are
+aliases for --serf-addr, --join, --bootstrap-expect, --redis-port and
+--rpc-port, respectively.
 
-Three nodes on this machine:
+Example: start a three-node cluster on this machine:
   dcache --id node1 --bootstrap
   dcache --id node2 --addr 127.0.0.1:9001 --rpc-port 9201 --join 127.0.0.1:9000
   dcache --id node3 --addr 127.0.0.1:9002 --rpc-port 9202 --join 127.0.0.1:9000`;
@@ -82,7 +82,7 @@ export function parseCommandLine(args: readonly string[], version: string): Comm
     .argument('[command]')
     .argument('[shell]')
     .allowExcessArguments()
-    .option('--conf <file>', 'a configuration file: JSON, TOML, YAML, HCL, INI, dotenv, Java properties');
+    .option('--conf <file>', 'configuration file: JSON, TOML, YAML, HCL, INI, dotenv or Java properties');
   addFlags(program, settings, ({ group }) => groups[group]);
   refuseTwice(program, 'conf');
   parseArguments(program, normalizeArguments(args), [...ownCommands, ...completionShells]);
@@ -180,10 +180,10 @@ function completed(): CompletedCommand {
     description: '',
     flags: [...flags, conf],
     commands: [
-      command('run', 'run a command with a Redis of its own'),
+      command('run', 'run an application with its own Redis'),
       command('certificate', 'print the CA certificate for TLS clients of an embedded node'),
       command('config', 'print the effective settings'),
-      command('completion', 'complete this command line'),
+      command('completion', 'print a shell completion script'),
     ],
   };
 }

@@ -8,14 +8,17 @@ const redisPort = 6379;
 /** Runs `dcache dev` with the arguments after `dev`. Returns the exit code if it ends at once. */
 export async function dev(args: readonly string[]): Promise<number | undefined> {
   const command = newProgram('dcache dev', '')
-    .description('A Redis server for development: a single node without replicas. Use `dcache` for a cluster.')
-    .option('--port <port>', 'the port; 0 for a free one', String(redisPort))
-    .option('--host <address>', 'the address', '127.0.0.1')
-    .option('--password <text>', 'the password that clients must send; by default none')
-    .option('--http', 'also serve HTTP on the port, with Redis commands under /-/redis')
-    .option('--grpc', 'also serve gRPC on the port, which the dcache client uses')
-    .option('--file <path>', 'keep the data in this file; by default it is lost at the end')
-    .option('--max-bytes <bytes>', 'evict entries above this size; by default, writes fail above 1gb');
+    .description('Starts a single-node Redis server for development. Use `dcache` for a cluster.')
+    .option('--port <port>', 'port to listen on; 0 selects a free port', String(redisPort))
+    .option('--host <address>', 'address to listen on', '127.0.0.1')
+    .option('--password <text>', 'password that clients must send (default: none)')
+    .option('--http', 'also serve HTTP on the same port, with Redis commands at /-/redis')
+    .option('--grpc', 'also serve gRPC on the same port, for the dcache client')
+    .option('--file <path>', 'save the data to this file; by default, data is lost on exit')
+    .option(
+      '--max-bytes <bytes>',
+      'evict entries when the data exceeds this size; by default, nothing is evicted and writes fail above 1gb',
+    );
   try {
     parseArguments(command, args);
     const { port, host, password, file, maxBytes } = command.opts<Record<string, string>>();
