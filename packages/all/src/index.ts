@@ -9,7 +9,7 @@
  * ```
  *
  * Each part also has its own module, which loads faster: `dcache/server`, `dcache/client` and `dcache/bcache`. The last
- * two both export the names `SetOptions` and `ReadLevel`, so these are missing here.
+ * two both export the names `SetOptions` and `ReadLevel`, so this module omits them.
  */
 export {
   type Admin,

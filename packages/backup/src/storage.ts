@@ -27,7 +27,7 @@ export interface ObjectStorage {
   list(folder: string, after?: string): AsyncIterable<string>;
 }
 
-/** Credentials for S3, as the providers of the AWS SDK return them. */
+/** S3 credentials, in the format returned by AWS SDK credential providers. */
 export interface Credentials {
   readonly accessKeyId: string;
   readonly secretAccessKey: string;

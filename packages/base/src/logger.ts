@@ -1,4 +1,4 @@
-/** The methods of a `pino` logger that the packages use. Other loggers with these methods also work. */
+/** The subset of the `pino` logger API that dcache uses. You can pass any logger that has these methods. */
 export interface Logger {
   debug(fields: object, message: string): void;
   info(fields: object, message: string): void;

@@ -11,23 +11,23 @@ import { type ReadyOptions, waitUntilReady } from './node/ready.js';
 import { type CacheOptions, resolveOptions } from './options.js';
 import { Saver } from './saved/saver.js';
 
-/** The figures of all namespaces together, and those of this node. */
+/** Totals across all namespaces, plus node-level statistics. */
 export interface CacheStats extends NamespaceStats, ReplicatorStats, BusStats {
-  /** The figures of each namespace by its name; that of the cache itself is `''`. */
+  /** Statistics per namespace, keyed by name. The root namespace is `''`. */
   readonly namespaces: Readonly<Record<string, NamespaceStats>>;
   readonly fills: number;
   readonly fillsInFlight: number;
-  /** Deletions and invalidated tags that are remembered. */
+  /** Number of deletions and tag invalidations that this node still remembers. */
   readonly tombstones: number;
-  /** Updates that were older than what this node had. */
+  /** Number of updates that arrived after this node already had a newer version. */
   readonly late: number;
-  /** Values that this node has refused because it may have forgotten a newer version. Each can cause a miss. */
+  /** Number of values rejected because this node may have forgotten a newer version. Each can cause a miss. */
   readonly uncertain: number;
   readonly members: number;
-  /** Values from the second tier, and keys that it did not have. */
+  /** Number of second-tier lookups that found a value. `storeMisses` counts the lookups that did not. */
   readonly storeHits: number;
   readonly storeMisses: number;
-  /** Writes that the second tier does not have yet. */
+  /** Number of writes waiting to be saved to the second tier. */
   readonly storePending: number;
 }
 
@@ -39,7 +39,7 @@ function checkPath(method: string, path: string): string {
   return path;
 }
 
-/** A cache that this process shares with all other nodes. Made by `createCache`. */
+/** An in-process cache that is replicated to all other nodes. Create it with `createCache`. */
 export class Cache<V = unknown> extends Namespace<V> {
   readonly #saver: Saver;
 
@@ -54,14 +54,14 @@ export class Cache<V = unknown> extends Namespace<V> {
     return this.driver.peerId;
   }
 
-  /** The living members, this node first. */
+  /** Returns the live members, starting with this node. */
   members(): readonly BusMember[] {
     return this.driver.network.members();
   }
 
   /**
-   * Resolves when this node has the data that the cluster had when it joined. With `members` it also waits until this
-   * node has the data of that many members. Rejects if the cache is closed before, and with `join-failed` after
+   * Resolves once this node has the data that the cluster held when the node joined. If you set `members`, also waits
+   * until it has the data from that many members. Rejects if the cache closes first, or with `join-failed` after
    * `timeout`.
    */
   ready(options?: ReadyOptions): Promise<void> {
@@ -92,27 +92,30 @@ export class Cache<V = unknown> extends Namespace<V> {
   }
 
   /**
-   * Resolves when the store has all previous writes, or at once without a `store`. Rejects with a `CacheError`
-   * `store-unavailable` if the store is down; the writes wait for it. Rejects with `writes-lost` if the cache has evicted
-   * values before the store had taken them.
+   * Resolves once all previous writes have reached the second tier, or immediately if there is no `store`.
+   *
+   * Rejects with a `CacheError`. The code is `store-unavailable` if the store is down, in which case the writes stay
+   * queued. It is `writes-lost` if values were evicted before they could be saved.
    */
   async flush(): Promise<void> {
     await this.driver.parts.tier?.flush();
   }
 
   /**
-   * Saves the data that a new node would get to a file. An existing file is replaced when the new one is complete.
-   * Returns the number of entries. Namespaces with `mode: 'invalidate'` are left out.
+   * Saves the cache to a file and returns the number of entries. The file contains the same data that a joining node
+   * would receive, so it excludes namespaces with `mode: 'invalidate'`. An existing file is replaced only after the new
+   * file is complete.
    */
   async save(path: string): Promise<number> {
     return this.#saver.save(checkPath('save', path));
   }
 
   /**
-   * Loads a file of `save`, after a new node has received the data of its pool.
-   * Later writes and deletions win, and expired values are left out. Returns the number of
-   * loaded values, or undefined if there is no such file. Rejects with a `CacheError` `damaged-file`; then nothing was
-   * loaded.
+   * Loads a file written by `save`. A new node first waits for the cluster's data. Newer writes and deletions take
+   * precedence over the file, and expired values are skipped.
+   *
+   * Returns the number of values loaded, or undefined if the file does not exist. If the file is invalid, loads nothing
+   * and rejects with a `CacheError` with code `damaged-file`.
    */
   async load(path: string): Promise<number | undefined> {
     return this.#saver.load(checkPath('load', path));
@@ -131,11 +134,12 @@ export class Cache<V = unknown> extends Namespace<V> {
   }
 
   /**
-   * Passes its data on, leaves the cluster and frees all memory, within `timeout`. Default 5 s.
+   * Shuts down gracefully: hands off this node's data, leaves the cluster and frees all memory within `timeout`
+   * (default 5 s).
    *
-   * From the call on, reads and writes throw `closed`. The signal of a running filler is aborted. Its callers get
-   * `closed`, or an expired value within its grace. `stats`, `members`, `ready`, `on` and `off` still work. Further
-   * calls return when the first one has ended.
+   * As soon as you call `close`, reads and writes throw a `closed` error. Running fillers have their signal aborted,
+   * and their callers receive either `closed` or a stale value within its grace period. `stats`, `members`, `ready`,
+   * `on` and `off` keep working. Additional calls to `close` wait for the first call to finish.
    */
   override async close(options: { readonly timeout?: Duration | undefined } = {}): Promise<void> {
     checkKnown(options, closeNames, 'close');
@@ -148,9 +152,11 @@ export class Cache<V = unknown> extends Namespace<V> {
 }
 
 /**
- * Starts a cache. Resolves when it listens and a peer has answered, or after a few seconds without an answer. The
- * search for the other peers continues. Rejects with an `ArgumentError` that names a wrong option, or with a
- * `CacheError` `address-in-use` or `cannot-listen`.
+ * Starts a cache. Resolves once it is listening and a peer has responded, or after a few seconds if no peer responds.
+ * Peer discovery continues in the background.
+ *
+ * Rejects with an `ArgumentError` if an option is invalid, or with a `CacheError` with code `address-in-use` or
+ * `cannot-listen`.
  */
 export async function createCache<V = unknown>(options: CacheOptions = {}): Promise<Cache<V>> {
   const driver = new Driver(resolveOptions(options));

@@ -5,7 +5,10 @@ import { ClientError } from './errors/errors.js';
 import { checkKnown, checkText } from './options/argument.js';
 
 export interface ClientStoreOptions {
-  /** Precedes every key in the cluster, such as `'cache:'`. Without a Keyv namespace, `clear` requires it. Default: none. */
+  /**
+   * A prefix to add to every key, such as `'cache:'`. `clear` requires either a prefix or a Keyv namespace. Default
+   * none.
+   */
   readonly prefix?: string | undefined;
 }
 
@@ -14,19 +17,19 @@ const known: Known<ClientStoreOptions> = { prefix: true };
 const pageKeys = 100;
 
 /**
- * Uses a cluster as the `store` of bcache, or of Keyv 5 or 6, on which cache-manager and NestJS build. Does not close the
- * client.
+ * Lets you use a dcache cluster as the `store` for bcache or Keyv 5 and 6, and therefore for cache-manager and NestJS.
+ * You remain responsible for closing the client.
  *
  * ```ts
  * const cache = await createCache<string>({ maxKeys: 10_000, store: new ClientStore(client) });
  * const keyv = new Keyv({ store: new ClientStore(client), namespace: 'users' });
  * ```
  *
- * Keyv 5 sets `namespace`. Keyv 6 adds its namespace to the keys itself and clears it through `iterator`, as long as a store
- * does not have all of the optional methods.
+ * Keyv 5 sets `namespace` on the store. Keyv 6 prefixes keys itself and clears a namespace through `iterator`, provided
+ * that the store does not implement all of the optional methods.
  */
 export class ClientStore {
-  /** Keyv 5 only iterates over stores whose url mentions a database that it knows. */
+  /** Keyv 5 enables iteration only for stores whose URL mentions a database it recognizes. */
   readonly opts: { readonly dialect: string; readonly url: string } = { dialect: 'dcache', url: 'dcache:like-redis' };
   readonly #client: Client;
   readonly #prefix: string;
@@ -53,7 +56,7 @@ export class ClientStore {
     this.#namespaces.add(namespace);
   }
 
-  /** Each Keyv calls this once. There are no events, because every failure rejects its call. */
+  /** Called once by each Keyv instance. The store emits no events; failures reject the affected call instead. */
   on(_event: string, _listener: (...args: never[]) => void): this {
     this.#users++;
     return this;
@@ -74,7 +77,7 @@ export class ClientStore {
     return (await Promise.all(pages)).flat();
   }
 
-  /** `ttl` is in milliseconds. Without it, the value stays until it is deleted or evicted. */
+  /** Stores a value. `ttl` is in milliseconds; if you omit it, the value is kept until it is deleted or evicted. */
   async set(key: string, value: string, ttl?: number): Promise<void> {
     const ttlMs = ttl === undefined ? Number.POSITIVE_INFINITY : Math.max(1, Math.ceil(ttl));
     try {
@@ -96,14 +99,14 @@ export class ClientStore {
     }
   }
 
-  /** Deletes the keys of this store. Rejects if they cannot be told from other keys of the cluster. */
+  /** Deletes this store's keys. Rejects if no prefix or namespace distinguishes them from other keys in the cluster. */
   async clear(): Promise<void> {
     if (this.#isShared)
       throw new ArgumentError('clear cannot tell which namespace is meant; give each Keyv its own ClientStore');
     await this.#client.deletePrefix(this.#scopeOf('clear', this.#namespace));
   }
 
-  /** Returns the keys of a namespace with their values. */
+  /** Iterates over the key-value pairs in a namespace. */
   async *iterator(namespace: string | undefined = this.#namespace): AsyncGenerator<[key: string, value: string], void> {
     const scope = this.#scopeOf('iterator', namespace);
     const start = (this.#addsNamespace ? scope : this.#prefix).length;

@@ -56,13 +56,13 @@ import { Writer } from './order/writer.js';
 export type { Bytes } from './options/argument.js';
 
 export interface ReadOptions extends CallOptions {
-  /** The consistency level of the read. Default: that of the client. */
+  /** Consistency level for this read. Defaults to the client's `level`. */
   readonly level?: ReadLevel | undefined;
 }
 
 export type SetOptions = CallOptions & EntryOptions;
 
-/** The time to live applies to a new entry. An existing entry keeps its own. */
+/** Options for `increment`. The TTL applies only if the key is created; an existing key keeps its TTL. */
 export interface IncrementOptions extends CallOptions, TtlOptions {}
 
 export type DeleteOptions = CallOptions & DeleteCondition;
@@ -80,12 +80,13 @@ const smallValueBytes = 16_000;
 const closeMs = 1_000;
 
 /**
- * A client for a whole cluster. It gets the list of servers from any of them, sends writes to the leader and reads to
- * all servers, and uses the others if one fails. A write is applied once, even if it must be sent several times. If its
- * outcome cannot be determined in time, it fails with `unknown-outcome`. Calls on the same key take effect in the
- * order in which they were made.
+ * A client for a dcache cluster. It discovers the servers, sends writes to the leader, spreads reads across all
+ * servers, and fails over automatically.
  *
- * With `level: 'local'`, different servers can answer two reads, so the second result can be older than the first.
+ * A write is applied only once, even if the client has to retry it. If the client cannot determine the outcome in time,
+ * the call rejects with `unknown-outcome`. Calls on the same key take effect in the order you make them.
+ *
+ * With `level: 'local'`, consecutive reads may go to different servers, so a later read can return an older value.
  */
 export class Client {
   readonly #options: ResolvedOptions;
@@ -99,10 +100,10 @@ export class Client {
   readonly #nearReads: NearReads | undefined;
   #closing: Promise<void> | undefined;
   #hasWarnedOfWildcard = false;
-  /** Operations for administrators. */
+  /** Cluster administration methods. */
   readonly admin: Admin;
 
-  /** Throws an `ArgumentError` that names an invalid option. The first call connects. */
+  /** Creates a client, which connects on the first call. Throws an `ArgumentError` if an option is invalid. */
   constructor(options: ClientOptions) {
     this.#options = resolveOptions(options);
     this.#caller = new Caller(this.#options);
@@ -117,8 +118,8 @@ export class Client {
   }
 
   /**
-   * Returns the value of a key, or undefined if there is none. Rejects with a `ClientError`. For an invalid argument or
-   * option, rejects with an `ArgumentError` before anything is sent, like all calls.
+   * Returns a key's value, or undefined if the key does not exist. Like all methods, rejects with a `ClientError` if
+   * the request fails, or with an `ArgumentError` before sending anything if an argument is invalid.
    */
   get(key: Bytes, options?: ReadOptions): Promise<Buffer | undefined> {
     // A running `deletePrefix` has not removed its keys from the near cache yet.
@@ -128,14 +129,12 @@ export class Client {
     );
   }
 
-  /** Returns the value of a key with its revision and remaining time to live, or undefined. */
+  /** Returns a key's value, revision and remaining TTL, or undefined if the key does not exist. */
   async getEntry(key: Bytes, options: ReadOptions = {}): Promise<EntryView | undefined> {
     return this.#getEntry<never>('getEntry', key, options);
   }
 
-  /**
-   * Returns several values as of one moment, in the order of the keys. Missing ones are undefined. At most 1,024 keys.
-   */
+  /** Reads up to 1,024 keys atomically. Returns the values in the same order, with undefined for missing keys. */
   async getMany(keys: readonly Bytes[], options: ReadOptions = {}): Promise<(EntryView | undefined)[]> {
     checkCall('getMany', options, knownOfRead);
     checkArray('keys', keys, 'keys');
@@ -160,7 +159,7 @@ export class Client {
     );
   }
 
-  /** Writes several different keys, all or none. Returns their new revisions in order. At most 1,024 keys. */
+  /** Writes up to 1,024 distinct keys atomically. Returns their new revisions in the same order. */
   async setMany(entries: readonly SetManyEntry[], options: CallOptions = {}): Promise<number[]> {
     checkCall('setMany', options);
     checkArray('entries', entries, '{ key, value }');
@@ -188,8 +187,9 @@ export class Client {
   }
 
   /**
-   * Adds to a decimal integer and returns the sum. A missing key counts as 0. With a `bigint`, the result is a `bigint`
-   * with all 64 bits. Rejects with `precondition-failed` if the value is not an integer.
+   * Increments a counter, stored as a decimal integer, and returns its new value. A missing key counts as 0. Pass a
+   * `bigint` to get a `bigint` result with full 64-bit precision. Rejects with `precondition-failed` if the value is
+   * not an integer.
    */
   async increment(key: Bytes, amount?: number, options?: IncrementOptions): Promise<number>;
   async increment(key: Bytes, amount: bigint, options?: IncrementOptions): Promise<bigint>;
@@ -214,7 +214,7 @@ export class Client {
   }
 
   /**
-   * Sets the remaining time to live of a key: milliseconds, or a string such as `'1h'`. `Infinity` means no limit. Returns
+   * Sets a key's TTL, in milliseconds or as a string such as `'1h'`. Pass `Infinity` to remove the expiry. Returns
    * whether the key existed.
    */
   async touch(key: Bytes, ttl: number | string, options: CallOptions = {}): Promise<boolean> {
@@ -229,8 +229,8 @@ export class Client {
   }
 
   /**
-   * Returns all keys with this prefix, in any order. A key that exists during the whole scan is returned at least once.
-   * Keys are requested in pages of up to 1,024, and the options apply to each page.
+   * Iterates over all keys with this prefix, in no particular order. A key that exists throughout the scan is returned
+   * at least once. Keys are fetched in pages of up to 1,024, and the options apply per page.
    */
   scan(prefix: Bytes = '', options: ReadOptions = {}): AsyncGenerator<ScannedKey, void, undefined> {
     checkCall('scan', options, knownOfRead);
@@ -239,18 +239,18 @@ export class Client {
   }
 
   /**
-   * Returns the changes of keys, each once, in the order in which they were applied. If a server fails, the watch
-   * continues at another one. Ends with `signal`, `close()` or an error, or when the loop is left.
+   * Streams key changes, each exactly once and in the order they were applied. If a server fails, the watch resumes on
+   * another server. It stops when you exit the loop, abort `signal` or call `close()`, or if an error occurs.
    */
   watch(options: WatchOptions = {}): AsyncGenerator<Change, void, undefined> {
     return watch(this.#caller, this.#calls, options);
   }
 
   /**
-   * Deletes all keys with this prefix, and returns their number. The prefix is not a pattern. The call scans all keys of
-   * the cluster, and keys that other clients write meanwhile may remain.
-   * Works in steps of up to 1,024 keys, and the options apply to each step. If a step fails, the earlier ones remain
-   * done.
+   * Deletes all keys with this prefix and returns how many were deleted. The prefix is literal, not a pattern.
+   *
+   * This scans every key in the cluster and is not atomic, so keys written concurrently may remain. Keys are deleted in
+   * batches of up to 1,024, and the options apply per batch. If a batch fails, earlier batches are not rolled back.
    */
   async deletePrefix(prefix: Bytes, options: CallOptions = {}): Promise<number> {
     checkCall('deletePrefix', options);
@@ -266,8 +266,8 @@ export class Client {
   }
 
   /**
-   * Returns the parsed JSON value of a key, or undefined if there is none. The type `T` is not checked. Rejects with
-   * `bad-argument` if the value is not valid JSON.
+   * Returns a key's value parsed as JSON, or undefined if the key does not exist. The type `T` is not checked at
+   * runtime. Rejects with `bad-argument` if the value is not valid JSON.
    */
   async getJson<T = unknown>(key: Bytes, options: ReadOptions = {}): Promise<T | undefined> {
     const entry = await this.#getEntry('getJson', key, options, this.#waitInBacklog);
@@ -279,16 +279,18 @@ export class Client {
     return this.set(key, toJson(value), options);
   }
 
-  /** Returns the servers of the cluster, as known to any server. */
+  /** Lists the servers in the cluster, as reported by any one server. */
   async servers(options: CallOptions = {}): Promise<ServerInfo[]> {
     checkCall('servers', options);
     return this.#calls.run('servers', options, (call) => this.#caller.servers(call));
   }
 
   /**
-   * Completes the calls that were made before, and closes all connections. Takes at most one second: calls that are still
-   * running then fail with `closed`, and sent writes with `unknown-outcome`. Watches, scans and new calls fail immediately.
-   * It is not necessary to call this before the process exits.
+   * Waits up to one second for pending calls, then closes all connections. Calls still pending after that reject with
+   * `closed`, or with `unknown-outcome` for writes that were already sent. Watches, scans and new calls fail
+   * immediately.
+   *
+   * An idle client does not keep the process alive unless you enable the `near` cache.
    */
   close(): Promise<void> {
     this.#closing ??= this.#close();

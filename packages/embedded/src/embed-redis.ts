@@ -5,10 +5,11 @@ import { embedWith } from './embed.js';
 import type { EmbeddedOptions, EmbeddedRedis } from './options.js';
 
 /**
- * Starts a node in a worker thread of this process. Resolves when it is ready, which with `expect` is after the
- * instances have discovered each other. It keeps the process alive until `stop`. Rejects with an error that names the
- * option if an option is invalid. When a development server runs the calling module again, the result is the node of
- * its earlier run.
+ * Starts a Redis-compatible node in a worker thread, and resolves once it is ready. With `expect`, that includes
+ * waiting for the instances to discover each other. Rejects if an option is invalid; the error says which option.
+ *
+ * The node keeps the process alive until you call `stop`. If a development server reloads the calling module, the call
+ * returns the node that is already running.
  */
 export function embedRedis(options: EmbeddedOptions = {}): Promise<EmbeddedRedis> {
   return embedWith(options, 'embedRedis', callSiteOf(embedRedis), Accelerator).catch((error: unknown) => {

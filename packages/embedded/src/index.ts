@@ -1,5 +1,5 @@
 /**
- * A Redis inside the application. Each instance of the application is a node, so there is no other server to run.
+ * A Redis-compatible server inside your application. Each instance is a node, so there is no separate server to run.
  *
  * ```ts
  * import { embedRedis } from 'dcache/embedded';

@@ -4,132 +4,179 @@ import type { Logger } from '@dcache/base';
 import type { BackupStatus, ServerStatus } from 'dcache/embedding/application';
 
 export interface EmbeddedOptions {
-  /** Folder for the data. Processes with the same folder share one node. Default: the data is in memory. */
+  /** Data directory. Processes that use the same directory share one node. By default, data is kept in memory. */
   readonly dataDir?: string | undefined;
   /**
-   * When the data in `dataDir` is synced. With `'everysec'`, a crash of the machine loses the writes of about two seconds at most, and a
-   * crash of the process none. It only applies to a single instance. Default `'always'`: before each reply.
+   * When to sync `dataDir` to disk. The default, `'always'`, syncs before each reply. With `'everysec'`, a machine
+   * crash loses up to about two seconds of writes, but a process crash loses nothing. Applies only to a single
+   * instance.
    */
   readonly fsync?: 'always' | 'everysec' | undefined;
-  /** Place of a continuous backup, from which an instance without data starts: `s3://bucket/prefix` or `file:///shared/directory`. Default none. */
+  /**
+   * Location of the continuous backup: `s3://bucket/prefix` or `file:///shared/directory`. An instance that starts
+   * without data restores from it. Default none.
+   */
   readonly backup?: string | undefined;
-  /** Encrypts the backup: 32 random bytes in base64. The first key writes, and all read; `'none'` means plain. Default none. */
+  /**
+   * Backup encryption keys, each 32 random bytes in base64. The first key encrypts, and any key can decrypt. The value
+   * `'none'` means unencrypted. By default, the backup is not encrypted.
+   */
   readonly backupKey?: string | readonly (string | undefined)[] | undefined;
-  /** Time between two uploads, in milliseconds. A crash loses about that much. Default 5,000. */
+  /** Interval between backup uploads, in milliseconds. A crash loses about one interval of writes. Default 5,000. */
   readonly backupIntervalMs?: number | undefined;
-  /** Time for which earlier states can be restored, in milliseconds. Default three days. */
+  /** Retention period for point-in-time recovery, in milliseconds. Default three days. */
   readonly backupRetentionMs?: number | undefined;
-  /** How long a new instance waits for an old one that does not answer through the backup, in milliseconds. Default 10,000. */
+  /**
+   * Failover timeout in milliseconds: how long a new instance waits for the old instance to respond through the backup
+   * before taking over. Default 10,000.
+   */
   readonly backupTakeoverMs?: number | undefined;
-  /** Writes are refused while one has waited this long for its upload, in milliseconds. Default 0: never. */
+  /** Rejects writes while the backup lag exceeds this many milliseconds. Default 0: no limit. */
   readonly backupMaxAgeMs?: number | undefined;
-  /** An instance without data does not start if the place of the backup is empty. Default false. */
+  /** Fails at startup if there is neither local data nor a backup. Default false. */
   readonly backupRequired?: boolean | undefined;
-  /** Returns the credentials for S3. Called again every five minutes. Default: they come from the variables `AWS_*`. */
+  /** Provides S3 credentials, and is called again every five minutes. Defaults to the `AWS_*` environment variables. */
   readonly backupCredentials?: CredentialsProvider | undefined;
   /**
-   * With `'backup'`, instances find each other through the backup, so that a new one joins the running ones instead of
-   * replacing them. Needs `backup` and `secret`. `listen` then defaults to a free port on all interfaces. Default none.
+   * With `'backup'`, instances discover each other through the backup, so a new instance joins the running cluster
+   * instead of replacing it. Requires `backup` and `secret`. `listen` then defaults to a free port on all interfaces.
+   * Default none.
    */
   readonly discovery?: 'backup' | undefined;
-  /** Port for clients on `127.0.0.1`. Default 0: a free port, which a `dataDir` remembers. */
+  /** Client port on `127.0.0.1`. Default 0: selects a free port, and remembers it in `dataDir` if that is set. */
   readonly port?: number | undefined;
   /**
-   * Also opens `port` at this address, such as `'0.0.0.0'`, for workers on other machines of a private network. Needs `secret`.
-   * Default none.
+   * Also accepts clients on `port` at this address, such as `'0.0.0.0'`, so that workers elsewhere on a private network
+   * can connect. Requires `secret`. Default none.
    */
   readonly host?: string | undefined;
   /**
-   * The host names or IP addresses to which workers connect with `rediss://`. `port` then also accepts TLS, with a
-   * certificate from `secret`. Workers trust the output of `dcache certificate`. Default none.
+   * Host names or IP addresses that workers use in `rediss://` URLs. If set, `port` also accepts TLS, using a
+   * certificate derived from `secret`. Workers must trust the CA printed by `dcache certificate`. Default none.
    */
   readonly tlsNames?: string | readonly string[] | undefined;
-  /** Refuses clients of other machines that do not use TLS, also on `streamPort`. Needs `tlsNames`. Default false. */
+  /** Requires TLS for clients on other machines, including on `streamPort`. Requires `tlsNames`. Default false. */
   readonly tlsOnly?: boolean | undefined;
-  /** Address at which the instances meet, `host:port`, for TCP and UDP. Default none: this instance is alone. */
+  /**
+   * Bind address for gossip between instances (TCP and UDP), as `host:port`. By default, the instance runs standalone.
+   */
   readonly listen?: string | undefined;
-  /** Address at which other instances reach this one, `host` or `host:port`. Default: that of `listen`, or of this machine. */
+  /**
+   * Address to advertise to other instances, as `host` or `host:port`. Defaults to the `listen` address, or this
+   * machine's address.
+   */
   readonly advertise?: string | undefined;
-  /** The `listen` addresses of other instances, or a DNS name of all. Without a port, that of `listen` is used. Default none. */
+  /**
+   * The `listen` addresses of other instances, or a DNS name that resolves to all of them. If you omit the port, the
+   * `listen` port is used. Default none.
+   */
   readonly peers?: string | readonly string[] | undefined;
-  /** No cluster is founded before this many instances have met. Required with `peers`. 0 only joins an existing cluster. */
+  /**
+   * Number of instances that must discover each other before they bootstrap a cluster. Required with `peers`. With 0,
+   * the instance only joins an existing cluster.
+   */
   readonly expect?: number | undefined;
   /**
-   * Encrypts gossip, proves the instances to each other, and is the password of clients. At least 16 visible ASCII characters.
-   * Required if other machines can reach `listen`. Without it, every user of this machine can read and change the data.
-   * While it is being changed, give an array: the first secret is used, and all are accepted.
+   * A shared secret that encrypts gossip, authenticates instances to each other, and serves as the client password. It
+   * must have at least 16 visible ASCII characters, and is required if other machines can reach `listen`. Without a
+   * secret, any user on this machine can read and modify the data.
+   *
+   * To rotate the secret, pass an array: the instance uses the first secret and accepts all of them.
    */
   readonly secret?: string | readonly (string | undefined)[] | undefined;
-  /** TCP port on which the instances replicate, for firewalls. Default 0: a free port. */
+  /** TCP port for replication. Set it if your firewall needs a fixed port. Default 0: a free port. */
   readonly streamPort?: number | undefined;
-  /** Memory limit of all keys, in bytes or as text such as `'64mb'`. Only a new cluster uses it. Default 1 GiB, or less in a small container. */
+  /**
+   * Memory limit for all keys, in bytes or as a string such as `'64mb'`. A change takes effect once all instances have
+   * the new value. Default 1 GiB, capped at a quarter of the machine's or container's memory.
+   */
   readonly maxBytes?: number | string | undefined;
-  /** What happens at `maxBytes`. Default `'none'`: writes that need memory fail with `OOM`, and no key is evicted. */
+  /**
+   * Eviction policy when `maxBytes` is reached. Default `'none'`: nothing is evicted, and writes that need more memory
+   * fail with `OOM`.
+   */
   readonly eviction?: 'none' | 'volatile' | 's3fifo' | 'sieve' | undefined;
   /**
-   * The consistency of reads through a socket. Default `'linearizable'`. `'lease'` saves their round trip to another instance, but relies
-   * on clocks of similar speed. `'local'` can return stale values.
+   * Consistency level for reads over a socket. Default `'linearizable'`. `'lease'` avoids a round trip to another
+   * instance, but assumes that clocks run at similar rates. `'local'` can return stale values.
    */
   readonly readConsistency?: 'linearizable' | 'lease' | 'local' | undefined;
-  /** Keyspace notifications, in the letters of Redis, such as `'Ex'`. A `CONFIG SET` replaces it for the cluster. Default none. */
+  /**
+   * Keyspace notifications to send, using the same flags as Redis, such as `'Ex'`. `CONFIG SET` overrides this for the
+   * whole cluster. Default none.
+   */
   readonly notifyKeyspaceEvents?: string | undefined;
-  /** CPU time after which a Lua script is aborted, in milliseconds. Default 1,000. */
+  /** CPU time limit for a Lua script, in milliseconds. Default 1,000. */
   readonly scriptTimeoutMs?: number | undefined;
-  /** Memory for incomplete requests and unread replies of all clients, in bytes or as text. Default `'512mb'`. */
+  /** Total memory for buffering incomplete requests and unread replies, in bytes or as a string. Default `'512mb'`. */
   readonly clientMemory?: number | string | undefined;
-  /** Log entries to leave out, as named in the error of a node that could not apply one. Default none. */
+  /** Log entries to skip. If a node cannot apply an entry, its error message gives the value to use. Default none. */
   readonly skipEntry?: string | readonly string[] | undefined;
-  /** Also serves HTTP on the port: the web UI under `/-/`, `/-/metrics`, and Redis commands under `/-/redis`. Default false. */
+  /**
+   * Also serves HTTP on `port`: the web UI at `/-/`, metrics at `/-/metrics`, and Redis commands at `/-/redis`. Default
+   * false.
+   */
   readonly http?: boolean | undefined;
-  /** A bearer token that can read only `/-/metrics`. At least 16 visible ASCII characters. Default none. */
+  /** A bearer token that grants access to `/-/metrics` only. At least 16 visible ASCII characters. Default none. */
   readonly metricsToken?: string | undefined;
-  /** How long `stop` waits for the clients of this process to disconnect, in milliseconds. Default 5,000, and 3,000 with `backup`. */
+  /**
+   * How long `stop` waits for this process's clients to disconnect, in milliseconds. Default 5,000, or 3,000 with
+   * `backup`.
+   */
   readonly drainMs?: number | undefined;
-  /** Receives the log. Default: warnings and errors go to the console. */
+  /** The logger to use. By default, warnings and errors are written to the console. */
   readonly logger?: Logger | undefined;
-  /** Ends the wait for other instances; `embedRedis` then rejects. No effect after it has resolved. */
+  /**
+   * Cancels the wait for other instances, which makes `embedRedis` reject. Has no effect once `embedRedis` has
+   * resolved.
+   */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** An error of the node. Its `name`, `stack` and `cause` are those from the worker thread. */
+/** An error from the node. Its `name`, `stack` and `cause` are copied from the worker thread. */
 export interface EmbeddedError extends Error {
-  /** Such as `bad-argument`, `address-in-use`, `disk-full` or `superseded`. */
+  /** The error code, such as `bad-argument`, `address-in-use`, `disk-full` or `superseded`. */
   readonly code?: string;
 }
 
 export interface EmbeddedEvents {
   /**
-   * Most instances have lost their memory at the same time, so the cluster has begun again without any key. With a backup: the data goes on
-   * from there, and may lack the last acknowledged writes. After a crash, it is emitted right after `embedRedis` has resolved.
+   * A majority of instances lost their in-memory data at the same time, so the cluster restarted empty. If you have a
+   * backup, the cluster was restored from it instead, and the latest acknowledged writes may be missing. After a crash,
+   * this event is emitted right after `embedRedis` resolves.
    */
   readonly 'data-lost': () => void;
-  /** On the leader: after each upload of the backup, and at each interval while uploads fail or are late. */
+  /** Emitted on the leader after each backup upload, and once per interval while uploads are failing or delayed. */
   readonly backup: (status: BackupStatus) => void;
-  /** A newer instance has taken over the backup. This node refuses all commands and stands by. It can be stopped. */
+  /** A newer instance took over the backup. This node is now a standby and rejects all commands. You can stop it. */
   readonly 'handed-over': () => void;
-  /** The node serves again after a failover or a time as a standby, possibly with other data. Connections stay open through a failover. */
+  /**
+   * The node is serving again after a failover or a period on standby, and its data may have changed. Connections stay
+   * open through a failover, unless they have subscriptions, tracking or a blocked command.
+   */
   readonly resumed: () => void;
   /**
-   * The node cannot continue, and has stopped. Without a listener, this is an uncaught exception. The `code` is `superseded` if its
-   * cluster has met an older one, or has continued without it after a takeover.
+   * The node stopped because of a fatal error. If there is no listener, the error becomes an uncaught exception. The
+   * `code` is `superseded` if the node's cluster discovered an older cluster, or continued without this node after a
+   * takeover.
    */
   readonly error: (error: EmbeddedError) => void;
 }
 
-/** The status of the node, as at `/-/status`. It has only `isReady` if no node answers. */
+/** The node's status, as reported by `/-/status`. If the node does not respond, only `isReady` is set. */
 export interface EmbeddedStatus extends Partial<ServerStatus> {
   readonly isReady: boolean;
 }
 
-/** Serves a request of `node:http`, Express or Connect. Calls `next` for the paths of the application. */
+/** A request handler for `node:http`, Express or Connect. Calls `next` for paths that it does not handle. */
 export type NodeHandler = (request: IncomingMessage, response: ServerResponse, next?: () => void) => void;
 
-/** Serves a request of Next.js, SvelteKit, Hono and others that use the Fetch API. */
+/** A request handler for Next.js, SvelteKit, Hono and other frameworks that use the Fetch API. */
 export type FetchHandler = (request: Request) => Promise<Response>;
 
-/** A Redis in this process. */
+/** A Redis-compatible node embedded in this process. */
 export interface EmbeddedRedis {
-  /** The address for the clients of this process, with the password. It stays the same until `stop`. */
+  /** The connection URL for clients in this process, including the password. It does not change until `stop`. */
   readonly url: string;
   readonly host: string;
   readonly port: number;
@@ -139,19 +186,31 @@ export interface EmbeddedRedis {
   once<Name extends keyof EmbeddedEvents>(event: Name, listener: EmbeddedEvents[Name]): this;
   off<Name extends keyof EmbeddedEvents>(event: Name, listener: EmbeddedEvents[Name]): this;
   /**
-   * Lets a client of ioredis or node-redis answer the reads of a cache from the memory of this process, at the level `lease`. Returns
-   * the same client. It must be connected to `url`. Its duplicates are accelerated, too.
+   * Makes an ioredis or node-redis client serve cache reads directly from this process's memory, at the `lease`
+   * consistency level. The client must be connected to `url`. Returns the same client; its duplicates are also
+   * accelerated.
    */
   accelerate<Client extends object>(client: Client): Client;
-  /** For a health check. Never rejects: `isReady` is false if the node has no leader, stops, or does not answer within 2 s. */
+  /**
+   * Returns the node's status for health checks. Never rejects: `isReady` is false if the node has no leader, is
+   * shutting down, or does not respond within 2 s.
+   */
   status(): Promise<EmbeddedStatus>;
-  /** The metrics of the node in the text format of Prometheus, without those of the process. Rejects if no node answers. */
+  /**
+   * Returns the node's metrics in Prometheus text format, excluding process metrics. Rejects if the node does not
+   * respond.
+   */
   metrics(): Promise<string>;
-  /** Serves the web UI and the metrics below `path`, such as `'/admin/redis'`. Needs `http` and `secret`. */
+  /**
+   * Returns a handler that serves the web UI and metrics under `path`, such as `'/admin/redis'`. Requires `http` and
+   * `secret`.
+   */
   nodeHandler(path: string): NodeHandler;
-  /** As `nodeHandler`, for the Fetch API. */
+  /** Like `nodeHandler`, but for the Fetch API. */
   fetchHandler(path: string): FetchHandler;
-  /** Waits until the clients of this process have disconnected, hands over the leadership, and leaves the cluster. */
+  /**
+   * Shuts down gracefully: waits for this process's clients to disconnect, transfers leadership and leaves the cluster.
+   */
   stop(): Promise<void>;
   [Symbol.asyncDispose](): Promise<void>;
 }

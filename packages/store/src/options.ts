@@ -3,12 +3,12 @@ import { type KeyHash, seededHash } from './hashing/hash.js';
 import type { StoreSharing } from './sharing/sharing.js';
 
 /**
- * Which entries are evicted when the store is full.
- * - `s3fifo`: a small queue in front of the main one, and a list of evicted keys (Yang et al., SOSP 2023).
- * - `sieve`: another name for `s3fifo`.
- * - `fifo`: the oldest entries.
- * - `volatile`: only entries with an expiry time, by CLOCK. Without them, as `none`.
- * - `none`: no entries. A write that does not fit is refused with `'full'`.
+ * Determines which entries are evicted when the store is full.
+ * - `s3fifo`: uses a small queue in front of the main queue, and a list of evicted keys (Yang et al., SOSP 2023).
+ * - `sieve`: an alias for `s3fifo`.
+ * - `fifo`: evicts the oldest entries.
+ * - `volatile`: evicts only entries with a TTL, using CLOCK. If there are no such entries, behaves like `none`.
+ * - `none`: evicts nothing. A write that does not fit is rejected with `'full'`.
  */
 export type EvictionPolicy = 'sieve' | 's3fifo' | 'fifo' | 'volatile' | 'none';
 

@@ -1,8 +1,8 @@
 import { withoutSecrets } from './secret-text.js';
 
 /**
- * An invalid key, value or option, which is an error of the calling program. The message contains its name, its value
- * and the valid values. The operation had no effect.
+ * Thrown when you pass an invalid key, value or option. The message gives the argument's name, the value received and
+ * the accepted values. The operation had no effect.
  */
 export class ArgumentError extends TypeError {
   readonly code = 'bad-argument';

@@ -11,7 +11,7 @@ export interface Clock {
   after(delayMs: number, run: () => void): () => void;
   /** Calls `run` every `intervalMs`. Returns a function that stops this. Does not keep the process alive. */
   every(intervalMs: number, run: () => void): () => void;
-  /** Without it, each timer fires by itself. */
+  /** Coalesces timers. If undefined, each timer fires independently. */
   readonly beat?: Beat | undefined;
 }
 

@@ -10,7 +10,7 @@ interface Instance {
   addHook(name: 'onClose', hook: () => Promise<void>): unknown;
 }
 
-/** The property that the plugin adds to a server. A program can declare `cache` with another type. */
+/** The property that the plugin adds to the server. You can declare `cache` with a different type. */
 export interface WithCache {
   readonly cache: Cache<unknown>;
 }
@@ -20,19 +20,19 @@ declare module 'fastify' {
 }
 
 export interface FastifyBcacheOptions extends CacheOptions {
-  /** An existing cache. It is not closed with the server. */
+  /** An existing cache to use. The plugin does not close it when the server closes. */
   readonly cache?: Cache<unknown> | undefined;
-  /** The name of the server's property for the cache. Default `'cache'`. */
+  /** Name of the server property that holds the cache. Default `'cache'`. */
   readonly decorator?: string | undefined;
-  /** An option of Fastify for `register`. */
+  /** Fastify's standard `register` option. */
   readonly prefix?: string | undefined;
   readonly logLevel?: string | undefined;
   readonly logSerializers?: object | undefined;
 }
 
 /**
- * A Fastify plugin. It opens a cache as `server.cache` when the server starts, and closes it with the server. Other
- * plugins can name `bcache` in their `dependencies`.
+ * A Fastify plugin that opens a cache as `server.cache` at startup and closes it when the server closes. Other plugins
+ * can list `bcache` in their `dependencies`.
  *
  * ```ts
  * await server.register(fastifyBcache, { listen: '0.0.0.0:12345', peers: ['10.0.0.2:12345'] });

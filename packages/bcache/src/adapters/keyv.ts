@@ -7,15 +7,15 @@ import { exactMs } from '../arguments/duration.js';
 type Stored<T> = T | undefined;
 
 /**
- * A store for Keyv 5 and 6, which cache-manager, NestJS and cacheable use. For a Keyv with a namespace, a key in the
- * cache is `namespace:key`, and `clear` deletes only the keys of this namespace.
+ * A storage adapter for Keyv 5 and 6, and therefore for cache-manager, NestJS and cacheable. If the Keyv instance has a
+ * namespace, keys are stored as `namespace:key`, and `clear` deletes only the keys in that namespace.
  *
  * ```ts
  * const keyv = new Keyv({ store: new KeyvBcache(cache), namespace: 'users' });
  * ```
  */
 export class KeyvBcache extends EventEmitter {
-  /** Keyv 5 only iterates over stores whose url has a scheme that it knows. */
+  /** Keyv 5 enables iteration only for stores whose URL scheme it recognizes. */
   readonly opts: { readonly dialect: string; readonly url: string } = { dialect: 'bcache', url: 'bcache:like-redis' };
   /** Set by Keyv. */
   namespace: string | undefined = undefined;
@@ -37,8 +37,8 @@ export class KeyvBcache extends EventEmitter {
   }
 
   /**
-   * Only Keyv 6 reads this property, before anything else. So the getter detects the version. Undefined means that
-   * times to live are relative.
+   * Only Keyv 6 reads this property, and it does so first, which lets the getter detect the Keyv version. Returning
+   * undefined tells Keyv that TTLs are relative.
    */
   get capabilities(): undefined {
     this.#isVersion6 = true;
@@ -56,7 +56,7 @@ export class KeyvBcache extends EventEmitter {
     return names.map((name) => found.get(name) as Stored<T>);
   }
 
-  /** `ttl` is in milliseconds. Without it, the value never expires. */
+  /** Stores a value. `ttl` is in milliseconds; if you omit it, the value never expires. */
   async set(key: string, value: unknown, ttl?: number): Promise<boolean> {
     this.#cache.set(this.#keyOf(key), value, ttl === undefined ? {} : { ttl: exactMs(ttl) });
     return true;
@@ -78,7 +78,10 @@ export class KeyvBcache extends EventEmitter {
     return this.#cache.delete(this.#keyOf(key));
   }
 
-  /** Returns whether this node held the keys: for Keyv 6 each of them, for Keyv 5 any. */
+  /**
+   * Deletes the keys. With Keyv 6, reports for each key whether this node held it. With Keyv 5, reports whether it held
+   * any.
+   */
   async deleteMany(keys: readonly string[]): Promise<boolean | boolean[]> {
     const deleted = keys.map((key) => this.#cache.delete(this.#keyOf(key)));
     return this.#isVersion6 ? deleted : deleted.includes(true);
@@ -89,7 +92,7 @@ export class KeyvBcache extends EventEmitter {
     else this.#cache.deletePrefix(`${this.namespace}:`);
   }
 
-  /** Returns the keys without the prefix that the store adds, with their values. */
+  /** Iterates over key-value pairs. Keys do not include the prefix that this store adds. */
   async *iterator(): AsyncGenerator<[key: string, value: unknown]> {
     const start = this.#prefixes && this.namespace !== undefined ? this.namespace.length + 1 : 0;
     for (const key of this.#keys()) {
@@ -98,7 +101,7 @@ export class KeyvBcache extends EventEmitter {
     }
   }
 
-  /** Does nothing, because the cache belongs to the program. */
+  /** Does nothing. Your application owns the cache and is responsible for closing it. */
   async disconnect(): Promise<void> {}
 
   *#keys(): Generator<string> {

@@ -4,7 +4,7 @@ import { type NextCacheSource, openNextCache } from './next-cache.js';
 import { NextTags } from './next-tags.js';
 import { toNextMs } from './next-time.js';
 
-/** For how long Next.js treats an entry as fresh, and for how long it serves it at all, in seconds. */
+/** How long Next.js treats an entry as fresh, and how long it may serve the entry at all, in seconds. */
 interface CacheControl {
   readonly revalidate: number | false;
   readonly expire?: number | undefined;
@@ -54,15 +54,15 @@ export interface NextIsrCacheHandler {
 const tagsHeader = 'x-next-cache-tags';
 
 /**
- * Returns a class for `cacheHandler` in next.config.js. It caches ISR pages, routes, images, and the results of
- * `fetch`. All servers share these entries, and a tag or path that one server revalidates is revalidated on all.
+ * Returns a class to use as `cacheHandler` in next.config.js. It caches ISR pages, routes, images and `fetch` results.
+ * All servers share these entries, and revalidating a tag or path on one server revalidates it everywhere.
  *
  * ```ts
  * // isr-handler.mjs
  * export default nextIsrCacheHandler({ listen: '0.0.0.0:12345', peers: ['10.0.0.2:12345'], maxBytes: '256mb' });
  * ```
  *
- * Next.js creates an instance for each request. All instances share the cache.
+ * Next.js creates one instance per request. All instances share the same cache.
  */
 export function nextIsrCacheHandler(
   source: NextCacheSource,

@@ -15,7 +15,7 @@ export interface NextCacheEntry {
   value: ReadableStream<Uint8Array>;
   tags: string[];
   stale: number;
-  /** Milliseconds since 1970. */
+  /** Unix time in milliseconds. */
   timestamp: number;
   expire: number;
   revalidate: number;
@@ -38,15 +38,15 @@ interface Kept extends Omit<NextCacheEntry, 'value'> {
 const longestSeconds = 10 * 365 * 86_400;
 
 /**
- * Returns a handler for `cacheHandlers` in next.config.js. All servers share the rendered entries, and a tag that one
- * server revalidates is revalidated on all.
+ * Returns a handler for `cacheHandlers` in next.config.js. All servers share the rendered entries, and revalidating a
+ * tag on one server revalidates it everywhere.
  *
  * ```ts
  * // cache-handler.mjs
  * export default nextCacheHandler({ listen: '0.0.0.0:12345', peers: ['10.0.0.2:12345'], maxBytes: '256mb' });
  * ```
  *
- * `source` can be an existing cache. But the workers of `next build` cannot open a cache that listens.
+ * You can also pass an existing cache as `source`, but `next build` workers cannot open a cache that listens on a port.
  */
 export function nextCacheHandler(source: NextCacheSource): NextCacheHandler {
   const stores = openNextCache(source).then((cache) => ({

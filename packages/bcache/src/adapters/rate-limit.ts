@@ -18,14 +18,14 @@ interface Hits {
 }
 
 /**
- * A store for express-rate-limit, version 7 and later. All nodes count together.
+ * A store for express-rate-limit 7 and later. Request counts are shared across all nodes.
  *
  * ```ts
  * app.use(rateLimit({ store: new ExpressRateLimitStore(cache, 'api'), limit: 100, windowMs: 60_000, standardHeaders: 'draft-8' }));
  * ```
  */
 export class ExpressRateLimitStore {
-  /** The library uses it to detect requests that are counted twice. */
+  /** Used by express-rate-limit to detect double-counted requests. */
   readonly prefix: string;
   readonly localKeys = false;
   readonly #counters: RateCounters;
@@ -38,7 +38,7 @@ export class ExpressRateLimitStore {
     this.prefix = `${name}:`;
   }
 
-  /** Called by the library. */
+  /** Called by express-rate-limit. */
   init({ windowMs, limit, skipFailedRequests, skipSuccessfulRequests }: ExpressOptions): void {
     this.#windowMs = windowMs;
     // The library subtracts the requests that it skips, even if they were refused. So refused requests must be counted.
@@ -87,7 +87,7 @@ interface FastifyHits {
 
 type Callback = (error: Error | null, hits?: FastifyHits) => void;
 
-/** A store as `@fastify/rate-limit` uses it. */
+/** The store interface that `@fastify/rate-limit` expects. */
 export interface FastifyRateLimitStore {
   incr(key: string, callback: Callback, timeWindow: number, max: number): void;
   read(key: string, callback: Callback): void;
@@ -96,7 +96,7 @@ export interface FastifyRateLimitStore {
 }
 
 /**
- * A store for `@fastify/rate-limit`, version 10 and later. All nodes count together.
+ * Returns a store for `@fastify/rate-limit` 10 and later. Request counts are shared across all nodes.
  *
  * ```ts
  * await server.register(rateLimit, { store: fastifyRateLimitStore(cache, 'api'), max: 100, timeWindow: '1 minute' });
@@ -154,7 +154,7 @@ function limiterOf({ routeInfo, max, timeWindow, keyGenerator, nameSpace }: Fast
   return createHash('sha256').update(JSON.stringify(parts)).digest('base64url').slice(0, 16);
 }
 
-/** A Fastify reply, as the hook uses it. */
+/** The part of a Fastify reply that the hook uses. */
 interface Reply {
   getHeader(name: string): unknown;
   header(name: string, value: string): unknown;
@@ -162,8 +162,8 @@ interface Reply {
 }
 
 /**
- * An `onSend` hook for Fastify. It adds the fields `RateLimit` and `RateLimit-Policy` of the present IETF draft
- * (draft-ietf-httpapi-ratelimit-headers-10), made of those of `@fastify/rate-limit`, and removes the latter.
+ * A Fastify `onSend` hook that replaces the headers set by `@fastify/rate-limit` with the `RateLimit` and
+ * `RateLimit-Policy` headers defined in draft-ietf-httpapi-ratelimit-headers-10.
  *
  * ```ts
  * server.addHook('onSend', rateLimitHeaders);

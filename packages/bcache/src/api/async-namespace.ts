@@ -9,9 +9,9 @@ import type { CounterOptions } from './namespace-options.js';
 export type Recover<V> = (keys: readonly string[]) => Promise<ReadonlyMap<string, V>>;
 
 /**
- * The methods of a cache that also find what only the second tier has, after an eviction or a restart. Each takes the
- * same arguments as the method of the cache with the same name, and returns a promise. Without a `store`, it does the
- * same as that method.
+ * Asynchronous cache methods that fall back to the second tier, so they still find a value after an eviction or
+ * restart. Each method accepts the same arguments as its synchronous counterpart and returns a promise. Without a
+ * `store`, the results are the same.
  *
  * ```ts
  * const session = await cache.async.get(id);
@@ -27,7 +27,7 @@ export class AsyncNamespace<V> {
     this.#recover = recover;
   }
 
-  /** Returns the fresh value, or undefined. */
+  /** Returns the value, or undefined if the key is missing or expired. */
   async get<T extends V = V>(key: string): Promise<T | undefined> {
     const held = this.#held.get(key);
     if (isComplete(held)) return held as T;
@@ -35,7 +35,7 @@ export class AsyncNamespace<V> {
     return (found.has(key) ? found.get(key) : held) as T | undefined;
   }
 
-  /** Returns the values of the keys that have one. */
+  /** Returns a Map of keys to values. Missing keys are omitted. */
   async getMany(keys: Iterable<string>): Promise<Map<string, V>> {
     const all = typeof keys === 'string' ? keys : [...new Set(keys)];
     const held = this.#held.getMany(all);
@@ -44,24 +44,26 @@ export class AsyncNamespace<V> {
     return new Map(present.map((key) => [key, (found.has(key) ? found : held).get(key)!]));
   }
 
-  /** Whether there is a fresh value. */
+  /** Returns whether the key has an unexpired value. */
   async has(key: string): Promise<boolean> {
     return (await this.#recover([key])).has(key) || this.#held.has(key);
   }
 
-  /** Returns how many milliseconds the value stays fresh: Infinity without a limit, undefined without a value. */
+  /**
+   * Returns the remaining TTL in milliseconds, Infinity if the value never expires, or undefined if the key is missing.
+   */
   async ttl(key: string): Promise<number | undefined> {
     await this.#recover([key]);
     return this.#held.ttl(key);
   }
 
-  /** Sets a new time to live for a value. Returns whether there was a fresh value. */
+  /** Sets a new TTL. Returns whether the key had an unexpired value. */
   async touch(key: string, ttl?: Duration): Promise<boolean> {
     await this.#recover([key]);
     return this.#held.touch(key, ttl);
   }
 
-  /** Adds to a number and returns the sum. */
+  /** Increments a counter and returns its new value. */
   async increment(key: string, by = 1, options?: CounterOptions | Duration): Promise<number> {
     await this.#recover([key]);
     return this.#held.increment(key, by, options);

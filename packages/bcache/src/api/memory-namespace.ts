@@ -14,11 +14,11 @@ import { type CounterOptions, counterNames, iterable, maxKeyLength, noKey } from
 import { type NamespaceStats, statsOf } from './namespace-stats.js';
 
 /**
- * The methods of a namespace that see the memory of this process only. Each returns at once. Its changes reach all other
- * nodes soon.
+ * The synchronous methods of a namespace. They use only this process's memory, and changes replicate to other nodes in
+ * the background.
  *
- * All fields are private, so that `JSON.stringify`, `util.inspect` and error reporters show no values: a handler that
- * returns `cache.set(…)` would otherwise send all of them to its client.
+ * All fields are private so that `JSON.stringify`, `util.inspect` and error reporters cannot expose cached values.
+ * Otherwise, a request handler that returns `cache.set(…)` would send the whole cache to its client.
  */
 export class MemoryNamespace<V> {
   readonly #name: string;
@@ -42,7 +42,7 @@ export class MemoryNamespace<V> {
     this.#defaults = defaults;
   }
 
-  /** `''` for the namespace of the cache itself. */
+  /** The namespace's name, or `''` for the root namespace. */
   get name(): string {
     return this.#name;
   }
@@ -66,8 +66,8 @@ export class MemoryNamespace<V> {
   }
 
   /**
-   * Returns the fresh value, or undefined. The type `T` is not checked. The value is frozen, unless the cache has
-   * another option `copy`: copy it to change it.
+   * Returns the value, or undefined if the key is missing or expired. The type `T` is not checked at runtime. With the
+   * default `copy` option the value is frozen, so copy it before you modify it.
    */
   get<T extends V = V>(key: string): T | undefined {
     if (typeof key !== 'string') throw noKey(key);
@@ -80,13 +80,13 @@ export class MemoryNamespace<V> {
     return value;
   }
 
-  /** The same as `get`, without an effect on statistics, events and eviction. */
+  /** Like `get`, but does not affect statistics, events or eviction order. */
   peek(key: string): V | undefined {
     const slot = this.#find(key);
     return slot < 0 ? undefined : (this.#entries.valueAt(slot) as V);
   }
 
-  /** Whether there is a fresh value. Has no effect on statistics and eviction. */
+  /** Returns whether the key has an unexpired value. Does not affect statistics or eviction order. */
   has(key: string): boolean;
   has(key: string, extra?: unknown, third?: unknown): boolean {
     if (extra !== undefined) warnOfExtraArgument(this.#driver.reporter, 'has', third);
@@ -94,8 +94,10 @@ export class MemoryNamespace<V> {
   }
 
   /**
-   * Stores a value on this node at once, and on all others soon. A `ttl` of 0 or less deletes the key. Throws a
-   * `CacheError` `too-large`, which also deletes the outdated value. `not-cloneable` and an `ArgumentError` change nothing.
+   * Stores a value on this node immediately and replicates it in the background. A `ttl` of 0 or less deletes the key.
+   *
+   * If the value is too large, deletes the old value and throws a `CacheError` with code `too-large`. A `not-cloneable`
+   * error or an `ArgumentError` leaves the cache unchanged.
    */
   set(key: string, value: V, options?: SetOptions | Duration): this;
   set(key: string, value: V, options?: SetOptions | Duration, extra?: unknown): this {
@@ -118,9 +120,9 @@ export class MemoryNamespace<V> {
   }
 
   /**
-   * Adds to a number and returns the sum. Concurrent calls on several nodes add up. A key without a value starts at 0.
-   * Its `ttl` starts with the first call and is not extended by later ones, as a rate limit needs it. The value is an
-   * ordinary number; `set` and `delete` end the previous count.
+   * Increments a counter and returns its new value. A missing key starts at 0, and concurrent increments on different
+   * nodes are all counted. The `ttl` starts with the first call and is not extended by later calls, which suits rate
+   * limiting. You can read the counter like any other number. `set` and `delete` discard the previous count.
    */
   increment(key: string, by = 1, options?: CounterOptions | Duration): number {
     this.check(key);
@@ -146,8 +148,8 @@ export class MemoryNamespace<V> {
   }
 
   /**
-   * Deletes all keys that begin with `prefix`, on all nodes. Returns how many of them this node held. It visits every
-   * key of the namespace. If you need it often, use a tag.
+   * Deletes all keys that start with `prefix`, on all nodes. Returns how many of them this node held. This scans the
+   * whole namespace, so prefer tags for frequent invalidation.
    */
   deletePrefix(prefix: string): number;
   deletePrefix(prefix: string, extra?: unknown, third?: unknown): number {
@@ -161,7 +163,9 @@ export class MemoryNamespace<V> {
     return this.#change((replica) => replica.deletePrefix(this.#space, prefix));
   }
 
-  /** Returns how many milliseconds the value stays fresh: Infinity without a limit, undefined without a value. */
+  /**
+   * Returns the remaining TTL in milliseconds, Infinity if the value never expires, or undefined if the key is missing.
+   */
   ttl(key: string): number | undefined {
     const slot = this.#find(key);
     if (slot < 0 || !this.#entries.holdsValue(this.#space, key)) return undefined;
@@ -171,9 +175,9 @@ export class MemoryNamespace<V> {
   }
 
   /**
-   * Sets a new time to live for a value on all nodes, and changes nothing else. Default: the `ttl` of the cache. 0 or
-   * less deletes the key. Returns whether there was a fresh value. Counters are refused, because their time starts with
-   * the first change.
+   * Sets a new TTL on all nodes without changing the value. `ttl` defaults to the cache's `ttl`; 0 or less deletes the
+   * key. Returns whether the key had an unexpired value. Throws for a counter, whose TTL is fixed by the first
+   * increment.
    */
   touch(key: string, ttl?: Duration): boolean {
     this.check(key);
@@ -187,7 +191,7 @@ export class MemoryNamespace<V> {
     );
   }
 
-  /** Deletes all keys of this namespace on all nodes. */
+  /** Deletes all keys in this namespace, on all nodes. */
   clear(): void;
   clear(extra?: unknown): void {
     if (extra !== undefined) warnOfExtraArgument(this.#driver.reporter, 'clear');
@@ -195,7 +199,7 @@ export class MemoryNamespace<V> {
     this.#change((replica) => replica.clear(this.#space));
   }
 
-  /** Returns the values of the keys that have one. */
+  /** Returns a Map of keys to values. Missing keys are omitted. */
   getMany(keys: Iterable<string>): Map<string, V> {
     this.checkOpen();
     const found = new Map<string, V>();
@@ -206,7 +210,7 @@ export class MemoryNamespace<V> {
     return found;
   }
 
-  /** Calls `set` for each entry. If one throws, the entries before it stay. */
+  /** Calls `set` for each entry. This is not atomic: if an entry throws, earlier entries remain stored. */
   setMany(entries: Iterable<readonly [key: string, value: V]>, options?: SetOptions | Duration): this {
     this.checkOpen();
     for (const entry of iterable('setMany', '[key, value]', entries)) {
@@ -216,7 +220,7 @@ export class MemoryNamespace<V> {
     return this;
   }
 
-  /** Returns how many of the keys this node held. */
+  /** Deletes the keys on all nodes. Returns how many of them this node held. */
   deleteMany(keys: Iterable<string>): number;
   deleteMany(keys: Iterable<string>, extra?: unknown, third?: unknown): number {
     if (extra !== undefined) warnOfExtraArgument(this.#driver.reporter, 'deleteMany', third);
@@ -226,7 +230,7 @@ export class MemoryNamespace<V> {
     return count;
   }
 
-  /** Iterates over the keys with a fresh value, in any order. */
+  /** Iterates over unexpired keys, in no particular order. */
   keys(): IterableIterator<string>;
   keys(extra?: unknown): IterableIterator<string> {
     if (extra !== undefined) warnOfExtraArgument(this.#driver.reporter, 'keys');
@@ -234,7 +238,7 @@ export class MemoryNamespace<V> {
     return this.#entries.keysOf(this.#space);
   }
 
-  /** Deletes all values with one of the tags, on all nodes. Each namespace has its own tags. */
+  /** Deletes every value that has any of the given tags, on all nodes. Tags are scoped to their namespace. */
   invalidateTags(tags: string | readonly string[]): void;
   invalidateTags(tags: string | readonly string[], extra?: unknown, third?: unknown): void {
     if (extra !== undefined) warnOfExtraArgument(this.#driver.reporter, 'invalidateTags', third);
@@ -245,14 +249,14 @@ export class MemoryNamespace<V> {
     });
   }
 
-  /** The figures of this namespace on this node. */
+  /** Returns this node's statistics for the namespace. */
   stats(): NamespaceStats {
     return statsOf(this.#space);
   }
 
   /**
-   * Frees the namespace and its values on this node. After that, the methods of this object throw `closed`. The other
-   * nodes keep their values. Call `clear` before it to delete them everywhere.
+   * Releases the namespace and its values on this node. Later calls on this object throw a `closed` error. Other nodes
+   * keep their values; to delete the values everywhere, call `clear` first.
    */
   async close(): Promise<void> {
     if (this.#isClosed || this.#driver.isClosed) return;

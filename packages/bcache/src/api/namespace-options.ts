@@ -5,24 +5,25 @@ import { defaultNames, type FillOptions, type SetOptions } from '../fill/options
 
 export interface NamespaceOptions extends Omit<FillOptions, 'signal' | 'tags'> {
   /**
-   * `invalidate`: values stay on the node that loaded them, and a write removes them from the other nodes. Default
-   * `replicate`.
+   * With `invalidate`, values stay on the node that loaded them, and a write invalidates the key on other nodes.
+   * Default `replicate`.
    */
   readonly mode?: SpaceMode | undefined;
   /**
-   * Limits of its own, in place of those of the cache. Its entries then evict only each other. Use this for bulk data,
-   * or for data that bulk data must not evict. Default: it shares the limits of the cache.
+   * Gives the namespace its own limits, so that its entries evict only each other. Use this to isolate bulk data, or to
+   * protect important entries from it. By default, the namespace shares the cache's limits.
    */
   readonly maxKeys?: number | undefined;
   readonly maxBytes?: number | string | undefined;
   /**
-   * Part of the name: `namespace('users', { version: 2 })` is `namespace('users@v2')`. Change it with the shape of the
-   * values. During a deployment, old and new processes then do not read each other's values. Default none.
+   * A version to append to the name: `namespace('users', { version: 2 })` is the same as `namespace('users@v2')`.
+   * Change it when the shape of your values changes, so that old and new processes do not read each other's values
+   * during a deployment. Default none.
    */
   readonly version?: number | string | undefined;
 }
 
-/** The type of a filled value: that of the cache, or that of the filler's result if the cache has none. */
+/** The type of a filled value: the cache's value type, or the filler's return type if the cache is untyped. */
 export type Filled<V, T> = unknown extends V ? T : V;
 
 export type CounterOptions = Pick<SetOptions, 'ttl'>;

@@ -1,6 +1,6 @@
 import type { Space, SpaceCounters } from '../core/memory/space.js';
 
-/** The content of a namespace on one node, and counts since the start. */
+/** A namespace's current size on this node, and its counters since startup. */
 export interface NamespaceStats extends Readonly<SpaceCounters> {
   readonly keys: number;
   /** Size of keys, tags and encoded values. */

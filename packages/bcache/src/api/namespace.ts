@@ -21,18 +21,18 @@ import { MemoryNamespace } from './memory-namespace.js';
 import { type Filled, fillOptions, iterable, type NamespaceOptions, namespaceNames } from './namespace-options.js';
 
 /**
- * Keys and values under one name. The methods that return a promise may wait for fillers, other nodes and the second
- * tier. All others never leave the process.
+ * A named set of keys and values. Methods that return a promise may wait for fillers, other nodes or the second tier.
+ * Synchronous methods never wait for the network.
  *
- * A wrong argument or option is an `ArgumentError`. After `close`, every method throws a `CacheError` `closed`, or
- * rejects with it.
+ * An invalid argument or option causes an `ArgumentError`. After `close`, every method throws or rejects with a
+ * `CacheError` with code `closed`.
  */
 export class Namespace<V = unknown> extends MemoryNamespace<V> {
   #async: AsyncNamespace<V> | undefined;
 
   /**
-   * The methods for values that may be in the second tier only. All other methods that return a value at once see the
-   * memory of this process, and those that return a promise also the second tier.
+   * Asynchronous methods that also find values stored only in the second tier. As a rule, synchronous methods see only
+   * this process's memory, while methods that return a promise also check the second tier.
    */
   get async(): AsyncNamespace<V> {
     this.#async ??= new AsyncNamespace(this, async (keys) => {
@@ -43,12 +43,12 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
   }
 
   /**
-   * Changes a value and returns the new one. No change is lost if several nodes update a key at the same time: the
-   * functions run one after the other, and each gets the result of the one before. `updater` gets a copy of the value
-   * that it may change, or undefined for a missing key. If it returns undefined, the key is deleted.
+   * Performs a read-modify-write and returns the new value. Concurrent updates from different nodes are not lost: the
+   * updaters run one at a time, and each receives the previous result. `updater` receives a mutable copy of the value,
+   * or undefined if the key is missing. Return undefined to delete the key.
    *
-   * The value keeps its `ttl`, `grace` and `tags`, unless `options` contain others. Rejects with the error of `updater`;
-   * then nothing has changed. If a node fails meanwhile, `updater` can run again.
+   * The value keeps its `ttl`, `grace` and `tags` unless you override them in `options`. If `updater` throws, the call
+   * rejects with that error and the value is unchanged. `updater` may run again if a node fails during the update.
    */
   update<T extends V = V>(key: string, updater: SureUpdater<T>, options?: UpdateOptions | Duration): Promise<T>;
   update<T extends V = V>(key: string, updater: Updater<T>, options?: UpdateOptions | Duration): Promise<T | undefined>;
@@ -82,15 +82,17 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
   }
 
   /**
-   * Returns the value, or calls `filler` and stores its result. One filler runs for all concurrent callers: in this
-   * process, and in the whole cluster while its members agree on the living ones. During a partition, one runs on each
-   * side.
+   * Returns the cached value. On a miss, calls `filler` and stores its result (read-through caching).
    *
-   * Rejects with the error of the filler, unless there is an expired value within its grace; with `fill-timeout`; with
-   * the reason of `signal`; or with `closed`. If a peer fails, this node runs the filler itself. The options, which may be
-   * a time to live alone, are checked only if there is no fresh value.
+   * Concurrent callers share one filler call (single-flight), which prevents a cache stampede. This applies across the
+   * whole cluster as long as the nodes agree on which members are alive. During a network partition, one filler runs on
+   * each side. If a peer fails, this node runs the filler itself.
    *
-   * In a cache without a type of its own, the result has the type of what the filler returns.
+   * If the filler fails, the call rejects with its error, unless a stale value is still within its grace period. It can
+   * also reject with `fill-timeout`, `closed`, or the abort reason of `signal`.
+   *
+   * You can pass a TTL instead of an options object. Options are validated only if there is no fresh value. In an
+   * untyped cache, the result has the filler's return type.
    */
   getOrSet<T extends V>(key: string, filler: SureFiller<T>, options?: FillOptions | Duration): Promise<Filled<V, T>>;
   getOrSet<T extends V>(
@@ -112,9 +114,9 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
   }
 
   /**
-   * Returns the values of all keys that have one. `filler` is called once, with the keys that are missing and that no
-   * other caller or node fills at the moment. The result also contains the values of those. `options` are those of
-   * `getOrSet`, for each value.
+   * The batch version of `getOrSet`. Calls `filler` once with the missing keys, excluding any that another caller or
+   * node is already filling. The result contains every key that has a value, including keys filled elsewhere. `options`
+   * are the same as for `getOrSet` and apply to each value.
    */
   getOrSetMany<T extends V = V>(
     keys: Iterable<string>,
@@ -140,7 +142,7 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
     return new Map(all.flatMap((key) => (found.has(key) ? [[key, found.get(key)!]] : [])));
   }
 
-  /** The same as `getOrSet`, with a time to live instead of options. */
+  /** Like `getOrSet`, but accepts a TTL instead of options. */
   getWithFiller(key: string, filler: SureFiller<V>, ttl?: Duration): Promise<V>;
   getWithFiller(key: string, filler: Filler<V>, ttl?: Duration): Promise<V | undefined>;
   getWithFiller(key: string, filler: Filler<V>, ttl?: Duration): Promise<V | undefined> {
@@ -148,12 +150,14 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
   }
 
   /**
-   * Returns a function that caches the results of `load`. The default key consists of the function's name, a hash of
-   * its source, and its arguments. `name` replaces the first two, and `key` all of them. One of both is required if the
-   * default is ambiguous: for a function without a name, and for two functions with the same source. `key` is required
-   * for arguments that are functions or hide their data.
+   * Memoizes `load`: returns a function that caches its results. By default, the cache key is built from the function's
+   * name, a hash of its source code, and its arguments. Set `name` to replace the name and hash, or `key` to build the
+   * whole key yourself.
    *
-   * `delete` of the returned function takes the same arguments, and deletes their result.
+   * You must set `name` or `key` if the function is anonymous, or if two functions have the same source. You must set
+   * `key` if an argument is a function or an object that hides its data.
+   *
+   * To invalidate a result, call `delete` on the returned function with the same arguments.
    */
   wrap<A extends readonly unknown[], T extends V = V, B extends A = A>(
     load: (...args: A) => T | Promise<T>,
@@ -176,7 +180,9 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
     return wrapFunction(target, load, fillOptions(options) ?? {});
   }
 
-  /** Returns the keys under another name, in the same memory. All nodes should pass the same options for a name. */
+  /**
+   * Returns a namespace: a separate set of keys in the same cache. Use the same options for a given name on all nodes.
+   */
   namespace<T = V>(name: string, options: NamespaceOptions = {}): Namespace<T> {
     if (typeof name !== 'string' || name === '' || name.length > 1024)
       throw new ArgumentError(`namespace takes a name of 1 to 1024 characters, got ${show(name)}`);

@@ -1,58 +1,59 @@
 /**
- * The transport between the nodes of a cache. `GossipBus` uses Serf and TCP streams; `MemoryBus` connects caches of one
- * process. Any other transport, for example over a message broker, must pass `test/bus-suite.ts`.
+ * The transport between cache nodes. `GossipBus` uses Serf and TCP streams, and `MemoryBus` connects caches within one
+ * process. A custom transport, such as a message broker, must pass `test/bus-suite.ts`.
  *
- * Messages may be lost, duplicated and reordered: the replicator repairs this. They must not be changed or invented.
+ * A transport may lose, duplicate or reorder messages, because the replicator recovers from that. It must never alter
+ * or fabricate a message.
  */
 export interface Bus {
-  /** The id of this node, if the transport determines it. Default: that of the cache. */
+  /** This node's ID, if the transport assigns it. Defaults to the cache's ID. */
   readonly id?: string;
-  /** Opens the transport. From then until `stop` it calls `handlers`. */
+  /** Opens the transport, which then calls `handlers` until you call `stop`. */
   start(handlers: BusHandlers): Promise<void>;
-  /** All living members, including this node. */
+  /** Returns all live members, including this node. */
   members(): readonly BusMember[];
-  /** Sends to all other living members. The queue for each is limited: a slow member loses messages. */
+  /** Sends to all other live members. Each member's queue is bounded, so a slow member loses messages. */
   broadcast(bytes: Uint8Array): void;
   /** Sends to one member. Does nothing if it is not connected. */
   send(to: string, bytes: Uint8Array): void;
   /**
-   * For a transport on which a starting node may not know of the others: looks for such nodes now, and reports
-   * `searching` meanwhile. If this method exists, a closing cache calls it, and stays until a member has its data.
+   * Implement this if a starting node may not know about existing nodes. It should look for such new nodes immediately,
+   * and report `searching` while it does. A closing cache calls it and waits until a member has received its data.
    */
   search?(): void;
-  /** Sends the queued messages for at most `timeoutMs`, then leaves the cluster and frees everything. */
+  /** Flushes queued messages for up to `timeoutMs`, then leaves the cluster and releases all resources. */
   stop(timeoutMs: number): Promise<void>;
   stats(): BusStats;
 }
 
 export interface BusMember {
   readonly id: string;
-  /** `host:port` of its gossip. Empty if the transport has no addresses. */
+  /** The member's gossip address as `host:port`. Empty if the transport has no addresses. */
   readonly address: string;
-  /** `host:port` of its streams, if they have an address of their own. */
+  /** The member's stream address as `host:port`, if streams use a separate address. */
   readonly streams?: string;
-  /** The version of the messages that it understands, `busProtocol` for this one. Default 3. */
+  /** The protocol version that the member supports (`busProtocol` for this release). Default 3. */
   readonly protocol?: number;
   /**
-   * When it started, in milliseconds since 1970. A new member coordinates no updates until all others know it. Default
-   * 0.
+   * The member's start time, as Unix time in milliseconds. A new member does not coordinate updates until all other
+   * members know about it. Default 0.
    */
   readonly startedMs?: number;
 }
 
 /**
- * The version of the messages that this node understands. Version 3 is the protocol of release 0.1.0. Members with an
- * earlier one are refused. Version 4 understands messages about nodes that wait for each other, which are sent only to
- * members of this version.
+ * The protocol version that this node supports. Version 3 is the protocol of release 0.1.0; members with an older
+ * protocol are rejected. Version 4 adds messages for detecting nodes that wait for each other. These are sent only to
+ * members that support them.
  */
 export const busProtocol = 4;
 export const minProtocol = 3;
 export const waitProtocol = 4;
 
 export interface BusStats {
-  /** Messages that were dropped because the queue of a peer was full. */
+  /** Number of messages dropped because a peer's queue was full. */
   readonly overflows: number;
-  /** Connections that were refused or closed: another cluster, a wrong key, invalid messages. */
+  /** Number of connections rejected or closed because of a cluster name mismatch, a wrong key or invalid messages. */
   readonly refusals: number;
   readonly bytesSent: number;
   readonly bytesReceived: number;
@@ -62,19 +63,25 @@ export const noStats: BusStats = { overflows: 0, refusals: 0, bytesSent: 0, byte
 
 export interface BusHandlers {
   /**
-   * A message of a living member. The receiver may keep `bytes`. If it throws, the message was invalid, and the
-   * transport closes the connection.
+   * Called with each message from a live member. The handler may retain `bytes`. It throws if the message is invalid,
+   * and the transport then closes the connection.
    */
   message(from: string, bytes: Uint8Array): void;
-  /** The ids of the other living members. Called after each change. */
+  /** Called after each membership change with the IDs of the other live members. */
   peers(ids: readonly string[]): void;
-  /** A member can be reached from now on, or again. */
+  /** Called when a member becomes reachable, including after a reconnect. */
   connected(peer: string): void;
-  /** No other node can send its state: none answered at the start, or all have gone. The search continues. */
+  /**
+   * Called when no node is available to send its state, because none responded at startup or all have left. Discovery
+   * continues.
+   */
   alone(): void;
-  /** True while a search may still find members. Until then, the node does not conclude that all nodes are new. */
+  /**
+   * Pass true while discovery may still find members. During that time, the node does not assume that the cluster is
+   * new.
+   */
   searching?(isSearching: boolean): void;
   member(type: 'member-join' | 'member-leave' | 'member-failed', member: BusMember): void;
-  /** `peer` is the member that the error concerns. */
+  /** Reports an error. `peer` is the affected member. */
   error(error: Error, peer?: string): void;
 }

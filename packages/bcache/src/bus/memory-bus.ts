@@ -3,13 +3,13 @@ import { inNextTurn } from '../time/turn.js';
 import { type Bus, type BusHandlers, type BusMember, type BusStats, busProtocol, noStats } from './bus.js';
 
 /**
- * Connects caches of one process, for tests and experiments. It behaves as a network does: messages arrive in a later
- * turn of the event loop, also with fake timers.
+ * Connects caches within one process, for tests and experiments. As on a real network, messages arrive in a later turn
+ * of the event loop, even with fake timers.
  */
 export class MemoryHub {
   readonly #buses = new Map<string, { bus: MemoryBus; handlers: BusHandlers }>();
 
-  /** Returns the option `bus` of a cache. `id` becomes its `peerId`. */
+  /** Returns a transport to pass as a cache's `bus` option. `id` becomes the cache's `peerId`. */
   bus(id: string): Bus {
     return new MemoryBus(this, id);
   }
@@ -51,7 +51,7 @@ export class MemoryHub {
     return [...this.#buses.keys()].filter((other) => other !== id && this.#cut.has(id) === this.#cut.has(other));
   }
 
-  /** Whether the bus is started, and no later one has taken over its id. */
+  /** Returns whether the bus is started and has not been replaced by a newer bus with the same ID. */
   holds(bus: MemoryBus): boolean {
     return this.#buses.get(bus.id)?.bus === bus;
   }

@@ -6,35 +6,35 @@ import { CacheError } from '../errors.js';
 import { afterThisCall } from '../time/turn.js';
 import { callForeign } from './foreign.js';
 
-/** A key and its namespace. The namespace of the cache itself is `''`. */
+/** A key and its namespace. The root namespace is `''`. */
 export interface KeyEvent {
   readonly namespace: string;
   readonly key: string;
 }
 
 /**
- * The events of a cache and the arguments of their listeners. Events without listeners cost nothing. A listener is
- * called after the change is complete. If it throws, the event `error` reports this. If a listener of `error` throws,
- * the logger does.
+ * Cache events and their listener arguments. Events without listeners have no overhead. Listeners run after the change
+ * is complete. An exception in a listener is emitted as an `error` event; an exception in an `error` listener is
+ * logged.
  */
 export interface CacheEvents {
   hit: [event: KeyEvent];
   miss: [event: KeyEvent];
-  /** A value was stored, by this node or another one. */
+  /** A value was stored, either by this node or by a peer. */
   set: [event: KeyEvent & { readonly isLocal: boolean }];
-  /** A value was deleted, cleared or invalidated, by this node or another one. */
+  /** A value was deleted, cleared or invalidated, either by this node or by a peer. */
   delete: [event: KeyEvent];
-  /** A value was removed on this node only. */
+  /** A value was evicted from this node. Other nodes are not affected. */
   evict: [event: KeyEvent & { readonly reason: EvictReason }];
   expire: [event: KeyEvent];
   /** A filler ran on this node. */
   fill: [event: KeyEvent & { readonly fillMs: number }];
-  /** A problem with a peer, a background fill or a listener. Without a listener it is logged. It never throws. */
+  /** A peer, background fill or listener failed. If there is no `error` listener, the error is logged, never thrown. */
   error: [error: Error];
   'member-join': [member: BusMember];
   'member-leave': [member: BusMember];
   'member-failed': [member: BusMember];
-  /** This node receives the full state of a peer. It serves requests meanwhile. */
+  /** This node started receiving a peer's full state. It keeps serving requests during the transfer. */
   'sync-start': [event: { readonly peer: string }];
   'sync-end': [event: { readonly peer: string; readonly records: number; readonly ok: boolean }];
 }

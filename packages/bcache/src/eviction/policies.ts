@@ -4,7 +4,7 @@ import { LruPolicy } from './lru.js';
 import { S3FifoPolicy } from './s3fifo.js';
 import { TinyLfuPolicy } from './tinylfu.js';
 
-/** The values of the option `eviction`. `sieve` is another name for `s3fifo`. */
+/** Values for the `eviction` option. `sieve` is an alias for `s3fifo`. */
 export type EvictionName = 'lru' | 'sieve' | 's3fifo' | 'w-tinylfu';
 export const evictionNames: readonly EvictionName[] = ['lru', 'sieve', 's3fifo', 'w-tinylfu'];
 

@@ -4,13 +4,13 @@ import type { Reporter } from '../events/reporter.js';
 import type { Activities } from '../locks/activities.js';
 import type { Flight } from '../locks/flight.js';
 
-/** The second argument of a filler for many keys. */
+/** The second argument passed to a batch filler. */
 export interface ManyContext {
-  /** Aborts when no caller waits for any of the keys, and when the cache closes. */
+  /** Aborted when no caller is waiting for any of the keys, or when the cache closes. */
   readonly signal: AbortSignal;
 }
 
-/** Returns the values of the keys that have one, as a Map or as pairs. */
+/** Loads several keys. Returns a Map or key-value pairs, omitting keys that have no value. */
 export type ManyFiller<V> = (
   keys: readonly string[],
   context: ManyContext,

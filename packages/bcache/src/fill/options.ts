@@ -6,50 +6,53 @@ import { ownText } from '../value/own-text.js';
 /** Options for storing a value. */
 export interface SetOptions {
   /**
-   * Time for which the value is fresh. 0 or less deletes the key. Default: the `ttl` of the cache, which is unlimited
-   * by default.
+   * How long the value stays fresh. 0 or less deletes the key. Defaults to the cache's `ttl`, or no expiry if that is
+   * not set.
    */
   readonly ttl?: Duration | undefined;
-  /** Time after its expiry for which the value can still be returned while a filler runs, or if it fails. Default 0. */
+  /**
+   * How long after expiry the stale value may still be returned while a filler runs (stale-while-revalidate) or if it
+   * fails (stale-if-error). Default 0.
+   */
   readonly grace?: Duration | undefined;
-  /** `invalidateTags` removes all values with a tag. */
+  /** Tags for group invalidation. `invalidateTags` deletes all values that have a given tag. */
   readonly tags?: readonly string[] | undefined;
 }
 
 export interface FillOptions extends SetOptions {
-  /**
-   * The ttl is shortened by a random time up to this one, so that values that were stored together do not expire
-   * together.
-   */
+  /** Shortens the TTL by a random amount up to this duration, so that values stored together do not expire together. */
   readonly jitter?: Duration | undefined;
-  /** If the filler takes longer than this, an expired value within its grace is returned. Default 0: immediately. */
+  /**
+   * How long to wait for the filler before returning a stale value that is within its grace period. Default 0: return
+   * the stale value immediately.
+   */
   readonly timeout?: Duration | undefined;
   /**
-   * After this time, the caller gets the error `fill-timeout`. The filler is aborted when no callers are left. 1 ms to
-   * 24 days, or Infinity for no limit. Default 30 s.
+   * How long to wait before rejecting with `fill-timeout`. The filler is aborted once no callers are waiting. Accepts 1
+   * ms to 24 days, or Infinity for no limit. Default 30 s.
    */
   readonly hardTimeout?: Duration | undefined;
   /**
-   * Refreshes popular values before they expire. This is more likely shortly before the expiry and with a slow filler
-   * (XFetch). `true` means 1, and larger numbers refresh earlier. Default: off.
+   * Refreshes popular values before they expire (XFetch). A refresh becomes more likely as expiry approaches, and with
+   * slower fillers. `true` means 1; larger numbers refresh earlier. Disabled by default.
    */
   readonly refreshAhead?: boolean | number | undefined;
   /**
-   * Time for which a missing value (`null` or `undefined`) is remembered. Default: `null` is stored like any value, and
-   * `undefined` is not stored.
+   * Negative caching: how long to cache a `null` or `undefined` result. By default, `null` is cached like any other
+   * value and `undefined` is not cached.
    */
   readonly negativeTtl?: Duration | undefined;
-  /** Ends the wait of this caller. */
+  /** Cancels the wait for this caller only. */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** The second argument of a filler. */
+/** The second argument passed to a filler. */
 export interface FillContext<V> {
-  /** Aborts when the last caller has left, after the hard timeout, and when the cache closes. */
+  /** Aborted when no callers are waiting, after the hard timeout, or when the cache closes. */
   readonly signal: AbortSignal;
-  /** The expired value, if it is within its grace. */
+  /** The expired value, if it is still within its grace period. */
   readonly stale: V | undefined;
-  /** `return skip()` stores nothing. */
+  /** Use `return skip()` to finish without caching anything. */
   skip(): undefined;
   setTtl(ttl: Duration): void;
   setTags(tags: readonly string[]): void;

@@ -6,28 +6,31 @@ import { type Classes, identityOf, type Loading, textOf } from './identity.js';
 import { checkTags, type Filler, type FillOptions, fillNames } from './options.js';
 
 export interface WrapOptions<A extends readonly unknown[], V> extends Omit<FillOptions, 'ttl' | 'tags'> {
-  /** How long a result is fresh. A function gets the result and the arguments; undefined stands for the default. */
+  /**
+   * How long a result stays fresh. A function receives the result and the arguments, and can return undefined to use
+   * the default.
+   */
   readonly ttl?: (Duration | ((result: V, ...args: A) => Duration | undefined)) | undefined;
-  /** The tags of a result. A function gets the result and the arguments. */
+  /** Tags to attach to a result. A function receives the result and the arguments. */
   readonly tags?: (readonly string[] | ((result: V, ...args: A) => readonly string[] | undefined)) | undefined;
   /**
-   * Begins the key of each result, in place of the function's name and source. Use it if the code is minified, or if
-   * different builds share their results. Functions with the same name share their results too.
+   * Key prefix to use instead of the function's name and source. Set it if your code is minified or if different builds
+   * should share results. Functions with the same `name` share their results.
    */
   readonly name?: string | undefined;
   /**
-   * Part of the key. Change it with the shape of the results, so that old and new processes do not read each other's
-   * results during a deployment. Default none.
+   * A version to include in the key. Change it when the shape of the results changes, so that old and new processes do
+   * not read each other's results during a deployment. Default none.
    */
   readonly version?: number | string | undefined;
-  /** Makes the key from the arguments. */
+  /** Builds the cache key from the arguments. */
   readonly key?: ((...args: A) => string) | undefined;
 }
 
 /** A function whose results are cached. */
 export interface Wrapped<A extends readonly unknown[], V> {
   (...args: A): Promise<V>;
-  /** Deletes the result for these arguments on all nodes. Returns whether this node held one. */
+  /** Deletes the cached result for these arguments on all nodes. Returns whether this node held a result. */
   delete(...args: A): boolean;
 }
 

@@ -6,7 +6,7 @@ import { CacheError } from '../errors.js';
 import { FrameSeal, frame, maxHandshakeBytes, maxMessageBytes, messageReader } from './frame.js';
 import { type Hello, type Identity, readHello, readProof, writeAnswer, writeRefusal } from './handshake.js';
 
-/** Options for `node:tls`, in PEM. Both sides present a certificate that `ca` has signed. */
+/** Options for `node:tls`, in PEM format. Both sides must present a certificate signed by `ca` (mTLS). */
 export interface TlsMaterial {
   readonly key: string | Buffer;
   readonly cert: string | Buffer;

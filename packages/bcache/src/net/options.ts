@@ -7,28 +7,30 @@ import type { TlsMaterial } from './listener.js';
 
 export interface NetworkOptions {
   /**
-   * Address on which this node listens for UDP and TCP, `host:port`. Port 0 selects a free one, and host 0.0.0.0 means
-   * all addresses of this machine. Default: none, so that the cache has no other nodes.
+   * Address to listen on for UDP and TCP, as `host:port`. Port 0 selects a free port, and host 0.0.0.0 listens on all
+   * interfaces. By default, the cache is local and has no peers.
    */
   readonly listen?: string | undefined;
-  /** Another name for `listen`, which the original library uses. */
+  /** An alias for `listen`, matching the original Go library. */
   readonly listenAddr?: string | undefined;
-  /** Address at which other nodes reach this one, `host` or `host:port`. Default: the listen address. */
+  /** Address to advertise to other nodes, as `host` or `host:port`. Defaults to the listen address. */
   readonly advertise?: string | undefined;
-  /** TCP port for the streams between nodes. The nodes announce it to each other. Default 0: a free port. */
+  /** TCP port for replication streams. Nodes advertise it to each other automatically. Default 0: a free port. */
   readonly streamPort?: number | undefined;
   /**
-   * Addresses of one or more other nodes, `host:port`, or `host` for the port of `listen`. Gossip finds the other
-   * nodes. The node tries each address until it answers. Needs `listen`. Default none.
+   * Addresses of one or more other nodes, as `host:port`. If you omit the port, the `listen` port is used. Each address
+   * is retried until it responds, and the remaining nodes are discovered through gossip. Requires `listen`. Default
+   * none.
    */
   readonly peers?: readonly string[] | null | undefined;
-  /** Name of the cluster. Nodes of other clusters are refused. Default `'bcache'`. */
+  /** Cluster name. Nodes with a different cluster name are rejected. Default `'bcache'`. */
   readonly cluster?: string | undefined;
   /**
-   * Keys in base64 (16, 24 or 32 bytes) that encrypt gossip and streams. The first one is used to send. Default none.
+   * Encryption keys for gossip and streams: 16, 24 or 32 bytes in base64. The first key encrypts outgoing traffic.
+   * Default none.
    */
   readonly keyring?: Keyring | readonly string[] | undefined;
-  /** TLS for the streams. All nodes need certificates of the same authority. Default none. */
+  /** Enables TLS for streams. All node certificates must be signed by the same CA. Default none. */
   readonly tls?: TlsMaterial | undefined;
 }
 

@@ -7,11 +7,11 @@ import { type Changes, within } from '../time/wait.js';
 import type { Network } from './network.js';
 
 export interface ReadyOptions {
-  /** Number of members whose data this node must have, itself included. Default 1. */
+  /** Wait until this node has the data from this many members, including itself. Default 1. */
   readonly members?: number | undefined;
-  /** After this time the call rejects. Default 30 s with `members`, otherwise Infinity. */
+  /** How long to wait before rejecting. Default 30 s if `members` is set, otherwise Infinity. */
   readonly timeout?: Duration | undefined;
-  /** Ends the wait. */
+  /** Cancels the wait. */
   readonly signal?: AbortSignal | undefined;
 }
 

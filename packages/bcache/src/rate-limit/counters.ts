@@ -7,14 +7,14 @@ import type { Counted } from '../update/count.js';
 const maxCharacters = 100;
 
 /**
- * The counters behind `RateLimiter` and the stores for other libraries. One node counts all requests of a key, so that no
- * two requests get the same total.
+ * The counters used by `RateLimiter` and the rate limit adapters. A single node counts all requests for a given key, so
+ * no two requests see the same total.
  */
 export class RateCounters {
   readonly name: string;
   readonly #cache: Namespace<number>;
 
-  /** Counters with the same name are the same on all nodes. */
+  /** Counters with the same name are shared across all nodes. */
   constructor(cache: Namespace<unknown>, name: string) {
     if (typeof name !== 'string' || name === '')
       throw new ArgumentError(`a rate limit takes a name, got ${show(name)}; limits with the same name count together`);
@@ -22,24 +22,24 @@ export class RateCounters {
     this.#cache = cache.namespace<number>('rate-limit');
   }
 
-  /** Adds `by`, unless the total would exceed `max`. `windowMs` begins with the first request. */
+  /** Adds `by`, unless the total would exceed `max`. The window starts with the first request and lasts `windowMs`. */
   async take(key: string | number, windowMs: number, max: number = Number.MAX_SAFE_INTEGER, by = 1): Promise<Counted> {
     return this.#cache.count(this.#nameOf(key), { by, ttlMs: windowMs, max });
   }
 
-  /** Takes one request back. */
+  /** Refunds one request. */
   async giveBack(key: string | number): Promise<Counted> {
     return this.take(key, 1, Number.MAX_SAFE_INTEGER, -1);
   }
 
-  /** Returns the state of a key as this node knows it. */
+  /** Returns this node's view of a key's counter. */
   get(key: string | number): Pick<Counted, 'total' | 'leftMs'> | undefined {
     const name = this.#nameOf(key);
     const total = this.#cache.peek(name);
     return total === undefined ? undefined : { total, leftMs: this.#cache.ttl(name) ?? 0 };
   }
 
-  /** Forgets the requests of a key. */
+  /** Resets the request count for a key. */
   reset(key: string | number): void {
     this.#cache.delete(this.#nameOf(key));
   }

@@ -5,11 +5,11 @@ import { type Duration, toTimerMs } from '../arguments/duration.js';
 import { RateCounters } from './counters.js';
 
 export interface RateLimiterOptions {
-  /** Limiters with the same name count together, on all nodes. */
+  /** Limiters with the same name share their counts across all nodes. */
   readonly name: string;
-  /** Maximum number of requests of a key in one window. */
+  /** Maximum number of requests per key per window. */
   readonly limit: number;
-  /** Length of a window: 1 ms to 24 days. It begins with the first request of a key. */
+  /** Window length, from 1 ms to 24 days. A key's window starts with its first request. */
   readonly window: Duration;
 }
 
@@ -17,7 +17,7 @@ export interface RateLimiterOptions {
 export interface RateLimit {
   readonly isAllowed: boolean;
   readonly limit: number;
-  /** Requests that are left in this window. */
+  /** Number of requests remaining in this window. */
   readonly remaining: number;
   /** Milliseconds until the next window. */
   readonly resetMs: number;
@@ -26,15 +26,16 @@ export interface RateLimit {
 const names: Known<RateLimiterOptions> = { name: true, limit: true, window: true };
 
 /**
- * Limits how often something happens, over all nodes.
+ * A cluster-wide, fixed-window rate limiter.
  *
  * ```ts
  * const logins = new RateLimiter(cache, { name: 'login', limit: 5, window: '15m' });
  * const { isAllowed, resetMs } = await logins.take(user);
  * ```
  *
- * One node counts all requests of a key, so that exactly `limit` are allowed in a window. A node that cannot reach it
- * counts on its own, and adds the counts that it receives. Then up to `limit` are allowed on each such node.
+ * A single node counts all requests for a given key, so exactly `limit` requests are allowed per window. Any node that
+ * cannot reach the counting node falls back to counting locally, and adds the counts it receives from peers. Each such
+ * node may then allow up to `limit` requests.
  */
 export class RateLimiter {
   readonly limit: number;
@@ -48,7 +49,7 @@ export class RateLimiter {
     this.#counters = new RateCounters(cache, options.name);
   }
 
-  /** Counts a request, or `cost` of them at once. A refused one is not counted. */
+  /** Counts one request, or `cost` requests. Rejected requests are not counted. */
   async take(key: string | number, cost = 1): Promise<RateLimit> {
     const by = checkInteger('cost', cost, 1, Number.MAX_SAFE_INTEGER);
     const { total, leftMs, isCounted } = await this.#counters.take(key, this.windowMs, this.limit, by);
@@ -56,7 +57,7 @@ export class RateLimiter {
     return { isAllowed: isCounted, limit: this.limit, remaining, resetMs: Math.ceil(leftMs) };
   }
 
-  /** Forgets the requests of a key. */
+  /** Resets the request count for a key. */
   reset(key: string | number): void {
     this.#counters.reset(key);
   }

@@ -11,11 +11,11 @@ export interface ReplicaOptions extends Limits, Listeners, Omit<ReplicatorOption
   readonly eviction: EvictionName;
   readonly copy: CopyMode;
   readonly codec?: Codec | undefined;
-  /** Size of the table of hashed tombstones. Simulations choose a small one, which is soon full. */
+  /** Size of the hashed tombstone table. Simulations use a small table so that it fills quickly. */
   readonly hashedTombstones?: number;
   /** @deprecated It has no effect. */
   readonly maxClockSkewMs?: number;
-  /** False for a cache without other nodes. Then no data is kept for them. */
+  /** False if the cache has no peers, in which case no replication data is retained. */
   readonly isShared: boolean;
   /** Monotonic milliseconds for reads between two calls of `advance`. Default: the time of the last `advance`. */
   readonly now?: (deadlineMs?: number) => number;

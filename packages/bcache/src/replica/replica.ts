@@ -40,7 +40,7 @@ export interface Held extends Stored {
   readonly bytes: Uint8Array;
 }
 
-/** A filler, or the function of an update, that runs. */
+/** A running filler or updater. */
 export interface RunningFill {
   /** The stamp of its result. */
   readonly stamp: number;
@@ -114,14 +114,16 @@ export class Replica {
     if (offsetMs !== undefined) this.#suspensions.add(this.replicator.stamp(), offsetMs);
   }
 
-  /** A record of a file or the second tier, corrected for suspensions. Undefined if they have also ended its grace. */
+  /**
+   * Adjusts a record from a file or the second tier for suspensions. Returns undefined if its grace period has passed.
+   */
   aged(stored: Change): Change | undefined {
     const { nowMs } = this.replicator;
     const record = withoutLag(stored, Math.max(0, this.#wallMs - nowMs), nowMs) ?? this.shortened(stored);
     return record.expiresAtMs >= stored.expiresAtMs || record.expiresAtMs + record.graceMs > nowMs ? record : undefined;
   }
 
-  /** A record with a TTL that is shorter by the suspensions since it was issued. */
+  /** Returns the record with its TTL reduced by the time spent suspended since it was issued. */
   shortened(record: Change): Change {
     const offsetMs = this.replicator.nowMs - this.#monotonicMs;
     const missedMs = record.expiresAtMs === 0 ? 0 : this.#suspensions.missedMs(record, offsetMs);
@@ -153,7 +155,7 @@ export class Replica {
     this.#put(space, key, held, options, { stamp, dot: stamp, origin: this.replicator.origin }, 0);
   }
 
-  /** Watches a key while its filler runs, so that the tombstones of other keys do not refuse the result. */
+  /** Watches a key while its filler runs, so that other keys' tombstones do not cause the result to be rejected. */
   beginFill(space: Space, key: string): RunningFill {
     const { replicator } = this;
     const { updates } = replicator;
@@ -188,8 +190,8 @@ export class Replica {
   }
 
   /**
-   * Writes a record that another node has made, as a record of this node. It keeps its stamp, so that a `set` or
-   * `delete` with a later one wins.
+   * Issues a record created by another node as this node's own. The record keeps its stamp, so a later `set` or
+   * `delete` wins.
    */
   issue(record: Change): void {
     const { kind, key, value, expiresAtMs, graceMs, tags, stamp } = record;
@@ -259,7 +261,7 @@ export class Replica {
     return wasHeld;
   }
 
-  /** Takes back a record from the second tier, and returns its value. Undefined if a newer version is known. */
+  /** Restores a record from the second tier and returns its value, or undefined if a newer version is known. */
   recover(record: Change): Stored | undefined {
     const { entries, counters } = this.store;
     this.replicator.observe(record.dot);
@@ -278,7 +280,7 @@ export class Replica {
     return typeof value === 'number' ? stateOf({ ...record, value }) : undefined;
   }
 
-  /** A record of a counter, with the parts that another record of its key has. */
+  /** Merges the parts of two counter records for the same key. */
   joinCounters(change: Change, other: Change): Change {
     const otherCounter = this.#counterOf(other);
     if (otherCounter === undefined) return change;

@@ -5,13 +5,13 @@ import { shared } from '../time/wait.js';
 import { Breaker, type BreakerOptions } from './breaker.js';
 import { TimeLimit } from './time-limit.js';
 
-/** A store of Keyv 5 or 6 (`@keyv/redis`, `@keyv/postgres`, `@keyv/memcache`, …), or a Keyv. */
+/** A Keyv instance, or a storage adapter for Keyv 5 or 6 (`@keyv/redis`, `@keyv/postgres`, `@keyv/memcache`, …). */
 export interface KeyvStore {
   get(key: string): unknown;
   set(key: string, value: string, ttl?: number): unknown;
   delete(key: string): unknown;
   getMany?(keys: string[]): unknown;
-  /** Keyv 6 and its stores call the field `expires`, and it is a time since 1970. */
+  /** Keyv 6 and its adapters use the field `expires`, which is an absolute Unix time. */
   setMany?(entries: { key: string; value: string; ttl?: number }[]): unknown;
   on?(event: 'error', listener: (error: Error) => void): unknown;
   readonly capabilities?: unknown;

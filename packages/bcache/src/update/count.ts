@@ -7,14 +7,14 @@ export interface Count {
   readonly by: number;
   /** Time to live of a new counter. */
   readonly ttlMs: number;
-  /** Greatest total. A change above it is refused. */
+  /** Maximum total. An increment that would exceed it is rejected. */
   readonly max: number;
 }
 
-/** A counter after a change, or after a refused one. */
+/** The state of a counter after an increment was applied or rejected. */
 export interface Counted {
   readonly total: number;
-  /** How long the counter still lives. */
+  /** The counter's remaining TTL, in milliseconds. */
   readonly leftMs: number;
   readonly isCounted: boolean;
 }

@@ -2,14 +2,14 @@ import type { Known } from '@dcache/base';
 import { type FillOptions, setNames } from '../fill/options.js';
 
 /**
- * Options of `update`. `ttl`, `grace` and `tags` that are not given stay as they are. For a new value the defaults of the
- * cache apply.
+ * Options for `update`. If you omit `ttl`, `grace` or `tags`, an existing value keeps its setting and a new value uses
+ * the cache's default.
  */
 export type UpdateOptions = Pick<FillOptions, 'ttl' | 'grace' | 'tags' | 'hardTimeout' | 'signal'>;
 
 export const updateNames: Known<UpdateOptions> = { ...setNames, hardTimeout: true, signal: true };
 
-/** Returns the new value of a key. `old` is a copy that it may change. Undefined deletes the key. */
+/** Returns a key's new value, or undefined to delete the key. `old` is a copy that you can modify. */
 export type Updater<V> = (old: V | undefined) => V | undefined | Promise<V | undefined>;
 
 /** An updater that always returns a value. */

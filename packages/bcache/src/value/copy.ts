@@ -6,20 +6,20 @@ import { ValueMeter } from './meter.js';
 import { ownText } from './own-text.js';
 
 /**
- * Whether the readers of a value share an object.
+ * Controls whether the readers of a value share the same object.
  *
- * - `freeze`: the cache holds a frozen copy, and every `get` returns it. If a part of the value cannot be frozen (Map,
- *   Set, Date, bytes), each `get` copies this part and the objects around it.
- * - `share`: as `freeze`, but readers also share the parts that cannot be frozen. They must not change them.
- * - `clone`: every `get` returns a copy.
- * - `none`: every `get` returns the object that was set. A change to it changes the cache, on this node only.
+ * - `freeze`: the cache stores a frozen copy, which every `get` returns. If part of the value cannot be frozen (a Map,
+ *   Set, Date or binary data), each `get` copies that part and the objects that contain it.
+ * - `share`: like `freeze`, but readers also share the parts that cannot be frozen. You must not modify them.
+ * - `clone`: every `get` returns a new copy.
+ * - `none`: every `get` returns the original object. Modifying it changes the cached value on this node only.
  */
 export type CopyMode = 'none' | 'freeze' | 'clone' | 'share';
 export const copyModes: readonly CopyMode[] = ['none', 'freeze', 'clone', 'share'];
 
 /**
- * Turns values into plain data and back, such as those of `superjson`. All nodes must use the same. Each reader gets a
- * copy of its own.
+ * Converts values to and from plain data, as `superjson` does. All nodes must use the same codec. Each reader gets its
+ * own copy of a value.
  */
 export interface Codec {
   encode(value: unknown): unknown;

@@ -1,6 +1,6 @@
 /**
- * The type of a value as a cache with `copy: 'freeze'` returns it: no property can be assigned, and no array can be
- * changed. `createCache<Frozen<User>>()` lets the compiler find such changes.
+ * A deeply read-only type that matches the values returned with `copy: 'freeze'`. Use `createCache<Frozen<User>>()` to
+ * catch modifications of properties and arrays at compile time.
  */
 export type Frozen<T> = unknown extends T
   ? T
@@ -12,7 +12,7 @@ export type Frozen<T> = unknown extends T
         ? Set<Frozen<V>>
         : { readonly [K in keyof T]: Frozen<T[K]> };
 
-/** Primitives, and objects of which each reader gets a copy of its own. */
+/** Primitives, and objects that are copied for each reader. */
 type Copied =
   | (string | number | boolean | bigint | symbol | null | undefined)
   | (Date | RegExp | ArrayBuffer | ArrayBufferView);

@@ -28,21 +28,21 @@ import type { RunningCalls } from './running-calls.js';
 export interface SaveOptions {
   readonly signal?: AbortSignal | undefined;
   /**
-   * `linearizable`: the snapshot contains every acknowledged write. This needs a majority of the voters. `local`: the
-   * snapshot contains what a single server has applied, without a majority. The last acknowledged writes may be
-   * missing. Default `linearizable`.
+   * With `linearizable`, the snapshot contains every acknowledged write, which requires a quorum. With `local`, it
+   * contains what one server has applied; this works without a quorum, but may miss the latest acknowledged writes.
+   * Default `linearizable`.
    */
   readonly level?: ReadLevel | undefined;
   /** The server that creates the snapshot, `host:port`. Default: any server. */
   readonly address?: string | undefined;
-  /** Called once before the first bytes, with the size and the log position of the snapshot. */
+  /** Called once with the snapshot's size and log position, before any data is returned. */
   readonly onMoment?: (moment: SavedMoment) => void;
 }
 
 export interface RestoreOptions extends CallOptions {
-  /** Deletes all entries first. Otherwise, a cluster with entries refuses the snapshot. Default false. */
+  /** Deletes all existing entries first. Without this option, the cluster must be empty. Default false. */
   readonly replace?: boolean | undefined;
-  /** Time limit for the whole operation in milliseconds. Default one hour. */
+  /** Timeout for the whole operation, in milliseconds. Default one hour. */
   readonly timeoutMs?: number | undefined;
 }
 
@@ -52,7 +52,7 @@ const knownOfRestore: Known<RestoreOptions> = { ...callOptions, replace: true };
 /** Size of a message to the server. */
 const pieceBytes = 256 * 1024;
 
-/** Operations for administrators. Rejects with a `ClientError`, like the client. */
+/** Cluster administration. Like other client methods, these methods reject with a `ClientError`. */
 export class Admin {
   readonly #caller: Caller;
   readonly #calls: RunningCalls;
@@ -85,9 +85,7 @@ export class Admin {
     return fromGrpcStatus(response);
   }
 
-  /**
-   * Transfers the leadership to the voter `to`, or to one that the leader selects. Returns the name of the new leader.
-   */
+  /** Transfers leadership to the voter `to`, or to a voter chosen by the leader. Returns the new leader's name. */
   async transferLeadership(to?: string, options: CallOptions = {}): Promise<string> {
     checkCall('admin.transferLeadership', options);
     if (to !== undefined) checkText('to', to, 'the name of a voter');
@@ -109,9 +107,8 @@ export class Admin {
   }
 
   /**
-   * Makes the member `name` leave the cluster. A reachable member leaves in order. A dead one is removed by the leader,
-   * and is no longer shown as lost.
-   * Rejects with `not-found` if there is no such member.
+   * Removes the member `name` from the cluster. A reachable member leaves gracefully. A failed member is removed by the
+   * leader and is no longer reported as lost. Rejects with `not-found` if there is no such member.
    */
   async leave(name: string, options: CallOptions = {}): Promise<void> {
     checkCall('admin.leave', options);
@@ -142,7 +139,7 @@ export class Admin {
     await this.#caller.call(adminService.leave, request, 'leader', 'once', limit);
   }
 
-  /** Returns a snapshot file with all entries as of one moment. Must be read to its end. */
+  /** Streams a consistent snapshot of all entries. You must read the stream to the end. */
   async *saveSnapshot(options: SaveOptions = {}): AsyncGenerator<Uint8Array, void, undefined> {
     checkCall('admin.saveSnapshot', options, knownOfSave);
     const { address } = options;
@@ -172,7 +169,7 @@ export class Admin {
     }
   }
 
-  /** Restores a snapshot file into the cluster. The server writes nothing before it has read the whole file. */
+  /** Restores a snapshot file to the cluster. The server reads the whole file before it writes any entries. */
   async restoreSnapshot(file: AsyncIterable<Uint8Array>, options: RestoreOptions = {}): Promise<RestoreResult> {
     checkCall('admin.restoreSnapshot', options, knownOfRestore);
     checkBoolean('replace', options.replace);

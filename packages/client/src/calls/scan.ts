@@ -8,7 +8,7 @@ import { finalError } from '../errors/final-error.js';
 export interface ScannedKey {
   readonly key: Uint8Array;
   readonly revision: number;
-  /** Remaining time to live in milliseconds. Undefined if there is no limit. */
+  /** Remaining TTL in milliseconds, or undefined if the key never expires. */
   readonly ttlMs: number | undefined;
 }
 

@@ -15,11 +15,11 @@ import { type Bytes, checkArray, checkCall, checkText, toBytes } from '../option
 import type { RunningCalls } from './running-calls.js';
 
 export type WatchOptions = WatchedKeys & {
-  /** The position of an earlier watch, after which this one continues. Default: only new changes. */
+  /** Resumes after this position from an earlier watch. By default, only new changes are reported. */
   readonly position?: string | undefined;
-  /** Called once when the watch has started. All changes after this position will follow. */
+  /** Called once when the watch starts. Every change after this position will be reported. */
   readonly onStart?: ((position: string) => void) | undefined;
-  /** Ends the watch. */
+  /** Cancels the watch. */
   readonly signal?: AbortSignal | undefined;
 };
 
@@ -31,13 +31,13 @@ type WatchedKeys =
     }
   | {
       readonly prefix?: undefined;
-      /** Watches single keys, up to 1,024. */
+      /** Watches up to 1,024 individual keys. */
       readonly keys?: readonly Bytes[] | undefined;
     };
 
 /**
- * A change of a key. `compacted` means that changes before this position are missing, so any key may have changed.
- * Later changes follow.
+ * A change to a key. `compacted` means that changes before this position were missed, so any key may have changed. The
+ * watch then continues with later changes.
  */
 export interface Change extends Omit<WatchedChange, 'kind'> {
   readonly kind: WatchedChange['kind'] | 'compacted';

@@ -28,8 +28,8 @@ const exitCodes: Partial<Record<ClientErrorCode, ExitCode>> = {
 };
 
 /**
- * Runs `dcache-client` with these arguments. Resolves with the exit code. Errors are printed to standard error in one
- * line.
+ * Runs `dcache-client` with these arguments and resolves with the exit code. Each error is printed to standard error as
+ * a single line.
  */
 export async function main(args: readonly string[]): Promise<number> {
   // The reader of the output may stop early, such as `head`. This is not an error.

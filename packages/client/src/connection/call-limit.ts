@@ -5,9 +5,9 @@ import { stopped } from './link.js';
 export interface CallOptions {
   /** Aborts the call. A write that was already sent may still be applied. */
   readonly signal?: AbortSignal | undefined;
-  /** Time limit for the call with all its attempts, in milliseconds. Default: the client's option. */
+  /** Timeout for the call, including retries, in milliseconds. Defaults to the client's `timeoutMs`. */
   readonly timeoutMs?: number | undefined;
-  /** With `false`, the call fails immediately while no server can be reached. Default: the client's option. */
+  /** If `false`, the call fails immediately when no server is reachable. Defaults to the client's `waitForReady`. */
   readonly waitForReady?: boolean | undefined;
 }
 

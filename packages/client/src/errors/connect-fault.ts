@@ -3,23 +3,23 @@ import { type Address, formatAddress } from '@dcache/base';
 import { CallMetadata, Status } from '@dcache/grpc/client';
 
 /**
- * The reason why there is no response, if it is known. It supplements the code of a `ClientError`:
- * - `refused`: nothing listens at the address
- * - `unknown-host`: the name cannot be resolved
+ * Why a request received no response, if known. This supplements the `code` of a `ClientError`:
+ * - `refused`: nothing is listening at the address
+ * - `unknown-host`: the host name cannot be resolved
  * - `unreachable`: there is no route to the address
- * - `no-answer`: there was no response in time, because the server does not answer or packets get lost
- * - `closed`: the server closes connections without sending anything
- * - `wants-tls`: the server uses TLS, and this client does not
- * - `no-tls`: this client uses TLS, and the server does not
- * - `certificate-untrusted`: the client does not trust the authority of the server's certificate
- * - `certificate-wrong-name`: the server's certificate is for another name
+ * - `no-answer`: the request timed out because the server is unresponsive or packets are being dropped
+ * - `closed`: the server closed the connection without sending anything
+ * - `wants-tls`: the server uses TLS, but this client does not
+ * - `no-tls`: this client uses TLS, but the server does not
+ * - `certificate-untrusted`: the client does not trust the CA that signed the server's certificate
+ * - `certificate-wrong-name`: the server's certificate was issued for a different name
  * - `certificate-expired`: the server's certificate has expired
- * - `certificate-wanted`: the server requires a client certificate, and this client has none
- * - `certificate-refused`: the server refused the certificate of this client
+ * - `certificate-wanted`: the server requires a client certificate, but this client has none
+ * - `certificate-refused`: the server rejected this client's certificate
  * - `tls-failed`: the TLS handshake failed for another reason
- * - `not-grpc`: the server does not use gRPC; this may be a Serf port
- * - `grpc-disabled`: the node runs, but serves only other protocols
- * - `no-leader`: the cluster has no leader, because a majority of its voters is missing
+ * - `not-grpc`: the server does not speak gRPC; this may be a Serf port
+ * - `grpc-disabled`: the node is running, but gRPC is disabled
+ * - `no-leader`: the cluster has no leader because it has lost its quorum
  */
 export type ClientErrorReason =
   | 'refused'

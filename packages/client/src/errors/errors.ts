@@ -10,8 +10,8 @@ import {
 import { type ClientErrorReason, type ConnectFault, grpcDisabled, notGrpc } from './connect-fault.js';
 
 /**
- * The error codes. A write may have been applied only after `unknown-outcome`. `timeout` and `internal` occur only for
- * reads. The README describes each code.
+ * Client error codes. `unknown-outcome` is the only error after which a write may have been applied. `timeout` and
+ * `internal` occur only for reads. The README describes each code.
  */
 export type ClientErrorCode =
   | 'unavailable'
@@ -32,11 +32,11 @@ export type ClientErrorCode =
   | 'unsupported'
   | 'internal';
 
-/** The only error class of this package. A missing key is `undefined` or `false`, not an error. */
+/** The error for a failed request. A missing key is not an error: the call returns `undefined` or `false` instead. */
 export class ClientError extends Error {
   override readonly name = 'ClientError';
   readonly code: ClientErrorCode;
-  /** The reason for a missing response, if it is known. */
+  /** Why the request received no response, if known. */
   readonly reason: ClientErrorReason | undefined;
 
   constructor(

@@ -5,41 +5,40 @@ import { checkBoolean, checkInteger, checkKnown, checkLevel, checkText, maxTimeo
 import { checkTls, type TlsOptions } from './tls.js';
 
 export interface ClientOptions {
-  /** `host:port` of any server of the cluster, or a list of several. One of them must answer. */
+  /** The `host:port` of any server in the cluster, or a list of addresses. At least one must be reachable. */
   readonly address: string | readonly string[];
-  /** Time limit for a call with all its attempts, in milliseconds. Default 10,000. */
+  /** Timeout per call, including retries, in milliseconds. Default 10,000. */
   readonly timeoutMs?: number;
   /**
-   * Time after which another server is tried, in milliseconds. Must be longer than a server's `--request-timeout`.
-   * Otherwise, a write that waits for an election is sent twice. Default 6,000.
+   * How long to wait before trying another server, in milliseconds. Must be longer than the servers'
+   * `--request-timeout`, or a write that is waiting for an election will be sent twice. Default 6,000.
    */
   readonly attemptTimeoutMs?: number;
   /**
-   * With `false`, calls fail immediately with `unavailable` while no server can be reached, and the client reconnects in the
-   * background. Calls still wait for an election. Default true: calls wait for a server until their timeout.
+   * If `false`, calls fail immediately with `unavailable` when no server is reachable, and the client reconnects in the
+   * background. Calls still wait for a leader election. Default true: calls wait for a server until they time out.
    */
   readonly waitForReady?: boolean | undefined;
   /**
-   * The default consistency level of reads. Default: the setting of the server, which is linearizable unless it was
-   * changed.
+   * Read consistency level. Defaults to the server's `--read-consistency`, which is linearizable unless you change it.
    */
   readonly level?: ReadLevel | undefined;
-  /** Sent with each call as `authorization: Bearer`. Default: no token. */
+  /** Authentication token, sent with each call as `authorization: Bearer`. Default none. */
   readonly token?: string | undefined;
-  /** `true` enables TLS with the authorities of the system. Default: no TLS. */
+  /** TLS options, or `true` to enable TLS with the system's certificate authorities. Disabled by default. */
   readonly tls?: TlsOptions | boolean | undefined;
   /**
-   * Whether to get the list of servers from the cluster and connect to them directly. Use `false` if only the given
-   * addresses can be reached, for example through a forwarded port. Default true.
+   * Whether to discover the cluster's servers and connect to them directly. Set it to `false` if only the given
+   * addresses are reachable, for example through port forwarding. Default true.
    */
   readonly discover?: boolean;
-  /** Time after which the list of servers is updated, with the next call, in milliseconds. Default 15,000. */
+  /** Maximum age of the server list, in milliseconds. The next call after that refreshes the list. Default 15,000. */
   readonly refreshMs?: number;
-  /** Maximum number of concurrent writes. Further ones wait for their turn. Default 250, at most 4,000. */
+  /** Maximum number of concurrent writes, up to 4,000. Additional writes are queued. Default 250. */
   readonly maxPendingWrites?: number;
   /**
-   * Caches read values in this process and keeps them up to date. The process then ends only after `close`. Default: no
-   * cache.
+   * Enables client-side caching: values you read are cached in this process and kept up to date. You must then call
+   * `close` for the process to exit. Disabled by default.
    */
   readonly near?: NearOptions<number | string> | undefined;
   /** How long the cluster remembers the last write of this client, in milliseconds of log time. Default 300,000. */
@@ -47,16 +46,17 @@ export interface ClientOptions {
 }
 
 export interface NearOptions<Size extends number | string = number> {
-  /** Approximate limit for the size of values and keys: bytes, or a string such as `'64mb'`. */
+  /** Approximate size limit for keys and values, in bytes or as a string such as `'64mb'`. */
   readonly maxBytes: Size;
   /**
-   * Only keys with this prefix are cached. The cache is informed about every write to such keys, so a specific prefix
-   * costs less. Default: all keys.
+   * Caches only keys with this prefix. The client is notified of every write to a matching key, so a narrower prefix
+   * reduces overhead. Default: all keys.
    */
   readonly prefix?: string | undefined;
   /**
-   * How old a cached value may be. `local`: usually a few milliseconds, until the watch reports a change. `lease`:
-   * never older than an acknowledged write; a writer waits until the caches have dropped the key. Default `local`.
+   * Controls how stale a cached value can be. With `local`, it is stale until the watch reports the change, usually for
+   * a few milliseconds. With `lease`, reads always reflect acknowledged writes, because a writer waits until the caches
+   * have dropped the key. Default `local`.
    */
   readonly level?: 'local' | 'lease' | undefined;
 }

@@ -3,12 +3,12 @@ import { ArgumentError, type Known } from '@dcache/base';
 import { checkKnown, checkText, toBytes } from './argument.js';
 
 export interface TlsOptions {
-  /** Certificates of the trusted authorities in PEM. Default: those of the system. */
+  /** Trusted CA certificates in PEM format. Defaults to the system's certificate authorities. */
   readonly ca?: Uint8Array | string | undefined;
-  /** The client's certificate in PEM, if the server requires one. Needs `key`. */
+  /** Client certificate in PEM format, for servers that require mTLS. Requires `key`. */
   readonly cert?: Uint8Array | string | undefined;
   readonly key?: Uint8Array | string | undefined;
-  /** The expected name in the server's certificate. Default: the host of the address. */
+  /** The name to expect in the server's certificate. Defaults to the host in the address. */
   readonly serverName?: string | undefined;
 }
 

@@ -3,7 +3,7 @@ import { type Condition, ConditionType, maxDurationMs, noTtl, type WriteInit } f
 import { type Bytes, checkBoolean, checkInteger, toBytes } from './argument.js';
 
 interface IfAbsent {
-  /** Write only if the key is missing. */
+  /** Write only if the key does not exist. */
   readonly ifAbsent?: boolean | undefined;
   readonly ifPresent?: false | undefined;
   readonly ifRevision?: undefined;
@@ -19,30 +19,30 @@ interface IfPresent {
 interface IfRevision {
   readonly ifAbsent?: false | undefined;
   readonly ifPresent?: false | undefined;
-  /** Write only if the key has this revision. */
+  /** Write only if the key has this revision (compare-and-swap). */
   readonly ifRevision?: number | undefined;
 }
 
-/** The condition of a write, at most one. If it does not hold, the write is refused with `precondition-failed`. */
+/** A write condition. You can set at most one. If it is not met, the call rejects with `precondition-failed`. */
 export type ConditionOptions = IfAbsent | IfPresent | IfRevision;
 
-/** The condition of a deletion, at most one. */
+/** A delete condition. You can set at most one. */
 export type DeleteCondition = Omit<IfPresent, 'ifAbsent'> | Omit<IfRevision, 'ifAbsent'>;
 
 /**
- * The time to live of an entry, in one of two ways. Default: the server's `--default-ttl`, which is no limit unless it was
- * changed.
+ * An entry's TTL. Set either `ttl` or `ttlMs`. Defaults to the server's `--default-ttl`, which is no expiry unless you
+ * change it.
  */
 export interface TtlOptions {
-  /** A string such as `'30s'` or `'1h'`, or milliseconds, as in bcache. `Infinity` means no limit. */
+  /** TTL in milliseconds or as a string such as `'30s'` or `'1h'`, as in bcache. `Infinity` means no expiry. */
   readonly ttl?: number | string | undefined;
-  /** Milliseconds. `Infinity` means no limit. */
+  /** TTL in milliseconds. `Infinity` means no expiry. */
   readonly ttlMs?: number | undefined;
 }
 
 export type EntryOptions = ConditionOptions & TtlOptions;
 
-/** A write of `setMany`. */
+/** An entry to write with `setMany`. */
 export type SetManyEntry = EntryOptions & {
   readonly key: Bytes;
   readonly value: Bytes;

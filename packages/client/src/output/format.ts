@@ -4,7 +4,7 @@ import type { NodeStatus, ReadLevel, SavedMoment, ServerInfo } from '@dcache/pro
 /** The consistency levels for a snapshot. */
 export type SaveLevel = Extract<ReadLevel, 'linearizable' | 'local'>;
 
-/** Formats a server as protobuf text in one line, without false and empty fields. */
+/** Formats a server as a single line of protobuf text, omitting false and empty fields. */
 export function formatServer(server: ServerInfo): string {
   const fields: string[] = [];
   if (server.id !== '') fields.push(`id:${JSON.stringify(server.id)}`);

@@ -20,7 +20,7 @@ import { type GrpcMethods, grpcMethods } from './method.js';
 /** The methods of the service `dcache.v1.Admin`. */
 export const adminService: GrpcMethods<typeof Admin> = grpcMethods(Admin);
 
-/** The status of a node, as seen by itself. */
+/** A node's status, as reported by that node. */
 export interface NodeStatus {
   /** The node's name. */
   readonly id: string;
@@ -34,45 +34,50 @@ export interface NodeStatus {
   readonly leader: string | undefined;
   /** Whether the node is a member and has applied all entries that it knows to be committed. */
   readonly isReady: boolean;
-  /** Whether the disk has no space for more log. The node then leads only if no other can. */
+  /** Whether the disk is too full to extend the log. Such a node leads only if no other node can. */
   readonly isDiskFull: boolean;
   readonly commitIndex: number;
   readonly appliedIndex: number;
   readonly revision: number;
-  /** Log time of the last applied entry, in milliseconds since 1970. */
+  /** Log time of the last applied entry, as Unix time in milliseconds. */
   readonly stampMs: number;
   readonly entries: number;
   /** Logical size of all entries in bytes. */
   readonly liveBytes: number;
   /** The limit for `liveBytes`. Missing before version 0.7.0. */
   readonly maxBytes?: number;
-  /** Only over gRPC, and with a continuous backup. The lag is undefined if the node cannot tell. */
+  /**
+   * Backup status. Present only over gRPC, and only with a continuous backup. The lag is undefined if it is unknown.
+   */
   readonly backup?: { readonly lagMs: number | undefined; readonly error: string | undefined };
-  /** Missing before version 0.9.0, with an engine, and on a node that knows no members. */
+  /** Absent before version 0.9.0, with an external engine, or if the node does not know of any members. */
   readonly faultTolerance?: {
-    /** How many more voters can fail at the same time while the cluster keeps taking writes. */
+    /** How many more voters can fail simultaneously without interrupting writes. */
     readonly toleratedFailures: number;
-    /** The names of the nodes that have died, and were removed without a replacement. */
+    /** Names of nodes that failed and were removed without being replaced. */
     readonly lostNodes: readonly string[];
-    /** Faults of members that an operator should repair, such as a hanging disk. Missing if there are none. */
+    /** Member problems that need an operator's attention, such as a stalled disk. Absent if there are none. */
     readonly warnings?: readonly string[];
-    /** Why the cluster takes no writes although it has a leader. Missing while it takes them. */
+    /** Why the cluster cannot accept writes even though it has a leader. Absent while writes are accepted. */
     readonly outage?: string;
   };
   /** Nodes with the same applied index have the same hash. */
   readonly stateHash: string;
   readonly servers: readonly ServerInfo[];
-  /** The nodes whose connection is plain text despite a shared key, because they run an old version. Missing if none. */
+  /**
+   * Peers whose connections are unencrypted despite a shared key, because they run an old version. Absent if there are
+   * none.
+   */
   readonly unencryptedPeers?: readonly string[];
 }
 
-/** The result of a restore, in numbers of entries. */
+/** Entry counts from a restore. */
 export interface RestoreResult {
   /** Entries that were written and are in the cluster. */
   readonly restored: number;
   /** Entries that have expired since the snapshot was saved. */
   readonly expired: number;
-  /** Entries that were skipped, because a client has written their key or because they do not fit. */
+  /** Entries skipped because a client had already written the key, or because they did not fit. */
   readonly skipped: number;
   /** Entries that were written and then evicted, because the cache is smaller than the snapshot. */
   readonly evicted: number;
@@ -87,10 +92,10 @@ export interface SavedMoment {
   readonly id: string;
   /** Undefined if the node is not in a cluster. */
   readonly cluster: string | undefined;
-  /** Of two nodes of one cluster, the one with the higher index has all data of the other. */
+  /** Index of the last applied entry. Within a cluster, a snapshot with a higher index includes all earlier writes. */
   readonly appliedIndex: number;
   readonly appliedTerm: number;
-  /** Log time of the last applied entry, in milliseconds since 1970. */
+  /** Log time of the last applied entry, as Unix time in milliseconds. */
   readonly stampMs: number;
 }
 

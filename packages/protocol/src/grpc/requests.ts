@@ -53,7 +53,7 @@ export interface WriteInit {
 export interface EntryView {
   readonly value: Buffer;
   readonly revision: number;
-  /** Remaining time to live in milliseconds. Undefined means no limit. */
+  /** Remaining TTL in milliseconds, or undefined if the key never expires. */
   readonly ttlMs: number | undefined;
 }
 

@@ -22,8 +22,8 @@ const noAad: Uint8Array = new Uint8Array(0);
 const maxKeys = 64;
 
 /**
- * The keys of a pool. The first one is used for sending, and all of them for receiving. So a key can be changed without
- * interruption: install the new one on all members, use it, then remove the old one.
+ * A cluster's encryption keys. The first key encrypts, and any key can decrypt. To rotate a key without downtime,
+ * install the new key on all members, switch to it, and then remove the old key.
  */
 export class Keyring {
   #keys: Uint8Array[] = [];

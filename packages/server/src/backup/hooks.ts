@@ -3,37 +3,40 @@ import type { CredentialsProvider } from '@dcache/backup';
 /** The state of the backup, as the leader sees it. */
 export interface BackupStatus {
   /**
-   * The time for which writes have waited for their upload, in milliseconds. A crash loses these. 0 if the backup has
-   * all.
+   * Backup lag: how long writes have been waiting to be uploaded, in milliseconds. A crash loses these writes. 0 if the
+   * backup is up to date.
    */
   readonly ageMs: number;
-  /** The time of the latest state in the backup, in milliseconds since 1970. Undefined before this node has read it. */
+  /** Time of the backup's latest state, as Unix time in milliseconds. Undefined until this node has read the backup. */
   readonly savedAtMs: number | undefined;
-  /** Why the last attempt has failed. Undefined after a success. */
+  /** Why the last attempt failed, or undefined if it succeeded. */
   readonly error: string | undefined;
 }
 
-/** What the program around a server gives to its backup, and learns of it. */
+/** Backup settings and callbacks for an application that embeds a server. */
 export interface BackupHooks {
-  /** Default: from the variables `AWS_*`. */
+  /** Provides S3 credentials. Defaults to the `AWS_*` environment variables. */
   readonly credentials?: CredentialsProvider | undefined;
-  /** Whether nodes find each other through the backup, and two of them have one voter. Default false. */
+  /** Whether nodes discover each other through the backup. Default false. */
   readonly usesDiscovery?: boolean;
   /** Whether Redis clients wait during a failover, because they have no other node to go to. Default false. */
   readonly holdsClients?: boolean;
-  /** Whether the program has used this data directory through another process, so that it is no new deployment. */
+  /**
+   * Whether the application has already used this data directory through another process, and so is not a new
+   * deployment.
+   */
   readonly hasServed?: boolean;
-  /** Called on the leader after each upload, and at each interval while uploads fail or are late. */
+  /** Called on the leader after each upload, and once per interval while uploads are failing or delayed. */
   readonly onStatus?: (status: BackupStatus) => void;
-  /** Called when another cluster has taken over the backup. This node refuses all requests, and enters standby. */
+  /** Called when another cluster takes over the backup. This node becomes a standby and rejects all requests. */
   readonly onHandedOver?: () => void;
   /**
-   * Called when a standby serves again, with the data of its successor or of the backup. The connections of an
-   * embedded node stay open through a failover.
+   * Called when a standby resumes serving, with data from its successor or from the backup. An embedded node's
+   * connections stay open through a failover, unless they have subscriptions, tracking or a blocked command.
    */
   readonly onResumed?: () => void;
-  /** Called when the data goes on from a state that may lack acknowledged writes. Also during the start. */
+  /** Called when the node continues from a state that may be missing acknowledged writes, including during startup. */
   readonly onWritesLost?: () => void;
-  /** Called during a shutdown if the final upload has failed, so that the backup lacks acknowledged writes. */
+  /** Called during shutdown if the final upload failed, which means that the backup is missing acknowledged writes. */
   readonly onFinalUploadFailed?: () => void;
 }

@@ -20,9 +20,11 @@ import { firstSteps, startMessage } from './start-message.js';
 const stopTimeoutMs = 15_000;
 
 /**
- * Runs `dcache` with these arguments. Resolves with the exit code if no node is started, or with undefined when the
- * node serves. SIGINT ends it at once, and SIGTERM after it has drained. An error is reported once in one line on
- * standard error: as text if the node does not start, and as the last line of the log if it had to stop later.
+ * Runs `dcache` with these arguments. Resolves with undefined once the node is serving, or with the exit code if no
+ * node was started. SIGINT stops the node immediately; SIGTERM drains it first.
+ *
+ * An error is reported once, as a single line on standard error: as plain text if startup fails, or as the last log
+ * line if the node has to stop later.
  */
 export async function main(args: readonly string[], context: ServerContext = {}): Promise<number | undefined> {
   claimHeap();

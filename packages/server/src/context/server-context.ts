@@ -3,55 +3,74 @@ import type { Clock, Logger } from '@dcache/base';
 import type { EvictionPolicy } from '@dcache/store';
 import type { BackupHooks } from '../backup/hooks.js';
 
-/** What the program around a server provides: a logger, a clock and callbacks. */
+/** Dependencies that your application provides to a server: a logger, a clock and callbacks. */
 export interface ServerContext {
-  /** Default silent. */
+  /** The logger to use. By default, nothing is logged. */
   readonly logger?: Logger;
-  /** Log each request with an id at level debug. Default false. */
+  /** Logs each request with an ID at debug level. Default false. */
   readonly logsRequests?: boolean;
   /** The number of log lines that were dropped, for the metrics. Default 0. */
   readonly droppedLogLines?: () => number;
-  /** Default the system clock. */
+  /** Defaults to the system clock. */
   readonly clock?: Clock;
   /**
-   * Called once if the node cannot continue: its disk or log failed, its name is taken, or it is among the nodes of
-   * another cluster. By default the error is thrown as an uncaught exception.
+   * Called once if the node cannot continue because its disk or log failed, its name is already in use, or its peers
+   * belong to a different cluster. By default, the error is thrown as an uncaught exception.
    */
   readonly onFatal?: (error: Error) => void;
-  /** Called when a cluster in memory has lost its majority and begins again, empty. Also while a new node catches up with that. */
+  /**
+   * Called when an in-memory cluster loses its majority and restarts empty. Also called when a new node replays that
+   * event while catching up.
+   */
   readonly onDataLost?: () => void;
-  /** Whether the node stops if its cluster meets an older one. `onFatal` then gets the code `superseded`. Default false. */
+  /**
+   * Whether the node stops if it discovers an older cluster. `onFatal` then receives the code `superseded`. Default
+   * false.
+   */
   readonly yieldsToOlderCluster?: boolean;
-  /** A token that clients must send and that allows everything, instead of those of `authTokenFile`. Not with `ioThreads`. */
+  /** A full-access token that clients must send, used instead of `authTokenFile`. Not supported with `ioThreads`. */
   readonly token?: string;
-  /** Further tokens that allow everything, while `token` is being changed. Default none. */
+  /** Additional full-access tokens to accept while you rotate `token`. Default none. */
   readonly otherTokens?: readonly string[];
-  /** Further Serf keys that are accepted, while `encrypt` is being changed. Default none. */
+  /** Additional Serf keys to accept while you rotate `encrypt`. Default none. */
   readonly otherKeys?: readonly string[];
-  /** Promises that `dataDir` is never opened again after the machine has stopped. The log is then not synced. */
+  /** Disables log syncing. Set this only if `dataDir` will never be reopened after the machine stops. */
   readonly isForOneBoot?: boolean;
-  /** The default of `eviction`. Unlike the option, it does not replace the policy of a backup, which `CONFIG SET` may have chosen. */
+  /**
+   * The default for `eviction`. Unlike that option, it does not override the policy stored in a backup, which may come
+   * from `CONFIG SET`.
+   */
   readonly defaultEviction?: EvictionPolicy;
-  /** Whether a changed `maxBytes` or `eviction` changes an existing cluster. By default, only a founder sets them. */
+  /**
+   * Whether changes to `maxBytes` or `eviction` apply to an existing cluster. By default, only the node that bootstraps
+   * the cluster sets them.
+   */
   readonly followsOptions?: boolean;
-  /** Only used with the option `backup`. */
+  /** Used only with the `backup` option. */
   readonly backup?: BackupHooks;
-  /** Leads to a thread that reads the store for `EmbeddedRedis.accelerate`. Needs `resp`. Not with `ioThreads`. */
+  /**
+   * A port to the thread that reads the store for `EmbeddedRedis.accelerate`. Requires `resp`. Not supported with
+   * `ioThreads`.
+   */
   readonly application?: MessagePort;
   /**
-   * Serves gRPC without the option `grpc`, and HTTP to `acceptRedisClient` with `withHttp`. A protocol takes no
-   * memory before its first client. Not with `ioThreads`. Default false.
+   * Loads protocols on first use, so that they use no memory until then. The node serves gRPC even without the `grpc`
+   * option, and HTTP on sockets passed to `acceptRedisClient` with `withHttp`. Not supported with `ioThreads`. Default
+   * false.
    */
   readonly loadsOnDemand?: boolean;
   /**
-   * Whether `GetServers` lists the members without their addresses. A gRPC client then stays at the address that it was
-   * given, and does not send its token to an RPC port, which has no TLS for it. `isSupported` says whether all calls of
-   * that client work without addresses. Default: never.
+   * Whether `GetServers` omits member addresses. A gRPC client then keeps using its configured address, and does not
+   * send its token to an RPC port that offers no client TLS. `isSupported` indicates whether all of that client's calls
+   * work without addresses. Default: never.
    */
   readonly hidesAddresses?: (isSupported: boolean) => boolean;
-  /** While it returns true, the RPC port refuses clients of other machines, but not other nodes. Not with `ioThreads`. */
+  /**
+   * While this returns true, the RPC port rejects clients on other machines, but still accepts peers. Not supported
+   * with `ioThreads`.
+   */
   readonly refusesPlainClients?: () => boolean;
-  /** Whether the errors of the constructor and of `start` name flags instead of options. Default false. */
+  /** Whether errors from the constructor and `start` use flag names instead of option names. Default false. */
   readonly namesFlags?: boolean;
   /** Called after a client has asked the node to leave the cluster, and the node has left and stopped. */
   readonly onLeft?: () => void;

@@ -25,7 +25,7 @@ export class Server implements CommandHandler {
   readonly #context: ServerContext;
   readonly #supervisor: Supervisor;
 
-  /** Throws a `TypeError` for an invalid option. Opens no ports or connections. */
+  /** Creates a server without opening any ports or connections. Throws a `TypeError` if an option is invalid. */
   constructor(options: WrittenOptions, context: ServerContext = {}) {
     this.#context = context;
     try {
@@ -41,66 +41,79 @@ export class Server implements CommandHandler {
     return this.#supervisor.reportingNode.member.localNode.rpcAddr;
   }
 
-  /** The ports of `redisPort`, `redisClusterPort` and `sentinelPort`, by their roles; empty before `start`. */
+  /** The ports bound for `redisPort`, `redisClusterPort` and `sentinelPort`, keyed by role. Empty before `start`. */
   get redisPorts(): RedisPorts {
     return this.#supervisor.reportingNode.apiServer.redisPorts;
   }
 
   /**
-   * Binds both ports, decides whether to found a cluster or join one, and starts to serve. Does not wait for a leader,
-   * nor for the nodes of `bootstrapExpect`. If a port is taken, it rejects with an error that names the address, and leaves nothing open. May be called once.
+   * Binds the gossip and RPC ports, bootstraps or joins a cluster, and starts serving. Does not wait for a leader or
+   * for the `bootstrapExpect` nodes. If a port is in use, closes everything and rejects with an error that includes the
+   * address. You can call this only once.
    */
   start(): Promise<void> {
     return this.#supervisor.start().catch((error) => Promise.reject(this.#named(error)));
   }
 
-  /** Call it if the host may soon kill the process. For ten minutes, the backup uploads as during a stop. Nothing else changes. */
+  /**
+   * Call this if the host may soon kill the process. For ten minutes, the backup uploads as often as it does during
+   * shutdown. It has no other effect.
+   */
   hurryBackup(): void {
     this.#supervisor.hurryBackup();
   }
 
-  /** As `hurryBackup`. The node also gives its vote to another member for that time, so that a kill causes no failover. */
+  /**
+   * Like `hurryBackup`, but also transfers this node's vote to another member for that period, so that killing the
+   * process does not cause a failover.
+   */
   expectKill(): void {
     this.#supervisor.expectKill();
   }
 
-  /** Call it if `stop` will follow after a wait of the program. The backup then uploads at once and often, and a standby stays one. */
+  /**
+   * Call this if your application will call `stop` after a delay. The backup then uploads immediately and more often,
+   * and a standby remains on standby.
+   */
   prepareStop(): void {
     this.#supervisor.prepareStop();
   }
 
   /**
-   * Call it before `stop` if load balancers send clients here. The node is not ready from now on and hands over
-   * leadership, but accepts connections and requests for `drainMs`, so that load balancers can find out. Resolves after
-   * that time and the wait of `stopWaitMs`, or when `stop` is called. Returns at once if the node has not started.
+   * Begins a graceful shutdown. Call it before `stop` if the node is behind a load balancer. The node reports that it
+   * is not ready and transfers leadership, but keeps serving for `drainMs` so that load balancers can detect the
+   * change.
+   *
+   * Resolves after `drainMs` and any `stopWaitMs` delay, or when you call `stop`. Resolves immediately if the node has
+   * not started.
    */
   drain(): Promise<void> {
     return this.#supervisor.drain();
   }
 
   /**
-   * Stops the node, also while it is still starting. A node in memory leaves the cluster first, because it cannot
-   * return under the same id. A node with a log on disk hands over leadership and stays a member. The last voter only
-   * stops. Takes a few seconds at most; may be called several times.
+   * Stops the node, even if it is still starting. An in-memory node leaves the cluster first, because it cannot rejoin
+   * under the same Raft ID. A durable node transfers leadership and remains a member. The last voter simply stops.
+   * Completes within a few seconds, and is safe to call more than once.
    */
   stop(): Promise<void> {
     return this.#supervisor.stop();
   }
 
   /**
-   * As `stop`, but a node with a log on disk leaves the cluster, too. If it is started again, the leader adds it again. It stays a
-   * member, and logs a warning, if the other voters have no majority without it.
+   * Like `stop`, but a durable node also leaves the cluster. If you restart it, the leader adds it back. If the
+   * remaining voters would not have a quorum, the node stays a member and logs a warning.
    */
   leave(): Promise<void> {
     return this.#supervisor.leave();
   }
 
-  /** Serves a Redis client whose connection the program has accepted. Needs `resp`, and a node that has started. */
+  /** Serves a Redis client on a socket that your application has accepted. Requires `resp` and a started node. */
   acceptRedisClient(socket: Socket, withHttp = false): void {
     this.#supervisor.acceptRedisClient(socket, withHttp);
   }
 
-  /** Reloads certificates and tokens. Invalid ones are logged, and the old ones stay in use. */
+  /** Reloads certificates and tokens. If a file is invalid, logs the error and keeps the previous values. */
   reload(): void {
     this.#nodeContext.security.reload();
   }
@@ -134,12 +147,12 @@ export class Server implements CommandHandler {
     return this.#supervisor.reportingNode.diagnostics.status();
   }
 
-  /** All metrics in the Prometheus text format. */
+  /** Returns all metrics in Prometheus text format. */
   metrics(): Promise<{ readonly text: string; readonly type: string }> {
     return this.#supervisor.reportingNode.diagnostics.metrics();
   }
 
-  /** The data of the overview page. */
+  /** Returns the data shown in the web UI. */
   overview(): Overview {
     return this.#supervisor.reportingNode.diagnostics.overview();
   }

@@ -33,7 +33,7 @@ export interface NodeStats {
   readonly isReady: boolean;
   readonly sessions: number;
   readonly revision: number;
-  /** Log time of the last applied entry, in milliseconds since 1970. */
+  /** Log time of the last applied entry, as Unix time in milliseconds. */
   readonly stampMs: number;
   readonly droppedLogLines: number;
   readonly version: string;

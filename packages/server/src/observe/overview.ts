@@ -14,9 +14,12 @@ export interface OverviewMember {
   readonly voteStatus: string;
   /** Its status in gossip; undefined if gossip does not know it. */
   readonly gossip: string | undefined;
-  /** On the leader: how many entries the member's log lacks. */
+  /** How many entries the member's log is behind. Known only on the leader. */
   readonly lagEntries: number | undefined;
-  /** Whether its disk has no room for more log. Known for this node, and on the leader for every member. */
+  /**
+   * Whether the member's disk is too full to extend the log. The leader knows this for every member; other nodes know
+   * only their own state.
+   */
   readonly isDiskFull: boolean | undefined;
 }
 
@@ -36,7 +39,7 @@ export interface Overview {
   }[];
   readonly totals: RequestTotals;
   readonly errors: number;
-  /** The parts of `errors`. */
+  /** A breakdown of `errors`. */
   readonly errorKinds: readonly { readonly protocol: string; readonly code: string; readonly count: number }[];
   readonly hits: number;
   readonly misses: number;

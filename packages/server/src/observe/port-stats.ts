@@ -6,7 +6,7 @@ export interface PortStats extends MuxStats {
   readonly threads?: {
     /** The number of I/O threads that get new connections. */
     readonly serving: number;
-    /** The connections of clients in the main thread, and then in each I/O thread. */
+    /** Client connection counts: first for the main thread, then for each I/O thread. */
     readonly clients: readonly number[];
   };
 }

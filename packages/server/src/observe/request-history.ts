@@ -7,7 +7,7 @@ export interface RequestTotals {
   readonly writes: number;
   readonly hits: number;
   readonly misses: number;
-  /** The time of all reads and writes, in seconds. */
+  /** Total duration of all reads and writes, in seconds. */
   readonly seconds: number;
 }
 

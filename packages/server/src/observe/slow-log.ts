@@ -7,7 +7,7 @@ export interface SlowRequest {
   /** The first 64 bytes of the key as text, with escapes for characters that cannot be printed. */
   readonly key: string;
   readonly ms: number;
-  /** The time at which it ended, in milliseconds since 1970. */
+  /** When the request finished, as Unix time in milliseconds. */
   readonly atMs: number;
   /** The error code, if the request failed. */
   readonly error: string | undefined;

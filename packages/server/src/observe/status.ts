@@ -1,7 +1,7 @@
 import type { NodeStatus } from '@dcache/protocol';
 import type { RaftStatus } from '@dcache/raft';
 
-/** The status of one node, for people and probes. */
+/** A node's status, for operators and health probes. */
 export type ServerStatus = NodeStatus & {
   /** The limit for `liveBytes`. */
   readonly maxBytes: number;

@@ -6,11 +6,9 @@ import { redisPorts, servesRedis } from './redis-ports.js';
 import { defaultOf, optionName, serverSettings } from './settings.js';
 import { checkedValue, parseSetting } from './values.js';
 
-/** The options of a server. All have defaults, but at least one protocol must be enabled. */
+/** Server options. All options have defaults, but you must enable at least one protocol. */
 export interface ServerOptions {
-  /**
-   * Address on which Serf listens, `host:port`. Its host is also the host of the RPC address. Default 127.0.0.1:9000.
-   */
+  /** Bind address for Serf gossip, as `host:port`. The RPC port uses the same host. Default 127.0.0.1:9000. */
   readonly addr?: string;
   /** Serve gRPC clients. */
   readonly grpc?: boolean;
@@ -18,121 +16,153 @@ export interface ServerOptions {
   readonly http?: boolean;
   /** Serve Redis clients (RESP2 and RESP3). */
   readonly resp?: boolean;
-  /** A port that answers as a single Redis. 0 selects a free one. Default none. */
+  /** A port that acts as a standalone Redis server. 0 selects a free port. Default none. */
   readonly redisPort?: number;
-  /** A port that answers as a node of Redis Cluster. 0 selects a free one. Default none. */
+  /** A port that acts as a Redis Cluster node. 0 selects a free port. Default none. */
   readonly redisClusterPort?: number;
-  /** A port that answers as Redis Sentinel, and names the `redisPort` of the leader. 0 selects a free one. Default none. */
+  /**
+   * A port that acts as Redis Sentinel and directs clients to the leader's `redisPort`. 0 selects a free port. Default
+   * none.
+   */
   readonly sentinelPort?: number;
-  /** Found a cluster, unless the `join` addresses lead to one. */
+  /** Bootstrap a cluster, unless `join` finds an existing cluster. */
   readonly bootstrap?: boolean;
   /**
-   * Found a cluster when this many nodes with this option have met, unless the `join` addresses lead to one. All nodes can then
-   * have the same options. 1 is the same as `bootstrap`. Default 0: none.
+   * Bootstrap a cluster once this many nodes with this option have discovered each other, unless `join` finds an
+   * existing cluster. This lets all nodes use the same options. 1 is equivalent to `bootstrap`. Default 0: disabled.
    */
   readonly bootstrapExpect?: number;
-  /** With `bootstrap`: if this file exists, delete it and found a cluster at once, without looking for an earlier one. */
+  /**
+   * With `bootstrap`: if this file exists, delete it and bootstrap immediately, without looking for an existing
+   * cluster.
+   */
   readonly firstStartFile?: string;
-  /** Found a cluster at once, and never add another node to it. Default false. */
+  /** Immediately bootstrap a single-node cluster that never accepts other nodes. Default false. */
   readonly standalone?: boolean;
-  /** Folder for the Raft log and snapshots. Needs `inMemory: false`. Default `<tmp>/dcache`. */
+  /** Directory for the Raft log and snapshots. Requires `inMemory: false`. Default `<tmp>/dcache`. */
   readonly dataDir?: string;
-  /** Name of this node in the cluster. Default: the host name; with `addr` for a node in memory that joins from another port. */
+  /**
+   * This node's name in the cluster. Defaults to the name stored in the data directory, or the host name. An in-memory
+   * node that joins from a non-default port appends `addr` to the host name.
+   */
   readonly id?: string;
   /** Keep the Raft log in memory. Default true. */
   readonly inMemory?: boolean;
   /**
-   * When a log on disk is synced. With `everysec`, a crash of the machine loses the writes of about two seconds at most, and a crash of
-   * the process none. It only applies to a single node. Default `always`: before each reply.
+   * When to sync the log to disk. The default, `always`, syncs before each reply. With `everysec`, a machine crash
+   * loses up to about two seconds of writes, but a process crash loses nothing. Applies only to a single-node cluster.
    */
   readonly fsync?: 'always' | 'everysec';
   /** Serf addresses of other nodes. */
   readonly join?: readonly string[];
-  /** Port for clients and Raft. 0 selects a free one. Default 9200. */
+  /** Port for clients and Raft. 0 selects a free port. Default 9200. */
   readonly rpcPort?: number;
-  /** Consistency level of reads without one. Default linearizable. */
+  /** Consistency level for reads that do not specify a level. Default linearizable. */
   readonly readConsistency?: ReadLevel;
-  /** Maximum size of a value, in bytes. Default 32 MiB, and down to 8 MiB on a host with less than 1 GiB. */
+  /** Maximum value size in bytes. Default 32 MiB, scaling down to 8 MiB on hosts with less than 1 GiB of memory. */
   readonly maxValueBytes?: number;
-  /** Limit for the size of all entries, in bytes. Only used by the node that founds the cluster. Default 1 GiB. */
+  /**
+   * Memory limit for all entries, in bytes. Set by the node that bootstraps the cluster; see also `applyMaxBytes`.
+   * Default 1 GiB, capped at a quarter of the machine's or container's memory.
+   */
   readonly maxBytes?: number;
-  /** Eviction policy for a full cache. Only used by the node that founds the cluster. Default s3fifo, for which sieve is an alias. */
+  /** Eviction policy, set by the node that bootstraps the cluster. Default `s3fifo`; `sieve` is an alias. */
   readonly eviction?: EvictionPolicy;
   /**
-   * What a cluster in memory does if a majority of its voters has restarted without data: `renew` begins again, empty;
-   * `wait` keeps the old data until an operator decides. Default renew.
+   * What an in-memory cluster does when a majority of its voters restart without data. `renew` starts over, empty or
+   * from the backup. `wait` keeps the old data until an operator intervenes. Default `renew`.
    */
   readonly lostMajority?: 'renew' | 'wait';
-  /** Time to live of values that are written to this node without one, in milliseconds. 0 for no expiry. Default 0. */
+  /** TTL for writes to this node that do not specify a TTL, in milliseconds. Default 0: no expiry. */
   readonly defaultTtlMs?: number;
-  /** Time limit for a request that waits for a leader or an answer, in milliseconds. Default 5,000. */
+  /** How long a request may wait for a leader or a response, in milliseconds. Default 5,000. */
   readonly requestTimeoutMs?: number;
   /**
-   * CPU time after which a Redis script is ended, in milliseconds. The node serves no other client meanwhile. Up to 30 µs for each
-   * key that the script uses for the first time do not count. Default 1,000.
+   * CPU time limit for a Redis script, in milliseconds. A running script blocks the node's other clients. A script gets
+   * up to 30 µs extra for each distinct key it accesses. Default 1,000.
    */
   readonly scriptTimeoutMs?: number;
-  /** Time for which `drain` continues to serve, in milliseconds. Default 3,000. */
+  /** How long the node keeps serving after you call `drain`, in milliseconds. Default 3,000. */
   readonly drainMs?: number;
-  /** How much longer `drain` waits while the cluster has no majority without this durable node, in milliseconds. Default 0. */
+  /**
+   * How much longer `drain` may wait if stopping this durable node would lose the quorum, in milliseconds. Default 0.
+   */
   readonly stopWaitMs?: number;
-  /** Sets the limit of a running cluster to `maxBytes`: a lower one at once, a higher one if all nodes have it. Default false. */
+  /**
+   * Applies `maxBytes` to a running cluster. A lower limit applies immediately, and a higher limit once all nodes have
+   * it. Default false.
+   */
   readonly applyMaxBytes?: boolean;
-  /** Limit for open connections, of which 5% are kept for other nodes and for probes. Default 10,000. */
+  /** Maximum number of open connections. 5% are reserved for other nodes and health probes. Default 10,000. */
   readonly maxConnections?: number;
-  /** Requests that take at least this long are logged, in milliseconds. 0 for none. Default 100. */
+  /** Logs requests that take at least this many milliseconds. 0 disables this. Default 100. */
   readonly slowRequestMs?: number;
   /**
-   * Number of applied log entries that are kept for followers. A follower that lags further receives a snapshot.
-   * Default 10,000.
+   * Number of applied log entries to retain for lagging followers. A follower that falls further behind receives a
+   * snapshot. Default 10,000.
    */
   readonly trailingEntries?: number;
-  /** Entries of the log that this node leaves out, as named in the error of a node that could not apply one. Default none. */
+  /** Log entries to skip. If a node cannot apply an entry, its error message gives the value to use. Default none. */
   readonly skipEntry?: readonly string[];
-  /** Place of a continuous backup, from which a new cluster starts: `s3://bucket/prefix` or `file:///shared/directory`. Default none. */
+  /**
+   * Location of the continuous backup: `s3://bucket/prefix` or `file:///shared/directory`. A new cluster restores from
+   * it. Default none.
+   */
   readonly backup?: string;
-  /** Encrypts the backup: 32 random bytes in base64. The first key writes, and all read; `'none'` means plain. Default none. */
+  /**
+   * Backup encryption keys, each 32 random bytes in base64. The first key encrypts, and any key can decrypt. The value
+   * `'none'` means unencrypted. By default, the backup is not encrypted.
+   */
   readonly backupKey?: readonly string[];
-  /** Time between two uploads, in milliseconds. A crash of all nodes loses about that much. Default 5,000. */
+  /**
+   * Interval between backup uploads, in milliseconds. If all nodes crash, about one interval of writes is lost. Default
+   * 5,000.
+   */
   readonly backupIntervalMs?: number;
-  /** Time for which earlier states can be restored, in milliseconds. Default three days. */
+  /** Retention period for point-in-time recovery, in milliseconds. Default three days. */
   readonly backupRetentionMs?: number;
-  /** How long a new cluster waits for an old one that does not answer through the backup, in milliseconds. Default 10,000. */
+  /**
+   * Failover timeout in milliseconds: how long a new cluster waits for the old cluster to respond through the backup
+   * before taking over. Default 10,000.
+   */
   readonly backupTakeoverMs?: number;
-  /** Writes are refused while one has waited this long for its upload, in milliseconds. Default 0: never. */
+  /** Rejects writes while the backup lag exceeds this many milliseconds. Default 0: no limit. */
   readonly backupMaxAgeMs?: number;
-  /** A new cluster does not start if the place of the backup is empty. Default false. */
+  /** Prevents a new cluster from starting if the backup location is empty. Default false. */
   readonly backupRequired?: boolean;
-  /** Memory for recent changes, which watches need that lag or reconnect, in bytes. Default 16 MiB. */
+  /**
+   * Size of the change history from which slow or reconnecting watches catch up, in bytes. Default 16 MiB, or less on a
+   * small host.
+   */
   readonly watchBytes?: number;
   /**
-   * Memory for the clients of this node, in bytes: one half for incomplete requests, the other for unread answers.
-   * Default 512 MiB.
+   * Total memory for client buffers in bytes, split evenly between incomplete requests and unread responses. Default
+   * 512 MiB, or less on a small host.
    */
   readonly clientMemory?: number;
   /**
-   * Time after which an idle HTTP connection is closed, in milliseconds. Default 620,000: load balancers keep connections for up
-   * to ten minutes, and must be the first to close them.
+   * Idle timeout for HTTP connections, in milliseconds. Default 620,000, because load balancers keep idle connections
+   * for up to ten minutes and must be the side that closes them.
    */
   readonly httpIdleTimeoutMs?: number;
   /**
-   * Threads that handle the connections of clients, up to 64. Needs Node.js 22.12, 23.1 or later, and a system on which several sockets can
-   * share a port, such as Linux. Default 0: the main thread does.
+   * Number of threads for client connections, up to 64. Requires Node.js 22.12, 23.1 or later, and an operating system
+   * that lets sockets share a port, such as Linux. Default 0: the main thread handles all connections.
    */
   readonly ioThreads?: number;
-  /** `always` starts all I/O threads. The default `auto` starts none below four cores, and otherwise leaves one core to the main thread. */
+  /**
+   * The default, `auto`, leaves one core for the main thread, and starts no I/O threads on fewer than four cores.
+   * `always` starts all requested threads.
+   */
   readonly ioThreadsMode?: 'auto' | 'always';
-  /** Keyspace notifications for Redis clients, as in the Redis setting of this name: `KEA` for all. Default none. */
+  /** Keyspace notifications to send, using the same flags as Redis, such as `KEA` for all events. Default none. */
   readonly notifyKeyspaceEvents?: string;
   /**
-   * Serf address that other nodes use, `host:port` or `host`. Its host is also used for RPC. Default: the bound
-   * address.
+   * Gossip address to advertise to other nodes, as `host:port` or `host`. Its host is also advertised for RPC. Defaults
+   * to the bind address.
    */
   readonly advertise?: string;
-  /**
-   * Encryption key for Serf: 16, 24 or 32 bytes in base64. Nodes also prove to each other that they know it. Default
-   * none.
-   */
+  /** Shared key that encrypts gossip and authenticates peers: 16, 24 or 32 bytes in base64. Default none. */
   readonly encrypt?: string;
   /** File with the Serf keys as a JSON array of base64 strings. It is updated when keys are rotated. */
   readonly keyringFile?: string;
@@ -142,38 +172,40 @@ export interface ServerOptions {
    * Key that clients of `serfRpc` must send, at least 16 characters. Required if other machines can reach the endpoint.
    */
   readonly serfRpcAuth?: string;
-  /** Certificate and key for the RPC port, in PEM. With them, plaintext is refused. */
+  /** TLS certificate and key for the RPC port, in PEM format. If set, plaintext connections are rejected. */
   readonly serverTlsCertFile?: string;
   readonly serverTlsKeyFile?: string;
-  /** CA of client certificates. With it, clients must present one. */
+  /** CA certificate for verifying clients. If set, clients must present a certificate (mTLS). */
   readonly serverTlsCaFile?: string;
   /** Certificate and key that this node presents to other nodes. */
   readonly peerTlsCertFile?: string;
   readonly peerTlsKeyFile?: string;
-  /** CA of node certificates. With it, other nodes must present one that contains their name. */
+  /** CA certificate for verifying other nodes. If set, each node must present a certificate that contains its name. */
   readonly peerTlsCaFile?: string;
-  /** File with the tokens that clients must send, one per line. `read TOKEN` is read-only. */
+  /** File of client authentication tokens, one per line. Write `read TOKEN` for a read-only token. */
   readonly authTokenFile?: string;
-  /** A bearer token that can read only `/-/metrics`. At least 16 visible ASCII characters. Default none. */
+  /** A bearer token that grants access to `/-/metrics` only. At least 16 visible ASCII characters. Default none. */
   readonly metricsToken?: string;
-  /** Allow an address that other machines can reach without TLS and tokens. Default false. */
+  /** Allow listening without TLS and tokens on an address that other machines can reach. Default false. */
   readonly insecure?: boolean;
-  /** `redis://host:port,…` of a Valkey or Redis server or cluster that has the data instead of this node. */
+  /** Stores the data in an external Valkey or Redis server or cluster at `redis://host:port,…`. */
   readonly engine?: string;
   /** Number of engine replicas that must have a write before it is acknowledged. Default 0. */
   readonly engineReplicas?: number;
-  /** The CA of the certificates of the engine. Default: the CAs of Node.js. */
+  /** CA certificate for verifying the engine. Defaults to the CAs that Node.js trusts. */
   readonly engineTlsCaFile?: string;
   /** The certificate that the node presents to the engine, and its key. */
   readonly engineTlsCertFile?: string;
   readonly engineTlsKeyFile?: string;
-  /** Maximum number of voters in the cluster, from 1 to 99. The value of the leader counts. Default 5. */
+  /** Maximum number of voters in the cluster, from 1 to 99. The leader's value applies. Default 5. */
   readonly voters?: number;
   /** Whether this node may vote. Default true. */
   readonly voter?: boolean;
-  /** The zone of this node, such as a data center. The voters are spread over the zones. Default none. */
+  /** This node's availability zone or data center. Voters are spread across zones. Default none. */
   readonly zone?: string;
-  /** Time after which a failed member is removed, in milliseconds. Default 30,000 in memory, 600,000 on disk. */
+  /**
+   * How long to wait before removing a failed member, in milliseconds. Default 30,000 in memory, or 600,000 on disk.
+   */
   readonly removeFailedAfterMs?: number;
 }
 

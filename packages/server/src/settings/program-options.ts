@@ -6,7 +6,10 @@ import { storedName } from './stored-name.js';
 import { defaultAddr, defaultDataDir } from './table.js';
 import { parseSetting } from './values.js';
 
-/** `ServerOptions`, in which numbers and lists may also be text as in the configuration: `'64mb'`, `'30s'`, `'a:9000,b:9000'`. */
+/**
+ * Like `ServerOptions`, but numbers and lists can also be strings, as in a configuration file: `'64mb'`, `'30s'`,
+ * `'a:9000,b:9000'`.
+ */
 export type WrittenOptions = {
   readonly [Name in keyof ServerOptions]:
     | Exclude<ServerOptions[Name], undefined>

@@ -1,4 +1,4 @@
-/** The ports that answer as one kind of Redis: the role, the option and the flag of each. */
+/** The ports that act as a specific kind of Redis server, each with its role, option and flag. */
 export const redisPorts = [
   { role: 'standalone', option: 'redisPort', flag: 'redis-port' },
   { role: 'cluster', option: 'redisClusterPort', flag: 'redis-cluster-port' },
@@ -6,7 +6,7 @@ export const redisPorts = [
 ] as const;
 
 export type RedisRole = (typeof redisPorts)[number]['role'];
-/** The ports of a node, by their roles. */
+/** A node's Redis ports, keyed by role. */
 export type RedisPorts = Readonly<Partial<Record<RedisRole, number>>>;
 
 /** Whether Redis clients can reach the data on any port. */

@@ -1,57 +1,66 @@
 export interface RedisOptions {
-  /** Default: a free port. */
+  /** Port to listen on. Defaults to a free port. */
   readonly port?: number;
-  /** Default 127.0.0.1. An address that others can reach needs a password. */
+  /** Address to listen on. If other machines can reach it, you must set a password. Default 127.0.0.1. */
   readonly host?: string;
-  /** Clients must send it, with any user name. With `http` or `grpc`, visible ASCII characters without spaces. Default: none. */
+  /**
+   * Password that clients must send; any user name is accepted. With `http` or `grpc`, it must consist of visible ASCII
+   * characters without spaces. Default none.
+   */
   readonly password?: string;
-  /** Memory limit of all entries, in bytes. Entries are evicted then. Default: 1 GiB without eviction, which queues ask for. */
+  /**
+   * Memory limit in bytes, above which entries are evicted. By default, the limit is 1 GiB and nothing is evicted, as
+   * job queues require.
+   */
   readonly maxBytes?: number;
-  /** Number of nodes with the same data, each on a port of its own. Default 1. */
+  /** Number of nodes. They share the same data, and each has its own port. Default 1. */
   readonly nodes?: number;
   /** Also serves HTTP on the same port, with Redis commands under `/-/redis`. Default false. */
   readonly http?: boolean;
   /** Also serves gRPC on the same port, which the dcache client uses. Default false. */
   readonly grpc?: boolean;
-  /** The data is loaded from this file, and saved there. Default: the data is lost at the end. */
+  /** File to load the data from and save it to. By default, data is lost when the server stops. */
   readonly file?: string;
-  /** Whether the process stays alive until `stop`. Default false: a forgotten `stop` does not delay the end of the tests. */
+  /**
+   * Whether the server keeps the process alive until `stop`. Default false, so your tests exit even if you forget to
+   * call `stop`.
+   */
   readonly keepsAlive?: boolean;
 }
 
-/** For which commands a fault counts. */
+/** Selects the commands that an injected fault affects. */
 export interface FaultOptions {
-  /** How many commands get it. Default 1. */
+  /** Number of commands to affect. Default 1. */
   readonly count?: number;
-  /** Only this command, such as `get`. Default: all, except those that clients send when they connect. */
+  /** Affects only this command, such as `get`. Default: all commands except the client's connection handshake. */
   readonly command?: string;
 }
 
 /** A Redis server in this process, for tests and development. */
 export interface TestRedis {
-  /** The address for clients, such as `redis://127.0.0.1:41234`. */
+  /** The connection URL, such as `redis://127.0.0.1:41234`. */
   readonly url: string;
   readonly host: string;
   readonly port: number;
-  /** The nodes, which can be stopped and started one by one. */
+  /** The nodes, which you can stop and start individually. */
   readonly nodes: readonly RedisNode[];
   /**
-   * Moves the clock of the server ahead, such as by `1h` or 500 milliseconds. Values expire, and commands that wait for this
-   * time end. Commands that were sent before the call run before the clock moves.
+   * Advances the server's clock by a number of milliseconds or a duration such as `1h`. Keys expire and blocking
+   * commands time out accordingly. Commands sent before this call run before the clock moves.
    */
   advance(time: string | number): Promise<void>;
   /**
-   * Deletes all data, functions, scripts and ordered faults, restores the settings and the clock, and ends the waits of clients.
-   * Connections and their subscriptions stay.
+   * Deletes all data, functions, scripts and pending faults, resets the settings and the clock, and unblocks waiting
+   * clients. Connections and their subscriptions stay open.
    */
   reset(): Promise<void>;
-  /** The next command fails with this error: a code such as `LOADING` or `READONLY`, or a whole message. */
+  /** Makes the next command fail. Pass an error code such as `LOADING` or `READONLY`, or a complete error message. */
   fail(error: string, options?: FaultOptions): void;
-  /** The next command runs after this time. `advance` ends the wait. */
+  /** Delays the next command by this duration. Use `advance` to skip the wait. */
   delay(time: string | number, options?: FaultOptions): void;
-  /** The next command is not executed, and its client loses the connection. */
+  /** Drops the connection that sends the next command, without executing that command. */
   disconnect(options?: FaultOptions): void;
-  /** Closes all connections and ports. Saves the data if there is a file. */
+  /** Closes all connections and ports, and saves the data if `file` is set. */
   stop(): Promise<void>;
   [Symbol.asyncDispose](): Promise<void>;
 }
@@ -62,8 +71,8 @@ export interface RedisNode {
   readonly host: string;
   readonly port: number;
   readonly isRunning: boolean;
-  /** Accepts clients, on the same port as before. */
+  /** Starts accepting clients again on the same port. */
   start(): Promise<void>;
-  /** Closes the port and all of its connections. The data stays. */
+  /** Closes the port and all its connections. The data is kept. */
   stop(): Promise<void>;
 }

@@ -212,7 +212,7 @@ class SoloNode implements RedisNode {
 }
 
 /**
- * Starts a Redis server in this process. It has no files and no other ports, and gives the replies of Redis.
+ * Starts a Redis-compatible server in this process. By default, it creates no files and opens only one port.
  *
  * ```ts
  * const redis = await startRedis();

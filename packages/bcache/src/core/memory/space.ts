@@ -13,7 +13,7 @@ import { Tagged } from './tagged.js';
 /** Whether the values of a namespace are replicated, or stay on the node that loaded them. */
 export type SpaceMode = 'replicate' | 'invalidate';
 
-/** Counts since the start. */
+/** Counters since startup. */
 export interface SpaceCounters {
   hits: number;
   misses: number;

@@ -44,7 +44,7 @@ export interface Put extends Version, Stored, Extra {
 
 export type RemoveReason = 'delete' | 'evict' | 'expire';
 
-/** Why an entry was evicted: one of the two limits, or its namespace was closed on this node. */
+/** Why an entry was evicted: a limit was reached, or its namespace was closed on this node. */
 export type EvictReason = 'maxKeys' | 'maxBytes' | 'close';
 
 /** What an entry counts towards `maxBytes`: its key, the memory of its value, and its tags. */
