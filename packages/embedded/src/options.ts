@@ -108,7 +108,10 @@ export interface EmbeddedOptions {
   readonly notifyKeyspaceEvents?: string | undefined;
   /** CPU time limit for a Lua script, in milliseconds. Default 1,000. */
   readonly scriptTimeoutMs?: number | undefined;
-  /** Total memory for buffering incomplete requests and unread replies, in bytes or as a string. Default `'512mb'`. */
+  /**
+   * Total memory for buffering incomplete requests and unread replies, in bytes or as a string. Default `'512mb'`, or
+   * less on a small host.
+   */
   readonly clientMemory?: number | string | undefined;
   /** Log entries to skip. If a node cannot apply an entry, its error message gives the value to use. Default none. */
   readonly skipEntry?: string | readonly string[] | undefined;
