@@ -1,10 +1,10 @@
 // One application on each store that a team could choose: Express with a session, a rate limit and a cached page, and BullMQ. Prints
-// the tables of the README and of docs/performance.md. Uses the bundle in lib/, and installs BullMQ into a temporary folder.
+// the tables of docs/performance.md. Uses the bundle in lib/, and installs BullMQ into a temporary folder.
 //
 //   STORE…        only these; see application/stores.mjs
 //   --rounds N    default 7
 //   --warm-up N   requests of each kind before the first round; default 4000, after which V8 has compiled most code
-//   --write       replaces the tables in both files
+//   --write       replaces the tables in that page
 //   --other LIB   also runs the embedded stores with the folder lib/ of another version
 //   --install     see scripts/interop/packed.mjs
 //
@@ -53,7 +53,7 @@ const warm = {
   page: (application, count) => application.loadPages(count),
   'add a job': (application, count) => application.ask('add', count),
   'run a job': (application, count) => application.ask('run', count, 1),
-  'per job, with 20 at once': (application, count) => application.ask('run', 2 * count, 20),
+  'per job, 20 concurrently': (application, count) => application.ask('run', 2 * count, 20),
 };
 const warmUpCount = Number(options['warm-up']);
 const roundCount = 200;

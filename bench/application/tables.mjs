@@ -3,21 +3,23 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { median } from '../cluster.mjs';
 
 const lossColumn = 'a power failure loses';
-const tables = {
-  'README.md': ['page', 'add a job', 'run a job', 'per job, with 20 at once', lossColumn],
-  'docs/performance.md': ['`GET`', 'with `accelerate`', '`SET`', 'add the first 200 jobs'],
-};
+const tables = [
+  ['page', 'add a job', 'run a job', 'per job, 20 concurrently', lossColumn],
+  ['`GET`', 'with `accelerate`', '`SET`', 'add the first 200 jobs'],
+];
+const page = new URL('../../docs/performance.md', import.meta.url);
 
-/** Prints both tables. With `writes`, it also replaces them in their files. */
+/** Prints both tables. With `writes`, it also replaces them in the manual. */
 export function report(rows, writes) {
-  for (const [file, columns] of Object.entries(tables)) {
-    const line = (cells) => `| ${cells.join(' | ')} |\n`;
+  const line = (cells) => `| ${cells.join(' | ')} |\n`;
+  const texts = tables.map((columns) => {
     const body = rows.map((row) => line([row.title, ...columns.map((column) => cellOf(row, column))]));
-    const table = `${line(['µs for each', ...columns])}|${'---|'.repeat(columns.length + 1)}\n${body.join('')}`;
-    console.log(table);
-    const path = new URL(`../../${file}`, import.meta.url);
-    if (writes) writeFileSync(path, readFileSync(path, 'utf8').replace(/^\| µs for each.*\n(\|.*\n)*/m, table));
-  }
+    return `${line(['Time in µs', ...columns])}|${'---|'.repeat(columns.length + 1)}\n${body.join('')}`;
+  });
+  console.log(texts.join('\n'));
+  if (!writes) return;
+  const updated = readFileSync(page, 'utf8').replace(/^\| Time in µs.*\n(\|.*\n)*/gm, () => texts.shift());
+  writeFileSync(page, updated);
 }
 
 /** Two digits, because runs differ by more than the third. */

@@ -71,6 +71,7 @@ function versionFaults() {
     ...packages.filter(existsSync).map((file) => [file, /"(?:version|@dcache\/\w+|dcache|bcache)": "(\d[^"]*)"/g]),
     ['package-lock.json', /"name": "dcache",\s+"version": "([^"]*)"/g],
     [`${chart}/Chart.yaml`, /^(?:version|appVersion): (.*)$/gm],
+    ['docs/helm.md', /name: dcache\s+version: (.*)/g],
     ...['README.md', 'Dockerfile', 'deploy/compose/compose.yaml', 'docs/helm.md'].map((file) => [file, ofImage]),
   ];
   return places.flatMap(([file, pattern]) => {
