@@ -181,6 +181,7 @@ function completed(): CompletedCommand {
     flags: [...flags, conf],
     commands: [
       command('run', 'run an application with its own Redis'),
+      command('dev', 'start a Redis server for development'),
       command('certificate', 'print the CA certificate for TLS clients of an embedded node'),
       command('config', 'print the effective settings'),
       command('completion', 'print a shell completion script'),
