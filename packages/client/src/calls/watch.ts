@@ -113,7 +113,7 @@ export async function* watchNews(
     let link: ServerLink | undefined;
     try {
       link = await caller.reach({ signal });
-      for await (const news of hear(link, filter, position, signal, clock)) {
+      for await (const news of receiveNews(link, filter, position, signal, clock)) {
         position = news.position;
         hasBegun = true;
         waitMs = firstWaitMs;
@@ -150,7 +150,7 @@ export async function* watchNews(
 /**
  * Returns the changes from one server. Rejects with an `AttemptError`, also if the server sends nothing for too long.
  */
-async function* hear(
+async function* receiveNews(
   link: ServerLink,
   filter: WatchFilter,
   position: string,

@@ -55,7 +55,7 @@ export class NearLease {
         return (response) => {
           const news = fromV1NearResponse(response);
           if (news.cache !== 0) this.#cache = news.cache;
-          requests.hear(news);
+          requests.onNews(news);
         };
       });
     } finally {
@@ -107,7 +107,7 @@ export class LeaseRequests {
     return true;
   }
 
-  hear({ cache, ask, leaseMs, number, keys, isAll }: Required<NearNews>): void {
+  onNews({ cache, ask, leaseMs, number, keys, isAll }: Required<NearNews>): void {
     if (isAll) this.#near.forgetAll();
     for (const key of keys) this.#near.forget(nameOf(key));
     if (number !== 0) this.#say(0, number);

@@ -85,7 +85,10 @@ function membersIn(nodes: ServerReply): Member[] {
   return Array.from(
     textOf(nodes).matchAll(/^(\w+) (\S*?):(\d+)(?:@\d+(?:,([^,\s]*)\S*)?)? (\S+)(?: \S+){5}(.*)$/gm),
     (found) => ({
-      ...{ id: found[1]!, host: found[2]!, port: found[3]!, hostname: found[4] ?? '' },
+      id: found[1]!,
+      host: found[2]!,
+      port: found[3]!,
+      hostname: found[4] ?? '',
       flags: found[5]!.split(','),
       slots: found[6]!.split(' ').filter(Boolean),
     }),

@@ -77,7 +77,9 @@ export class Wire {
     const name = tls?.serverName ?? host;
     this.#socket = tls
       ? connectTls({
-          ...{ host, port, secureContext: secureContext(tls) },
+          host,
+          port,
+          secureContext: secureContext(tls),
           ...(isIP(name) === 0 ? { servername: name } : {}),
           checkServerIdentity: (_, certificate) => checkServerIdentity(name, certificate),
         })

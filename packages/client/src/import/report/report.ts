@@ -106,8 +106,18 @@ export class Report {
   toJSON(): object {
     const { isDryRun, isComplete, keys, expired, libraries, compared, skipped, partial, different } = this;
     return {
-      ...{ isDryRun, isComplete, keys, expired, libraries, neededBytes: isDryRun ? this.neededBytes : undefined },
-      ...{ compared, skipped, partial, different, problems: [...this.problems], notes: [...this.notes] },
+      isDryRun,
+      isComplete,
+      keys,
+      expired,
+      libraries,
+      neededBytes: isDryRun ? this.neededBytes : undefined,
+      compared,
+      skipped,
+      partial,
+      different,
+      problems: [...this.problems],
+      notes: [...this.notes],
     };
   }
 
