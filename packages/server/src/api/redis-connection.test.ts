@@ -281,10 +281,7 @@ test('an incomplete command waits for memory, and is refused only if its client 
     await slow.tell('y'.repeat(100));
   }
   await slow.tell('\r\n');
-  await until('it has room', () => {
-    clock.pass(1_000);
-    return slow.said.includes('y'.repeat(900));
-  });
+  await passUntil(clock, 'it has room', () => slow.said.includes('y'.repeat(900)), { stepMs: 1_000 });
   const refused = stalled.filter(({ said }) => said !== '');
   assert.ok(refused.length > 0 && refused.length < 4, `${refused.length} were refused`);
   assert.match(refused[0]!.said, /^-BUSY nothing has arrived of the rest of a command.*--client-memory/);
