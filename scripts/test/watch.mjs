@@ -40,7 +40,8 @@ async function succeeds(...args) {
 
 for (;;) {
   const changed = nextChange();
-  if (await succeeds('node_modules/typescript/bin/tsc', '-b'))
+  // The steps of `npm run build`.
+  if ((await succeeds('node_modules/typescript/bin/tsc', '-b')) && (await succeeds('packages/lua/dist/build/main.js')))
     await succeeds('scripts/test.mjs', ...process.argv.slice(2));
   console.log('\nWaiting for changes. Press Ctrl+C to exit.');
   await changed;
