@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ByteWriter, type Clock, silentLogger, systemClock, utf8 } from '@dcache/base';
-import { CommandType } from '@dcache/protocol/commands';
+import { CommandType, DcacheError, encodeLogEntry } from '@dcache/protocol/commands';
 import { MemoryStorage } from '@dcache/raft';
 import type { Member } from '@dcache/serf';
 import { CacheStateMachine, writeIdentity } from '@dcache/state';
@@ -10,10 +10,10 @@ import { oldestLevel } from '../log/feature-gate.js';
 import { featureLevel } from '../peers/handshake.js';
 import { resolveOptions } from '../settings/options.js';
 import { Group } from './group.js';
-import type { Links } from './group-options.js';
+import type { Links, PartOptions } from './group-options.js';
 
 /** A node that will bootstrap a cluster. A node of the oldest supported version waits in gossip, unless `isAlone`. */
-function newGroup(clock: Clock, isAlone: boolean): Group {
+function newGroup(clock: Clock, isAlone: boolean, checkWrite?: PartOptions['checkWrite']): Group {
   const identity = new ByteWriter();
   writeIdentity(identity, { name: 'founder', rpcAddr: 'founder:9200' });
   const tags = new Map(Object.entries({ raft_id: '2', cluster: 'c', rpc_addr: 'old:9200' }));
@@ -40,6 +40,7 @@ function newGroup(clock: Clock, isAlone: boolean): Group {
     clock,
     logger: silentLogger,
     onFatal: assert.ifError,
+    checkWrite,
   });
 }
 
@@ -80,4 +81,29 @@ test('a cluster that has started from a backup keeps its eviction algorithm for 
   assert.equal(group.stateMachine.level, level);
   aheadMs = 600_000;
   await until('it switches', () => group.stateMachine.level > level);
+});
+
+test('a write that the owner of the group rejects does not change the state', async (t) => {
+  const group = newGroup(systemClock, true, ({ type }) => {
+    if (type === CommandType.set) throw new DcacheError('busy', 'the backup is too far behind');
+  });
+  t.after(() => {
+    group.stopTasks();
+    return group.stop();
+  });
+  await group.start(true);
+  const key = utf8('key');
+  const write = async () => group.router.write({ type: CommandType.set, key, value: key, ttlMs: 0, flags: 0 });
+  await assert.rejects(write, /too far behind/);
+  assert.equal(group.stateMachine.read(key), undefined);
+});
+
+test('replaying a backup does not advance log time, because the founder may set its time back', async () => {
+  const group = newGroup(systemClock, true);
+  const stampMs = systemClock.wallMs() + 86_400_000;
+  await group.replaceState(async () => {
+    group.stateMachine.apply({ data: encodeLogEntry({ stampMs, commands: [{ type: CommandType.clear }] }) });
+    assert.ok(group.time.nowMs() < stampMs);
+    return true;
+  });
 });
