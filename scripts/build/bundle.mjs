@@ -202,12 +202,21 @@ await build({ ...asCommonJs, ...testing });
  * In CommonJS, the index imports the server, the client and bcache from their own files instead of including copies.
  * The adapters of bcache do the same, so that `instanceof` works for a cache and its errors.
  */
-function partsOnce({ onResolve }) {
+function partsOnce({ onResolve, onLoad }) {
   const files = { dcache: './server-on-demand.cjs', '@dcache/client': './client.cjs', bcache: './bcache.cjs' };
   const adapters = dirname(libraries['bcache-keyv']);
-  onResolve({ filter: /^(\.\.\/(cache|namespace|rate-limit\/counters)\.js|@dcache\/base)$/ }, ({ importer }) =>
+  onResolve({ filter: /^\.\.\/(cache|api\/namespace|rate-limit\/counters)\.js$/ }, ({ importer }) =>
     dirname(importer) === adapters ? { path: files.bcache, external: true } : undefined,
   );
+  // bcache exports only this class of @dcache/base. An adapter gets its own copy of the other exports that it uses.
+  onResolve({ filter: /^@dcache\/base$/ }, ({ path, importer }) =>
+    dirname(importer) === adapters ? { path, namespace: 'adapter' } : undefined,
+  );
+  onLoad({ filter: /./, namespace: 'adapter' }, () => ({
+    contents: "export * from '@dcache/base'; export { ArgumentError } from 'bcache';",
+    resolveDir: adapters,
+  }));
+  onResolve({ filter: /^bcache$/, namespace: 'adapter' }, () => ({ path: files.bcache, external: true }));
   onResolve({ filter: /^(dcache|@dcache\/client|bcache)$/ }, ({ path, importer }) =>
     importer === libraries.index ? { path: files[path], external: true } : undefined,
   );
