@@ -28,8 +28,8 @@ export interface FillOptions extends SetOptions {
    */
   readonly timeout?: Duration | undefined;
   /**
-   * How long to wait before rejecting with `fill-timeout`. The filler is aborted once no callers are waiting. Accepts 1
-   * ms to 24 days, or Infinity for no limit. Default 30 s.
+   * How long to wait before rejecting with `fill-timeout`. The filler is aborted once no callers are waiting. Accepts
+   * 1 ms to 24 days, or Infinity for no limit. Default 30 s.
    */
   readonly hardTimeout?: Duration | undefined;
   /**

@@ -52,7 +52,7 @@ export interface NodeStatus {
   readonly backup?: { readonly lagMs: number | undefined; readonly error: string | undefined };
   /** Absent before version 0.9.0, with an external engine, or if the node does not know of any members. */
   readonly faultTolerance?: {
-    /** How many more voters can fail simultaneously without interrupting writes. */
+    /** How many more voters can fail simultaneously while the cluster remains writable. */
     readonly toleratedFailures: number;
     /** Names of nodes that failed and were removed without being replaced. */
     readonly lostNodes: readonly string[];

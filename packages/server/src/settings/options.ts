@@ -162,7 +162,7 @@ export interface ServerOptions {
    * to the bind address.
    */
   readonly advertise?: string;
-  /** Shared key that encrypts gossip and authenticates peers: 16, 24 or 32 bytes in base64. Default none. */
+  /** Shared key that encrypts and authenticates traffic between nodes: 16, 24 or 32 bytes in base64. Default none. */
   readonly encrypt?: string;
   /** File with the Serf keys as a JSON array of base64 strings. It is updated when keys are rotated. */
   readonly keyringFile?: string;
