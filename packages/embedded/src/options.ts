@@ -18,7 +18,7 @@ export interface EmbeddedOptions {
    */
   readonly backup?: string | undefined;
   /**
-   * Backup encryption keys, each 32 random bytes in base64. The first key encrypts, and any key can decrypt. The value
+   * Backup encryption keys, each 32 random bytes in base64. The first key encrypts, and all listed keys decrypt. The value
    * `'none'` means unencrypted. By default, the backup is not encrypted.
    */
   readonly backupKey?: string | readonly (string | undefined)[] | undefined;

@@ -20,11 +20,20 @@ function flagsOf(bin: string, ...command: string[]): Set<string> {
 }
 
 const serverFlags = flagsOf(dcacheBin);
-const allFlags = new Set([...serverFlags, ...flagsOf(dcacheBin, 'run')]);
+const allFlags = new Set([...serverFlags, ...['run', 'dev'].flatMap((command) => [...flagsOf(dcacheBin, command)])]);
 const clientFlags = new Set(
-  [[], ['set'], ['get'], ['delete'], ['snapshot-restore'], ['bench'], ['watch']].flatMap((command) => [
-    ...flagsOf(clientBin, ...command),
-  ]),
+  [
+    [],
+    ['set'],
+    ['get'],
+    ['delete'],
+    ['snapshot-restore'],
+    ['bench'],
+    ['watch'],
+    ['backup-restore'],
+    ['import'],
+    ['export'],
+  ].flatMap((command) => [...flagsOf(clientBin, ...command)]),
 );
 
 /** Checks that the text contains flags, and that the program accepts all of them. */
@@ -323,30 +332,23 @@ test('dcache config prints exactly what the manual shows', () => {
 });
 
 test('all command lines in the documentation have valid flags', () => {
-  for (const path of [
-    ...[
-      'README.md',
-      'docs/operations.md',
-      'docs/troubleshooting.md',
-      'docs/security.md',
-      ...['redis', 'redis-commands', 'redis-errors', 'redis-scripts'].map((name) => `docs/${name}.md`),
-      'docs/http.md',
-      'docs/grpc.md',
-    ],
-    ...['docs/configuration.md', 'docs/engine.md', 'docs/installing.md', 'docs/watch.md'],
-    'packages/client/README.md',
-    ...readdirSync(join(root, 'docs/runbooks')).map((name) => `docs/runbooks/${name}`),
-  ]) {
+  const manual = ['docs', 'docs/runbooks'].flatMap((directory) =>
+    readdirSync(join(root, directory)).map((name) => `${directory}/${name}`),
+  );
+  for (const path of ['README.md', 'packages/client/README.md', ...manual.filter((name) => name.endsWith('.md'))]) {
     const text = read(path).replace(/\\\n/g, ' ');
     const lines = [...text.matchAll(/^(?: *[$#] | *)(?:npx |exec )?(dcache(?:-client)?) (.*)$/gm)];
     const inline = [...text.matchAll(/`(dcache(?:-client)?) (-?[a-z][^`\n]*)`/g)];
     for (const [, program, rest] of [...lines, ...inline]) {
-      const given = rest!.split(/ [#&|<>] ?/)[0]!;
-      const flags = program !== 'dcache' ? clientFlags : /^(run|certificate)\b/.test(given) ? allFlags : serverFlags;
+      const given = rest!.split(/ [#&|<>] ?| -- /)[0]!;
+      const flags =
+        program !== 'dcache' ? clientFlags : /^(run|dev|certificate)\b/.test(given) ? allFlags : serverFlags;
       for (const [flag] of given.matchAll(/(?<![\w-])--[a-z][a-z-]*/g))
         assert.ok(flags.has(flag), `${path}: ${program} does not take ${flag}`);
     }
-    for (const [, flag] of text.matchAll(/`(--[a-z][a-z-]*)/g))
+    // These pages also mention flags of Node.js, Helm, Docker or the benchmarks.
+    if (/\/(embedded|helm|performance|run)\.md$/.test(path)) continue;
+    for (const [, flag] of text.matchAll(/`(--[a-z][a-z-]*[a-z])(?![a-z-])/g))
       assert.ok(allFlags.has(flag!) || clientFlags.has(flag!), `${path} names ${flag}, which nothing takes`);
     assert.ok(path !== 'docs/runbooks/upgrade.md' || lines.length + inline.length > 3, 'the commands are found');
   }

@@ -22,7 +22,7 @@ const noAad: Uint8Array = new Uint8Array(0);
 const maxKeys = 64;
 
 /**
- * A cluster's encryption keys. The first key encrypts, and any key can decrypt. To rotate a key without downtime,
+ * A cluster's encryption keys. The first key encrypts, and all listed keys decrypt. To rotate a key without downtime,
  * install the new key on all members, switch to it, and then remove the old key.
  */
 export class Keyring {

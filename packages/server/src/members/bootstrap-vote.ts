@@ -52,11 +52,11 @@ export class BootstrapVote {
     const [lower] = equals.filter(({ name }) => name < this.#name).sort((a, b) => (a.name < b.name ? -1 : 1));
     const obstacle = founder
       ? `${founder.name} has a cluster, or is about to found one`
-      : (this.#tooFew(equals, alive.length + 1, listed) ?? (lower && `${lower.name} is to found the cluster`));
+      : (this.#tooFew(equals, alive.length + 1, listed) ?? (lower && `${lower.name} will bootstrap the cluster`));
 
     const backed = this.#backed;
     if (backed && backed.name !== this.#name && isUpheld(backed, others)) {
-      this.#obstacle = `${backed.name} is to found the cluster; if that node is gone for good, restart this one`;
+      this.#obstacle = `${backed.name} will bootstrap the cluster; if that node is gone for good, restart this one`;
       return false;
     }
     if (obstacle !== undefined) {

@@ -100,7 +100,7 @@ export class ReadinessReporter {
         `cluster ${own} cannot take it in, because half of its members or more were started again without their ` +
         `data, as ${survivors.join(', ')} found: no leader can be elected. Where that is still there, start them ` +
         `with its ${settingName('data-dir')}. Where it is gone: save what ` +
-        `${survivors.length === 1 ? 'that node holds' : 'those nodes hold'}, then found anew: "Lost quorum" in ` +
+        `${survivors.length === 1 ? 'that node holds' : 'those nodes hold'}, then bootstrap a new cluster: "Lost quorum" in ` +
         'docs/operations.md'
       );
     if (group.isMember && group.log?.others().length === 0)
