@@ -11,12 +11,13 @@ export function lastSaveOf({ clock, startedMs }: RespServer, savedAtMs: number |
   return Math.floor((savedAtMs ?? clock.wallMs() - clock.monotonicMs() + startedMs) / 1_000);
 }
 
-function backgroundSave(args: Arguments, { server: { backup } }: Asker): RespReply {
+function backgroundSave(args: Arguments, { server: { backup } }: Asker): RespReply | Promise<RespReply> {
   if (args.length > 2 || (args[1] && word(args[1]) !== 'SCHEDULE')) throw syntaxError();
   if (!backup) throw new RespError(`ERR there is no place to save to; start the node with ${settingName('backup')}`);
   if (backup.isSaving) throw new RespError('ERR Background save already in progress');
-  backup.save();
-  return new RespSimple('Background saving started');
+  const started = new RespSimple('Background saving started');
+  const admission = backup.save();
+  return admission ? admission.then(() => started) : started;
 }
 
 function lastSave(_: Arguments, { server }: Asker): RespReply | Promise<RespReply> {

@@ -6,8 +6,11 @@ export interface RespBackup {
   readonly hasSaveFailed: boolean;
   /** Call it when input arrives. If the writer's lease has expired, it updates the availability at once. */
   checkLease(): void;
-  /** Begins to upload all acknowledged writes and a snapshot. Throws a `DcacheError` if the node cannot. */
-  save(): void;
+  /**
+   * Begins to upload all acknowledged writes and a snapshot. Returns a promise unless the node accepts requests right now.
+   * Throws or rejects with a `DcacheError` if the node cannot save.
+   */
+  save(): Promise<void> | void;
   /** The time of the latest state in the backup, in milliseconds since 1970. Undefined if it is unknown. */
   savedAtMs(): Promise<number | undefined>;
   /** What this node knows without asking the storage. */

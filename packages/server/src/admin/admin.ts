@@ -52,14 +52,14 @@ export class Admin implements AdminHandler {
     this.#stop = stop;
   }
 
-  /** Throws a `DcacheError` while the node starts or stops. */
-  #running(): Group {
-    this.#group.requests.check();
+  /** Waits while requests are held. Rejects with a `DcacheError` while the node starts or stops. */
+  async #running(): Promise<Group> {
+    await this.#group.requests.admit();
     return this.#group;
   }
 
   async transferLeadership(to: string | undefined): Promise<string> {
-    const { log, router } = this.#running();
+    const { log, router } = await this.#running();
     this.#checkLeads(log, router.servers());
     if (to === this.#context.settings.id) return to;
     if (to !== undefined) await this.#catchUpWithMembers(router);
@@ -82,7 +82,7 @@ export class Admin implements AdminHandler {
   }
 
   async leave(id: string | undefined): Promise<(() => void) | undefined> {
-    const { log, router, departure } = this.#running();
+    const { log, router, departure } = await this.#running();
     if (id !== undefined && id !== this.#context.settings.id) {
       this.#checkLeads(log, router.servers());
       await this.#catchUpWithMembers(router);
@@ -107,7 +107,7 @@ export class Admin implements AdminHandler {
 
   /** One at a time, because a snapshot holds the memory of all entries that are replaced meanwhile. */
   async saveSnapshot(level: ReadLevel): Promise<SavedSnapshot> {
-    const { log, router } = this.#running();
+    const { log, router } = await this.#running();
     if (this.#isSaving)
       throw new DcacheError('busy', 'this node saves a snapshot for another client; ask another node');
     this.#isSaving = true;
@@ -138,7 +138,8 @@ export class Admin implements AdminHandler {
   }
 
   restoreSnapshot(): RestoreIntake {
-    const { router } = this.#running();
+    const { router, requests } = this.#group;
+    requests.check();
     if (this.#isRestoring) throw new DcacheError('busy', 'this node restores a snapshot for another client');
     this.#isRestoring = true;
     const { stateMachine, time } = this.#group;
@@ -207,7 +208,7 @@ export class Admin implements AdminHandler {
    * so no status shows it as lost. That also works after the leader has removed it.
    */
   async #removeDead(name: string): Promise<void> {
-    const { log, membership, lostNodes } = this.#running();
+    const { log, membership, lostNodes } = await this.#running();
     const id = this.#memberNamed(name, log);
     const { cluster } = this.diagnostics.identity();
     const seen = membership

@@ -111,7 +111,7 @@ export class RequestGate implements CommandHandler {
     while (isBusy() && clock.monotonicMs() < deadlineMs) await pause(clock, pollIntervalMs);
   }
 
-  /** Throws a `DcacheError` while requests are refused. */
+  /** Throws a `DcacheError` while requests are rejected or held. A caller that can wait uses `admit` instead. */
   check(): void {
     if (this.isAccepting) return;
     if (this.#state === 'closed') throw new DcacheError('stopping', this.#closedFor!);

@@ -25,6 +25,21 @@ test('BGSAVE fails at a follower that lacks earlier entries, but the backup does
     await site.until('the backup votes', 5_000, () => backup.canVote);
   }));
 
+test('after a pause, BGSAVE waits for the renewal of the lease instead of failing', () =>
+  play(async (site) => {
+    const [leader] = await startReady(site, 1);
+    const backup = leader!.node!.backup!;
+    leader!.process!.pause(20_000);
+    const results: unknown[] = [];
+    leader!.process!.post(() => {
+      const admission = backup.save();
+      results.push(backup.isSaving);
+      void admission?.then(() => results.push(backup.isSaving));
+    });
+    await site.until('the save has started', 25_000, () => results.length === 2);
+    assert.deepEqual(results, [false, true]);
+  }));
+
 test('after an outage, the backup works again although a BGSAVE has failed, and so does the next BGSAVE', () =>
   play(async (site) => {
     const [leader] = await startReady(site, 1);
