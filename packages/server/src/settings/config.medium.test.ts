@@ -106,7 +106,7 @@ test('dcache config prints defaults that depend on another setting, and explains
   assert.match(await printed('--in-memory=false', '--remove-failed-after', '1h'), /^remove-failed-after = 1h +# flag/m);
   const lines = (await printed()).split('\n').filter((line) => / = +#/.test(line));
   assert.ok(lines.length > 8);
-  for (const line of lines) assert.match(line, /# default: (none|off|the bound address)$/);
+  for (const line of lines) assert.match(line, /# default: (none|off|the bind address)$/);
 });
 
 test('a --data-dir or --fsync without effect is reported, unless --in-memory was given', async () => {
