@@ -58,6 +58,8 @@ test('each alert links to an existing page and section', () => {
   for (const { annotations } of rules) {
     const [page, anchor] = annotations.runbook.split('#') as [string, string?];
     const anchors = [...read(page).matchAll(/^#+ (.+)$/gm)].map(([, heading]) => anchorOf(heading!));
+    // A renamed heading keeps its earlier anchor, because installed rules still link to it.
+    anchors.push(...[...read(page).matchAll(/<a id="([^"]+)">/g)].map(([, id]) => id!));
     if (anchor !== undefined) assert.ok(anchors.includes(anchor), annotations.runbook);
   }
 });
