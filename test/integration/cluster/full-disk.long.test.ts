@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmdirSync, rmSync, statfsSync, statSync, truncateSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, rmdirSync, rmSync, statfsSync, statSync, truncateSync } from 'node:fs';
 import { appendFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -133,8 +133,14 @@ describe('full disks', { skip }, () => {
 
   test('if the disks of two of three nodes are full, every write is refused immediately with an error that names them', async () => {
     const [first, second, third] = cluster.nodes as [Node, Node, Node];
-    const { bsize, blocks, bfree } = statfsSync(diskOf(second.name));
-    resize(second, (blocks - bfree) * bsize + mebibyte);
+    // The node may still write a snapshot or a log file, and a disk cannot shrink below its content.
+    await eventually('the second disk has shrunk', async () => {
+      const files = readdirSync(diskOf(second.name), { recursive: true });
+      if (files.some((file) => /snapshot-\d+\.tmp$/.test(String(file)))) return false;
+      const { bsize, blocks, bfree } = statfsSync(diskOf(second.name));
+      resize(second, (blocks - bfree) * bsize + mebibyte);
+      return true;
+    });
     // Writes that add data are refused before the disk is full. Deletions of long keys still fill the log.
     const absent = Array.from({ length: 8 }, (_, at) => String(at).repeat(60_000));
     // Large values could fill the disk before its node has measured the new size.
