@@ -25,7 +25,7 @@ export interface SerfOptions extends Partial<Timing> {
    */
   readonly bind?: string;
   /**
-   * The address at which others reach this member: `host:port` or `host`. Default: the bound address. For `0.0.0.0`,
+   * The address at which others reach this member: `host:port` or `host`. Default: the bind address. For `0.0.0.0`,
    * the first address of an interface other than the loopback.
    */
   readonly advertise?: string;

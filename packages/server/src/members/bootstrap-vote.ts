@@ -1,7 +1,7 @@
 import { settingName } from '@dcache/base';
 import { type Announcement, announcementOf, type PoolMember } from './announcement.js';
 
-/** A node asks the others for the permission to found the cluster. `id` is new for each attempt. */
+/** A node asks the others for permission to bootstrap the cluster. `id` is new for each attempt. */
 interface Claim {
   readonly name: string;
   readonly id: string;

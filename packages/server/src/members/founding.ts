@@ -52,7 +52,7 @@ export async function findsEarlierCluster({
 }
 
 /**
- * Whether a node with `--bootstrap` and `--join` has to found the cluster. It founds none if one exists. If several
+ * Whether a node with `--bootstrap` and `--join` must bootstrap the cluster. It does not if a cluster exists. If several
  * nodes start at the same time, only the first by name does: each announces that it is searching, so that of any two
  * connected nodes the later one sees the earlier one.
  */
