@@ -32,7 +32,8 @@ Exit codes:
   3  the key, member or backup does not exist
   4  the write's condition was not met
   5  no server could be reached, or none responded in time; nothing was changed.
-     For status: there is no leader, or too few voters respond for a quorum
+     For status: there is no leader, the leader cannot accept writes, or too
+     few voters respond for a quorum
   6  the write may or may not have been applied
   7  import or export skipped some data, or source and target differ; see
      standard output for the list
