@@ -1,5 +1,5 @@
 // Checks all documents. Each link within the repository must lead to an existing file and heading, and each file of source that
-// a page names must exist. So must each page and heading that a comment or message names.
+// a page names must exist. So must each page and heading that a comment, message, alert or deployment file names.
 // The index of the design pages must be complete.
 // A code block below a line with only a link to a file must be equal to the file; --write copies the files.
 // Prints each line that breaks a rule, and exits with 1.
@@ -68,9 +68,7 @@ for (const file of texts.keys()) {
 }
 
 const pageInSource = 'docs/[a-z/-]+\\.md(#[a-z0-9_-]+)?';
-const mentions = execFileSync('git', ['grep', '--untracked', '-noE', pageInSource, '--', '*.ts', '*.mjs', '*.js'], {
-  cwd: root,
-});
+const mentions = execFileSync('git', ['grep', '--untracked', '-InoE', pageInSource, '--', ':!*.md'], { cwd: root });
 for (const [, place, page, anchor] of mentions.toString().matchAll(/^(.+:\d+):([^#\n]+)(?:#(.+))?$/gm)) {
   if (!texts.has(page)) faults.push(`${place} names ${page}, which does not exist`);
   else if (anchor && !anchorsOf(texts.get(page)).has(anchor))

@@ -48,20 +48,10 @@ test('the alert rules and the dashboard use existing metrics and labels', async 
   }
 });
 
-test('each alert links to an existing page and section', () => {
-  const anchorOf = (heading: string): string =>
-    heading
-      .toLowerCase()
-      .replace(/[^\w\- ]/g, '')
-      .replaceAll(' ', '-');
+// `scripts/check/check-docs.mjs` checks that the page and the section of such a link exist.
+test('each alert links to the manual', () => {
   assert.ok(rules.length > 8);
-  for (const { annotations } of rules) {
-    const [page, anchor] = annotations.runbook.split('#') as [string, string?];
-    const anchors = [...read(page).matchAll(/^#+ (.+)$/gm)].map(([, heading]) => anchorOf(heading!));
-    // A renamed heading keeps its earlier anchor, because installed rules still link to it.
-    anchors.push(...[...read(page).matchAll(/<a id="([^"]+)">/g)].map(([, id]) => id!));
-    if (anchor !== undefined) assert.ok(anchors.includes(anchor), annotations.runbook);
-  }
+  for (const { annotations } of rules) assert.match(annotations.runbook, /^docs\/[a-z/-]+\.md(#[a-z0-9_-]+)?$/);
 });
 
 const hasPromtool = spawnSync('promtool', ['--version']).status === 0;
