@@ -104,7 +104,15 @@ test('heartbeats continue while entries are applied for much longer than an elec
 });
 
 test('the log of a follower that applies slowly stays within its limit, and the follower catches up later', async () => {
-  await using cluster = new TestCluster({ maxUnappliedBytes: 50_000, trailingEntries: 0, maxInflightBytes: 20_000 });
+  // The log can exceed the limit by the bytes in flight, one more message, and the batch that is being applied. All are
+  // scaled down with the limit: one message of the default size could contain all entries of this test.
+  await using cluster = new TestCluster({
+    maxUnappliedBytes: 50_000,
+    maxInflightBytes: 20_000,
+    maxMessageBytes: 5_000,
+    maxApplyingBytes: 5_000,
+    trailingEntries: 0,
+  });
   const leader = await cluster.found(3);
   const value = 'v'.repeat(2000);
   // The state machine takes 10 ms for each entry. The two other nodes are a quorum.
@@ -116,7 +124,7 @@ test('the log of a follower that applies slowly stays within its limit, and the 
     return apply(entry);
   };
   let max = 0;
-  for (let i = 0; i < 20; i++) {
+  for (let i = 0; i < 60; i++) {
     await Promise.all(Array.from({ length: 5 }, (_, at) => codeOf(leader.propose(utf8(`k${i}-${at}=${value}`)))));
     max = Math.max(max, cluster.node(3).stats().logBytes);
   }
