@@ -124,10 +124,11 @@ test('the log of a follower that applies slowly stays within its limit, and the 
     return apply(entry);
   };
   let max = 0;
-  for (let i = 0; i < 60; i++) {
-    await Promise.all(Array.from({ length: 5 }, (_, at) => codeOf(leader.propose(utf8(`k${i}-${at}=${value}`)))));
+  for (let i = 0; i < 30; i++) {
+    await Promise.all(Array.from({ length: 10 }, (_, at) => codeOf(leader.propose(utf8(`k${i}-${at}=${value}`)))));
     max = Math.max(max, cluster.node(3).stats().logBytes);
   }
+  assert.ok(max > 50_000, `the follower did not reach its limit: only ${max} bytes were in the log`);
   assert.ok(max < 50_000 + 2 * 20_000, `${max} bytes were in the log`);
   isSlow = false;
   await until('the slow one has everything', () => map.values.size === cluster.map(1).values.size);
