@@ -67,7 +67,7 @@ for (const file of texts.keys()) {
     faults.push(`docs/design/README.md must link to ${name}`);
 }
 
-const pageInSource = 'docs/[a-z/-]+\\.md(#[a-z0-9_-]+)?';
+const pageInSource = 'docs/[a-z/-]+\\.md(#[A-Za-z0-9_-]+)?';
 const mentions = execFileSync('git', ['grep', '--untracked', '-InoE', pageInSource, '--', ':!*.md'], { cwd: root });
 for (const [, place, page, anchor] of mentions.toString().matchAll(/^(.+:\d+):([^#\n]+)(?:#(.+))?$/gm)) {
   if (!texts.has(page)) faults.push(`${place} names ${page}, which does not exist`);
