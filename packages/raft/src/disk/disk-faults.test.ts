@@ -9,6 +9,7 @@ import { RaftError } from '../errors.js';
 import { DiskStorage, type DiskStorageOptions } from './disk-storage.js';
 import { segmentName } from './segment-store.js';
 import { SimulatedDisk } from './simulated-disk.js';
+import { snapshotName } from './snapshot-file.js';
 
 const directory = '/log';
 
@@ -440,4 +441,45 @@ test('an entry that is larger than a segment gets a larger segment', async () =>
   await storage.append(entries, { term: 1, vote: 0, commit: 0 });
   disk.crash();
   assert.deepEqual(allOf(await open(disk)), entries);
+});
+
+for (const indexes of [
+  [5, 9],
+  [9, 5],
+  [9, 9],
+] as const)
+  for (const slowSync of [1, 2])
+    test(`if snapshots ${indexes.join(' and ')} finish together and sync ${slowSync} is slow, only the newest remains`, async () => {
+      const disk = new SimulatedDisk();
+      const files = disk.mount();
+      let syncsUntilSlow = 0;
+      const syncDirectory = async (path: string): Promise<void> => {
+        if (--syncsUntilSlow === 0) await settle();
+        await files.syncDirectory(path);
+      };
+      const storage = await open(disk, { fileSystem: { ...files, syncDirectory } });
+      await (await storage.writeSnapshot(metadataOf(2, 1))).finish();
+      const snapshots = await Promise.all(indexes.map((index) => storage.writeSnapshot(metadataOf(index, 1))));
+      await settle();
+      syncsUntilSlow = slowSync;
+      await Promise.all(snapshots.map((file) => file.finish()));
+      const newest = metadataOf(9, 1);
+      assert.equal((await storage.openSnapshot())?.metadata.index, 9);
+      await storage.applySnapshot(newest, undefined);
+      const names = disk.list(directory).filter((name) => name.startsWith('snapshot'));
+      assert.deepEqual(names, [snapshotName(newest)]);
+      await storage.close();
+    });
+
+test('a snapshot that cannot be renamed does not prevent the next one', async () => {
+  const disk = new SimulatedDisk();
+  const files = disk.mount();
+  const rename = (from: string, to: string): Promise<void> =>
+    to.endsWith(snapshotName(metadataOf(5, 1))) ? Promise.reject(new Error('no rename')) : files.rename(from, to);
+  const storage = await open(disk, { fileSystem: { ...files, rename } });
+  const failing = await storage.writeSnapshot(metadataOf(5, 1));
+  const next = await storage.writeSnapshot(metadataOf(9, 1));
+  await Promise.all([assert.rejects(failing.finish(), /no rename/), next.finish()]);
+  assert.equal((await storage.openSnapshot())?.metadata.index, 9);
+  await storage.close();
 });

@@ -79,6 +79,8 @@ export class DiskStorage implements LogStorage {
   /** The index of the last membership change that was appended. */
   #changeIndex = 0;
   #temporaryCount = 0;
+  /** Resolves when all calls of `#adoptSnapshot` so far have ended. */
+  #adopted: Promise<void> = Promise.resolve();
   #snapshotBytes = 0;
   #reclaimableBytes = 0;
 
@@ -321,8 +323,15 @@ export class DiskStorage implements LogStorage {
 
   /**
    * The file `temporary` is complete and synced. It becomes the current snapshot, unless there is a newer one by now.
+   * The node's own snapshot and one from the leader can finish together, so the calls run one at a time.
    */
-  async #adoptSnapshot(temporary: string, metadata: SnapshotMetadata, fileBytes: number): Promise<void> {
+  #adoptSnapshot(temporary: string, metadata: SnapshotMetadata, fileBytes: number): Promise<void> {
+    const adopted = this.#adopted.then(() => this.#replaceSnapshot(temporary, metadata, fileBytes));
+    this.#adopted = adopted.catch(() => {});
+    return adopted;
+  }
+
+  async #replaceSnapshot(temporary: string, metadata: SnapshotMetadata, fileBytes: number): Promise<void> {
     const old = this.#snapshot;
     if (old !== undefined && old.index >= metadata.index) return this.#fileSystem.remove(temporary);
     await this.#fileSystem.rename(temporary, this.#pathOf(metadata));
