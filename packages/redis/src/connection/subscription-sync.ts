@@ -69,7 +69,7 @@ export class SubscriptionSync {
     this.#holds.push({ bytes: input().receivedBytes, release: client.server.publisher.holdMessages() });
   }
 
-  /** Call it when the connection has run all that it can. Only waits for the leader may delay other clients. */
+  /** Call it when the connection has run all that it can. Only a barrier or an announcement may delay other clients. */
   releaseMessages(isGone: boolean): void {
     const waits = !isGone && (this.#isCatchingUp || this.isAnnouncing);
     while (this.#holds[0] && (!waits || this.#holds[0].bytes <= this.#ranBytes)) this.#holds.shift()!.release();

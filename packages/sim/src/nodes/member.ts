@@ -97,6 +97,8 @@ export class Member {
   #failures = 0;
   /** No sync completes before this time. */
   #hangsUntilMs = 0;
+  /** When the free space of the disk was last limited. Infinite while it is limited. */
+  #fullUntilMs = 0;
   /** The log file with a flipped bit. */
   #damagedFile: string | undefined;
   #hasLeft = false;
@@ -140,6 +142,11 @@ export class Member {
     return this.#world.scheduler.nowMs - this.#startedMs;
   }
 
+  /** Whether its disk has hung or had limited space after this time. */
+  hadDiskFaultSince(sinceMs: number): boolean {
+    return this.#world.isDurable && Math.max(this.#hangsUntilMs, this.#fullUntilMs) > sinceMs;
+  }
+
   /** Whether near caches still rely on its leadership of a term before this one. */
   hasLentBefore(term: number): boolean {
     const lent = this.#lent;
@@ -172,7 +179,7 @@ export class Member {
 
   /** Syncs that begin from now on no longer hang. */
   repairDisk(): void {
-    this.#hangsUntilMs = 0;
+    this.#hangsUntilMs = Math.min(this.#hangsUntilMs, this.#world.scheduler.nowMs);
   }
 
   /** Flips a bit in the log. The node must continue to work, or end with an error that names the file. (Pitfall 6) */
@@ -189,6 +196,7 @@ export class Member {
   /** Limits the free space of the disk to `bytes`, or removes the limit. */
   setRoom(bytes: number | undefined): void {
     this.#disk.capacityBytes = bytes === undefined ? Number.POSITIVE_INFINITY : this.#disk.usedBytes + bytes;
+    this.#fullUntilMs = bytes === undefined ? Math.min(this.#fullUntilMs, this.#world.scheduler.nowMs) : Infinity;
   }
 
   /** Whether the process may end because of a failed disk; it has then ended. A full disk is no reason. */
