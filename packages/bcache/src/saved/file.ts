@@ -1,5 +1,6 @@
 import { randomInt } from 'node:crypto';
 import { type FileHandle, open, rename, rm } from 'node:fs/promises';
+import { resolve } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { CacheError } from '../errors.js';
 
@@ -17,9 +18,27 @@ const magic = Buffer.from('bcache\0\x01', 'latin1');
 const headBytes = 8;
 const maxChunkBytes = 2 ** 28;
 
-/** Writes chunks to a temporary file, and renames it when all are on the disk. Only the owner can read the file. */
+/** Overlapping writes to one file, numbered in the order of their start. */
+interface Writes {
+  started: number;
+  ended: number;
+  /** Resolves after the renames so far, with the number of the write that the file contains. */
+  newest: Promise<number>;
+}
+
+/** By absolute path, while a write is in progress. */
+const writesByPath = new Map<string, Writes>();
+
+/**
+ * Writes chunks to a temporary file, and renames it when all are on the disk. Only the owner can read the file. If a
+ * later write has already replaced the file, it is kept.
+ */
 export async function writeChunks(path: string, chunks: AsyncIterable<Uint8Array>): Promise<void> {
   const beside = `${path}.${randomInt(2 ** 40).toString(36)}.tmp`;
+  const absolute = resolve(path);
+  const writes = writesByPath.get(absolute) ?? { started: 0, ended: 0, newest: Promise.resolve(0) };
+  writesByPath.set(absolute, writes);
+  const number = ++writes.started;
   try {
     const file = await open(beside, 'wx', 0o600);
     try {
@@ -35,10 +54,18 @@ export async function writeChunks(path: string, chunks: AsyncIterable<Uint8Array
     } finally {
       await file.close();
     }
-    await rename(beside, path);
+    const before = writes.newest;
+    const renamed = before.then(async (newest) => {
+      await (newest > number ? rm(beside) : rename(beside, path));
+      return Math.max(newest, number);
+    });
+    writes.newest = renamed.catch(() => before);
+    await renamed;
   } catch (error) {
     await rm(beside, { force: true });
     throw error;
+  } finally {
+    if (++writes.ended === writes.started) writesByPath.delete(absolute);
   }
 }
 

@@ -1,0 +1,34 @@
+import assert from 'node:assert/strict';
+import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join, relative } from 'node:path';
+import { test } from 'node:test';
+import { writeChunks } from './file.js';
+
+const root = await mkdtemp(join(tmpdir(), 'bcache-file-'));
+test.after(() => rm(root, { recursive: true }));
+
+async function* chunksOf(text: string, beforeEnd?: () => Promise<void>): AsyncGenerator<Uint8Array> {
+  yield Buffer.from(text);
+  await beforeEnd?.();
+}
+
+test('a slow save neither delays nor replaces a later save to the same file', async () => {
+  const directory = await mkdtemp(join(root, 'slow-'));
+  const path = join(directory, 'saved');
+  const saveAgain = () => writeChunks(relative('.', path), chunksOf('later'));
+  await writeChunks(path, chunksOf('earlier', saveAgain));
+  assert.match(await readFile(path, 'latin1'), /later/);
+  assert.deepEqual(await readdir(directory), ['saved']);
+});
+
+test('a slow save completes if later saves fail or use another file', async () => {
+  const path = join(root, 'saved');
+  const fail = () => Promise.reject(new Error('closed'));
+  const saveAgain = async () => {
+    await assert.rejects(writeChunks(path, chunksOf('later', fail)), /closed/);
+    await writeChunks(join(root, 'other'), chunksOf('other'));
+  };
+  await writeChunks(path, chunksOf('earlier', saveAgain));
+  assert.match(await readFile(path, 'latin1'), /earlier/);
+});
