@@ -471,7 +471,7 @@ for (const indexes of [
       await storage.close();
     });
 
-test('a snapshot that cannot be renamed does not prevent the next one', async () => {
+test('a snapshot that cannot be renamed leaves no file, and does not prevent the next one', async () => {
   const disk = new SimulatedDisk();
   const files = disk.mount();
   const rename = (from: string, to: string): Promise<void> =>
@@ -480,6 +480,7 @@ test('a snapshot that cannot be renamed does not prevent the next one', async ()
   const failing = await storage.writeSnapshot(metadataOf(5, 1));
   const next = await storage.writeSnapshot(metadataOf(9, 1));
   await Promise.all([assert.rejects(failing.finish(), /no rename/), next.finish()]);
+  assert.ok(!disk.list(directory).some((name) => /^snapshot.*tmp$/.test(name)));
   assert.equal((await storage.openSnapshot())?.metadata.index, 9);
   await storage.close();
 });

@@ -1,14 +1,18 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLogger } from '@dcache/base';
-import { HandClock } from '@dcache/testing';
+import { fromUtf8, silentLogger, utf8 } from '@dcache/base';
+import { HandClock, until } from '@dcache/testing';
 import { TextMap } from '#test/cluster.js';
+import { metadataOf, writeState } from '#test/storage.js';
+import { DiskStorage } from '../disk/disk-storage.js';
+import { SimulatedDisk } from '../disk/simulated-disk.js';
 import { MemoryStorage } from '../log/storage.js';
 import type { SnapshotPiece } from '../wire/snapshot-frame.js';
 import { SnapshotExchange } from './snapshot-exchange.js';
 
-/** The exchange of a leader in term 3 with the state of index 9. */
-function leading(): { exchange: SnapshotExchange; sent: SnapshotPiece[]; reports: [number, boolean][] } {
+/** The exchange of a node in term 3 with the state of index 9. */
+function exchangeWith(options: Partial<ConstructorParameters<typeof SnapshotExchange>[0]> = {}) {
+  const acks: string[] = [];
   const sent: SnapshotPiece[] = [];
   const reports: [number, boolean][] = [];
   const exchange = new SnapshotExchange({
@@ -18,7 +22,7 @@ function leading(): { exchange: SnapshotExchange; sent: SnapshotPiece[]; reports
       start: () => {},
       send: () => {},
       sendSnapshotPiece: (_to, piece) => sent.push(piece) > 0,
-      sendSnapshotAck: () => true,
+      sendSnapshotAck: (_to, { status }) => acks.push(status) > 0,
       stop: async () => {},
     },
     clock: new HandClock(),
@@ -43,12 +47,13 @@ function leading(): { exchange: SnapshotExchange; sent: SnapshotPiece[]; reports
     onRestored: () => {},
     step: () => {},
     onUnrecoverable: () => {},
+    ...options,
   });
-  return { exchange, sent, reports };
+  return { exchange, sent, reports, acks };
 }
 
 test('if the core requests a snapshot while the receiver gets one that it asked for, the core must ask again later', () => {
-  const { exchange, sent, reports } = leading();
+  const { exchange, sent, reports } = exchangeWith();
   // The receiver lost its state and requests a snapshot. This transfer restores only the state machine; the receiver's
   // core is not informed.
   exchange.onAck(2, { transfer: 0, next: 0, status: 'wanted' });
@@ -64,11 +69,37 @@ test('if the core requests a snapshot while the receiver gets one that it asked 
 });
 
 test('if the core requests a snapshot during its own transfer, it gets the result of that transfer', () => {
-  const { exchange, sent, reports } = leading();
+  const { exchange, sent, reports } = exchangeWith();
   exchange.send(2);
   exchange.send(2);
   assert.deepEqual(reports, []);
   const last = sent.at(-1)!;
   exchange.onAck(2, { transfer: last.transfer, next: last.sequence + 1, status: 'done' });
   assert.deepEqual(reports, [[2, true]]);
+});
+
+test('a snapshot that a failed installation has left on the disk is not restored under another index', async () => {
+  const fileSystem = new SimulatedDisk().mount();
+  const storage = await DiskStorage.open({ directory: '/log', segmentBytes: 65_536, fileSystem });
+  await writeState(storage, metadataOf(20, 3), 'state 20');
+  const restored: [number, string][] = [];
+  const stateMachine = Object.assign(new TextMap(), {
+    async restore(chunks: AsyncIterable<Uint8Array>, { index }: { index: number }) {
+      for await (const chunk of chunks) restored.push([index, fromUtf8(chunk)]);
+    },
+  });
+  const { exchange, acks } = exchangeWith({ storage, stateMachine });
+  const receive = async (index: number) => {
+    const [transfer, metadata, data] = [index, metadataOf(index, 3), utf8(`state ${index}`)];
+    const outcome = () => acks.find((status) => status === 'done' || status === 'refused');
+    acks.length = 0;
+    exchange.onPiece(2, { type: 'begin', transfer, sequence: 0, term: 3, requested: false, metadata });
+    exchange.onPiece(2, { type: 'data', transfer, sequence: 1, data });
+    exchange.onPiece(2, { type: 'end', transfer, sequence: 2, stateBytes: data.length });
+    await until('the transfer has ended', () => outcome() !== undefined);
+    return outcome();
+  };
+  assert.deepEqual([await receive(15), restored, exchange.isWhole], ['refused', [], true]);
+  assert.deepEqual([await receive(20), restored], ['done', [[20, 'state 20']]]);
+  await storage.close();
 });

@@ -1,7 +1,7 @@
 import type { Clock, Logger } from '@dcache/base';
 import type { NodeId, SnapshotMetadata } from '../core/message.js';
 import { RaftError, wordsOf } from '../errors.js';
-import type { LogStorage } from '../log/storage.js';
+import type { LogStorage, StoredSnapshot } from '../log/storage.js';
 import type { StateMachine } from '../state-machine.js';
 import type { SnapshotAck, SnapshotPiece } from '../wire/snapshot-frame.js';
 import type { Transport } from '../wire/transport.js';
@@ -200,10 +200,16 @@ export class SnapshotExchange {
     const { metadata, term, requested } = begin;
     try {
       const file = this.#options.storage.writeSnapshot(metadata);
-      const source = file === undefined ? chunks : await this.#keep(await file, chunks);
+      const stored = file === undefined ? undefined : await this.#keep(await file, chunks);
       // While the file was being received, the log may have advanced the state beyond the snapshot.
       if (this.#state === 'lost' || this.#options.state().index < metadata.index) {
-        await this.#restore(source, metadata);
+        // A failed installation can leave a newer snapshot on the disk. It is committed, so the sender will reach it.
+        if (stored !== undefined && stored.metadata.index !== metadata.index)
+          throw new RaftError(
+            'refused',
+            `the disk has a snapshot at index ${stored.metadata.index}; waiting for the leader to send one that is not older`,
+          );
+        await this.#restore(stored?.chunks() ?? chunks, metadata);
         this.#options.onRestored(from, metadata);
       }
       if (!requested && !this.#stopped) this.#options.step(from, term, metadata);
@@ -216,7 +222,7 @@ export class SnapshotExchange {
   async #keep(
     file: Awaited<NonNullable<ReturnType<LogStorage['writeSnapshot']>>>,
     chunks: AsyncIterable<Uint8Array>,
-  ): Promise<AsyncIterable<Uint8Array>> {
+  ): Promise<StoredSnapshot> {
     try {
       for await (const chunk of chunks) await file.write(chunk);
       await file.finish();
@@ -226,7 +232,7 @@ export class SnapshotExchange {
     }
     const stored = await this.#options.storage.openSnapshot();
     if (stored === undefined) throw new RaftError('corrupt', 'a snapshot that was just finished is not there');
-    return stored.chunks();
+    return stored;
   }
 
   async #restore(source: AsyncIterable<Uint8Array>, metadata: SnapshotMetadata): Promise<void> {
