@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { test } from 'node:test';
@@ -31,4 +31,45 @@ test('a slow save completes if later saves fail or use another file', async () =
   };
   await writeChunks(path, chunksOf('earlier', saveAgain));
   assert.match(await readFile(path, 'latin1'), /earlier/);
+});
+
+test('a slow save does not replace a save that follows a failed one', async () => {
+  const path = join(root, 'retry');
+  const saveAgain = async () => {
+    await assert.rejects(
+      writeChunks(
+        path,
+        chunksOf('failed', () => Promise.reject(new Error('closed'))),
+      ),
+    );
+    await writeChunks(path, chunksOf('later'));
+  };
+  await writeChunks(path, chunksOf('earlier', saveAgain));
+  assert.match(await readFile(path, 'latin1'), /later/);
+});
+
+test('a slow save completes if a later save cannot be renamed', async () => {
+  const path = join(root, 'blocked');
+  const saveAgain = async () => {
+    await mkdir(path);
+    await assert.rejects(writeChunks(path, chunksOf('later')));
+    await rm(path, { recursive: true });
+  };
+  await writeChunks(path, chunksOf('earlier', saveAgain));
+  assert.match(await readFile(path, 'latin1'), /earlier/);
+});
+
+test('a discarded save does not let another old save replace the newest', async () => {
+  const path = join(root, 'discarded');
+  const first = writeChunks(
+    path,
+    chunksOf('first', () => third),
+  );
+  const second = writeChunks(
+    path,
+    chunksOf('second', () => first),
+  );
+  const third = writeChunks(path, chunksOf('third'));
+  await second;
+  assert.match(await readFile(path, 'latin1'), /third/);
 });
