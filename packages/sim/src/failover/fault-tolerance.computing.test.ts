@@ -34,6 +34,7 @@ for (const [state, figure] of [
   [{ size: '3', flaw: 'mute to the leader' }, 0],
   [{ size: '3', disk: 'false', flaw: 'store outage' }, 1],
   [{ size: '3', disk: 'false', flaw: 'only one reaches the store', role: 'leader' }, 0],
+  [{ size: '5', backups: 'one missing', flaw: 'only one reaches the store', role: 'leader' }, 2],
   [{ size: '5', backups: 'none', flaw: 'hung disk' }, 1],
 ] as const)
   test(`the status promises ${figure} for ${JSON.stringify(state)}`, async () => {

@@ -12,6 +12,7 @@ function combinations<const Choices extends Record<string, readonly unknown[]>>(
 const access = [undefined, 'failing', 'confirming', 'expired', 'reachable'] as const;
 const cases = combinations({
   disk: [undefined, 'directory', 'volume'],
+  hasWitness: [true],
   lostMajority: ['renew', 'wait'],
   usesDiscovery: [false, true],
   voters: [1, 2, 3, 4, 5],
@@ -41,7 +42,12 @@ test('a leader expects no failover of a follower that waits for an operator beca
 });
 
 test('a crash during an outage of the object store does not stop a majority', () => {
-  const member = { disk: undefined, usesDiscovery: true, storeAccess: undefined };
+  const member = { disk: undefined, hasWitness: true, usesDiscovery: true, storeAccess: undefined };
   assert.equal(isExpectedToFailOver(member, { storeAccess: 'failing' }, 3), false);
   assert.equal(isExpectedToFailOver({ ...member, storeAccess: 'failing' }, { storeAccess: 'failing' }, 3), false);
+});
+
+test('the crash of a member without a backup does not stop a majority', () => {
+  const member = { disk: undefined, hasWitness: false, usesDiscovery: false, storeAccess: undefined };
+  assert.equal(isExpectedToFailOver(member, { storeAccess: undefined }, 3), false);
 });

@@ -28,11 +28,13 @@ export function failsOverAutomatically(facts: FollowerFacts): boolean {
 
 /** The prediction for a member, at its last contact with its leader. */
 export function isExpectedToFailOver(
-  member: Pick<Announcement, 'disk' | 'usesDiscovery' | 'storeAccess'>,
+  member: Pick<Announcement, 'disk' | 'hasWitness' | 'usesDiscovery' | 'storeAccess'>,
   leader: Pick<Announcement, 'storeAccess'>,
   voters: number,
 ): boolean {
   if (voters < 3) return member.disk === undefined || member.usesDiscovery;
+  // A member without a backup cannot claim it, and does not announce its disk.
+  if (!member.hasWitness) return false;
   // A member that shares an outage of the object store is unlikely to claim it, so its crash does not stop a majority.
   const sharesOutage = member.storeAccess ? member.storeAccess === 'failing' : leader.storeAccess !== undefined;
   return member.disk === undefined && !sharesOutage;
