@@ -484,3 +484,21 @@ test('a snapshot that cannot be renamed leaves no file, and does not prevent the
   assert.equal((await storage.openSnapshot())?.metadata.index, 9);
   await storage.close();
 });
+
+test('if the directory cannot be synced after a rename, the snapshot fails with that error', async () => {
+  const disk = new SimulatedDisk();
+  const files = disk.mount();
+  let failsSync = false;
+  const syncDirectory = (path: string): Promise<void> =>
+    failsSync ? Promise.reject(new Error('no sync')) : files.syncDirectory(path);
+  const storage = await open(disk, { fileSystem: { ...files, syncDirectory } });
+  await (await storage.writeSnapshot(metadataOf(2, 1))).finish();
+  const failing = await storage.writeSnapshot(metadataOf(5, 1));
+  await settle();
+  failsSync = true;
+  await assert.rejects(failing.finish(), /no sync/);
+  failsSync = false;
+  assert.equal((await storage.openSnapshot())?.metadata.index, 2);
+  assert.equal(storage.reclaimableBytes, 0);
+  await storage.close();
+});

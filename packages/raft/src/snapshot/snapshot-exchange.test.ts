@@ -78,28 +78,45 @@ test('if the core requests a snapshot during its own transfer, it gets the resul
   assert.deepEqual(reports, [[2, true]]);
 });
 
-test('a snapshot that a failed installation has left on the disk is not restored under another index', async () => {
+/** A follower with a disk. Its first `failures` attempts to restore a snapshot fail. */
+async function followerOnDisk(failures = 0) {
   const fileSystem = new SimulatedDisk().mount();
   const storage = await DiskStorage.open({ directory: '/log', segmentBytes: 65_536, fileSystem });
-  await writeState(storage, metadataOf(20, 3), 'state 20');
   const restored: [number, string][] = [];
+  let attempts = 0;
   const stateMachine = Object.assign(new TextMap(), {
     async restore(chunks: AsyncIterable<Uint8Array>, { index }: { index: number }) {
+      if (++attempts <= failures) throw new Error('no restore');
       for await (const chunk of chunks) restored.push([index, fromUtf8(chunk)]);
     },
   });
   const { exchange, acks } = exchangeWith({ storage, stateMachine });
-  const receive = async (index: number) => {
-    const [transfer, metadata, data] = [index, metadataOf(index, 3), utf8(`state ${index}`)];
+  let transfers = 0;
+  const receive = async (index: number, requested = false) => {
+    const [transfer, metadata, data] = [++transfers, metadataOf(index, 3), utf8(`state ${index}`)];
     const outcome = () => acks.find((status) => status === 'done' || status === 'refused');
     acks.length = 0;
-    exchange.onPiece(2, { type: 'begin', transfer, sequence: 0, term: 3, requested: false, metadata });
+    exchange.onPiece(2, { type: 'begin', transfer, sequence: 0, term: 3, requested, metadata });
     exchange.onPiece(2, { type: 'data', transfer, sequence: 1, data });
     exchange.onPiece(2, { type: 'end', transfer, sequence: 2, stateBytes: data.length });
     await until('the transfer has ended', () => outcome() !== undefined);
     return outcome();
   };
+  return { storage, exchange, restored, receive };
+}
+
+test('a snapshot that a failed installation has left on the disk is not restored under another index', async () => {
+  const { storage, exchange, restored, receive } = await followerOnDisk();
+  await writeState(storage, metadataOf(20, 3), 'state 20');
   assert.deepEqual([await receive(15), restored, exchange.isWhole], ['refused', [], true]);
   assert.deepEqual([await receive(20), restored], ['done', [[20, 'state 20']]]);
+  await storage.close();
+});
+
+test('a node that has lost its state waits for a snapshot that is not older than the one on its disk', async () => {
+  const { storage, exchange, restored, receive } = await followerOnDisk(1);
+  assert.deepEqual([await receive(20), exchange.isWhole], ['refused', false]);
+  assert.deepEqual([await receive(15, true), restored, exchange.isWhole], ['refused', [], false]);
+  assert.deepEqual([await receive(21, true), restored, exchange.isWhole], ['done', [[21, 'state 21']], true]);
   await storage.close();
 });
