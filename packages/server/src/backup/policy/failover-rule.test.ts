@@ -49,5 +49,6 @@ test('a crash during an outage of the object store does not stop a majority', ()
 
 test('the crash of a member without a backup does not stop a majority', () => {
   const member = { disk: undefined, hasWitness: false, usesDiscovery: false, storeAccess: undefined };
-  assert.equal(isExpectedToFailOver(member, { storeAccess: undefined }, 3), false);
+  for (const voters of [1, 2, 3, 4, 5])
+    assert.equal(isExpectedToFailOver(member, { storeAccess: undefined }, voters), false, `${voters} voters`);
 });

@@ -32,9 +32,9 @@ export function isExpectedToFailOver(
   leader: Pick<Announcement, 'storeAccess'>,
   voters: number,
 ): boolean {
-  if (voters < 3) return member.disk === undefined || member.usesDiscovery;
   // A member without a backup cannot claim it, and does not announce its disk.
   if (!member.hasWitness) return false;
+  if (voters < 3) return member.disk === undefined || member.usesDiscovery;
   // A member that shares an outage of the object store is unlikely to claim it, so its crash does not stop a majority.
   const sharesOutage = member.storeAccess ? member.storeAccess === 'failing' : leader.storeAccess !== undefined;
   return member.disk === undefined && !sharesOutage;
