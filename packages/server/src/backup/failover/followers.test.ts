@@ -6,10 +6,10 @@ import { followersOf, leaderReportOf } from './followers.js';
 
 const healthy = { status: 'alive', isInGossip: true, isActive: true, isConnected: true };
 
-/** Node 1 of two. The arguments describe node 2. */
+/** Node 1 of two. The arguments describe node 2, which has a backup by default. */
 function contextOf(facts: Partial<typeof healthy>, announcement: Partial<Announcement> = {}): never {
   const { status, isInGossip, isActive, isConnected } = { ...healthy, ...facts };
-  const tags = new Map(Object.entries(encodeTags({ raftId: 2, ...announcement })));
+  const tags = new Map(Object.entries(encodeTags({ raftId: 2, hasWitness: true, ...announcement })));
   const members = (): object[] => (isInGossip ? [{ address: 'n2', port: 1, status, tags }] : []);
   const raft = { id: 1, progress: [{ id: 1 }, { id: 2, isActive }], confState: { voters: [1, 2], learners: [] } };
   const log = { id: 1, leader: () => 2, status: () => raft };
@@ -30,6 +30,7 @@ test('a member is accounted for while it answers, and after it has left', () => 
 
 test('a member may fail over unless its tags rule that out', () => {
   assert.equal(followersOf(contextOf({}, { disk: 'volume' }))[0]!.mayFailOver, false);
+  assert.equal(followersOf(contextOf({}, { hasWitness: false }))[0]!.mayFailOver, false);
   assert.equal(followersOf(contextOf({ isInGossip: false }))[0]!.mayFailOver, true);
 });
 
