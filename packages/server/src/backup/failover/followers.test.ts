@@ -40,3 +40,8 @@ test('a follower copies the missing members from a leader that it reaches, excep
   for (const storeAccess of ['confirming', 'expired'] as const)
     assert.deepEqual(leaderReportOf(contextOf({}, { storeAccess }))?.missing, [unknownSuccessor]);
 });
+
+test('a follower remembers only the members that may fail over', () => {
+  for (const announcement of [{ hasWitness: false }, { disk: 'volume' }] as const)
+    assert.deepEqual(leaderReportOf(contextOf({}, announcement))?.alive, []);
+});
