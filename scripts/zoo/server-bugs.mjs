@@ -145,12 +145,7 @@ export const serverBugs = [
     name: 'old-snapshot-goes-first',
     story: 'the old snapshot is deleted before the name of the new one is durable',
     file: 'raft/dist/disk/disk-storage.js',
-    edits: [
-      [
-        'await this.#fileSystem.syncDirectory(this.#directory);\n        this.#snapshot = metadata;',
-        'this.#snapshot = metadata;',
-      ],
-    ],
+    edits: [['try {\n            await this.#fileSystem.syncDirectory(this.#directory);', 'try {']],
   },
   {
     name: 'cuts-one-frame-more',
