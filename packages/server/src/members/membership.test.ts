@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ByteReader, ByteWriter, type Logger, silentLogger } from '@dcache/base';
-import { DcacheError, type ErrorCode, NotAppendedError } from '@dcache/protocol';
-import { ConfChangeType, type ConfState, type MembershipChange, type RaftStatus } from '@dcache/raft';
+import { DcacheError, type ErrorCode } from '@dcache/protocol';
+import { ConfChangeType, type ConfState, type MembershipChange, RaftError, type RaftStatus } from '@dcache/raft';
 import type { Member } from '@dcache/serf';
 import { Directory, readIdentity, writeIdentity } from '@dcache/state';
 import { HandClock, turn } from '@dcache/testing';
-import type { ReplicatedLog } from '../log/replicated-log.js';
+import { RaftReplicatedLog, type ReplicatedLog } from '../log/replicated-log.js';
 import { Membership } from './membership.js';
 
 const member = (
@@ -323,8 +323,15 @@ test('a change that a new leader cannot make yet is a warning only if that lasts
     warn: (_, text) => void warnings.push(text),
   });
   made.clock.pass(200);
-  made.log.under.shift()!.reject(new NotAppendedError('leadership is being handed to another node'));
-  await turn();
+  // The real log translates the errors of Raft.
+  for (const code of ['handing-over', 'not-leader', 'no-leader', 'lost'] as const) {
+    const log = new RaftReplicatedLog(() => undefined);
+    log.attach({ on() {}, changeMembership: () => Promise.reject(new RaftError(code, code)) } as never);
+    await log.changeMember(made.log.changes.at(-1)!).catch(made.log.under.shift()!.reject);
+    await turn();
+    assert.deepEqual(warnings, [], code);
+    made.clock.pass(200);
+  }
   await failing(made, 'busy', 800);
   assert.deepEqual(warnings, []);
   await failing(made, 'busy', 2_000);
