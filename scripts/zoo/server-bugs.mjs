@@ -145,7 +145,12 @@ export const serverBugs = [
     name: 'old-snapshot-goes-first',
     story: 'the old snapshot is deleted before the name of the new one is durable',
     file: 'raft/dist/disk/disk-storage.js',
-    edits: [['try {\n            await this.#fileSystem.syncDirectory(this.#directory);', 'try {']],
+    edits: [
+      [
+        'await this.#fileSystem.syncDirectory(this.#directory);\n        this.#snapshot = metadata;',
+        'this.#snapshot = metadata;',
+      ],
+    ],
   },
   {
     name: 'cuts-one-frame-more',

@@ -335,13 +335,7 @@ export class DiskStorage implements LogStorage {
     const old = this.#snapshot;
     if (old !== undefined && old.index >= metadata.index) return this.#fileSystem.remove(temporary);
     await this.#fileSystem.rename(temporary, this.#pathOf(metadata));
-    try {
-      await this.#fileSystem.syncDirectory(this.#directory);
-    } catch (error) {
-      // The old snapshot remains the current one. Each failed attempt would otherwise leave a whole file.
-      await this.#fileSystem.remove(this.#pathOf(metadata)).catch(() => {});
-      throw error;
-    }
+    await this.#fileSystem.syncDirectory(this.#directory);
     this.#snapshot = metadata;
     if (old !== undefined) await this.#fileSystem.remove(this.#pathOf(old));
     this.#snapshotBytes = fileBytes;
