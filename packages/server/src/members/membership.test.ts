@@ -615,3 +615,15 @@ test('a removal that must wait for an earlier change is not reported as failed',
   await removed;
   assert.deepEqual(log.voters, [1, 2]);
 });
+
+test('a change with an unknown outcome is a warning only while this node leads', async () => {
+  for (const leaderId of [1, 2, 0]) {
+    let warnings = 0;
+    const { log, clock } = make([member('n1', 1), member('n2', 2)], { ...silentLogger, warn: () => void warnings++ });
+    clock.pass(200);
+    log.leaderId = leaderId;
+    log.under.shift()!.reject(new DcacheError('unknown-outcome', 'no result'));
+    await turn();
+    assert.equal(warnings, leaderId === log.id ? 1 : 0, `leader ${leaderId}`);
+  }
+});
