@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { turn, until } from '@dcache/testing';
+import { freePort, turn, until } from '@dcache/testing';
 import { connected, local } from '#test/local.js';
 import { MemoryHub } from '../bus/memory-bus.js';
 import { type Cache, CacheError, createCache, type Namespace } from '../index.js';
@@ -69,12 +69,13 @@ test('from the call of close on, all reads and writes throw closed', async () =>
 });
 
 test('close can be called twice, at the same time or later', async () => {
-  const cache = await createCache<number>({ listen: '127.0.0.1:0' });
+  // Another process could get a port that the system has chosen, as soon as it is closed.
+  const listen = `127.0.0.1:${await freePort()}`;
+  const cache = await createCache<number>({ listen });
   await Promise.all([cache.close({ timeout: '1s' }), cache.close(), cache[Symbol.asyncDispose]()]);
   await cache.close();
   // The port is free again.
-  const { address } = cache.members()[0]!;
-  const again = await createCache({ listen: address });
+  const again = await createCache({ listen });
   await again.close({ timeout: 100 });
 });
 
