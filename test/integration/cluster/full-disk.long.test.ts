@@ -81,6 +81,16 @@ describe('full disks', { skip }, () => {
     return isDiskFull && /^raft_disk_full 1$/m.test(metrics.text);
   }
 
+  /** A snapshot that does not fit also fills the disk, but only until it fails and its temporary file is removed. */
+  async function staysFull(node: Node): Promise<boolean> {
+    const disk = diskOf(node.name);
+    const { bsize, blocks } = statfsSync(disk);
+    const usedBytes = readdirSync(disk, { recursive: true, encoding: 'utf8' })
+      .filter((file) => !file.endsWith('.tmp'))
+      .reduce((sum, file) => sum + (statSync(join(disk, file), { throwIfNoEntry: false })?.size ?? 0), 0);
+    return blocks * bsize - usedBytes < 16 * mebibyte && isFull(node);
+  }
+
   /** Runs `dcache-client status` on this node. */
   const clientStatus = (node: Node, ...flags: string[]): ReturnType<typeof run> =>
     run(process.execPath, [clientBin, '--addr', `127.0.0.1:${node.rpcPort}`, ...flags, 'status']);
@@ -148,7 +158,13 @@ describe('full disks', { skip }, () => {
       /no space for more data/.test((await third.set('probe', 'x')).text),
     );
     const client = new Redis(third.rpcPort, '127.0.0.1').on('error', () => {});
-    for (let i = 0; i < 400 && !(await isFull(second)); i++) await client.del(absent).catch(() => {});
+    await eventually('the log has filled the second disk', async () => {
+      for (let i = 0; i < 400; i++) {
+        if (await staysFull(second)) return true;
+        await client.del(absent).catch(() => {});
+      }
+      return false;
+    });
     client.disconnect();
     const answer = await eventually('a refusal that names both', async () => {
       const answered = await third.set('key1', value);
