@@ -71,11 +71,12 @@ test('from the call of close on, all reads and writes throw closed', async () =>
 test('close can be called twice, at the same time or later', async () => {
   // Another process could get a port that the system has chosen, as soon as it is closed.
   const listen = `127.0.0.1:${await freePort()}`;
-  const cache = await createCache<number>({ listen });
+  const streamPort = await freePort();
+  const cache = await createCache<number>({ listen, streamPort });
   await Promise.all([cache.close({ timeout: '1s' }), cache.close(), cache[Symbol.asyncDispose]()]);
   await cache.close();
-  // The port is free again.
-  const again = await createCache({ listen });
+  // Both ports are free again.
+  const again = await createCache({ listen, streamPort });
   await again.close({ timeout: 100 });
 });
 
