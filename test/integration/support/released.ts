@@ -11,8 +11,9 @@ process.env['RAFT_TEST_TIMEOUT_SCALE'] = '1';
 
 const root = fileURLToPath(new URL('../../../..', import.meta.url));
 
-/** The released states whose data this version opens, the last one first. They are 0.9.0 to 0.2.0, and three of 0.1.0. */
+/** The released states whose data this version opens, the last one first. They are 0.10.0 to 0.2.0, and three of 0.1.0. */
 export const released = [
+  'fef6031aca0818ee3758a539f29eac2d6c553eee',
   '2b56dee25875c8e8c5b88fb7c36c4c023bdc7868',
   'ebf14a5684b60f7d161cfc7f430f0f4d7311fa11',
   '72644e64560346743e08f5acf538c919c4b05282',
