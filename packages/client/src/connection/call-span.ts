@@ -1,15 +1,6 @@
-import type { Context, ContextManager, Span, TextMapPropagator, Tracer, TracerProvider } from '@opentelemetry/api';
+import { findTracing, spanKey, type TraceContext, type TraceSpan } from '@dcache/base';
 import { splitAddress } from '../options/address.js';
 
-/** What the application has registered. All 1.x versions of `@opentelemetry/api` share this object, so none is loaded here. */
-interface Registry {
-  readonly trace?: TracerProvider & { getDelegateTracer?(name: string): Tracer | undefined };
-  readonly context?: ContextManager;
-  readonly propagation?: TextMapPropagator;
-}
-
-const registryKey = Symbol.for('opentelemetry.js.api.1');
-const spanKey = Symbol.for('OpenTelemetry Context Key SPAN');
 const scope = 'dcache/client';
 /** `SpanKind.CLIENT` and `SpanStatusCode.ERROR`. */
 const clientKind = 2;
@@ -26,11 +17,9 @@ export interface CallSpan {
 
 /** Returns undefined if the application has registered no provider. */
 export function startSpan(operation: string, batchSize = 1): CallSpan | undefined {
-  const registry = (globalThis as { [name: symbol]: Registry | undefined })[registryKey];
-  const provider = registry?.trace;
-  if (!provider) return undefined;
-  const tracer = provider.getDelegateTracer ? provider.getDelegateTracer(scope) : provider.getTracer(scope);
-  if (!tracer) return undefined;
+  const tracing = findTracing(scope);
+  if (!tracing) return undefined;
+  const { tracer, registry } = tracing;
   const parent = registry.context?.active() ?? contextOf({});
   const attributes = {
     'db.system.name': 'dcache',
@@ -43,7 +32,7 @@ export function startSpan(operation: string, batchSize = 1): CallSpan | undefine
   return toCallSpan(span, toMetadata(carrier));
 }
 
-function toCallSpan(span: Span, metadata: readonly string[]): CallSpan {
+function toCallSpan(span: TraceSpan, metadata: readonly string[]): CallSpan {
   return {
     metadata,
     onAttempt(address) {
@@ -68,7 +57,7 @@ function toMetadata(carrier: Record<string, unknown>): string[] {
 }
 
 /** The context for an application without a context manager. */
-function contextOf(values: Readonly<Record<symbol, unknown>>): Context {
+function contextOf(values: Readonly<Record<symbol, unknown>>): TraceContext {
   return {
     getValue: (key) => values[key],
     setValue: (key, value) => contextOf({ ...values, [key]: value }),
