@@ -5,7 +5,6 @@
 //   --rounds N    default 7
 //   --warm-up N   requests of each kind before the first round; default 4000, after which V8 has compiled most code
 //   --write       replaces the tables in that page
-//   --other LIB   also runs the embedded stores with the folder lib/ of another version
 //   --install     see scripts/interop/packed.mjs
 //
 // NEW_REDIS_SERVER names the program of Redis; default redis-server. PostgreSQL's programs are found by `pg_config`.
@@ -21,7 +20,6 @@ const { values: options, positionals } = parseArgs({
     rounds: { type: 'string', default: '7' },
     'warm-up': { type: 'string', default: '4000' },
     write: { type: 'boolean' },
-    other: { type: 'string' },
     install: { type: 'boolean' },
   },
   allowPositionals: true,
@@ -39,10 +37,9 @@ const packages = installPacked('application', { 'package.json': '{ "private": tr
 if (isInstallOnly) process.exit();
 
 const lib = fileURLToPath(new URL('../lib', import.meta.url));
-const rows = (positionals.length > 0 ? positionals : Object.keys(stores)).flatMap((name) => {
-  const { title, loses, start, isEmbedded } = stores[name];
-  const row = (title, lib) => ({ title, loses, start: (bench) => start({ bench, packages, lib }), samples: {} });
-  return [row(title, lib), ...(isEmbedded && options.other ? [row(`${title}, other version`, options.other)] : [])];
+const rows = (positionals.length > 0 ? positionals : Object.keys(stores)).map((name) => {
+  const { title, loses, start } = stores[name];
+  return { title, loses, start: (bench) => start({ bench, packages, lib }), samples: {} };
 });
 
 /** Column -> a measurement of `count` requests. */

@@ -5,6 +5,7 @@ import { fileURLToPath } from 'node:url';
 
 /** Name of the file -> the question that it answers. */
 const benchmarks = {
+  compare: 'In which generated scenarios is the working tree worse for an application than the last release?',
   application: 'How long do pages and jobs take with an embedded node, compared with Redis and PostgreSQL?',
   zones: 'How long do pages and jobs take across availability zones, compared with equally durable Redis?',
   latency: 'How much latency do network hops, disk syncs and a slow node add, in virtual time?',
@@ -31,15 +32,24 @@ const benchmarks = {
   'client-cost': 'How much CPU time does the client use per call, compared with ioredis?',
   bcache: 'How does bcache compare with other libraries in speed and memory use?',
   'bcache-rows': 'How much time and memory does caching query results need, compared with lru-cache and bentocache?',
-  'bcache-hitratio': "What hit ratios do bcache's eviction policies achieve?",
   'bcache-policies': 'What does a set cost under each bcache eviction policy, and which policy suits a full pool?',
   store: 'How does the store compare with Map and lru-cache in speed and memory use?',
-  hitratio: "What hit ratios do the store's eviction policies achieve?",
+  hitratio: 'What hit ratios do the eviction policies of the store and bcache achieve, compared with LRU?',
   'full-cache': "What hit ratios do full servers achieve, compared with Redis's LRU and LFU?",
   raft: 'How many durable writes per second does Raft alone commit?',
   snapshot: 'How long does a snapshot block the event loop?',
 };
-const usesBundle = ['application', 'zones', 'commands', 'embedded', 'footprint', 'replay', 'one-caller', 'client-cost'];
+const usesBundle = [
+  'compare',
+  'application',
+  'zones',
+  'commands',
+  'embedded',
+  'footprint',
+  'replay',
+  'one-caller',
+  'client-cost',
+];
 const collectsGarbage = ['bcache', 'bcache-rows', 'snapshot'];
 
 function run(command, args, cwd) {

@@ -3,7 +3,6 @@
 // for the count of TCP segments. Uses the bundle in lib/.
 //
 //   --rounds N               default 5
-//   --other BIN              also compares SET with the program of another version
 import { readFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { fileURLToPath } from 'node:url';
@@ -13,7 +12,7 @@ import { Bench, median } from './cluster.mjs';
 import { ask, encoded, startRedis } from './redis.mjs';
 
 const { values: options } = parseArgs({
-  options: { rounds: { type: 'string', default: '5' }, other: { type: 'string' } },
+  options: { rounds: { type: 'string', default: '5' } },
 });
 const pathOf = (file) => fileURLToPath(new URL(file, import.meta.url));
 const roundMs = 500;
@@ -73,8 +72,8 @@ async function servers(bench) {
   for (const { rpc } of replicas) await ask(rpc, ['REPLICAOF', '127.0.0.1', String(redis.rpc)]);
   const isReplicated = async () => (await ask(redis.rpc, ['INFO', 'replication'])).match(/state=online/g)?.length === 2;
   await eventually('Redis has two replicas', isReplicated);
-  const cluster = (level, bin = pathOf('../lib/dcache-bin.js')) =>
-    bench.cluster(() => ['--resp', '--read-consistency', level], [], { bin });
+  const cluster = (level) =>
+    bench.cluster(() => ['--resp', '--read-consistency', level], [], { bin: pathOf('../lib/dcache-bin.js') });
   const [usual, leased] = [await cluster('linearizable'), await cluster('lease')];
   const [get, set] = [encoded(['GET', 'key']), encoded(['SET', 'key', 'v'.repeat(100)])];
   const script = encoded(['EVAL', "return redis.call('set', KEYS[1], 'v')", '1', 'other']);
@@ -103,17 +102,6 @@ async function servers(bench) {
       ['`SET` while all voters hold leases', waiting(set), ...both(leased, set).map(withLeases)],
       ['`EVAL` with one write; Redis with `WAIT 1`', waiting(script), ...both(usual, script)],
     ],
-  );
-  if (options.other === undefined) return;
-  const other = await cluster('linearizable', options.other);
-  await print(
-    ['`SET`', 'other version', 'without leases', 'with leases'],
-    ['leader', 'follower'].map((name, at) => [
-      name,
-      of(other[at], set),
-      of(usual[at], set),
-      withLeases(of(leased[at], set)),
-    ]),
   );
 }
 

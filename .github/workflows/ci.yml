@@ -74,7 +74,7 @@ jobs:
       matrix:
         steps: >-
           ${{ fromJSON((github.event_name == 'push' || github.event_name == 'pull_request') && '["gate"]' ||
-          '["check fast medium versions", "processes", "simulations", "zoo", "systems redis", "chaos-memory chaos-threads chaos-durable chaos-platform"]') }}
+          '["check fast medium versions", "processes", "simulations", "zoo", "systems redis compare", "chaos-memory chaos-threads chaos-durable chaos-platform"]') }}
     container:
       # Debian 12 has the version of Redis that the tests compare with.
       image: node:20-bookworm

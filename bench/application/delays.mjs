@@ -1,6 +1,6 @@
 // Injects network and disk delays with delay.c. It changes routes, so it needs a network namespace of its own.
 import { execFileSync } from 'node:child_process';
-import { writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { eventually } from '@dcache/testing';
@@ -10,7 +10,10 @@ export const delayedHost = '10.9.0.1';
 
 const ip = (line) => execFileSync('ip', line.split(' '), { encoding: 'utf8', stdio: 'pipe' });
 
-/** Call it before the stores start. Syncs take no time and packets are not delayed until the result is called. */
+/**
+ * Call it before the stores start. Syncs take no time and packets are not delayed until you call the result. That call
+ * returns a function that makes later syncs fast again.
+ */
 export async function prepareDelays(bench, hopMs, syncMs) {
   if (ip('-o link show up') !== '') throw new Error('the delays need a new network namespace; omit --isolated');
   const [program, library, switchFile] = ['delay', 'delay.so', 'delayed'].map((name) => join(bench.folder, name));
@@ -33,5 +36,6 @@ export async function prepareDelays(bench, hopMs, syncMs) {
   return () => {
     ip(`route add ${delayedHost}/32 dev zones src ${delayedHost} table 9`);
     writeFileSync(switchFile, '');
+    return () => rmSync(switchFile);
   };
 }

@@ -23,7 +23,6 @@ export const stores = {
   three: {
     title: 'dcache, follower of three with `dataDir`',
     loses: 'nothing, even with a lost disk',
-    isEmbedded: true,
     start: startThree,
   },
 };
@@ -70,7 +69,6 @@ function redis(fsync, replicas = 0) {
 
 function embedded(optionsWith) {
   return {
-    isEmbedded: true,
     start: (context) => startApplication(context, { options: optionsWith(newFolder(context)) }),
   };
 }

@@ -45,18 +45,9 @@ export async function buildReleased(
   folder: string,
   commit: string = released[0],
 ): Promise<{ readonly server: string; readonly client: string }> {
-  const place = join(folder, commit.slice(0, 8));
-  const archive = join(place, 'released.tar');
-  const modules = join(place, 'node_modules');
-  await mkdir(join(modules, '@dcache'), { recursive: true });
-  await finished('git', ['archive', '--output', archive, commit, 'packages', 'package.json', 'tsconfig.base.json']);
-  await finished('tar', ['-xf', archive, '-C', place]);
-  const own = new Set<string>();
+  const place = await checkOut(folder, commit, ['packages', 'package.json', 'tsconfig.base.json']);
   for (const name of await readdir(join(place, 'packages'))) {
     const source = join(place, 'packages', name);
-    const about = JSON.parse(await readFile(join(source, 'package.json'), 'utf8')) as { readonly name: string };
-    own.add(about.name);
-    await symlink(source, join(modules, about.name));
     if (!(await readdir(source)).includes('src')) continue;
     const files = await readdir(join(source, 'src'), { recursive: true });
     await build({
@@ -69,14 +60,39 @@ export async function buildReleased(
       target: 'node22',
     });
   }
-  for (const name of await readdir(join(root, 'node_modules')))
-    if (name !== '@dcache' && !own.has(name)) await symlink(join(root, 'node_modules', name), join(modules, name));
   const buildLua = join(place, 'packages/lua/dist/build/main.js');
   if (existsSync(buildLua)) await finished(process.execPath, [buildLua]);
   return {
     server: join(place, 'packages/server/bin/dcache.js'),
     client: join(place, 'packages/client/bin/dcache-client.js'),
   };
+}
+
+/** Builds a commit with its own build scripts and the installed dependencies. Returns the path of its `lib` directory. */
+export async function bundleReleased(directory: string, commit: string): Promise<string> {
+  const place = await checkOut(directory, commit, []);
+  await finished('npm', ['run', '--prefix', place, 'prepare']);
+  return join(place, 'lib');
+}
+
+/** Extracts these paths of a commit, or all of it, and links its packages and the installed dependencies. */
+async function checkOut(directory: string, commit: string, paths: readonly string[]): Promise<string> {
+  const place = join(directory, commit.slice(0, 8));
+  const archive = join(place, 'released.tar');
+  const modules = join(place, 'node_modules');
+  await mkdir(join(modules, '@dcache'), { recursive: true });
+  await finished('git', ['archive', '--output', archive, commit, ...paths]);
+  await finished('tar', ['-xf', archive, '-C', place]);
+  const own = new Set<string>();
+  for (const name of await readdir(join(place, 'packages'))) {
+    const source = join(place, 'packages', name);
+    const about = JSON.parse(await readFile(join(source, 'package.json'), 'utf8')) as { readonly name: string };
+    own.add(about.name);
+    await symlink(source, join(modules, about.name));
+  }
+  for (const name of await readdir(join(root, 'node_modules')))
+    if (name !== '@dcache' && !own.has(name)) await symlink(join(root, 'node_modules', name), join(modules, name));
+  return place;
 }
 
 async function finished(command: string, args: readonly string[]): Promise<void> {

@@ -1,0 +1,61 @@
+// Generates the scenarios of a seed.
+import { SeededRandom } from '@dcache/base';
+
+const scenarioCount = 30;
+const candidatesPerScenario = 300;
+
+export const dimensions = {
+  api: ['client', 'redis', 'http', 'embedded', 'bcache'],
+  keys: ['hot', 'skewed', 'distinct'],
+  values: ['small', 'medium', 'large'],
+  state: ['empty', 'full'],
+  storage: ['memory', 'disk'],
+  nodes: [1, 3],
+  condition: [
+    'healthy',
+    'link-delay',
+    'load-balancer',
+    'dropped-connection',
+    'paused-follower',
+    'killed-leader',
+    'stopped-leader',
+    'slow-storage',
+    'stalled-storage',
+  ],
+};
+
+/** Whether the nodes run inside the application's processes. */
+export const isInProcess = ({ api }) => api === 'embedded' || api === 'bcache';
+export const hasProxy = ({ condition }) => condition === 'load-balancer' || condition === 'dropped-connection';
+
+function isPossible(scenario) {
+  const { api, storage, nodes, condition } = scenario;
+  if (api === 'bcache' && storage === 'disk') return false;
+  if (condition.endsWith('storage')) return storage === 'disk';
+  if (isInProcess(scenario) && hasProxy(scenario)) return false;
+  if (condition === 'link-delay') return nodes === 3 || !isInProcess(scenario);
+  return nodes === 3 || condition === 'healthy' || condition === 'dropped-connection';
+}
+
+/**
+ * Most faults need a combination of two or three values. Of many random candidates, this function therefore keeps the
+ * candidate with the most pairs of values that earlier scenarios have not covered (pairwise testing).
+ */
+export function generateScenarios(seed) {
+  const random = new SeededRandom(seed);
+  const pick = ([dimension, values]) => [dimension, values[random.below(values.length)]];
+  const draw = () => Object.fromEntries(Object.entries(dimensions).map(pick));
+  const uses = new Map();
+  const novelty = (scenario) => pairsOf(scenario).reduce((sum, pair) => sum + 8 ** -(uses.get(pair) ?? 0), 0);
+  return Array.from({ length: scenarioCount }, () => {
+    const candidates = Array.from({ length: candidatesPerScenario }, draw).filter(isPossible);
+    const chosen = candidates.reduce((best, next) => (novelty(next) > novelty(best) ? next : best));
+    for (const pair of pairsOf(chosen)) uses.set(pair, (uses.get(pair) ?? 0) + 1);
+    return { ...chosen, name: Object.values(chosen).join('/'), seed: random.below(2 ** 30) };
+  });
+}
+
+function pairsOf(scenario) {
+  const values = Object.values(scenario);
+  return values.flatMap((first, at) => values.slice(at + 1).map((second) => `${first} ${second}`));
+}
