@@ -1,133 +1,98 @@
-// Measures the hit ratios of the store's eviction policies on recorded traces, and compares them with LRU and the
-// offline optimum:
+// Compares the hit ratios of eviction policies with exact LRU, on generated workloads and on recorded traces.
 //
-//   npm run bench -- hitratio [DIR]        (default CONFORMANCE_DIR/traces)
+//   --policies LIST   s3fifo, volatile and fifo of the store; bcache:lru, bcache:s3fifo and bcache:w-tinylfu
+//                     (default: s3fifo,volatile)
+//   --seed N          the first generated workload (default: 1)
+//   --count N         the number of generated workloads (default: 300)
+//   --traces DIR      optional gzip files with one key per line (default: CONFORMANCE_DIR/traces)
 //
-// A trace is a gzip file with one key per line. The policies are those of @dcache/store, used as the server does: a
-// read of an existing key is a touch, and a miss is followed by a set. Misses change the size of the small queue every
-// 100 requests. All entries have the same size. The cache holds
-// 1, 5 and 20 % of the distinct keys of the trace.
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+// The second half of each workload is measured. For a trace, the cache holds 1%, 5% and 20% of its distinct keys.
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
-import { exactLru } from '@dcache/testing';
-import { ENTRY_OVERHEAD_BYTES, Store } from '../packages/store/dist/index.js';
+import { exactLru, GeneratedWorkload, generatedCacheBytes, hitPercent } from '@dcache/testing';
+import { createCache } from '../packages/bcache/dist/index.js';
+import { Store } from '../packages/store/dist/index.js';
+import { measuredStore } from '../packages/store/test/dist/measured-store.js';
+import { optionsOf } from './cluster.mjs';
 
-const shares = [0.01, 0.05, 0.2];
-const policies = ['s3fifo', 'volatile', 'fifo'];
+const { CONFORMANCE_DIR } = process.env;
+const traces = CONFORMANCE_DIR && join(CONFORMANCE_DIR, 'traces');
+const options = optionsOf({ policies: 's3fifo,volatile', seed: '1', count: '300', traces });
+const policies = options.policies.split(',');
+const traceEntryBytes = 100;
 
-/** The keys of a trace as numbers from 0, in the order of their first appearance. */
-function load(file) {
-  const numbers = new Map();
-  const trace = [];
-  for (const line of gunzipSync(readFileSync(file)).toString('latin1').split('\n')) {
-    if (line === '') continue;
-    if (!numbers.has(line)) numbers.set(line, numbers.size);
-    trace.push(numbers.get(line));
+await report('generated workloads', generatedWorkloads());
+if (options.traces) await report('runs of traces', recordedWorkloads(options.traces));
+else
+  console.log(
+    'Recorded traces are optional. Get them from the simulator at https://github.com/ben-manes/caffeine, convert them\n' +
+      'to gzip files with one key per line, and pass their directory with --traces.',
+  );
+
+function* generatedWorkloads() {
+  for (let at = 0; at < options.count; at++) {
+    const seed = Number(options.seed) + at;
+    const { name, requests } = new GeneratedWorkload(seed);
+    yield { name: `--seed ${seed} --count 1: ${name}`, requests, maxBytes: generatedCacheBytes };
   }
-  return { trace, distinct: numbers.size };
 }
 
-function hitsOfStore(eviction, trace, places) {
-  const key = new Uint8Array(4);
-  const value = new Uint8Array(0);
-  const store = new Store({ eviction, maxBytes: places * (key.length + ENTRY_OVERHEAD_BYTES), seed: 1 });
-  let hits = 0;
-  let revision = 0;
-  for (const [at, number] of trace.entries()) {
-    new DataView(key.buffer).setUint32(0, number);
-    if (store.getInto(key, value) < 0) {
-      store.noteMiss(key);
-      store.set(key, value, { revision: ++revision, expiresAtMs: 1 });
-    } else {
-      hits++;
-      store.touch(key);
-    }
-    if (at % 100 === 0) store.resizeSmallQueue(store.takeMissedBytes());
-  }
-  return hits;
-}
-
-function hitsOfLru(trace, places) {
-  const cache = exactLru(places);
-  return trace.filter((number) => cache.get(number) || cache.set(number)).length;
-}
-
-/**
- * Belady's MIN: evicts the key whose next use is the latest, which can also be the new key. The heap contains pairs of
- * next use and key.
- */
-function hitsOfOptimum(trace, places) {
-  const nextUse = new Float64Array(trace.length);
-  const last = new Map();
-  for (let at = trace.length - 1; at >= 0; at--) {
-    nextUse[at] = last.get(trace[at]) ?? Number.POSITIVE_INFINITY;
-    last.set(trace[at], at);
-  }
-  const kept = new Map();
-  const heap = [];
-  let hits = 0;
-  const swap = (i, j) => {
-    [heap[i], heap[j]] = [heap[j], heap[i]];
-  };
-  const push = (at) => {
-    let i = heap.push(at) - 1;
-    for (; i > 0 && nextUse[heap[i]] > nextUse[heap[(i - 1) >> 1]]; i = (i - 1) >> 1) swap(i, (i - 1) >> 1);
-  };
-  const pop = () => {
-    const top = heap[0];
-    const end = heap.pop();
-    if (heap.length > 0) heap[0] = end;
-    for (let i = 0; ; ) {
-      let latest = i;
-      for (const child of [2 * i + 1, 2 * i + 2])
-        if (child < heap.length && nextUse[heap[child]] > nextUse[heap[latest]]) latest = child;
-      if (latest === i) return top;
-      swap(i, latest);
-      i = latest;
-    }
-  };
-  for (let at = 0; at < trace.length; at++) {
-    if (kept.has(trace[at])) hits++;
-    kept.set(trace[at], at);
-    push(at);
-    while (kept.size > places) {
-      const out = pop();
-      if (kept.get(trace[out]) === out) kept.delete(trace[out]);
+function* recordedWorkloads(directory) {
+  for (const file of readdirSync(directory).filter((name) => name.endsWith('.gz'))) {
+    const keys =
+      gunzipSync(readFileSync(join(directory, file)))
+        .toString('latin1')
+        .match(/.+/g) ?? [];
+    const numbers = new Map([...new Set(keys)].map((key, number) => [key, number]));
+    const requests = keys.map((key) => ['fetch', numbers.get(key), traceEntryBytes]);
+    for (const percent of [1, 5, 20]) {
+      const maxBytes = traceEntryBytes * Math.ceil((numbers.size * percent) / 100);
+      yield { name: `${file} at ${percent}%`, requests, maxBytes };
     }
   }
-  return hits;
 }
 
-const root = join(dirname(fileURLToPath(import.meta.url)), '..');
-const folder = process.argv[2] ?? join(process.env.CONFORMANCE_DIR ?? join(root, 'conformance'), 'traces');
-if (!existsSync(folder)) {
-  console.error(`there is no folder ${folder}; name one that holds traces: npm run bench -- hitratio DIR`);
-  process.exit(2);
-}
-const columns = [...policies, 'lru', 'optimum'];
-const line = (cells) => console.log(cells.map((cell, i) => (i === 0 ? cell.padEnd(18) : cell.padStart(9))).join(''));
-line(['hit ratio, %', 'places', ...columns]);
-const sums = columns.map(() => 0);
-const worst = columns.map(() => 1);
-let rows = 0;
-for (const file of readdirSync(folder)
-  .filter((name) => name.endsWith('.gz'))
-  .sort()) {
-  const { trace, distinct } = load(join(folder, file));
-  for (const share of shares) {
-    const places = Math.max(1, Math.round(distinct * share));
-    const hits = policies.map((policy) => hitsOfStore(policy, trace, places));
-    hits.push(hitsOfLru(trace, places), hitsOfOptimum(trace, places));
-    hits.forEach((count, i) => {
-      worst[i] = Math.min(worst[i], (count - hits[policies.length]) / trace.length);
-      sums[i] += count / trace.length;
-    });
-    rows++;
-    const ratios = hits.map((count) => ((count / trace.length) * 100).toFixed(2));
-    line([`${basename(file, '.gz')} ${share * 100}%`, String(places), ...ratios]);
+async function report(title, workloads) {
+  const results = policies.map(() => []);
+  for (const workload of workloads) {
+    const lru = hitPercent(exactLru(workload.maxBytes), workload.requests);
+    for (const [at, policy] of policies.entries())
+      results[at].push({ name: workload.name, lru, gain: (await measure(policy, workload)) - lru });
+  }
+  if (results[0].length === 0) return;
+  const mean = (rows, field) => (rows.reduce((sum, row) => sum + row[field], 0) / rows.length).toFixed(1);
+  console.log(`${results[0].length} ${title}, in points compared with LRU, whose mean is ${mean(results[0], 'lru')}%`);
+  for (const [at, rows] of results.entries()) {
+    console.log(
+      `  ${policies[at]}: mean ${mean(rows, 'gain')}, ${rows.filter(({ gain }) => gain < -3).length} below -3`,
+    );
+    for (const { gain, name } of rows.sort((a, b) => a.gain - b.gain).slice(0, 5))
+      console.log(`    ${gain.toFixed(1).padStart(6)}  ${name}`);
   }
 }
-line(['mean', '', ...sums.map((sum) => ((sum / rows) * 100).toFixed(2))]);
-line(['worst against LRU', '', ...worst.map((difference) => (difference * 100).toFixed(2))]);
+
+async function measure(policy, { requests, maxBytes }) {
+  const [, eviction] = policy.split('bcache:');
+  if (!eviction) return hitPercent(measuredStore(new Store({ eviction: policy, maxBytes, seed: 1 })), requests);
+  // bcache has a larger overhead per entry than the smallest entry of a workload, so all sizes are scaled up.
+  const scale = 8;
+  const cache = await createCache({ maxBytes: scale * maxBytes, eviction });
+  const keyOf = (key) => String(1e9 + key);
+  cache.set(keyOf(0), '');
+  const overheadBytes = cache.stats().bytes;
+  cache.clear();
+  const values = [];
+  const measured = {
+    get: (key) => cache.get(keyOf(key)) !== undefined,
+    has: (key) => cache.has(keyOf(key)),
+    delete: (key) => cache.delete(keyOf(key)),
+    set(key, bytes) {
+      values[bytes] ??= 'x'.repeat(scale * bytes - overheadBytes);
+      cache.set(keyOf(key), values[bytes]);
+    },
+  };
+  const percent = hitPercent(measured, requests);
+  await cache.close();
+  return percent;
+}

@@ -28,8 +28,10 @@ export const evictionLevel = 11;
 export const missesLevel = 12;
 /** Feature level from which the store evicts by version 3 of its policies. Version 0.10.0 has this level. */
 export const adaptiveEvictionLevel = 13;
+/** Feature level from which the store evicts by version 4 of its policies. Version 0.11.0 has this level. */
+export const recencyEvictionLevel = 14;
 /** The highest feature level that this version knows. */
-export const latestLevel: number = 13;
+export const latestLevel: number = 14;
 
 /** The feature level for a key that a command writes. `first` is that of a key of database 0. */
 function levelOfKey(key: Uint8Array, first: number): number {

@@ -8,6 +8,7 @@ import {
   evictionLevel,
   incrementCommand,
   keepExpiry,
+  recencyEvictionLevel,
 } from '@dcache/protocol/commands';
 import { cut, Machine, set } from '#test/state-machine.js';
 
@@ -27,6 +28,7 @@ for (const policy of ['sieve', 's3fifo', 'volatile'] as const)
         assert.ok(restored.inner.store.extraSmallBytes > 0);
         commands.push({ type: CommandType.raise, level: adaptiveEvictionLevel });
       }
+      if (step === 760) commands.push({ type: CommandType.raise, level: recencyEvictionLevel });
       if (step > 400 && step % 10 === 0)
         commands.push({ type: CommandType.touch, keys: [], missedBytes: step % 30 === 0 || step > 700 ? -300 : 500 });
       assert.deepEqual(restored.apply(...commands), running.apply(...commands));

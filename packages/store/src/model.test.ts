@@ -16,6 +16,7 @@ const policies = [
   ['none', 2],
   ['s3fifo', 2],
   ['s3fifo', 3],
+  ['s3fifo', 4],
 ] as const;
 
 /** Compares everything that users can observe of the store with the model. */

@@ -4,16 +4,20 @@ import type { StoreSharing } from './sharing/sharing.js';
 
 /**
  * Determines which entries are evicted when the store is full.
- * - `s3fifo`: uses a small queue in front of the main queue, and a list of evicted keys (Yang et al., SOSP 2023).
+ * - `s3fifo`: balances a queue of new entries against an LRU queue of accessed entries, as ARC does.
  * - `sieve`: an alias for `s3fifo`.
  * - `fifo`: evicts the oldest entries.
- * - `volatile`: evicts only entries with a TTL, using CLOCK. If there are no such entries, behaves like `none`.
+ * - `volatile`: evicts the least recently used entry with a TTL. If there are no such entries, behaves like `none`.
  * - `none`: evicts nothing. A write that does not fit is rejected with `'full'`.
  */
 export type EvictionPolicy = 'sieve' | 's3fifo' | 'fifo' | 'volatile' | 'none';
 
-/** The algorithms behind the policies. Version 1 replays the operations of releases up to 0.7.0, and version 2 those up to 0.9.0. */
-export type EvictionVersion = 1 | 2 | 3;
+/**
+ * The algorithms behind the policies. Version 1 replays the operations of releases up to 0.7.0, version 2 up to 0.9.0,
+ * and version 3 of 0.10.0.
+ */
+export type EvictionVersion = 1 | 2 | 3 | 4;
+export const latestEvictionVersion: EvictionVersion = 4;
 
 export const evictionPolicies: readonly EvictionPolicy[] = ['sieve', 's3fifo', 'fifo', 'volatile', 'none'];
 
@@ -34,7 +38,7 @@ export interface StoreOptions {
   readonly maxBytes?: number;
   /** Replicated state, like `maxBytes`. Default `'sieve'`. */
   readonly eviction?: EvictionPolicy;
-  /** Must be equal on all replicas. Snapshots do not contain it. Default 3. */
+  /** Must be equal on all replicas. Snapshots do not contain it. Default 4. */
   readonly evictionVersion?: EvictionVersion;
   /** Maximum size of a key, 0 to 65,536 bytes. Must be equal on all replicas. Default 65,536. */
   readonly maxKeyBytes?: number;

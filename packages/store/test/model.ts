@@ -1,5 +1,5 @@
 import { compareBytes } from '@dcache/base';
-import { ENTRY_OVERHEAD_BYTES, type EvictionPolicy } from '#src/options.js';
+import { ENTRY_OVERHEAD_BYTES, type EvictionPolicy, type EvictionVersion } from '#src/options.js';
 import type { SetResult } from '#src/types.js';
 
 /** One entry of the model. */
@@ -22,7 +22,7 @@ const MAX_STEPS = 4096;
  */
 export class Model {
   readonly eviction: EvictionPolicy;
-  readonly version: 1 | 2 | 3;
+  readonly version: EvictionVersion;
   maxBytes: number;
   maxKeyBytes: number = 65_536;
   maxValueBytes: number = 512 * 2 ** 20;
@@ -39,7 +39,7 @@ export class Model {
   /** The next key that SIEVE checks. Undefined for the oldest. */
   hand: string | undefined;
 
-  constructor(eviction: EvictionPolicy, maxBytes: number, version: 1 | 2 | 3 = 3) {
+  constructor(eviction: EvictionPolicy, maxBytes: number, version: EvictionVersion = 4) {
     this.eviction = eviction === 'sieve' && version > 1 ? 's3fifo' : eviction;
     this.version = version;
     this.maxBytes = maxBytes;
@@ -120,6 +120,11 @@ export class Model {
   touch(key: string): void {
     const entry = this.get(key);
     if (entry === undefined) return;
+    if (this.version === 4 && this.eviction === 's3fifo') {
+      this.small = this.small.filter((other) => other !== key);
+      this.main = [...this.main.filter((other) => other !== key), key];
+      return;
+    }
     const max = this.eviction === 'sieve' ? 1 : this.eviction === 's3fifo' ? (this.version === 3 ? 1 : 3) : 0;
     entry.touches = Math.min(max, entry.touches + 1);
   }

@@ -1,11 +1,18 @@
 /** Workloads for a full cache. Most of them abandon their keys, which recorded traces rarely do. */
 import { SeededRandom } from '@dcache/base';
 
-/** `fetch` writes the key after a miss. `get` does not, as with a session. */
-export type CacheRequest = readonly [kind: 'set' | 'get' | 'fetch', key: number];
+/**
+ * `fetch` writes the key after a miss. `get` does not, as with a session. `update` is a write that depends on the old
+ * value, such as INCR. `bytes` is the size of the whole entry; without it, all entries have the same size.
+ */
+export type CacheRequest = readonly [kind: 'set' | 'get' | 'fetch' | 'update' | 'delete', key: number, bytes?: number];
 
 export interface MeasuredCache {
-  set(key: number): void;
+  set(key: number, bytes?: number): void;
+  /** Only generated workloads need this method and `has`. */
+  delete?(key: number): void;
+  /** Returns whether the key exists, without counting as an access. */
+  has?(key: number): boolean;
   /** Reads the key, and returns whether it was found. */
   get(key: number): boolean;
 }
@@ -74,7 +81,7 @@ export function lateReadWorkloads(capacity: number, turnovers: number = 20): Rec
   };
 }
 
-/** Workloads that need different sizes of the small queue of S3-FIFO. A turnover is the time in which `capacity` new keys are written. */
+/** Workloads that need different sizes of the small queue. A turnover is the time in which `capacity` new keys are written. */
 export function adaptationWorkloads(capacity: number, turnovers: number = 20): Record<string, CacheRequest[]> {
   const random = new SeededRandom(1);
   const length = turnovers * capacity;
@@ -109,25 +116,44 @@ export function adaptationWorkloads(capacity: number, turnovers: number = 20): R
 export function hitPercent(cache: MeasuredCache, requests: readonly CacheRequest[]): number {
   let reads = 0;
   let hits = 0;
-  for (const [at, [kind, key]] of requests.entries()) {
-    const isHit = kind !== 'set' && cache.get(key);
-    if (!isHit && kind !== 'get') cache.set(key);
-    if (kind === 'set' || at < requests.length / 2) continue;
+  for (let at = 0; at < requests.length; at++) {
+    const [kind, key, bytes] = requests[at]!;
+    if (kind === 'set') cache.set(key, bytes);
+    if (kind === 'delete') cache.delete!(key);
+    if (kind === 'set' || kind === 'delete') continue;
+    const isHit = kind === 'update' ? cache.has!(key) : cache.get(key);
+    if (kind === 'update' || (kind === 'fetch' && !isHit)) cache.set(key, bytes);
+    if (at < requests.length / 2) continue;
     reads++;
     if (isHit) hits++;
   }
   return (100 * hits) / reads;
 }
 
-/** The reference for hit ratios. */
+/** The reference for hit ratios. `capacity` is in bytes, or in entries if the requests have no sizes. */
 export function exactLru(capacity: number): MeasuredCache {
-  const keys = new Set<number>();
-  const oldest = keys.values();
+  const entries = new Map<number, { bytes: number; lastAccess: number }>();
+  /** The key of every access. Eviction skips the accesses that were not the last access of their key. */
+  const accesses: number[] = [];
+  let oldest = 0;
+  let used = 0;
+  const remove = (key: number): void => {
+    used -= entries.get(key)?.bytes ?? 0;
+    entries.delete(key);
+  };
   return {
-    get: (key) => keys.delete(key) && keys.add(key).has(key),
-    set(key) {
-      keys.delete(key);
-      if (keys.add(key).size > capacity) keys.delete(oldest.next().value!);
+    has: (key) => entries.has(key),
+    delete: remove,
+    get(key) {
+      const entry = entries.get(key);
+      if (entry) entry.lastAccess = accesses.push(key) - 1;
+      return entry !== undefined;
+    },
+    set(key, bytes = 1) {
+      used += bytes - (entries.get(key)?.bytes ?? 0);
+      entries.set(key, { bytes, lastAccess: accesses.push(key) - 1 });
+      for (; used > capacity; oldest++)
+        if (entries.get(accesses[oldest]!)?.lastAccess === oldest) remove(accesses[oldest]!);
     },
   };
 }

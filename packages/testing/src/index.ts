@@ -24,6 +24,7 @@ export {
 export { FakeS3, type S3Call, type S3Fault, type S3Server, s3Env } from './fake-s3.js';
 export { type FreePortOptions, freePort } from './free-port.js';
 export { isFullRun, onlyInFullRun, paceLoad, seedCount } from './full-run.js';
+export { GeneratedWorkload, generatedCacheBytes } from './generated-workload.js';
 export { HandClock } from './hand-clock.js';
 export { heapGrowth } from './heap-growth.js';
 export { forceIoThreads, noThreads } from './io-threads.js';

@@ -201,7 +201,6 @@ test('a full cluster of the released version is upgraded under writes, and switc
   await replace(first, old.server);
   await replace(first, dcacheBin);
   await replace(third, dcacheBin);
-  // The released algorithm keeps shrinking the small queue, and loses about one result of each batch.
   await eventually('the batches are complete', async () => (await batches.lowest(first)) === 100);
   await cluster.converged();
   // A restart replays the log across the switch. The released version cannot read that log.
@@ -209,7 +208,7 @@ test('a full cluster of the released version is upgraded under writes, and switc
   await third.stop();
   third.bin = old.server;
   third.start();
-  await eventually('it rejects the log', () => /level 13/.test(third.output));
+  await eventually('it rejects the log', () => /level 14/.test(third.output));
 
   // From now on, the way back is a snapshot file.
   const file = join(folder, 'full.dcache');

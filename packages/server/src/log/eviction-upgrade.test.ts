@@ -9,6 +9,7 @@ import {
   evictionLevel,
   levelOf,
   missesLevel,
+  recencyEvictionLevel,
 } from '@dcache/protocol/commands';
 import { CacheStateMachine } from '@dcache/state';
 import type { EvictionPolicy } from '@dcache/store';
@@ -29,7 +30,7 @@ async function levelAfter(
   eviction: EvictionPolicy,
   writes: number,
   sinceBackupMs?: number,
-  memberLevel = adaptiveEvictionLevel,
+  memberLevel = recencyEvictionLevel,
 ): Promise<number> {
   const stateMachine = new CacheStateMachine({ maxBytes: 1_000, eviction });
   const clock = new HandClock();
@@ -55,9 +56,9 @@ async function levelAfter(
 
 test('only a cache that has evicted by a changed policy gives up its downgrade', async () => {
   const levels = [
-    ['sieve', adaptiveEvictionLevel],
-    ['s3fifo', adaptiveEvictionLevel],
-    ['volatile', adaptiveEvictionLevel],
+    ['sieve', recencyEvictionLevel],
+    ['s3fifo', recencyEvictionLevel],
+    ['volatile', recencyEvictionLevel],
     ['fifo', 1],
     ['none', 1],
   ] as const;
@@ -66,14 +67,14 @@ test('only a cache that has evicted by a changed policy gives up its downgrade',
 });
 
 test('a member of an earlier version prevents only the levels that it cannot read', async () => {
-  for (const level of [evictionLevel, missesLevel])
+  for (const level of [evictionLevel, missesLevel, adaptiveEvictionLevel])
     assert.equal(await levelAfter('sieve', 20, undefined, level), level);
 });
 
 test('a deployment through the backup can be rolled back for ten minutes', async () => {
   assert.deepEqual(
     [await levelAfter('sieve', 20, 599_000), await levelAfter('sieve', 20, 600_000)],
-    [1, adaptiveEvictionLevel],
+    [1, recencyEvictionLevel],
   );
 });
 

@@ -5,6 +5,7 @@ import {
   CommandType,
   evictionLevel,
   missesLevel,
+  recencyEvictionLevel,
 } from '@dcache/protocol/commands';
 import type { CacheStateMachine } from '@dcache/state';
 import type { EvictionPolicy } from '@dcache/store';
@@ -12,13 +13,13 @@ import type { EvictionPolicy } from '@dcache/store';
 /** After a start from a backup, the deployment may still be rolled back to an instance that is no member, but reads that backup. */
 const rollbackMs = 600_000;
 
-const s3FifoLevels = [evictionLevel, missesLevel, adaptiveEvictionLevel];
+const s3FifoLevels = [evictionLevel, missesLevel, adaptiveEvictionLevel, recencyEvictionLevel];
 
 /** The feature levels at which the algorithm of each policy has changed. */
 const levels: Readonly<Record<EvictionPolicy, readonly number[]>> = {
   sieve: s3FifoLevels,
   s3fifo: s3FifoLevels,
-  volatile: [evictionLevel, adaptiveEvictionLevel],
+  volatile: [evictionLevel, adaptiveEvictionLevel, recencyEvictionLevel],
   fifo: [],
   none: [],
 };

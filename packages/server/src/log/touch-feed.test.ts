@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fromUtf8, SeededRandom, utf8 } from '@dcache/base';
 import { type Command, CommandType, encodeLogEntry } from '@dcache/protocol';
-import { evictionLevel, missesLevel } from '@dcache/protocol/commands';
+import { evictionLevel, missesLevel, recencyEvictionLevel } from '@dcache/protocol/commands';
 import { CacheStateMachine } from '@dcache/state';
 import { Store } from '@dcache/store';
 import { HandClock, turn } from '@dcache/testing';
@@ -21,7 +21,15 @@ class Replicas {
     this.machines = Array.from({ length: count }, () => new CacheStateMachine({ maxBytes: entries * 300, eviction }));
     this.feeds = !isFed
       ? []
-      : this.machines.map((machine) => new TouchFeed(machine, async (command) => this.apply(command), this.clock));
+      : this.machines.map(
+          (machine, at) =>
+            new TouchFeed(
+              machine,
+              async (command) => this.apply(command),
+              this.clock,
+              () => at === 0,
+            ),
+        );
   }
 
   apply(command: Command): void {
@@ -88,6 +96,25 @@ test('misses reach the log only from their feature level on, and then enlarge th
   }
 });
 
+test('a recreated key counts as one miss in the cluster, whichever nodes have read it before', async () => {
+  for (const readers of [[], [0], [1], [0, 1, 2]]) {
+    const replicas = new Replicas(3, 100, 'sieve', true);
+    const report = async (): Promise<void> => {
+      replicas.clock.pass(touchIntervalMs);
+      await turn();
+    };
+    replicas.apply({ type: CommandType.raise, level: recencyEvictionLevel });
+    for (let key = 0; key < 75; key++) for (const _ of [1, 2]) replicas.set(`old${key}`);
+    for (let key = 0; key < 70; key++) replicas.set(`new${key}`);
+    for (const at of readers) assert.equal(replicas.machines[at]!.read(utf8('new10')), undefined);
+    await report();
+    replicas.set('new10');
+    await report();
+    // The history rounds the entry's 245 bytes down to 240.
+    assert.equal(replicas.machines[0]!.store.extraSmallBytes, 4 * 240, `readers: ${readers}`);
+  }
+});
+
 test('with an eviction policy that ignores reads, there are no touches in the log', async () => {
   const replicas = new Replicas(1, 500, 'fifo', true);
   await hitRatio(replicas);
@@ -107,7 +134,13 @@ function slowFeed(): { clock: HandClock; store: Store; feed: TouchFeed; batches:
       answer = () => reject(new Error('the leader was lost'));
     });
   };
-  return { clock, store, feed: new TouchFeed({ store, level: 1 }, write, clock), batches, answer: () => answer() };
+  return {
+    clock,
+    store,
+    feed: new TouchFeed({ store, level: 1 }, write, clock, () => true),
+    batches,
+    answer: () => answer(),
+  };
 }
 
 test('one batch is written at a time, a lost one does not stop the feed, and stop does', async () => {

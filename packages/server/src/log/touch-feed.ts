@@ -12,6 +12,8 @@ const keysPerEviction = 4;
 export const touchBatchBytes = 65_536;
 /** Misses alone cause at most one batch in this many intervals, because a log entry costs as much as hundreds of misses. */
 const missIntervals = 10;
+/** A sum above this share of the memory limit is sent without that delay, which would make the queue overshoot. */
+const urgentMissShare = 0.02;
 
 /**
  * The methods of the store that the feed needs. They are looked up each time, because a snapshot can replace the store.
@@ -28,15 +30,17 @@ export interface TouchSource {
  *
  * Every node does this for its own reads; a follower sends its batches to the leader, like any write. If only the
  * leader did it, keys that clients read on followers would be evicted as unread. The store samples only keys whose
- * touch would change something. So if the popular keys are already marked, there are no touches, and the policies
+ * touch would change something. So repeated reads cause no touches while nothing is written, and the policies
  * `fifo` and `none` never have any. One batch is written at a time. If the log is slow, newer reads replace older ones
  * in the sample, and nothing is queued. A lost batch only reduces the hit ratio slightly, so it is not repeated.
  *
- * A batch also has one number for the misses of this node, which sets the size of the small queue.
+ * A batch also has one number for the misses of this node, which sets the size of the small queue. Only the leader
+ * includes the misses of writes, because every node applies them.
  */
 export class TouchFeed {
   readonly #source: TouchSource;
   readonly #write: (command: Command) => Promise<unknown>;
+  readonly #isLeader: () => boolean;
   readonly #cancel: () => void;
   #isUnderWay = false;
   #evictions = 0;
@@ -44,7 +48,13 @@ export class TouchFeed {
   #missedBytes = 0;
   #intervals = missIntervals;
 
-  constructor(source: TouchSource, write: (command: Command) => Promise<unknown>, clock: Pick<Clock, 'every'>) {
+  constructor(
+    source: TouchSource,
+    write: (command: Command) => Promise<unknown>,
+    clock: Pick<Clock, 'every'>,
+    isLeader: () => boolean,
+  ) {
+    this.#isLeader = isLeader;
     this.#source = source;
     this.#write = write;
     this.#cancel = clock.every(touchIntervalMs, () => this.#send());
@@ -57,10 +67,13 @@ export class TouchFeed {
   #send(): void {
     if (this.#isUnderWay) return;
     const keys = this.#take();
-    const taken = this.#source.store.takeMissedBytes();
+    const { store } = this.#source;
+    const taken = store.takeMissedBytes(this.#isLeader());
     // Until `evictionUpgrade` has raised the level, misses are dropped, and the cluster can still be downgraded.
     if (this.#source.level >= missesLevel) this.#missedBytes += taken;
-    const isDue = ++this.#intervals >= missIntervals && this.#missedBytes !== 0;
+    const isLate = ++this.#intervals >= missIntervals;
+    const isDue =
+      this.#missedBytes !== 0 && (isLate || Math.abs(this.#missedBytes) > urgentMissShare * store.stats().maxBytes);
     if (keys.length === 0 && !isDue) return;
     const missedBytes = this.#missedBytes || undefined;
     this.#missedBytes = 0;

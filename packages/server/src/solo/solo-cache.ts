@@ -14,7 +14,7 @@ import {
 import type { LibrariesListener, RespCache, Transact } from '@dcache/redis';
 import type { Bounds, ChangeListener, Find, FindView } from '@dcache/state';
 import { CacheStateMachine, unlessExpired, viewIn } from '@dcache/state';
-import type { EvictionPolicy, Store } from '@dcache/store';
+import { type EvictionPolicy, latestEvictionVersion, type Store } from '@dcache/store';
 import type { RequestTarget } from '../group/request-gate.js';
 import { ValueReader } from '../group/value-reader.js';
 import { firstRevisionOf, newClusterId } from '../log/cluster-id.js';
@@ -180,5 +180,5 @@ export class SoloCache implements RespCache, RequestTarget {
 
 /** The seed is fixed, so that a scan can continue after a restart with a data file. */
 function newMachine(bounds: Bounds): CacheStateMachine {
-  return new CacheStateMachine({ ...bounds, seed: 0, evictionVersion: 3 });
+  return new CacheStateMachine({ ...bounds, seed: 0, evictionVersion: latestEvictionVersion });
 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { adaptiveEvictionLevel } from '@dcache/protocol';
+import { recencyEvictionLevel } from '@dcache/protocol';
 import { seedCount } from '@dcache/testing';
 import { cacheMutations } from './replica.js';
 import { simulateCache } from './run.js';
@@ -15,7 +15,7 @@ for (const eviction of policies)
       // Each replica must have had the events that this run is meant to test.
       assert.ok(result.snapshots >= 1, `seed ${seed} installs no snapshot`);
       for (const [at] of result.compared.entries()) {
-        assert.equal(result.levels[at], adaptiveEvictionLevel);
+        assert.equal(result.levels[at], recencyEvictionLevel);
         assert.ok(result.expirations[at]! > 100, `seed ${seed}: ${result.expirations} expired`);
         if (eviction === 'none') assert.equal(result.evictions[at], 0);
         else assert.ok(result.evictions[at]! > 100, `seed ${seed}: ${result.evictions} were evicted`);

@@ -5,7 +5,7 @@
  * Replicas with the same index must have the same hash. The eviction algorithm switches at a random time before the power failure.
  */
 import { SeededRandom } from '@dcache/base';
-import { adaptiveEvictionLevel, type Command, CommandType, type TransactionWrite, UpdateType } from '@dcache/protocol';
+import { type Command, CommandType, recencyEvictionLevel, type TransactionWrite, UpdateType } from '@dcache/protocol';
 import type { NodeId } from '@dcache/raft';
 import type { EvictionPolicy } from '@dcache/store';
 import { Connections } from '../platform/connections.js';
@@ -201,8 +201,8 @@ class CacheRun {
       const keys = reader.takeTouched(20);
       const missedBytes = reader.takeMissedBytes() || undefined;
       if (keys.length > 0 || missedBytes) commands.push({ type: CommandType.touch, keys, missedBytes });
-      if (scheduler.nowMs >= this.#switchAtMs && reader.level < adaptiveEvictionLevel)
-        commands.push({ type: CommandType.raise, level: adaptiveEvictionLevel });
+      if (scheduler.nowMs >= this.#switchAtMs && reader.level < recencyEvictionLevel)
+        commands.push({ type: CommandType.raise, level: recencyEvictionLevel });
       for (const replica of this.#replicas) if (replica.node?.status().role === 'leader') replica.propose(commands);
     });
   }

@@ -27,6 +27,7 @@ function indexBytesOf(engine: Engine): number {
     engine.content.allocatedBytes +
     engine.expiry.allocatedBytes +
     engine.fieldExpiry.allocatedBytes +
+    engine.periods.allocatedBytes +
     engine.history.allocatedBytes +
     engine.ghosts.allocatedBytes +
     engine.indexPool.freeBytes +

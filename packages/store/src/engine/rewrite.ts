@@ -4,7 +4,7 @@ import type { StoredCollection } from '../collection/stored-collection.js';
 import { WHOLE } from '../records/record.js';
 import type { DamageListener, ExpiredFields } from '../types.js';
 import type { Engine } from './engine.js';
-import { queueFor } from './limits.js';
+import { admit } from './limits.js';
 
 // Operations that read an entry and write it again. All ignore the limits.
 
@@ -33,7 +33,7 @@ export function edit(
   } else {
     const { value, flags } = collections.encode(collection);
     if (id === 0)
-      id = engine.insert(hash, key, value, revision, newExpiresAtMs, flags, queueFor(engine, key, newExpiresAtMs));
+      id = engine.insert(hash, key, value, revision, newExpiresAtMs, flags, admit(engine, key, hash, newExpiresAtMs));
     else {
       engine.touch(id);
       engine.replace(id, hash, key, value, revision, engine.expiresAtMs(id), flags);
@@ -76,7 +76,7 @@ export function assign(
   if (collection.size === 0) return collection.discard();
   const hash = engine.local.hash(key, 0, key.length);
   const { value, flags } = collections.encode(collection);
-  const id = engine.insert(hash, key, value, revision, expiresAtMs, flags, queueFor(engine, key, expiresAtMs));
+  const id = engine.insert(hash, key, value, revision, expiresAtMs, flags, admit(engine, key, hash, expiresAtMs));
   if (hasTrees(flags)) collections.setRoots(id, collection.roots, collection.times?.roots);
   engine.compactor.run();
 }
@@ -151,7 +151,7 @@ export function copy(engine: Engine, key: Uint8Array, to: Uint8Array, revision: 
   const { valueAt, end, flags } = engine.record;
   const value = bytes.subarray(valueAt, end);
   const expiresAtMs = engine.expiresAtMs(id);
-  const copy = engine.insert(hash, to, value, revision, expiresAtMs, flags, queueFor(engine, to, expiresAtMs));
+  const copy = engine.insert(hash, to, value, revision, expiresAtMs, flags, admit(engine, to, hash, expiresAtMs));
   if (hasTrees(flags)) engine.collections.copy(id, copy);
   engine.compactor.run();
 }

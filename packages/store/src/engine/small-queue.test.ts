@@ -7,6 +7,8 @@ import { Store } from '../store.js';
 
 /** A power of two, because the store remembers those sizes exactly. */
 const entryBytes = 64;
+/** By how much a miss of such an entry moves the boundary. */
+const stepBytes = 4 * entryBytes;
 const keyOf = (key: number): Uint8Array => new Uint8Array(Uint32Array.of(key).buffer);
 
 function write(store: Store, from: number, count = 1, bytes = entryBytes): void {
@@ -35,31 +37,42 @@ test('a miss asks for the size of its entry once, whether or not the key is refi
   const store = agedStore();
   const hash = store.stateHash();
   for (const key of [98, 98, 97]) store.noteMiss(keyOf(key));
-  assert.deepEqual([store.takeMissedBytes(), store.stats().evictedMisses], [2 * entryBytes, 3]);
+  assert.deepEqual([store.takeMissedBytes(), store.stats().evictedMisses], [2 * stepBytes, 3]);
   assert.equal(store.stateHash(), hash);
   write(store, 98);
-  write(store, 96);
   assert.equal(store.takeMissedBytes(), 0);
+  write(store, 96);
+  assert.equal(store.takeMissedBytes(), stepBytes, 'a write without a read is a miss too');
   store.delete(keyOf(96));
   store.noteMiss(keyOf(96));
   assert.equal(store.takeMissedBytes(), 0, 'the deletion is the cause of this miss');
+});
+
+test('a read that was counted with the weight of a sample is taken back in full by its refill', () => {
+  const store = agedStore(10_000);
+  for (let key = 6_000; key < 8_000; key++) store.noteMiss(keyOf(key));
+  const counted = store.takeMissedBytes(false);
+  write(store, 6_000, 2_000);
+  assert.ok(counted > 1_500 * stepBytes);
+  assert.ok(Math.abs(store.takeMissedBytes(false) / counted + 1) < 0.1);
 });
 
 test('a raised memory limit does not multiply the misses of earlier evictions', () => {
   const store = agedStore();
   store.setMaxBytes(2 ** 30);
   store.noteMiss(keyOf(98));
-  assert.deepEqual([store.takeMissedBytes(), store.stats().evictedMisses], [entryBytes, 1]);
+  assert.deepEqual([store.takeMissedBytes(), store.stats().evictedMisses], [stepBytes, 1]);
 });
 
 test('a miss of the main queue shrinks the small queue, if that memory would have kept the key', () => {
   const store = new Store({ maxBytes: 100 * entryBytes, seed: 1 });
-  for (let key = 0; key < 200; key++) for (const _ of ['write', 'mark']) write(store, key);
+  for (let key = 0; key < 200; key++) for (const _ of ['write', 'access']) write(store, key);
+  write(store, 1_000, 25);
   const evicted = Array.from({ length: 200 }, (_, key) => keyOf(key)).filter((key) => !store.has(key));
   store.noteMiss(evicted.at(-40)!);
   assert.deepEqual([store.takeMissedBytes(), store.stats().evictedMisses], [0, 1]);
   store.noteMiss(evicted.at(-10)!);
-  assert.equal(store.takeMissedBytes(), -entryBytes);
+  assert.equal(store.takeMissedBytes(), -stepBytes);
 });
 
 test('an inspection marks no key in any thread, but its misses count', () => {
@@ -67,7 +80,7 @@ test('an inspection marks no key in any thread, but its misses count', () => {
   store.inspect(() => [store.view(keyOf(124)), store.noteMiss(keyOf(98))]);
   reader.inspect(() => [reader.view(keyOf(124)), reader.view(keyOf(97))]);
   store.noteMisses(reader.takeMisses()!);
-  assert.deepEqual([store.takeTouched(), reader.takeReads(), store.takeMissedBytes()], [[], undefined, 2 * entryBytes]);
+  assert.deepEqual([store.takeTouched(), reader.takeReads(), store.takeMissedBytes()], [[], undefined, 2 * stepBytes]);
 });
 
 test('keys that never existed, were deleted, or are read without touches change nothing', () => {
@@ -90,7 +103,7 @@ test('a large entry among small ones asks for its own size', () => {
   write(store, 2e6, 1, 4_096);
   write(store, 3e6, 300);
   store.noteMiss(keyOf(2e6));
-  assert.equal(store.takeMissedBytes(), 4_096);
+  assert.equal(store.takeMissedBytes(), 4 * 4_096);
 });
 
 test('many misses are estimated from a sample', () => {
@@ -98,7 +111,7 @@ test('many misses are estimated from a sample', () => {
   for (const capacity of [20_000, 140_000]) {
     const store = agedStore(capacity);
     for (let key = capacity / 2; key < capacity; key++) store.noteMiss(keyOf(key));
-    for (const count of [store.takeMissedBytes() / entryBytes, store.stats().evictedMisses])
+    for (const count of [store.takeMissedBytes() / stepBytes, store.stats().evictedMisses])
       assert.ok(Math.abs(count / (capacity / 2) - 1) < 0.1, `${count} of ${capacity / 2}`);
   }
 });
@@ -121,7 +134,7 @@ test('a miss in another thread counts after its refill, but not if its key was e
   write(store, 5_000, 90);
   assert.equal(store.has(keyOf(5_000)), false);
   store.noteMisses(reader.takeMisses()!);
-  assert.deepEqual([store.takeMissedBytes(), store.stats().evictedMisses], [entryBytes, 1]);
+  assert.deepEqual([store.takeMissedBytes(), store.stats().evictedMisses], [stepBytes, 1]);
   assert.equal(reader.takeMisses(), undefined);
 });
 
@@ -134,7 +147,7 @@ test('after a restore, misses in another thread count from the next eviction on,
   write(store, 200, 5);
   assert.equal(reader.view(keyOf(100)), undefined);
   store.noteMisses(reader.takeMisses()!);
-  assert.deepEqual([store.takeMissedBytes(), store.stats().evictedMisses], [entryBytes, 2]);
+  assert.deepEqual([store.takeMissedBytes(), store.stats().evictedMisses], [stepBytes, 2]);
 });
 
 test('only version 2 shrinks the small queue with each eviction, and keeps it at a quarter or more', () => {

@@ -1,5 +1,6 @@
 import { scramble } from '../hashing/hash.js';
 import { Queue } from '../records/entries.js';
+import { MISS_STRIDE } from './miss-sample.js';
 
 /** The largest share of the memory that the small queue can have. */
 const MAX_SMALL_SHARE = 0.95;
@@ -14,7 +15,8 @@ const MAX_SAMPLED_SHARE = 0.02;
 
 /** The clock of a queue advances by this number while the queue evicts as many bytes as the store holds. */
 const TICKS_PER_TURNOVER = 1024;
-const TIME_SHIFT = 10;
+const TIME_SHIFT = 11;
+const IS_WEIGHTED = 0x400;
 const IS_COUNTED = 0x200;
 const IS_SMALL = 0x100;
 const SIZE_CLASS = 0xff;
@@ -26,7 +28,7 @@ interface HistoryHost {
 }
 
 /**
- * The keys that both queues of S3-FIFO have recently evicted, like the lists B1 and B2 of ARC (Megiddo and Modha, FAST 2003).
+ * The keys that both queues have recently evicted, like the lists B1 and B2 of ARC (Megiddo and Modha, FAST 2003).
  * A miss counts for the queue that evicted the key, if the memory of the other queue would have kept it.
  *
  * Unlike `Ghosts`, the history is not replicated, so it may be approximate. It also keeps a key that is written again, because
@@ -35,13 +37,16 @@ interface HistoryHost {
  * It is a hash table of at most 768 KiB. A full bucket replaces its least useful slot.
  *
  *     slot    hash of the key:32 | record:32, or 0 if the slot is empty
- *     record  time on the clock of its queue:22 | is counted:1 | is from the small queue:1 | size class:8
+ *     record  time on the clock of its queue:21 | was counted as `MISS_STRIDE` misses:1 | is counted:1
+ *             | is from the small queue:1 | size class:8
  */
 export class EvictionHistory {
   smallClock = 0;
   mainClock = 0;
   /** The size of the counted misses of the small queue, minus those of the main queue. */
   missedBytes = 0;
+  /** The same sum for writes that created an evicted key. Every replica sees these, so only one may report them. */
+  recreatedBytes = 0;
   readonly #host: HistoryHost;
   #words = new Int32Array();
   #buckets = 0;
@@ -93,15 +98,42 @@ export class EvictionHistory {
     const age = ageOf(record, isSmall ? smallClock : mainClock);
     // The key was written after the miss, and then evicted.
     if (age < 0) return 0;
-    const maxBytes = this.#sampledMaxBytes;
-    const bytes = bytesOf(record & SIZE_CLASS);
-    const count = weight * Math.max(1, maxBytes / MAX_RECORDS / bytes);
     if ((record & IS_COUNTED) === 0 && age <= this.#maxAge(isSmall)) {
-      this.#words[at + 1] = record | IS_COUNTED;
-      const missedBytes = Math.round(Math.max(bytes, Math.min(count * bytes, MAX_SAMPLED_SHARE * maxBytes)));
-      this.missedBytes += isSmall ? missedBytes : -missedBytes;
+      this.#words[at + 1] = record | IS_COUNTED | (weight > 1 ? IS_WEIGHTED : 0);
+      this.missedBytes += this.#signedBytes(record, weight);
     }
-    return count;
+    return weight * this.#evictionsPerRecord(record);
+  }
+
+  /**
+   * Notes a write that creates a key. If the key was recently evicted, the write counts as its one miss in the whole
+   * cluster. A replica that has already counted a read of the key therefore takes that back.
+   */
+  noteCreation(hash: number): void {
+    const at = this.#find(hash);
+    if (at < 0) return;
+    const record = this.#words[at + 1]!;
+    const isSmall = (record & IS_SMALL) !== 0;
+    if (ageOf(record, isSmall ? this.smallClock : this.mainClock) > this.#maxAge(isSmall)) return;
+    if ((record & IS_COUNTED) !== 0)
+      this.missedBytes -= this.#signedBytes(record, (record & IS_WEIGHTED) === 0 ? 1 : MISS_STRIDE);
+    this.#words[at + 1] = (record | IS_COUNTED) & ~IS_WEIGHTED;
+    this.recreatedBytes += this.#signedBytes(record, 1);
+  }
+
+  /** How many evictions a sampled record represents. */
+  #evictionsPerRecord(record: number): number {
+    return Math.max(1, this.#sampledMaxBytes / MAX_RECORDS / bytesOf(record & SIZE_CLASS));
+  }
+
+  /** The bytes that `weight` misses of a record represent: positive for the small queue, negative for the main queue. */
+  #signedBytes(record: number, weight: number): number {
+    const bytes = bytesOf(record & SIZE_CLASS);
+    const scaled = Math.min(
+      weight * this.#evictionsPerRecord(record) * bytes,
+      MAX_SAMPLED_SHARE * this.#sampledMaxBytes,
+    );
+    return ((record & IS_SMALL) === 0 ? -1 : 1) * Math.round(Math.max(bytes, scaled));
   }
 
   /** For how many more ticks a queue would keep its entries with the memory of the other queue. */

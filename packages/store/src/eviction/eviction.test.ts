@@ -71,6 +71,16 @@ test('S3-FIFO keeps entries that were accessed twice during a scan, and recogniz
   assert.equal(six?.isSmall, false, 'a remembered key starts in the main queue');
 });
 
+test('after the switch to version 4, an accessed entry outlives abandoned entries that still have their marks', () => {
+  const { put, store } = storeOf('sieve', 4);
+  put('ABCD');
+  touch(store, 'ABCD');
+  store.setEvictionVersion(4);
+  touch(store, 'A');
+  put('E');
+  assert.equal(keysOf(store), 'ECDA');
+});
+
 test('with the policy none, a write that does not fit is refused, and one that replaces a larger value succeeds', () => {
   const store = new Store({ eviction: 'none', maxBytes: 100 });
   assert.equal(store.set(utf8('a'), new Uint8Array(59), { revision: 1 }), 'stored');
@@ -87,11 +97,16 @@ test('with the policy none, a write that does not fit is refused, and one that r
 });
 
 test('one write skips at most 4,096 accessed entries', () => {
-  for (const eviction of ['sieve', 's3fifo'] as const) {
-    const store = new Store({ eviction, maxBytes: 6000 * (5 + ENTRY_OVERHEAD_BYTES) });
+  for (const [eviction, version] of [
+    ['sieve', 3],
+    ['s3fifo', 3],
+    ['s3fifo', 4],
+  ] as const) {
+    const store = new Store({ eviction, evictionVersion: 3, maxBytes: 6000 * (5 + ENTRY_OVERHEAD_BYTES) });
     const name = (i: number): Uint8Array => utf8(String(i).padStart(5, '0'));
     for (let i = 0; i < 6000; i++) store.set(name(i), new Uint8Array(), { revision: i + 1 });
     for (let i = 0; i < 6000; i++) for (let times = 0; times < 3; times++) store.touch(name(i));
+    store.setEvictionVersion(version);
     store.set(name(9999), new Uint8Array(), { revision: 6001 });
     const present = new Set(readSnapshot(store.snapshot().chunks()).entries.map(({ key }) => key));
     const gone = Array.from({ length: 6000 }, (_, i) => fromUtf8(name(i))).filter((key) => !present.has(key));

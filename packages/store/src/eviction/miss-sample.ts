@@ -1,7 +1,7 @@
 /** Number of misses that are examined one by one between two calls of `restart`. */
 const EXACT_MISSES = 512;
 /** One of this many further misses is examined. It is a prime, so that it does not follow the pattern of a pipeline. */
-const STRIDE = 61;
+export const MISS_STRIDE = 61;
 
 /**
  * Chooses the misses for which the evicted keys are searched. The search costs as much as the miss itself, so a busy node
@@ -13,9 +13,9 @@ export class MissSample {
   /** Returns the number of misses that the next one represents, or 0 if it is not in the sample. */
   nextWeight(): number {
     if (++this.#count <= EXACT_MISSES) return 1;
-    if (this.#count < EXACT_MISSES + STRIDE) return 0;
+    if (this.#count < EXACT_MISSES + MISS_STRIDE) return 0;
     this.#count = EXACT_MISSES;
-    return STRIDE;
+    return MISS_STRIDE;
   }
 
   restart(): void {

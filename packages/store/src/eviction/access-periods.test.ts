@@ -1,0 +1,88 @@
+import assert from 'node:assert/strict';
+import { describe, test } from 'node:test';
+import { utf8 } from '@dcache/base';
+import { ENTRY_OVERHEAD_BYTES } from '../options.js';
+import { Store } from '../store.js';
+
+const entryBytes = 100;
+const capacity = 320;
+const keyOf = (key: number): Uint8Array => utf8(String(key).padStart(4, '0'));
+
+function write(store: Store, from: number, count: number, { bytes = entryBytes, expiresAtMs = 1e9 } = {}): void {
+  const value = new Uint8Array(bytes - 4 - ENTRY_OVERHEAD_BYTES);
+  for (let key = from; key < from + count; key++) store.set(keyOf(key), value, { revision: key, expiresAtMs });
+}
+
+/** Reads the keys, applies the resulting touches, and returns their number. */
+function reportedReads(store: Store, from: number, count = 1): number {
+  for (let key = from; key < from + count; key++) assert.ok(store.view(keyOf(key)), `key ${key} exists`);
+  return store.takeTouched().map((key) => store.touch(key)).length;
+}
+
+for (const eviction of ['s3fifo', 'volatile'] as const)
+  describe(`reported reads with ${eviction}`, () => {
+    const storeWith = (count: number): Store => {
+      const store = new Store({ eviction, maxBytes: capacity * entryBytes });
+      write(store, 0, count);
+      return store;
+    };
+
+    test('repeated reads are not reported while nothing is written', () => {
+      const store = storeWith(capacity);
+      assert.deepEqual([reportedReads(store, 0, capacity), reportedReads(store, 0, capacity)], [capacity, 0]);
+    });
+
+    const changes = {
+      'new entries': (store: Store) => write(store, 1_000, 20),
+      'a growing entry': (store: Store) => write(store, 1, 1, { bytes: 20 * entryBytes }),
+      'a lowered limit': (store: Store) => store.setMaxBytes(250 * entryBytes),
+    };
+    for (const [name, change] of Object.entries(changes))
+      test(`a key is reported again after ${name}`, () => {
+        const store = storeWith(300);
+        reportedReads(store, 0);
+        change(store);
+        assert.equal(reportedReads(store, 0), 1);
+      });
+
+    test('a key is reported less often in a cache that is far from full', () => {
+      const store = storeWith(1);
+      reportedReads(store, 0);
+      write(store, 1_000, 40);
+      assert.equal(reportedReads(store, 0), 0);
+    });
+
+    test('a read is not reported if a write has moved its entry meanwhile', () => {
+      const store = storeWith(2);
+      store.view(keyOf(0));
+      write(store, 0, 1);
+      assert.deepEqual(store.takeTouched(), []);
+    });
+
+    test('the first read of a new entry is reported, although it reuses the id of an accessed entry', () => {
+      const store = storeWith(1);
+      reportedReads(store, 0);
+      store.delete(keyOf(0));
+      write(store, 1, 1);
+      assert.equal(reportedReads(store, 1), 1);
+    });
+
+    test('after a job has read all keys, the first eviction lets the keys in use move again', () => {
+      const store = storeWith(capacity);
+      reportedReads(store, 0, capacity);
+      for (let key = 1_000; key < 1_020; key++) {
+        write(store, key, 1);
+        reportedReads(store, 1, 5);
+      }
+    });
+  });
+
+test('volatile keeps a key in use if keys without a TTL take nearly all memory, and does not report those', () => {
+  const store = new Store({ eviction: 'volatile', maxBytes: capacity * entryBytes });
+  write(store, 0, capacity - 5, { expiresAtMs: 0 });
+  assert.equal(reportedReads(store, 0, 10), 0);
+  for (let key = 1_000; key < 1_050; key++) {
+    write(store, key, 1);
+    reportedReads(store, 1_000);
+  }
+});

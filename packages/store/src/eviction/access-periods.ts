@@ -1,0 +1,65 @@
+/** The number of periods in which new data fills the evictable memory once. */
+const PERIODS_PER_TURNOVER = 32;
+/** The order of entries matters less while no eviction is near, so a period may also use this share of the free memory. */
+const FREE_SHARE = 0.25;
+
+/**
+ * Limits how often a node reports reads of the same key: once per period. Periods advance with added and evicted data,
+ * not with time, so repeated reads add nothing to the log while nothing is written.
+ *
+ * This state uses one byte per entry. It is not replicated, and must never influence the choice of a victim.
+ */
+export class AccessPeriods {
+  /** The period of each entry's last access, or 0 if it had none. */
+  #periods = new Uint8Array();
+  /** Cycles from 1 to 255. */
+  #current = 1;
+  #addedBytes = 0;
+  #evictedBytes = 0;
+
+  get allocatedBytes(): number {
+    return this.#periods.length;
+  }
+
+  /** Whether the entry was accessed in the current period. */
+  isCurrent(id: number): boolean {
+    return id < this.#periods.length && this.#periods[id] === this.#current;
+  }
+
+  noteAccess(id: number): void {
+    if (id >= this.#periods.length) {
+      const old = this.#periods;
+      this.#periods = new Uint8Array(id + (id >>> 2) + 1_024);
+      this.#periods.set(old);
+    }
+    this.#periods[id] = this.#current;
+  }
+
+  /** Must be called when an entry is removed, because its id can be reused. */
+  forget(id: number): void {
+    if (id < this.#periods.length) this.#periods[id] = 0;
+  }
+
+  /** Counts a new entry, or a change of an entry's size. `capacityBytes` is the memory for evictable entries. */
+  noteGrowth(bytes: number, capacityBytes: number, freeBytes: number): void {
+    this.#addedBytes = Math.max(0, this.#addedBytes + bytes);
+    if (this.#addedBytes >= Math.max(capacityBytes / PERIODS_PER_TURNOVER, FREE_SHARE * freeBytes)) this.#advance();
+  }
+
+  /**
+   * Counts an eviction, which a lowered limit causes without any growth.
+   *
+   * If the victim was accessed in this period, so was its whole queue, for example by a job that reads all keys. The
+   * most popular keys were reported first and would be evicted next, so the period ends immediately.
+   */
+  noteEviction(id: number, bytes: number, capacityBytes: number): void {
+    this.#evictedBytes += bytes;
+    if (this.#evictedBytes >= capacityBytes / PERIODS_PER_TURNOVER || this.isCurrent(id)) this.#advance();
+  }
+
+  #advance(): void {
+    this.#current = 1 + (this.#current % 255);
+    this.#addedBytes = 0;
+    this.#evictedBytes = 0;
+  }
+}

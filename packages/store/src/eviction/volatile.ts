@@ -1,0 +1,47 @@
+import { Bit, Queue } from '../records/entries.js';
+import { Eviction, MAX_STEPS } from './eviction.js';
+
+/**
+ * Evicts the oldest entry that has a TTL. Entries without a TTL are kept in the small queue, so the search does not
+ * visit them. After a change of the policy, both queues hold both kinds, and evictions sort them gradually.
+ *
+ * An entry gets another round for each access that was counted before eviction version 4. If the search finds no victim
+ * within its steps, the entry that expires next is evicted.
+ */
+export abstract class Volatile extends Eviction {
+  victim(): number {
+    this.continueAtHand();
+    const { entries, expiry, liveBytes, expiringBytes } = this.host;
+    for (let step = 0; step <= MAX_STEPS; step++) {
+      const hasExpiringInSmall = liveBytes - this.smallBytes < expiringBytes;
+      const isSmall = entries.counts[Queue.main] === 0 || (hasExpiringInSmall && step < MAX_STEPS / 2);
+      const id = entries.oldest[isSmall ? Queue.small : Queue.main];
+      const touches = entries.touches(id);
+      if ((entries.bits(id) & Bit.expires) === 0) this.move(id, Queue.small);
+      else if (touches === 0 || step === MAX_STEPS) return id;
+      else this.move(id, Queue.main, touches - 1);
+    }
+    return expiry.first;
+  }
+
+  override retimed(id: number): void {
+    const { entries } = this.host;
+    const queue = (entries.bits(id) & Bit.expires) === 0 ? Queue.small : Queue.main;
+    if (entries.queue(id) !== queue) this.move(id, queue);
+  }
+}
+
+/** Evicts the least recently used entry that has a TTL. */
+export class VolatileLru extends Volatile {
+  override needsTouch(id: number): boolean {
+    return !this.host.periods.isCurrent(id) && this.#expires(id);
+  }
+
+  override touch(id: number): void {
+    if (this.#expires(id)) this.moveToNewest(id);
+  }
+
+  #expires(id: number): boolean {
+    return (this.host.entries.bits(id) & Bit.expires) !== 0;
+  }
+}
