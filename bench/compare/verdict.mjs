@@ -1,7 +1,10 @@
 // Decides whether the candidate is clearly worse than the base.
 
-/** A measure is reported only if it is worse in this many consecutive runs. */
-const runs = 3;
+/**
+ * A measure is reported only if each of this many runs of the candidate is worse than every run of the base. CPU time
+ * drifts with the load of the machine, so it is compared only with the concurrent run.
+ */
+const runs = 4;
 
 const exceeds = (factor, margin) => (before, after) => after > factor * before + margin;
 
@@ -32,20 +35,22 @@ const measures = {
 export async function judge(runPair, tradeOffs) {
   const accepted = new Set();
   let suspects = Object.keys(measures);
-  let pair;
+  const pairs = [];
   for (let run = 0; run < runs && suspects.length > 0; run++) {
-    pair = await runPair();
-    const [base, candidate] = pair;
+    pairs.push(await runPair());
+    const [base, candidate] = pairs.at(-1);
     const hasBaseDoneLess = base.failed - candidate.failed > base.calls / 20;
     suspects = suspects.filter((name) => {
       const { isWorse, needsEqualWork } = measures[name];
       if ((needsEqualWork && hasBaseDoneLess) || !isWorse(base[name], candidate[name], base)) return false;
+      const isAlwaysWorse = pairs.every(([one]) => pairs.every(([, other]) => isWorse(one[name], other[name], one)));
+      if (!isAlwaysWorse && !name.endsWith('Cpu')) return false;
       const tradeOff = tradeOffs.find(({ measure, allows }) => measure === name && allows(base[name], candidate[name]));
       if (tradeOff) accepted.add(tradeOff);
       return !tradeOff;
     });
   }
-  return { regressions: suspects.map((name) => format(name, pair)), accepted: [...accepted] };
+  return { regressions: suspects.map((name) => format(name, pairs.at(-1))), accepted: [...accepted] };
 }
 
 export function formatPair(pair) {
