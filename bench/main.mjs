@@ -12,8 +12,7 @@ const benchmarks = {
   commands: 'Which operations use far more CPU time than in Redis, or stall other clients?',
   'one-caller': 'What latency does a single caller see on three nodes, compared with replicated Redis?',
   server: 'How fast are HTTP and gRPC, compared with bare servers and etcd? `versions` compares Node.js versions.',
-  'resp-writes': 'How much CPU time does a Redis write use on each node?',
-  'resp-sizes': 'How much CPU time do Redis commands use with values of up to 1 MB?',
+  resp: 'How much CPU time do Redis commands use in a full cache, with values of up to 1 MB, compared with Redis?',
   pubsub: 'How fast is pub/sub on one and three nodes, compared with another version and with Redis?',
   encryption: 'How much CPU time does TLS between nodes add to a replicated SET?',
   threads: 'How much work do I/O threads offload from the main thread?',
@@ -36,11 +35,13 @@ const benchmarks = {
   store: 'How does the store compare with Map and lru-cache in speed and memory use?',
   hitratio: 'What hit ratios do the eviction policies of the store and bcache achieve, compared with LRU?',
   'full-cache': "What hit ratios do full servers achieve, compared with Redis's LRU and LFU?",
+  'full-cluster': 'How many hits does a cluster lose on generated workloads, because it learns about reads late?',
   raft: 'How many durable writes per second does Raft alone commit?',
   snapshot: 'How long does a snapshot block the event loop?',
 };
 const usesBundle = [
   'compare',
+  'resp',
   'application',
   'zones',
   'commands',

@@ -18,6 +18,14 @@ test('a buffer is lent again after its return, and a second return has no effect
   assert.notEqual(lendBuffer(100_000).buffer, first.buffer);
 });
 
+test('a free buffer serves a request of two thirds of its size, but no smaller or larger request', () => {
+  const free = lendBuffer(98_304);
+  returnBuffer(free);
+  for (const length of [65_535, 98_305]) assert.notEqual(lendBuffer(length).buffer, free.buffer);
+  const lent = lendBuffer(65_536);
+  assert.deepEqual([lent.buffer === free.buffer, lent.length], [true, 65_536]);
+});
+
 test('only the last part returns a divided buffer, and only returnTied a tied one', () => {
   assert.deepEqual([...inParts(lendBuffer(20_001), 10_000)].map(isLent), [false, false, true]);
   const bytes = lendBuffer(20_000);

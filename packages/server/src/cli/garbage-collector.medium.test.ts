@@ -6,7 +6,7 @@ import { test } from 'node:test';
 const program = `
   import { getHeapSpaceStatistics } from 'node:v8';
   import { tuneGarbageCollector } from '${new URL('./garbage-collector.js', import.meta.url)}';
-  tuneGarbageCollector();
+  tuneGarbageCollector(() => 0);
   const kept = [];
   let maxBytes = 0;
   for (let turn = 0; turn < 400; turn++) {

@@ -72,7 +72,7 @@ export async function main(args: readonly string[], context: ServerContext = {})
     endBySignal(server, logger);
     process.on('SIGHUP', () => server.reload());
     await server.start();
-    tuneGarbageCollector();
+    tuneGarbageCollector(() => server.status().maxBytes);
     if (isForPeople && logger.isLevelEnabled('info')) {
       const { cluster, maxBytes } = server.status();
       output.write(

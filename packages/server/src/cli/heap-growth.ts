@@ -1,0 +1,29 @@
+const mib = 1_048_576;
+
+/** By how much the heap may grow between two full collections, in percent. */
+export const defaultGrowthPercent = 100;
+const maxGrowthPercent = 300;
+/** The most garbage that a higher growth may add. */
+const extraBytes = 40 * mib;
+/** With a lower memory limit, the planning rule in docs/sizing.md has no room for `extraBytes`. */
+const minLimitBytes = 64 * mib;
+const plannedOverheadBytes = 160 * mib;
+
+export interface MemorySituation {
+  /** The used heap after a full collection. */
+  readonly heapBytes: number;
+  /** The cache's memory limit. */
+  readonly limitBytes: number;
+  /** The memory of the machine or container. */
+  readonly hostBytes: number;
+}
+
+/**
+ * Returns the heap growth for a node that transfers large values. V8 counts their buffers toward the growth of the
+ * heap, so with the default, full collections would take a third of the CPU time.
+ */
+export function growthForLargeValues({ heapBytes, limitBytes, hostBytes }: MemorySituation): number {
+  const hasRoom = limitBytes >= minLimitBytes && hostBytes >= 2 * limitBytes + plannedOverheadBytes + extraBytes;
+  if (!hasRoom) return defaultGrowthPercent;
+  return Math.min(maxGrowthPercent, defaultGrowthPercent + Math.floor((100 * extraBytes) / heapBytes));
+}
