@@ -178,7 +178,9 @@ async function sendAll(port, count, commandOf) {
 async function window(nodes, { name, size, depth }) {
   const port = (values.via === 'follower' ? nodes.at(-1) : nodes[0]).rpc;
   await prepare(name, port, size);
-  const sockets = Array.from({ length: isLarge(size) ? 8 : 50 }, () => connect({ port, host: '127.0.0.1', noDelay: true }));
+  const sockets = Array.from({ length: isLarge(size) ? 8 : 50 }, () =>
+    connect({ port, host: '127.0.0.1', noDelay: true }),
+  );
   // The first command of a connection costs more.
   for (const socket of sockets) socket.write(encoded(['PING']));
   await Promise.all(sockets.map((socket) => once(socket, 'data')));
@@ -250,7 +252,8 @@ try {
     }
     const names = values.rows === 'all' ? Object.keys(rows) : values.rows.split(',');
     for (const name of names.filter((one) => one in sizedRows || !isLarge(size)))
-      for (const depth of isLarge(size) ? [1] : numbers(values.pipelines)) await printRow(servers, { name, size, depth });
+      for (const depth of isLarge(size) ? [1] : numbers(values.pipelines))
+        await printRow(servers, { name, size, depth });
   }
   // A node writes its profile when it exits.
   for (const { child } of values.profile ? servers.flat().toReversed() : []) {

@@ -27,8 +27,21 @@ test('each measure is reported if the candidate is worse, but not if it is bette
 });
 
 test('a difference is not reported if it disappears, or if the base varies as much', async () => {
-  assert.deepEqual(await reported([[{}, worse], [{}, worse], [{}, {}]]), []);
-  assert.deepEqual(await reported([[{}, { p99: 200 }], [{ p99: 200 }, { p99: 900 }]]), []);
+  assert.deepEqual(
+    await reported([
+      [{}, worse],
+      [{}, worse],
+      [{}, {}],
+    ]),
+    [],
+  );
+  assert.deepEqual(
+    await reported([
+      [{}, { p99: 200 }],
+      [{ p99: 200 }, { p99: 900 }],
+    ]),
+    [],
+  );
 });
 
 test('a base that fails its calls is no reference for CPU time', async () => {
