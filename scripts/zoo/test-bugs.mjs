@@ -2,6 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
+import { orderBugs } from './order-bugs.mjs';
 import { syncBugs } from './sync-bugs.mjs';
 
 const unitBugs = [
@@ -32,14 +33,14 @@ const unitBugs = [
   },
 ].map((bug) => ({ test: bug.file.replace(/js$/, 'test.js'), ...bug }));
 
-export const testBugs = [...syncBugs, ...unitBugs];
+export const testBugs = [...syncBugs, ...unitBugs, ...orderBugs];
 
 const pathOf = (file) => fileURLToPath(new URL(`../../packages/${file}`, import.meta.url));
 
 /** One message for each bug whose test is gone. It checks the sources, because the build keeps the output of renamed files. */
 export function missingTests() {
   return testBugs.flatMap(({ name, test }) => {
-    const source = test.replace('/dist/', '/src/').replace(/js$/, 'ts');
+    const source = test.replace('/dist/', test.startsWith('../test/') ? '/' : '/src/').replace(/js$/, 'ts');
     return existsSync(pathOf(source))
       ? []
       : `${name}: packages/${source} does not exist; set the field "test" of this bug`;

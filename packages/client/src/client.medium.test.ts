@@ -327,7 +327,7 @@ test('an aborted write has an unknown outcome if it was sent, otherwise it fails
 test('write numbers increase by one, and the server may forget answered writes', async () => {
   const [leader] = (await servers(1)) as [FakeServer];
   const client = await connect(leader.address);
-  await Promise.all(Array.from({ length: 20 }, () => client.set('k', 'v')));
+  await Promise.all(Array.from({ length: 20 }, (_, at) => client.set(`k${at}`, 'v')));
   await client.set('k', 'v');
   assert.equal(leader.sessions, 1, 'all writes share one session');
   const numbers = leader.sets.map((_, at) => stampOf(leader, at)[1]!);
@@ -338,13 +338,20 @@ test('write numbers increase by one, and the server may forget answered writes',
   assert.deepEqual(stampOf(leader, 20), [1_000, 21, 21]);
 });
 
+test('writes of one key are sent singly and in order if Batch is not implemented', async () => {
+  const [leader] = (await servers(1)) as [FakeServer];
+  const client = await connect(leader.address);
+  assert.deepEqual(await Promise.all(['a', 'b', 'c', 'd'].map((value) => client.set('k', value))), [1, 2, 3, 4]);
+});
+
 test('writes above the limit of concurrent ones wait for their turn', async () => {
   const [leader] = (await servers(1)) as [FakeServer];
   const client = await connect(leader.address, { maxPendingWrites: 2 });
   await client.set('k', 'v');
   leader.onSet.push('silence', 'silence');
-  const impatient = (): Promise<unknown> => client.set('k', 'v', { timeoutMs: 300 }).catch((error) => error.code);
-  const waiting = [impatient(), impatient()];
+  const impatient = (key: string): Promise<unknown> =>
+    client.set(key, 'v', { timeoutMs: 300 }).catch((error) => error.code);
+  const waiting = [impatient('a'), impatient('b')];
   const late = client.set('k', 'v', { timeoutMs: 100 });
   const next = client.set('k', 'v');
   await assert.rejects(late, {

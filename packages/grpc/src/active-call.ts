@@ -299,7 +299,7 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
   admit(bytes: number): void {
     const moreBytes = bytes - this.#reservedBytes;
     // The response of a call that is repeated has its memory already.
-    if (this.#isPostponed || !this.#route.isRepeatable || moreBytes <= 0) return;
+    if (this.#isPostponed || moreBytes <= 0) return;
     if (!this.#host.answers.take(moreBytes)) throw new ResponsePostponed(bytes);
     this.#reservedBytes = bytes;
   }

@@ -45,7 +45,7 @@ export class UnaryCall {
 
   /**
    * Reserves memory for the response. Call it with the size before the response is created. Throws a `ResponsePostponed`
-   * if there is too little.
+   * if there is too little. Pass that error to the callback only while the handler has had no effect, because it runs again.
    */
   admit(bytes: number): void {
     this.#responder.admit?.(bytes);

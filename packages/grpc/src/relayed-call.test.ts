@@ -3,10 +3,12 @@ import { once } from 'node:events';
 import type { ClientHttp2Session } from 'node:http2';
 import { type AddressInfo, createServer } from 'node:net';
 import { test } from 'node:test';
+import { SharedBudget, systemClock } from '@dcache/base';
 import { until } from '@dcache/testing';
 import { both, cleanups, client, echo, gather, http2, message, raw, same, spread, start } from '#test/server.js';
-import type { StreamCall } from './call.js';
+import type { StreamCall, UnaryCall } from './call.js';
 import { GrpcServer } from './server.js';
+import type { Answer } from './service.js';
 
 /** Starts a server without methods that lets `server` run all calls. Returns its port. */
 async function startFront(server: GrpcServer): Promise<number> {
@@ -84,4 +86,44 @@ test('a relayed call is cancelled with its client', async () => {
   await once(call, 'data');
   call.cancel();
   await until('the handler knows it', () => streams[0]!.cancelled);
+});
+
+test('a relayed call waits for response memory until another client has accepted its response', async () => {
+  const answers = new SharedBudget({ maxBytes: 150_000, stallMs: 600_000, clock: systemClock });
+  const server = new GrpcServer({ answers });
+  cleanups.push(() => server.close(0));
+  const respond = (call: UnaryCall, answer: Answer): unknown => {
+    try {
+      call.admit(100_000);
+    } catch (error) {
+      return answer(error as Error);
+    }
+    return answer(null, Buffer.alloc(100_000));
+  };
+  server.addService({ echo }, { echo: respond });
+  let sent = 0;
+  const send = (): boolean => {
+    sent++;
+    return false;
+  };
+  const origin = {
+    headers: [],
+    deadlineMs: Infinity,
+    peer: '',
+    connection: {},
+    progress: 0,
+    consume() {},
+    end() {},
+    send,
+  };
+  const calls = [server.run(echo.path, origin)!, server.run(echo.path, origin)!];
+  for (const call of calls) {
+    call.receive(Buffer.of(1));
+    call.receiveEnd();
+  }
+  assert.deepEqual([sent, answers.usedBytes], [1, 100_000]);
+  calls[0]!.drained();
+  await until('the second response is sent', () => sent === 2);
+  calls[1]!.cancel();
+  assert.equal(answers.usedBytes, 0);
 });

@@ -1,6 +1,8 @@
+import type { Share, SharedBudget } from '@dcache/base';
 import { type Responder, StreamCall, UnaryCall } from './call.js';
 import type { HeaderList } from './core/header-decoder.js';
 import { CallMetadata } from './metadata.js';
+import { ResponsePostponed, smallBytes } from './response-budget.js';
 import type { Route } from './service.js';
 import { Status, type StatusError } from './status.js';
 
@@ -23,9 +25,16 @@ export class RelayedCall {
   /** The single request. */
   #request: Buffer | undefined;
   #isOver = false;
+  /** The memory that the handler has reserved for its response. It is held until the client has accepted the response. */
+  #share: Share | undefined;
 
   /** `onEnd` is called once, in place of `origin.end`. */
-  constructor(route: Route, origin: RelayedCallOrigin, onEnd: (error: StatusError | undefined) => void) {
+  constructor(
+    route: Route,
+    origin: RelayedCallOrigin,
+    onEnd: (error: StatusError | undefined) => void,
+    answers?: SharedBudget,
+  ) {
     this.#onEnd = onEnd;
     this.#route = route;
     this.#origin = origin;
@@ -34,6 +43,7 @@ export class RelayedCall {
       send: (message) => this.#isOver || origin.send(message),
       end: (error) => this.#end(error),
       consume: (bytes) => origin.consume(bytes),
+      admit: (bytes) => answers && this.#admit(bytes, answers),
       wanted: () => {},
       get progress() {
         return origin.progress;
@@ -81,6 +91,7 @@ export class RelayedCall {
   /** The client does not wait any more. */
   cancel(): void {
     this.#isOver = true;
+    this.#share?.close();
     if (this.#unary) this.#unary.cancelled = true;
     this.#streaming?.cancel();
   }
@@ -88,6 +99,21 @@ export class RelayedCall {
   /** The client has accepted all data. */
   drained(): void {
     this.#streaming?.drained();
+    if (this.#share) this.#end(undefined);
+  }
+
+  #admit(bytes: number, answers: SharedBudget): void {
+    if (bytes <= smallBytes) return;
+    if (this.#isOver) throw new ResponsePostponed(bytes);
+    // The other thread disconnects a client that stops reading.
+    this.#share ??= answers.open(() => {});
+    const moreBytes = bytes - this.#share.bytes;
+    if (moreBytes > 0 && !this.#share.take(moreBytes)) throw new ResponsePostponed(bytes);
+  }
+
+  async #callWhenAdmitted(call: UnaryCall | StreamCall, bytes: number): Promise<void> {
+    if (await this.#share?.wait(bytes - this.#share.bytes)) this.#call(call);
+    else this.#end({ code: Status.resourceExhausted, fault: 'no-room', details: 'no memory for the response' });
   }
 
   #startStreaming(request: unknown): StreamCall {
@@ -101,7 +127,8 @@ export class RelayedCall {
   #call(call: UnaryCall | StreamCall): void {
     try {
       this.#route.handler(call, (error, response) => {
-        if (error) this.#end(error);
+        if (error instanceof ResponsePostponed) void this.#callWhenAdmitted(call, error.bytes);
+        else if (error) this.#end(error);
         else this.#answer(response);
         return true;
       });
@@ -120,8 +147,7 @@ export class RelayedCall {
       const details = `the response could not be encoded: ${(error as Error).message}`;
       return this.#end({ code: Status.internal, fault: 'handler-failed', details });
     }
-    this.#origin.send(message);
-    this.#end(undefined);
+    if (this.#origin.send(message) || !this.#share) this.#end(undefined);
   }
 
   #decode(message: Buffer): unknown {
@@ -137,6 +163,7 @@ export class RelayedCall {
   #end(error: StatusError | undefined): void {
     if (this.#isOver) return;
     this.#isOver = true;
+    this.#share?.close();
     this.#onEnd(error);
   }
 }

@@ -23,7 +23,7 @@ export class ResponsePostponed extends Error {
 }
 
 /** Smaller responses are always kept. The limit of calls on a connection bounds their number. */
-const smallBytes = 16_384;
+export const smallBytes = 16_384;
 /** The expected size of the first response. */
 const firstBytes = 1_048_576;
 

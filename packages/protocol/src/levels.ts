@@ -30,6 +30,8 @@ export const missesLevel = 12;
 export const adaptiveEvictionLevel = 13;
 /** Feature level from which the store evicts by version 4 of its policies. Version 0.11.0 has this level. */
 export const recencyEvictionLevel = 14;
+/** Feature level for a `SetManyCommand` within a transaction. Version 0.11.0 has this level. */
+const nestedSetManyLevel = 14;
 /** The highest feature level that this version knows. */
 export const latestLevel: number = 14;
 
@@ -65,6 +67,7 @@ export function levelOf(command: Command): number {
     case CommandType.load:
       return levelOfEntries(command.entries);
     case CommandType.transaction:
+      if (command.writes.some(({ type }) => type === CommandType.setMany)) return nestedSetManyLevel;
       return command.atomic ? atomicLevel : command.writes.reduce((level, write) => Math.max(level, levelOf(write)), 2);
     case CommandType.flush:
       return databasesLevel;

@@ -28,8 +28,9 @@ export function changedKeysOf(command: Command): readonly Uint8Array[] | 'all' {
     case CommandType.transaction: {
       const keys: Uint8Array[] = [];
       for (const write of command.writes) {
-        if (write.type === CommandType.clear || write.type === CommandType.flush) return 'all';
-        keys.push(...(write.type === CommandType.update ? keysOf(write) : [write.key]));
+        const changed = changedKeysOf(write);
+        if (changed === 'all') return 'all';
+        for (const key of changed) keys.push(key);
       }
       return keys;
     }

@@ -3,15 +3,28 @@ import { connect, constants, createServer, type IncomingHttpHeaders, type Server
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import type { TestContext } from 'node:test';
+import { type ErrorCode, errorMetadata, errorTable } from '@dcache/protocol';
 
 /** A unary call that has reached the relay. */
 export interface RelayedCall {
   readonly method: string;
   readonly headers: IncomingHttpHeaders;
-  body: Uint8Array;
+  readonly body: Buffer;
+  /** Set it to replace the server's response message. */
+  edit?: (message: Buffer) => Buffer;
   /** Sends the call to the server, even if the client has cancelled it. Resolves when the server has replied. */
   forward(): Promise<void>;
   refuse(): void;
+  /** Lets the server run the call, and then resets the stream instead of responding. */
+  loseReply(): Promise<void>;
+  /** Responds with an error, as a server would. */
+  fail(code: ErrorCode): void;
+}
+
+function framed(message: Buffer): Buffer {
+  const prefix = Buffer.alloc(5);
+  prefix.writeUInt32BE(message.length, 1);
+  return Buffer.concat([prefix, message]);
 }
 
 /** Starts a gRPC proxy in which the test decides when each call is forwarded. Returns its address. */
@@ -21,16 +34,21 @@ export async function startRelay(
   onCall: (call: RelayedCall) => unknown,
 ): Promise<string> {
   const upstream = connect(`http://127.0.0.1:${port}`).on('error', () => {});
-  const forward = async (stream: ServerHttp2Stream, { headers, body }: RelayedCall): Promise<void> => {
+  const forward = async (
+    stream: ServerHttp2Stream | undefined,
+    { headers, body, edit }: RelayedCall,
+  ): Promise<void> => {
     const request = upstream.request(headers).end(body);
     let trailers = {};
     request.on('trailers', (received) => (trailers = received));
     const [head] = await once(request, 'response');
     const response = await buffer(request);
-    if (stream.closed) return;
+    if (!stream || stream.closed) return;
     if (response.length === 0) return stream.respond(head, { endStream: true });
     stream.respond(head, { waitForTrailers: true });
-    stream.on('wantTrailers', () => stream.sendTrailers(trailers)).end(response);
+    stream
+      .on('wantTrailers', () => stream.sendTrailers(trailers))
+      .end(edit ? framed(edit(response.subarray(5))) : response);
   };
   const server = createServer({ maxSessionMemory: 100 }).on('stream', (stream, headers) => {
     const chunks: Buffer[] = [];
@@ -42,6 +60,11 @@ export async function startRelay(
         body: Buffer.concat(chunks),
         forward: () => forward(stream, call).catch(() => void stream.destroy()),
         refuse: () => stream.close(constants.NGHTTP2_REFUSED_STREAM),
+        loseReply: () => forward(undefined, call).then(call.refuse, call.refuse),
+        fail(code) {
+          const status = { 'grpc-status': errorTable[code].grpc, [errorMetadata]: code };
+          if (!stream.closed) stream.respond({ 'content-type': 'application/grpc', ...status }, { endStream: true });
+        },
       };
       onCall(call);
     });

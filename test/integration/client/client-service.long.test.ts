@@ -3,9 +3,17 @@ import { after, before, type TestContext, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SeededRandom } from '@dcache/base';
 import { Client, type ClientOptions, ClientStore } from '@dcache/client';
-import { cacheServiceV1 } from '@dcache/protocol';
 import { eventually, until } from '@dcache/testing';
-import { propagation, SpanKind, type SpanOptions, type TracerProvider, trace } from '@opentelemetry/api';
+import {
+  type ContextManager,
+  context,
+  propagation,
+  ROOT_CONTEXT,
+  SpanKind,
+  type SpanOptions,
+  type TracerProvider,
+  trace,
+} from '@opentelemetry/api';
 import { createCache } from 'bcache';
 import { Keyv } from 'keyv';
 import { Cluster, ofCluster } from '../support/harness.js';
@@ -76,42 +84,7 @@ test('concurrent calls return what sequential ones would, although a proxy reord
   assert.deepEqual(actual, expected);
 });
 
-test('increments of one key are sent concurrently, and are added up if the server cannot check their order', async (t) => {
-  const held: RelayedCall[] = [];
-  await using client = await relayed(t, (call) =>
-    call.method !== 'Increment' || held.push(call) > 50 ? call.forward() : undefined,
-  );
-  const first = upTo(50).map(() => client.increment('hot'));
-  await until('all increments were sent without a reply', () => held.length === 50);
-  await client.set('another key', 'does not wait');
-  const { requestSerialize, requestDeserialize } = cacheServiceV1.increment;
-  for (const call of held.toReversed()) {
-    // This is what a server up to 0.9.0 reads.
-    const request = requestDeserialize(Buffer.from(call.body.subarray(5)));
-    delete request.session!.ordered;
-    const bytes = requestSerialize(request);
-    call.body = Buffer.concat([Buffer.of(0, 0, 0, 0, bytes.length), bytes]);
-    void call.forward();
-  }
-  const nowMs = performance.now();
-  t.mock.method(performance, 'now', () => nowMs);
-  const sums = await Promise.all(first);
-  const sent = held.length;
-  sums.push(...(await Promise.all(upTo(50).map(() => client.increment('hot')))));
-  assert.deepEqual([sums, held.length - sent], [upTo(100), 2]);
-});
-
-/** Makes calls, and lets a fifth of their timeout pass. */
-function late<Result>(t: TestContext, makeCalls: () => Promise<Result>[]): Promise<Result[]> {
-  const now = performance.now.bind(performance);
-  const startMs = now();
-  const { mock } = t.mock.method(performance, 'now', () => startMs);
-  const calls = makeCalls();
-  mock.mockImplementation(() => now() + 24_000);
-  return Promise.all(calls).finally(() => mock.restore());
-}
-
-test('a late backlog of one key takes few requests, and returns what sequential calls would', async (t) => {
+test('a backlog of one key takes few requests, and returns what sequential calls would', async (t) => {
   let requests = 0;
   await using client = await relayed(t, (call) => ++requests && call.forward());
   await using reference = connect();
@@ -124,25 +97,8 @@ test('a late backlog of one key takes few requests, and returns what sequential 
     ].flatMap((write) => [write, () => one.get(key)]);
   const expected = [];
   for (const call of program(reference, 'unhurried')) expected.push(await call());
-  assert.deepEqual(await late(t, () => program(client, 'backlog').map((call) => call())), expected);
+  assert.deepEqual(await Promise.all(program(client, 'backlog').map((call) => call())), expected);
   assert.ok(requests < 12, `${requests} requests`);
-});
-
-test('merged sets keep the last value and its revision, and share an unknown outcome', async (t) => {
-  let sets = 0;
-  await using client: Client = await relayed(t, (call) =>
-    call.method === 'Set' && ++sets > 3 ? client.close() : call.forward(),
-  );
-  const setAll = () => upTo(40).map((at) => client.set('merged', `${at}`.padEnd(20_000)));
-  const revisions = await late(t, setAll);
-  const { value, revision } = (await client.getEntry('merged'))!;
-  assert.deepEqual([Number(value), revisions.indexOf(revision)], [40, 39]);
-  // The first set is sent alone, before the other calls are made.
-  await late(t, () =>
-    setAll()
-      .slice(1)
-      .map((set) => assert.rejects(set, { code: 'unknown-outcome' })),
-  );
 });
 
 test('a write with an unknown outcome is never applied after a later write of its key', ofCluster, async (t) => {
@@ -161,21 +117,6 @@ test('a write with an unknown outcome is never applied after a later write of it
     await Promise.all([older, ...held.map((call) => call.forward())]);
     assert.equal(await client.get('late'), undefined);
   }
-});
-
-test('an aborted write does not let its successor overtake an earlier write that is being repeated', async (t) => {
-  const held: RelayedCall[] = [];
-  await using client = await relayed(t, (call) => (call.method !== 'Set' || held.push(call) > 5) && call.forward());
-  const aborting = new AbortController();
-  const writes = upTo(4).map((at) => client.set('chain', `${at}`, at === 3 ? { signal: aborting.signal } : {}));
-  await until('all writes were sent', () => held.length === 4);
-  aborting.abort();
-  await assert.rejects(writes[2]!, { code: 'unknown-outcome' });
-  held[1]!.refuse();
-  await held[0]!.forward();
-  await until('the second write is repeated', () => held.length === 5);
-  for (const call of held.slice(3)) await call.forward();
-  assert.equal(String(await client.get('chain')), '4');
 });
 
 test('close completes earlier calls, and immediately ends watches, scans and new calls', async (t) => {
@@ -214,17 +155,33 @@ test('each call is one client span without keys or values, and the server receiv
   });
   t.after(() => trace.disable());
   const parents: unknown[] = [];
-  const address = await startRelay(t, port, (call) => parents.push(call.headers['traceparent']) && call.forward());
+  let lastBody = '';
+  const address = await startRelay(t, port, (call) => {
+    parents.push(call.headers['traceparent']);
+    lastBody = String(call.body);
+    return call.forward();
+  });
   await using client = connect({ address });
   await client.getMany(['secret', 'other secret']);
   await assert.rejects(client.set('secret', 'value', { ifPresent: true }));
+  await assert.rejects(client.delete(''));
   const server = { 'server.address': '127.0.0.1', 'server.port': Number(address.split(':')[1]) };
   const common = { kind: SpanKind.CLIENT, 'db.system.name': 'dcache', ...server };
   assert.deepEqual(spans, [
     { ...common, name: 'getMany', 'db.operation.name': 'getMany', 'db.operation.batch.size': 2 },
-    { ...common, name: 'set', 'db.operation.name': 'set', 'error.type': 'precondition-failed', code: 2 },
+    { ...common, name: 'set', 'db.operation.name': 'set' },
+    { ...common, name: 'delete', 'db.operation.name': 'delete', 'error.type': 'bad-argument', code: 2 },
   ]);
-  assert.deepEqual(parents.filter(Boolean), ['of-getMany', 'of-set']);
+  assert.deepEqual(parents.filter(Boolean), ['of-getMany', 'of-set', 'of-delete']);
+
+  await Promise.all([client.get('traced'), client.increment('traced'), client.touch('traced', '1h')]);
+  assert.deepEqual(spans.at(-1), { ...common, name: 'touch', 'db.operation.name': 'touch' });
+  assert.match(lastBody, /traceparent..of-increment.*traceparent..of-touch/s);
+
+  context.setGlobalContextManager({ active: () => ROOT_CONTEXT, disable() {} } as ContextManager);
+  t.after(() => context.disable());
+  await client.get('outside of any trace');
+  assert.equal(spans.length, 6);
 });
 
 test('Keyv clears only its own namespace, and nothing if that is not known', async () => {

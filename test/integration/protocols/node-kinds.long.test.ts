@@ -7,6 +7,7 @@ import { Client } from '@dcache/client';
 import { eventually, noThreads } from '@dcache/testing';
 import { embedRedis } from 'dcache/embedded';
 import { startRedis } from 'dcache/testing';
+import { startRelay } from '../client/call-relay.js';
 import { Cluster, http, Node } from '../support/harness.js';
 import { noRedis, RedisEngine } from '../support/redis-engine.js';
 import { RespWire } from '../support/resp-wire.js';
@@ -99,6 +100,27 @@ for (const [name, { start, skip = false, lacks = [] }] of Object.entries(kinds))
       }
       assert.match((await send('GET user'))[0]!, /^-WRONGTYPE/);
     });
+
+    if (!lacks.includes('grpc'))
+      test('calls on a busy key share a batch, which is applied once even if its reply is lost', async (t) => {
+        let batches = 0;
+        const address = await startRelay(t, node.port, (call) =>
+          call.method === 'Batch' && ++batches === 2 ? call.loseReply() : call.forward(),
+        );
+        await using client = new Client({ address, discover: false, timeoutMs: 60_000, attemptTimeoutMs: 60_000 });
+        const results = await Promise.all([
+          client.delete('busy'),
+          client.set('busy', 'x'.repeat(200_000), { ttlMs: Number.POSITIVE_INFINITY }).then(Boolean),
+          client.getEntry('busy').then((entry) => [entry!.value.length, entry!.ttlMs]),
+          client.increment('busy').catch(({ code }) => code),
+          client.setMany([{ key: 'busy', value: '1' }]).then(Boolean),
+          client.getJson('busy'),
+          client.increment('busy'),
+        ]);
+        assert.deepEqual(results, [false, true, [200_000, undefined], 'precondition-failed', true, 1, 2]);
+        const sums = [1, 1, 1].map((amount) => client.increment('busy', amount));
+        assert.deepEqual([await Promise.all([...sums, client.getJson('busy')]), batches], [[3, 4, 5, 5], 3]);
+      });
 
     test('a value that one protocol writes, the others read', async () => {
       assert.match(await ask('PUT', '/by-http', 'one'), /^200/);

@@ -15,12 +15,17 @@ export interface CallSpan {
   end(): void;
 }
 
-/** Returns undefined if the application has registered no provider. */
+/** The part of a span that an attempt uses. */
+export type AttemptSpan = Pick<CallSpan, 'metadata' | 'onAttempt'>;
+
+/** Returns undefined if the application has registered no provider, or if the call is not part of a trace. */
 export function startSpan(operation: string, batchSize = 1): CallSpan | undefined {
   const tracing = findTracing(scope);
   if (!tracing) return undefined;
   const { tracer, registry } = tracing;
   const parent = registry.context?.active() ?? contextOf({});
+  // Without a context manager, no call has a parent, so requiring one would disable tracing.
+  if (registry.context && !parent.getValue(spanKey)) return undefined;
   const attributes = {
     'db.system.name': 'dcache',
     'db.operation.name': operation,
@@ -29,10 +34,10 @@ export function startSpan(operation: string, batchSize = 1): CallSpan | undefine
   const span = tracer.startSpan(operation, { kind: clientKind, attributes }, parent);
   const carrier: Record<string, unknown> = {};
   registry.propagation?.inject(parent.setValue(spanKey, span), carrier, { set: Reflect.set });
-  return toCallSpan(span, toMetadata(carrier));
+  return toCallSpan(span, operation, toMetadata(carrier));
 }
 
-function toCallSpan(span: TraceSpan, metadata: readonly string[]): CallSpan {
+function toCallSpan(span: TraceSpan, operation: string, metadata: readonly string[]): CallSpan {
   return {
     metadata,
     onAttempt(address) {
@@ -40,8 +45,11 @@ function toCallSpan(span: TraceSpan, metadata: readonly string[]): CallSpan {
       span.setAttributes({ 'server.address': host, 'server.port': port });
     },
     fail(error) {
+      const code = String((error as { code?: unknown } | undefined)?.code ?? '_OTHER');
+      // A false condition, such as a lock that is taken, is a normal result. An increment has no condition.
+      if (code === 'precondition-failed' && operation !== 'increment') return;
       // The message may contain a key.
-      span.setAttribute('error.type', String((error as { code?: unknown } | undefined)?.code ?? '_OTHER'));
+      span.setAttribute('error.type', code);
       span.setStatus({ code: errorStatus });
     },
     end: () => span.end(),

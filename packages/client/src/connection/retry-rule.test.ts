@@ -29,7 +29,6 @@ const table: [Repeat, Failure['kind'], Partial<RetryFacts> & { code?: ClientErro
   ['stamped', 'final', { ...doubt, code: 'forbidden' }, 'fail'],
   ['stamped', 'session-expired', {}, 'new-session'],
   ['stamped', 'session-expired', doubt, 'fail'],
-  ['stamped', 'out-of-order', doubt, 'new-stamp'],
   ['once', 'undone', {}, 'retry'],
   ['once', 'undone', { leftMs: 499 }, 'fail'],
   ['once', 'undone', { attemptMs: 4_000 }, 'fail'],

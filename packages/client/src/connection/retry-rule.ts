@@ -34,16 +34,15 @@ export interface FirstContact {
 
 /**
  * - `retry`: send the same request again
- * - `new-session`, `new-stamp`: the write was not applied and never will be with its stamp
+ * - `new-session`: the write was not applied and never will be with its stamp
  * - `no-server`: fail, because the addresses are probably wrong
  * - `fail`: report the failure
  */
-export type RetryAction = 'retry' | 'new-session' | 'new-stamp' | 'no-server' | 'fail';
+export type RetryAction = 'retry' | 'new-session' | 'no-server' | 'fail';
 
 export function decideRetry(facts: RetryFacts): RetryAction {
   const { repeat, failure, mayBeApplied, leftMs, firstContact } = facts;
   const isInDoubt = mayBeApplied && isChange(repeat);
-  if (failure.kind === 'out-of-order') return 'new-stamp';
   if (failure.kind === 'session-expired') return isInDoubt ? 'fail' : 'new-session';
   if (facts.isStopped) return 'fail';
   if (firstContact && !isInDoubt) {
@@ -51,7 +50,8 @@ export function decideRetry(facts: RetryFacts): RetryAction {
     if (isMisconfigured || (hasTriedAll && elapsedMs >= firstContactMs)) return 'no-server';
   }
   if (repeat === 'once' && (isInDoubt || leftMs < facts.attemptMs * 1.5)) return 'fail';
-  // When the server has room again, the session reports the outcome of the earlier attempt.
-  if (failure.kind === 'final' && !(isInDoubt && failure.error.code === 'busy')) return 'fail';
+  // A server that has room again, or one that is already upgraded, can report the outcome of the earlier attempt.
+  const mayPass = failure.error.code === 'busy' || (failure.error.code === 'unsupported' && !failure.isForeign);
+  if (failure.kind === 'final' && !(isInDoubt && mayPass)) return 'fail';
   return leftMs < (mayBeApplied ? 1 : minMs[repeat]) ? 'fail' : 'retry';
 }

@@ -4,11 +4,12 @@ import { type CallLimit, stopReason } from './call-limit.js';
 
 /** Maximum number of waiting calls. Limits the memory if a program does not await its calls. */
 const maxWaiting = 100_000;
+const maxWaitingBytes = 256 * 1_048_576;
 /**
  * The part of its timeout that a call may wait here. The rest is sufficient for a response, so that the outcome of a
  * write is known.
  */
-const waitingShare = 0.75;
+export const waitingShare = 0.75;
 
 interface Waiting {
   readonly limit: CallLimit;
@@ -20,6 +21,7 @@ export class WaitingCalls {
   readonly #closing: AbortSignal;
   readonly #lateMessage: string;
   readonly #waiting = new QueueMap<object, Waiting>();
+  #bytes = 0;
 
   constructor(closing: AbortSignal, lateMessage: string) {
     this.#closing = closing;
@@ -28,20 +30,21 @@ export class WaitingCalls {
   }
 
   /** Resolves after `wake(ticket)`. Rejects with a `ClientError` if the call ends first. */
-  wait(ticket: object, limit: CallLimit): Promise<void> {
+  wait(ticket: object, limit: CallLimit, bytes = 0): Promise<void> {
     const { deadlineMs, signal, outage } = limit;
     return new Promise((resolve, reject) => {
       const stop = stopReason(limit, this.#closing);
       if (stop) throw stop;
-      if (this.#waiting.size >= maxWaiting)
+      if (this.#waiting.size >= maxWaiting || this.#bytes >= maxWaitingBytes)
         throw new ClientError(
           'busy',
-          `too many calls: ${maxWaiting} calls of this client are already waiting; await some of them first`,
+          `too many calls: ${this.#waiting.size} calls of this client are already waiting${this.#bytes > 0 ? ` with ${this.#bytes} bytes` : ''}; await some of them first`,
         );
       const settle = (error?: ClientError): void => {
         clearTimeout(timer);
         signal?.removeEventListener('abort', abort);
         this.#waiting.delete(ticket);
+        this.#bytes -= bytes;
         if (error) reject(error);
         else resolve();
       };
@@ -53,6 +56,7 @@ export class WaitingCalls {
       signal?.addEventListener('abort', abort, { once: true });
       // All calls share this listener, because adding one takes time in proportion to their number.
       outage?.addEventListener('abort', this.#stopAll);
+      this.#bytes += bytes;
       this.#waiting.set(ticket, { limit, settle });
     });
   }

@@ -52,11 +52,10 @@ export class ClientError extends Error {
 
 /**
  * The result of a failed attempt. `final`: the server has decided, and trying again changes nothing. `undone`: the call
- * was certainly not applied, so another server can be tried. `unknown`: it may have been applied. `out-of-order`:
- * no attempt with this stamp is ever applied.
+ * was certainly not applied, so another server can be tried. `unknown`: it may have been applied.
  */
 export interface Failure {
-  readonly kind: 'final' | 'undone' | 'unknown' | 'session-expired' | 'out-of-order';
+  readonly kind: 'final' | 'undone' | 'unknown' | 'session-expired';
   readonly error: ClientError;
   /** The server cannot be reached or does not answer. Prefer other servers for some time. */
   readonly isLinkDown: boolean;
@@ -133,6 +132,12 @@ export function toFailure(error: CallFailure, address: string): Failure {
   }
 }
 
+/** Converts the error of one call in a batch. */
+export function batchedError({ code, message }: { code: string; message: string }, address: string): ClientError {
+  const known = Object.hasOwn(errorTable, code) ? (code as ErrorCode) : 'internal';
+  return fromServer(known, { code: errorTable[known].grpc, details: message }, address).error;
+}
+
 /** Explains the error for an unknown method: the server is older than this client. */
 function unknownMethod(details: string): string {
   const name = /\/dcache\.v1\.\w+\/(\w+)/.exec(details)?.[1];
@@ -192,7 +197,7 @@ function fromServer(code: ErrorCode, error: CallFailure, address: string): Failu
   if (code === 'no-leader' || code === 'not-ready' || code === 'stopping') return fail('undone', 'unavailable');
   if (code === 'unknown-outcome') return fail('unknown', 'unknown-outcome');
   if (code === 'session-expired') return fail('session-expired', 'unknown-outcome');
-  if (code === 'out-of-order') return fail('out-of-order', 'unavailable');
+  if (code === 'out-of-order') return fail('final', 'unavailable');
   // Redis clients can give a key another type.
   if (code === 'wrong-type') return fail('final', 'precondition-failed');
   // Only HTTP has idempotency keys.

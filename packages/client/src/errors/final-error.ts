@@ -23,7 +23,7 @@ export function isChange(repeat: Repeat): repeat is 'stamped' | 'once' {
 }
 
 /** Whether a failure is the result of applying the write. */
-export function isOutcome({ kind, isForeign, error }: Failure): boolean {
+function isOutcome({ kind, isForeign, error }: Failure): boolean {
   return kind === 'final' && !isForeign && answers.has(error.code);
 }
 

@@ -1,18 +1,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
-import { KeyOrder, keyName, type Place } from './key-order.js';
+import { keyName } from './call.js';
+import { KeyOrder, type Place } from './key-order.js';
 
 interface Call {
   readonly place: Place;
   readonly names: string[];
-  readonly isPrefix: boolean;
 }
 
-const covers = (one: Call, other: Call): boolean =>
-  other.names.some((name) => (one.isPrefix ? name.startsWith(one.names[0]!) : one.names.includes(name)));
 const conflicts = (one: Call, other: Call): boolean =>
-  (one.place.access !== 'read' || other.place.access !== 'read') && (covers(one, other) || covers(other, one));
+  (one.place.isWrite || other.place.isWrite) && one.names.some((name) => other.names.includes(name));
 
 test('a call is clear and woken exactly when no earlier call conflicts with it, in whatever order calls end', () => {
   const random = new SeededRandom(1);
@@ -23,16 +21,14 @@ test('a call is clear and woken exactly when no earlier call conflicts with it, 
   for (let step = 0; step < 10_000; step++) {
     if (random.below(12) < calls.length) order.leave(calls.splice(random.below(calls.length), 1)[0]!.place);
     else {
-      const access = random.below(2) === 0 ? 'read' : 'write';
-      const isPrefix = random.below(5) === 0;
-      const names = Array.from({ length: isPrefix ? 1 : 1 + random.below(3) }, name);
-      const place = isPrefix ? order.enterPrefix(names[0]!, access) : order.enter(names, access);
-      if (place.isClear) started.add(place);
-      calls.push({ place, names, isPrefix });
+      const names = Array.from({ length: 1 + random.below(3) }, name);
+      const place = order.enter(names, random.below(2) === 0);
+      if (place.blocked === 0) started.add(place);
+      calls.push({ place, names });
     }
     for (const [at, call] of calls.entries()) {
       const isClear = !calls.slice(0, at).some((earlier) => conflicts(earlier, call));
-      assert.deepEqual([call.place.isClear, started.has(call.place)], [isClear, isClear], `step ${step}`);
+      assert.deepEqual([call.place.blocked === 0, started.has(call.place)], [isClear, isClear], `step ${step}`);
     }
   }
 });

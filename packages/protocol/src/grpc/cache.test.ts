@@ -45,7 +45,7 @@ test('the paths and the encoding of dcache.v1 never change', () => {
       ...['Get', 'GetMany', 'Set', 'SetMany', 'Delete', 'OpenSession', 'CloseSession'].map(
         (name) => `/dcache.v1.Cache/${name}`,
       ),
-      ...['Increment', 'Touch', 'Scan', 'DeleteMany', 'Watch', 'Near', 'GetNear'].map(
+      ...['Increment', 'Touch', 'Scan', 'DeleteMany', 'Watch', 'Near', 'GetNear', 'Batch'].map(
         (name) => `/dcache.v1.Cache/${name}`,
       ),
       ...['Status', 'Identify', 'TransferLeadership', 'Leave', 'SnapshotSave', 'SnapshotRestore'].map(

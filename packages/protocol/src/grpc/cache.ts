@@ -46,8 +46,11 @@ import { checkKey, checkValueBytes, type Limits, maxManyBytes, maxManyKeys } fro
 import { parseReadLevel } from '../read-level.js';
 import { ttlLeft } from '../ttl.js';
 import {
+  decodeBatchResponse,
   decodeGetResponse,
+  decodeIncrementResponse,
   decodeSetResponse,
+  encodeBatchRequest,
   encodeGetRequest,
   encodeIncrementRequest,
   encodeSetRequest,
@@ -61,9 +64,15 @@ import { type GrpcMethods, grpcMethods } from './method.js';
 export const cacheServiceV1: GrpcMethods<typeof Cache> = withFastCodecs(grpcMethods(Cache));
 
 function withFastCodecs(methods: GrpcMethods<typeof Cache>): GrpcMethods<typeof Cache> {
-  const { get, increment, set } = methods;
-  return {
+  const { batch, get, increment, set } = methods;
+  const fast: GrpcMethods<typeof Cache> = {
     ...methods,
+    batch: {
+      ...batch,
+      requestSerialize: (request) => encodeBatchRequest(request, fast) ?? batch.requestSerialize(request),
+      // Responses are encoded by the library: `encodeGetResponse` would recycle values that a server keeps for a retry.
+      responseDeserialize: (bytes) => decodeBatchResponse(bytes, fast) ?? batch.responseDeserialize(bytes),
+    },
     get: {
       ...get,
       requestSerialize: (request) => encodeGetRequest(request) ?? get.requestSerialize(request),
@@ -73,6 +82,7 @@ function withFastCodecs(methods: GrpcMethods<typeof Cache>): GrpcMethods<typeof 
     increment: {
       ...increment,
       requestSerialize: (request) => encodeIncrementRequest(request) ?? increment.requestSerialize(request),
+      responseDeserialize: (bytes) => decodeIncrementResponse(bytes) ?? increment.responseDeserialize(bytes),
     },
     set: {
       ...set,
@@ -80,6 +90,7 @@ function withFastCodecs(methods: GrpcMethods<typeof Cache>): GrpcMethods<typeof 
       responseDeserialize: (bytes) => decodeSetResponse(bytes) ?? set.responseDeserialize(bytes),
     },
   };
+  return fast;
 }
 
 const defaultSessionTtlMs = 300_000;

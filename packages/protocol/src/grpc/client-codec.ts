@@ -1,16 +1,20 @@
 import { ByteReader, BytesError, ByteWriter, largeBytes } from '@dcache/base';
 import type {
+  BatchRequest,
+  BatchResponse,
+  BatchResult,
   Entry,
   GetRequest,
   GetResponse,
   IncrementRequest,
+  IncrementResponse,
   SessionStamp,
   SetRequest,
   SetResponse,
 } from '../gen/dcache/v1/cache_pb.js';
 
 /*
- * A client's side of `Get`, `Set` and `Increment`, without reflection. The protobuf library would take longer than the rest of a small
+ * A client's side of `Get`, `Set`, `Increment` and `Batch`, without reflection. The protobuf library would take longer than the rest of a small
  * call. The encoders write the same bytes as the library. The decoders read only the usual encoding: known fields, once
  * each and in order. Every function returns undefined for a message that the library must handle.
  */
@@ -114,6 +118,60 @@ export function decodeSetResponse(bytes: Buffer): SetResponse | undefined {
     $typeName: 'dcache.v1.SetResponse',
     revision: BigInt(readField(reader, bytes, varintTag(1))),
   }));
+}
+
+export function decodeIncrementResponse(bytes: Buffer): IncrementResponse | undefined {
+  return decode(bytes, (reader) => {
+    const zigzag = readField(reader, bytes, varintTag(1));
+    return {
+      $typeName: 'dcache.v1.IncrementResponse',
+      value: BigInt(zigzag % 2 === 0 ? zigzag / 2 : -(zigzag + 1) / 2),
+      revision: BigInt(readField(reader, bytes, varintTag(2))),
+    };
+  });
+}
+
+/** In the order of their field numbers in `BatchCall` and `BatchResult`. */
+const batchFields = ['get', 'getMany', 'set', 'setMany', 'delete', 'increment', 'touch'] as const;
+
+type BatchCodecs = Record<
+  (typeof batchFields)[number],
+  { requestSerialize(request: never): Buffer; responseDeserialize(bytes: Buffer): unknown }
+>;
+
+export function encodeBatchRequest(batch: BatchRequest, codecs: BatchCodecs): Buffer | undefined {
+  const { calls, session, retry } = batch;
+  if (batch.$unknown || (session && !isPlainStamp(session))) return undefined;
+  if (calls.some((call) => call.$unknown || !call.request.case || call.metadata.length > 0)) return undefined;
+  // The calls are encoded first, because their codecs use the same writer.
+  const messages = calls.map(({ request }) => codecs[request.case!].requestSerialize(request.value as never));
+  for (const [at, message] of messages.entries()) {
+    const field = batchFields.indexOf(calls[at]!.request.case!) + 1;
+    writer.u8(bytesTag(1)).varint(numberBytes(BigInt(message.length || 1)) + message.length);
+    writer.u8(bytesTag(field)).large(message);
+  }
+  if (session) writeStamp(2, session);
+  if (retry !== undefined) writer.u8(varintTag(3)).u8(Number(retry));
+  return takeMessage();
+}
+
+export function decodeBatchResponse(bytes: Buffer, codecs: BatchCodecs): BatchResponse | undefined {
+  return decode(bytes, (reader) => {
+    const results: BatchResult[] = [];
+    while (reader.remaining > 0) {
+      const length = readField(reader, bytes, bytesTag(1));
+      if (length === 0) return undefined;
+      const end = reader.offset + length;
+      const tag = reader.u8();
+      const name = batchFields[(tag >> 3) - 1];
+      if (!name || tag !== bytesTag(tag >> 3) || reader.varint() !== end - reader.offset) return undefined;
+      const start = reader.offset;
+      reader.skip(end - start);
+      const response = { case: name, value: codecs[name].responseDeserialize(bytes.subarray(start, end)) };
+      results.push({ $typeName: 'dcache.v1.BatchResult', response: response as BatchResult['response'] });
+    }
+    return { $typeName: 'dcache.v1.BatchResponse', results };
+  });
 }
 
 function isNumber(value: bigint): boolean {

@@ -15,6 +15,7 @@ import {
 } from '@dcache/protocol/commands';
 import { replyOf, report } from '../log/write-receiver.js';
 import { withDefaultTtl } from './default-ttl.js';
+import type { ValueReader } from './value-reader.js';
 
 /** Time limit for pending requests when the node stops, in milliseconds. */
 const drainMs = 1_000;
@@ -25,6 +26,8 @@ const pollIntervalMs = 10;
 export interface RequestTarget extends Omit<CommandHandler, 'write'> {
   /** Whether any writes are pending. */
   readonly isWriting: boolean;
+  /** Reads the store from a `WriteObserver`. An engine has neither. */
+  readonly values?: ValueReader;
   submit(command: Command, receiver: WriteReceiver, options?: RequestOptions): void;
 }
 
@@ -70,6 +73,10 @@ export class RequestGate implements CommandHandler {
 
   get state(): 'starting' | 'open' | 'closed' {
     return this.#state;
+  }
+
+  get values(): ValueReader | undefined {
+    return this.#target.values;
   }
 
   get isAccepting(): boolean {

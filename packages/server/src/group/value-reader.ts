@@ -20,23 +20,26 @@ export class ValueReader {
 
   read(key: Uint8Array, options: ReadOptions = {}): Promise<Found | undefined> {
     return this.#readStore({ ...options, keys: () => [key] }, (find) => {
-      options.admit?.(this.#valueBytes(key));
+      options.admit?.(this.sizeOf(key));
       return asValue(find(key));
     });
   }
 
   readMany(keys: readonly Uint8Array[], options: ReadOptions = {}): Promise<readonly (Found | undefined)[]> {
-    return this.#readStore({ ...options, keys: () => keys }, (find) => {
-      const bytes = keys.reduce((sum, key) => sum + this.#valueBytes(key), 0);
-      // Otherwise the request would wait for memory that it may not use.
-      if (bytes > maxReadBytes) throw tooManyBytes();
-      options.admit?.(bytes);
-      return keys.map(limited((key) => asValue(find(key))));
-    });
+    return this.#readStore({ ...options, keys: () => keys }, (find) => this.findMany(keys, find, options.admit));
+  }
+
+  /** Reads the current state. The caller must ensure that this state is recent enough. */
+  findMany(keys: readonly Uint8Array[], find: Find, admit: ReadOptions['admit']): readonly (Found | undefined)[] {
+    const bytes = keys.reduce((sum, key) => sum + this.sizeOf(key), 0);
+    // Otherwise the request would wait for memory that it may not use.
+    if (bytes > maxReadBytes) throw tooManyBytes();
+    admit?.(bytes);
+    return keys.map(limited((key) => asValue(find(key))));
   }
 
   /** The size of a value or collection, or 0 for a missing key. */
-  #valueBytes(key: Uint8Array): number {
+  sizeOf(key: Uint8Array): number {
     const { store } = this.#state;
     const meta = store.peekMeta(key);
     if (!meta) return 0;

@@ -35,7 +35,7 @@ export class SoloCache implements RespCache, RequestTarget {
   readonly servers: () => readonly ServerInfo[];
   readonly #clock: Clock;
   readonly #bounds: Bounds;
-  readonly #values = new ValueReader((options, read) => this.readStore(options, read), this);
+  readonly values: ValueReader = new ValueReader((options, read) => this.readStore(options, read), this);
   #machine: CacheStateMachine;
   #index = 0;
   /** Work that reads before it writes. It runs at the end of this turn, or before the next write. */
@@ -149,9 +149,9 @@ export class SoloCache implements RespCache, RequestTarget {
     return this.#view;
   }
 
-  readonly read: ValueReader['read'] = (key, options) => this.#values.read(key, options);
+  readonly read: ValueReader['read'] = (key, options) => this.values.read(key, options);
 
-  readonly readMany: ValueReader['readMany'] = (keys, options) => this.#values.readMany(keys, options);
+  readonly readMany: ValueReader['readMany'] = (keys, options) => this.values.readMany(keys, options);
 
   readonly #nowMs = (): number => this.nowMs();
 

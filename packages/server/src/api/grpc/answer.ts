@@ -139,7 +139,7 @@ export function unaryCalls<Methods>(
  */
 const aheadMs = 10;
 
-function ofGrpc(call: UnaryCall): CallOf {
+export function ofGrpc(call: UnaryCall): CallOf {
   return { metadata: call.metadata, deadlineMs: call.deadlineMs - aheadMs, admit: (bytes) => call.admit(bytes) };
 }
 

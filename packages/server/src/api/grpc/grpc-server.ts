@@ -1,5 +1,5 @@
 import { GrpcServer, type GrpcServerOptions } from '@dcache/grpc';
-import { keepByteOrderMarks } from '@dcache/protocol';
+import { cacheServiceV1, keepByteOrderMarks } from '@dcache/protocol';
 import { valueLimitName } from '@dcache/protocol/commands';
 import { changesNothing, checkTokens } from '../access.js';
 import type { ApiOptions } from '../api-options.js';
@@ -21,7 +21,9 @@ export function grpcServer(
     ...(resources ? { requests: resources.requests, answers: resources.answers } : {}),
     ...(authorize ? { authorize: checkTokens(authorize) } : {}),
     onFailure: (error, path) => {
-      if (error.fault === 'too-large') metrics?.noteLargeValue('grpc', `${error.details}${valueLimitName()}`);
+      // A client splits a batch that is too large, so no value is lost.
+      if (error.fault === 'too-large' && path !== cacheServiceV1.batch.path)
+        metrics?.noteLargeValue('grpc', `${error.details}${valueLimitName()}`);
       return nameFailure(error, path);
     },
     isRepeatable: changesNothing,

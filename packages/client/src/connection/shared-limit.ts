@@ -1,0 +1,88 @@
+import { ClientError } from '../errors/errors.js';
+import type { CallLimit } from './call-limit.js';
+import { stopped } from './link.js';
+import { waitingShare } from './waiting-calls.js';
+
+/** A call with a very short timeout must not cancel an attempt that the other calls need, in milliseconds. */
+const minAttemptMs = 250;
+/** A write is not retried this close to its deadline, so its request can end early, in milliseconds. */
+const earlyMs = 60;
+
+/**
+ * The limits of a request that carries several calls.
+ *
+ * While the request has certainly had no effect, it ends with its most urgent call. That call can then report that
+ * nothing was written, and the others are sent without it. Once an attempt may have been applied, the request can no
+ * longer change, so it continues for as long as any call waits.
+ */
+export class SharedLimit {
+  /** The limit until `extend` is called. */
+  readonly first: CallLimit;
+  /** The server of the latest attempt. */
+  address = '';
+  readonly #limits: readonly CallLimit[];
+  readonly #last: CallLimit;
+  /** The time from which a queue or a retry may give up on the first limit. */
+  readonly #overAtMs: number;
+  readonly #onStop: (at: number, error: ClientError) => void;
+  readonly #cleanups: (() => void)[] = [];
+
+  /** `onStop` is called with the index of a call that ends before the request, possibly more than once. */
+  constructor(limits: readonly CallLimit[], onStop: (at: number, error: ClientError) => void) {
+    this.#limits = limits;
+    this.#onStop = onStop;
+    const onAttempt = (address: string): void => {
+      this.address = address;
+      for (const { span } of limits) span?.onAttempt(address);
+    };
+    const outage = limits.find((limit) => limit.outage)?.outage;
+    const { deadlineMs: lastMs, timeoutMs } = limits.reduce((a, b) => (a.deadlineMs > b.deadlineMs ? a : b));
+    const firstMs = limits.reduce((ms, limit) => Math.min(ms, limit.deadlineMs), lastMs);
+    const deadlineMs = Math.min(lastMs, Math.max(firstMs, performance.now() + minAttemptMs));
+    this.#overAtMs = deadlineMs - (deadlineMs - performance.now()) * (1 - waitingShare) - earlyMs;
+    const span = { metadata: [], onAttempt };
+    this.first = { deadlineMs, timeoutMs, signal: undefined, needsLeader: true, outage, span };
+    this.#last = { ...this.first, deadlineMs: lastMs, outage: limits.every((one) => one.outage) ? outage : undefined };
+    for (const [at, limit] of limits.entries()) {
+      if (limit.signal) this.#stopOn(limit.signal, at, stopped);
+      if (limit.deadlineMs < deadlineMs) this.#stopAtDeadline(at);
+    }
+  }
+
+  /** Whether the first limit has ended the request. */
+  get isOver(): boolean {
+    return this.first.outage?.aborted || performance.now() > this.#overAtMs;
+  }
+
+  /** Whether a call can still wait for another request. */
+  outlasts({ deadlineMs, timeoutMs, outage }: CallLimit): boolean {
+    return !outage?.aborted && deadlineMs - performance.now() > Math.max(earlyMs, timeoutMs * (1 - waitingShare));
+  }
+
+  /** Returns the limit for the retries after an attempt that may have been applied. */
+  extend(): CallLimit {
+    for (const [at, { outage }] of this.#limits.entries()) {
+      this.#stopAtDeadline(at);
+      if (outage) this.#stopOn(outage, at, ({ reason }) => reason);
+    }
+    return this.#last;
+  }
+
+  end(): void {
+    for (const cleanup of this.#cleanups) cleanup();
+  }
+
+  #stopOn(signal: AbortSignal, at: number, toError: (signal: AbortSignal) => ClientError): void {
+    const stop = (): void => this.#onStop(at, toError(signal));
+    if (signal.aborted) stop();
+    signal.addEventListener('abort', stop);
+    this.#cleanups.push(() => signal.removeEventListener('abort', stop));
+  }
+
+  #stopAtDeadline(at: number): void {
+    const stop = (): void =>
+      this.#onStop(at, new ClientError('timeout', `${this.address || 'the cluster'}: no response in time`));
+    const timer = setTimeout(stop, Math.max(0, this.#limits[at]!.deadlineMs - performance.now()));
+    this.#cleanups.push(() => clearTimeout(timer));
+  }
+}

@@ -1,0 +1,29 @@
+import type { ServerInfo } from '@dcache/protocol';
+import { ClientError, type Failure } from './errors.js';
+
+/** The error if no server can be reached. Fails early, because the address is probably wrong or no server runs. */
+export function noServer(addresses: readonly string[], unreached: readonly Failure[], last: Failure): ClientError {
+  // Prefer an error that persists until the configuration is changed.
+  const mostUseful = unreached.find((one) => one.fault?.isLasting) ?? last;
+  const { error, fault } = mostUseful;
+  if (fault?.isLasting && addresses.length === 1) return error;
+  const why = addresses.length === 1 && fault ? `it ${fault.text}` : error.message;
+  const message = `no server answers at ${addresses.join(', ')} (${why})`;
+  return new ClientError('unavailable', message, { cause: error, reason: error.reason });
+}
+
+export function noLeader(
+  addresses: readonly string[],
+  servers: readonly ServerInfo[],
+  cause?: ClientError,
+): ClientError {
+  const voters = servers.filter((server) => server.voteStatus === 'Voter').map((server) => server.id);
+  // A node without a cluster has no voters, and its own message names the remedy.
+  if (voters.length === 0 && cause?.reason === 'no-leader') return cause;
+  const whose = voters.length > 0 ? ` (${voters.join(', ')})` : '';
+  return new ClientError(
+    'unavailable',
+    `${addresses.join(', ')}: the cluster has no leader; a majority of its voters${whose} must run and reach each other. Nothing was done`,
+    { cause, reason: 'no-leader' },
+  );
+}

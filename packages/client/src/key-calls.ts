@@ -1,0 +1,164 @@
+import {
+  cacheServiceV1,
+  type EntryView,
+  fromV1GetResponse,
+  type GrpcMethod,
+  type ReadLevel,
+  type SessionStamp,
+  v1DeleteManyRequest,
+  v1DeleteRequest,
+  v1GetManyRequest,
+  v1GetRequest,
+} from '@dcache/protocol';
+import { type ScannedKey, scanPages } from './calls/scan.js';
+import type { CallLimit, TracedOptions } from './connection/call-limit.js';
+import { CallQueue } from './connection/call-queue.js';
+import type { Caller } from './connection/caller.js';
+import type { Near } from './near/near.js';
+import type { NearReads } from './near/near-reads.js';
+import type { ResolvedOptions } from './options/options.js';
+import { BatchSender } from './order/batch-sender.js';
+import { type Call, keyName } from './order/call.js';
+import { PrefixDeletions } from './order/prefix-deletions.js';
+import { Scheduler } from './order/scheduler.js';
+import { Writer } from './order/writer.js';
+
+type Methods = typeof cacheServiceV1;
+export type WriteMethod = Exclude<Call['method'], 'get' | 'getMany'>;
+export type ResponseOf<Name extends keyof Methods> = ReturnType<Methods[Name]['responseDeserialize']>;
+
+export interface Write<Name extends WriteMethod> {
+  readonly method: Name;
+  readonly toRequest: (stamp?: SessionStamp) => ReturnType<Methods[Name]['requestDeserialize']>;
+  readonly keys: readonly Uint8Array[];
+  /** The `keyName` of each key. */
+  readonly names: readonly string[];
+  readonly valueBytes: number;
+}
+
+interface Get {
+  readonly key: Uint8Array;
+  readonly name: string;
+  readonly level: ReadLevel | undefined;
+  /** Set if the result may fill the near cache. */
+  readonly near: NearReads | undefined;
+  readonly isValueOnly: boolean;
+}
+
+/** The maximum number of concurrent reads. Additional reads are queued. */
+const maxPendingReads = 250;
+
+/** Runs a client's reads and writes, after `Client` has validated their arguments. */
+export class KeyCalls {
+  readonly writer: Writer;
+  readonly deletions: PrefixDeletions = new PrefixDeletions((names, options) => this.#remove(names, options));
+  readonly #caller: Caller;
+  readonly #near: Near | undefined;
+  readonly #reads: CallQueue;
+  readonly #scheduler: Scheduler;
+
+  constructor(options: ResolvedOptions, caller: Caller, near: Near | undefined) {
+    this.writer = new Writer(options, caller);
+    this.#caller = caller;
+    this.#near = near;
+    this.#reads = new CallQueue(maxPendingReads, caller.closing);
+    this.#scheduler = new Scheduler(new BatchSender(caller, this.writer), caller.closing);
+  }
+
+  get({ key, name, level, near, isValueOnly }: Get, options: TracedOptions): Promise<EntryView | undefined> {
+    const limit = this.#caller.limit(options, level !== 'local');
+    const toRequest = () => v1GetRequest(key, level);
+    const read = () => this.#sendRead(cacheServiceV1.get, toRequest(), level, limit).then(fromV1GetResponse);
+    return this.#read({
+      method: 'get',
+      names: [name],
+      isWrite: false,
+      valueBytes: 0,
+      limit,
+      toRequest,
+      send: near ? () => near.entry(key, () => limit, read) : read,
+      toResult: fromV1GetResponse,
+      isValueOnly,
+    });
+  }
+
+  getMany(
+    keys: readonly Uint8Array[],
+    names: readonly string[],
+    level: ReadLevel | undefined,
+    options: TracedOptions,
+  ): Promise<ResponseOf<'getMany'>> {
+    const limit = this.#caller.limit(options, level !== 'local');
+    const toRequest = () => v1GetManyRequest(keys, level);
+    const send = () => this.#sendRead(cacheServiceV1.getMany, toRequest(), level, limit);
+    return this.#read({ method: 'getMany', names, isWrite: false, valueBytes: 0, limit, toRequest, send });
+  }
+
+  write<Name extends WriteMethod>(write: Write<Name>, options: TracedOptions): Promise<ResponseOf<Name>> {
+    this.deletions.claim(write.names);
+    return this.#write(write, options, false);
+  }
+
+  async *scan(prefix: Uint8Array, level: ReadLevel | undefined, options: TracedOptions): AsyncGenerator<ScannedKey> {
+    const isDoomed = this.deletions.isRunning && this.deletions.doomedKeys();
+    await this.#scheduler.afterWrites(keyName(prefix), this.#caller.limit(options, false));
+    for await (const page of scanPages(this.#caller, prefix, level, options))
+      yield* isDoomed ? page.filter(({ key }) => !isDoomed(keyName(key))) : page;
+  }
+
+  deletePrefix(prefix: Uint8Array, options: TracedOptions): Promise<number> {
+    return this.deletions.run(keyName(prefix), options, this.#namesToDelete(prefix, options));
+  }
+
+  async *#namesToDelete(prefix: Uint8Array, options: TracedOptions): AsyncGenerator<string[]> {
+    const limit = this.#caller.limit(options, true);
+    await this.#scheduler.afterWrites(keyName(prefix), limit);
+    await this.writer.fencePrefix(keyName(prefix), limit);
+    for await (const page of scanPages(this.#caller, prefix, 'linearizable', options))
+      yield page.map(({ key }) => keyName(key));
+  }
+
+  /** A single key uses `Delete`, which can share a batch with the call that waits for it. */
+  async #remove(names: readonly string[], options: TracedOptions): Promise<number> {
+    const keys = names.map((name) => Buffer.from(name, 'latin1'));
+    const method = keys.length === 1 ? 'delete' : 'deleteMany';
+    const toRequest = (stamp?: SessionStamp) =>
+      method === 'delete' ? v1DeleteRequest(keys[0]!, undefined, stamp) : v1DeleteManyRequest(keys, stamp!);
+    const { deleted } = await this.#write({ method, toRequest, keys, names, valueBytes: 0 }, options, true);
+    return Number(deleted);
+  }
+
+  #read<Result>(call: Call<Result>): Promise<Result> {
+    this.deletions.claim(call.names);
+    return this.#scheduler.run(call);
+  }
+
+  #sendRead<Request, Response>(
+    method: GrpcMethod<Request, Response>,
+    request: Request,
+    level: ReadLevel | undefined,
+    limit: CallLimit,
+  ): Promise<Response> {
+    // The leader's lease delays no write, and a learner has no lease.
+    const target = level === 'lease' ? 'leader' : 'any';
+    return this.#reads.run(limit, () => this.#caller.call(method, request, target, 'read', limit)) as Promise<Response>;
+  }
+
+  #write<Name extends WriteMethod>(
+    { method, toRequest, keys, names, valueBytes }: Write<Name>,
+    options: TracedOptions,
+    isFollowed: boolean,
+  ): Promise<ResponseOf<Name>> {
+    const limit = this.#caller.limit(options, true);
+    const definition = cacheServiceV1[method] as unknown as GrpcMethod<unknown, ResponseOf<Name>>;
+    const send = () =>
+      this.writer.write(names, limit, (stamp) =>
+        this.#caller.call(definition, toRequest(stamp), 'leader', 'stamped', limit),
+      );
+    const done = this.#near?.write(keys);
+    const call = { method, names, isWrite: true, valueBytes, limit, toRequest, send };
+    const result = this.#scheduler.run(call, isFollowed);
+    if (done) result.then(done, done);
+    return result;
+  }
+}

@@ -1,0 +1,110 @@
+import { type BatchMethod, type BatchOutcome, cacheServiceV1, v1BatchCall, v1BatchRequest } from '@dcache/protocol';
+import { stopReason } from '../connection/call-limit.js';
+import type { Caller } from '../connection/caller.js';
+import { SharedLimit } from '../connection/shared-limit.js';
+import { batchedError, ClientError } from '../errors/errors.js';
+import { unknownOutcome } from '../errors/final-error.js';
+import type { QueuedCall } from './call.js';
+import type { Writer } from './writer.js';
+
+/** How long calls are sent singly after a server has rejected a batch as unsupported, in milliseconds. */
+const unsupportedMs = 5_000;
+
+/** Sends a batch under one session stamp, and gives each call its own result. */
+export class BatchSender {
+  readonly #caller: Caller;
+  readonly #writer: Writer;
+  #unsupportedUntilMs = 0;
+
+  constructor(caller: Caller, writer: Writer) {
+    this.#caller = caller;
+    this.#writer = writer;
+  }
+
+  get isSupported(): boolean {
+    return performance.now() >= this.#unsupportedUntilMs;
+  }
+
+  /** Returns the calls that had no effect and must be queued again, and settles all others. Never rejects. */
+  async send(members: readonly QueuedCall[]): Promise<Set<QueuedCall>> {
+    const open = new Set(members);
+    const fail = (member: QueuedCall, error: unknown): void => void (open.delete(member) && member.reject(error));
+    const limits = members.map(({ call }) => call.limit);
+    const shared = new SharedLimit(limits, (at, error) =>
+      fail(members[at]!, members[at]!.call.isWrite ? unknownOutcome(error, 'stamped') : error),
+    );
+    let outcomes: readonly BatchOutcome[] = [];
+    try {
+      outcomes = await this.#request(members, shared);
+    } catch (thrown) {
+      const error = thrown as ClientError;
+      if (error.code !== 'unknown-outcome') {
+        for (const member of open) if (!this.#mayRequeue(member, members.length, error, shared)) fail(member, error);
+        return open;
+      }
+      for (const member of open) if (member.call.isWrite) fail(member, error);
+    } finally {
+      shared.end();
+    }
+    const overtaken = outcomes.length > 0 && outcomes.every((one) => one.case) ? [] : overtakenReads(members, outcomes);
+    for (const read of overtaken) fail(read, stopReason(read.call.limit, this.#caller.closing) ?? lostRead());
+    for (const [at, outcome] of outcomes.entries()) {
+      const member = members[at]!;
+      const { toResult } = member.call;
+      if (outcome.case === 'error') fail(member, batchedError(outcome.value, shared.address));
+      else if (!outcome.case) member.maxCalls = 1;
+      else if (open.delete(member)) member.resolve(toResult ? toResult(outcome.value as never) : outcome.value);
+    }
+    return open;
+  }
+
+  async #request(members: readonly QueuedCall[], shared: SharedLimit): Promise<BatchOutcome[]> {
+    const calls = members.map(({ call }) => call);
+    const parts = calls.map((one) => v1BatchCall(one.method as BatchMethod, one.toRequest(), one.limit.span?.metadata));
+    const written = calls.flatMap(({ isWrite, names }) => (isWrite ? names : []));
+    const { results } = await this.#writer.write(written, shared.first, (stamp) => {
+      const request = v1BatchRequest(parts, stamp);
+      const onDoubt = () => {
+        request.retry = true;
+        return shared.extend();
+      };
+      return this.#caller.call(cacheServiceV1.batch, request, 'leader', 'stamped', shared.first, { onDoubt });
+    });
+    const outcomes = results.map(({ response }) => response);
+    const matches = ({ case: name }: BatchOutcome, at: number): boolean =>
+      name ? name === 'error' || name === calls[at]!.method : !calls[at]!.isWrite;
+    if (outcomes.length === calls.length && outcomes.every(matches)) return outcomes;
+    throw unknownOutcome(new Error(`${shared.address}: the response does not match the batch`), 'stamped');
+  }
+
+  /** Decides about one call of a batch that had no effect. The error may have been caused by a different call. */
+  #mayRequeue(member: QueuedCall, count: number, { code }: ClientError, shared: SharedLimit): boolean {
+    if (code === 'unsupported') this.#unsupportedUntilMs = performance.now() + unsupportedMs;
+    if (code === 'unavailable' && shared.isOver) return shared.outlasts(member.call.limit);
+    member.maxCalls = code === 'too-large' ? Math.ceil(count / 2) : 1;
+    return !member.call.isWrite || ['too-large', 'unsupported', 'disk-full', 'bad-argument'].includes(code);
+  }
+}
+
+/** Returns the reads without a result that cannot be repeated, because they could see a later write of their batch. */
+function overtakenReads(members: readonly QueuedCall[], outcomes: readonly BatchOutcome[]): QueuedCall[] {
+  const changed = new Set<string>();
+  const touched = new Set<string>();
+  return members.toReversed().filter(({ call }, fromEnd) => {
+    const outcome = outcomes.at(-1 - fromEnd);
+    const isOvertaken = (name: string) => changed.has(name) || (touched.has(name) && !call.isValueOnly);
+    if (!call.isWrite) return !outcome?.case && call.names.some(isOvertaken);
+    // A missing key has the revision 0.
+    if (outcome?.case === 'error' || (outcome?.value as { revision?: bigint })?.revision === 0n) return false;
+    // A touch does not change the value, unless the key can expire before a repeated read has finished.
+    const { ttlMs, noTtl } = call.toRequest() as { ttlMs: bigint; noTtl: boolean };
+    const keepsValue = call.method === 'touch' && (noTtl || members.every((one) => ttlMs > one.call.limit.timeoutMs));
+    for (const name of call.names) (keepsValue ? touched : changed).add(name);
+    return false;
+  });
+}
+
+function lostRead(): ClientError {
+  const message = 'the result of this read was lost, and a later write of this client may have changed its key';
+  return new ClientError('unavailable', `${message}; read the key again`, { reason: 'no-answer' });
+}

@@ -1,0 +1,56 @@
+import { maxBatchCalls, maxBatchKeys } from '@dcache/protocol';
+import type { QueuedCall } from './call.js';
+import type { Entry, Place } from './key-order.js';
+
+/** Below the default request limit of nginx, which is 1 MiB. */
+const maxBytes = 1_000_000;
+/** A larger batch accepts no unrelated keys, because it would delay them. */
+const maxSharedBytes = 65_536;
+
+/** Selects the calls for one request. A call may join if all the calls that block it have joined. */
+export class Batch {
+  /** In the order in which they must run. */
+  readonly calls: Map<Place, QueuedCall> = new Map();
+  /** The entries that are in this batch, together with all earlier entries of their keys. */
+  readonly #covered = new Set<Entry>();
+  #maxCalls = maxBatchCalls;
+  #keys = 0;
+  #bytes = 0;
+
+  mayShareWith(queued: QueuedCall): boolean {
+    return this.#bytes + queued.bytes <= maxSharedBytes && this.#fits(queued);
+  }
+
+  /** Moves an unblocked call from `queue` to this batch, followed by as many of the calls behind it as possible. */
+  take(first: Place, queue: Map<Place, QueuedCall>): void {
+    const candidates = new Set([first]);
+    for (const place of candidates) {
+      // A call with several keys becomes a candidate again when another of its predecessors joins.
+      candidates.delete(place);
+      const queued = queue.get(place);
+      if (!queued || (place !== first && !this.#fits(queued))) continue;
+      if (!place.entries.every(({ isClear, previous }) => isClear || this.#covered.has(previous!))) continue;
+      queue.delete(place);
+      this.calls.set(place, queued);
+      this.#maxCalls = Math.min(this.#maxCalls, queued.maxCalls);
+      this.#keys += keyCount(queued);
+      this.#bytes += queued.bytes;
+      for (const own of place.entries) {
+        if (own.previous && !this.#covered.has(own.previous)) continue;
+        let entry: Entry | undefined = own;
+        for (; entry && this.calls.has(entry.place); entry = entry.next) this.#covered.add(entry);
+        if (entry) candidates.add(entry.place);
+      }
+    }
+  }
+
+  #fits(queued: QueuedCall): boolean {
+    if (this.calls.size >= Math.min(this.#maxCalls, queued.maxCalls)) return false;
+    return this.#keys + keyCount(queued) <= maxBatchKeys && this.#bytes + queued.bytes <= maxBytes;
+  }
+}
+
+/** Trace headers count too, because servers limit the number of fields in a request. */
+function keyCount({ call }: QueuedCall): number {
+  return call.names.length + (call.limit.span?.metadata.length ?? 0) / 2;
+}

@@ -1,0 +1,36 @@
+import type { BatchMethod, SessionStamp } from '@dcache/protocol';
+import type { CallLimit } from '../connection/call-limit.js';
+
+/** A read or write that takes effect after the earlier calls on its keys. */
+export interface Call<Result = unknown> {
+  readonly method: BatchMethod | 'deleteMany';
+  /** The `keyName` of each key. */
+  readonly names: readonly string[];
+  readonly isWrite: boolean;
+  readonly valueBytes: number;
+  readonly limit: CallLimit;
+  /** Set for a read whose caller sees neither the revision nor the TTL. */
+  readonly isValueOnly?: boolean;
+  toRequest(stamp?: SessionStamp): unknown;
+  /** Sends the call in its own request. Must not throw. */
+  send(): Promise<Result>;
+  /** Converts the response from a batch, if `send` returns something other than the response. */
+  readonly toResult?: ((response: never) => Result) | undefined;
+}
+
+/** A call that could not be sent immediately. */
+export interface QueuedCall {
+  readonly call: Call;
+  /** An upper bound for its size in a batch. */
+  readonly bytes: number;
+  /** The largest batch that it may join. It shrinks when a server rejects a batch. */
+  maxCalls: number;
+  resolve(result: unknown): void;
+  reject(error: unknown): void;
+}
+
+/** A string with one character for each byte of a key. `given` is the key before its encoding. */
+export function keyName(bytes: Uint8Array, given?: unknown): string {
+  if (typeof given === 'string' && given.length === bytes.length) return given;
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1');
+}

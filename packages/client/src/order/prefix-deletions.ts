@@ -1,0 +1,85 @@
+import type { TracedOptions } from '../connection/call-limit.js';
+import type { ClientError } from '../errors/errors.js';
+
+interface Deletion {
+  readonly prefix: string;
+  readonly options: TracedOptions;
+  /** The keys that later calls have used. They were deleted ahead of those calls, so the scan must skip them. */
+  readonly claimed: Set<string>;
+  /** The unfinished requests that add to `count`. */
+  readonly requests: Set<Promise<unknown>>;
+  count: number;
+  error?: unknown;
+}
+
+/** Queues the deletion of keys behind the earlier calls on them. Resolves with the number of keys that existed. */
+type Remove = (names: readonly string[], options: TracedOptions) => Promise<number>;
+
+/** Makes each `deletePrefix` take effect before the client's later calls, without making them wait for its scan. */
+export class PrefixDeletions {
+  readonly #remove: Remove;
+  /** Oldest first. */
+  readonly #running = new Set<Deletion>();
+
+  constructor(remove: Remove) {
+    this.#remove = remove;
+  }
+
+  get isRunning(): boolean {
+    return this.#running.size > 0;
+  }
+
+  /** Deletes the keys in `pages`, and returns how many keys with the prefix were deleted. */
+  async run(prefix: string, options: TracedOptions, pages: AsyncIterable<readonly string[]>): Promise<number> {
+    const deletion: Deletion = { prefix, options, claimed: new Set(), requests: new Set(), count: 0 };
+    this.#running.add(deletion);
+    try {
+      for await (const page of pages) {
+        if (deletion.error) break;
+        let names = page.filter((name) => covers(deletion, name));
+        // If deletions overlap, a key counts for the oldest, whichever scan finds it first.
+        const requests = [...this.#running].map((owner) => {
+          const owned = names.filter((name) => covers(owner, name));
+          names = names.filter((name) => !covers(owner, name));
+          return owned.length > 0 && count(owner, this.#remove(owned, options));
+        });
+        await Promise.all(requests);
+      }
+    } catch (error) {
+      deletion.error = error;
+    }
+    this.#running.delete(deletion);
+    await Promise.allSettled(deletion.requests);
+    if (deletion.error) throw deletion.error;
+    return deletion.count;
+  }
+
+  /** Call this before queueing a call on these keys. It first deletes those that a running scan would delete. */
+  claim(names: readonly string[]): void {
+    for (const deletion of this.#running)
+      for (const name of names) {
+        if (!covers(deletion, name)) continue;
+        deletion.claimed.add(name);
+        count(deletion, this.#remove([name], deletion.options)).catch((error: ClientError) => {
+          // An invalid key cannot exist.
+          if (error.code !== 'too-large' && error.code !== 'bad-argument') deletion.error ??= error;
+        });
+      }
+  }
+
+  /** Returns a test for the keys that a scan must omit if it starts now, because they are about to be deleted. */
+  doomedKeys(): (name: string) => boolean {
+    const earlier = [...this.#running].map((deletion) => ({ deletion, claimed: new Set(deletion.claimed) }));
+    return (name) => earlier.some(({ deletion, claimed }) => covers(deletion, name, claimed));
+  }
+}
+
+function covers(deletion: Deletion, name: string, claimed = deletion.claimed): boolean {
+  return !deletion.error && name.startsWith(deletion.prefix) && !claimed.has(name);
+}
+
+function count(owner: Deletion, removal: Promise<number>): Promise<unknown> {
+  const request = removal.then((deleted) => (owner.count += deleted)).finally(() => owner.requests.delete(request));
+  owner.requests.add(request);
+  return request;
+}

@@ -1,0 +1,107 @@
+import { maxBatchCalls } from '@dcache/protocol';
+import type { CallLimit } from '../connection/call-limit.js';
+import { WaitingCalls } from '../connection/waiting-calls.js';
+import { Batch } from './batch.js';
+import type { BatchSender } from './batch-sender.js';
+import type { Call, QueuedCall } from './call.js';
+import { KeyOrder, type Place } from './key-order.js';
+
+/** An upper bound for the encoding around a key or a header, in bytes. */
+const framingBytes = 48;
+
+/**
+ * Keeps a client's calls in order. A key has either concurrent reads or one other request in flight. The calls that are
+ * made meanwhile are then sent as one batch, so each waits for about one round trip, whatever the call rate.
+ */
+export class Scheduler {
+  readonly #order = new KeyOrder((place) => this.#wake(place));
+  readonly #sender: BatchSender;
+  readonly #waiting: WaitingCalls;
+  readonly #queue = new Map<Place, QueuedCall>();
+  /** Queued calls that are no longer blocked. */
+  readonly #ready: Place[] = [];
+  /** Batched calls keep their places until the next flush, so that their callers' next calls share a batch again. */
+  readonly #finished: Place[] = [];
+  #flushing: NodeJS.Immediate | undefined;
+
+  constructor(sender: BatchSender, closing: AbortSignal) {
+    this.#sender = sender;
+    this.#waiting = new WaitingCalls(
+      closing,
+      'earlier calls of this client on the same key did not complete in time; nothing was written: check the cluster, or raise timeoutMs',
+    );
+  }
+
+  /** With `isFollowed`, even a call on an idle key is queued, so that it shares a request with the next call. */
+  run<Result>(call: Call<Result>, isFollowed = false): Promise<Result> {
+    const place = this.#order.enter(call.names, call.isWrite);
+    if (place.blocked === 0 && !isFollowed) return this.#sendAlone(place, call);
+    const texts = call.names.concat(call.limit.span?.metadata ?? []);
+    const bytes = texts.reduce((sum, text) => sum + text.length + framingBytes, call.valueBytes);
+    const maxCalls = call.method === 'deleteMany' ? 1 : maxBatchCalls;
+    return new Promise((resolve, reject) => this.#enqueue(place, { call, bytes, maxCalls, resolve, reject }));
+  }
+
+  /** Waits for the unfinished writes of keys with this prefix, without delaying later calls. */
+  async afterWrites(prefix: string, limit: CallLimit): Promise<void> {
+    const writes = this.#order.writesWith(prefix);
+    for (const place of writes) {
+      place.onLeave ??= [];
+      place.onLeave.push(() => writes.delete(place) && writes.size === 0 && this.#waiting.wake(writes));
+    }
+    if (writes.size > 0) await this.#waiting.wait(writes, limit);
+  }
+
+  #enqueue(place: Place, queued: QueuedCall): void {
+    this.#queue.set(place, queued);
+    this.#waiting.wait(place, queued.call.limit, queued.bytes).catch((error) => {
+      this.#queue.delete(place);
+      this.#order.leave(place);
+      queued.reject(error);
+    });
+    if (place.blocked === 0) this.#wake(place);
+  }
+
+  #wake(place: Place): void {
+    this.#ready.push(place);
+    this.#flushing ??= setImmediate(this.#flush);
+  }
+
+  readonly #flush = (): void => {
+    for (const place of this.#finished.splice(0)) this.#order.leave(place);
+    this.#flushing = undefined;
+    let batch = new Batch();
+    for (const place of this.#ready.splice(0)) {
+      const queued = this.#queue.get(place);
+      if (!queued) continue;
+      if (!this.#sender.isSupported) queued.maxCalls = 1;
+      if (!batch.mayShareWith(queued)) {
+        void this.#send(batch);
+        batch = new Batch();
+      }
+      batch.take(place, this.#queue);
+    }
+    void this.#send(batch);
+  };
+
+  async #send({ calls }: Batch): Promise<void> {
+    for (const place of calls.keys()) this.#waiting.wake(place);
+    const members = [...calls.values()];
+    if (members.length === 1 || !members.some(({ call }) => call.isWrite)) {
+      for (const [place, { call, resolve, reject }] of calls) this.#sendAlone(place, call).then(resolve, reject);
+      return;
+    }
+    const unsettled = await this.#sender.send(members);
+    for (const [place, queued] of calls)
+      if (unsettled.has(queued)) this.#enqueue(place, queued);
+      else this.#finished.push(place);
+    this.#flushing ??= setImmediate(this.#flush);
+  }
+
+  #sendAlone<Result>(place: Place, call: Call<Result>): Promise<Result> {
+    const result = call.send();
+    const leave = (): void => this.#order.leave(place);
+    result.then(leave, leave);
+    return result;
+  }
+}

@@ -1,0 +1,55 @@
+import type { SessionStamp } from '../command.js';
+import { DcacheError } from '../errors.js';
+import type { BatchCall, BatchRequest, BatchResponse, BatchResult } from '../gen/dcache/v1/cache_pb.js';
+import { sessionStamp } from './cache.js';
+import { stampInit } from './requests.js';
+
+/** The names of the methods that a batch can contain. */
+export type BatchMethod = NonNullable<BatchCall['request']['case']>;
+/** The response or error of one call. It has no `case` if a read could not run at its position. */
+export type BatchOutcome = BatchResult['response'];
+
+/** A session can store the results of this many writes for a retry. */
+export const maxBatchCalls = 1_024;
+export const maxBatchKeys = 4_096;
+
+export function v1BatchCall(method: BatchMethod, request: unknown, metadata: readonly string[] = []): BatchCall {
+  return {
+    $typeName: 'dcache.v1.BatchCall',
+    request: { case: method, value: request } as BatchCall['request'],
+    metadata: metadata as string[],
+  };
+}
+
+export function v1BatchRequest(calls: BatchCall[], session: SessionStamp | undefined): BatchRequest {
+  return { $typeName: 'dcache.v1.BatchRequest', calls, session: session && stampInit(session), retry: false };
+}
+
+export function v1BatchResponse(outcomes: readonly BatchOutcome[]): BatchResponse {
+  const results = outcomes.map((response): BatchResult => ({ $typeName: 'dcache.v1.BatchResult', response }));
+  return { $typeName: 'dcache.v1.BatchResponse', results };
+}
+
+/** Validates the structure of a batch, and returns its stamp. Each call's handler validates its own arguments. */
+export function checkBatch({ calls, session }: BatchRequest): SessionStamp | undefined {
+  if (calls.length === 0) throw new DcacheError('bad-argument', 'a batch must have at least one call');
+  let keys = 0;
+  for (const [at, { request, metadata }] of calls.entries()) {
+    if (request.case === undefined) throw malformed(at, 'has no request that this server supports');
+    if ('session' in request.value && request.value.session)
+      throw malformed(at, 'has its own session; set one session for the whole batch');
+    if (metadata.length % 2 !== 0) throw malformed(at, 'has a metadata name without a value');
+    if (request.case === 'getMany') keys += request.value.keys.length;
+    else keys += request.case === 'setMany' ? request.value.sets.length : 1;
+  }
+  if (calls.length > maxBatchCalls || keys > maxBatchKeys)
+    throw new DcacheError(
+      'too-large',
+      `the batch has ${calls.length} calls and ${keys} keys, but the limits are ${maxBatchCalls} and ${maxBatchKeys}; nothing was done, so split it`,
+    );
+  return sessionStamp(session);
+}
+
+function malformed(at: number, fault: string): DcacheError {
+  return new DcacheError('bad-argument', `call ${at} of the batch ${fault}; nothing was done`);
+}

@@ -1,0 +1,61 @@
+import { QueueMap } from '@dcache/base';
+import { DcacheError, type Found, type SessionStamp } from '@dcache/protocol/commands';
+
+/** The entries or the error of one read in a batch. Undefined if there was no memory for it. */
+export type ReadResult = readonly (Found | undefined)[] | DcacheError | undefined;
+
+interface Kept {
+  readonly sequence: number;
+  readonly results: readonly ReadResult[];
+  readonly bytes: number;
+}
+
+/** The approximate memory of an entry in addition to its value. */
+const entryBytes = 256;
+const maxBatchesPerSession = 256;
+
+/**
+ * Keeps what recent batches have read, in case their responses are lost. A retry cannot repeat the reads, because the
+ * batch's later writes have been applied. Unlike the results of writes, these results are not replicated.
+ */
+export class RecentReads {
+  readonly #maxBytes: number;
+  /** Least recently used first. */
+  readonly #sessions = new QueueMap<number, readonly Kept[]>();
+  #bytes = 0;
+
+  constructor(maxBytes: number) {
+    this.#maxBytes = maxBytes;
+  }
+
+  add({ session, sequence, lowestUnanswered }: SessionStamp, results: readonly ReadResult[]): void {
+    let bytes = 0;
+    for (const result of results)
+      for (const found of !result || result instanceof DcacheError ? [undefined] : result)
+        bytes += entryBytes + (found?.value.length ?? 0);
+    const unanswered = this.#remove(session).filter((kept) => kept.sequence >= lowestUnanswered);
+    const batches = [...unanswered, { sequence, results, bytes }].slice(-maxBatchesPerSession);
+    this.#sessions.set(session, batches);
+    for (const kept of batches) this.#bytes += kept.bytes;
+    while (this.#bytes > this.#maxBytes) this.#remove(this.#sessions.oldestKey()!);
+  }
+
+  /** Returns no results if the batch is unknown, or if `admit` throws because there is no memory to send them. */
+  get({ session, sequence }: SessionStamp, admit: (bytes: number) => void): readonly ReadResult[] {
+    const kept = this.#sessions.get(session)?.find((one) => one.sequence === sequence);
+    if (!kept) return [];
+    try {
+      admit(kept.bytes);
+      return kept.results;
+    } catch {
+      return [];
+    }
+  }
+
+  #remove(session: number): readonly Kept[] {
+    const batches = this.#sessions.get(session) ?? [];
+    this.#sessions.delete(session);
+    for (const { bytes } of batches) this.#bytes -= bytes;
+    return batches;
+  }
+}

@@ -1,0 +1,176 @@
+/** Tests that calls on a busy key behave like single calls, although they share a request. */
+
+import assert from 'node:assert/strict';
+import { connect } from 'node:net';
+import { after, before, type TestContext, test } from 'node:test';
+import { Client } from '@dcache/client';
+import { ClientSession, requestHeaders, unaryCall } from '@dcache/grpc/client';
+import { cacheServiceV1, v1BatchCall, v1BatchRequest, v1DeleteRequest, v1GetManyRequest } from '@dcache/protocol';
+import { until } from '@dcache/testing';
+import { Cluster, http } from '../support/harness.js';
+import { type RelayedCall, startRelay } from './call-relay.js';
+
+let cluster: Cluster;
+let port: number;
+
+before(async () => {
+  cluster = await Cluster.start(1, ['--max-value-bytes', '200kb', '--max-bytes', '4mb', '--eviction', 'none']);
+  port = cluster.nodes[0]!.rpcPort;
+});
+after(() => cluster?.destroy());
+
+async function open(t: TestContext, onCall?: (call: RelayedCall) => unknown) {
+  const address = onCall ? await startRelay(t, port, onCall) : `127.0.0.1:${port}`;
+  return new Client({ address, discover: false, timeoutMs: 60_000, attemptTimeoutMs: 60_000 });
+}
+const times = <Result>(length: number, call: (at: number) => Result): Result[] =>
+  Array.from({ length }, (_, at) => call(at));
+const codes = (calls: Promise<unknown>[]): Promise<string[]> =>
+  Promise.all(
+    calls.map((call) =>
+      call.then(
+        () => 'ok',
+        ({ code }) => code,
+      ),
+    ),
+  );
+
+test('any mix of calls takes one batch, and each call has its own revision and metrics', async (t) => {
+  const methods: string[] = [];
+  await using client = await open(t, (call) => methods.push(call.method) && call.forward());
+  const { signal } = new AbortController();
+  const rounds = times(100, (at) =>
+    Promise.all([
+      client.set('mix', `${at}`, { signal }),
+      client.getEntry('mix'),
+      client.setMany([
+        { key: 'mix', value: 'x', ifPresent: true },
+        { key: `mix:${at}`, value: 'x' },
+      ]),
+      client.touch('mix', '1h'),
+    ]),
+  );
+  const results = await Promise.all(rounds);
+  for (const [at, [revision, entry]] of results.entries())
+    assert.deepEqual([revision, entry!.revision, Number(entry!.value)], [results[0]![0] + 4 * at, revision, at]);
+  assert.deepEqual(methods, ['OpenSession', 'Set', 'Batch']);
+  const { text } = await http(port, 'GET', '/-/metrics');
+  for (const verb of ['set', 'get', 'set_many', 'touch']) assert.match(text, new RegExp(`_count{.*"${verb}".*} 100\n`));
+  assert.match(text, /hit.* 100\n/);
+});
+
+test('a batch that writes or reads too much is split, and an oversized value fails alone', async (t) => {
+  await using client = await open(t);
+  const sets = times(12, (at) => client.set('large', `${at}`.padEnd(at === 5 ? 210_000 : 100_000)));
+  const reads = times(400, () => Promise.all([client.getJson('large'), client.touch('large', '1h')]));
+  assert.deepEqual(
+    await codes(sets),
+    times(12, (at) => (at === 5 ? 'too-large' : 'ok')),
+  );
+  assert.deepEqual(
+    await Promise.all(reads),
+    times(400, () => [11, true]),
+  );
+});
+
+test('a batched setMany writes nothing if it does not fit into the cache', async (t) => {
+  await using client = await open(t);
+  await client.set('full:a', 'old');
+  await codes(times(100, (at) => client.set(`full:${at}`, 'x'.repeat(50_000))));
+  const entries = [
+    { key: 'full:a', value: 'new' },
+    { key: 'full:b', value: 'x'.repeat(100_000) },
+  ];
+  const calls = [client.get('full:a'), client.setMany(entries), client.get('full:a')];
+  assert.deepEqual([await codes(calls), String(await calls[2])], [['ok', 'full', 'ok'], 'old']);
+  await client.deletePrefix('full:');
+});
+
+test('reads succeed although the writes of their batch are rejected', async (t) => {
+  for (const code of ['forbidden', 'disk-full'] as const) {
+    await using client = await open(t, (call) => (/Set|Batch/.test(call.method) ? call.fail(code) : call.forward()));
+    const calls = times(4, (at) => (at % 2 ? client.get('denied') : client.set('denied', 'x')));
+    assert.deepEqual(await codes(calls), [code, 'ok', code, 'ok']);
+  }
+});
+
+test('a call that is aborted or times out does not fail the other calls of its batch', async (t) => {
+  for (const isSilent of [true, false]) {
+    const key = `limits:${isSilent}`;
+    const aborting = new AbortController();
+    let isDown = true;
+    const held: RelayedCall[] = [];
+    await using client = await open(t, (call) => {
+      if (call.method !== 'Batch' || !isDown) return call.forward();
+      aborting.abort();
+      return isSilent ? held.push(call) : call.fail('no-leader');
+    });
+    await client.set(key, '0');
+    const first = client.get(key);
+    const stopped = [
+      client.touch(key, '1h', { signal: aborting.signal }),
+      client.increment(key, 1, { timeoutMs: 1_000 }),
+    ];
+    const patient = client.increment(key, 10);
+    const last = client.getJson(key);
+    const [aborted, late] = await codes(stopped);
+    isDown = false;
+    for (const call of held) void call.forward();
+    assert.equal(aborted, 'unknown-outcome');
+    assert.ok((late === 'unavailable' ? [10] : [10, 11]).includes(await patient), late);
+    assert.deepEqual([String(await first), await last], ['0', await patient]);
+  }
+});
+
+test('the backlog of a busy key has a memory limit, and close rejects it', async (t) => {
+  const client = await open(t, (call) => call.method === 'Get' || call.forward());
+  const value = Buffer.alloc(64 * 1_048_576);
+  const outcomes = codes([client.get('backlog'), ...times(5, () => client.set('backlog', value))]);
+  await client.close();
+  assert.deepEqual(await outcomes, [...times(5, () => 'closed'), 'busy']);
+});
+
+test('calls after deletePrefix see its effect while its scan is still running', async (t) => {
+  const scans: RelayedCall[] = [];
+  await using client = await open(t, (call) => (call.method === 'Scan' && scans.push(call) === 1) || call.forward());
+  await client.setMany(times(4, (at) => ({ key: `clear:${at}`, value: 'old' })));
+  const deleting = client.deletePrefix('clear:');
+  await until('the scan has started', () => scans.length === 1);
+  assert.equal(await client.get('clear:0'), undefined);
+  assert.equal(await client.increment('clear:1'), 1);
+  const keys = [];
+  for await (const { key } of client.scan('clear:')) keys.push(String(Buffer.from(key)));
+  assert.deepEqual([keys, await client.deletePrefix('clear:2')], [['clear:1'], 0]);
+  await scans[0]!.forward();
+  assert.deepEqual([await deleting, await client.getJson('clear:1')], [4, 1]);
+});
+
+test('an oversized or malformed batch is rejected and has no effect', async (t) => {
+  await using client = await open(t);
+  const session = new ClientSession(connect(port, '127.0.0.1'));
+  t.after(() => session.close());
+  const method = cacheServiceV1.batch;
+  const setup = { session, method, headers: requestHeaders('localhost', false)(method.path) };
+  const key = Buffer.from('kept');
+  await client.set(key, '1');
+  const remove = v1BatchCall('delete', v1DeleteRequest(key, undefined, undefined));
+  const stamped = v1DeleteRequest(key, undefined, { session: 1, sequence: 1, lowestUnanswered: 1 });
+  const manyKeys = v1BatchCall(
+    'getMany',
+    v1GetManyRequest(
+      times(1_024, () => key),
+      undefined,
+    ),
+  );
+  const cases: [(typeof remove)[], RegExp][] = [
+    [[], /at least one call/],
+    [times(1_025, () => remove), /1025 calls/],
+    [[remove, ...times(4, () => manyKeys)], /4097 keys/],
+    [[remove, { ...remove, request: { case: undefined } }], /call 1 .* no request/],
+    [[remove, v1BatchCall('delete', stamped)], /call 1 .* own session/],
+    [[{ ...remove, metadata: ['name'] }], /call 0 .* without a value/],
+  ];
+  for (const [calls, details] of cases)
+    await assert.rejects(unaryCall(setup, v1BatchRequest(calls, undefined)), { details });
+  assert.equal(await client.getJson(key), 1);
+});
