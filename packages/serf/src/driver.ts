@@ -5,6 +5,7 @@ import type { Endpoint, PushPullState, SwimMessage } from './core/message.js';
 import type { SerfCore } from './core/serf.js';
 import { SerfError } from './errors.js';
 import { describe } from './host.js';
+import { PoolGuard, type PoolRule } from './pool-guard.js';
 import type { Transport } from './transport.js';
 import { type CachingCodec, encodeMessage } from './wire/codec.js';
 import { WireError } from './wire/msgpack.js';
@@ -18,6 +19,7 @@ export interface DriverSetup extends PacketOptions {
   readonly transport: Transport;
   /** Undefined if the address of this member was given. */
   readonly addressChoice: AddressChoice | undefined;
+  readonly poolRule: PoolRule | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly compress: boolean;
@@ -26,6 +28,8 @@ export interface DriverSetup extends PacketOptions {
 }
 
 interface PushPullOptions {
+  /** Applies the pool rule, if there is one, before this member reveals its state. */
+  readonly checksPool?: boolean | undefined;
   readonly timeoutMs?: number | undefined;
   readonly onConnect?: (() => void) | undefined;
   /** Default false. */
@@ -56,6 +60,7 @@ const maxDrainTurns = 64;
 /** Runs the core: passes time and messages to it, and processes its effects. Everything runs on the event loop. */
 export class Driver {
   readonly #setup: DriverSetup;
+  readonly #guard: PoolGuard | undefined;
   readonly counters: DriverCounters = {
     packetsIn: 0,
     packetsOut: 0,
@@ -72,6 +77,7 @@ export class Driver {
 
   constructor(setup: DriverSetup) {
     this.#setup = setup;
+    this.#guard = setup.poolRule && new PoolGuard(setup.core, setup.poolRule, (to) => this.#contact(to, true));
   }
 
   get nowMs(): number {
@@ -105,7 +111,8 @@ export class Driver {
       const { messages, faults } = decodePacket(bytes, this.#setup);
       for (const fault of faults) this.onFault('packet', fault, from);
       this.run((core, nowMs) => {
-        for (const message of messages) core.step(nowMs, from, message);
+        for (const message of messages)
+          if (message.type !== 'alive' || this.#guard?.admits(message) !== false) core.step(nowMs, from, message);
       });
     } catch (error) {
       this.onFault('packet', error as Error, from);
@@ -151,6 +158,7 @@ export class Driver {
   async pushPull(to: Endpoint, join: boolean, options: PushPullOptions = {}): Promise<void> {
     const { ignoreOldEvents = false, signal, onAnswer, onConnect, timeoutMs } = options;
     const { transport, streamTimeoutMs, addressChoice = { pendingExchanges: 0 } } = this.#setup;
+    if (options.checksPool && this.#guard) await this.#checkPool(this.#guard, to, options);
     this.counters.streamsOut++;
     let isSent = false;
     const request = (ends: ConnectionEnds): Uint8Array => {
@@ -168,6 +176,27 @@ export class Driver {
     if (this.#stopped) throw new SerfError('not-running', 'the node has stopped');
     this.counters.pushPulls++;
     this.#merge(answer.state, ignoreOldEvents, onAnswer);
+  }
+
+  /** Reads a node's member list by sending an empty list, so that the node does not learn about this pool. */
+  async #checkPool(guard: PoolGuard, to: Endpoint, { onConnect, timeoutMs, signal }: PushPullOptions): Promise<void> {
+    const { transport, streamTimeoutMs } = this.#setup;
+    const request = (): Uint8Array => {
+      onConnect?.();
+      return encodePushPull({ join: false, nodes: [] });
+    };
+    this.counters.streamsOut++;
+    const reply = await transport.exchange(to, request, timeoutMs ?? 2 * streamTimeoutMs, signal);
+    if (this.#stopped) throw new SerfError('not-running', 'the node has stopped');
+    if (reply.type !== 'push-pull' || !guard.accepts(to, reply.state.nodes))
+      throw new SerfError('refused', `the node at ${describe(to)} belongs to another pool`);
+  }
+
+  /** Starts a push/pull that the application did not request. Never rejects. */
+  #contact(to: Endpoint, join: boolean): Promise<void> {
+    return this.pushPull(to, join, { checksPool: true }).catch((error: Error) =>
+      this.#setup.logger.debug({ to: describe(to), error: error.message }, 'a push/pull failed'),
+    );
   }
 
   #stateFor(ends: ConnectionEnds, join: boolean): Uint8Array {
@@ -203,9 +232,7 @@ export class Driver {
       for (const ping of streamPings) this.#streamPing(ping);
       for (const { to, node, join } of pushPulls) {
         logger.debug({ node, to: describe(to) }, join ? 'trying to reach a failed member' : 'push/pull');
-        this.pushPull(to, join).catch((error: Error) =>
-          logger.debug({ node, error: error.message }, 'a push/pull failed'),
-        );
+        void this.#contact(to, join);
       }
       for (const event of events) {
         try {

@@ -36,6 +36,7 @@ export type { JoinOptions } from './join.js';
 export type { KeyManager, KeyReport } from './keys.js';
 export { Serf, type SerfEvents } from './node.js';
 export type { SerfOptions } from './options.js';
+export type { ListedMember, PoolRule } from './pool-guard.js';
 export type { IncomingQuery, QueryAck, QueryAnswer, QueryHandle, QueryOptions } from './query.js';
 export { type AgentRpc, type AgentRpcOptions, startAgentRpc } from './rpc/server.js';
 export type { Seeker, SeekOptions } from './seeker.js';

@@ -11,6 +11,8 @@ export interface JoinOptions {
   readonly replay?: boolean;
   /** Time limit for each exchange. Default: twice `streamTimeoutMs`. */
   readonly timeoutMs?: number | undefined;
+  /** Joins a node only if `poolRule` accepts it. Use it for addresses that may have been reused. Default false. */
+  readonly checksPool?: boolean | undefined;
   /** Called when a node has accepted the connection. Default: no call. */
   readonly onConnect?: () => void;
 }
@@ -23,7 +25,7 @@ export interface JoinOptions {
 export async function joinAddress(
   address: string,
   { driver, endpoint }: Pick<RunningNode, 'driver' | 'endpoint'>,
-  { signal, replay = false, timeoutMs, onConnect }: JoinOptions,
+  { signal, replay = false, timeoutMs, onConnect, checksPool }: JoinOptions,
   onAnswer: () => void,
 ): Promise<Error | undefined> {
   const faults: Error[] = [];
@@ -33,12 +35,14 @@ export async function joinAddress(
     for (const target of await untilAborted(resolveEndpoints(address, endpoint.port), signal)) {
       if (sameEndpoint(target, endpoint)) faults.push(new Error('this is the address of the member itself'));
       else
-        await driver.pushPull(target, true, { ignoreOldEvents: !replay, signal, onAnswer, timeoutMs, onConnect }).then(
-          () => {
-            isReached = true;
-          },
-          (error: Error) => faults.push(error),
-        );
+        await driver
+          .pushPull(target, true, { ignoreOldEvents: !replay, signal, onAnswer, timeoutMs, onConnect, checksPool })
+          .then(
+            () => {
+              isReached = true;
+            },
+            (error: Error) => faults.push(error),
+          );
       if (signal?.aborted === true) break;
     }
   } catch (error) {

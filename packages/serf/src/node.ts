@@ -117,6 +117,7 @@ export class Serf extends EventEmitter<SerfEvents> {
   seek(addresses: readonly string[], options: SeekOptions = {}): Seeker {
     const { core, endpoint } = this.#use();
     const { clock, random } = this.#options;
+    const { slowMs: timeoutMs, checksPool } = options;
     const seeker: Seeker = new Seeker({
       ...options,
       addresses,
@@ -124,7 +125,7 @@ export class Serf extends EventEmitter<SerfEvents> {
       random,
       resolve: async (address) => (await resolveEndpoints(address, endpoint.port)).map(describe),
       join: async (target, signal, onConnect) => {
-        const { reached, faults } = await this.#join([target], { signal, onConnect, timeoutMs: options.slowMs });
+        const { reached, faults } = await this.#join([target], { signal, onConnect, timeoutMs, checksPool });
         if (reached === 0) throw joinError(faults);
         if (core.roster.withStatus('alive').some(({ name }) => name !== core.self.name)) return 'other';
         if (target !== this.#namesake) return 'self';

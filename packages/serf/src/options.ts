@@ -13,6 +13,7 @@ import {
 import type { ConflictReport } from './conflict.js';
 import { lan, type Timing, userEventHardLimitBytes } from './core/config.js';
 import { type HostPort, parseHostPort } from './host.js';
+import type { PoolRule } from './pool-guard.js';
 import { Keyring } from './wire/keyring.js';
 
 /** Options of a `Serf`. Start with a profile: `{ ...lan(), name, bind }`. The default profile is `lan()`. */
@@ -57,6 +58,11 @@ export interface SerfOptions extends Partial<Timing> {
    * another address. Default: a vote decides which one keeps the name.
    */
   readonly startOf?: (tags: ReadonlyMap<string, string>) => number | undefined;
+  /**
+   * Keeps this pool from merging with another pool whose node reuses a member's address. It applies to gossip and to
+   * automatic reconnection, but not to explicit joins. By default, all nodes with the same label and key can merge.
+   */
+  readonly poolRule?: PoolRule;
   /** Members ignore messages with another label (memberlist 0.3 and later). At most 255 bytes. Default none. */
   readonly label?: string;
   /**
@@ -94,6 +100,7 @@ export interface ResolvedOptions {
   readonly rejoinAfterLeave: boolean;
   readonly keepsName: (conflict: ConflictReport) => boolean;
   readonly startOf: (tags: ReadonlyMap<string, string>) => number | undefined;
+  readonly poolRule: PoolRule | undefined;
   readonly label: Uint8Array;
   readonly labelsAnswers: boolean;
   readonly compress: boolean;
@@ -118,6 +125,7 @@ const names: Known<Omit<SerfOptions, keyof Timing>> = {
   rejoinAfterLeave: true,
   keepsName: true,
   startOf: true,
+  poolRule: true,
   label: true,
   labelsAnswers: true,
   compress: true,
@@ -158,6 +166,7 @@ export function resolveOptions(options: SerfOptions): ResolvedOptions {
     rejoinAfterLeave: options.rejoinAfterLeave ?? false,
     keepsName: options.keepsName ?? (() => false),
     startOf: options.startOf ?? (() => undefined),
+    poolRule: options.poolRule,
     label: labelBytes,
     labelsAnswers: options.labelsAnswers ?? false,
     compress: options.compress ?? true,

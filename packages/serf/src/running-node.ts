@@ -90,6 +90,7 @@ export async function assemble({ options, codec, tags, onEvent, query }: NodeSet
     const addressChoice = isGuessed ? new AddressChoice(core, given.addr.length > 4) : undefined;
     driver = new Driver({
       addressChoice,
+      poolRule: options.poolRule,
       keyring,
       label,
       compress,

@@ -1,3 +1,4 @@
+import { setMaxListeners } from 'node:events';
 import { type Clock, type Random, untilAborted } from '@dcache/base';
 import { type JoinReason, joinError, SerfError } from './errors.js';
 
@@ -5,6 +6,8 @@ import { type JoinReason, joinError, SerfError } from './errors.js';
 export interface SeekOptions {
   /** Whether to search again when the member at an address has left or failed. Default true. */
   readonly again?: boolean;
+  /** Joins a node only if `poolRule` accepts it. Use it for addresses that may have been reused. Default false. */
+  readonly checksPool?: boolean | undefined;
   /** Time limit for one attempt. Default 2000 ms. */
   readonly tryMs?: number;
   /** Time limit for an attempt whose connection was accepted, or during which this process stalled. Default: `tryMs`. */
@@ -65,6 +68,7 @@ interface Place {
 
 const defaults = {
   again: true,
+  checksPool: false,
   repeatMs: Number.POSITIVE_INFINITY,
   tryMs: 2_000,
   slowMs: 0,
@@ -111,6 +115,11 @@ export class Seeker {
     });
   }
 
+  /** The endpoints to which an address last resolved. */
+  endpointsOf(address: string): readonly string[] {
+    return this.#places.find((place) => place.address === address)?.endpoints ?? [];
+  }
+
   /** Called when the member at an endpoint is gone. */
   lost(endpoint: string): void {
     if (!this.#options.again) return;
@@ -132,6 +141,8 @@ export class Seeker {
     place.state = 'trying';
     const { isSelf, isMember, onFault } = this.#options;
     const abort = new AbortController();
+    // Each endpoint of a name adds listeners.
+    setMaxListeners(0, abort.signal);
     const connected = new Set<string>();
     const cancelTimeout = this.#limit(place, abort, connected);
     place.cancel = () => {

@@ -5,22 +5,21 @@ import { fileURLToPath } from 'node:url';
 import { eventually, freePort } from '@dcache/testing';
 import { http, Node, run } from '../support/harness.js';
 
-test('the bcache example in the README runs unchanged while its peer is down', async () => {
+test('the bcache example in the README runs without a warning', async () => {
   const text = await readFile(new URL('../../../../README.md', import.meta.url), 'utf8');
   const example = /```js\n(import \{ createCache \}[\s\S]*?)```/.exec(text)?.[1] ?? '';
   assert.ok(example.includes("from 'dcache/bcache'"));
-  assert.ok(example.includes("'127.0.0.1:12345'") && example.includes("'127.0.0.1:12346'"));
+  assert.ok(example.includes('12345-12360'));
+  const port = await freePort({ count: 2 });
   const file = fileURLToPath(new URL(`./readme-bcache-${process.pid}.mjs`, import.meta.url));
   await writeFile(
     file,
     // In the workspace, the module has another name.
-    example
-      .replace("'dcache/bcache'", "'bcache'")
-      .replace('127.0.0.1:12345', `127.0.0.1:${await freePort()}`)
-      .replace('127.0.0.1:12346', `127.0.0.1:${await freePort()}`),
+    example.replace("'dcache/bcache'", "'bcache'").replace('12345-12360', `${port}-${port + 1}`),
   );
   try {
-    const { code, stdout } = await run(process.execPath, [file]);
+    const { code, stdout, stderr } = await run(process.execPath, [file]);
+    assert.equal(stderr, '');
     assert.deepEqual({ code, stdout }, { code: 0, stdout: "{ name: 'Ada' }\na slow report\n" });
   } finally {
     await rm(file);

@@ -37,8 +37,17 @@ for (const [method, given, advice, remaining] of [
 test('methods that are callbacks of a collection cause no warning', async () => {
   const { cache, warnings } = await watched();
   assert.deepEqual(['a', 'b'].map(cache.has, cache), [true, true]);
+  assert.deepEqual(Array.from(['a', 'b'], cache.has, cache), [true, true]);
   ['a'].forEach(cache.delete, cache);
   new Set(['b']).forEach(cache.invalidateTags, cache);
+  assert.deepEqual([...cache.keys(), ...warnings], []);
+  await cache.close();
+});
+
+test('clear as a listener causes no warning', async () => {
+  const { cache, warnings } = await watched();
+  for (const given of [[new Event('reload')], ['SIGHUP', 1], [{ id: 'a' }], [0]])
+    Reflect.apply(cache.clear, cache, given);
   assert.deepEqual([...cache.keys(), ...warnings], []);
   await cache.close();
 });

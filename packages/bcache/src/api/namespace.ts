@@ -136,6 +136,7 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
     const fill = resolveFill(options, this.defaults, fillNames, 'getOrSetMany');
     const found = this.getMany(all);
     const missing = all.filter((key) => !found.has(key));
+    if (fill.refreshAhead > 0) this.driver.parts.loader.refreshManyAhead(this.space, [...found.keys()], filler, fill);
     if (missing.length === 0) return found;
     const loaded = await this.driver.parts.loader.loadMany(this.space, missing, filler, fill, options?.signal);
     for (const [index, key] of missing.entries()) if (loaded[index] !== undefined) found.set(key, loaded[index]);

@@ -1,3 +1,5 @@
+import type { Clock } from '@dcache/base';
+
 /**
  * The transport between cache nodes. `GossipBus` uses Serf and TCP streams, and `MemoryBus` connects caches within one
  * process. A custom transport, such as a message broker, must pass `test/bus-suite.ts`.
@@ -8,8 +10,8 @@
 export interface Bus {
   /** This node's ID, if the transport assigns it. Defaults to the cache's ID. */
   readonly id?: string;
-  /** Opens the transport, which then calls `handlers` until you call `stop`. */
-  start(handlers: BusHandlers): Promise<void>;
+  /** Opens the transport, which then calls `handlers` until you call `stop`. A cache always passes `settings`. */
+  start(handlers: BusHandlers, settings?: BusSettings): Promise<void>;
   /** Returns all live members, including this node. */
   members(): readonly BusMember[];
   /** Sends to all other live members. Each member's queue is bounded, so a slow member loses messages. */
@@ -24,6 +26,14 @@ export interface Bus {
   /** Flushes queued messages for up to `timeoutMs`, then leaves the cluster and releases all resources. */
   stop(timeoutMs: number): Promise<void>;
   stats(): BusStats;
+}
+
+/** The cache's options that concern its transport. */
+export interface BusSettings {
+  readonly id: string;
+  readonly cluster: string;
+  readonly maxQueueBytes: number;
+  readonly clock: Clock;
 }
 
 export interface BusMember {

@@ -17,18 +17,21 @@ export function guardBus(bus: Bus, onFault: (error: Error) => void): Bus {
   };
   return {
     // Rejects if the bus does, because the cache needs a started bus.
-    start: (handlers) =>
-      bus.start({
-        ...handlers,
-        message: (from, bytes) => {
-          try {
-            handlers.message(from, bytes);
-          } catch (cause) {
-            const message = `a message of peer '${from}' was ignored: ${toError(cause).message}`;
-            onFault(new CacheError('nonsense', message, { cause }));
-          }
+    start: (handlers, settings) =>
+      bus.start(
+        {
+          ...handlers,
+          message: (from, bytes) => {
+            try {
+              handlers.message(from, bytes);
+            } catch (cause) {
+              const message = `a message of peer '${from}' was ignored: ${toError(cause).message}`;
+              onFault(new CacheError('nonsense', message, { cause }));
+            }
+          },
         },
-      }),
+        settings,
+      ),
     members: () => callForeign(() => bus.members(), report) ?? [],
     broadcast: (bytes) => callForeign(() => bus.broadcast(bytes), report),
     send: (to, bytes) => callForeign(() => bus.send(to, bytes), report),

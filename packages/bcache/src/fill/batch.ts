@@ -3,6 +3,7 @@ import { kindOf } from '../arguments/argument.js';
 import type { Reporter } from '../events/reporter.js';
 import type { Activities } from '../locks/activities.js';
 import type { Flight } from '../locks/flight.js';
+import type { FillSpan } from './span.js';
 
 /** The second argument passed to a batch filler. */
 export interface ManyContext {
@@ -31,6 +32,7 @@ interface Taken {
  * once. Keys that join later, because the filler of another node has failed, need another call.
  */
 export class Batch<V> {
+  readonly span: FillSpan | undefined;
   readonly #undecided: Set<string>;
   readonly #filler: ManyFiller<V>;
   readonly #activities: Activities;
@@ -38,10 +40,17 @@ export class Batch<V> {
   #taken: Taken[] = [];
   #reported: unknown;
 
-  constructor(keys: Iterable<string>, filler: ManyFiller<V>, activities: Activities, reporter: Reporter) {
+  constructor(
+    keys: Iterable<string>,
+    filler: ManyFiller<V>,
+    activities: Activities,
+    reporter: Reporter,
+    span: FillSpan | undefined,
+  ) {
+    this.span = span;
     this.#reporter = reporter;
     this.#undecided = new Set(keys);
-    this.#filler = filler;
+    this.#filler = span?.around(filler) ?? filler;
     this.#activities = activities;
   }
 

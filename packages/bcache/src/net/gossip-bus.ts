@@ -3,15 +3,18 @@ import { lan, listenAddresses, type Member, type Seeker, Serf } from '@dcache/se
 import { type Bus, type BusHandlers, type BusMember, type BusStats, busProtocol, minProtocol } from '../bus/bus.js';
 import { CacheError } from '../errors.js';
 import { withTimeout } from '../time/wait.js';
-import { endpointOf, readHostPort } from './endpoint.js';
+import { endpointOf } from './endpoint.js';
 import { frame } from './frame.js';
 import type { Identity } from './handshake.js';
 import { joinFault, type PeerFault } from './join-fault.js';
 import { Link } from './link.js';
 import { Listener } from './listener.js';
 import type { ResolvedNetwork } from './options.js';
+import { OwnPool } from './own-pool.js';
+import { onFirstFree, readListen, withPort } from './port-range.js';
 import { FormerMembers, searchOnce, slowMs } from './search.js';
 import { startFault } from './start-fault.js';
+import { incarnationTag, portTag, protocolTag, startedMsOf, startOf } from './tags.js';
 
 export interface GossipBusOptions extends ResolvedNetwork {
   readonly node: string;
@@ -35,11 +38,6 @@ const startMs = 2_100;
 /** How long `stop` waits for a search, which introduces restarted nodes to the members that stay. */
 const introduceMs = 250;
 
-/** Tags that a member announces: the port of its streams, its incarnation, and the version of its messages. */
-const portTag = 'bcache_port';
-const incarnationTag = 'bcache_inc';
-const protocolTag = 'bcache_protocol';
-
 /** Members are found by Serf's gossip. Messages use one TCP stream in each direction between two members. */
 export class GossipBus implements Bus {
   readonly #options: GossipBusOptions;
@@ -52,6 +50,8 @@ export class GossipBus implements Bus {
   #isStopped = false;
   #seeker: Seeker | undefined;
   readonly #former: FormerMembers;
+  readonly #pool: OwnPool;
+  readonly #ports: readonly number[];
   #hasHadPeers = false;
   /** Number of running searches. */
   #searches = 0;
@@ -66,6 +66,8 @@ export class GossipBus implements Bus {
     this.#options = options;
     this.#clock = options.clock;
     this.#former = new FormerMembers(options.clock);
+    this.#ports = readListen(options.listen).ports;
+    this.#pool = new OwnPool(options.peers, this.#ports.length > 1, () => this.#running);
     this.#listener = new Listener({
       own: this.#own,
       tls: options.tls,
@@ -88,8 +90,8 @@ export class GossipBus implements Bus {
     handlers.searching?.(true);
     try {
       // A name such as localhost has several addresses. Gossip announces the first one.
-      const [host] = await listenAddresses(readHostPort(this.#options.listen)!.host);
-      const port = await this.#listener.listen(host!, this.#options.streamPort);
+      const [host] = await listenAddresses(readListen(this.#options.listen).host);
+      const port = await this.#listener.listen(host!, this.#options.streamPort, this.#ports);
       this.#streamPort = port;
       this.#running = await this.#gossip(port);
     } catch (error) {
@@ -99,17 +101,39 @@ export class GossipBus implements Bus {
     await this.#join(this.#running);
   }
 
-  async #gossip(port: number): Promise<Serf> {
-    const { node, listen, advertise, incarnation, cluster, keyring, logger } = this.#options;
+  /** Call it when the cache contains data. */
+  onData(): void {
+    this.#pool.onData();
+  }
+
+  /** The given peers, and the other ports of the `listen` range. */
+  get #listed(): string[] {
+    const { address } = this.#running!;
+    const range = this.#ports.length > 1 ? this.#ports.map((port) => withPort(address, port)) : [];
+    return [...this.#options.peers, ...range.filter((other) => other !== address)];
+  }
+
+  #gossip(port: number): Promise<Serf> {
+    return onFirstFree(this.#options.listen, (bind) => this.#gossipOn(bind, port));
+  }
+
+  async #gossipOn(bind: string, port: number): Promise<Serf> {
+    const { node, advertise, incarnation, cluster, keyring, logger } = this.#options;
     const serf = new Serf({
       ...lan(),
       // The two sides of a healed partition should find each other within seconds.
       reconnectIntervalMs: 5_000,
       leavePropagateDelayMs: 300,
       name: node,
-      bind: listen,
+      bind,
       ...(advertise && { advertise }),
-      tags: { [portTag]: String(port), [incarnationTag]: incarnation, [protocolTag]: String(busProtocol) },
+      tags: {
+        [portTag]: String(port),
+        [incarnationTag]: incarnation,
+        [protocolTag]: String(busProtocol),
+        ...this.#pool.tags,
+      },
+      poolRule: this.#pool,
       label: `bcache/${cluster}`,
       startOf: (tags) => startOf(tags.get(incarnationTag)),
       // Nodes of version 0.1.0 require this.
@@ -143,7 +167,7 @@ export class GossipBus implements Bus {
     const others = [...this.#links.values()].map(({ member }) => member);
     const { node, incarnation } = this.#options;
     const { address } = serf;
-    const streams = `${address.slice(0, address.lastIndexOf(':'))}:${this.#streamPort}`;
+    const streams = withPort(address, this.#streamPort);
     const own = { id: node, address, streams, protocol: busProtocol, startedMs: startedMsOf(incarnation) };
     return [own, ...others];
   }
@@ -159,17 +183,21 @@ export class GossipBus implements Bus {
   }
 
   search(): void {
-    if (this.#hasHadPeers) this.#searchAt([...this.#options.peers, ...this.#former.addresses]);
+    this.#pool.isClosing = true;
+    if (this.#hasHadPeers) this.#searchAt(this.#former.addresses, this.#listed);
   }
 
-  #searchAt(addresses: readonly string[]): void {
+  #searchAt(former: readonly string[], listed: readonly string[] = []): void {
     const isMissing = (address: string): boolean =>
       !this.#isStopped &&
       this.#former.addresses.includes(address) &&
       !this.members().some((member) => member.address === address);
     const end = this.#beginSearch();
+    const search = (addresses: readonly string[], checksPool: boolean): Promise<void> =>
+      searchOnce(this.#running!, this.#clock, addresses, { isMissing, checksPool });
+    const unlisted = former.filter((address) => !listed.includes(address));
     // It rejects if gossip has stopped.
-    this.#lastSearch = searchOnce(this.#running!, this.#clock, addresses, isMissing).then(end, end);
+    this.#lastSearch = Promise.all([search(listed, false), search(unlisted, true)]).then(end, end);
   }
 
   /** The returned function ends the search. */
@@ -254,6 +282,7 @@ export class GossipBus implements Bus {
     const link = new Link({
       own: this.#own,
       peer: member.name,
+      peerIncarnation: member.tags.get(incarnationTag),
       host: member.address,
       port,
       tls: this.#options.tls,
@@ -317,10 +346,11 @@ export class GossipBus implements Bus {
     const own = new Set<string>();
     const faults = new Map<string, PeerFault>();
     const end = this.#beginSearch();
-    this.#seeker = serf.seek(peers, {
+    this.#seeker = serf.seek(this.#listed, {
       repeatMs,
       slowMs,
       onAllTried: () => {
+        this.#pool.onResolved(peers.flatMap((peer) => this.#seeker!.endpointsOf(peer)));
         if (this.#links.size === 0 && faults.size > 0)
           this.#report('join', new CacheError('join-failed', joinFault(faults)));
         end();
@@ -332,6 +362,8 @@ export class GossipBus implements Bus {
         else own.delete(address);
       },
       onFault: (address, fault, reason) => {
+        // Most ports of a range are unused.
+        if (reason === 'not-listening' && !peers.includes(address)) return;
         faults.set(address, { text: fault, reason });
         logger.info({ address, fault }, 'a peer did not answer; the node tries again');
       },
@@ -344,7 +376,7 @@ export class GossipBus implements Bus {
         faults.get(address) ?? { text: `${address} did not answer within ${startMs} ms`, reason: 'no-answer' },
       ]),
     );
-    this.#report('join', new CacheError('join-failed', joinFault(reasons)));
+    if (reasons.size > 0) this.#report('join', new CacheError('join-failed', joinFault(reasons)));
   }
 
   /** Reports an error once, and not after each attempt. */
@@ -353,15 +385,4 @@ export class GossipBus implements Bus {
     this.#reported.set(about, error.message);
     this.#handlers.error(error, peer);
   }
-}
-
-/** An incarnation is the time of the start in milliseconds, and 8 random bits. */
-function startedMsOf(incarnation: string | undefined): number {
-  return Math.floor((startOf(incarnation) ?? 0) / 256);
-}
-
-/** The incarnation that a node announces ascends with each of its starts. */
-function startOf(incarnation: string | undefined): number | undefined {
-  const start = Number.parseInt(incarnation ?? '', 36);
-  return Number.isNaN(start) ? undefined : start;
 }

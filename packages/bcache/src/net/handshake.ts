@@ -89,15 +89,19 @@ export function readAnswer(
   expectedNode: string,
   hello: { readonly bytes: Uint8Array; readonly key: Uint8Array | undefined; readonly nonce: Uint8Array },
   bytes: Uint8Array,
+  expectedIncarnation?: string,
 ): { readonly proof: Uint8Array; readonly streamKey: Buffer | undefined } {
   const reader = new ByteReader(bytes);
   if (reader.u8() !== 0) throw refusal(`it refused this node: ${reader.text().slice(0, 200)}`);
   const node = reader.text();
-  reader.text();
+  const incarnation = reader.text();
   const nonce = reader.bytes();
   const proof = reader.bytes();
   reader.end();
   if (node !== expectedNode) throw refusal(`'${node}' answered where '${expectedNode}' was dialled`);
+  // The new process may belong to another pool. If not, gossip announces it.
+  if (incarnation !== (expectedIncarnation ?? incarnation))
+    throw new CacheError('unreachable', `another process with the id '${node}' has taken over its address`);
   if (hello.key === undefined) return { proof: noProof, streamKey: undefined };
   if (!sameBytes(proof, prove(hello.key, 'server', hello.bytes, node, nonce)))
     throw refusal('its proof does not match the key');

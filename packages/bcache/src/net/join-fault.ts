@@ -19,10 +19,14 @@ const remedies: Readonly<Record<JoinReason, string>> = {
 /** Reasons for which the first node of a cluster finds no other one. */
 const expected: readonly (JoinReason | undefined)[] = ['not-listening', 'unresolved', 'no-answer'];
 
+/** A port range would otherwise fill the message. */
+const maxReasons = 8;
+
 /** The message of `join-failed`. `faults` has the reason for each address of `peers`. */
 export function joinFault(faults: ReadonlyMap<string, PeerFault>): string {
   const found = [...faults.values()].map(({ reason }) => remedies[reason ?? 'closed']);
   const reasons = [...faults].map(([address, { text }]) => (text.includes(address) ? text : `${address}: ${text}`));
+  if (reasons.length > maxReasons) reasons.push(`and ${reasons.splice(maxReasons).length} more addresses`);
   const isExpected = [...faults.values()].every(({ reason }) => expected.includes(reason));
   if (isExpected) found.push('If this is the first node, there is nothing to do.');
   return `no other node was found, so this one works alone and continues to search. Tried ${reasons.join('; ')}. ${[...new Set(found)].join(' ')}`;

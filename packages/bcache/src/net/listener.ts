@@ -29,7 +29,7 @@ const maxStrangers = 64;
 /** Accepts the streams of peers. On each one, a peer sends its messages. */
 export class Listener {
   readonly #options: ListenerOptions;
-  readonly #server: Server;
+  #server: Server;
   readonly #sockets = new Set<Socket>();
   /** The stream of each peer. A new stream replaces the old one. */
   readonly #peers = new Map<string, Socket>();
@@ -39,17 +39,30 @@ export class Listener {
 
   constructor(options: ListenerOptions) {
     this.#options = options;
+    this.#server = this.#createServer();
+  }
+
+  #createServer(): Server {
     const onSocket = (socket: Socket): void => this.#accept(socket);
-    const { tls } = options;
-    this.#server =
+    const { tls } = this.#options;
+    const server =
       tls === undefined
         ? createServer(onSocket)
         : createTlsServer({ ...tls, requestCert: true, rejectUnauthorized: true }, onSocket);
-    this.#server.on('tlsClientError', () => this.refusals++);
+    return server.on('tlsClientError', () => this.refusals++);
   }
 
-  /** Returns the port. */
-  listen(host: string, port: number): Promise<number> {
+  /** Returns the port. If the system chooses it, it is not one of the `reserved` ports. */
+  async listen(host: string, port: number, reserved: readonly number[] = []): Promise<number> {
+    const bound = await this.#bind(host, port);
+    if (port !== 0 || !reserved.includes(bound)) return bound;
+    // Keep the port until the system has chosen another one.
+    const unwanted = this.#server;
+    this.#server = this.#createServer();
+    return this.listen(host, port, reserved).finally(() => unwanted.close());
+  }
+
+  #bind(host: string, port: number): Promise<number> {
     return new Promise((resolve, reject) => {
       this.#server.once('error', reject);
       // Otherwise, workers of node:cluster would share the port, and receive each other's peers.

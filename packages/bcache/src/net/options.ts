@@ -4,11 +4,13 @@ import { Keyring } from '@dcache/serf';
 import { checkInteger, checkKnown, checkWellFormed } from '../arguments/argument.js';
 import { readHostPort } from './endpoint.js';
 import type { TlsMaterial } from './listener.js';
+import { expandRange, readListen } from './port-range.js';
 
 export interface NetworkOptions {
   /**
    * Address to listen on for UDP and TCP, as `host:port`. Port 0 selects a free port, and host 0.0.0.0 listens on all
-   * interfaces. By default, the cache is local and has no peers.
+   * interfaces. With a port range, such as `127.0.0.1:12345-12360`, the node uses the first free port and treats the
+   * other ports as peers. By default, the cache is local and has no peers.
    */
   readonly listen?: string | undefined;
   /** An alias for `listen`, matching the original Go library. */
@@ -18,9 +20,9 @@ export interface NetworkOptions {
   /** TCP port for replication streams. Nodes advertise it to each other automatically. Default 0: a free port. */
   readonly streamPort?: number | undefined;
   /**
-   * Addresses of one or more other nodes, as `host:port`. If you omit the port, the `listen` port is used. Each address
-   * is retried until it responds, and the remaining nodes are discovered through gossip. Requires `listen`. Default
-   * none.
+   * Addresses of one or more other nodes, as `host:port` or with a port range. If you omit the port, the `listen` port
+   * or range is used. Each address is retried until it responds, and the remaining nodes are discovered through gossip.
+   * Requires `listen`. Default none.
    */
   readonly peers?: readonly string[] | null | undefined;
   /** Cluster name. Nodes with a different cluster name are rejected. Default `'bcache'`. */
@@ -79,17 +81,17 @@ export function resolveNetwork(options: NetworkOptions, hasBus: boolean): Resolv
     throw new ArgumentError('listen and bus are both given; with a bus nothing listens, so give one of them');
   const checked = listen === undefined ? undefined : checkListen(listen);
   if (!Array.isArray(peers)) throw new ArgumentError(`peers takes an array of host:port, got ${show(peers)}`);
+  const ports = checked === undefined ? [] : readListen(checked).ports;
   const resolved = {
     listen: checked,
     advertise: advertise === undefined ? undefined : checkAddress('advertise', advertise, true),
     streamPort: checkInteger('streamPort', streamPort, 0, 65_535),
-    peers: Array.from(peers, (peer: unknown) =>
-      checkAddress('peers', peer, checked !== undefined && !/:0$/.test(checked)),
-    ),
+    peers: Array.from(peers, (peer: unknown) => expandPeer(peer, ports)).flat(),
     cluster: checkCluster(cluster),
     keyring: keyring === undefined ? undefined : checkKeyring(keyring),
     tls: tls === undefined ? undefined : checkTls(tls),
   };
+  if (ports.length > 1) checkSharedOptions(resolved);
   if (checked !== undefined) return resolved;
   for (const name of needListen) {
     if (options[name] === undefined || (name === 'peers' && peers.length === 0)) continue;
@@ -107,7 +109,7 @@ export function resolveNetwork(options: NetworkOptions, hasBus: boolean): Resolv
  * this by accident. Use `0.0.0.0` for that.
  */
 function checkListen(listen: unknown): string {
-  const parsed = typeof listen === 'string' ? readHostPort(listen) : undefined;
+  const parsed = typeof listen === 'string' ? readHostPort(expandRange('listen', listen)[0]!) : undefined;
   if (parsed?.port === undefined)
     throw new ArgumentError(`listen takes host:port such as '192.168.0.1:12345' or '[::1]:12345', got ${show(listen)}`);
   if (parsed.host === '')
@@ -115,6 +117,23 @@ function checkListen(listen: unknown): string {
       `listen takes host:port, got ${show(listen)}: '127.0.0.1:${parsed.port}' is this machine alone, '0.0.0.0:${parsed.port}' all its addresses`,
     );
   return listen as string;
+}
+
+/** Returns the addresses of one entry of `peers`. `ports` are the `listen` ports. */
+function expandPeer(peer: unknown, ports: readonly number[]): string[] {
+  return expandRange('peers', peer).flatMap((given) => {
+    const address = checkAddress('peers', given, (ports[0] ?? 0) > 0);
+    const usesRange = ports.length > 1 && readHostPort(address)!.port === undefined;
+    return usesRange ? ports.map((port) => `${address}:${port}`) : [address];
+  });
+}
+
+/** All processes on a port range have the same options, so no other option may name a single port. */
+function checkSharedOptions({ streamPort, advertise }: ResolvedNetwork): void {
+  const reason = 'if listen is a port range, because each process needs its own port';
+  if (streamPort !== 0) throw new ArgumentError(`streamPort must be omitted ${reason}; got ${streamPort}`);
+  if (advertise !== undefined && readHostPort(advertise)!.port !== undefined)
+    throw new ArgumentError(`advertise must be a host without a port ${reason}; got ${show(advertise)}`);
 }
 
 /** Checks the address of a node. If the port may be omitted, it is that of `listen`. */

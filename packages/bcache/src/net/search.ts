@@ -40,13 +40,14 @@ export async function searchOnce(
   serf: Serf,
   clock: Clock,
   addresses: readonly string[],
-  isMissing: (address: string) => boolean,
+  { isMissing, checksPool }: { readonly isMissing: (address: string) => boolean; readonly checksPool: boolean },
 ): Promise<void> {
   const found: string[] = [];
   await new Promise<void>((resolve) => {
     const seeker = serf.seek(addresses, {
       tryMs: returnMs,
       slowMs,
+      checksPool,
       onFound: (address, who) => void (who === 'other' && found.push(address)),
       onAllTried: () => {
         seeker.stop();

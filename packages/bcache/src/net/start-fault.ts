@@ -1,4 +1,5 @@
 import { CacheError } from '../errors.js';
+import { readListen } from './port-range.js';
 
 /** Reasons why a node cannot listen, and what to do. */
 const remedies: Readonly<Record<string, string>> = {
@@ -19,6 +20,12 @@ export function startFault(
   const { code, message } = error;
   if (typeof code !== 'string') return error;
   const isTaken = code === 'EADDRINUSE' || code === 'address-in-use';
+  if (isTaken && readListen(listen).ports.length > 1) {
+    const advice = 'Use a larger range: during a reload, both the old and the new processes need a port';
+    return new CacheError('address-in-use', `cannot listen on ${listen}: all ports are in use. ${advice}`, {
+      cause: error,
+    });
+  }
   const streams = streamPort === 0 ? '' : ` (streams on port ${streamPort})`;
   const remedy =
     remedies[code] ?? (code === 'io' ? remedies[(error.cause as NodeJS.ErrnoException)?.code ?? ''] : undefined);

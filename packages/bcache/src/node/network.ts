@@ -56,8 +56,9 @@ export class Network {
   }
 
   async start(handlers: NetworkHandlers): Promise<void> {
-    const { events, reporter } = this.#host;
-    await this.#bus?.start({
+    const { events, reporter, peerId, options } = this.#host;
+    const { cluster, maxQueueBytes, clock } = options;
+    const busHandlers: BusHandlers = {
       message: (from, bytes) => handlers.message(from, bytes),
       peers: (ids) => {
         this.peers = ids;
@@ -82,7 +83,8 @@ export class Network {
         if (error instanceof CacheError && error.code === 'duplicate-id') handlers.duplicate(error);
         reporter.report(error);
       },
-    });
+    };
+    await this.#bus?.start(busHandlers, { id: peerId, cluster, maxQueueBytes, clock });
   }
 
   /** All living members, this node first. */
@@ -93,6 +95,11 @@ export class Network {
 
   stats(): BusStats {
     return this.#bus?.stats() ?? noStats;
+  }
+
+  /** Call it when the cache contains data. */
+  onData(): void {
+    if (this.#bus instanceof GossipBus) this.#bus.onData();
   }
 
   /** Sends to one member, or to all. */

@@ -61,7 +61,7 @@ test('load continues after ten seconds if the peers do not respond', async () =>
   const first = await createCache({ bus: hub.bus('first'), clock });
   await first.set('k', 1).save(file);
   const { cache, loaded } = await loadEarly(hub, clock, file);
-  clock.pass(10_000);
+  clock.pass(5_000);
   assert.equal(await loaded, 1);
   for (const node of [cache, first]) await node.close({ timeout: 0 });
 });

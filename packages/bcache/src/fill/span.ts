@@ -1,0 +1,69 @@
+import { type Clock, findTracing, spanKey, type TraceContext, type TraceSpan } from '@dcache/base';
+import { CacheError } from '../errors.js';
+
+type Tracing = NonNullable<ReturnType<typeof findTracing>>;
+
+/** `SpanStatusCode.ERROR`. */
+const errorStatus = 2;
+
+/**
+ * The OpenTelemetry span of a fill, including its wait for another node and for the second tier. The keys of a batch
+ * share one span. It contains no keys, values or error messages.
+ */
+export class FillSpan {
+  readonly #tracing: Tracing;
+  readonly #parent: TraceContext;
+  readonly #clock: Clock;
+  #span: TraceSpan | undefined;
+  #startedMs = 0;
+  #keys = 0;
+  #running = 0;
+
+  /** Returns undefined unless the caller runs within a span. The new span starts with the first `begin`. */
+  static ofCaller(clock: Clock): FillSpan | undefined {
+    const tracing = findTracing('dcache/bcache');
+    const parent = tracing?.registry.context?.active();
+    return tracing && parent?.getValue(spanKey) ? new FillSpan(tracing, parent, clock) : undefined;
+  }
+
+  private constructor(tracing: Tracing, parent: TraceContext, clock: Clock) {
+    this.#tracing = tracing;
+    this.#parent = parent;
+    this.#clock = clock;
+  }
+
+  /** Call it once for each key, followed by `end`. */
+  begin(isBackground: boolean): void {
+    if (this.#running++ === 0) {
+      const attributes = { 'bcache.fill.background': isBackground, 'bcache.fill.local': false };
+      this.#span = this.#tracing.tracer.startSpan('bcache fill', { attributes }, this.#parent);
+      this.#startedMs = this.#clock.monotonicMs();
+      this.#keys = 0;
+    }
+    this.#keys++;
+    if (!isBackground) this.#span?.setAttribute('bcache.fill.background', false);
+  }
+
+  /** Makes the spans that `filler` creates children of this span. */
+  around<A extends unknown[], T>(filler: (...args: A) => T): (...args: A) => T {
+    return (...args) => {
+      const span = this.#span;
+      if (span === undefined) return filler(...args);
+      const waitMs = this.#clock.monotonicMs() - this.#startedMs;
+      span.setAttributes({ 'bcache.fill.local': true, 'bcache.fill.wait_ms': waitMs });
+      return this.#tracing.registry.context!.with(this.#parent.setValue(spanKey, span), () => filler(...args));
+    };
+  }
+
+  fail(error: unknown): void {
+    this.#span?.setAttribute('error.type', error instanceof CacheError ? error.code : '_OTHER');
+    this.#span?.setStatus({ code: errorStatus });
+  }
+
+  end(): void {
+    if (--this.#running > 0) return;
+    this.#span?.setAttribute('bcache.fill.count', this.#keys);
+    this.#span?.end();
+    this.#span = undefined;
+  }
+}

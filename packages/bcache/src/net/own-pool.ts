@@ -1,0 +1,76 @@
+import { createHash } from 'node:crypto';
+import type { ListedMember, PoolRule, Serf } from '@dcache/serf';
+import { endpointOf } from './endpoint.js';
+import { incarnationTag } from './tags.js';
+
+/** A hash of the addresses to which a node's `peers` resolved, or one of the three values below. */
+const peersTag = 'bcache_peers';
+const unresolved = '?';
+/** A seed is a node without `peers`. */
+const emptySeed = 'empty';
+const usedSeed = 'seed';
+
+const isSeed = (tag: string | undefined): boolean => tag === emptySeed || tag === usedSeed;
+
+/**
+ * Decides whether a node at a former member's address belongs to this pool, or to another application with the same
+ * cluster name. See "Reused addresses" in docs/design/bcache.md.
+ */
+export class OwnPool implements PoolRule {
+  /** Set when this node closes. */
+  isClosing = false;
+  readonly #peers: readonly string[];
+  readonly #serf: () => Serf | undefined;
+  #tag: string;
+
+  constructor(peers: readonly string[], hasRange: boolean, serf: () => Serf | undefined) {
+    this.#peers = peers;
+    this.#serf = serf;
+    this.#tag = peers.length === 0 && !hasRange ? emptySeed : unresolved;
+  }
+
+  get tags(): Record<string, string> {
+    return { [peersTag]: this.#tag };
+  }
+
+  /** Announces where `peers` lead. Host names would prove nothing, because each environment resolves them differently. */
+  onResolved(endpoints: readonly string[]): void {
+    if (endpoints.every((endpoint) => endpoint === this.#serf()?.address)) return;
+    const text = [...new Set(endpoints)].sort().join();
+    this.#announce(`#${createHash('sha256').update(text).digest('base64url').slice(0, 12)}`);
+  }
+
+  /** Call it when the cache contains data. */
+  onData(): void {
+    if (this.#tag === emptySeed && this.#serf() !== undefined) this.#announce(usedSeed);
+  }
+
+  isOwnMember({ name, tags }: ListedMember): boolean {
+    const serf = this.#serf();
+    if (serf === undefined) return false;
+    const known = serf.member(name);
+    if (known !== undefined && known.tags.get(incarnationTag) === tags.get(incarnationTag)) return true;
+    const tag = tags.get(peersTag);
+    return tag?.startsWith('#') === true && serf.members().some((member) => member.tags.get(peersTag) === tag);
+  }
+
+  mayAdopt(address: string, members: readonly ListedMember[]): boolean {
+    if (this.#peers.includes(address)) return true;
+    if (members.length !== 1) return false;
+    // Version 0.10.0 does not have the tag.
+    const tag = members[0]!.tags.get(peersTag);
+    const known = this.#serf()?.members() ?? [];
+    const former = known.filter((member) => endpointOf(member.address, member.port) === address);
+    if (isSeed(tag) && former.some(({ tags }) => isSeed(tags.get(peersTag)))) return true;
+    // Otherwise, the data would be lost.
+    const isLast = this.isClosing && known.filter(({ status }) => status === 'alive').length === 1;
+    return isLast && former.length > 0 && (tag === undefined || tag === emptySeed);
+  }
+
+  #announce(tag: string): void {
+    const serf = this.#serf()!;
+    this.#tag = tag;
+    // It rejects if gossip has stopped.
+    serf.setTags(new Map(serf.tags).set(peersTag, tag)).catch(() => {});
+  }
+}

@@ -1,0 +1,15 @@
+/** Tags that a member announces: the port of its streams, its incarnation, and the version of its messages. */
+export const portTag = 'bcache_port';
+export const incarnationTag = 'bcache_inc';
+export const protocolTag = 'bcache_protocol';
+
+/** An incarnation is the time of the start in milliseconds, and 8 random bits. */
+export function startedMsOf(incarnation: string | undefined): number {
+  return Math.floor((startOf(incarnation) ?? 0) / 256);
+}
+
+/** The incarnation that a node announces ascends with each of its starts. */
+export function startOf(incarnation: string | undefined): number | undefined {
+  const start = Number.parseInt(incarnation ?? '', 36);
+  return Number.isNaN(start) ? undefined : start;
+}

@@ -1,0 +1,62 @@
+import { equalBytes } from '@dcache/base';
+import { sameEndpoint } from './core/members.js';
+import type { Alive, Endpoint, NodeRow, Tags } from './core/message.js';
+import type { SerfCore } from './core/serf.js';
+import { describe } from './host.js';
+import { decodeTags } from './wire/codec.js';
+
+/** A member as another node lists it. */
+export interface ListedMember {
+  readonly name: string;
+  readonly tags: Tags;
+}
+
+/** The application's rule for telling its own pool from other pools that have the same label and key. */
+export interface PoolRule {
+  /** Whether the name and tags alone prove that a member belongs to this pool. */
+  isOwnMember(member: ListedMember): boolean;
+  /** Whether to merge with the node at `address`, although none of the `members` that it lists is an own member. */
+  mayAdopt(address: string, members: readonly ListedMember[]): boolean;
+}
+
+/** Limits the connections that unverified announcements can open. */
+const maxChecks = 64;
+
+/**
+ * Prevents accidental merges. After a member has stopped, a process of another pool can get its address. That process
+ * then receives our gossip and reconnection attempts, and either would merge the two pools.
+ */
+export class PoolGuard {
+  readonly #core: SerfCore;
+  readonly #rule: PoolRule;
+  readonly #check: (to: Endpoint) => Promise<void>;
+  readonly #checking = new Set<string>();
+
+  /** `check` exchanges the state with a node, if `accepts` approves of its members. It must not reject. */
+  constructor(core: SerfCore, rule: PoolRule, check: (to: Endpoint) => Promise<void>) {
+    this.#core = core;
+    this.#rule = rule;
+    this.#check = check;
+  }
+
+  /** Whether the node that has sent this member list belongs to this pool. */
+  accepts(from: Endpoint, rows: readonly NodeRow[]): boolean {
+    const members = rows.map(({ name, meta }) => ({ name, tags: decodeTags(meta) }));
+    return members.some((member) => this.#rule.isOwnMember(member)) || this.#rule.mayAdopt(describe(from), members);
+  }
+
+  /** Whether to process an announcement from a packet. If not, the announced node is asked directly. */
+  admits(claim: Alive): boolean {
+    const record = this.#core.record(claim.node);
+    if (record !== undefined && equalBytes(record.meta, claim.meta)) return true;
+    // This member must refute the announcements of its own earlier run.
+    if (sameEndpoint(claim, this.#core.endpoint)) return claim.node === this.#core.self.name;
+    if (this.#rule.isOwnMember({ name: claim.node, tags: decodeTags(claim.meta) })) return true;
+    const address = describe(claim);
+    if (!this.#checking.has(address) && this.#checking.size < maxChecks) {
+      this.#checking.add(address);
+      void this.#check(claim).then(() => this.#checking.delete(address));
+    }
+    return false;
+  }
+}
