@@ -19,6 +19,7 @@ if (!Number.isInteger(number) || number < 1 || !Number.isInteger(port)) {
 }
 
 const cache = await createCache({
+  cluster: 'example',
   listen: `${host}:${port}`,
   peers: number === 1 ? [] : [`${host}:${port - 1}`],
   peerId: `server${number}`,

@@ -25,6 +25,7 @@ const libraries = {
   'bcache-keyv': built('bcache/dist/adapters/keyv.js'),
   'bcache-fastify': built('bcache/dist/adapters/fastify.js'),
   'bcache-next': built('bcache/dist/adapters/next.js'),
+  'bcache-redis': built('bcache/dist/adapters/redis.js'),
   'bcache-rate-limit': built('bcache/dist/adapters/rate-limit.js'),
 };
 const programs = {
@@ -205,7 +206,7 @@ await build({ ...asCommonJs, ...testing });
 function partsOnce({ onResolve, onLoad }) {
   const files = { dcache: './server-on-demand.cjs', '@dcache/client': './client.cjs', bcache: './bcache.cjs' };
   const adapters = dirname(libraries['bcache-keyv']);
-  onResolve({ filter: /^\.\.\/(cache|api\/namespace|rate-limit\/counters)\.js$/ }, ({ importer }) =>
+  onResolve({ filter: /^\.\.\/(cache|errors|api\/namespace|rate-limit\/counters)\.js$/ }, ({ importer }) =>
     dirname(importer) === adapters ? { path: files.bcache, external: true } : undefined,
   );
   // bcache exports only this class of @dcache/base. An adapter gets its own copy of the other exports that it uses.

@@ -2,6 +2,7 @@
 // app, and two servers with connected caches serve it. Both servers must serve what one of them has rendered, fetched
 // or resized. After a revalidation on one server, both must render again. Next.js has 370 MB, so it is not a
 // dependency: this script installs it into a temporary folder, or into the folder in `INTEROP_KEEP` (see packed.mjs).
+// next-deployment.mjs then deploys a second build of each app.
 // `--quick` builds only the app of the recipe. The last line is `N passed, M failed`.
 import { spawn } from 'node:child_process';
 import { cpSync, readdirSync, readFileSync, rmSync } from 'node:fs';
@@ -9,6 +10,7 @@ import { createServer } from 'node:http';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { eventually, freePort } from '@dcache/testing';
+import { checkDeployment, deploymentFiles, keepRelease } from './next-deployment.mjs';
 import { installPacked, isInstallOnly, run, writeFiles } from './packed.mjs';
 
 /** The recipe of docs/recipes.md. */
@@ -38,7 +40,7 @@ const apps = {
   recipe: {
     'package.json': common['package.json'],
     'next.config.mjs': `import recipe from './recipe/next.config.js';
-export default { ...recipe, ${experimental} };`,
+export default { ...recipe, output: 'standalone', ${experimental} };`,
     // The files of the recipe are CommonJS.
     'recipe/package.json': '{}',
     'app/items/[id]/page.jsx': items.replace(
@@ -51,7 +53,7 @@ export default { ...recipe, ${experimental} };`,
     'next.config.mjs': `import { createRequire } from 'node:module';
 const { resolve } = createRequire(import.meta.url);
 const images = { customCacheHandler: true };
-export default { cacheMaxMemorySize: 0, cacheHandler: resolve('./isr-handler.mjs'), images, ${experimental} };`,
+export default { cacheMaxMemorySize: 0, cacheHandler: resolve('./isr-handler.mjs'), images, output: 'standalone', deploymentId: process.env.RELEASE, ${experimental} };`,
     'isr-handler.mjs': `import { nextIsrCacheHandler } from 'dcache/bcache/next';
 const { CACHE_LISTEN: listen, CACHE_PEERS: peer } = process.env;
 export default nextIsrCacheHandler({ listen, peers: peer ? [peer] : [], maxBytes: '64mb' });`,
@@ -97,8 +99,7 @@ try {
       rmSync(join(folder, 'recipe/app'), { recursive: true });
     }
     writeFiles(folder, files);
-    // All workers get the same listen address, as from the environment of an app.
-    run('npx', ['next', 'build'], folder, { CACHE_LISTEN: buildAddress, NEXT_TELEMETRY_DISABLED: '1' });
+    const v1 = build(name, 'v1');
     const workers = renderers();
     say(`${workers.size} workers rendered the pages`, workers.size > 1);
     const both = [await start()];
@@ -109,6 +110,7 @@ try {
       await checkImages(...both);
     }
     for (const { process: server } of both) server.kill('SIGKILL');
+    await checkDeployment({ v1, v2: build(name, 'v2') }, launch, say);
   }
 } finally {
   for (const server of servers) server.kill('SIGKILL');
@@ -116,6 +118,16 @@ try {
 }
 console.log(`${passed} passed, ${failed} failed`);
 process.exit(failed > 0 ? 1 : 0);
+
+function build(name, version) {
+  writeFiles(folder, deploymentFiles(version, name === 'recipe'));
+  // All workers get the same listen address, as from the environment of an app.
+  const env = { CACHE_LISTEN: buildAddress, NEXT_TELEMETRY_DISABLED: '1', BUILD_TOKEN: '1', RELEASE: version };
+  const output = run('sh', ['-c', 'npx next build 2>&1'], folder, env);
+  if (/warning/i.test(output)) console.log(output);
+  say(`${version} builds without a warning`, !/warning/i.test(output));
+  return keepRelease(folder);
+}
 
 /** The ids of the processes that rendered pages during the build. */
 function renderers() {
@@ -165,15 +177,24 @@ async function checkImages(first, other) {
 }
 
 async function start(peer = '') {
-  const port = await freePort();
   const address = `127.0.0.1:${await freePort()}`;
-  const bin = join(folder, 'node_modules/next/dist/bin/next');
-  const own = { CACHE_LISTEN: address, CACHE_PEERS: peer, DATA_URL: dataUrl, NEXT_TELEMETRY_DISABLED: '1' };
-  const env = { ...process.env, ...own };
-  const args = [bin, 'start', '--hostname', '127.0.0.1', '--port', String(port)];
-  const child = spawn(process.execPath, args, { cwd: folder, env, stdio: ['ignore', 'ignore', 'inherit'] });
+  const args = [join(folder, 'node_modules/next/dist/bin/next'), 'start', '--hostname', '127.0.0.1'];
+  return { ...(await launch(args, folder, { CACHE_LISTEN: address, CACHE_PEERS: peer, RELEASE: 'v1' })), address };
+}
+
+async function launch(args, cwd, own) {
+  const port = await freePort();
+  const env = {
+    ...process.env,
+    ...own,
+    PORT: port,
+    HOSTNAME: '127.0.0.1',
+    DATA_URL: dataUrl,
+    NEXT_TELEMETRY_DISABLED: '1',
+  };
+  const child = spawn(process.execPath, args, { cwd, env, stdio: ['ignore', 'ignore', 'inherit'] });
   servers.push(child);
-  const server = { port, address, process: child };
+  const server = { port, process: child };
   await eventually('Next.js answers', () => page(server));
   return server;
 }

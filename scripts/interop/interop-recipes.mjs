@@ -1,15 +1,17 @@
 // Runs the recipes of docs/recipes.md as their readers do: with the installed package, in a temporary folder. The
 // recipe for Next.js runs in interop-next.mjs, because Next.js is large. Exits 1 if a recipe fails.
-// `--quick` runs only those that need no other framework than Express.
-import { spawn } from 'node:child_process';
+// `--quick` runs only those that need no other framework than Express. Other arguments select recipes by name.
+import { execFile, spawn } from 'node:child_process';
 import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { dirname, join, resolve } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
 import { eventually, freePort } from '@dcache/testing';
 import { parseAllDocuments } from 'yaml';
 import { installPacked, isInstallOnly, run } from './packed.mjs';
+import { underRequests } from './under-requests.mjs';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '../..');
 const isQuick = process.argv.includes('--quick');
@@ -55,10 +57,12 @@ const recipes = {
   express,
   cluster,
   kubernetes,
-  ...(!isQuick && { fastify, nestjs, pm2, jest, vite, vitest, redisTests }),
+  ...(!isQuick && { fastify, nestjs, pm2, redis, jest, vite, vitest, redisTests }),
 };
+const chosen = process.argv.filter((argument) => Object.hasOwn(recipes, argument));
 let failed = 0;
 for (const [name, recipe] of Object.entries(recipes)) {
+  if (chosen.length > 0 && !chosen.includes(name)) continue;
   try {
     await recipe();
     console.log(`pass  ${name}`);
@@ -88,7 +92,11 @@ async function express() {
   });
   const limit = (await two.ask('/products/1')).headers.get('ratelimit');
   expect(/^"100-in-1min"; r=\d+; t=\d+$/.test(limit), `the limit is ${limit}`);
-  await Promise.all([one.end(), two.end()]);
+  edit('express/server.mjs', 'limit: 100', 'limit: 200');
+  edit('express/database.mjs', 'Teapot', 'Cup');
+  const [next] = await deploy([one, two], '/products/1');
+  expect((await (await next.ask('/products/1/views', { method: 'POST' })).json()).views > 3, 'the views are kept');
+  expect((await next.ask('/products/1')).headers.get('ratelimit').includes('200-in'), 'the new version runs');
 }
 
 async function fastify() {
@@ -103,7 +111,9 @@ async function fastify() {
   // Fastify refuses requests that begin after SIGTERM, so only the body of this one comes later.
   const begin = 'DELETE /reports HTTP/1.1\r\nHost: a\r\nContent-Type: application/json\r\nContent-Length: 2\r\n\r\n';
   const open = { begin, rest: '{}', isBusy: false };
-  await Promise.all([one.end(open), two.end(open)]);
+  edit('fastify/server.mjs', 'max: 100', 'max: 200');
+  const [next] = await deploy([one, two], '/reports/2025', open);
+  expect((await next.ask('/reports/1')).headers.get('x-ratelimit-limit') === '200', 'the new version runs');
 }
 
 async function nestjs() {
@@ -112,38 +122,89 @@ async function nestjs() {
   const user = await (await one.ask('/users/7')).text();
   expect(/"id":"7"/.test(user), `the user is ${user}`);
   await eventually('the other server has the user', async () => (await (await two.ask('/users/7')).text()) === user);
-  await Promise.all([one.end(), two.end()]);
+  edit('nestjs/dist/main.js', 'loaded by', 'read by');
+  await shows((await deploy([one, two], '/users/7'))[0], '/users/8', /read by/);
   run('npx', ['vitest', 'run', '--root', join(examples, 'nestjs')], folder);
 }
 
+async function redis() {
+  const { startRedis } = await import(join(root, 'packages/server/dist/solo/testing.js'));
+  const server = await startRedis();
+  const servers = await Promise.all([0, 1].map(() => serve('redis/server.mjs', { PORT: 0, REDIS_URL: server.url })));
+  edit('redis/server.mjs', 'made by', 'built by');
+  await shows((await deploy(servers, '/page'))[0], '/new', /built by/);
+}
+
 async function cluster() {
-  const env = { PORT: await freePort(), CACHE_PORT: await freePort({ count: 3 }), INSTANCES: 3 };
-  const primary = start('cluster/cluster.mjs', env);
-  await sharePages(env.PORT, 3);
+  const site = await workerSite();
+  const primary = start('cluster/cluster.mjs', { ...site.env, INSTANCES: 2 });
+  const old = await site.workers(2);
+  site.change('second');
+  await underRequests(site.request, async (drain) => {
+    for (const [index, pid] of old.entries()) {
+      await drain();
+      process.kill(pid, 'SIGTERM');
+      await site.workers(index + 1, 'second');
+    }
+  });
   await end(primary);
 }
 
 async function pm2() {
-  const env = { PORT: await freePort(), CACHE_PORT: await freePort({ count: 4 }), PM2_HOME: join(folder, 'pm2') };
-  const bin = join(folder, 'node_modules/pm2/bin/pm2-runtime');
-  const runtime = start(bin, env, ['cluster/ecosystem.config.cjs']);
-  await sharePages(env.PORT, 4);
-  await end(runtime);
+  const site = await workerSite();
+  const env = {
+    ...process.env,
+    ...site.env,
+    PM2_HOME: join(folder, 'pm2'),
+    PM2_DISCRETE_MODE: 'true',
+    PM2_DISABLE_VERSION_CHECK: 'true',
+  };
+  const bin = join(folder, 'node_modules/pm2/bin/pm2');
+  const command = (...args) => promisify(execFile)(process.execPath, [bin, ...args], { cwd: examples, env });
+  try {
+    await command('start', 'cluster/ecosystem.config.cjs');
+    await site.workers(4);
+    site.change('reloaded');
+    await underRequests(site.request, async () => {
+      await command('reload', 'server');
+      await site.workers(4, 'reloaded');
+      await command('scale', 'server', '6');
+      await site.workers(6, 'reloaded');
+      await command('scale', 'server', '2');
+    });
+    const [pid] = await site.workers(2);
+    site.change('restarted');
+    process.kill(pid, 'SIGKILL');
+    await site.workers(1, 'restarted');
+  } finally {
+    await command('kill');
+  }
 }
 
-/** What one process made, all of them serve. */
-async function sharePages(port, processes) {
-  const seen = new Set();
-  const made = new Set();
-  await eventually('all processes serve', async () => {
+/** Observes the workers of the cluster recipe. All of them must serve the page that the first one made. */
+async function workerSite() {
+  const first = await freePort({ count: 8 });
+  const env = { PORT: await freePort(), CACHE_LISTEN: `127.0.0.1:${first}-${first + 7}` };
+  const makers = new Set();
+  const request = async () => {
     // Each connection can reach another process.
-    const answer = await fetch(`http://127.0.0.1:${port}/page`, { headers: { connection: 'close' } });
-    const [, maker, server] = /made by (\d+), served by (\d+)/.exec(await answer.text());
-    made.add(maker);
-    seen.add(server);
-    return seen.size === processes;
-  });
-  expect(made.size === 1, `the page was made by ${[...made]}`);
+    const options = { headers: { connection: 'close' }, signal: AbortSignal.timeout(10_000) };
+    const response = await fetch(`http://127.0.0.1:${env.PORT}/page`, options);
+    const [, maker, version, pid] = /made by (\d+), (\w+) by (\d+)/.exec(await response.text());
+    makers.add(maker);
+    return { version, pid: Number(pid) };
+  };
+  const workers = async (count, wanted) => {
+    const pids = new Set();
+    await eventually(`${count} workers serve`, async () => {
+      const { version, pid } = await request();
+      if (version === (wanted ?? version)) pids.add(pid);
+      return pids.size === count;
+    });
+    expect(makers.size === 1, `the page was made once, not by ${[...makers]}`);
+    return [...pids];
+  };
+  return { env, request, workers, change: (version) => edit('cluster/server.mjs', /\}, \w+ by/, `}, ${version} by`) };
 }
 
 /** The manifest on this machine: a pod is a process with an address of its own. */
@@ -171,7 +232,8 @@ async function kubernetes() {
     await eventually('the pod is ready', async () => (await server.ask(path)).status === 200);
   const page = await (await servers[0].ask('/page')).text();
   for (const server of servers) await shows(server, '/page', new RegExp(`^${page}$`));
-  await Promise.all(servers.map((server) => server.end()));
+  edit(join('kubernetes', file), 'made by', 'built by');
+  await shows((await deploy(servers, '/page'))[0], '/new', /built by/);
 }
 
 async function jest() {
@@ -179,19 +241,15 @@ async function jest() {
 }
 
 async function vite() {
-  const edit = (name, from, to) => {
-    const path = join(examples, 'vite', name);
-    writeFileSync(path, readFileSync(path, 'utf8').replace(from, to));
-  };
   const [one, two] = await pair('vite/server.mjs');
   for (const server of [one, two]) await shows(server, '/', /^Hello, visitor \d+$/);
-  edit('page.mjs', 'Hello', 'Welcome');
-  edit('cache.mjs', /$/, "cache.increment('visits', 1000);\n");
+  edit('vite/page.mjs', 'Hello', 'Welcome');
+  edit('vite/cache.mjs', /$/, "cache.increment('visits', 1000);\n");
   await shows(one, '/', /^Welcome, visitor \d{4}$/);
   // The increment of the other server arrives as well.
   await shows(two, '/', /^Welcome, visitor [2-9]\d{3}$/);
   // Without the recipe, the error leads to it.
-  edit('cache.mjs', '??=', '=');
+  edit('vite/cache.mjs', '??=', '=');
   await shows(one, '/', /see "Vite and other development servers" in docs\/recipes.md/);
 }
 
@@ -207,6 +265,33 @@ async function redisTests() {
   run('npx', ['jest', '--rootDir', tests, '--testMatch', '**/jest.test.cjs'], folder);
   run('npx', ['mocha', join(tests, 'mocha.test.mjs')], folder);
   run('/usr/bin/python3', [join(tests, 'test_counter.py')], folder);
+}
+
+function edit(file, from, to) {
+  const path = join(examples, file);
+  writeFileSync(path, readFileSync(path, 'utf8').replace(from, to));
+}
+
+/** Replaces the servers one at a time, and returns the new servers. The cached response for `path` must never change. */
+async function deploy(old, path, openRequest) {
+  const serving = [...old];
+  const cached = await (await old[0].ask(path)).text();
+  const request = async (count) => {
+    // Many clients, so that none reaches its rate limit.
+    const headers = { 'x-forwarded-for': `10.0.0.${count % 250}` };
+    const text = await (await serving[count % serving.length].ask(path, { headers })).text();
+    expect(text === cached, `${text} is ${cached}`);
+  };
+  await underRequests(request, async (drain) => {
+    for (const server of old) {
+      serving.shift();
+      await drain();
+      await server.end(openRequest);
+      serving.push(await server.restart());
+    }
+  });
+  for (const index of serving.keys()) await request(index);
+  return serving;
 }
 
 /** Two servers that find each other. */
@@ -231,6 +316,7 @@ async function serve(file, env) {
   });
   return {
     ask: (path, options) => fetch(`http://127.0.0.1:${port}${path}`, options),
+    restart: () => serve(file, env),
     end: (request) => endInUse(child, port, request),
   };
 }

@@ -1,4 +1,4 @@
-// Starts server.mjs once for each number, and again if it ends: node cluster.mjs
+// Runs several copies of server.mjs, and replaces any that exit: node cluster.mjs
 import cluster from 'node:cluster';
 import { fileURLToPath } from 'node:url';
 
@@ -6,13 +6,8 @@ const { INSTANCES = '4' } = process.env;
 cluster.setupPrimary({ exec: fileURLToPath(new URL('./server.mjs', import.meta.url)) });
 let isEnding = false;
 
-function start(number) {
-  const worker = cluster.fork({ INSTANCES, NODE_APP_INSTANCE: number });
-  worker.once('exit', () => {
-    if (!isEnding) setTimeout(() => start(number), 100);
-  });
-}
-for (let number = 0; number < Number(INSTANCES); number++) start(number);
+for (let i = 0; i < Number(INSTANCES); i++) cluster.fork();
+cluster.on('exit', () => setTimeout(() => isEnding || cluster.fork(), 100));
 
 process.once('SIGTERM', () => {
   isEnding = true;

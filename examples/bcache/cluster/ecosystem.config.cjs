@@ -7,7 +7,8 @@ module.exports = {
       script: 'server.mjs',
       exec_mode: 'cluster',
       instances: 4,
-      env: { INSTANCES: 4 },
+      // During a reload, PM2 waits this long for a new process before it stops the old process.
+      listen_timeout: 30_000,
       // server.mjs ends its requests and leaves the cache within this time.
       kill_timeout: 10_000,
     },

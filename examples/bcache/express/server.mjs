@@ -7,8 +7,9 @@ import express from 'express';
 import { rateLimit } from 'express-rate-limit';
 import { findProduct, saveProduct } from './database.mjs';
 
-const { PORT = '3000', CACHE_LISTEN = '127.0.0.1:12345', CACHE_PEERS = '' } = process.env;
+const { PORT = '3000', CACHE_CLUSTER = 'shop', CACHE_LISTEN = '127.0.0.1:12345', CACHE_PEERS = '' } = process.env;
 const cache = await createCache({
+  cluster: CACHE_CLUSTER,
   listen: CACHE_LISTEN,
   peers: CACHE_PEERS.split(',').filter((peer) => peer !== ''),
   maxBytes: '256mb',

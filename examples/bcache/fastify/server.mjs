@@ -6,11 +6,12 @@ import { fastifyBcache } from 'dcache/bcache/fastify';
 import { fastifyRateLimitStore, rateLimitHeaders } from 'dcache/bcache/rate-limit';
 import fastify from 'fastify';
 
-const { PORT = '3000', CACHE_LISTEN = '127.0.0.1:12345', CACHE_PEERS = '' } = process.env;
+const { PORT = '3000', CACHE_CLUSTER = 'shop', CACHE_LISTEN = '127.0.0.1:12345', CACHE_PEERS = '' } = process.env;
 // The address of the proxy in front of the server. Without it all clients have this address.
 const server = fastify({ trustProxy: '127.0.0.1' });
 
 await server.register(fastifyBcache, {
+  cluster: CACHE_CLUSTER,
   listen: CACHE_LISTEN,
   peers: CACHE_PEERS.split(',').filter((peer) => peer !== ''),
   maxBytes: '256mb',

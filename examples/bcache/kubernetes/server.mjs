@@ -2,9 +2,10 @@
 import { createServer } from 'node:http';
 import { createCache } from 'dcache/bcache';
 
-const { PORT = '3000', POD_IP, POD_NAME, CACHE_PEERS, CACHE_KEY } = process.env;
+const { PORT = '3000', CACHE_CLUSTER = 'shop', POD_IP, POD_NAME, CACHE_PEERS, CACHE_KEY } = process.env;
 const host = POD_IP.includes(':') ? `[${POD_IP}]` : POD_IP; // IPv6
 const cache = await createCache({
+  cluster: CACHE_CLUSTER,
   peerId: POD_NAME,
   listen: `${host}:12345`,
   streamPort: 12346,
@@ -22,7 +23,7 @@ cache.ready().then(() => {
 const server = createServer(async (request, response) => {
   // A new pod gets requests when it has the data of the others.
   if (request.url === '/ready') response.writeHead(isReady ? 200 : 503).end();
-  else response.end(await cache.getOrSet(request.url, () => `made by ${POD_NAME}`, { ttl: '1m' }));
+  else response.end(await cache.getOrSet(request.url, () => `made by ${POD_NAME}`, { ttl: '1h' }));
 });
 server.listen(Number(PORT), () => console.log(`listening on port ${server.address().port}`));
 

@@ -3,7 +3,7 @@ import { Controller, Get, Global, Module, type OnApplicationShutdown, Param } fr
 import { NestFactory } from '@nestjs/core';
 import { Cache, createCache } from 'dcache/bcache';
 
-const { PORT = '3000', CACHE_LISTEN = '127.0.0.1:12345', CACHE_PEERS = '' } = process.env;
+const { PORT = '3000', CACHE_CLUSTER = 'shop', CACHE_LISTEN = '127.0.0.1:12345', CACHE_PEERS = '' } = process.env;
 
 /** Provides one cache for the whole application. Its class is its token. */
 @Global()
@@ -12,7 +12,11 @@ const { PORT = '3000', CACHE_LISTEN = '127.0.0.1:12345', CACHE_PEERS = '' } = pr
     {
       provide: Cache,
       useFactory: () =>
-        createCache({ listen: CACHE_LISTEN, peers: CACHE_PEERS.split(',').filter((peer) => peer !== '') }),
+        createCache({
+          cluster: CACHE_CLUSTER,
+          listen: CACHE_LISTEN,
+          peers: CACHE_PEERS.split(',').filter((peer) => peer !== ''),
+        }),
     },
   ],
   exports: [Cache],

@@ -2,7 +2,7 @@
 module.exports = {
   // Functions and components with 'use cache'.
   cacheComponents: true,
-  cacheHandlers: { default: require.resolve('./cache-handler.js') },
+  cacheHandlers: { default: require.resolve('./cache-handler.js'), remote: require.resolve('./cache-handler.js') },
   // Prerendered pages, the results of `fetch`, and images.
   cacheHandler: require.resolve('./page-cache-handler.js'),
   images: { customCacheHandler: true },

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { systemClock } from '@dcache/base';
 import { until } from '@dcache/testing';
 import type { Bus, BusHandlers } from '#src/bus/bus.js';
 
@@ -11,7 +12,7 @@ export interface Heard {
   peers: readonly string[];
 }
 
-export async function listen(bus: Bus): Promise<Heard> {
+export async function listen(bus: Bus, id = 'a'): Promise<Heard> {
   const heard: Heard = { bus, messages: [], connected: new Set(), peers: [] };
   const handlers: BusHandlers = {
     message: (from, bytes) => heard.messages.push(`${from}: ${Buffer.from(bytes).toString()}`),
@@ -23,7 +24,7 @@ export async function listen(bus: Bus): Promise<Heard> {
     member: () => {},
     error: () => {},
   };
-  await bus.start(handlers);
+  await bus.start(handlers, { id, cluster: 'test', maxQueueBytes: 16 << 20, clock: systemClock });
   return heard;
 }
 
@@ -37,7 +38,11 @@ export function testBus(name: string, make: () => Promise<((id: string) => Promi
   }, async () => {
     const open = await make();
     assert.ok(!(open instanceof Error));
-    const all = [await listen(await open('a')), await listen(await open('b')), await listen(await open('c'))];
+    const all = [
+      await listen(await open('a'), 'a'),
+      await listen(await open('b'), 'b'),
+      await listen(await open('c'), 'c'),
+    ];
     const [a, b, c] = all as [Heard, Heard, Heard];
     await until('all can send to all', () => all.every(({ connected }) => connected.size === 2));
     assert.deepEqual(

@@ -140,7 +140,7 @@ function testNextHandler(name: string, make: () => Promise<NextCacheHandler>): v
 
   test(`${name}: an expired, broken or uncacheable entry is a miss`, async () => {
     const handler = await make();
-    await handler.set('due', Promise.resolve(entry('old', { timestamp: Date.now() - 61_000 })));
+    await handler.set('due', Promise.resolve(entry('old', { timestamp: Date.now() - 3_601_000 })));
     assert.equal(await handler.get('due', []), undefined);
     await handler.set('kept', Promise.resolve(entry('kept')));
     const failing = (): ReadableStream<Uint8Array> =>

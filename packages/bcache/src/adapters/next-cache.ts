@@ -1,30 +1,70 @@
-import type { Known } from '@dcache/base';
+import { createHash } from 'node:crypto';
 import { Namespace } from '../api/namespace.js';
-import { createCache } from '../cache.js';
-import { type NetworkOptions, networkNames } from '../net/options.js';
+import { type Duration, exactMs } from '../arguments/duration.js';
+import { Cache } from '../cache.js';
+import { networkNames } from '../net/options.js';
 import type { CacheOptions } from '../options.js';
+import { NextTags } from './next-tags.js';
 
 /** An existing cache, or the options for a new one. */
 export type NextCacheSource = Namespace<unknown> | CacheOptions;
 
-/** The caches by their options. An application has two handlers, which share one cache. */
-const opened = new WeakMap<CacheOptions, Promise<Namespace<unknown>>>();
+export interface NextCache {
+  readonly cache: Namespace<unknown>;
+  readonly tags: NextTags;
+  /** Resolves when the revalidations of the other servers have arrived, or after a few seconds. */
+  readonly synced: Promise<void>;
+}
 
-const network: Known<NetworkOptions> = networkNames;
+/** An application has two handlers, which share one cache. */
+const opened = new WeakMap<NextCacheSource, Promise<NextCache>>();
 
-/**
- * Returns the cache for a handler. `next build` and `next dev` load the handler in several workers, which cannot all
- * listen on the same address and end soon. So there, each process has its own cache without a network.
- */
-export function openNextCache(source: NextCacheSource): Promise<Namespace<unknown>> {
-  if (source instanceof Namespace) return Promise.resolve(source);
-  const known = opened.get(source);
-  if (known !== undefined) return known;
-  const isWorker = process.env['NEXT_PHASE'] === 'phase-production-build' || process.env['IS_NEXT_WORKER'] === 'true';
-  const options = isWorker ? Object.entries(source).filter(([name]) => !(name in network)) : Object.entries(source);
-  const opening = createCache(Object.fromEntries(options)).then((cache) => cache.namespace('next'));
+/** The entries of a build expire if no server reads them for this long. That removes the entries of retired builds. */
+const idleMs = 7 * 86_400_000;
+const maxPlainKeyLength = 512;
+
+/** Whether this process is a worker of `next build` or `next dev`. */
+export function isNextWorker(): boolean {
+  return process.env['NEXT_PHASE'] === 'phase-production-build' || process.env['IS_NEXT_WORKER'] === 'true';
+}
+
+/** Returns the cache for a handler. Workers are short-lived and must not use the site's data, so their cache is local. */
+export function openNextCache(source: NextCacheSource): Promise<NextCache> {
+  const opening = opened.get(source) ?? open(source);
   // The callers of the handler receive this error.
   opening.catch(() => {});
   opened.set(source, opening);
   return opening;
+}
+
+async function open(source: NextCacheSource): Promise<NextCache> {
+  if (source instanceof Namespace) return { cache: source, tags: new NextTags(source), synced: Promise.resolve() };
+  const local = Object.entries(source).filter(([name]) => !(name in networkNames || name === 'bus'));
+  let tags!: NextTags;
+  const root = await Cache.open(isNextWorker() ? Object.fromEntries(local) : source, (cache) => {
+    tags = new NextTags(cache.namespace('next'));
+  });
+  return { cache: root.namespace('next'), tags, synced: root.ready({ timeout: '5s' }).catch(() => {}) };
+}
+
+/** Next.js's keys contain URLs and function arguments, so they can exceed the cache's limit. */
+export function shortKey(key: string): string {
+  return key.length <= maxPlainKeyLength ? key : digestOf(key);
+}
+
+export function digestOf(text: string): string {
+  return createHash('sha256').update(text).digest('hex');
+}
+
+/** Returns the TTL for an entry that belongs to one build. */
+export function idleTtl(expiresAtMs: number): Duration {
+  return exactMs(Math.max(0, Math.min(expiresAtMs - Date.now(), idleMs)));
+}
+
+/** Extends the TTL of an entry that is still in use, at most once a day. */
+export function renew<V>(entries: Namespace<V>, key: string, expiresAtMs: number): void {
+  const leftMs = entries.ttl(key) ?? idleMs;
+  // The margin allows for clock differences between servers.
+  const expiresEarly = leftMs < expiresAtMs - Date.now() - 3_600_000;
+  if (expiresEarly && leftMs < idleMs - 86_400_000) entries.touch(key, idleTtl(expiresAtMs));
 }

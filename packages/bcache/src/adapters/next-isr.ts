@@ -1,39 +1,10 @@
 import { createRequire } from 'node:module';
 import { exactMs } from '../arguments/duration.js';
-import { type NextCacheSource, openNextCache } from './next-cache.js';
-import { NextTags } from './next-tags.js';
+import { NextBuild, type NextSetup } from './next-build.js';
+import { type NextCache, type NextCacheSource, openNextCache } from './next-cache.js';
+import { type CacheControl, type Kept, type NextContext, type NextValue, toKept } from './next-entry.js';
+import { NextPages, pageTag } from './next-pages.js';
 import { toNextMs } from './next-time.js';
-
-/** How long Next.js treats an entry as fresh, and how long it may serve the entry at all, in seconds. */
-interface CacheControl {
-  readonly revalidate: number | false;
-  readonly expire?: number | undefined;
-}
-
-/**
- * A page, the response of a route, an image, or the result of `fetch`, in the format of Next.js. Null for a missing
- * page.
- */
-type NextValue = {
-  readonly kind: string;
-  readonly headers?: Readonly<Record<string, unknown>> | undefined;
-  readonly revalidate?: number | undefined;
-  readonly tags?: readonly string[] | undefined;
-};
-
-/** The additional arguments of `get` and `set`. */
-interface NextContext {
-  readonly tags?: readonly string[];
-  readonly softTags?: readonly string[];
-  readonly cacheControl?: CacheControl;
-}
-
-interface Kept {
-  readonly lastModified: number;
-  readonly value: NextValue | null;
-  readonly tags: readonly string[];
-  readonly cacheControl?: CacheControl;
-}
 
 /** An entry in the format that Next.js expects. */
 export interface NextIsrEntry {
@@ -50,12 +21,9 @@ export interface NextIsrCacheHandler {
   resetRequestCache(): void;
 }
 
-/** The header in which Next.js stores the tags of a page. */
-const tagsHeader = 'x-next-cache-tags';
-
 /**
  * Returns a class to use as `cacheHandler` in next.config.js. It caches ISR pages, routes, images and `fetch` results.
- * All servers share these entries, and revalidating a tag or path on one server revalidates it everywhere.
+ * Servers of the same build share pages and routes. All servers share the other entries, and all revalidations.
  *
  * ```ts
  * // isr-handler.mjs
@@ -64,48 +32,43 @@ const tagsHeader = 'x-next-cache-tags';
  *
  * Next.js creates one instance per request. All instances share the same cache.
  */
-export function nextIsrCacheHandler(
-  source: NextCacheSource,
-): new (context?: {
-  readonly revalidatedTags?: readonly string[];
-}) => NextIsrCacheHandler {
-  const stores = openNextCache(source).then((cache) => ({
-    entries: cache.namespace<Kept>('isr'),
-    tags: new NextTags(cache),
-  }));
+export function nextIsrCacheHandler(source: NextCacheSource): new (context?: NextSetup) => NextIsrCacheHandler {
+  const stores = openNextCache(source).then((next) => ({ ...next, entries: next.cache.namespace<Kept>('isr') }));
   stores.catch(() => {});
+  const builds = new Map<string | undefined, NextPages>();
+  const pagesOf = (next: NextCache, setup: NextSetup): NextPages => {
+    if (!builds.has(setup.serverDistDir)) builds.set(setup.serverDistDir, new NextPages(next, new NextBuild(setup)));
+    return builds.get(setup.serverDistDir)!;
+  };
 
   return class BcacheIsrHandler implements NextIsrCacheHandler {
-    /** The tags that this request has revalidated. */
-    readonly #revalidated: readonly string[];
+    readonly #setup: NextSetup;
 
-    constructor(context: { readonly revalidatedTags?: readonly string[] } = {}) {
-      this.#revalidated = context.revalidatedTags ?? [];
+    constructor(setup: NextSetup = {}) {
+      this.#setup = setup;
     }
 
     async get(cacheKey: string, context: NextContext = {}): Promise<NextIsrEntry | null> {
-      const { entries, tags } = await stores;
-      const kept = entries.get(cacheKey);
+      const next = await stores;
+      // The kind is optional. Only the keys of pages start with a slash.
+      const isPage = context.kind === undefined ? cacheKey.startsWith('/') : !isData(context.kind);
+      const kept = isPage
+        ? await pagesOf(next, this.#setup).get(this.#setup, cacheKey, context)
+        : next.entries.get(cacheKey);
       if (kept === undefined) return null;
       const all = [...kept.tags, ...(context.tags ?? []), ...(context.softTags ?? [])];
-      const state = tags.judge(all, kept.lastModified);
-      if (state === 'expired' || all.some((tag) => this.#revalidated.includes(tag))) return null;
+      if (isPage) all.push(pageTag(cacheKey));
+      const state = next.tags.judge(all, kept.builtMs ?? kept.lastModified);
+      if (state === 'expired' || all.some((tag) => this.#setup.revalidatedTags?.includes(tag))) return null;
       return state === 'stale' ? aged(kept) : entryOf(kept);
     }
 
     async set(cacheKey: string, data: unknown, context: NextContext = {}): Promise<void> {
-      const { entries } = await stores;
-      const value = data as NextValue | null;
-      const header = value?.headers?.[tagsHeader];
-      const tags = [
-        ...(context.tags ?? []),
-        ...(value?.tags ?? []),
-        ...(typeof header === 'string' ? header.split(',') : []),
-      ];
-      const { cacheControl } = context;
-      const kept = { lastModified: Date.now(), value, tags, ...(cacheControl === undefined ? {} : { cacheControl }) };
-      const expire = cacheControl?.expire;
-      entries.set(cacheKey, kept, expire === undefined ? {} : { ttl: exactMs(expire * 1000) });
+      const next = await stores;
+      const kept = toKept(data as NextValue | null, context, Date.now());
+      if (!isData(kept.value?.kind)) return pagesOf(next, this.#setup).set(this.#setup, cacheKey, kept);
+      const expire = context.cacheControl?.expire;
+      next.entries.set(cacheKey, kept, expire === undefined ? {} : { ttl: exactMs(expire * 1000) });
     }
 
     async revalidateTag(tags: string | string[], durations?: { expire?: number }): Promise<void> {
@@ -117,9 +80,15 @@ export function nextIsrCacheHandler(
   };
 }
 
+/** Whether entries of this kind are independent of the build. */
+function isData(kind: string | undefined): boolean {
+  return kind === 'FETCH' || kind === 'IMAGE';
+}
+
 /** Returns a copy, because Next.js changes the entry. */
 function entryOf({ lastModified: wallMs, value, cacheControl }: Kept): NextIsrEntry {
-  const lastModified = toNextMs(wallMs);
+  // The image optimizer uses the wall clock.
+  const lastModified = value?.kind === 'IMAGE' ? wallMs : toNextMs(wallMs);
   const own = value === null ? null : { ...value, ...(value.headers && { headers: { ...value.headers } }) };
   return { lastModified, value: own, ...(cacheControl && { cacheControl }) };
 }

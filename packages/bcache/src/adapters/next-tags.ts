@@ -8,18 +8,52 @@ interface TagState {
   readonly expiredMs: number;
 }
 
+/** A record that determines whether a prerendered page is still valid. */
+interface Mark {
+  readonly atMs: number;
+  readonly state?: TagState;
+}
+
+const maxMarks = 50_000;
+const forever = Number.POSITIVE_INFINITY;
+
 /** The tags that a Next.js application has revalidated on any server. */
 export class NextTags {
   readonly #states: Namespace<TagState>;
+  /** Prerendered files are never evicted, so these records have their own limit. The oldest are evicted first. */
+  readonly #marks: Namespace<Mark>;
+  #horizon = { ms: 0, untilEvictions: 0 };
 
   constructor(cache: Namespace<unknown>) {
     // Each read of an entry also reads its tags. So with `lru`, a tag is not evicted before its entries.
-    this.#states = cache.namespace<TagState>('tags');
+    this.#states = cache.namespace<TagState>('tags', { ttl: forever });
+    this.#marks = cache.namespace<Mark>('marks', { ttl: forever, maxKeys: maxMarks });
+  }
+
+  /** Records the time of an event on all servers. */
+  mark(name: string, atMs: number): void {
+    this.#marks.set(name, { atMs });
+  }
+
+  markedAt(name: string): number | undefined {
+    return this.#marks.peek(name)?.atMs;
+  }
+
+  /** Whether all revalidations since `fromMs` are still known. */
+  remembers(fromMs: number): boolean {
+    const { keys, evictions } = this.#marks.stats();
+    if (keys < maxMarks) return true;
+    if (evictions >= this.#horizon.untilEvictions) {
+      // Treat the oldest tenth as forgotten, so that the result stays valid for many evictions.
+      const times = Float64Array.from(this.#marks.keys(), (name) => this.markedAt(name) ?? 0).sort();
+      this.#horizon = { ms: times[maxMarks / 10]!, untilEvictions: evictions + maxMarks / 20 };
+    }
+    return fromMs > this.#horizon.ms;
   }
 
   /** The state of an entry that was created at `fromMs` and has these tags. */
   judge(tags: readonly string[], fromMs: number): 'fresh' | 'stale' | 'expired' {
-    const states = [...this.#states.getMany(tags).values()];
+    const states = this.#statesOf(tags);
     const now = Date.now();
     // In the same millisecond, the order is unknown. Rendering an entry once too often is safe.
     if (states.some(({ expiredMs }) => expiredMs <= now && expiredMs >= fromMs)) return 'expired';
@@ -28,22 +62,26 @@ export class NextTags {
 
   /** The last time at which one of the tags expired, or 0. */
   lastExpired(tags: readonly string[]): number {
-    return [...this.#states.getMany(tags).values()].reduce((last, { expiredMs }) => Math.max(last, expiredMs), 0);
+    return this.#statesOf(tags).reduce((last, { expiredMs }) => Math.max(last, expiredMs), 0);
   }
 
   /**
    * Without durations, entries with these tags expire at once. With them, entries are stale from now on, and expire
    * after `expire` seconds.
    */
-  revalidate(tags: readonly string[], durations: { expire?: number } | undefined): void {
-    const now = Date.now();
+  revalidate(tags: readonly string[], durations: { expire?: number } | undefined, atMs: number = Date.now()): void {
     for (const tag of tags) {
-      const { staleMs, expiredMs } = this.#states.get(tag) ?? { staleMs: 0, expiredMs: 0 };
-      if (durations === undefined) this.#states.set(tag, { staleMs, expiredMs: now });
-      else {
-        const { expire } = durations;
-        this.#states.set(tag, { staleMs: now, expiredMs: expire === undefined ? expiredMs : now + expire * 1000 });
-      }
+      const { staleMs = 0, expiredMs = 0 } = this.#statesOf([tag])[0] ?? {};
+      const state =
+        durations === undefined
+          ? { staleMs, expiredMs: atMs }
+          : { staleMs: atMs, expiredMs: durations.expire === undefined ? expiredMs : atMs + durations.expire * 1000 };
+      this.#states.set(tag, state);
+      this.#marks.set(`tag:${tag}`, { atMs, state });
     }
+  }
+
+  #statesOf(tags: readonly string[]): TagState[] {
+    return tags.flatMap((tag) => this.#states.get(tag) ?? this.#marks.peek(`tag:${tag}`)?.state ?? []);
   }
 }

@@ -1,7 +1,5 @@
 import type { Namespace } from '../api/namespace.js';
-import { exactMs } from '../arguments/duration.js';
-import { type NextCacheSource, openNextCache } from './next-cache.js';
-import { NextTags } from './next-tags.js';
+import { idleTtl, type NextCacheSource, openNextCache, renew, shortKey } from './next-cache.js';
 import { toNextMs, toWallMs } from './next-time.js';
 
 export type { NextCacheSource } from './next-cache.js';
@@ -34,8 +32,7 @@ interface Kept extends Omit<NextCacheEntry, 'value'> {
   readonly bytes: Uint8Array;
 }
 
-/** Maximum time to live, in seconds. Next.js uses much larger numbers for "never". */
-const longestSeconds = 10 * 365 * 86_400;
+const expiresAtMs = ({ timestamp, expire }: Kept): number => timestamp + expire * 1000;
 
 /**
  * Returns a handler for `cacheHandlers` in next.config.js. All servers share the rendered entries, and revalidating a
@@ -49,9 +46,9 @@ const longestSeconds = 10 * 365 * 86_400;
  * You can also pass an existing cache as `source`, but `next build` workers cannot open a cache that listens on a port.
  */
 export function nextCacheHandler(source: NextCacheSource): NextCacheHandler {
-  const stores = openNextCache(source).then((cache) => ({
+  const stores = openNextCache(source).then(({ cache, tags }) => ({
     entries: cache.namespace<Kept>('entries'),
-    tags: new NextTags(cache),
+    tags,
   }));
   stores.catch(() => {});
   const pending = new Map<string, Promise<void>>();
@@ -60,12 +57,13 @@ export function nextCacheHandler(source: NextCacheSource): NextCacheHandler {
     async get(cacheKey, softTags) {
       await pending.get(cacheKey);
       const { entries, tags } = await stores;
-      const kept = entries.get(cacheKey);
-      if (kept === undefined) return undefined;
-      const now = Date.now();
-      if (now > kept.timestamp + kept.revalidate * 1000) return undefined;
+      const key = shortKey(cacheKey);
+      const kept = entries.get(key);
+      // After `revalidate`, Next.js serves the entry and refreshes it in the background.
+      if (kept === undefined || Date.now() >= expiresAtMs(kept)) return undefined;
       const state = tags.judge([...kept.tags, ...softTags], kept.timestamp);
       if (state === 'expired') return undefined;
+      renew(entries, key, expiresAtMs(kept));
       const { bytes, ...rest } = kept;
       const revalidate = state === 'stale' ? -1 : kept.revalidate;
       return { ...rest, timestamp: toNextMs(kept.timestamp), revalidate, tags: [...kept.tags], value: streamOf(bytes) };
@@ -100,8 +98,8 @@ async function keep(entries: Namespace<Kept>, cacheKey: string, pendingEntry: Pr
   try {
     const { value, ...rest } = await pendingEntry;
     const bytes = new Uint8Array(await new Response(value).arrayBuffer());
-    const ttl = exactMs(Math.min(rest.expire, longestSeconds) * 1000);
-    entries.set(cacheKey, { ...rest, timestamp: toWallMs(rest.timestamp), tags: [...rest.tags], bytes }, { ttl });
+    const kept = { ...rest, timestamp: toWallMs(rest.timestamp), tags: [...rest.tags], bytes };
+    entries.set(shortKey(cacheKey), kept, { ttl: idleTtl(expiresAtMs(kept)) });
   } catch {
     // Next.js renders the entry again when it is needed.
   }

@@ -97,7 +97,7 @@ export function resolveNetwork(options: NetworkOptions, hasBus: boolean): Resolv
     if (options[name] === undefined || (name === 'peers' && peers.length === 0)) continue;
     throw new ArgumentError(
       hasBus
-        ? `${name} and bus are both given; with a bus nothing listens, so give one of them`
+        ? `${name} and bus are both given; a bus makes and secures its own connections, so give one of them`
         : `${name} needs listen: this node's own host:port, such as '192.168.0.1:12345' ('192.168.0.1:0' takes a free port)`,
     );
   }

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { HandClock } from '@dcache/testing';
 import { MemoryHub } from '../bus/memory-bus.js';
 import { createCache } from '../cache.js';
 
@@ -59,4 +60,14 @@ test('the error for a wrong option of ready names it', async () => {
   await assert.rejects(cache.ready({ timeout: 'soon' }), { code: 'bad-argument', message: /timeout takes/ });
   await assert.rejects(cache.ready({ count: 2 } as object), { code: 'bad-argument', message: /no option "count"/ });
   await cache.close();
+});
+
+test('a new node has the data of its peer when createCache resolves', async () => {
+  const hub = new MemoryHub();
+  const clock = new HandClock();
+  const first = await createCache({ bus: hub.bus('a'), clock });
+  for (let i = 0; i < 5_000; i++) first.set(`k${i}`, i);
+  const second = await createCache({ bus: hub.bus('b'), clock });
+  assert.equal(second.stats().keys, 5_000);
+  await Promise.all([first.close(), second.close()]);
 });

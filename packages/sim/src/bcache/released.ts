@@ -2,8 +2,8 @@ import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { type Bcache, importBundle } from './bundle.js';
 
-/** Version 0.9.0. Its nodes and those of this version form one cluster during an upgrade. */
-const commit = '2b56dee2';
+/** Version 0.10.0. Its nodes and those of this version form one cluster during an upgrade. */
+const commit = 'fef6031a';
 
 const git = (...args: string[]): Buffer =>
   execFileSync('git', args, { maxBuffer: 2 ** 28, stdio: ['ignore', 'pipe', 'ignore'] });

@@ -1,0 +1,101 @@
+import { existsSync, readFileSync, statSync } from 'node:fs';
+import { mkdir, writeFile } from 'node:fs/promises';
+import { createRequire } from 'node:module';
+import { dirname, join, resolve } from 'node:path';
+import { digestOf, isNextWorker } from './next-cache.js';
+
+/** What Next.js passes to the constructor of a `cacheHandler`. */
+export interface NextSetup {
+  readonly revalidatedTags?: readonly string[];
+  readonly serverDistDir?: string;
+  readonly fs?: unknown;
+  readonly dev?: boolean;
+  readonly flushToDisk?: boolean;
+  readonly _requestHeaders?: Readonly<Record<string, unknown>>;
+}
+
+type FileCache = new (setup: object) => { get(key: string, context: object): Promise<unknown> };
+
+const fileCacheModule = 'next/dist/server/lib/incremental-cache/file-system-cache.js';
+
+/** The output of `next build` that this server runs. */
+export class NextBuild {
+  /** Empty if there is no finished build. */
+  readonly id: string = '';
+  /** Next.js writes BUILD_ID before it prerenders pages. */
+  readonly builtMs: number = 0;
+  readonly #directory: string;
+  readonly #revalidationSecret: string | undefined;
+  readonly #replaced = new Set<string>();
+  #FileCache: FileCache | null | undefined;
+
+  constructor({ serverDistDir = '', dev }: NextSetup) {
+    this.#directory = resolve(serverDistDir, '..');
+    const buildId = serverDistDir === '' || dev ? undefined : this.#read('BUILD_ID');
+    if (buildId === undefined) return;
+    // With a deployment ID, all builds have the same BUILD_ID.
+    const { config } = JSON.parse(this.#read('required-server-files.json') ?? '{}');
+    this.id = digestOf(`${buildId}:${process.env['NEXT_DEPLOYMENT_ID'] || config?.deploymentId || ''}`).slice(0, 16);
+    this.builtMs = statSync(this.#path('BUILD_ID')).mtimeMs;
+    // The location depends on the version of Next.js.
+    const props = JSON.parse(this.#read('server/preview-props.json') ?? this.#read('prerender-manifest.json') ?? '{}');
+    this.#revalidationSecret = (props.preview ?? props).previewModeId;
+  }
+
+  /** Whether the request comes from `res.revalidate()` in the Pages Router. */
+  isOnDemand({ _requestHeaders: headers }: NextSetup): boolean {
+    return this.#revalidationSecret !== undefined && headers?.['x-prerender-revalidate'] === this.#revalidationSecret;
+  }
+
+  /** Reads a prerendered page with Next.js's default handler, because the file layout changes between versions. */
+  async readPage({ fs, serverDistDir }: NextSetup, key: string, context: object): Promise<unknown> {
+    if (this.id === '' || fs === undefined || isNextWorker()) return undefined;
+    if (this.#FileCache === undefined) this.#FileCache = this.#loadFileCache();
+    if (this.#FileCache === null) return undefined;
+    return new this.#FileCache({ fs, serverDistDir, flushToDisk: false, revalidatedTags: [] }).get(key, context);
+  }
+
+  isReplaced(key: string): boolean {
+    return this.#replaced.has(key) || existsSync(this.#markerOf(key));
+  }
+
+  /** Records on disk that a prerendered page is outdated, so that it does not return after all servers restart. */
+  async setReplaced({ flushToDisk }: NextSetup, key: string): Promise<void> {
+    if (this.#replaced.has(key)) return;
+    this.#replaced.add(key);
+    if (!flushToDisk) return;
+    const marker = this.#markerOf(key);
+    try {
+      await mkdir(dirname(marker), { recursive: true });
+      await writeFile(marker, '');
+    } catch {
+      // On a read-only file system, only the running servers remember it.
+    }
+  }
+
+  #loadFileCache(): FileCache | null {
+    let reason = '';
+    for (const directory of [this.#directory, process.cwd()]) {
+      try {
+        return createRequire(`${directory}/`)(fileCacheModule).default;
+      } catch (error) {
+        reason = (error as Error).message;
+      }
+    }
+    const message = `bcache: prerendered pages will be rendered again, because this version of Next.js is not supported: ${reason}`;
+    process.emitWarning(message, { type: 'CacheWarning' });
+    return null;
+  }
+
+  #markerOf(key: string): string {
+    return this.#path(join('bcache-replaced', digestOf(key)));
+  }
+
+  #path(name: string): string {
+    return join(this.#directory, name);
+  }
+
+  #read(name: string): string | undefined {
+    return existsSync(this.#path(name)) ? readFileSync(this.#path(name), 'utf8') : undefined;
+  }
+}

@@ -1,0 +1,89 @@
+// scripts/interop/interop-next.mjs tests deployments with Next.js itself. These tests cover eviction and long times.
+
+import assert from 'node:assert/strict';
+import { mkdirSync, mkdtempSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, mock, test } from 'node:test';
+import { HandClock } from '@dcache/testing';
+import { type Cache, createCache } from '../cache.js';
+import { type NextIsrCacheHandler, nextCacheHandler, nextIsrCacheHandler } from './next.js';
+import { NextBuild } from './next-build.js';
+
+const root = mkdtempSync(join(tmpdir(), 'bcache-next-'));
+after(() => rmSync(root, { recursive: true }));
+const page = (html: string) => ({ kind: 'APP_PAGE', html, headers: { 'x-next-cache-tags': 'tag' } });
+mock.method(NextBuild.prototype, 'readPage', async (_: unknown, key: string) =>
+  key === '/built' ? { lastModified: Date.now(), value: page('prerendered') } : null,
+);
+
+function build(id: string, { deploymentId = '', builtMs = Date.now() - 60_000 } = {}): string {
+  const directory = mkdtempSync(join(root, 'build-'));
+  mkdirSync(join(directory, 'server'));
+  writeFileSync(join(directory, 'BUILD_ID'), id);
+  utimesSync(join(directory, 'BUILD_ID'), builtMs / 1000, builtMs / 1000);
+  writeFileSync(join(directory, 'required-server-files.json'), JSON.stringify({ config: { deploymentId } }));
+  return join(directory, 'server');
+}
+
+const serve = (cache: Cache, serverDistDir: string) =>
+  new (nextIsrCacheHandler(cache))({ serverDistDir, flushToDisk: true });
+const html = async (handler: NextIsrCacheHandler, key = '/built') =>
+  ((await handler.get(key, { kind: 'APP_PAGE' }))?.value as { html: string } | undefined)?.html;
+
+function evictAll(cache: Cache): void {
+  for (let i = 0; i < 20; i++) cache.set(`other${i}`, i);
+}
+
+test('only servers with the same build ID and deployment ID share pages', async () => {
+  const cache = await createCache();
+  await serve(cache, build('a')).set('/', page('a'));
+  const builds = [build('a'), build('b'), build('a', { deploymentId: '2' })];
+  assert.deepEqual(await Promise.all(builds.map((one) => html(serve(cache, one), '/'))), ['a', undefined, undefined]);
+});
+
+test('a replaced prerendered page does not return after an eviction or a restart', async () => {
+  const cache = await createCache({ maxKeys: 10 });
+  const directory = build('a');
+  const handler = serve(cache, directory);
+  assert.equal(await html(handler), 'prerendered');
+  await handler.set('/built', page('new'));
+  evictAll(cache);
+  assert.equal(await html(serve(cache, build('a'))), undefined);
+  assert.equal(await html(serve(await createCache(), directory)), undefined);
+});
+
+test('a revalidation outlasts evictions, new file times and a flood of tags, but does not affect later builds', async () => {
+  const cache = await createCache({ maxKeys: 10 });
+  const handler = serve(cache, build('a'));
+  assert.equal(await html(handler), 'prerendered');
+  await handler.revalidateTag('tag');
+  evictAll(cache);
+  const later = { builtMs: Date.now() + 3_600_000 };
+  assert.equal(await html(serve(cache, build('a', later))), undefined);
+  await handler.revalidateTag(Array.from({ length: 51_000 }, (_, i) => `tag${i}`));
+  assert.equal(await html(handler), undefined);
+  assert.equal(await html(serve(cache, build('b', later))), 'prerendered');
+});
+
+test('the pages of a retired build expire, while pages in use stay', async () => {
+  let nowMs = 0;
+  const clock = Object.assign(new HandClock(), { monotonicMs: () => nowMs, wallMs: () => 1.8e12 + nowMs });
+  const cache = await createCache({ clock });
+  const retired = serve(cache, build('a'));
+  const current = serve(cache, build('b'));
+  for (const handler of [retired, current]) await handler.set('/', page('page'));
+  for (let i = 0; i < 3; i++) {
+    nowMs += 5 * 86_400_000;
+    assert.equal(await html(current, '/'), 'page');
+  }
+  assert.equal(await html(retired, '/'), undefined);
+});
+
+test("a 'use cache' entry is served between revalidate and expire, however long its key is", async () => {
+  const handler = nextCacheHandler({});
+  const key = 'argument'.repeat(10_000);
+  const times = { stale: 0, revalidate: 60, expire: 3_600, timestamp: Date.now() - 90_000 };
+  await handler.set(key, Promise.resolve({ ...times, tags: [], value: new Response('42').body! }));
+  assert.equal(await new Response((await handler.get(key, []))?.value).text(), '42');
+});

@@ -1,0 +1,87 @@
+import type { Namespace } from '../api/namespace.js';
+import type { NextBuild, NextSetup } from './next-build.js';
+import { idleTtl, type NextCache, renew, shortKey } from './next-cache.js';
+import { type Kept, type NextContext, toKept } from './next-entry.js';
+
+const expiresAtMs = ({ lastModified, cacheControl }: Kept): number =>
+  lastModified + (cacheControl?.expire ?? Number.POSITIVE_INFINITY) * 1000;
+
+/** `res.revalidate()` renders a page without revalidating a tag. This tag carries that to the other builds. */
+export const pageTag = (cacheKey: string): string => `_bcache_${shortKey(cacheKey)}`;
+
+/**
+ * The pages and route responses of one build. They refer to the build's scripts, so other builds must not serve them.
+ * A page comes from the build's files until a server has rendered it again.
+ */
+export class NextPages {
+  readonly #build: NextBuild;
+  readonly #next: NextCache;
+  readonly #rendered: Namespace<Kept>;
+  /** Copies of files. They have their own namespace, so that a slow read cannot overwrite a newer page. */
+  readonly #copies: Namespace<Kept>;
+  /** The keys for which this process has seen a prerendered page. */
+  readonly #prerendered = new Set<string>();
+
+  constructor(next: NextCache, build: NextBuild) {
+    this.#next = next;
+    this.#build = build;
+    this.#rendered = next.cache.namespace('pages');
+    this.#copies = next.cache.namespace('prerendered');
+  }
+
+  async get(setup: NextSetup, cacheKey: string, context: NextContext): Promise<Kept | undefined> {
+    const key = this.#keyOf(cacheKey);
+    // The files must not be used before this server knows what has been revalidated.
+    if (this.#rendered.ttl(key) === undefined) await this.#next.synced;
+    const isReplaced = this.#next.tags.markedAt(`replaced:${key}`) !== undefined;
+    if (isReplaced) await this.#build.setReplaced(setup, key);
+    const kept = this.#rendered.get(key);
+    if (kept !== undefined) renew(this.#rendered, key, expiresAtMs(kept));
+    if (kept !== undefined || isReplaced) return kept;
+    // Next.js reads fewer files for a fallback.
+    const copyKey = context.isFallback ? `fallback:${key}` : key;
+    const copy = this.#copies.get(copyKey) ?? (await this.#load(setup, cacheKey, context, copyKey));
+    if (copy === undefined) return undefined;
+    this.#prerendered.add(key);
+    return copy;
+  }
+
+  async set(setup: NextSetup, cacheKey: string, kept: Kept): Promise<void> {
+    const { tags } = this.#next;
+    const key = this.#keyOf(cacheKey);
+    if (this.#build.isOnDemand(setup)) tags.revalidate([pageTag(cacheKey)], undefined, kept.lastModified - 1);
+    this.#rendered.set(key, kept, { ttl: idleTtl(expiresAtMs(kept)) });
+    if (!this.#prerendered.delete(key)) return;
+    tags.mark(`replaced:${key}`, kept.lastModified);
+    this.#copies.deleteMany([key, `fallback:${key}`]);
+    await this.#build.setReplaced(setup, key);
+  }
+
+  async #load(setup: NextSetup, cacheKey: string, context: NextContext, copyKey: string): Promise<Kept | undefined> {
+    const found = (await this.#build.readPage(setup, cacheKey, context)) as Omit<Kept, 'tags'> | null | undefined;
+    if (!found) return undefined;
+    const key = this.#keyOf(cacheKey);
+    const builtMs = this.#builtMs();
+    this.#prerendered.add(key);
+    if (this.#build.isReplaced(key) || !this.#next.tags.remembers(builtMs)) return undefined;
+    const copy = { ...toKept(found.value, found, found.lastModified), builtMs };
+    try {
+      this.#copies.set(copyKey, copy, { ttl: '1d' });
+    } catch {
+      // A page that is too large for the cache is read for each request.
+    }
+    return copy;
+  }
+
+  /** The earliest time that any server has seen for this build, because a deployment may reset file times. */
+  #builtMs(): number {
+    const { id, builtMs } = this.#build;
+    const knownMs = this.#next.tags.markedAt(`build:${id}`) ?? Number.POSITIVE_INFINITY;
+    if (builtMs < knownMs) this.#next.tags.mark(`build:${id}`, builtMs);
+    return Math.min(builtMs, knownMs);
+  }
+
+  #keyOf(cacheKey: string): string {
+    return `${this.#build.id}:${shortKey(cacheKey)}`;
+  }
+}

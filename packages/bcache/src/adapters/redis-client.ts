@@ -1,0 +1,101 @@
+import { ArgumentError } from '@dcache/base';
+
+/** An ioredis or node-redis client. */
+export interface RedisBusClient {
+  duplicate(...options: never[]): unknown;
+}
+
+/** What the bus uses of either library. */
+interface Client {
+  readonly options?: { readonly socket?: object };
+  duplicate(options: object): Client;
+  on(event: string, listener: (...args: never[]) => void): unknown;
+  connect(): Promise<unknown>;
+  subscribe(...args: unknown[]): Promise<unknown>;
+  publish(channel: string, message: Buffer): Promise<number>;
+  disconnect(): unknown;
+  destroy?(): unknown;
+}
+
+export function checkClient(client: unknown): void {
+  const has = (name: string): boolean => typeof client === 'object' && client !== null && name in client;
+  if (!['duplicate', 'publish', 'subscribe'].every(has))
+    throw new ArgumentError(
+      'the argument of redisBus must be an ioredis or node-redis client, such as new Redis(url) or createClient({ url })',
+    );
+  if (['nodes', 'masters', 'getMasterNode'].some(has))
+    throw new ArgumentError(
+      'redisBus does not support cluster clients or createSentinel. Pass a client for one server; Redis Cluster forwards messages to its other nodes',
+    );
+}
+
+/**
+ * Two connections with the settings of the application's client: one publishes, and one subscribes. They never
+ * reconnect or queue commands, so that an outage has the same effect with every library and configuration.
+ */
+export class PubSub {
+  readonly #isIoredis: boolean;
+  readonly #publisher: Client;
+  readonly #subscriber: Client;
+  readonly #onFailure: (error: Error) => void;
+  #isClosed = false;
+
+  constructor(given: RedisBusClient, onFailure: (error: Error) => void) {
+    const client = given as unknown as Client;
+    this.#isIoredis = 'publishBuffer' in client;
+    this.#onFailure = (error) => void (this.#isClosed || onFailure(error));
+    const options = this.#isIoredis
+      ? {
+          lazyConnect: true,
+          enableOfflineQueue: false,
+          retryStrategy: () => null,
+          sentinelRetryStrategy: () => null,
+          keyPrefix: '',
+        }
+      : {
+          disableOfflineQueue: true,
+          clientSideCache: undefined,
+          socket: { ...client.options?.socket, reconnectStrategy: false },
+        };
+    this.#publisher = client.duplicate(options);
+    this.#subscriber = client.duplicate(options);
+    for (const own of [this.#publisher, this.#subscriber]) {
+      own.on('error', this.#onFailure);
+      own.on('end', () => this.#onFailure(new Error('the connection was closed')));
+      // node-redis cannot cancel a connection attempt.
+      own.on('connect', () => this.#isClosed && this.close());
+    }
+  }
+
+  /** Connects and subscribes. Returns false after a failure or after `close`. */
+  async open(channels: readonly string[], onMessage: (message: Buffer) => void): Promise<boolean> {
+    const subscriber = this.#subscriber;
+    const listener = (message: Buffer): void => void (this.#isClosed || onMessage(message));
+    try {
+      await Promise.all([this.#publisher.connect(), subscriber.connect()]);
+      if (this.#isIoredis) subscriber.on('messageBuffer', (_: Buffer, message: Buffer) => listener(message));
+      await (this.#isIoredis ? subscriber.subscribe(...channels) : subscriber.subscribe(channels, listener, true));
+      return !this.#isClosed;
+    } catch (error) {
+      this.#onFailure(error as Error);
+      return false;
+    }
+  }
+
+  /** Returns the number of receivers. Never rejects. */
+  async publish(channel: string, message: Buffer): Promise<number> {
+    try {
+      return Number(await this.#publisher.publish(channel, message));
+    } catch (error) {
+      this.#onFailure(error as Error);
+      return 0;
+    }
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    // node-redis throws or rejects if the connection is already closed.
+    const end = async (own: Client): Promise<unknown> => (own.destroy ? own.destroy() : own.disconnect());
+    for (const own of [this.#publisher, this.#subscriber]) end(own).catch(() => {});
+  }
+}

@@ -1,0 +1,123 @@
+import type { Frame, Part } from './redis-frame.js';
+
+const partBytes = 256 * 1024;
+/** By default, Redis disconnects a subscriber that is 32 MB behind, or 8 MB for a minute. */
+const windowBytes = 2 * 1024 * 1024;
+/** The approximate memory of a queued message in addition to its content. */
+const overheadBytes = 256;
+/** A state transfer sends eight chunks ahead, each with at least one value, and starts over if one is lost. */
+const exemptMessages = 8;
+
+/**
+ * The send queue for one channel. Pub/sub has no flow control, so the lane splits messages into parts, and pauses until
+ * the receiver has acknowledged the earlier parts.
+ */
+export class Lane {
+  readonly #kind: Part['kind'];
+  readonly #maxBytes: number;
+  readonly #publish: (frame: Frame) => void;
+  readonly #queue: { readonly bytes: Uint8Array; readonly isExempt: boolean }[] = [];
+  #queuedBytes = 0;
+  #exempt = 0;
+  /** The number of sent bytes of the first queued message. */
+  #offset = 0;
+  /** Positions in bytes. Invariant: acknowledged <= sent. */
+  #sent = 0;
+  #probed = 0;
+  #acknowledged = 0;
+
+  constructor(kind: Part['kind'], maxBytes: number, publish: (frame: Frame) => void) {
+    this.#kind = kind;
+    this.#maxBytes = maxBytes;
+    this.#publish = publish;
+  }
+
+  get isEmpty(): boolean {
+    return this.#queue.length === 0;
+  }
+
+  /** Returns false if the queue is full. */
+  send(bytes: Uint8Array): boolean {
+    const isExempt = this.#kind === 'direct' && bytes.length > partBytes && this.#exempt < exemptMessages;
+    if (isExempt) this.#exempt++;
+    else if (this.#queuedBytes > this.#maxBytes) return false;
+    else this.#queuedBytes += bytes.length + overheadBytes;
+    this.#queue.push({ bytes, isExempt });
+    this.#drain();
+    return true;
+  }
+
+  acknowledge(position: number): void {
+    if (position <= this.#sent) this.#acknowledged = Math.max(this.#acknowledged, position);
+    this.#drain();
+  }
+
+  /** Call it periodically, because a probe or its acknowledgment can be lost. */
+  tick(): void {
+    if (!this.isEmpty) this.#probe();
+  }
+
+  #probe(): void {
+    this.#probed = this.#sent;
+    this.#publish({ kind: 'probe', position: this.#sent });
+  }
+
+  #drain(): void {
+    let done = 0;
+    while (done < this.#queue.length && this.#sent - this.#acknowledged < windowBytes) {
+      const { bytes: whole, isExempt } = this.#queue[done]!;
+      const offset = this.#offset;
+      const bytes = whole.subarray(offset, offset + partBytes);
+      this.#publish({ kind: this.#kind, position: this.#sent - offset, size: whole.length, offset, bytes });
+      this.#sent += bytes.length;
+      this.#offset += bytes.length;
+      if (this.#offset === whole.length) {
+        done++;
+        this.#offset = 0;
+        this.#sent += overheadBytes;
+        if (isExempt) this.#exempt--;
+        else this.#queuedBytes -= whole.length + overheadBytes;
+      }
+      if (this.#sent - this.#probed >= windowBytes / 4) this.#probe();
+    }
+    if (done > 0) this.#queue.splice(0, done);
+  }
+}
+
+const maxPendingBytes = 256 * 1024 * 1024;
+
+/** Reassembles the messages of all senders. A message with a missing part is dropped. */
+export class Assembler {
+  readonly #pending = new Map<string, { readonly position: number; readonly whole: Uint8Array; filled: number }>();
+  #bytes = 0;
+
+  /** Returns the message once it is complete. It has its own memory. */
+  add(instance: string, { kind, position, size, offset, bytes }: Part): Uint8Array | undefined {
+    if (bytes.length === size) return new Uint8Array(bytes);
+    const lane = instance + kind;
+    if (offset === 0) {
+      this.#drop(lane);
+      if (this.#bytes + size > maxPendingBytes) return undefined;
+      this.#bytes += size;
+      this.#pending.set(lane, { position, whole: new Uint8Array(size), filled: 0 });
+    }
+    const message = this.#pending.get(lane);
+    const isNext = message?.position === position && message.filled === offset && message.whole.length === size;
+    if (isNext) {
+      message.whole.set(bytes, offset);
+      message.filled += bytes.length;
+      if (message.filled < size) return undefined;
+    }
+    this.#drop(lane);
+    return isNext ? message.whole : undefined;
+  }
+
+  forget(instance: string): void {
+    for (const kind of ['direct', 'shared']) this.#drop(instance + kind);
+  }
+
+  #drop(lane: string): void {
+    this.#bytes -= this.#pending.get(lane)?.whole.length ?? 0;
+    this.#pending.delete(lane);
+  }
+}

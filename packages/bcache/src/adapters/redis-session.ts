@@ -1,0 +1,147 @@
+import type { BusHandlers, BusMember, BusStats } from '../bus/bus.js';
+import { CacheError } from '../errors.js';
+import type { Frame, Part } from './redis-frame.js';
+import { Assembler, Lane } from './redis-lane.js';
+
+export interface SessionSetup {
+  readonly own: BusMember;
+  readonly instance: string;
+  readonly maxQueueBytes: number;
+  readonly handlers: BusHandlers;
+  readonly stats: Record<keyof BusStats, number>;
+  /** Publishes to an instance, or to `everyone`. */
+  readonly publish: (to: string, frame: Frame) => void;
+  readonly onPeersChanged: () => void;
+}
+
+interface Peer {
+  readonly instance: string;
+  readonly member: BusMember;
+  readonly lane: Lane;
+  silentTicks: number;
+}
+
+export const everyone = 'all';
+/** A peer or connection has failed after this many silent ticks. Unlike a time limit, this tolerates our own pauses. */
+export const maxSilentTicks = 5;
+const maxPeers = 1_024;
+
+/** The members and queues of a Redis bus for the lifetime of one connection. */
+export class Session {
+  readonly #setup: SessionSetup;
+  readonly #byInstance = new Map<string, Peer>();
+  readonly #byId = new Map<string, Peer>();
+  /** Broadcasts are paced by this node's own subscription, so that a slow peer does not delay the others. */
+  readonly #shared: Lane;
+  readonly #assembler = new Assembler();
+  /** Above 0 while a newer process uses this node's ID. */
+  #replacedTicks = 0;
+
+  constructor(setup: SessionSetup) {
+    const { maxQueueBytes, instance, publish } = setup;
+    this.#setup = setup;
+    this.#shared = new Lane('shared', maxQueueBytes, (frame) =>
+      publish(frame.kind === 'probe' ? instance : everyone, frame),
+    );
+  }
+
+  get peers(): BusMember[] {
+    return Array.from(this.#byId.values(), ({ member }) => member);
+  }
+
+  get isFlushed(): boolean {
+    return this.#shared.isEmpty && [...this.#byId.values()].every(({ lane }) => lane.isEmpty);
+  }
+
+  /** Sends to one member, or to all. */
+  send(to: string | undefined, bytes: Uint8Array): void {
+    const lane = to === undefined ? this.#shared : this.#byId.get(to)?.lane;
+    if (this.#byId.size > 0 && lane?.send(bytes) === false) this.#setup.stats.overflows++;
+  }
+
+  tick(): void {
+    const { publish, own, instance } = this.#setup;
+    if (this.#replacedTicks > 0) this.#replacedTicks--;
+    publish(this.#replacedTicks > 0 ? instance : everyone, { kind: 'heartbeat', member: own });
+    this.#shared.tick();
+    for (const peer of this.#byId.values()) {
+      if (++peer.silentTicks > maxSilentTicks) this.#remove(peer, 'member-failed');
+      else peer.lane.tick();
+    }
+  }
+
+  step(from: string, frame: Frame): void {
+    if (from === this.#setup.instance) {
+      if (frame.kind === 'probe') this.#shared.acknowledge(frame.position);
+      return;
+    }
+    const peer = this.#byInstance.get(from);
+    if (peer === undefined) {
+      if ('member' in frame) this.#add(from, frame.member);
+      return;
+    }
+    peer.silentTicks = 0;
+    if ('bytes' in frame) this.#receive(peer, frame);
+    else if (frame.kind === 'join') this.#greet(peer);
+    else if (frame.kind === 'leave') this.#remove(peer, 'member-leave');
+    else if (frame.kind === 'ack') peer.lane.acknowledge(frame.position);
+    else if (frame.kind === 'probe') this.#setup.publish(from, { kind: 'ack', position: frame.position });
+  }
+
+  dropPeers(): void {
+    for (const peer of this.#byId.values()) this.#remove(peer, 'member-failed');
+  }
+
+  #receive({ instance, member }: Peer, part: Part): void {
+    const message = this.#assembler.add(instance, part);
+    try {
+      if (message !== undefined) this.#setup.handlers.message(member.id, message);
+    } catch (error) {
+      this.#setup.stats.refusals++;
+      this.#setup.handlers.error(error as Error, member.id);
+    }
+  }
+
+  #add(instance: string, member: BusMember): void {
+    const { own, handlers, maxQueueBytes, publish } = this.#setup;
+    // Of two processes with one ID, the newer process wins.
+    const isNewerThan = (other: BusMember, otherInstance: string): boolean =>
+      member.startedMs === other.startedMs ? instance > otherInstance : member.startedMs! > other.startedMs!;
+    if (member.id === own.id && isNewerThan(own, this.#setup.instance)) this.#stepAside();
+    if (member.id === own.id || this.#replacedTicks > 0) return;
+    const held = this.#byId.get(member.id);
+    if (held === undefined ? this.#byId.size >= maxPeers : !isNewerThan(held.member, held.instance)) return;
+    if (held !== undefined) this.#remove(held, 'member-failed');
+    const lane = new Lane('direct', maxQueueBytes, (frame) => publish(instance, frame));
+    const peer = { instance, member, lane, silentTicks: 0 };
+    this.#byId.set(member.id, peer);
+    this.#byInstance.set(instance, peer);
+    handlers.peers([...this.#byId.keys()]);
+    handlers.member('member-join', member);
+    this.#greet(peer);
+    this.#setup.onPeersChanged();
+  }
+
+  /** The peer ignores this node's messages until it has received a heartbeat. */
+  #greet({ instance, member }: Peer): void {
+    this.#setup.publish(instance, { kind: 'heartbeat', member: this.#setup.own });
+    this.#setup.handlers.connected(member.id);
+  }
+
+  #stepAside(): void {
+    const { own, handlers } = this.#setup;
+    const message = `another node uses the id '${own.id}'. This node works alone until it is gone; give each node its own peerId`;
+    if (this.#replacedTicks === 0) handlers.error(new CacheError('duplicate-id', message));
+    this.#replacedTicks = maxSilentTicks;
+    this.dropPeers();
+  }
+
+  #remove({ instance, member }: Peer, type: 'member-leave' | 'member-failed'): void {
+    this.#byId.delete(member.id);
+    this.#byInstance.delete(instance);
+    this.#assembler.forget(instance);
+    this.#setup.handlers.peers([...this.#byId.keys()]);
+    this.#setup.handlers.member(type, member);
+    this.#setup.onPeersChanged();
+  }
+}
