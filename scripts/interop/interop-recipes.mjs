@@ -112,8 +112,10 @@ async function fastify() {
   const begin = 'DELETE /reports HTTP/1.1\r\nHost: a\r\nContent-Type: application/json\r\nContent-Length: 2\r\n\r\n';
   const open = { begin, rest: '{}', isBusy: false };
   edit('fastify/server.mjs', 'max: 100', 'max: 200');
-  const [next] = await deploy([one, two], '/reports/2025', open);
+  const keepsReports = { ...open, begin: begin.replace('/reports', '/none') };
+  const [next] = await deploy([one, two], '/reports/2025', keepsReports);
   expect((await next.ask('/reports/1')).headers.get('x-ratelimit-limit') === '200', 'the new version runs');
+  await next.end(open);
 }
 
 async function nestjs() {

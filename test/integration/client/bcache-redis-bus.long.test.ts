@@ -17,7 +17,7 @@ const clients = {
   'node-redis': (port: number) => createClient({ url: `redis://127.0.0.1:${port}` }),
 };
 
-const node = (await Node.create('bus')).start('--bootstrap');
+const node = (await Node.create('bus')).start('--bootstrap', '--resp');
 const redis = skipRedis ? undefined : await RedisServer.create();
 after(() => Promise.all([node.stop(), redis?.remove()]));
 await eventually('dcache is ready', async () => (await http(node.rpcPort, 'GET', '/-/ready')).status === 200);

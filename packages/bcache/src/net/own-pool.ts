@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
+import { isIP } from 'node:net';
 import type { ListedMember, PoolRule, Serf } from '@dcache/serf';
-import { endpointOf } from './endpoint.js';
+import { endpointOf, readHostPort } from './endpoint.js';
 import { incarnationTag } from './tags.js';
 
 /** A hash of the addresses to which a node's `peers` resolved, or one of the three values below. */
@@ -27,6 +28,7 @@ export class OwnPool implements PoolRule {
     this.#peers = peers;
     this.#serf = serf;
     this.#tag = peers.length === 0 && !hasRange ? emptySeed : unresolved;
+    if (peers.length > 0 && peers.every(isEndpoint)) this.#tag = hashOf(peers);
   }
 
   get tags(): Record<string, string> {
@@ -36,8 +38,7 @@ export class OwnPool implements PoolRule {
   /** Announces where `peers` lead. Host names would prove nothing, because each environment resolves them differently. */
   onResolved(endpoints: readonly string[]): void {
     if (endpoints.every((endpoint) => endpoint === this.#serf()?.address)) return;
-    const text = [...new Set(endpoints)].sort().join();
-    this.#announce(`#${createHash('sha256').update(text).digest('base64url').slice(0, 12)}`);
+    this.#announce(hashOf(endpoints));
   }
 
   /** Call it when the cache contains data. */
@@ -68,9 +69,20 @@ export class OwnPool implements PoolRule {
   }
 
   #announce(tag: string): void {
+    if (tag === this.#tag) return;
     const serf = this.#serf()!;
     this.#tag = tag;
     // It rejects if gossip has stopped.
     serf.setTags(new Map(serf.tags).set(peersTag, tag)).catch(() => {});
   }
+}
+
+function isEndpoint(address: string): boolean {
+  const { host, port } = readHostPort(address)!;
+  return port !== undefined && isIP(host) !== 0;
+}
+
+function hashOf(endpoints: readonly string[]): string {
+  const text = [...new Set(endpoints)].sort().join();
+  return `#${createHash('sha256').update(text).digest('base64url').slice(0, 12)}`;
 }
