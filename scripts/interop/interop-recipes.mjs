@@ -111,10 +111,10 @@ async function fastify() {
   // Fastify refuses requests that begin after SIGTERM, so only the body of this one comes later.
   const begin = 'DELETE /reports HTTP/1.1\r\nHost: a\r\nContent-Type: application/json\r\nContent-Length: 2\r\n\r\n';
   const open = { begin, rest: '{}', isBusy: false };
-  edit('fastify/server.mjs', 'max: 100', 'max: 200');
+  edit('fastify/server.mjs', 'await server.listen', "server.get('/version', () => 'second');\n$&");
   const keepsReports = { ...open, begin: begin.replace('/reports', '/none') };
   const [next] = await deploy([one, two], '/reports/2025', keepsReports);
-  expect((await next.ask('/reports/1')).headers.get('x-ratelimit-limit') === '200', 'the new version runs');
+  await shows(next, '/version', /second/);
   await next.end(open);
 }
 

@@ -141,5 +141,7 @@ export class Network {
   async stop(timeoutMs: number): Promise<void> {
     this.#contacts.close();
     await this.#bus?.stop(timeoutMs);
+    // A member that joined meanwhile must not be reported as silent.
+    this.#contacts.close();
   }
 }
