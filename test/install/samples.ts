@@ -105,7 +105,7 @@ export async function runSamples(app: string, compiled: ReadonlyMap<Sample, stri
           address === '9200' ? `${rpc}` : `127.0.0.1:${rpc}`,
         )
         .replaceAll('127.0.0.1:6379', `127.0.0.1:${redis}`)
-        .replaceAll(/(listen: )'[\d.]+:12345'/g, `$1'127.0.0.1:${own}'`)
+        .replaceAll(/(listen: )'[\d.]+:12345(?:-\d+)?'/g, `$1'127.0.0.1:${own}'`)
         .replaceAll(/'[\d.]+:1234[56]'/g, `'127.0.0.1:${other}'`);
       const watches = local.includes('client.watch(');
       await writeFile(

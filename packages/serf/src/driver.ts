@@ -188,8 +188,9 @@ export class Driver {
     this.counters.streamsOut++;
     const reply = await transport.exchange(to, request, timeoutMs ?? 2 * streamTimeoutMs, signal);
     if (this.#stopped) throw new SerfError('not-running', 'the node has stopped');
-    if (reply.type !== 'push-pull' || !guard.accepts(to, reply.state.nodes))
-      throw new SerfError('refused', `the node at ${describe(to)} belongs to another pool`);
+    if (reply.type === 'push-pull' && guard.accepts(to, reply.state.nodes)) return;
+    this.run((_, nowMs) => guard.failMembersAt(nowMs, to));
+    throw new SerfError('refused', `the node at ${describe(to)} belongs to another pool`);
   }
 
   /** Starts a push/pull that the application did not request. Never rejects. */

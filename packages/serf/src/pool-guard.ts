@@ -45,6 +45,14 @@ export class PoolGuard {
     return members.some((member) => this.#rule.isOwnMember(member)) || this.#rule.mayAdopt(describe(from), members);
   }
 
+  /** Call it for a node of another pool. If it has our member's name, it answers that member's probes indefinitely. */
+  failMembersAt(nowMs: number, endpoint: Endpoint): void {
+    const from = this.#core.self.name;
+    for (const row of this.#core.localState(false).nodes)
+      if (row.name !== from && sameEndpoint(row, endpoint))
+        this.#core.step(nowMs, endpoint, { type: 'dead', node: row.name, incarnation: row.incarnation, from });
+  }
+
   /** Whether to process an announcement from a packet. If not, the announced node is asked directly. */
   admits(claim: Alive): boolean {
     const record = this.#core.record(claim.node);

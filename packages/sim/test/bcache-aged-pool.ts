@@ -1,6 +1,7 @@
 import { SeededRandom } from '@dcache/base';
-import type { Cache, createCache } from 'bcache';
+import type { Cache } from 'bcache';
 import { DiscoveryHub } from '#src/bcache/discovery-hub.js';
+import type { Open } from './bcache-open.js';
 import { VirtualTime } from './virtual-time.js';
 
 /** The table of hashed tombstones that the stories need. The real one would take a hundred times as many writes. */
@@ -26,21 +27,21 @@ export class AgedPool {
   readonly #random: SeededRandom;
   readonly #time = new VirtualTime();
   readonly #hub: DiscoveryHub;
-  readonly #create: typeof createCache;
+  readonly #create: Open;
   #nodes: Node[] = [];
   /** What the application has written last. Undefined for a deleted key. */
   readonly #written = new Map<string, string | undefined>();
   readonly #faults: string[] = [];
   #nextKey = 0;
 
-  constructor(seed: number, create: typeof createCache) {
+  constructor(seed: number, create: Open) {
     this.#random = new SeededRandom(seed);
     this.#hub = new DiscoveryHub(this.#time.clock, this.#random);
     this.#create = create;
   }
 
   /** Replaces ten nodes, three at a time. With `released`, the pool begins on that version. */
-  async deploy(released?: typeof createCache): Promise<string[]> {
+  async deploy(released?: Open): Promise<string[]> {
     await this.#age(10, released);
     const old = [...this.#nodes];
     for (let first = 0; first < old.length; first += 3) {
@@ -168,25 +169,26 @@ export class AgedPool {
     return node;
   }
 
-  async #open(address: number, peers: readonly number[], create: typeof createCache): Promise<Node> {
+  async #open(address: number, peers: readonly number[], create: Open): Promise<Node> {
     const warn = (fields: object, message?: string): void => {
       // The released version can fail here.
       if (create === this.#create && `${JSON.stringify(fields)}${message}`.includes('handover-incomplete'))
         this.#faults.push(`n${address} has reported handover-incomplete`);
     };
-    const cache = await create<string>({
-      bus: this.#hub.bus(address, peers),
-      clock: this.#time.clock,
-      random: new SeededRandom(this.#random.below(2 ** 31)),
-      logger: { debug() {}, info() {}, warn, error() {} },
-      historyBytes: '64kb',
-      maxKeys,
-      deletionDelay,
-    });
-    const node = { cache, address, states: 0 };
-    cache.on('sync-end', ({ ok }) => {
-      if (ok) node.states++;
-    });
+    const counts = { states: 0 };
+    const cache = await create<string>(
+      {
+        bus: this.#hub.bus(address, peers),
+        clock: this.#time.clock,
+        random: new SeededRandom(this.#random.below(2 ** 31)),
+        logger: { debug() {}, info() {}, warn, error() {} },
+        historyBytes: '64kb',
+        maxKeys,
+        deletionDelay,
+      },
+      (starting) => starting.on('sync-end', ({ ok }) => ok && counts.states++),
+    );
+    const node = Object.assign(counts, { cache, address });
     this.#nodes.push(node);
     return node;
   }

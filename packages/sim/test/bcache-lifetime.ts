@@ -2,9 +2,10 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Clock, SeededRandom } from '@dcache/base';
-import type { Cache, createCache, Namespace } from 'bcache';
+import type { Cache, Namespace } from 'bcache';
 import { DiscoveryHub } from '#src/bcache/discovery-hub.js';
 import { Application, type Value } from './bcache-application.js';
+import type { Open } from './bcache-open.js';
 import { VirtualTime } from './virtual-time.js';
 
 const addresses = [0, 1, 2, 3];
@@ -53,7 +54,7 @@ export class Lifetime {
   readonly #random: SeededRandom;
   readonly #time = new VirtualTime();
   readonly #hub: DiscoveryHub;
-  readonly #create: typeof createCache;
+  readonly #create: Open;
   readonly #applications: readonly Application[];
   readonly #nodes = new Map<number, Node>();
   readonly #renewedWhileBehind = new Set<string>();
@@ -61,7 +62,7 @@ export class Lifetime {
   #directory = '';
   #shortLived = 0;
 
-  constructor(seed: number, create: typeof createCache, keys = 400) {
+  constructor(seed: number, create: Open, keys = 400) {
     this.#random = new SeededRandom(seed);
     this.#hub = new DiscoveryHub(this.#time.clock, this.#random);
     this.#create = create;
@@ -141,17 +142,23 @@ export class Lifetime {
   }
 
   async #start(address: number): Promise<void> {
-    const created = this.#create<Value>({
-      bus: this.#hub.bus(
-        address,
-        addresses.filter((other) => other !== address),
-      ),
-      clock: this.#clockOf(address),
-      random: new SeededRandom(this.#random.below(2 ** 31)),
-      historyBytes: '64kb',
-      deletionDelay,
-    });
-    const node = await this.#time.finish(created.then((cache) => this.#watch(this.#recorded(cache, ''))));
+    let node!: Node;
+    const created = this.#create<Value>(
+      {
+        bus: this.#hub.bus(
+          address,
+          addresses.filter((other) => other !== address),
+        ),
+        clock: this.#clockOf(address),
+        random: new SeededRandom(this.#random.below(2 ** 31)),
+        historyBytes: '64kb',
+        deletionDelay,
+      },
+      (cache) => {
+        node = this.#watch(this.#recorded(cache, ''));
+      },
+    );
+    await this.#time.finish(created);
     await this.#time.finish(node.cache.ready());
     // The clock stands still meanwhile, so the speed of the disk has no effect.
     await node.cache.load(this.#fileOf(address));

@@ -52,15 +52,19 @@ for (const ids of ['different', 'the same'])
     await crash(context, await start(context, { ...reused, peers }));
     const staging = await start(context, { ...reused, peers: [addressOf(seed)], logger: loggerOf('staging') });
     // The announcement of this node also goes to the reused address.
-    await start(context, { peers });
+    const third = await start(context, { peers });
     const leaked = (): unknown => staging.get('secret') ?? production.get('test');
-    const isDecided = (): boolean => {
+    const hasRejected = (name: string): boolean => {
       production.set('secret', 1);
       staging.set('test', 1);
-      return rejecting.size === 2 || leaked() !== undefined;
+      return rejecting.has(name) || leaked() !== undefined;
     };
-    await until('each pool has rejected the other', isDecided, 90_000);
+    await until('staging has rejected production', () => hasRejected('staging'));
+    // From now on, the periodic push/pull can only choose the reused address.
+    await third.close({ timeout: '1s' });
+    await until('production has rejected staging', () => hasRejected('production'), 90_000);
     assert.deepEqual([leaked(), seed.members().length], [undefined, 2]);
+    await until('the crashed member is gone', () => production.members().length === 1);
   });
 
 test('a restarted member whose only peer is gone receives the data of a closing node', async (context) => {

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seedCount } from '@dcache/testing';
 import { AgedPool, smallTable } from '#test/bcache-aged-pool.js';
+import { openOf } from '#test/bcache-open.js';
 import { bcacheWith } from './bundle.js';
 import { runForgetting } from './forgetting.js';
 import { hasReleased, releasedBcache } from './released.js';
@@ -15,18 +16,18 @@ for (const [story, seeds, name] of [
   ['fill', 3, 'all aged nodes keep the result of a slow filler or update, unless its key has changed'],
 ] as const)
   test(name, async () => {
-    const { createCache } = await bcacheWith(smallTable);
+    const open = openOf(await bcacheWith(smallTable));
     for (let seed = 0; seed < seedCount(seeds); seed++)
-      assert.deepEqual(await new AgedPool(seed, createCache)[story](), [], `seed ${seed}`);
+      assert.deepEqual(await new AgedPool(seed, open)[story](), [], `seed ${seed}`);
   });
 
 test('an aged pool of the released version upgrades under traffic without losing a key', {
   skip: !hasReleased() && 'the released version is not in the history of this clone: run git fetch --unshallow',
 }, async () => {
-  const { createCache } = await bcacheWith(smallTable);
+  const open = openOf(await bcacheWith(smallTable));
   const released = await releasedBcache();
   for (let seed = 0; seed < seedCount(1); seed++)
-    assert.deepEqual(await new AgedPool(seed, createCache).deploy(released.createCache), [], `seed ${seed}`);
+    assert.deepEqual(await new AgedPool(seed, open).deploy(released.createCache), [], `seed ${seed}`);
 });
 
 const noOverflow = ['this.#overflow ??= new Overflow()', ''] as const;
@@ -50,9 +51,9 @@ for (const [bug, story, fault, ...changes] of [
   ['a filler forgets writes of its key', 'fill', /outdated/, ['this.fills.removed(hash, stamp)', '']],
 ] as const)
   test(`the simulation of aged pools finds a planted bug: ${bug}`, async () => {
-    const { createCache } = await bcacheWith(smallTable, ...changes);
+    const open = openOf(await bcacheWith(smallTable, ...changes));
     for (let seed = 0; seed < 20; seed++)
-      if ((await new AgedPool(seed, createCache)[story]()).some((found) => fault.test(found))) return;
+      if ((await new AgedPool(seed, open)[story]()).some((found) => fault.test(found))) return;
     assert.fail('no seed has found it');
   });
 

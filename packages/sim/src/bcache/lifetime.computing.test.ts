@@ -4,6 +4,7 @@ import { seedCount } from '@dcache/testing';
 import { AsyncNamespace, Cache } from 'bcache';
 import { smallTable } from '#test/bcache-aged-pool.js';
 import { type Incident, Lifetime } from '#test/bcache-lifetime.js';
+import { openOf } from '#test/bcache-open.js';
 import { bcacheWith } from './bundle.js';
 
 const mixed: readonly Incident[] = ['kill', 'pause', 'restart', 'long pause', 'kill', 'long pause'];
@@ -19,13 +20,13 @@ function methodsOf(prototype: object): string[] {
 }
 
 test('an aged pool that serves every public method keeps exactly its keys through kills and restarts', async () => {
-  const { createCache } = await bcacheWith(smallTable);
+  const open = openOf(await bcacheWith(smallTable));
   const methods = [
     ...methodsOf(Cache.prototype),
     ...methodsOf(AsyncNamespace.prototype).map((name) => `async.${name}`),
   ];
   for (let seed = 0; seed < seedCount(1); seed++) {
-    const pool = new Lifetime(seed, createCache);
+    const pool = new Lifetime(seed, open);
     const { checked, ...deviations } = await pool.run(['kill', 'restart', 'kill']);
     assert.ok(checked > 1_000);
     assert.deepEqual(
@@ -41,9 +42,9 @@ test('an aged pool that serves every public method keeps exactly its keys throug
 });
 
 test('under kills and pauses, keys are lost or return only in the documented exceptions', async (t) => {
-  const { createCache } = await bcacheWith(smallTable);
+  const open = openOf(await bcacheWith(smallTable));
   for (let seed = 0; seed < seedCount(12, 1); seed++) {
-    const outcome = await new Lifetime(seed, createCache, 2_000).run(mixed);
+    const outcome = await new Lifetime(seed, open, 2_000).run(mixed);
     t.diagnostic(`seed ${seed}: ${JSON.stringify(outcome)}`);
     assert.deepEqual([outcome.returned, outcome.lost], [0, 0], `seed ${seed}`);
   }
@@ -66,7 +67,7 @@ for (const [bug, incidents, fault, ...changes] of [
   ],
 ] as const)
   test(`the simulation of all methods finds a planted bug: ${bug}`, async () => {
-    const { createCache } = await bcacheWith(smallTable, ...changes);
-    for (let seed = 0; seed < 20; seed++) if ((await new Lifetime(seed, createCache).run(incidents))[fault] > 0) return;
+    const open = openOf(await bcacheWith(smallTable, ...changes));
+    for (let seed = 0; seed < 20; seed++) if ((await new Lifetime(seed, open).run(incidents))[fault] > 0) return;
     assert.fail('no seed has found it');
   });
