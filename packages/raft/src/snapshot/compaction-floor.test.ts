@@ -4,11 +4,12 @@ import { utf8 } from '@dcache/base';
 import { Network } from '#test/network.js';
 import { compactionFloor } from './compactor.js';
 
-test('a lagging follower keeps its entries across a quorum check, until it is silent', () => {
+test('a lagging follower keeps its entries while it is silent, until it needs a snapshot anyway', () => {
   const network = new Network([1, 2, 3], { checkQuorum: true });
   const leader = network.elect(1);
   const follower = () => leader.status().peers.find(({ id }) => id === 3)!;
-  const floor = (trailingFrom: number) => compactionFloor(leader.status(), undefined, trailingFrom);
+  const floor = (trailingFrom: number, firstIndex = 1) =>
+    compactionFloor(leader.status(), undefined, trailingFrom, firstIndex);
   const { matchIndex } = follower();
   network.isolate(3);
   for (let at = 0; at < 5; at++) leader.propose(utf8('x'));
@@ -16,5 +17,6 @@ test('a lagging follower keeps its entries across a quorum check, until it is si
   while (follower().mayBeActive) network.tick(1, [1]);
   assert.deepEqual([floor(0), floor(matchIndex + 2)], [matchIndex, matchIndex + 2]);
   network.tick(35, [1]);
-  assert.equal(floor(0), matchIndex + 5);
+  assert.equal(floor(0, matchIndex + 1), matchIndex);
+  assert.equal(floor(0, matchIndex + 2), matchIndex + 5);
 });
