@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Command, CommandType, DcacheError, type Reply, ReplyType } from '@dcache/protocol';
+import { type Command, CommandType, type Reply, ReplyType } from '@dcache/protocol';
 import { maxUnanswered, SessionTable } from '@dcache/state';
 import { NodeSession } from './node-session.js';
 
@@ -63,24 +63,16 @@ test('an expired session is replaced once, and writes of the old one do not affe
   assert.equal(leader.opened, 2);
 });
 
-test('at most 4,000 writes can be unanswered; further ones fail with busy', async () => {
+test('bursts of more than 4,000 writes open further sessions, and reuse them', async () => {
   const leader = new FakeLeader();
   const session = new NodeSession();
-  const stamps = await Promise.all(Array.from({ length: 4_000 }, () => session.begin(leader.open)));
-  await assert.rejects(session.begin(leader.open), (error: unknown) => {
-    assert.ok(error instanceof DcacheError);
-    assert.equal(error.code, 'busy');
-    return true;
-  });
-  session.end(stamps[17]!);
-  await session.begin(leader.open);
-});
-
-test('the limit also holds for writes that arrive while the session is being opened', async () => {
-  const leader = new FakeLeader();
-  const session = new NodeSession();
-  const results = await Promise.allSettled(Array.from({ length: 4_100 }, () => session.begin(leader.open)));
-  assert.equal(results.filter(({ status }) => status === 'rejected').length, 100);
+  for (let burst = 0; burst < 3; burst++) {
+    const stamps = await Promise.all(Array.from({ length: 10_000 }, () => session.begin(leader.open)));
+    assert.equal(new Set(stamps.map((one) => `${one.session} ${one.sequence}`)).size, stamps.length);
+    assert.ok(stamps.every((one) => one.sequence - one.lowestUnanswered < maxUnanswered));
+    for (const stamp of stamps) session.end(stamp);
+  }
+  assert.equal(leader.opened, 3);
 });
 
 test('if one write does not complete, the state machine still accepts later ones', async () => {

@@ -1,8 +1,6 @@
 import {
   type Command,
   CommandType,
-  DcacheError,
-  maxUnanswered,
   type Reply,
   ReplyType,
   type SessionStamp,
@@ -15,14 +13,25 @@ const sessionTtlMs = 300_000;
 /**
  * The session in which a node sends its clients' writes to the leader. If the response to a write is lost, it can be
  * sent to the next leader and is applied once. Without a session, the client would get an unknown outcome.
+ *
+ * A session has room for 4,000 unanswered writes, so a busy node uses several. It reuses them, because abandoned sessions
+ * would displace those of clients. The router's limit for pending writes bounds their number.
  */
 export class NodeSession {
   #opening: Promise<void> | undefined;
-  #writes: WriteSequence | undefined;
+  /** By session id, oldest first. */
+  readonly #sessions = new Map<number, WriteSequence>();
 
-  /** Returns the stamp for a new write. Undefined if `begin` must open a session first, or if `after` is of another session. */
+  /** Returns the stamp for a new write. Undefined if `begin` must open a session first, or if the session of `after` is full or has expired. */
   next(after?: SessionStamp): SessionStamp | undefined {
-    return !after || after.session === this.#writes?.session ? this.#writes?.next(after?.sequence) : undefined;
+    if (after) return this.#sessions.get(after.session)?.next(after.sequence);
+    // A write must not overtake those that wait for a new session.
+    if (this.#opening) return undefined;
+    for (const writes of this.#sessions.values()) {
+      const stamp = writes.next();
+      if (stamp) return stamp;
+    }
+    return undefined;
   }
 
   /** Like `next`, but opens a session if necessary. `open` sends the command for that. */
@@ -30,32 +39,25 @@ export class NodeSession {
     for (;;) {
       const stamp = this.next();
       if (stamp) return stamp;
-      if (this.#writes && this.#writes.unanswered >= maxUnanswered)
-        throw new DcacheError(
-          'busy',
-          `${maxUnanswered} writes of this node wait for the leader; try again in a moment`,
-        );
-      // An old write is still unanswered. It keeps its session, and later writes get a new one.
-      this.#writes = undefined;
       await this.#open(open);
     }
   }
 
   /** The write was answered or cancelled, and will not be sent again. */
   end(stamp: SessionStamp): void {
-    this.#writes?.end(stamp);
+    this.#sessions.get(stamp.session)?.end(stamp);
   }
 
-  /** The session has expired on the leader. The next write opens another one. */
+  /** The session has expired on the leader. Later writes use another one. */
   expired({ session }: SessionStamp): void {
-    if (session === this.#writes?.session) this.#writes = undefined;
+    this.#sessions.delete(session);
   }
 
   #open(open: (command: Command) => Promise<Reply>): Promise<void> {
     this.#opening ??= (async () => {
       const reply = await open({ type: CommandType.openSession, ttlMs: sessionTtlMs });
       if (reply.type !== ReplyType.ok) throw new Error(`opening a session was answered with reply type ${reply.type}`);
-      this.#writes = new WriteSequence(reply.revision);
+      this.#sessions.set(reply.revision, new WriteSequence(reply.revision));
     })().finally(() => {
       this.#opening = undefined;
     });
