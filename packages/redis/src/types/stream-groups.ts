@@ -88,7 +88,8 @@ function changeGroups(args: Arguments, entries: Entries): RespReply {
       const id = textOf(argument!) === '$' ? stream.about.lastId : (isCreating ? parseId : startOf)(argument!);
       const number = group?.number ?? stream.about.nextGroup;
       if (!group) stream.about = { ...stream.about, nextGroup: number + 1 };
-      stream.putGroup({ name: name!, number, lastId: id, read: read === undefined || read < 0 ? undefined : read });
+      read = read === undefined || read < 0 ? undefined : Math.min(read, stream.about.added);
+      stream.putGroup({ name: name!, number, lastId: id, read });
       stream.save(entries, key!, isCreating ? 'xgroup-create' : 'xgroup-setid');
       return ok;
     }

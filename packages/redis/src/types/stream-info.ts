@@ -19,8 +19,11 @@ const idReply = (id: StreamId): Uint8Array => utf8(idText(id));
 
 /** The number of entries that a group has not read yet. Undefined if it is unknown. */
 function lagOf(stream: Stream, { lastId: last, read }: Group): number | undefined {
-  const { added } = stream.about;
-  if (added === 0) return 0;
+  const { added, highestDeletedId } = stream.about;
+  const [first] = stream.entries(0n, lastId, { maxCount: 1 });
+  if (!first) return 0;
+  // The group has all remaining entries ahead of it, whatever its counter says.
+  if (last < first.id && highestDeletedId < first.id) return stream.length;
   const known = read !== undefined && !hasGapAfter(stream, last) ? read : readUpTo(stream, last);
   return known === undefined ? undefined : added - known;
 }
