@@ -47,13 +47,16 @@ tests:
   - interval: 1m
     input_series:
       - { series: 'raft_voters{job="three", instance="a"}', values: '3x20' }
-      - { series: 'raft_voters_failed{job="three", instance="a"}', values: '1x20' }
+      - { series: 'dcache_unhealthy_members{job="three", instance="a"}', values: '1x20' }
+      - { series: 'dcache_tolerated_failures{job="three", instance="a"}', values: '0x20' }
       - { series: 'raft_is_leader{job="three", instance="a"}', values: '1x20' }
       - { series: 'raft_voters{job="five", instance="a"}', values: '5x20' }
-      - { series: 'raft_voters_failed{job="five", instance="a"}', values: '1x20' }
+      - { series: 'dcache_unhealthy_members{job="five", instance="a"}', values: '1x20' }
+      - { series: 'dcache_tolerated_failures{job="five", instance="a"}', values: '1x20' }
       - { series: 'raft_is_leader{job="five", instance="a"}', values: '1x20' }
-      - { series: 'raft_voters{job="healthy", instance="a"}', values: '3x20' }
-      - { series: 'raft_voters_failed{job="healthy", instance="a"}', values: '0x20' }
+      - { series: 'raft_voters{job="healthy", instance="a"}', values: '2x20' }
+      - { series: 'dcache_unhealthy_members{job="healthy", instance="a"}', values: '0x20' }
+      - { series: 'dcache_tolerated_failures{job="healthy", instance="a"}', values: '0x20' }
       - { series: 'raft_is_leader{job="healthy", instance="a"}', values: '1x20' }
     alert_rule_test:
       - eval_time: 10m
@@ -90,3 +93,18 @@ tests:
         exp_samples:
           - { labels: '{alertname="DcacheMemberNotReplaced", job="shrunk"}', value: 1 }
           - { labels: '{alertname="DcacheFrequentElections", job="flapping"}', value: 1 }
+  # Only the leader's assessment counts.
+  - interval: 1m
+    input_series:
+      - { series: 'dcache_write_outage{job="stalled", instance="a"}', values: '1x20' }
+      - { series: 'dcache_cluster_warnings{job="stalled", instance="a"}', values: '2x20' }
+      - { series: 'raft_is_leader{job="stalled", instance="a"}', values: '1x20' }
+      - { series: 'dcache_write_outage{job="isolated", instance="a"}', values: '1x20' }
+      - { series: 'dcache_cluster_warnings{job="isolated", instance="a"}', values: '2x20' }
+      - { series: 'raft_is_leader{job="isolated", instance="a"}', values: '0x20' }
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="DcacheWriteOutage", job="stalled"}', value: 1 }
+          - { labels: '{alertname="DcacheClusterWarnings", job="stalled"}', value: 1 }

@@ -10,6 +10,20 @@ groups:
         annotations:
           summary: 'The cluster {{ $labels.job }} has no leader: it answers no write and no linearizable read.'
           runbook: docs/runbooks/lost-quorum.md
+      - alert: DcacheWriteOutage
+        expr: max by (job) (dcache_write_outage and raft_is_leader == 1) == 1
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.job }} has a leader, but accepts no writes. dcache-client status shows the cause.'
+          runbook: docs/observability.md#fault-tolerance
+      - alert: DcacheClusterWarnings
+        expr: max by (job) (dcache_cluster_warnings and raft_is_leader == 1) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Members of {{ $labels.job }} need attention. dcache-client status shows the warnings.'
+          runbook: docs/observability.md#fault-tolerance
       - alert: DcacheBeganAgain
         # Of the whole cluster, because a new node counts the earlier resets while it catches up.
         expr: max by (job) (dcache_renewals_total) > min_over_time(max by (job) (dcache_renewals_total)[1h:1m])
@@ -48,7 +62,7 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} is not ready: it is catching up, or has no leader.'
+          summary: '{{ $labels.instance }} is not ready: it is catching up, has no leader, or has a disk problem.'
           runbook: docs/troubleshooting.md#a-node-does-not-join
       - alert: DcacheMemberFailed
         # A failed voter loses its vote when it is replaced. Gossip would remember it for a day.
@@ -68,8 +82,8 @@ groups:
           summary: '{{ $labels.job }} has removed a failed member, and has fewer voters than usual.'
           runbook: docs/runbooks/members.md
       - alert: DcacheOneFailureFromLoss
-        # With this many voters left, the next failure costs the majority.
-        expr: max by (job) (raft_voters - raft_voters_failed <= floor(raft_voters / 2) + 1 and raft_voters_failed > 0 and raft_is_leader == 1)
+        # A healthy cluster that is too small to survive a failure needs no repair.
+        expr: max by (job) (dcache_tolerated_failures == 0 and dcache_unhealthy_members > 0 and raft_voters > 1 and raft_is_leader == 1)
         for: 5m
         labels: { severity: critical }
         annotations:
@@ -86,7 +100,7 @@ groups:
         expr: raft_disk_full == 1
         labels: { severity: critical }
         annotations:
-          summary: 'The disk of {{ $labels.instance }} has no space for the log. If this is true for a majority, writes are refused.'
+          summary: 'The disk of {{ $labels.instance }} has no space for more data. If this is true for a majority, writes are refused.'
           runbook: docs/runbooks/full-disk.md
       - alert: DcacheBackupLate
         expr: dcache_backup_age_seconds > 120

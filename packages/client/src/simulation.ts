@@ -3,6 +3,7 @@
  */
 
 export { watchNews } from './calls/watch.js';
+export { faultOf } from './cli/health.js';
 export { AttemptError, stopped } from './connection/link.js';
 export type { ServerLink, Servers } from './connection/servers.js';
 export { ClientError, toFailure } from './errors/errors.js';

@@ -88,16 +88,12 @@ function showCharts(atMs) {
 
 function showState({ status, members, backup }) {
   const failed = members.filter(({ gossip }) => gossip !== 'alive').length;
-  const full = members.filter(({ isDiskFull }) => isDiskFull).length;
-  const voters = members.filter(isVoter);
+  const full = members.filter(({ problem }) => problem === 'disk full').length;
   const lost = status.faultTolerance?.lostNodes.length ?? 0;
-  const { warnings = [], outage } = status.faultTolerance ?? {};
-  // The leader accepts writes only if a majority of the voters is alive and has free disk space.
-  const roomy = voters.filter(({ gossip, isDiskFull }) => gossip === 'alive' && !isDiskFull);
+  const { warnings = [], outage, isOutOfSpace } = status.faultTolerance ?? {};
   if (backup?.isHandedOver) tell('bad', 'Handed over');
   else if (!status.leader) tell('bad', 'No leader');
-  else if (full > 0 && roomy.length * 2 <= voters.length) tell('bad', 'No room for writes');
-  else if (outage) tell('bad', 'No writes');
+  else if (outage) tell('bad', isOutOfSpace ? 'No room for writes' : 'No writes');
   else if (!status.isReady) tell('warn', warnings.length > 0 ? 'Not ready' : 'Catching up');
   else if (full > 0) tell('warn', full === 1 ? '1 disk is full' : `${full} disks are full`);
   else if (failed > 0) tell('warn', `${failed} of ${members.length} not alive`);
@@ -152,7 +148,7 @@ function showMembers({ members, status, backup }) {
   say('leader', status.leader ? `${counted(members.length, 'member')}, ${status.leader} leads` : 'no leader is known');
   by('members').replaceChildren(
     ...members.map((member) => {
-      const { id, rpcAddr, isLeader, isSelf, gossip, lagEntries, isDiskFull } = member;
+      const { id, rpcAddr, isLeader, isSelf, gossip, lagEntries, problem } = member;
       const item = element('li');
       const name = element('span', 'name');
       if (isSelf) name.append(id, element('span', 'self', '  this node'));
@@ -163,9 +159,9 @@ function showMembers({ members, status, backup }) {
         name.append(link);
       }
       const role = isLeader ? 'Leader' : isVoter(member) ? 'Follower' : 'Learner';
-      item.append(stateDot(gossip), name, element('span', `role ${role.toLowerCase()}`, role));
+      item.append(stateDot(gossip, problem), name, element('span', `role ${role.toLowerCase()}`, role));
       const address = element('span', 'addr', gossip && gossip !== 'alive' ? `${rpcAddr} · ${gossip}` : rpcAddr);
-      if (isDiskFull) address.append(' · ', element('span', 'full', 'disk full'));
+      if (problem && gossip === 'alive') address.append(' · ', element('span', 'problem', problem));
       item.append(address);
       // For a member that is down, the leader knows how far it lags, but not that it is up to date.
       if (lagEntries !== undefined && !isLeader && (gossip === 'alive' || lagEntries > 0))
@@ -176,7 +172,7 @@ function showMembers({ members, status, backup }) {
   );
   const { warnings = [], outage } = status.faultTolerance ?? {};
   const problems = status.leader ? [outage ?? [], warnings].flat() : backup?.isHandedOver ? [] : [noLeaderAdvice];
-  by('problems').replaceChildren(...problems.map((text) => element('p', 'quiet', text)));
+  by('problems').replaceChildren(...problems.map((text) => element('p', 'notice', text)));
   const tolerated = status.leader && !outage ? status.faultTolerance?.toleratedFailures : undefined;
   by('tolerance').hidden = tolerated === undefined;
   say(
@@ -203,10 +199,10 @@ function lostNode(name) {
   return item;
 }
 
-function stateDot(gossip) {
+function stateDot(gossip, problem) {
   const dot = element('span', 'dot');
-  dot.dataset.state = gossipState[gossip] ?? 'warn';
-  dot.title = gossip ?? 'not heard of';
+  dot.dataset.state = problem ? 'bad' : (gossipState[gossip] ?? 'warn');
+  dot.title = problem ?? gossip ?? 'not heard of';
   dot.setAttribute('role', 'img');
   dot.setAttribute('aria-label', dot.title);
   return dot;

@@ -121,6 +121,8 @@ describe('full disks', { skip }, () => {
   test('an operator can see whose disk is full, on the full node and on the leader', async () => {
     const [founder] = cluster.nodes as [Node, Node, Node];
     const leader = await cluster.leader();
+    await eventually('the full node is not ready', async () => !(await founder.status()).isReady);
+    assert.match((await founder.get('key1')).text, /cannot serve reads, because its disk is full/);
     for (const node of [founder, leader]) {
       const { code, stdout, stderr } = await clientStatus(node);
       assert.equal(code, 0, stderr);
@@ -131,12 +133,11 @@ describe('full disks', { skip }, () => {
         [founder.name],
       );
       const { members } = JSON.parse((await http(node.rpcPort, 'GET', '/-/overview')).text) as {
-        members: { id: string; isDiskFull?: boolean }[];
+        members: { id: string; problem?: string }[];
       };
-      const others = node === leader ? false : undefined;
       assert.deepEqual(
-        members.map(({ id, isDiskFull }) => [id, isDiskFull]),
-        cluster.nodes.map(({ name }) => [name, name === founder.name ? true : others]),
+        members.map(({ id, problem }) => [id, problem]),
+        cluster.nodes.map(({ name }) => [name, name === founder.name ? 'disk full' : undefined]),
       );
     }
   });
@@ -224,6 +225,11 @@ test('a single node refuses growth while a snapshot fits, and deletes even on a 
     for (let id = 0; id < 1_000; id++) await client.set(`blob:${id}`, value);
   }, /MISCONF the volume/);
   await eventually('it warns', () => /writes are refused.*blob:\*.*enlarge the volume/.test(node.output));
+  await eventually('the metrics show the outage', async () => {
+    const { text } = await http(node.rpcPort, 'GET', '/-/metrics');
+    return /^dcache_write_outage 1$/m.test(text) && /^raft_disk_full 1$/m.test(text);
+  });
+  assert.equal(await client.ping(), 'PONG');
   assert.equal(await client.del('blob:0'), 1);
 
   const other = join(path, 'other');

@@ -93,21 +93,20 @@ test('the page shows whose disk is full, and that nothing can be written if too 
   for (const [name, options] of screens) {
     const { page, faults } = await open(context, options);
     let full: readonly number[] = [1];
-    let failed: number | undefined;
     await page.route('**/-/overview', async (route) => {
       const answer = await route.fetch();
-      const overview = (await answer.json()) as { members: object[] };
+      const overview = (await answer.json()) as { members: object[]; status: { faultTolerance: object } };
+      if (full.length > 1) Object.assign(overview.status.faultTolerance, { outage: 'no room', isOutOfSpace: true });
       overview.members = overview.members.map((member, i) => ({
         ...member,
-        ...(i === failed ? { gossip: 'failed' } : {}),
-        isDiskFull: full.includes(i),
+        problem: full.includes(i) ? 'disk full' : undefined,
       }));
       await route.fulfill({ json: overview });
     });
     await page.goto(`http://127.0.0.1:${cluster.nodes[0]!.rpcPort}/-/`);
     await holds(page, `document.getElementById('state').textContent === '1 disk is full'`);
     assert.equal(await page.locator('#state').getAttribute('data-state'), 'warn');
-    assert.equal(await page.locator('#members .full').count(), 1);
+    assert.equal(await page.locator('#members .problem').count(), 1);
     assert.match(await page.locator('#members li').nth(1).innerText(), /disk full/);
     const overflow = await page.evaluate('document.documentElement.scrollWidth - window.innerWidth');
     assert.ok((overflow as number) <= 0, `${name}: the page is ${overflow} pixels wider than the screen`);
@@ -115,14 +114,12 @@ test('the page shows whose disk is full, and that nothing can be written if too 
     full = [0, 1];
     await holds(page, `document.getElementById('state').textContent === 'No room for writes'`);
     assert.equal(await page.locator('#state').getAttribute('data-state'), 'bad');
-    assert.equal(await page.locator('#members .full').count(), 2);
+    assert.equal(await page.locator('#members .problem').count(), 2);
     if (shots) await page.screenshot({ path: join(shots, `closed-${name}.png`), fullPage: true });
-    [full, failed] = [[1], 2];
-    await holds(page, `document.querySelectorAll('#members .full').length === 1`);
-    assert.equal(await text(page, 'state'), 'No room for writes', 'one that cannot be heard has no room to give');
-    [full, failed] = [[], undefined];
+    assert.equal(await page.locator('#members .dot[data-state="bad"]').count(), 2);
+    full = [];
     await holds(page, `document.getElementById('state').textContent === 'Healthy'`);
-    assert.equal(await page.locator('#members .full').count(), 0);
+    assert.equal(await page.locator('#members .problem').count(), 0);
     assert.deepEqual(faults, [], name);
   }
 });

@@ -5,7 +5,7 @@ import { type ClusterFault, faultOf, faultSeenBy, type View } from './health.js'
 const voter = (id: string) => ({ id, voteStatus: 'Voter' as const });
 const ids: Readonly<Record<string, number>> = { a: 1, b: 2, c: 3, d: 4 };
 const member = (id: string) => ({ id, rpcAddr: '', isLeader: false, voteStatus: 'Voter' as const, raftId: ids[id]! });
-const common = { cluster: 'c0ffee', isDiskFull: false, appliedIndex: 9, servers: ['a', 'b', 'c'].map(member) };
+const common = { cluster: 'c0ffee', appliedIndex: 9, servers: ['a', 'b', 'c'].map(member) };
 const follower = (id: string): View => ({ ...common, id, raftId: ids[id]!, role: 'follower' });
 const leader = (id: string): View => ({ ...common, id, raftId: ids[id]!, role: 'leader' });
 /** A restarted server with another Raft id that has applied nothing. */
@@ -18,7 +18,6 @@ const anew = (id: string): View => ({
   servers: [],
 });
 const down = (id: string): View => ({ id, error: 'no answer' });
-const full = (view: View): View => ({ ...view, isDiskFull: true }) as View;
 const three = [voter('a'), voter('b'), voter('c')];
 
 function faulty(fault: ClusterFault | undefined, message: RegExp, code = 'unavailable'): void {
@@ -46,15 +45,12 @@ test('it is unhealthy if no responding server is the leader, even if others stil
   faulty(faultOf(three, [down('a'), follower('b'), follower('c')]), /^2 of 3 voters answer and none leads/);
 });
 
-test('it is unhealthy if a majority of the disks is full, or full and unreachable', () => {
-  assert.equal(faultOf(three, [leader('a'), full(follower('b')), follower('c')]), undefined);
-  const two = [full(follower('b')), full(follower('c'))];
-  faulty(faultOf(three, [leader('a'), ...two]), /^1 of 3 voters have room/, 'disk-full');
-  faulty(faultOf([...three, voter('d')], [leader('a'), ...two, follower('d')]), /^2 of 4 voters have/, 'disk-full');
-  faulty(faultOf(three, [leader('a'), full(follower('b')), down('c')]), /^1 of 3 voters have room/, 'disk-full');
-  faulty(faultOf([voter('a')], [full(leader('a'))]), /^0 of 1 voters have room/, 'disk-full');
-  const watched = [...three, { id: 'd', voteStatus: 'Nonvoter' as const }];
-  assert.equal(faultOf(watched, [leader('a'), follower('b'), full(follower('d'))]), undefined);
+test("the leader's assessment decides, even if the other servers cannot be asked", () => {
+  const healthy = { toleratedFailures: 1, lostNodes: [] };
+  assert.equal(faultOf(three, [{ ...leader('a'), faultTolerance: healthy }, down('b'), down('c')]), undefined);
+  const faultTolerance = { ...healthy, outage: 'no room', isOutOfSpace: true };
+  faulty(faultOf(three, [{ ...leader('a'), faultTolerance }, down('b'), down('c')]), /^no room$/, 'disk-full');
+  faulty(faultSeenBy({ id: 'b', leader: 'a', faultTolerance }), /^no room$/, 'disk-full');
 });
 
 test('if a majority was restarted without its data, no leader can be elected, and the message says so', () => {

@@ -6,10 +6,7 @@ const takesWrites: ReadonlySet<string> = new Set(['leader', 'engine']);
 
 /** The status of a server, or the reason why it is missing. */
 export type View =
-  | Pick<
-      NodeStatus,
-      'id' | 'raftId' | 'cluster' | 'role' | 'isDiskFull' | 'appliedIndex' | 'servers' | 'faultTolerance'
-    >
+  | Pick<NodeStatus, 'id' | 'raftId' | 'cluster' | 'role' | 'appliedIndex' | 'servers' | 'faultTolerance'>
   | { readonly id: string; readonly error: string };
 type Answer = Exclude<View, { readonly error: string }>;
 
@@ -21,14 +18,26 @@ export interface ClusterFault {
 }
 
 /**
- * Why the cluster accepts no writes, according to the status of its servers. Undefined if a leader and a majority of
- * the voters answer, a majority has free disk space, and the leader reports no outage. Other servers may be down.
+ * Why the cluster accepts no writes. Undefined if it does. The leader's assessment decides, and the status of the other
+ * servers explains why there is no leader.
  */
 export function faultOf(
   servers: readonly Pick<ServerInfo, 'id' | 'voteStatus'>[],
   views: readonly View[],
 ): ClusterFault | undefined {
   const answers = views.filter((view): view is Answer => !('error' in view));
+  // An isolated leader may not know of its successor yet.
+  const [leader] = answers.filter(({ role }) => role === 'leader').sort((a, b) => b.appliedIndex - a.appliedIndex);
+  if (!leader?.faultTolerance) return missingQuorum(servers, answers);
+  const outage = outageOf(leader);
+  return outage?.code === 'unavailable' ? (missingQuorum(servers, answers) ?? outage) : outage;
+}
+
+/** Undefined if a leader and a majority of the voters respond. */
+function missingQuorum(
+  servers: readonly Pick<ServerInfo, 'id' | 'voteStatus'>[],
+  answers: readonly Answer[],
+): ClusterFault | undefined {
   const voters = servers.filter((server) => server.voteStatus === 'Voter').map((server) => server.id);
   if (voters.length === 0) return noMembers(answers);
   const strangers = strangersAmong(answers);
@@ -51,19 +60,13 @@ export function faultOf(
     return noLeader(
       `${present.length} of ${voters.length} voters answer and none leads; the cluster takes no writes until one is elected`,
     );
-  const roomy = present.filter((id) => !answering.get(id)!.isDiskFull);
-  if (roomy.length * 2 <= voters.length)
-    return {
-      code: 'disk-full',
-      reason: undefined,
-      message: `${roomy.length} of ${voters.length} voters have room on their disks, which is no majority; the cluster takes no writes until a majority has`,
-    };
-  return outageOf(answers.find(({ role }) => role === 'leader') ?? {});
+  return undefined;
 }
 
 function outageOf({ faultTolerance }: Pick<NodeStatus, 'faultTolerance'>): ClusterFault | undefined {
-  const outage = faultTolerance?.outage;
-  return outage === undefined ? undefined : { code: 'unavailable', reason: undefined, message: escapeLine(outage) };
+  const { outage, isOutOfSpace } = faultTolerance ?? {};
+  if (outage === undefined) return undefined;
+  return { code: isOutOfSpace ? 'disk-full' : 'unavailable', reason: undefined, message: escapeLine(outage) };
 }
 
 /** As `faultOf`, if only one node can be asked. It notices a lost majority after an election timeout. */

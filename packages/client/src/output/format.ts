@@ -64,8 +64,11 @@ export function formatSummary(views: readonly NodeStatus[]): string[] {
     (name) =>
       `${name} has failed and was removed: start it again with an empty data directory, add another node, or forget it with: dcache-client leave ${name}`,
   );
-  // The error of the backup has a line of its own.
-  lines.push(...(faultTolerance?.warnings ?? []).filter((text) => !(backup?.error && text.endsWith(backup.error))));
+  // The error of the backup has its own line, and so does a full disk that a node reports itself.
+  const isShown = (text: string): boolean =>
+    Boolean(backup?.error && text.endsWith(backup.error)) ||
+    views.some(({ id, isDiskFull }) => isDiskFull && text.startsWith(`the disk of ${id} is full`));
+  lines.push(...(faultTolerance?.warnings ?? []).filter((text) => !isShown(text)));
   const takesWrites = views.some(({ leader }) => leader !== undefined) && !faultTolerance?.outage;
   const tolerated = takesWrites ? faultTolerance?.toleratedFailures : undefined;
   if (tolerated === 0) lines.push('fault tolerance: none; the next failure of a voter stops the cluster');

@@ -60,6 +60,8 @@ export interface NodeStatus {
     readonly warnings?: readonly string[];
     /** Why the cluster cannot accept writes even though it has a leader. Absent while writes are accepted. */
     readonly outage?: string;
+    /** True if full disks cause the outage, and otherwise absent. */
+    readonly isOutOfSpace?: boolean;
   };
   /** Nodes with the same applied index have the same hash. */
   readonly stateHash: string;
@@ -166,6 +168,7 @@ export function fromGrpcStatus(message: StatusResponse): NodeStatus & { readonly
         lostNodes: message.faultTolerance.lostNodes,
         ...(message.faultTolerance.warnings.length > 0 && { warnings: message.faultTolerance.warnings }),
         ...(message.faultTolerance.outage && { outage: message.faultTolerance.outage }),
+        ...(message.faultTolerance.isOutOfSpace && { isOutOfSpace: true }),
       },
     }),
     ...(message.unencryptedPeers.length > 0 && { unencryptedPeers: message.unencryptedPeers }),

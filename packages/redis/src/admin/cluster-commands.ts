@@ -1,5 +1,5 @@
 import { ok, RespError, RespMap, type RespReply, RespVerbatim, slotCount, slotOf } from '@dcache/protocol/commands';
-import type { Arguments, RespCommand } from '../command/command.js';
+import type { Arguments, RespClient, RespCommand } from '../command/command.js';
 import { define } from '../command/define.js';
 import { cutOffError } from '../shared/isolation-monitor.js';
 import { checkRole } from '../shared/roles.js';
@@ -10,7 +10,7 @@ import { type Asker, roleOf } from './replication.js';
 const lastSlot = slotCount - 1;
 const selfManaged = 'ERR the nodes of this cluster manage their members themselves; see dcache-client --help';
 
-/** One shard has all slots. No node ever redirects a client. */
+/** One shard has all slots. Only a draining node redirects clients. */
 function cluster(args: Arguments, asker: Asker): RespReply {
   const { server } = asker;
   // Scripts come here without the checks of their port.
@@ -18,7 +18,8 @@ function cluster(args: Arguments, asker: Asker): RespReply {
   const [master, ...replicas] = places(server, roleOf(asker));
   const what = word(args[1]);
   // The client then asks another node.
-  if (server.isolation.isOn && ['SLOTS', 'SHARDS', 'NODES'].includes(what)) throw cutOffError();
+  if (server.isolation.isOn && ['SLOTS', 'SHARDS', 'NODES'].includes(what))
+    throw cutOffError(server.isolation.whyStuck());
   switch (what) {
     case 'SLOTS':
       return [[0, lastSlot, ...[master, ...replicas].map(({ host, port, id }) => [host, port, id, []])]];
@@ -107,6 +108,13 @@ const accepted = {
   runInScript: () => ok,
 } as const;
 
+function setReplicaReads(isOn: boolean) {
+  return (_: Arguments, client: RespClient): RespReply => {
+    client.readsFromReplica = isOn;
+    return ok;
+  };
+}
+
 export const clusterCommands: readonly RespCommand[] = define('cluster', [
   {
     syntax: 'cluster',
@@ -128,7 +136,12 @@ export const clusterCommands: readonly RespCommand[] = define('cluster', [
     session: clusterSession,
     runInScript: cluster,
   },
-  { ...accepted, syntax: 'asking', flags: 'fast', summary: 'Has no effect, because no node redirects clients.' },
-  { syntax: 'readonly', ...accepted, summary: 'Has no effect, because every node answers reads.' },
-  { syntax: 'readwrite', ...accepted, summary: 'Has no effect, because every node takes writes.' },
+  { ...accepted, syntax: 'asking', flags: 'fast', summary: 'Has no effect, because slots never migrate.' },
+  {
+    syntax: 'readonly',
+    ...accepted,
+    session: setReplicaReads(true),
+    summary: 'Keeps reads on this node while it drains.',
+  },
+  { syntax: 'readwrite', ...accepted, session: setReplicaReads(false), summary: 'Reverts READONLY.' },
 ]);

@@ -9,6 +9,7 @@ import { textOf } from '../syntax/arguments.js';
 import { keysIn } from '../syntax/key-places.js';
 import { checkSubcommand, hasArity } from '../syntax/subcommands.js';
 import { isEmbeddedStandby } from './outage-rules.js';
+import { checkRedirect } from './redirects.js';
 
 /** Limit for the keys of a command, and for the arguments of a session command, which are handled in one turn. (docs/design/commands.md#large-commands) */
 const maxCount = 200_000;
@@ -42,7 +43,8 @@ export const isPublish = ({ name }: RespCommand): boolean => name === 'publish' 
 function checkAvailable(command: RespCommand, { server, transaction }: RespClient): void {
   if (isPublish(command) && !transaction && isEmbeddedStandby(server)) return;
   const { reason } = server.isolation.availability;
-  if (command.name === 'ping') throw reason === undefined ? cutOffError() : new RespError(`CLUSTERDOWN ${reason}`);
+  if (command.name === 'ping')
+    throw reason === undefined ? cutOffError(server.isolation.whyStuck()) : new RespError(`CLUSTERDOWN ${reason}`);
   // A message that needs no leader would silently miss the subscribers of the other nodes.
   if (reason === undefined && isPublish(command) && !server.publisher.usesStream) throw cutOffError();
   if (reason !== undefined && needsCluster(command)) throw new DcacheError('not-ready', reason);
@@ -87,6 +89,7 @@ export function checked(command: RespCommand | undefined, args: Arguments, clien
     );
   if (client.server.isolation.isOn) checkAvailable(command, client);
   if (client.role !== 'mixed') checkRole(client.role, command, args);
+  if (client.role === 'cluster') checkRedirect(command, args, client);
   // An engine can have more subcommands. In a transaction, their errors would come too late.
   if (client.transaction || !client.server.engine?.takes(command)) checkSubcommand(command, args);
   if (args.length > maxCount) checkCount(command, args);

@@ -122,6 +122,7 @@ export function isPlain(client: RespClient): boolean {
     !server.pause.holdsAll &&
     !server.faults &&
     !server.monitors.isOn &&
+    client.redirect === undefined &&
     !transaction &&
     !tracking &&
     !client.debugger &&

@@ -16,7 +16,7 @@ const codes: Readonly<Record<string, ErrorCode>> = {
 };
 
 /** Clients provoke these replies to find out what exists, so they are no errors of an application. INFO counts them. */
-const probeReplies = /^(NOSCRIPT|BUSYGROUP|NOPROTO) /i;
+const probeReplies = /^(NOSCRIPT|BUSYGROUP|NOPROTO|MOVED) /i;
 const probedSubcommands: ReadonlySet<string> = new Set(['maint_notifications', 'capa']);
 
 /** Maximum number of different first words of errors. */

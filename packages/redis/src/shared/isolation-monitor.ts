@@ -8,15 +8,14 @@ const pollIntervalMs = 1_000;
 const maxFailedChecks = 3 * timeoutScale;
 
 /** The reply to health checks, and to questions for other nodes. */
-export function cutOffError(): RespError {
-  return new RespError(
-    'CLUSTERDOWN this node cannot serve, because it reaches no leader or no engine; connect to another node',
-  );
+export function cutOffError(reason = 'it reaches no leader or no engine'): RespError {
+  return new RespError(`CLUSTERDOWN this node cannot serve, because ${reason}; connect to another node`);
 }
 
-/** Notices that this node has lost the rest of its cluster, so that its clients should go to another node. */
+/** Notices that this node has lost the rest of its cluster or is stuck, so that its clients should go to another node. */
 export class IsolationMonitor {
   readonly #canServe: () => boolean;
+  readonly whyStuck: () => string | undefined;
   readonly stop: () => void;
   #failedChecks = 0;
   #availability: Availability = { kind: 'normal' };
@@ -24,11 +23,18 @@ export class IsolationMonitor {
   readonly #held = new Set<() => void>();
 
   /** Without `canServe`, the node is never cut off. `dismiss` is called at each check while it is. */
-  constructor(canServe: (() => boolean) | undefined, clock: Clock, dismiss: () => void) {
+  constructor(
+    canServe: (() => boolean) | undefined,
+    clock: Clock,
+    dismiss: () => void,
+    whyStuck?: () => string | undefined,
+  ) {
+    this.whyStuck = whyStuck ?? (() => undefined);
     this.#dismiss = dismiss;
     this.#canServe = canServe ?? (() => true);
     const poll = (): void => {
-      this.#failedChecks = this.#canServe() ? 0 : this.#failedChecks + 1;
+      // A stuck node keeps its waiting clients, because the leader still serves them, and the node may catch up.
+      this.#failedChecks = this.#canServe() || this.whyStuck() ? 0 : this.#failedChecks + 1;
       this.#apply();
     };
     this.stop = canServe ? clock.every(pollIntervalMs, poll) : () => {};
@@ -36,6 +42,10 @@ export class IsolationMonitor {
 
   /** False as soon as the node can serve again. */
   get isOn(): boolean {
+    return this.#isCutOff || this.whyStuck() !== undefined;
+  }
+
+  get #isCutOff(): boolean {
     return this.#availability.reason !== undefined || (this.#failedChecks >= maxFailedChecks && !this.#canServe());
   }
 
@@ -49,7 +59,7 @@ export class IsolationMonitor {
   }
 
   #apply(): void {
-    if (this.isOn) this.#dismiss();
+    if (this.#isCutOff) this.#dismiss();
     for (const retry of this.#held) retry();
     this.#held.clear();
   }

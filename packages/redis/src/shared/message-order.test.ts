@@ -4,7 +4,7 @@ import type { Change, ChangeListener } from '@dcache/state';
 import { HandClock, turn } from '@dcache/testing';
 import { MessageOrder } from './message-order.js';
 
-function make() {
+function make(isStuck = () => false) {
   const clock = new HandClock();
   const listeners = new Set<ChangeListener>();
   const seen: string[] = [];
@@ -15,7 +15,7 @@ function make() {
       return () => void listeners.delete(listener);
     },
   };
-  const order = new MessageOrder(cache, clock, { maxBytes: 1_000, onDropped: () => seen.push('dropped') });
+  const order = new MessageOrder(cache, clock, { maxBytes: 1_000, isStuck, onDropped: () => seen.push('dropped') });
   const observe = () => order.listen(({ revision }) => void seen.push(`write ${revision}`));
   const write = (changes = 1): void => {
     cache.revision++;
@@ -94,4 +94,15 @@ test('a node that is far behind reports a loss, and never delivers a message bef
   write();
   await Promise.resolve();
   assert.deepEqual(seen, ['dropped', 'dropped', 'write 1', 'e']);
+});
+
+test('a stuck node keeps its waiting messages until a subscription waits behind them', async () => {
+  const { order, clock, seen, hear } = make(() => true);
+  hear('first', 1);
+  clock.pass(5);
+  assert.equal(seen.length, 0);
+  void order.drained().then(() => seen.push('subscribed'));
+  clock.pass(1);
+  await turn();
+  assert.deepEqual(seen, ['dropped', 'subscribed']);
 });

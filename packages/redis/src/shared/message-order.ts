@@ -19,6 +19,8 @@ export interface MessageOrderLimit {
   /** The waiting messages are dropped if another one arrives while they exceed this size. */
   readonly maxBytes: number;
   readonly onDropped: () => void;
+  /** Whether the node has stopped applying writes in time. */
+  readonly isStuck?: () => boolean;
 }
 
 /**
@@ -31,6 +33,7 @@ export class MessageOrder {
   readonly #limit: MessageOrderLimit;
   #waiting: Waiting[] = [];
   #bytes = 0;
+  #barriers = 0;
   /** Set while this looks for due messages. */
   #stopListening: (() => void) | undefined;
   #isDeliveryScheduled = false;
@@ -82,7 +85,14 @@ export class MessageOrder {
 
   /** Resolves when the messages that wait now are delivered or dropped. */
   drained(): Promise<void> {
-    return new Promise((resolve) => this.add(0, 0, resolve, true));
+    this.#barriers++;
+    return new Promise((resolve) => {
+      const pass = (): void => {
+        this.#barriers--;
+        resolve();
+      };
+      this.add(0, 0, pass, true);
+    });
   }
 
   #drop(): void {
@@ -118,6 +128,8 @@ export class MessageOrder {
   readonly #poll = (): void => {
     this.#deliverUpTo(this.#cache!.revision);
     if (this.#waiting[0] && this.#waiting[0].untilMs <= this.#clock.monotonicMs()) this.#drop();
+    // A waiting SUBSCRIBE delays the PUBLISH commands of all clients, so it must not wait for a stuck node.
+    if (this.#barriers > 0 && this.#limit.isStuck?.()) this.#drop();
     if (this.#waiting.length > 0) return void this.#clock.after(1, this.#poll);
     this.#stopListening!();
     this.#stopListening = undefined;

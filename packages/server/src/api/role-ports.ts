@@ -2,6 +2,7 @@ import type { Mux } from '@dcache/mux';
 import type { RespApi } from '@dcache/redis';
 import type { ResolvedOptions } from '../settings/options.js';
 import { type RedisRole, redisPorts } from '../settings/redis-ports.js';
+import { bindAvoiding } from './bind-avoiding.js';
 import { listenOnAll, makePort, noClients, type PortOptions } from './port.js';
 
 /** The ports that answer as one kind of Redis. They have the TLS and the limits of the main port, and the main thread serves them. */
@@ -24,7 +25,7 @@ export class RolePorts {
         resp: (socket) => api.accept(socket, role),
       });
       this.muxes.push(mux);
-      this.bound[role] = await listenOnAll(mux, hosts, port);
+      this.bound[role] = await bindAvoiding(hosts[0]!, port, portsOf(settings), () => listenOnAll(mux, hosts, port));
     }
   }
 
@@ -37,4 +38,9 @@ export class RolePorts {
   destroyConnections(): void {
     for (const mux of this.muxes) mux.destroyConnections();
   }
+}
+
+/** The configured ports that a node binds after its main port. */
+export function portsOf(settings: ResolvedOptions): (number | undefined)[] {
+  return [settings.serfAddress.port, settings.serfRpc?.port, ...redisPorts.map(({ option }) => settings[option])];
 }

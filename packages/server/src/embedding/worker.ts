@@ -1,6 +1,7 @@
 /** What the worker thread of an embedded node uses: the whole server. */
 
 export { announcedAddress } from '@dcache/serf';
+export { bindAvoiding } from '../api/bind-avoiding.js';
 export { ClientTls } from '../api/client-tls.js';
 export { isFromThisMachine } from '../api/plain-clients.js';
 export { SupersededError } from '../members/seniority.js';

@@ -19,6 +19,7 @@ export function peersOf(
     addressOf: (id) => addressOf(group, id),
     directAddressOf: (id) => directAddressOf(group, id),
     onFrame: (from, kind, payload, reply) => handlePeerFrame(group, from, kind, payload, reply, logger),
+    onTransfer: (id) => group.health.onTransfer(id),
     onLinkUp: (id, time) => group.linkUp(id, time),
     onLinkDown: (id) => group.linkDown(id),
     onStranger: (id, stranger) => {

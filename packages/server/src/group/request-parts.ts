@@ -39,6 +39,7 @@ export interface RequestParts {
 
 interface RequestHooks {
   readonly nameOf: (id: number) => string | undefined;
+  readonly whyStuck: () => string | undefined;
   readonly leaseTable: LeaseTable;
   /** Whether requests keep waiting for a leader. Undefined if their timeout decides. */
   readonly keepsWaiting: () => boolean | undefined;
@@ -49,7 +50,7 @@ export function createRequestParts(
   options: PartOptions,
   state: StateParts,
   links: Links,
-  { nameOf, leaseTable, keepsWaiting }: RequestHooks,
+  { nameOf, leaseTable, keepsWaiting, whyStuck }: RequestHooks,
 ): RequestParts {
   const { settings, localNode, clock } = options;
   const { requestTimeoutMs, readConsistency } = settings;
@@ -108,6 +109,7 @@ export function createRequestParts(
     readConsistency,
     requestTimeoutMs,
     keepsWaiting,
+    whyStuck,
     whyNoLeader: () => localNode.noClusterAdvice,
   });
   const runner = new TaskRunner({ link: tasks, groupCommit, log, stateMachine });

@@ -1,15 +1,12 @@
 import type { CacheStateMachine } from '@dcache/state';
 import { LogTime } from '../log/log-time.js';
-import { RaftReplicatedLog } from '../log/replicated-log.js';
+import { RaftReplicatedLog, stallMessage } from '../log/replicated-log.js';
 import { VoterClocks } from '../log/voter-clocks.js';
 import type { TimeSource } from '../log/waking-clock.js';
 import { wakingClock } from '../log/waking-clock.js';
 import { ChangeFeed } from '../watch/change-feed.js';
 import type { PartOptions } from './group-options.js';
 import { PeriodicTasks } from './periodic-tasks.js';
-
-const stallMessage =
-  'a majority of the voters has not stored an entry in time, so writes are refused until it has; check their disks';
 
 export interface StateParts {
   readonly log: RaftReplicatedLog;
@@ -30,7 +27,7 @@ interface StateHooks {
 /** Creates the replicated state of a `Group`, its log and its clock. */
 export function createStateParts(options: PartOptions, hooks: StateHooks): StateParts {
   const { settings, clock, logger } = options;
-  const log = new RaftReplicatedLog(hooks.nameOf, () => logger.warn({}, stallMessage));
+  const log = new RaftReplicatedLog(hooks.nameOf, () => logger.warn({}, stallMessage(settings.inMemory)));
   const timeSource = options.uptimeMs ? wakingClock(clock, options.uptimeMs) : clock;
   const voterClocks = new VoterClocks(timeSource);
   const time = new LogTime(timeSource, () =>

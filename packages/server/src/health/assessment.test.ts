@@ -5,22 +5,42 @@ import { decodeReport, encodeReport } from './health-report.js';
 import { StallWatch } from './stall-watch.js';
 
 const backup = { canVote: true, reachesStore: true, problem: undefined };
-const healthy = { isAlive: true, isConnected: true, hasRoom: true, isStalled: false, isInMemory: false, backup };
+const healthy = {
+  isAlive: true,
+  isConnected: true,
+  hasRoom: true,
+  isStalled: false,
+  isStuck: false,
+  isInMemory: false,
+  backup,
+};
 
 /** Three voters, of which the last has these facts. */
 function assessed(last: Partial<MemberFacts>, cluster: Partial<ClusterFacts> = {}) {
   const voters = [1, 2, 3];
   const members = voters.map((id) => ({ ...healthy, id, name: `n${id}`, hears: () => true, ...(id === 3 && last) }));
   const confState = { voters, votersOutgoing: [] };
-  return assess({ leader: 1, confState, members, isStalled: false, rejection: undefined, ...cluster });
+  return assess({
+    leader: 1,
+    confState,
+    members,
+    isStalled: false,
+    isOutOfSpace: false,
+    hasQuorum: true,
+    hasDisks: true,
+    rejection: undefined,
+    ...cluster,
+  });
 }
 
 test('a voter counts only if it runs, stores entries and hears the other voters', () => {
   for (const [facts, tolerated, warning] of [
     [{}, 1, /^$/],
     [{ isAlive: false }, 0, /^$/],
-    [{ hasRoom: false, isStalled: true }, 0, /^$/],
-    [{ hasRoom: false }, 0, /^$/],
+    [{ hasRoom: false, isStalled: true }, 0, /^the disk of n3 is full/],
+    [{ hasRoom: false }, 0, /^the disk of n3 is full/],
+    [{ isStuck: true }, 1, /^n3 is too far behind/],
+    [{ isStalled: true, isInMemory: true }, 0, /check its disk$/],
     [{ isConnected: false }, 0, /^n3 does not respond to the leader/],
     [{ isStalled: true }, 0, /^n3 stores no new entries/],
     [{ hears: (id: number) => id === 1 }, 0, /^n2 and n3 do not hear each other/],
@@ -28,20 +48,46 @@ test('a voter counts only if it runs, stores entries and hears the other voters'
   ] as const) {
     assert.equal(assessed(facts).toleratedFailures, tolerated, JSON.stringify(facts));
     assert.match(assessed(facts).warnings.join(), warning);
+    assert.equal(assessed(facts).problems.has(3), Object.keys(facts).length > 0);
   }
 });
 
 test('a cluster that takes no writes promises nothing, and says why', () => {
-  for (const cluster of [{ isStalled: true }, { rejection: 'no writes without a lease' }]) {
+  for (const cluster of [
+    { isStalled: true },
+    { isOutOfSpace: true },
+    { hasQuorum: false },
+    { rejection: 'no writes without a lease' },
+  ]) {
     assert.equal(assessed({}, cluster).toleratedFailures, 0);
-    assert.match(assessed({}, cluster).outage!, /no writes/);
+    assert.match(assessed({}, cluster).outage!, /(no|rejects) writes/);
   }
 });
 
+test('an in-memory cluster is not told to check its disks', () => {
+  const { outage, warnings } = assessed({ isStalled: true }, { isStalled: true, hasDisks: false });
+  for (const text of [outage, warnings[0]]) assert.match(text!, /network and CPU$/);
+});
+
+const oldAssessment = {
+  toleratedFailures: 2,
+  isStalled: true,
+  outage: 'o',
+  isOutOfSpace: false,
+  warnings: ['w'],
+  problems: new Map(),
+};
+const sender = { heard: [7], backup: { canVote: false, reachesStore: true, problem: 'p' } };
+
+test('a report of version 0.10.0 can be read', () => {
+  const report = { ...sender, isStuck: false, assessment: oldAssessment, appliedIndex: undefined };
+  assert.deepEqual(decodeReport(Buffer.from('0601000000000000000701700201016f010177', 'hex')), report);
+});
+
 test('a report keeps its bytes, and a later version may append to it', () => {
-  const assessment = { toleratedFailures: 2, isStalled: true, outage: 'o', warnings: ['w'] };
-  const report = { heard: [7], backup: { canVote: false, reachesStore: true, problem: 'p' }, assessment };
-  const hex = '0601000000000000000701700201016f010177';
+  const assessment = { ...oldAssessment, isOutOfSpace: true, problems: new Map([[7, 'failed' as const]]) };
+  const report = { ...sender, isStuck: true, assessment, appliedIndex: 9 };
+  const hex = '1e010000000000000007017002010001017709016f010000000000000007066661696c6564';
   assert.equal(Buffer.from(encodeReport(report)).toString('hex'), hex);
   assert.deepEqual(decodeReport(Buffer.from(`${hex}ff`, 'hex')), report);
 });

@@ -1,5 +1,6 @@
+import { stallMessage } from '../log/replicated-log.js';
 import { toleratedFailures, type VoterFacts } from './fault-tolerance.js';
-import type { Assessment, BackupHealth } from './health-report.js';
+import type { Assessment, BackupHealth, MemberProblem } from './health-report.js';
 
 export interface MemberFacts {
   readonly id: number;
@@ -10,14 +11,23 @@ export interface MemberFacts {
   readonly hasRoom: boolean;
   /** Whether its log stands still, although the leader has further entries. */
   readonly isStalled: boolean;
+  /** See `NodeHealth`. */
+  readonly isStuck: boolean;
   /** Whether it has a recent report of another voter. */
   readonly hears: (id: number) => boolean;
+  /** Only known for a member with a backup. */
   readonly isInMemory: boolean;
   readonly backup: BackupHealth;
 }
 
-export interface ClusterFacts extends Pick<VoterFacts, 'leader' | 'confState'>, Pick<Assessment, 'isStalled'> {
+export interface ClusterFacts
+  extends Pick<VoterFacts, 'leader' | 'confState'>,
+    Pick<Assessment, 'isStalled' | 'isOutOfSpace'> {
   readonly members: readonly MemberFacts[];
+  /** Whether the leader keeps its log on disk. The advice assumes the same for all members. */
+  readonly hasDisks: boolean;
+  /** Whether the leader has connections to a majority of the voters. */
+  readonly hasQuorum: boolean;
   /** Why the backup makes the leader reject writes. */
   readonly rejection: string | undefined;
 }
@@ -25,11 +35,9 @@ export interface ClusterFacts extends Pick<VoterFacts, 'leader' | 'confState'>, 
 /** In a large cluster, one fault can cause a warning for each member. */
 const maxWarnings = 10;
 
-const stallMessage =
-  'the cluster takes no writes, because a majority of the voters stores no entries; check their disks';
-
-/** The one rule behind the status, the web UI, the readiness probe and the exit code of `dcache-client status`. */
-export function assess({ leader, confState, members, isStalled, rejection }: ClusterFacts): Assessment {
+/** Decides whether the cluster needs an operator. `dcache-client status`, the web UI and the metrics show the result. */
+export function assess(facts: ClusterFacts): Assessment {
+  const { leader, confState, members, isStalled, isOutOfSpace } = facts;
   const byId = new Map(members.map((member) => [member.id, member]));
   const of = (id: number): MemberFacts => byId.get(id)!;
   const areLinked = (one: number, other: number): boolean => of(one).hears(other) && of(other).hears(one);
@@ -43,25 +51,54 @@ export function assess({ leader, confState, members, isStalled, rejection }: Clu
     reachesStore: (id) => of(id).backup.reachesStore,
   });
   const voters = confState.voters.map(of).filter(({ isAlive, isConnected }) => isAlive && isConnected);
-  const brokenLinks = voters.flatMap((one, at) =>
-    voters
-      .slice(at + 1)
-      .filter((other) => !areLinked(one.id, other.id))
-      .map((other) => `${one.name} and ${other.name} do not hear each other; check the network between them`),
-  );
-  const outage = isStalled ? stallMessage : rejection;
+  const problems = new Map<number, MemberProblem>();
+  const warnings: string[] = [];
+  for (const member of members) {
+    const [problem, warning] = problemOf(member, facts.hasDisks) ?? [];
+    if (problem) problems.set(member.id, problem);
+    if (warning) warnings.push(warning);
+  }
+  for (const [at, one] of voters.entries())
+    for (const other of voters.slice(at + 1).filter(({ id }) => !areLinked(one.id, id))) {
+      warnings.push(`${one.name} and ${other.name} do not hear each other; check the network between them`);
+      for (const { id } of [one, other]) if (!problems.has(id)) problems.set(id, 'broken link');
+    }
+  const outage = outageOf(facts);
   return {
     toleratedFailures: outage === undefined ? tolerated : 0,
     isStalled,
     outage,
-    warnings: [...members.flatMap(warningOf), ...brokenLinks].slice(0, maxWarnings),
+    isOutOfSpace,
+    warnings: warnings.slice(0, maxWarnings),
+    problems,
   };
 }
 
-/** The status shows dead members and full disks by itself. */
-function warningOf({ name, isAlive, isConnected, hasRoom, isStalled, backup }: MemberFacts): string[] {
-  if (!isAlive) return [];
-  if (!isConnected) return [`${name} does not respond to the leader; check its process and its network`];
-  if (isStalled && hasRoom) return [`${name} stores no new entries; unless it is loading a snapshot, check its disk`];
-  return backup.problem === undefined ? [] : [`${name} cannot rely on the backup: ${backup.problem}`];
+function outageOf(facts: ClusterFacts): string | undefined {
+  const voters = facts.members.filter(({ id }) => facts.confState.voters.includes(id));
+  if (facts.isOutOfSpace) {
+    const { length } = voters.filter(({ hasRoom, isConnected }) => hasRoom && isConnected);
+    return `${length} of ${voters.length} voters have room on their disks, so the cluster rejects writes; free up space or expand the volumes`;
+  }
+  if (!facts.hasQuorum) return 'the cluster takes no writes, because the leader cannot reach a majority of the voters';
+  return facts.isStalled ? stallMessage(!facts.hasDisks) : facts.rejection;
+}
+
+function problemOf(
+  member: MemberFacts,
+  hasDisks: boolean,
+): readonly [problem: MemberProblem, warning?: string] | undefined {
+  const { name, backup } = member;
+  const resources = hasDisks ? 'its disk' : 'its network and CPU';
+  // The list of members already shows which ones have failed.
+  if (!member.isAlive) return ['failed'];
+  if (!member.isConnected)
+    return ['not responding', `${name} does not respond to the leader; check its process and its network`];
+  if (!member.hasRoom) return ['disk full', `the disk of ${name} is full; free up space or expand the volume`];
+  if (member.isStalled)
+    return ['stalled', `${name} stores no new entries; unless it is loading a snapshot, check ${resources}`];
+  if (member.isStuck)
+    return ['not serving', `${name} is too far behind to serve reads; if it does not catch up, check ${resources}`];
+  if (backup.problem !== undefined) return ['backup problem', `${name} cannot rely on the backup: ${backup.problem}`];
+  return undefined;
 }

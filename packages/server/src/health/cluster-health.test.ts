@@ -8,51 +8,97 @@ import { encodeReport } from './health-report.js';
 
 const longSeconds = 10 * timeoutScale;
 
-/** Node 2, which follows node 1. */
-function follower() {
+const backup = { canVote: true, reachesStore: true, problem: undefined };
+const assessment = {
+  toleratedFailures: 1,
+  isStalled: false,
+  outage: undefined,
+  isOutOfSpace: false,
+  warnings: [],
+  problems: new Map(),
+};
+
+/** One of two voters. Node 1 leads. */
+function member(id: 1 | 2) {
   const clock = new HandClock();
-  const node = { writingForMs: 0 };
-  const status = { progress: [], isDiskFull: false, confState: { voters: [1, 2], votersOutgoing: [], learners: [] } };
-  const log = { id: 2, isLeader: false, leader: () => 1, status: () => status, node };
+  const status = {
+    id,
+    leader: 1,
+    term: 1,
+    appliedTerm: 1,
+    appliedIndex: 0,
+    commitIndex: 0,
+    lastIndex: 0,
+    forsaken: new Set(),
+    progress: id === 1 ? [{ id: 2, matchIndex: 0 }] : [],
+    confState: { voters: [1, 2], votersOutgoing: [], learners: [] },
+  };
+  const log = { id, isLeader: id === 1, leader: () => 1, status: () => status, node: {} };
   const health = new ClusterHealth({
     log: log as unknown as ClusterHealthOptions['log'],
     links: { sendFrame: () => 'sent', ensureConnected: () => true, featureOf: () => healthLevel },
     gossip: () => [],
+    hasDisks: true,
     nameOf: String,
     backup: () => undefined,
+    volume: () => ({ isFull: false, maxBytes: Number.POSITIVE_INFINITY }),
     clock,
   });
   health.start();
-  const tick = (writingForMs: number): boolean => {
-    node.writingForMs = writingForMs;
-    clock.pass(1_000);
-    return health.isStalled;
+  const hear = (appliedIndex: number): void =>
+    health.receive(1, encodeReport({ heard: [2], backup, isStuck: false, assessment, appliedIndex }));
+  const run = (eachSecond?: (second: number) => void): void => {
+    for (let second = 1; second <= longSeconds; second++) {
+      eachSecond?.(second);
+      clock.pass(1_000);
+    }
   };
-  return { health, status, tick };
+  return { health, status, hear, run };
 }
 
-test('a busy or paused node whose writes complete stays ready', () => {
-  const { tick } = follower();
-  assert.equal(tick(60_000), false);
-  for (let second = 1; second <= longSeconds; second++) assert.equal(tick(1_200), false);
+test('a busy follower that stays a second behind its leader is not stuck', () => {
+  const { health, status, hear, run } = member(2);
+  run((second) => {
+    assert.equal(health.node.whyStuck, undefined);
+    status.appliedIndex = (second - 1) * 10_000;
+    hear(second * 10_000);
+  });
 });
 
-test('a node is not ready while a write hangs, unless its disk is full', () => {
-  for (const isDiskFull of [false, true]) {
-    const { health, status, tick } = follower();
-    status.isDiskFull = isDiskFull;
-    for (let second = 1; second <= longSeconds; second++) tick(second * 1_000);
-    assert.equal(health.isStalled, !isDiskFull);
-    assert.equal(tick(0), false);
-  }
+test('a follower that falls behind is stuck until it has caught up', () => {
+  const { health, status, hear, run } = member(2);
+  run(hear);
+  run((second) => {
+    status.appliedIndex = longSeconds + second - 2;
+    hear(longSeconds + second);
+    assert.match(health.node.whyStuck!, /behind the leader/);
+  });
+  status.appliedIndex = 2 * longSeconds;
+  assert.equal(health.node.whyStuck, undefined);
 });
 
-test('the assessment of a silent leader expires', () => {
-  const { health, tick } = follower();
-  const backup = { canVote: true, reachesStore: true, problem: undefined };
-  const assessment = { toleratedFailures: 1, isStalled: false, outage: undefined, warnings: [] };
-  health.receive(1, encodeReport({ heard: [2], backup, assessment }));
+test('a leader that cannot commit the first entry of its term is stuck', () => {
+  const { health, status, run } = member(1);
+  status.term++;
+  run();
+  assert.match(health.node.whyStuck!, /new leader/);
+});
+
+test('an uncommitted entry is an outage only if its transfer makes no progress', () => {
+  const { health, status, run } = member(1);
+  status.lastIndex++;
+  run(() => health.onTransfer(2));
+  assert.equal(health.assessment.outage, undefined);
+  run();
+  assert.match(health.assessment.outage!, /no writes/);
+  assert.equal(health.node.whyStuck, undefined);
+});
+
+test('the assessment of a silent leader expires, unless a large message delays its reports', () => {
+  const { health, hear, run } = member(2);
+  hear(0);
+  run(() => health.onTransfer(1));
   assert.equal(health.assessment.toleratedFailures, 1);
-  for (let second = 1; second <= longSeconds; second++) tick(0);
+  run();
   assert.equal(health.assessment.toleratedFailures, 0);
 });

@@ -1,22 +1,31 @@
 import { type Clock, equalBytes, timeoutScale } from '@dcache/base';
-import type { RaftStatus } from '@dcache/raft';
+import type { MemberProgress, RaftStatus } from '@dcache/raft';
 import type { RaftReplicatedLog } from '../log/replicated-log.js';
+import type { VolumeGate } from '../log/volume-gate.js';
 import { announcementOf, type PoolMember } from '../members/announcement.js';
 import { ForwardFrame, healthLevel } from '../peers/forwarder.js';
 import type { Peers } from '../peers/peers.js';
 import { assess, type MemberFacts } from './assessment.js';
 import { type Assessment, type BackupHealth, decodeReport, encodeReport, type HealthReport } from './health-report.js';
+import { LagWatch } from './lag-watch.js';
+import { NodeHealth } from './node-health.js';
 import { StallWatch } from './stall-watch.js';
 
 /** Interval of the reports, in milliseconds. A changed report is sent immediately. */
 const intervalMs = 1_000;
 /** After this many intervals, a report is outdated, and a log without progress is stalled. */
 const patience = 3 * timeoutScale;
-/** The key of the commit index among the Raft ids. */
-const commitKey = 0;
+const mib = 1_048_576;
 
 const noBackup: BackupHealth = { canVote: false, reachesStore: false, problem: undefined };
-const unknown: Assessment = { toleratedFailures: 0, isStalled: false, outage: undefined, warnings: [] };
+const unknown: Assessment = {
+  toleratedFailures: 0,
+  isStalled: false,
+  outage: undefined,
+  isOutOfSpace: false,
+  warnings: [],
+  problems: new Map(),
+};
 
 export interface ClusterHealthOptions {
   readonly log: RaftReplicatedLog;
@@ -25,6 +34,8 @@ export interface ClusterHealthOptions {
   readonly nameOf: (id: number) => string | undefined;
   /** Returns undefined without a backup. `rejection` as in `ClusterFacts`. */
   readonly backup: () => { readonly health: BackupHealth; readonly rejection: string | undefined } | undefined;
+  readonly volume: () => Pick<VolumeGate, 'isFull' | 'maxBytes'>;
+  readonly hasDisks: boolean;
   readonly clock: Clock;
 }
 
@@ -41,19 +52,22 @@ interface Received {
  * (docs/design/membership.md#fault-tolerance)
  */
 export class ClusterHealth {
+  readonly node: NodeHealth;
   readonly #options: ClusterHealthOptions;
   readonly #received = new Map<number, Received>();
   /** The last report for each receiver in this interval. */
   readonly #sent = new Map<number, Uint8Array>();
   readonly #stalls = new StallWatch(patience);
-  /** The number of consecutive intervals in which a write to the own log was overdue. */
-  #overdueWrites = 0;
-  /** The same for intervals in which the leader has reported that it does not hear this node. */
-  #unheard = 0;
+  readonly #commits = new LagWatch(patience);
+  /** The members to or from which a large message has made progress in this interval. */
+  readonly #transferring = new Set<number>();
+  /** As of the last interval, so that the report does not change with each write. */
+  #appliedIndex = 0;
   #stopTimer: (() => void) | undefined;
 
   constructor(options: ClusterHealthOptions) {
     this.#options = options;
+    this.node = new NodeHealth(() => options.log.status(), patience);
   }
 
   start(): void {
@@ -71,16 +85,6 @@ export class ClusterHealth {
     return this.#reportOf(log.leader())?.assessment ?? unknown;
   }
 
-  /** Whether requests at this node fail, because its disk hangs, the leader does not hear it, or the cluster cannot commit. */
-  get isStalled(): boolean {
-    const { log, backup } = this.#options;
-    if (this.#overdueWrites >= patience || this.#unheard > patience) return true;
-    if (log.isLeader) return this.#stalls.isStalled(commitKey);
-    const { isStalled, outage } = this.#reportOf(log.leader())?.assessment ?? unknown;
-    // A node with a backup follows the writer's lease by itself.
-    return isStalled || (outage !== undefined && !backup());
-  }
-
   /** Throws a `BytesError`. */
   receive(from: number, payload: Uint8Array): void {
     const known = this.#received.get(from);
@@ -89,6 +93,13 @@ export class ClusterHealth {
       this.#received.set(from, { report: decodeReport(payload), bytes: new Uint8Array(payload), age: 0 });
       this.update();
     }
+  }
+
+  /** Call it while a large message to or from a member makes progress. Reports and entries wait behind that message. */
+  onTransfer(id: number): void {
+    this.#transferring.add(id);
+    const known = this.#received.get(id);
+    if (known) known.age = 0;
   }
 
   onConnect(id: number): void {
@@ -112,17 +123,18 @@ export class ClusterHealth {
 
   #tick(): void {
     const { log } = this.#options;
-    const { progress, commitIndex, lastIndex, isDiskFull } = log.status();
-    const ofLeader = this.#received.get(log.leader());
-    this.#unheard = ofLeader && !ofLeader.report.heard.includes(log.id) ? this.#unheard + 1 : 0;
+    const { progress, commitIndex, appliedIndex, lastIndex } = log.status();
+    this.#appliedIndex = appliedIndex;
+    this.node.observe(this.#reportOf(log.leader()));
     for (const [id, received] of this.#received) if (++received.age > patience) this.#received.delete(id);
-    const indexes = progress.map(({ id, matchIndex }) => [id, matchIndex] as const);
-    // With full disks, a node still serves reads, and rejects writes with the reason.
-    if (log.isLeader && !log.node.isOutOfSpace) indexes.push([commitKey, commitIndex]);
+    const isReceiving = ({ id, matchIndex }: MemberProgress): boolean =>
+      matchIndex < lastIndex && this.#transferring.has(id);
+    const indexes = progress.filter((one) => !isReceiving(one)).map(({ id, matchIndex }) => [id, matchIndex] as const);
     this.#stalls.observe(indexes, lastIndex);
-    // On a busy node, each late tick can see another write that only waits for the event loop.
-    const isOverdue = log.node.writingForMs >= Math.min(this.#overdueWrites + 1, patience) * intervalMs;
-    this.#overdueWrites = isOverdue && !isDiskFull ? this.#overdueWrites + 1 : 0;
+    const awaitsTransfer = progress.some((one) => !one.isLearner && isReceiving(one));
+    if (!log.isLeader || awaitsTransfer) this.#commits.reset();
+    else this.#commits.observe(commitIndex, lastIndex);
+    this.#transferring.clear();
     this.#sent.clear();
     this.#send(() => true);
   }
@@ -138,6 +150,8 @@ export class ClusterHealth {
     const bytes = encodeReport({
       heard: partners.filter((id) => this.#received.has(id)),
       backup: backup()?.health ?? noBackup,
+      isStuck: this.node.whyStuck !== undefined,
+      appliedIndex: this.#appliedIndex,
       assessment: log.isLeader ? this.#assess(status) : undefined,
     });
     const alive = this.#alive();
@@ -157,6 +171,9 @@ export class ClusterHealth {
     const { log, links, nameOf } = this.#options;
     const { health = noBackup, rejection } = this.#options.backup() ?? {};
     const alive = this.#alive();
+    const volume = this.#options.volume();
+    const isVolumeFull = log.isLeader && volume.isFull;
+    const { voters } = status.confState;
     const factsOf = (id: number): MemberFacts => {
       const isSelf = id === log.id;
       const member = alive.get(id);
@@ -166,25 +183,42 @@ export class ClusterHealth {
       const isDialled = (): boolean =>
         !log.isLeader || (member !== undefined && links.ensureConnected(id, member.name));
       const heard = isSelf ? [...this.#received.keys()] : report?.heard;
+      const { disk, diskMib = Number.POSITIVE_INFINITY } = member ? announcementOf(member) : {};
+      const limitsVolume = isVolumeFull && (voters.length === 1 ? isSelf : diskMib * mib <= volume.maxBytes);
       return {
         id,
         name: nameOf(id) ?? String(id),
         isAlive: isSelf || member !== undefined,
         isConnected: isSelf || (isAssumed ? isDialled() : report !== undefined),
-        hasRoom: isSelf ? !status.isDiskFull : progress?.hasRoom !== false,
+        hasRoom: !limitsVolume && (isSelf ? !status.isDiskFull : progress?.hasRoom !== false),
+        isStuck: report?.isStuck ?? false,
         isStalled: this.#stalls.isStalled(id, progress?.matchIndex),
         hears: (other) => !log.isLeader || this.#isEarlierVersion(other) || (heard?.includes(other) ?? isAssumed),
-        isInMemory: member !== undefined && announcementOf(member).disk === undefined,
+        isInMemory: member !== undefined && disk === undefined,
         backup: isSelf ? health : isAssumed ? { ...health, problem: undefined } : (report?.backup ?? noBackup),
       };
     };
+    this.#commits.advance(status.commitIndex);
+    const isLogFull = log.node.rejectsForSpace;
     return assess({
       leader: log.leader(),
       confState: status.confState,
       members: membersOf(status).map(factsOf),
-      isStalled: this.#stalls.isStalled(commitKey),
+      isStalled: this.#commits.isLagging && !isLogFull,
+      isOutOfSpace: isLogFull || isVolumeFull,
+      hasDisks: this.#options.hasDisks,
+      hasQuorum: !log.isLeader || this.#hasQuorum(status),
       rejection,
     });
+  }
+
+  /** A leader that has lost its connections steps down only after an election timeout. */
+  #hasQuorum({ id: self, confState, forsaken }: RaftStatus): boolean {
+    const { links, nameOf } = this.#options;
+    const voters = confState.voters.filter((id) => !forsaken.has(id));
+    const silent = voters.filter((id) => id !== self && !this.#received.has(id));
+    const areMinority = (ids: readonly number[]): boolean => ids.length === 0 || 2 * ids.length < voters.length;
+    return areMinority(silent) || areMinority(silent.filter((id) => !links.ensureConnected(id, nameOf(id) ?? '')));
   }
 
   #reportOf(id: number): HealthReport | undefined {

@@ -1,11 +1,14 @@
 import { ByteReader, ByteWriter } from '@dcache/base';
 
 /*
- *   report      flags:u8 | count:varint | { heard:u64 }* | backupProblem:text | [ assessment ]
+ *   report      flags:u8 | count:varint | { heard:u64 }* | backupProblem:text | [ assessment ] | [ extension ]
  *   assessment  toleratedFailures:varint | isStalled:u8 | outage:text | count:varint | { warning:text }*
+ *   extension   appliedIndex:varint | diskOutage:text | count:varint | { member:u64 | problem:text }*
  *
- * The flags are 1 for `canVote`, 2 for `reachesStore` and 4 if an assessment follows. An empty text stands for undefined. Later
- * versions may append fields.
+ * The flags are 1 for `canVote`, 2 for `reachesStore`, 4 if an assessment follows, 8 if an extension follows, and 16 for
+ * `isStuck`. An empty text stands for undefined. Later versions may append fields.
+ *
+ * Version 0.10.0 has no extension. Its nodes become unready at any `outage`, so full disks have their own field.
  */
 
 /** What a node knows about its own access to the backup. */
@@ -17,6 +20,16 @@ export interface BackupHealth {
   readonly problem: string | undefined;
 }
 
+/** What is wrong with a member. The web UI shows these texts, and later versions may add others. */
+export type MemberProblem =
+  | 'failed'
+  | 'not responding'
+  | 'disk full'
+  | 'stalled'
+  | 'not serving'
+  | 'backup problem'
+  | 'broken link';
+
 /** The leader's judgement of the cluster, which all members show. */
 export interface Assessment {
   readonly toleratedFailures: number;
@@ -24,26 +37,38 @@ export interface Assessment {
   readonly isStalled: boolean;
   /** Why the cluster takes no writes although it has a leader. */
   readonly outage: string | undefined;
+  /** Whether full disks cause the outage. */
+  readonly isOutOfSpace: boolean;
   readonly warnings: readonly string[];
+  /** The most serious problem of each affected member, by Raft id. */
+  readonly problems: ReadonlyMap<number, MemberProblem>;
 }
 
 export interface HealthReport {
   /** The members from which the sender has a recent report. */
   readonly heard: readonly number[];
   readonly backup: BackupHealth;
-  /** Only from a leader. */
+  /** See `NodeHealth`. */
+  readonly isStuck: boolean;
+  /** Only from a leader, like `appliedIndex`. */
   readonly assessment: Assessment | undefined;
+  readonly appliedIndex: number | undefined;
 }
 
-export function encodeReport({ heard, backup, assessment }: HealthReport): Uint8Array {
-  const flags = Number(backup.canVote) | (Number(backup.reachesStore) << 1) | (assessment ? 4 : 0);
+export function encodeReport({ heard, backup, isStuck, assessment, appliedIndex = 0 }: HealthReport): Uint8Array {
+  const flags =
+    (backup.canVote ? 1 : 0) | (backup.reachesStore ? 2 : 0) | (assessment ? 4 | 8 : 0) | (isStuck ? 16 : 0);
   const writer = new ByteWriter(64).u8(flags).varint(heard.length);
   for (const id of heard) writer.u64(id);
   writer.text(backup.problem ?? '');
   if (assessment) {
-    const { toleratedFailures, isStalled, outage = '', warnings } = assessment;
-    writer.varint(toleratedFailures).u8(Number(isStalled)).text(outage).varint(warnings.length);
+    const { toleratedFailures, isStalled, outage = '', isOutOfSpace, warnings, problems } = assessment;
+    writer.varint(toleratedFailures).u8(Number(isStalled));
+    writer.text(isOutOfSpace ? '' : outage).varint(warnings.length);
     for (const warning of warnings) writer.text(warning);
+    writer.varint(appliedIndex).text(isOutOfSpace ? outage : '');
+    writer.varint(problems.size);
+    for (const [id, problem] of problems) writer.u64(id).text(problem);
   }
   return writer.copy();
 }
@@ -52,11 +77,15 @@ export function encodeReport({ heard, backup, assessment }: HealthReport): Uint8
 export function decodeReport(bytes: Uint8Array): HealthReport {
   const reader = new ByteReader(bytes);
   const flags = reader.u8();
-  return {
+  const report: HealthReport = {
     heard: reader.many(() => reader.u64()),
     backup: { canVote: (flags & 1) !== 0, reachesStore: (flags & 2) !== 0, problem: reader.text() || undefined },
+    isStuck: (flags & 16) !== 0,
     assessment: (flags & 4) === 0 ? undefined : readAssessment(reader),
+    appliedIndex: undefined,
   };
+  if (!report.assessment || (flags & 8) === 0) return report;
+  return { ...report, appliedIndex: reader.varint(), assessment: readExtension(reader, report.assessment) };
 }
 
 function readAssessment(reader: ByteReader): Assessment {
@@ -64,6 +93,14 @@ function readAssessment(reader: ByteReader): Assessment {
     toleratedFailures: reader.varint(),
     isStalled: reader.u8() !== 0,
     outage: reader.text() || undefined,
+    isOutOfSpace: false,
     warnings: reader.many(() => reader.text()),
+    problems: new Map(),
   };
+}
+
+function readExtension(reader: ByteReader, assessment: Assessment): Assessment {
+  const outage = reader.text();
+  const problems = new Map(reader.many(() => [reader.u64(), reader.text() as MemberProblem] as const));
+  return { ...assessment, ...(outage && { outage, isOutOfSpace: true }), problems };
 }

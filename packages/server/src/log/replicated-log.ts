@@ -244,6 +244,12 @@ export class RaftReplicatedLog implements ReplicatedLog {
   }
 }
 
+/** Explains why a leader cannot commit its entries. */
+export function stallMessage(isInMemory: boolean): string {
+  const resources = isInMemory ? 'their network and CPU' : 'their disks and their network';
+  return `the cluster takes no writes, because a majority of the voters does not store entries in time; check ${resources}`;
+}
+
 /** Maps the error codes of Raft to those of the server. */
 const codes: Partial<Record<RaftErrorCode, ErrorCode>> = {
   busy: 'busy',

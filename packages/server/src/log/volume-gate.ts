@@ -4,6 +4,8 @@ import { type CacheStateMachine, mayGrow } from '@dcache/state';
 
 /** A script that begins with a removal may exceed the limit by this much, so that workers can finish and trim jobs. */
 const slackBytes = 1_048_576;
+/** With less space than this, ordinary writes fail. */
+const minRoomBytes = 1_024;
 
 /** Refuses growth on the leader while the next snapshot still fits, so that deleting always works. */
 export class VolumeGate {
@@ -16,14 +18,22 @@ export class VolumeGate {
   /** The growth that has passed since the last applied write, as that of one batch. */
   #passedBytes = 0;
   #revision = 0;
+  /** The growth of the last rejected write, until there is space for it. */
+  #wantedBytes = 0;
 
   constructor(state: Pick<CacheStateMachine, 'store' | 'sizeBytes' | 'revision'>) {
     this.#state = state;
   }
 
+  /** Whether ordinary writes are rejected. One huge value that does not fit is not enough. */
+  get isFull(): boolean {
+    return this.maxBytes - this.#state.sizeBytes < Math.max(minRoomBytes, Math.min(this.#wantedBytes, slackBytes));
+  }
+
   /** Call it periodically. */
   update(maxBytes: number): void {
     this.maxBytes = maxBytes;
+    if (!this.isFull) this.#wantedBytes = 0;
     this.hasDemand = false;
     this.#passedBytes = 0;
   }
@@ -45,6 +55,7 @@ export class VolumeGate {
       return;
     }
     this.refusals++;
+    this.#wantedBytes = growth;
     throw new DcacheError(
       'disk-full',
       'the volume of the data directory has no space for more data; nothing was done, so delete keys or enlarge it',

@@ -627,3 +627,20 @@ test('a change with an unknown outcome is a warning only while this node leads',
     assert.equal(warnings, leaderId === log.id ? 1 : 0, `leader ${leaderId}`);
   }
 });
+
+test('a leader that declines its vote logs no warning while another leadership transfer runs', async () => {
+  const warnings: string[] = [];
+  const logger: Logger = { ...silentLogger, warn: (_, text) => void warnings.push(text) };
+  const { log, clock } = make(
+    [member('n1', 1, 'alive', 'c', { vote: 'no' }), member('n2', 2), member('n3', 3)],
+    logger,
+  );
+  let attempts = 0;
+  const transferLeadership = (): Promise<void> => Promise.reject(new RaftError('busy', `attempt ${++attempts}`));
+  Object.assign(log, { voters: [1, 2, 3], transferLeadership });
+  for (let left = 100; left > 0 && attempts < 3; left--) {
+    clock.pass(200);
+    await turn();
+  }
+  assert.deepEqual([attempts, warnings], [3, []]);
+});

@@ -8,6 +8,7 @@ import { StoreSharing } from '@dcache/store';
 import { Admin } from '../admin/admin.js';
 import { ApiServer } from '../api/api-server.js';
 import { ApplicationLink } from '../api/application-link.js';
+import { bindAvoiding } from '../api/bind-avoiding.js';
 import type { WaitingClients } from '../api/waiting-clients.js';
 import type { Restart } from '../backup/policy/failover-state.js';
 import type { NodeContext } from '../context/node-context.js';
@@ -117,7 +118,9 @@ export class ServerNode {
     // An embedded node announces each change of its leadership, too.
     localNode.onGossip(() => localNode.membersOf(localNode.log?.cluster).length > 0 && metrics.slow.expectDelays());
     const isCaughtUp = readinessOf(group, () => this.lifecycle.isServing && !member.isStandby, clock);
-    const canServe = (): boolean => group.hasLeader && member.isAvailable;
+    const whyStuck = (): string | undefined => group.health.node.whyStuck;
+    // Whether clients should use this node. All probes and PING share this rule.
+    const canServe = (): boolean => group.hasLeader && member.isAvailable && whyStuck() === undefined;
     this.#isCaughtUp = isCaughtUp;
     // Clients that wait for a failover are served when this is true, so all conditions of readiness belong here.
     const isReady = (): boolean => {
@@ -125,7 +128,7 @@ export class ServerNode {
       return isCaughtUp() && (capacity.hasTried || !settings.followsOptions);
     };
     const diagnostics = new NodeDiagnostics(nodeContext, context, {
-      isReady: () => member.isAvailable && isReady() && !group.health.isStalled,
+      isReady: () => canServe() && isReady(),
       servers: () => group.requests.servers(),
       cluster: () => localNode.log?.cluster,
       report: () => ({ ...reportOf(group, localNode), backup: backup?.stats() }),
@@ -174,6 +177,7 @@ export class ServerNode {
       hidesAddresses: context.hidesAddresses,
       loadsOnDemand: context.loadsOnDemand,
       canServe,
+      whyStuck,
       outage: member.outage,
       whyLoading: () => localNode.noClusterAdvice,
       disk: () => (settings.inMemory ? undefined : localNode.log),
@@ -291,10 +295,10 @@ export class ServerNode {
   async #bind(): Promise<string> {
     const { serfAddress, rpcPort, serfRpc, serfRpcAuth: authKey } = this.#nodeContext.settings;
     const { serf } = this.member.localNode;
-    const { host } = serfAddress;
-    const port = await this.apiServer.listen(await listenAddresses(host), rpcPort);
+    const hosts = await listenAddresses(serfAddress.host);
+    const port = await this.apiServer.listen(hosts, rpcPort);
     this.lifecycle.checkStarting();
-    await serf.start();
+    await bindAvoiding(hosts[0]!, serfAddress.port, [serfRpc?.port], () => serf.start());
     this.#nodeContext.security.start();
     if (serfRpc && serf instanceof Serf) {
       const bind = formatAddress(serfRpc.host, serfRpc.port);

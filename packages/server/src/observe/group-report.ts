@@ -55,12 +55,13 @@ function readProbeOf({ log }: Group, clock: Clock): () => boolean {
 
 function faultToleranceOf(group: Group, status: RaftStatus): ServerStatus['faultTolerance'] {
   if (status.confState.voters.length === 0) return undefined;
-  const { toleratedFailures, warnings, outage } = group.health.assessment;
+  const { toleratedFailures, warnings, outage, isOutOfSpace } = group.health.assessment;
   return {
     toleratedFailures,
     lostNodes: group.lostNodes.list(),
     ...(warnings.length > 0 && { warnings }),
     ...(outage !== undefined && { outage }),
+    ...(isOutOfSpace && { isOutOfSpace }),
   };
 }
 
@@ -89,6 +90,7 @@ export function reportOf(group: Group, { log, rpcAddr, serf }: LocalNode): NodeR
       return [...voters, ...learners].filter((id) => !alive.some(({ name }) => name === group.nameOf(id)));
     },
     faultTolerance: () => status && faultToleranceOf(group, status),
+    assessment: () => status && group.health.assessment,
     sessions: stateMachine.sessionCount,
     revision: stateMachine.revision,
     stampMs: stateMachine.stampMs,

@@ -3,6 +3,7 @@ import type { SerfStats } from '@dcache/serf';
 import { renewedBy } from '@dcache/state';
 import type { StoreStats } from '@dcache/store';
 import type { BackupStats } from '../backup/node-backup.js';
+import type { Assessment } from '../health/health-report.js';
 import {
   counter,
   type Family,
@@ -29,6 +30,8 @@ export interface NodeStats {
   readonly unevictableBytes?: number;
   /** The Raft ids of the members that gossip does not know as alive. Default none. */
   readonly failedMembers?: () => readonly number[];
+  /** The leader's assessment. Undefined on a node without a log. */
+  readonly assessment?: () => Assessment | undefined;
   readonly mux: PortStats;
   readonly isReady: boolean;
   readonly sessions: number;
@@ -58,6 +61,7 @@ export async function nodeMetrics(
 function nodeFamilies(node: NodeStats): Family[] {
   return [
     ...serverFamilies(node),
+    ...healthFamilies(node),
     ...raftFamilies(node),
     ...(node.serf ? serfFamilies(node.serf) : []),
     ...storeFamilies(node),
@@ -84,6 +88,25 @@ function writeFamilies(requests: RequestMetrics, { backup }: NodeStats): Family[
       'Time of the last possible loss of writes, since 1970, or 0.',
       lastAtMs / 1_000,
     ),
+  ];
+}
+
+function healthFamilies({ raft, assessment: assess }: NodeStats): Family[] {
+  const assessment = assess?.();
+  if (!raft || !assessment) return [];
+  const { toleratedFailures, outage, warnings, problems } = assessment;
+  const isDiskFull = raft.stats.isDiskFull || problems.get(raft.status.id) === 'disk full';
+  const hasOutage = outage !== undefined || raft.status.leader === undefined;
+  return [
+    gauge(
+      'dcache_tolerated_failures',
+      'How many more voters can fail without stopping the cluster.',
+      toleratedFailures,
+    ),
+    gauge('dcache_write_outage', '1 while a fault prevents writes.', Number(hasOutage)),
+    gauge('dcache_cluster_warnings', 'Warnings in the cluster status.', warnings.length),
+    gauge('dcache_unhealthy_members', 'Members that have failed or have a warning.', problems.size),
+    gauge('raft_disk_full', '1 while the disk has no room for the log or for more data.', Number(isDiskFull)),
   ];
 }
 
@@ -209,7 +232,6 @@ function raftFamilies({ raft, nameOf, failedMembers }: NodeStats): Family[] {
     counter('raft_snapshots_installed_total', 'Snapshots that replaced the state here.', stats.snapshotsInstalled),
     counter('raft_snapshots_written_total', 'Snapshots written here.', stats.snapshotsWritten),
     gauge('raft_log_bytes', 'Bytes of the log.', stats.logBytes),
-    gauge('raft_disk_full', '1 while the disk has no room for the log.', Number(stats.isDiskFull)),
     gauge('raft_tick_delay_max_seconds', 'How late the event loop was at worst.', stats.maxTickDelaySeconds),
     latency('raft_commit_latency_seconds', 'From a proposal here to its application here.', 'commitLatency'),
     latency('raft_append_latency_seconds', 'From a write to the log until it was durable.', 'appendLatency'),

@@ -12,11 +12,15 @@ import type { ServerStatus } from './status.js';
 const names = ['n1', 'n2', 'n3', 'n4'];
 
 /** The members as `n1` sees them, with this data of its Raft node. */
-function members(isDiskFull: boolean, progress: readonly Partial<MemberProgress>[]): readonly OverviewMember[] {
+function members(progress: readonly Partial<MemberProgress>[]): readonly OverviewMember[] {
   const servers = names.map((id, raftId) => ({ id, raftId, rpcAddr: '', isLeader: false, voteStatus: 'Voter' }));
   const { members } = overview({
-    status: { id: 'n1', isDiskFull, servers } as unknown as ServerStatus,
-    stats: { mux: {}, raft: { status: { lastIndex: 10, progress }, stats: { commitLatency: {} } } } as NodeStats,
+    status: { id: 'n1', servers } as unknown as ServerStatus,
+    stats: {
+      mux: {},
+      assessment: () => ({ problems: new Map([[1, 'disk full']]) }),
+      raft: { status: { lastIndex: 10, progress }, stats: { commitLatency: {} } },
+    } as unknown as NodeStats,
     requests: new RequestMetrics(new SlowLog(0, new HandClock(), silentLogger)),
     monotonicMs: 0,
     uptimeSeconds: 0,
@@ -26,15 +30,15 @@ function members(isDiskFull: boolean, progress: readonly Partial<MemberProgress>
 }
 
 test('a leader shows which disks are full, and how far behind each member is', () => {
-  const seen = members(false, [
+  const seen = members([
     { id: 0, matchIndex: 10, hasRoom: true },
     { id: 1, matchIndex: 7, hasRoom: false },
     { id: 2, matchIndex: 10, hasRoom: true },
     { id: 3, matchIndex: 0, hasRoom: undefined },
   ]);
   assert.deepEqual(
-    seen.map(({ isDiskFull }) => isDiskFull),
-    [false, true, false, false],
+    seen.map(({ problem }) => problem),
+    [undefined, 'disk full', undefined, undefined],
   );
   assert.deepEqual(
     seen.map(({ lagEntries }) => lagEntries),
@@ -42,12 +46,7 @@ test('a leader shows which disks are full, and how far behind each member is', (
   );
 });
 
-test('another node knows this only about itself', () => {
-  for (const isFull of [true, false]) {
-    const seen = members(isFull, []);
-    assert.deepEqual(
-      seen.map(({ isDiskFull, lagEntries }) => [isDiskFull, lagEntries]),
-      [[isFull, undefined], ...Array(3).fill([undefined, undefined])],
-    );
-  }
+test('a follower shows the same problems, but no lag', () => {
+  const { problem, lagEntries } = members([])[1]!;
+  assert.deepEqual([problem, lagEntries], ['disk full', undefined]);
 });

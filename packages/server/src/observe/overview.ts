@@ -1,4 +1,5 @@
 import type { ServerInfo } from '@dcache/protocol';
+import type { MemberProblem } from '../health/health-report.js';
 import type { NodeStats } from './metrics-node.js';
 import type { RequestMetrics } from './metrics-requests.js';
 import { type RequestTotals, requestTotals } from './request-history.js';
@@ -16,11 +17,8 @@ export interface OverviewMember {
   readonly gossip: string | undefined;
   /** How many entries the member's log is behind. Known only on the leader. */
   readonly lagEntries: number | undefined;
-  /**
-   * Whether the member's disk is too full to extend the log. The leader knows this for every member; other nodes know
-   * only their own state.
-   */
-  readonly isDiskFull: boolean | undefined;
+  /** From the leader's assessment. Undefined for a healthy member. */
+  readonly problem: MemberProblem | undefined;
 }
 
 /** The data of the overview page. Counters start with the process; the page computes rates from two responses. */
@@ -66,6 +64,7 @@ export function overview(source: OverviewSource): Overview {
   const { servers, ...status } = source.status;
   const { rss, heapUsed, external } = process.memoryUsage();
   const raft = stats.raft;
+  const problems = stats.assessment?.()?.problems;
   const member = ({ id, raftId, rpcAddr, isLeader, voteStatus }: ServerInfo): OverviewMember => {
     const progress = raft?.status.progress.find((one) => one.id === raftId);
     const isSelf = id === status.id;
@@ -77,7 +76,7 @@ export function overview(source: OverviewSource): Overview {
       isSelf,
       gossip: source.gossip(id),
       lagEntries: progress && Math.max(0, raft!.status.lastIndex - progress.matchIndex),
-      isDiskFull: isSelf ? status.isDiskFull : progress && progress.hasRoom === false,
+      problem: problems?.get(raftId ?? 0),
     };
   };
   const errorKinds = [...requests.errors()];

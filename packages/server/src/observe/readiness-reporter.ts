@@ -18,7 +18,7 @@ export interface ReadinessReporterOptions {
     readonly rpcAddr?: string;
   };
   readonly group: Pick<Group, 'isMember' | 'hasLeader'> &
-    Partial<Pick<Group, 'log'>> & { readonly quorum: Pick<QuorumWatch, 'fault'> };
+    Partial<Pick<Group, 'log' | 'health'>> & { readonly quorum: Pick<QuorumWatch, 'fault'> };
   readonly isReady: () => boolean;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -91,7 +91,7 @@ export class ReadinessReporter {
     const { localNode, group } = this.#options;
     const own = localNode.log?.cluster;
     if (own === undefined) return `it belongs to no cluster; ${this.#seen()}${this.#advice()}`;
-    if (group.hasLeader) return undefined;
+    if (group.hasLeader) return group.health?.node.whyStuck;
     const { fault } = group.quorum;
     if (fault !== undefined) return `${fault}${this.#lastResort()}`;
     const survivors = this.#survivors(own);

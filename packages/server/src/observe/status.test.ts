@@ -16,9 +16,8 @@ test('a node is ready when it is a voter with a leader and has applied all entri
   assert.equal(isReady(raft({}), true, false, yes), false, 'not while it stops');
 });
 
-test('a ready node stays ready with a few unapplied entries, but not with many', () => {
-  assert.equal(isReady(raft({ commitIndex: 1_500 }), false, true, yes), true);
-  assert.equal(isReady(raft({ commitIndex: 1_501 }), false, true, yes), false);
+test('a ready node stays ready with unapplied entries', () => {
+  assert.equal(isReady(raft({ commitIndex: 5_000 }), false, true, yes), true);
   assert.equal(isReady(raft({ leader: undefined }), false, true, yes), false);
 });
 

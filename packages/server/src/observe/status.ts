@@ -7,12 +7,9 @@ export type ServerStatus = NodeStatus & {
   readonly maxBytes: number;
 };
 
-/** The number of committed entries that a ready node may not have applied yet: about as many as one turn applies. */
-const lagEntries = 1_000;
-
 /**
  * Whether a node is a member with a leader, and has applied the entries that it knows to be committed. A node that was
- * ready before (`wasReady`) may lag a little, because under load there are always pending entries.
+ * ready before (`wasReady`) may lag, because under load there are always pending entries. `NodeHealth` limits that lag.
  *
  * A learner that will become a voter (`isNeededAsVoter`) is not ready: a rolling restart stops the next node as soon as
  * this one is ready, and a learner does not replace the vote of that node.
@@ -24,8 +21,7 @@ export function isReady(
   isNeededAsVoter: () => boolean,
 ): boolean {
   if (raft === undefined || isStopping || !raft.isReadable || raft.leader === undefined) return false;
-  const mayLag = wasReady ? lagEntries : 0;
-  if (raft.appliedIndex + mayLag < raft.commitIndex) return false;
+  if (!wasReady && raft.appliedIndex < raft.commitIndex) return false;
   const { voters, learners, votersOutgoing } = raft.confState;
   // Until the end of a joint configuration, the backup cannot vote in place of this node.
   if (!wasReady && votersOutgoing.length > 0) return false;

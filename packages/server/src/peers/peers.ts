@@ -25,6 +25,8 @@ import { UnprovenPeers, type UnprovenPeersOptions } from './unproven-peers.js';
 export interface PeersOptions extends Omit<DialsOptions, 'security' | 'onOpen' | 'onRefusal'> {
   /** Called for each frame that is not Raft's own. `reply` sends one back over the same connection. */
   readonly onFrame: (from: NodeId, kind: number, payload: Uint8Array, reply: Reply) => void;
+  /** Called while a large frame to or from `id` makes progress. */
+  readonly onTransfer?: (id: NodeId) => void;
   /** Called when a connection to `id` is open and both sides have proved their identity. `time` is from its clocks. */
   readonly onLinkUp?: (id: NodeId, time: PeerTime | undefined) => void;
   /** Called when a connection to `id` has ended. Frames on it may or may not have arrived. */
@@ -266,7 +268,10 @@ export class Peers implements Transport, FrameSender {
             (error) => link.destroy(error),
           );
         },
-        onProgress: () => handler.onProgress?.(id),
+        onProgress: () => {
+          handler.onProgress?.(id);
+          this.#options.onTransfer?.(id);
+        },
         onDropped: () => handler.onUnreachable(id),
         onClose: (error) => this.#guard.run('peer frame', () => this.#closed(id, link, error)),
       },

@@ -11,6 +11,7 @@ const directory = '/data';
 export class DataDirectory {
   readonly raftId: number;
   readonly disk: SimulatedDisk | undefined;
+  minSyncMs = 0;
   maxSyncMs = 2;
   /** No sync ends before this time. */
   hangsUntilMs = 0;
@@ -37,7 +38,8 @@ export class DataDirectory {
   async open(scheduler: Scheduler, process: VirtualProcess, fsync: 'always' | 'everysec'): Promise<LocalLog> {
     const { raftId } = this;
     const { clock } = process;
-    const syncMs = (): number => Math.max(scheduler.between(0.1, this.maxSyncMs), this.hangsUntilMs - scheduler.nowMs);
+    const syncMs = (): number =>
+      Math.max(this.minSyncMs + scheduler.between(0.1, this.maxSyncMs), this.hangsUntilMs - scheduler.nowMs);
     const fileSystem = this.disk && slowFileSystem(this.disk.mount(), scheduler, process, syncMs, false);
     const options = { directory, nodeId: raftId, segmentBytes: 65_536, clock, fsync, random: new SeededRandom(raftId) };
     const disk = fileSystem && (await DiskStorage.open({ ...options, fileSystem }));

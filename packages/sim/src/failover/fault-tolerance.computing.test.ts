@@ -51,3 +51,18 @@ for (const episode of ['separate backups', 'return after a takeover'])
         return choices.filter(({ name }) => !['readsAtLease', 'database', 'protocol'].includes(name));
       });
   });
+
+for (const fault of ['full log', 'full volume', 'slow', 'hung'])
+  test(`the health signals agree with real requests for the disk fault "${fault}"`, async () => {
+    let seed = 0;
+    const play = async (given: Case) => {
+      const { violation, choices } = await apart('simulateFailover', {
+        seed: ++seed,
+        episode: 'disk faults',
+        case: given,
+      });
+      assert.equal(violation, undefined, `${violation?.message}; seed ${seed} of ${JSON.stringify(given)}`);
+      return choices.filter(({ name }) => ['size', 'extent', 'role'].includes(name));
+    };
+    for (let left = seedCount(10, 1); left > 0; left--) await enumerate(play, { fault });
+  });

@@ -1,5 +1,6 @@
 import { Violation } from '../violation.js';
 import type { Episode } from './episodes.js';
+import { checkSignals } from './health-signals.js';
 import type { Instance, InstanceOptions } from './instance.js';
 import type { Site } from './site.js';
 import { seamless, startReady } from './steps.js';
@@ -60,14 +61,12 @@ export async function promisedTolerance(site: Site): Promise<void> {
   flaws[chosen[0]!]!(all[site.choose('role', ['leader', 'follower']) === 'leader' ? 0 : 1]!, site);
   flaws[chosen[1]!]!(site.scheduler.pick(site.running), site);
   await site.sleep(settleMs);
+  await checkSignals(site);
   await site.until('all ready nodes report the same figure', 5_000, () => figuresOf(site).size <= 1);
   const [promised = 0] = figuresOf(site);
   site.count(`promises ${promised}`);
   if (chosen.every((flaw) => flaw === 'none') && backups === 'shared') await expectHealthy(site);
   const serves = (sinceMs: number) => (one: Instance) => one.servedMs > sinceMs;
-  const hasServed = serves(site.scheduler.nowMs - settleMs / 2);
-  const useless = site.running.find((one) => one.isReady && !hasServed(one));
-  if (useless) throw new Violation('status', `${useless.id} is ready, but takes no writes`);
   if (promised === 0) return;
   const combinations = combinationsOf(site.running, promised);
   for (const victim of combinations[site.choose('victims', [...combinations.keys()])]!) victim.kill();

@@ -91,7 +91,8 @@ export class LocationCheck {
   get mismatch(): string | undefined {
     if (this.isShared) return undefined;
     const { chain, group } = this.#context;
-    const names = [...this.#separate].map((id) => group.nameOf(id) ?? id).sort();
+    // A node that has restarted without its data has two ids.
+    const names = [...new Set([...this.#separate].map((id) => group.nameOf(id) ?? id))].sort();
     return (
       `${chain.archive.url} is not shared with ${names.join(', ')}. Backups continue, but there is no failover through them. ` +
       `Give all nodes the same ${settingName('backup')}: one bucket and prefix, or a directory on a shared file system`

@@ -1,0 +1,62 @@
+/*
+ * Sends the clients of the Redis Cluster port to the leader while this node drains. Some libraries, such as go-redis,
+ * reload the topology after `MOVED`, but not after a refused connection.
+ */
+
+import { RespError, slotOf } from '@dcache/protocol/commands';
+import type { Arguments, RespClient, RespCommand, RespServer } from '../command/command.js';
+import { places } from '../shared/topology.js';
+import { firstKey } from '../syntax/key-places.js';
+
+/** Call it periodically while the node drains. The node keeps serving while it knows no other leader. */
+export function updateSuccessor(server: RespServer): void {
+  const [{ isSelf, host, port }] = places(server, 'cluster');
+  server.successor = isSelf ? undefined : `${host}:${port}`;
+  for (const client of server.clients.values()) {
+    const target = client.waiting && targetOf(client);
+    if (target) client.waiting?.unblock(moved(client.blockedSlot, target));
+  }
+}
+
+/**
+ * Call it when input arrives and all earlier commands are admitted. Redirects begin only then, because a client cannot
+ * repeat a pipeline of which one part has run.
+ */
+export function updateRedirect(client: RespClient): void {
+  if (!client.transaction) client.redirect = targetOf(client);
+}
+
+/** Throws `MOVED` if the client must send this command to another node. */
+export function checkRedirect(command: RespCommand, args: Arguments, client: RespClient): void {
+  const { redirect } = client;
+  if (command.name === 'info') client.hasSentInfo = true;
+  const key = redirect !== undefined || command.canWait ? firstKey(command, args) : undefined;
+  if (!key) return;
+  if (command.canWait) client.blockedSlot = slotOf(key);
+  if (redirect === undefined || command.group === 'pubsub') return;
+  // This node is still listed as a replica, so a client that reads from replicas would come back.
+  if (client.readsFromReplica && command.kind === 'read') return;
+  // node-redis follows redirects only outside of transactions.
+  if (client.transaction && client.libraryName.startsWith('node-redis')) return;
+  throw moved(slotOf(key), redirect);
+}
+
+function targetOf(client: RespClient): string | undefined {
+  const { role, watched, server } = client;
+  // On another node, the transaction would run without its WATCH.
+  return server.successor && role === 'cluster' && watched.size === 0 && !isIoredis(client)
+    ? server.successor
+    : undefined;
+}
+
+/**
+ * ioredis moves to the leader by itself when its connection closes, whereas `MOVED` fails its transactions and pipelines
+ * that span several slots. Its older versions send no library name, but begin each connection with INFO.
+ */
+function isIoredis({ libraryName, hasSentInfo }: RespClient): boolean {
+  return libraryName ? libraryName.startsWith('ioredis') : hasSentInfo;
+}
+
+function moved(slot: number, target: string): RespError {
+  return new RespError(`MOVED ${slot} ${target}`);
+}

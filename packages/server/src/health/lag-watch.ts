@@ -1,0 +1,37 @@
+/**
+ * Detects a log index that follows a growing target too slowly, or not at all. It counts observations instead of time,
+ * so that a pause of this process causes no lag.
+ */
+export class LagWatch {
+  readonly #limit: number;
+  /** The targets of the last observations, oldest first. */
+  #targets: number[] = [];
+  #isLagging = false;
+
+  /** An index lags if it has not reached a target after `limit` further observations. */
+  constructor(limit: number) {
+    this.#limit = limit;
+  }
+
+  /** The lag ends only when the index reaches the previous target, so that a slow disk does not cause flapping. */
+  get isLagging(): boolean {
+    return this.#isLagging;
+  }
+
+  /** Call it at a fixed interval. */
+  observe(index: number, target: number): void {
+    const due = this.#targets.at(this.#isLagging ? -1 : -this.#limit) ?? 0;
+    this.#isLagging = index < Math.min(due, target);
+    this.#targets = [...this.#targets, target].slice(-this.#limit);
+  }
+
+  /** Ends a lag before the next observation if the index has caught up. */
+  advance(index: number): void {
+    if (index >= (this.#targets.at(-1) ?? 0)) this.#isLagging = false;
+  }
+
+  reset(): void {
+    this.#targets = [];
+    this.#isLagging = false;
+  }
+}

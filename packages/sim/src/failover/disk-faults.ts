@@ -1,0 +1,49 @@
+import { Violation } from '../violation.js';
+import { DataDirectory } from './data-directory.js';
+import { checkSignals } from './health-signals.js';
+import type { Site } from './site.js';
+
+const settleMs = 14_000;
+const volumeBytes = 64 * 1_048_576;
+
+/** Fills, slows or stops the disks of some members, and checks the health signals during the fault and after it. */
+export async function diskFaults(site: Site): Promise<void> {
+  const size = site.choose('size', [1, 3, 5]);
+  const fault = site.choose('fault', ['full log', 'full volume', 'slow', 'hung']);
+  const extent = site.choose('extent', size === 1 ? ['all'] : ['one', 'majority', 'all']);
+  const role = site.choose('role', extent === 'all' ? ['leader'] : ['leader', 'follower']);
+  for (let left = size; left > 0; left--) {
+    const folder = new DataDirectory(site.newId(), true);
+    // A node measures only a finite volume. Otherwise, it notices a full disk when a write to its log fails.
+    if (fault === 'full volume') folder.disk!.capacityBytes = volumeBytes;
+    const instance = site.start({ settings: {}, backup: 'none', folder });
+    await site.until('the new instance is ready', 30_000, () => instance.isReady);
+  }
+  const all = site.running;
+  const count = { one: 1, majority: (size + 1) / 2, all: size }[extent];
+  const victims = (role === 'leader' ? all : all.toReversed()).slice(0, count);
+  await site.sleep(2_000);
+  for (const { folder } of victims) {
+    if (fault === 'hung') folder.hangsUntilMs = site.scheduler.nowMs + 2 * settleMs;
+    else if (fault === 'slow') folder.minSyncMs = 5_000;
+    else folder.disk!.capacityBytes = 0;
+  }
+  // The current log file still has room.
+  for (let left = fault === 'full log' ? 20 : 0; left > 0; left--) {
+    void site.write(all[0]!, 10_000);
+    await site.sleep(50);
+  }
+  await site.sleep(settleMs);
+  await checkSignals(site);
+  if (!all.some(({ isReady }) => isReady)) throw new Violation('status', 'a disk fault has made all nodes unready');
+
+  for (const { folder } of victims) {
+    folder.minSyncMs = 0;
+    folder.disk!.capacityBytes = volumeBytes;
+  }
+  await site.until('all signals recover', 60_000, () =>
+    all.every(
+      ({ isReady, status: { faultTolerance } }) => isReady && !faultTolerance?.outage && !faultTolerance?.warnings,
+    ),
+  );
+}
