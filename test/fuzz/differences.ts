@@ -29,8 +29,6 @@ const openResults: readonly RegExp[] = [
   /^Z(UNION|INTER)(STORE \S*)? 3 (?!.* AGGREGATE M)|^Z(UNION|INTER).* WEIGHTS(?: \S*)* [+-]?(0|INF)/,
   // `~` trims by the blocks of the server. The counters of a stream stop at 2^53.
   /^X(ADD|TRIM) .* ~ |^X.* (ENTRIESADDED|ENTRIESREAD|RETRYCOUNT) \d{16}/,
-  // Redis 8 limits this counter to the number of added entries.
-  /^XGROUP .* ENTRIESREAD [1-9]/,
   // Redis 7.4 has added the id `+`.
   /^XREAD .* \+( |$)/,
   // Redis takes the highest id for `>`.

@@ -37,8 +37,8 @@ function without(reply: Reply, isOpen: (items: readonly Reply[], at: number) => 
 /** A pending entry is a list that begins with its id, and ends with a time and the number of deliveries. */
 function isStreamDetail(items: readonly Reply[], at: number): boolean {
   const isTime = at === items.length - 2 && items[at]!.type === ':' && /^\d+-\d+$/.test(items[0]!.text ?? '');
-  // Redis 8 has corrected the lag, so `redis-differential.long.test.ts` compares that.
-  return isTime || /^(radix-tree-(keys|nodes)|idle|seen-time|lag)$/.test(items[at - 1]?.text ?? '');
+  // Redis 8 has corrected the counters of groups, so `redis-differential.long.test.ts` compares them.
+  return isTime || /^(radix-tree-(keys|nodes)|idle|seen-time|entries-read|lag)$/.test(items[at - 1]?.text ?? '');
 }
 
 /** Removes the fields about consumers that Redis 7.0 lacks. */

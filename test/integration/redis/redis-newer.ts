@@ -8,8 +8,7 @@ export function asOfRedis74([name]: readonly string[], reply: string): string {
       (_, text) => `${Number(text).toFixed(12)}\r\n`,
     );
   if (name !== 'XINFO') return reply;
-  // The comparison of random commands with Redis 7.0 has this counter.
-  if (!reply.includes('radix-tree-keys')) return reply.replace(/(entries-read)\r\n[^\r]*/g, '$1');
+  if (!reply.includes('radix-tree-keys')) return reply;
   return reply.replace(/^[*%]\d+/, '').replace(/\$\d+\r\n(idmp|pids|iids)-\w+\r\n:\d+\r\n/g, '');
 }
 
@@ -60,7 +59,9 @@ export const newerCommands: readonly (readonly string[])[] = [
     'BITCOUNT z a b',
   ),
   ...lines('XADD lag 1 f v', 'XGROUP CREATE lag g 0 ENTRIESREAD 7', 'XGROUP CREATE lag h $ ENTRIESREAD 7'),
-  ...['XADD lag 2 f v', 'XADD lag MAXLEN 1 3 f v', 'XDEL lag 3'].flatMap((line) => lines(line, 'XINFO GROUPS lag')),
+  ...['XADD lag 2 f v', 'XREADGROUP GROUP g c STREAMS lag >', 'XADD lag MAXLEN 1 3 f v', 'XDEL lag 3'].flatMap((line) =>
+    lines(line, 'XINFO GROUPS lag'),
+  ),
   ...lines('LREM no -9223372036854775808 a'),
   ...lines('SCAN -1', 'HSCAN no -1', 'XADD x 5 f v', 'XDEL x 5', 'XSETID x 3'),
   ...lines(
