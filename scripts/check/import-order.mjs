@@ -1,4 +1,4 @@
-// The order in which the parts of a package build on each other. Tests and `index.ts` may import all parts.
+// The order in which the parts of a package build on each other. Tests and the entry points may import all parts.
 import { readdirSync } from 'node:fs';
 import { posix, sep } from 'node:path';
 
@@ -38,7 +38,7 @@ export function againstOrder(name, file, target) {
   const imported = posix.join(posix.dirname(importer), target).replace(/\.js$/, '.ts');
   if (importer.startsWith('core/') && !imported.startsWith('core/'))
     return 'a core is pure, and may import only its own files and @dcache/base';
-  if (orders[name] === undefined || importer === 'index.ts') return undefined;
+  if (orders[name] === undefined || importer === 'index.ts' || importer === 'simulation.ts') return undefined;
   const order = orderOf(name);
   const [from, to] = [partOf(order, importer), partOf(order, imported)];
   if (from === undefined || order.indexOf(to) <= order.indexOf(from)) return undefined;
