@@ -91,7 +91,7 @@ export class Admin {
     if (to !== undefined) checkText('to', to, 'the name of a voter');
     const response = await this.#calls.run('admin.transferLeadership', options, async (call) => {
       const limit = this.#caller.limit(call, true);
-      // A wrong address must fail a read, because the outcome of the transfer would be unknown.
+      // Start with a read: if the address is wrong, a failed transfer would have an unknown outcome.
       if (!this.#caller.hasReachedServer) await this.#caller.servers(call);
       return this.#caller.call(
         adminService.transferLeadership,

@@ -10,7 +10,10 @@ export class RunningCalls {
   /** Set when the client begins to close. */
   #onIdle: (() => void) | undefined;
 
-  /** Starts `call` synchronously, so that calls take their places in the order in which they are made. Throws after `drain`. */
+  /**
+   * Starts `call` synchronously, so that calls take their places in the order in which they are made. Throws after
+   * `drain`.
+   */
   run<Result>(
     operation: string,
     options: CallOptions,
@@ -26,7 +29,9 @@ export class RunningCalls {
     return result;
   }
 
-  /** Runs a stream, which fails with `closed` as soon as the client begins to close. Without `operation` it has no span. */
+  /**
+   * Runs a stream, which fails with `closed` as soon as the client begins to close. Without `operation` it has no span.
+   */
   async *stream<Item>(
     operation: string | undefined,
     options: CallOptions,
@@ -60,7 +65,10 @@ export class RunningCalls {
     }
   }
 
-  /** Rejects new calls and ends all streams. Resolves with true when the other calls have ended, or with false after `ms`. */
+  /**
+   * Rejects new calls and ends all streams. Resolves with true when the other calls have ended, or with false after
+   * `ms`.
+   */
   drain(ms: number): Promise<boolean> {
     return new Promise((resolve) => {
       const timer = setTimeout(resolve, ms, false);

@@ -45,12 +45,14 @@ export interface Change extends Omit<WatchedChange, 'kind'> {
 
 const known: Known<WatchOptions> = { prefix: true, keys: true, position: true, onStart: true, signal: true };
 
-/** A server without messages for this time is replaced, in milliseconds. It should send one every 2 seconds. */
+/**
+ * The watch moves to another server after this many milliseconds of silence. Servers send a message every 2 seconds.
+ */
 const silenceMs = 10_000;
 /** Pause before the next server is tried. It doubles up to the second value. */
 const firstWaitMs = 50;
 const lastWaitMs = 1_000;
-/** How often servers may report that they do not support watches. During an upgrade of the cluster, others do. */
+/** How many `unsupported` errors to tolerate. During a rolling upgrade, another server may support watches. */
 const maxUnsupported = 10;
 /** Temporary errors, after which a watch continues. */
 const passing: ReadonlySet<ClientErrorCode> = new Set(['unavailable', 'timeout', 'busy', 'not-leader']);
@@ -105,7 +107,7 @@ export async function* watchNews(
 ): AsyncGenerator<WatchedNews, void, undefined> {
   let position = from;
   let hasBegun = false;
-  /** The next message belongs to another cluster than the last one. */
+  /** Whether the next message comes from a different cluster than the previous message. */
   let isNewCluster = false;
   let unsupported = 0;
   let waitMs = firstWaitMs;
@@ -129,7 +131,7 @@ export async function* watchNews(
       else {
         const { failure } = error;
         const { code } = failure.error;
-        // The position belongs to an earlier cluster. Another one answers at these addresses now.
+        // The position belongs to an earlier cluster, and a new cluster now uses these addresses.
         const isOfBefore = hasBegun && code === 'bad-argument';
         const isUpgrading = code === 'unsupported' && ++unsupported < maxUnsupported;
         const isPassing = hasBegun && passing.has(code);

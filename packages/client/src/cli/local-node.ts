@@ -22,7 +22,10 @@ export interface Destination extends Connection {
   readonly doubt?: ClientError | undefined;
 }
 
-/** Returns the connection to the embedded node that the flags or the environment mean, or else `given`. (docs/design/embedded.md#local-access) */
+/**
+ * Returns the connection to the embedded node that the flags or environment select, or else `given`.
+ * (docs/design/embedded.md#local-access)
+ */
 export async function withLocalNode(given: Connection, action: Action): Promise<Destination> {
   const effect = effectOf(action);
   const destination = await destinationOf(given, action.kind === 'ui' ? 'ui' : 'clients', effect === 'bulk');
@@ -128,7 +131,10 @@ function secretOfShell(): string | undefined {
 
 type RunningNode = LocalNodeEntry & { readonly status: NodeStatus };
 
-/** The running nodes that fit this shell best. A node that shares nothing with it belongs to another application. */
+/**
+ * Returns the running nodes that best match this shell. A node that has nothing in common with it belongs to another
+ * application.
+ */
 async function matchingNodes(given: Connection): Promise<RunningNode[]> {
   const shell = shellOf(given);
   const { secret, dataDir, backup } = shell;
@@ -144,7 +150,7 @@ async function matchingNodes(given: Connection): Promise<RunningNode[]> {
   const asked = await Promise.all(related.map(async (node) => ({ ...node, status: await statusOf(node) })));
   let nodes = asked.filter((node): node is RunningNode => node.status !== undefined);
   if (given.isDefaultAddress) {
-    // The registry lacks a node that another container hosts.
+    // A node in another container is not in the registry.
     if (dataDir && !nodes.some(criteria[0]!)) nodes = nodes.concat(await nodeIn(dataDir).catch(() => []));
     const [first] = nodes;
     nodes = nodes.filter((node) => evidenceFor(node, shell) !== 'other');
@@ -193,7 +199,7 @@ async function nodeIn(directory: string): Promise<RunningNode> {
   );
 }
 
-/** The copy of a data directory names the node of the original. */
+/** A copied data directory still refers to the original's node. */
 async function isCopy(directory: string, owner: Owner): Promise<boolean> {
   if (isInOtherContainer(owner)) return false;
   const original = (await registeredNodes(secretOfShell())).find(
@@ -202,7 +208,7 @@ async function isCopy(directory: string, owner: Owner): Promise<boolean> {
   return !!original && existsSync(original) && !isSameDirectory(original, directory);
 }
 
-/** Always ask first: after a crash, another program may have the port, and must not receive the secret. */
+/** Always verify the node first: after a crash, another program may own the port, and must not receive the secret. */
 function statusOf({ questions }: Owner): Promise<NodeStatus | undefined> {
   return askAt(questions!, 'status')
     .then((text) => JSON.parse(text) as NodeStatus)

@@ -53,7 +53,7 @@ export async function main(args: readonly string[]): Promise<number> {
     speaksRedis = database !== 0 || ['redis', 'import', 'export'].includes(action.kind);
     if (action.kind === 'redis' || database !== 0)
       return await runRedis(action, database, clusterSettings(connection, signal), connection.doubt);
-    // The signal is the usual end of a copy that follows its source.
+    // An interrupt is the normal way to finish `--follow`.
     if (action.kind === 'import' || action.kind === 'export') {
       const side = action.kind === 'import' ? 'source' : 'target';
       const urlTls = action.url?.isTls ? readTls(action.urlTls, side) : undefined;
@@ -134,7 +134,7 @@ function readSecrets(connection: Connection): Pick<ClusterSettings, 'token' | 't
   };
 }
 
-/** `side` begins the names of the flags. */
+/** `side` is the prefix of the flag names. */
 function readTls({ caFile, certFile, keyFile, serverName }: TlsFiles, side: string): TlsOptions {
   return {
     ca: readFlag(`--${side}-ca-file`, caFile),

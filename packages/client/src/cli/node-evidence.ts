@@ -2,7 +2,7 @@ import { existsSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { hasSecret, type LocalNodeEntry } from '@dcache/base/local-nodes';
 
-/** What the environment of the command tells about its application. */
+/** What the command's environment reveals about its application. */
 export interface Shell {
   readonly dataDir: string | undefined;
   readonly backup: string | undefined;
@@ -10,8 +10,9 @@ export interface Shell {
 }
 
 /**
- * Whether a node belongs to the application of the shell. Staging and production can share a secret, a working directory or a
- * relative path, so the location of the data decides. Only a shell that names no location is judged by its working directory.
+ * Whether a node belongs to the application of the shell. Staging and production can share a secret, a working
+ * directory or a relative path, so the location of the data decides. Only a shell that names no location is judged by
+ * its working directory.
  */
 export function evidenceFor(node: LocalNodeEntry, { dataDir, backup, secret }: Shell): 'proven' | 'possible' | 'other' {
   const hasOtherBackup = !!backup && !!node.backup && node.backup !== backup;
@@ -23,7 +24,7 @@ export function evidenceFor(node: LocalNodeEntry, { dataDir, backup, secret }: S
   return isSameDirectory(node.cwd, '.') && (secret === undefined || hasSecret(node, secret)) ? 'proven' : 'possible';
 }
 
-/** It sees through links and mounts. False if one of them is missing. */
+/** Follows links and mounts. Returns false if either path does not exist. */
 export function isSameDirectory(first: string | undefined, second: string | undefined): boolean {
   if (!first || !second) return false;
   if (resolve(first) === resolve(second)) return true;

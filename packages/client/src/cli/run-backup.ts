@@ -35,7 +35,7 @@ const exitCodes: Partial<Record<BackupErrorCode, ExitCode>> = {
   storage: ExitCode.unavailable,
 };
 
-/** Runs a command for backups, and reports the errors of the backup. Rejects with those of the cluster. */
+/** Runs a backup command and prints backup errors. Rejects with cluster errors. */
 export async function runBackup(action: BackupAction, surroundings: BackupSurroundings): Promise<ExitCode> {
   const run = new BackupRun(action.url ?? (await surroundings.localBackup()), surroundings);
   try {

@@ -18,7 +18,10 @@ const streaming = /^([ps]?subscribe|monitor)$/i;
 /** These commands have their own time limit, so --timeout does not apply. */
 const blocking = /^(b[lrz]m?pop\w*|blmove|xread(group)?|wait(aof)?)$/i;
 
-/** Runs `redis`, and the commands that take `--db`, because gRPC reaches only database 0. With `doubt`, a write rejects with it. */
+/**
+ * Runs `redis`, and commands with `--db`, because gRPC can only access database 0. If `doubt` is set, a write fails
+ * with that error.
+ */
 export async function runRedis(
   action: Action,
   database: number,

@@ -168,7 +168,7 @@ async function save(client: Client, action: Of<'snapshot-save'>, surroundings: S
   const chunks = client.admin.saveSnapshot({
     level,
     signal: surroundings.signal,
-    // Use exactly this server, because each has other data.
+    // Use exactly this server, because each server may have different data.
     ...(level === 'local' ? { address: surroundings.addresses[0] } : {}),
     onMoment: (known) => {
       moment = known;

@@ -1,7 +1,10 @@
 import { durationMs } from '@dcache/base';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 
-/** Operations on the continuous backup at `url`, by default that of the local application. Only a restore without `to` needs a server. */
+/**
+ * Operations on the continuous backup at `url`, by default that of the local application. Only a restore without `to`
+ * needs a server.
+ */
 export type BackupAction =
   | { readonly kind: 'backup-list'; readonly url: string | undefined }
   | { readonly kind: 'backup-check'; readonly url: string | undefined; readonly atMs: number | undefined }

@@ -1,7 +1,9 @@
 import { helpMistake } from '@dcache/base';
 import type { Command } from 'commander';
 
-/** Returns the arguments in the form that the library reads. Throws a `CommanderError` after it has printed an error. */
+/**
+ * Returns the arguments in the form that the library reads. Throws a `CommanderError` after it has printed an error.
+ */
 export function checkedArguments(args: readonly string[], program: Command): string[] {
   const normalized = withTwoDashes(withLiteralRedisCommand(args, program), program);
   const mistake = helpMistake(normalized, program);
@@ -38,7 +40,9 @@ function refuseFlags(words: readonly string[], program: Command): void {
     );
 }
 
-/** Accepts long flags with one dash. Other words, the values of flags, and the arguments after `--` stay as they are. */
+/**
+ * Accepts long flags with one dash. Other words, the values of flags, and the arguments after `--` stay as they are.
+ */
 function withTwoDashes(args: readonly string[], program: Command): string[] {
   const options = [program, ...program.commands].flatMap((command) => command.options);
   const result = [...args];

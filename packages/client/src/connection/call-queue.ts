@@ -20,7 +20,10 @@ export class CallQueue {
     );
   }
 
-  /** Runs `send`, which must not throw, when it is its turn. If that is too late, rejects with a `ClientError`, and nothing was sent. */
+  /**
+   * Runs `send`, which must not throw, when a slot is free. Rejects with a `ClientError`, without sending, if the wait
+   * takes too long.
+   */
   run<Result>(limit: CallLimit, send: () => Promise<Result>): Promise<Result> {
     if (this.#running === this.#maxRunning) return this.#waiting.wait({}, limit).then(() => this.#start(send));
     this.#running++;

@@ -15,7 +15,7 @@ import { answersHttp2, answersTls } from './probe.js';
 import { proxyFor } from './proxy.js';
 import { Resolver } from './resolver.js';
 
-/** Pause after a failed connection, in milliseconds. It grows up to the second value. */
+/** The initial and maximum backoff after a failed connection, in milliseconds. */
 const firstBackoffMs = 100;
 const lastBackoffMs = 2_000;
 const backoffFactor = 1.6;
@@ -62,8 +62,8 @@ export class Channel {
   }
 
   /**
-   * Waits for a connection until `byMs` on the clock of `performance.now()`. Rejects with a `ConnectError`, at once during
-   * the pause after a failure. If the time is over or `signal` aborts, the attempt continues for a later call.
+   * Waits for a connection until `byMs` on the clock of `performance.now()`. Rejects with a `ConnectError`, at once
+   * during the pause after a failure. If the time is over or `signal` aborts, the attempt continues for a later call.
    */
   async connect(byMs: number, signal: AbortSignal | undefined): Promise<ClientSession> {
     if (!this.isClosed && !signal?.aborted) {
@@ -129,7 +129,7 @@ export class Channel {
     });
   }
 
-  /** Checks whether only one side uses TLS. Uses one test connection, and another only after a working one. */
+  /** Checks whether only one side uses TLS. The result is cached until a connection succeeds. */
   #probe(byMs: number, signal: AbortSignal | undefined): Promise<ConnectFault | undefined> {
     const { target, tls } = this.#route;
     const ms = Math.min(probeMs, byMs - performance.now());

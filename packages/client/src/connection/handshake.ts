@@ -79,7 +79,10 @@ export async function handshake(
   }
 }
 
-/** All connections without TLS read into this buffer. New memory for each read would be much of the cost of a large value. */
+/**
+ * All plaintext connections share this read buffer, because allocating for each read would dominate the cost of a large
+ * value.
+ */
 let readBuffer: Buffer | undefined;
 
 /** With `sharesBuffer`, the bytes of a `data` event are valid only during that event. */
@@ -104,7 +107,7 @@ function connected(socket: Socket, isAwaited: () => boolean): Promise<void> {
   }).finally(() => clearInterval(timer));
 }
 
-/** The listener for errors remains, because a socket without one would end the process. */
+/** Keep the error listener, because an unhandled socket error would crash the process. */
 function reached(socket: Socket, event: string, faultOf: (error: Error) => ConnectFault): Promise<void> {
   return new Promise((resolve, reject) => {
     socket.once(event, resolve);

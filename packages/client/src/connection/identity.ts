@@ -7,7 +7,7 @@ export interface Identity {
   readonly cluster: string;
   readonly node: string;
   readonly connection: object | undefined;
-  /** Whether it needed the token: the server runs a version up to 0.6.0, or a proxy before it demands one. */
+  /** Whether identification required the token, as with servers up to 0.6.0 and with some proxies. */
   readonly isFromStatus: boolean;
 }
 

@@ -15,8 +15,9 @@ const intervalMs = 250;
 const silenceMs = 500;
 
 /**
- * Detects that no server can be reached, for calls with `waitForReady: false`. After a failure or a silence it asks every address for
- * the list of servers, until one replies. That request needs no leader, so an election is not an outage.
+ * Detects that no server can be reached, for calls with `waitForReady: false`. After a failure or a silence it asks
+ * every address for the list of servers, until one replies. That request needs no leader, so an election is not an
+ * outage.
  */
 export class OutageDetector {
   readonly #topology: Topology;
@@ -50,7 +51,10 @@ export class OutageDetector {
     if (this.#outage && !this.#isProbing) void this.#probeUntilReply();
   }
 
-  /** Returns the result of a sent attempt, or rejects if all servers are silent. A frozen server keeps its connections open. */
+  /**
+   * Returns the result of a sent attempt, or rejects if all servers are silent. A frozen server keeps its connections
+   * open.
+   */
   watch<Response>(attempt: Promise<Response>): Promise<Response> {
     return new Promise((resolve, reject) => {
       this.#attempts.add(reject);

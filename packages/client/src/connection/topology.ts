@@ -162,7 +162,7 @@ export class Topology {
     this.#leader = undefined;
   }
 
-  /** A seed with another cluster than before replaces the old one, as after a restart in memory. */
+  /** If a seed now belongs to a different cluster, as after a restart without persistence, switch to that cluster. */
   async #identifySeed(link: Link): Promise<void> {
     try {
       const identity = (await identify(link)) ?? (await identifyWithToken(link));
@@ -178,7 +178,7 @@ export class Topology {
     try {
       let identity = await identify(link);
       await this.#identifying;
-      // The members of an old seed can only be checked with the token.
+      // If the seed runs an old version, its members can only be identified with the token.
       if (this.#seed?.isFromStatus) identity ??= await identifyWithToken(link);
       if (!identity) {
         const message = `${address} does not name its cluster without a token: it is another program, or runs a version up to 0.6.0; to use it, add it to the client's addresses`;

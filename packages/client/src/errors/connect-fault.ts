@@ -71,7 +71,7 @@ export function socketFault({ code, message }: NodeJS.ErrnoException): ConnectFa
   return temporary('unreachable', `cannot be reached, ${code ?? message}`);
 }
 
-/** The proxy opens no tunnel. `what` is what it does instead. */
+/** The proxy did not open a tunnel. `what` describes its response. */
 export function proxyFault(what: string): ConnectFault {
   return temporary('unreachable', `cannot be reached: the proxy ${what}`);
 }

@@ -165,7 +165,7 @@ export function noConnection(
   return { kind, isLinkDown: true, isUnreached: true, fault, error };
 }
 
-/** What the server tells in addition to the code. */
+/** Extracts the details that the server reports in addition to the error code. */
 function factsOf(
   code: ErrorCode,
   { metadata, details }: CallFailure,
@@ -174,7 +174,7 @@ function factsOf(
   if (isUnknownOutcome(code))
     return { isLeaderless: false, stated: reason || earlierTexts.doubt.test(details) ? 'unknown' : undefined };
   if (code !== 'timeout') return { isLeaderless: code === 'no-leader' };
-  // The time of this attempt is over. A missing leader may be the reason.
+  // This attempt has timed out, possibly because there is no leader.
   const isLeaderless = reason ? reason === 'no-leader' : earlierTexts.noLeader.test(details);
   const isUndone = reason ? isLeaderless || reason === 'too-late' : earlierTexts.undone.test(details);
   return { isLeaderless, stated: isUndone ? 'undone' : undefined };

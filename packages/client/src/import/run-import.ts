@@ -54,7 +54,10 @@ interface CopyPlan extends Omit<ImportAction, 'kind' | 'url' | 'urlTls'> {
   readonly target: Endpoint;
 }
 
-/** A wrapper such as `npx` passes on a signal that the terminal has sent already. Within this time, they count as one. */
+/**
+ * Signals within this interval count as one, because a wrapper such as `npx` forwards a signal that the terminal has
+ * already sent.
+ */
 const repeatedSignalMs = 500;
 
 /** Runs `dcache-client import` or `export`. Rejects with a `ClientError` or a `FileError`. */
@@ -67,7 +70,7 @@ export async function runCopy(action: ImportAction | ExportAction, settings: Cop
     using display = new Display(process.stderr, isJson);
     using target = await openTarget(plan, report, display);
     await new Copy(plan, settings, report, display, target).run().catch(async (error: unknown) => {
-      // The first error matters. The next import removes a fence that stays.
+      // Report only the first error. If the fence remains, the next import removes it.
       await target?.release(false).catch(() => {});
       throw error;
     });
@@ -106,7 +109,7 @@ function endpointOf(
   { urlTls, timeoutMs }: CopySettings,
 ): Endpoint {
   const variable = `DCACHE_${side.toUpperCase()}_PASSWORD`;
-  // With a name alone, as in redis://secret@host, clients take it for the password.
+  // If the URL has only a user name, as in redis://secret@host, Redis clients treat it as the password.
   const credentials = [user, password || (process.env[variable] ?? '')].filter((word) => word !== '');
   const passwordAdvice = `give the password as in redis://user:password@host, or in ${variable}`;
   return {
@@ -200,7 +203,7 @@ class Copy {
         'bad-argument',
         `${addresses[0]} is a node of dcache, so --replace might delete the source`,
       );
-    // A source that refuses to be read does so before anything is deleted.
+    // Check that the source is readable before deleting anything.
     for (const primary of source.primaries) {
       const info = await source.infoOf(primary, 'replication');
       const fault = linkFault(primary, info);

@@ -1,6 +1,6 @@
 import { withoutSecrets } from '@dcache/base';
 
-/** An error for programs. */
+/** A machine-readable error. */
 export interface ErrorReport {
   /** A `ClientErrorCode`, `bad-argument` for an invalid command line, or `file` for a local file. */
   readonly code: string;

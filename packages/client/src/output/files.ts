@@ -103,7 +103,7 @@ async function removeAbandoned(target: string): Promise<void> {
     if (!name.startsWith(start)) continue;
     const path = join(folder, name);
     const [, host, pid] = /^(.*)-(\d+)$/.exec(name.slice(start.length)) ?? [];
-    // Such as the pieces that `split` has made of a snapshot.
+    // Ignore other files with this prefix, such as the output of `split`.
     if (pid === undefined) continue;
     const isOurs = host === hostname();
     if (isOurs ? !isRunning(Number(pid)) : await isOld(path)) await rm(path, { force: true });

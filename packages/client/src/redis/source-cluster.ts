@@ -30,7 +30,7 @@ export function addressInSlots(server: readonly ServerReply[], from: string): st
   return addressOf(host, textOf(server[1]), from);
 }
 
-/** A server that names no host means its own. A redirection to `?` names nothing better, and a wrong server redirects again. */
+/** An empty host means the replying server's own host. Use it for `?` too, because a wrong server redirects again. */
 export function addressOf(host: string, port: string, from: string): string {
   return formatAddress(host === '' || host === '?' ? splitAddress(from).host : host, Number(port));
 }
@@ -48,7 +48,7 @@ export function primariesIn(slots: ServerReply, nodes: ServerReply, from: string
   return [...new Set(all)].sort();
 }
 
-/** Tells which keys of a primary's slots may be on a node that is not read. `info` is its reply to `CLUSTER INFO`. */
+/** Describes which keys in a primary's slots may be on a node that is not read. `info` is its `CLUSTER INFO` reply. */
 export function unreadKeys(
   address: string,
   nodes: ServerReply,

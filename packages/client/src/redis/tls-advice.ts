@@ -1,6 +1,6 @@
 /** How a user sets up the TLS of one side. */
 export interface TlsFlags {
-  /** The beginning of the flags, such as `--source`. */
+  /** The prefix of the flags, such as `--source`. */
   readonly prefix: string;
   readonly turnOn: string;
   readonly turnOff: string;
@@ -17,10 +17,10 @@ export const clusterTlsFlags: TlsFlags = {
   turnOff: 'leave out the flags for TLS',
 };
 
-/** How far a connection had come when it ended, before its first reply. */
+/** The stage at which a connection failed before its first reply. */
 export type Stage = 'connecting' | 'plain' | 'handshake' | 'secured';
 
-/** What may help if a connection has ended with this code of an error, or without one. */
+/** Returns advice for a connection that has failed with this error code, which may be empty. */
 export function tlsAdvice(stage: Stage, code: string, { prefix, turnOn, turnOff }: TlsFlags): string | undefined {
   if (stage === 'connecting') return undefined;
   if (stage === 'plain') return `if this port needs TLS, ${turnOn}`;

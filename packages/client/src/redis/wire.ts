@@ -25,7 +25,7 @@ export class LostError extends ClientError {
   }
 }
 
-/** Errors after which a command may be sent again, if running it twice does no harm. */
+/** Errors after which an idempotent command may be retried. */
 const transient = /^(UNKNOWN|CLUSTERDOWN|LOADING|BUSY|TRYAGAIN|MASTERDOWN) /;
 /** A server may be silent for this time, because a large value blocks it. */
 const minSilenceMs = 30_000;
@@ -41,9 +41,9 @@ export class Wire {
   #stage: Stage | undefined = 'connecting';
   /** Set when the connection has ended. */
   failure: LostError | undefined;
-  /** Sees each reply first, and returns true for one that answers no command. */
+  /** Called first for each reply. Returns true for a push message, which belongs to no command. */
   takeMessage: ((reply: ServerReply) => boolean) | undefined;
-  /** If set, it gets all bytes, and no replies are read. It may throw, to end the connection. */
+  /** If set, it receives all bytes, and replies are not parsed. It can throw to close the connection. */
   takeBytes: ((chunk: Buffer) => void) | undefined;
   onClose: ((failure: LostError) => void) | undefined;
 
@@ -106,7 +106,10 @@ export class Wire {
     });
   }
 
-  /** Sends a pipeline. Errors are among the replies. Rejects with a `LostError`, also for an error that will pass. */
+  /**
+   * Sends a pipeline, and returns error replies as values. Rejects with a `LostError` after a connection failure or a
+   * transient error.
+   */
   async send(commands: readonly RequestArguments[]): Promise<ServerReply[]> {
     if (this.failure) throw this.failure;
     const replies: ServerReply[] = [];

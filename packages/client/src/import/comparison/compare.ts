@@ -7,13 +7,15 @@ import { type LargeValue, readLarge } from './large-values.js';
 
 /** Times that differ by less than this count as equal, and a key that expires within it may be missing. */
 export const toleranceMs = 2_000;
-/** Fields that expire within this time are not compared, because they could expire between the reads of the two sides. */
+/**
+ * Fields that expire within this time are not compared, because they could expire between the reads of the two sides.
+ */
 const fieldHorizonMs = 60_000;
 /** A larger collection is read in pages. Smaller values share a request up to this size. */
 const largeBytes = 1_048_576;
 const maxRequestKeys = 1_000;
 
-/** What the cluster must have. The digest of a missing key is empty. */
+/** The expected state of a key in the target. A missing key has an empty digest. */
 export interface Expected extends KeyHead {
   readonly digest: Digest;
 }
@@ -22,7 +24,7 @@ export function newDigest(target: Pick<Target, 'nowMs'>): Digest {
   return new Digest(target.nowMs + fieldHorizonMs);
 }
 
-/** Compares keys with those of the cluster. Returns the difference of each, or undefined. */
+/** Compares keys with the target. Returns each key's difference, or undefined if it is equal. */
 export async function differences(target: Target, keys: readonly Expected[]): Promise<(string | undefined)[]> {
   const faults: (string | undefined)[] = [];
   for (const some of requestsOf(keys)) {
@@ -40,7 +42,7 @@ export async function differences(target: Target, keys: readonly Expected[]): Pr
   return faults;
 }
 
-/** Reports the libraries of functions that the cluster lacks, or has with other code. */
+/** Reports function libraries that are missing from the target or have different code. */
 export async function compareLibraries(
   target: Target,
   expected: ReadonlyMap<string, Uint8Array>,
@@ -55,12 +57,15 @@ export async function compareLibraries(
         );
 }
 
-/** Whether a key stays unless it is deleted. */
+/** Whether a key exists until it is deleted. */
 export function isLasting({ expiresAtMs, digest }: Expected): boolean {
   return expiresAtMs === 0 && digest.isLasting;
 }
 
-/** Reports keys that the cluster has lost since they were compared. `losses` is the number of earlier losses that were made up for. */
+/**
+ * Reports keys that the target has lost since they were compared. `losses` counts the earlier losses that were
+ * repaired.
+ */
 export async function confirmTarget(target: Target, report: Report, losses: number): Promise<void> {
   const missing = report.lasting - (await target.size('lasting'));
   if (missing > 0 && report.isComplete)

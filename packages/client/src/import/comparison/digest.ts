@@ -3,12 +3,13 @@ import { idText, type ValuePart } from '@dcache/protocol';
 
 const score = new Float64Array(1);
 const scoreWords = new Int32Array(score.buffer);
-/** What an item counts in `bytes` besides its content. */
+/** The overhead that each item adds to `bytes`. */
 const itemBytes = 32;
 
 /**
- * A checksum of 64 bits that is the same for equal values in any encoding. It is the sum of the hashes of the items, so they may arrive in
- * any order and in pieces. It leaves out the times of a stream's consumers and deliveries, and fields that expire until `horizonMs`.
+ * A checksum of 64 bits that is the same for equal values in any encoding. It is the sum of the hashes of the items, so
+ * they may arrive in any order and in pieces. It leaves out the times of a stream's consumers and deliveries, and
+ * fields that expire until `horizonMs`.
  */
 export class Digest {
   readonly horizonMs: number;
@@ -17,7 +18,7 @@ export class Digest {
   items = 0;
   /** About the size of the replies that return the value. */
   bytes = 0;
-  /** The earliest expiry time of the fields that count. */
+  /** The earliest expiry time among the included fields. */
   firstExpiryMs: number = Number.POSITIVE_INFINITY;
   hasTimedFields = false;
   /** Whether it has an item that never expires. */
@@ -31,12 +32,12 @@ export class Digest {
     this.horizonMs = horizonMs;
   }
 
-  /** Empty if the value has nothing that counts. */
+  /** Empty if nothing in the value is included. */
   get text(): string {
     return this.items === 0 ? '' : `${this.type} ${this.items} ${this.#sumHigh} ${this.#sumLow}`;
   }
 
-  /** 32 of its bits. */
+  /** 32 bits of the digest. */
   get checksum(): number {
     return this.#sumHigh;
   }
@@ -89,7 +90,7 @@ export class Digest {
 
   #addItem(number: number, parts: readonly Uint8Array[], isTimed = false): void {
     this.isLasting ||= !isTimed;
-    // The sum makes 0 of -0.
+    // The addition converts -0 to 0.
     score[0] = number + 0;
     this.#high = 0x243f_6a88;
     this.#low = 0x1319_8a2e;

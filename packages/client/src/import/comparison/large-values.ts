@@ -30,7 +30,10 @@ export interface LargeValue {
 
 type Row = readonly ServerReply[];
 
-/** Reads a collection in pages, because `DUMP` would block its server, or exceed its memory. After an error reply, the last part is a fault. */
+/**
+ * Reads a collection in pages, because `DUMP` would block its server, or exceed its memory. After an error reply, the
+ * last part is a fault.
+ */
 export async function* readLarge(value: LargeValue): AsyncGenerator<ValuePart> {
   const pager = new Pager(value);
   if (value.type === CollectionType.stream) yield* readStream(pager, value);

@@ -1,7 +1,10 @@
 import { randomInt } from 'node:crypto';
 import type { KeyName } from '../report/report.js';
 
-/** The words of a slot: two for the hash of the key, the checksum of its value, its expiry time, and the pass that last saw it. */
+/**
+ * The words of a slot: two for the hash of the key, the checksum of its value, its expiry time, and the pass that last
+ * saw it.
+ */
 const Word = { high: 0, low: 1, sum: 2, expiry: 3, pass: 4 } as const;
 const slotWords = 5;
 /** Values of `Word.pass`. */
@@ -10,8 +13,9 @@ const removed = 1;
 const maxLoad = 0.7;
 
 /**
- * Remembers in which state each key was copied, so that a key is written only if it has changed in the source. A hash table with open
- * addressing outside of the heap. It has 64 bits of a hash instead of the key, and takes 30 to 60 bytes for each one.
+ * Remembers in which state each key was copied, so that a key is written only if it has changed in the source. A hash
+ * table with open addressing outside of the heap. It has 64 bits of a hash instead of the key, and takes 30 to 60 bytes
+ * for each one.
  */
 export class CopiedKeys {
   readonly #seed = randomInt(2 ** 31);
@@ -48,7 +52,10 @@ export class CopiedKeys {
     this.#seen = 0;
   }
 
-  /** Records the state of a key. Returns whether it is new, or has another value, or an expiry time that differs by more than `toleranceMs`. */
+  /**
+   * Records the state of a key. Returns whether it is new, or has another value, or an expiry time that differs by more
+   * than `toleranceMs`.
+   */
   note(name: KeyName, sum: number, expiresAtMs: number, toleranceMs: number): boolean {
     if (this.#usedSlots * slotWords >= this.#words.length * maxLoad) this.#rebuild();
     const [at, words] = [this.#find(name), this.#words];
@@ -105,7 +112,7 @@ export class CopiedKeys {
     return true;
   }
 
-  /** The place of the key's slot, or of the free one that it would get. */
+  /** Returns the position of the key's slot, or of the free slot that it would use. */
   #find({ database, key }: KeyName): number {
     let high = Math.imul(this.#seed ^ database, 0x9e37_79b1);
     let low = key.length ^ (database << 20);
@@ -129,7 +136,7 @@ export class CopiedKeys {
     return at;
   }
 
-  /** Moves the keys to a table that they fill half as much as they may. */
+  /** Rehashes the keys into a table at half of the maximum load. */
   #rebuild(): void {
     const old = this.#words;
     this.#words = new Int32Array(Math.max(1_024, Math.ceil((2 * this.#size) / maxLoad)) * slotWords);

@@ -36,12 +36,15 @@ const itemBytes = 64;
 /** A stream up to this size is one `RESTORE`, which also keeps the times of its consumers. */
 const wholeStreamBytes = 2 * 1_048_576;
 
-/** Versions of Redis encode a stream item of these sizes differently, and abort at the other form. (docs/design/commands.md#copies-for-redis) */
+/**
+ * Versions of Redis encode a stream item of these sizes differently, and abort at the other form.
+ * (docs/design/commands.md#copies-for-redis)
+ */
 const ambiguousSizes = [16_378, 2_097_146];
 
 /** The key that is being read. */
 interface Current extends Outgoing {
-  /** The rest of it is ignored: it has expired, or cannot be imported. */
+  /** Whether the rest of the key is ignored, because it has expired or cannot be imported. */
   isDropped: boolean;
   hasWrites: boolean;
   /** A stream that must not be sent with `RESTORE`. */
@@ -59,18 +62,20 @@ interface Current extends Outgoing {
   heldBytes: number;
 }
 
-/** Turns the content of a source into writes, and reports what cannot be imported. Without `isWriting`, it only reports. */
+/**
+ * Turns the content of a source into writes, and reports what cannot be imported. Without `isWriting`, it only reports.
+ */
 export class KeyWriter implements FileVisitor {
   readonly #report: Report;
   readonly #target: Target | undefined;
   readonly #batches: Batches | undefined;
   readonly #limits: Limits;
-  /** The code of the libraries of functions that were not sent yet. */
+  /** The code of the function libraries that have not been sent yet. */
   readonly #libraries: Uint8Array[] = [];
-  /** The libraries that the cluster has taken. */
+  /** The libraries that the target has accepted. */
   readonly loaded: Map<string, Uint8Array> = new Map();
   #current!: Current;
-  /** The keys so far, if several files may have the same one. */
+  /** The keys seen so far, to detect duplicates across files. */
   earlier: CopiedKeys | undefined;
 
   constructor(report: Report, target: Target | undefined, isWriting: boolean) {
@@ -185,13 +190,13 @@ export class KeyWriter implements FileVisitor {
     await this.#batches?.flush();
   }
 
-  /** Loads the libraries of functions that have arrived since the last call. */
+  /** Loads the function libraries that have arrived since the last call. */
   async loadLibraries(): Promise<void> {
     const report = this.#report;
     for (const code of this.#libraries.splice(0)) {
       const title = /^.{0,100}/.exec(fromLatin1(code))![0];
       const args = ['FUNCTION', 'LOAD', 'REPLACE', code];
-      // The cluster tells the name, so no second parser of the first line can disagree.
+      // Use the name that the target returns, because parsing the first line here could give a different name.
       const [reply] = this.#batches ? await this.#target!.write([{ database: 0, args }]) : [title];
       const name = textOf(reply);
       if (reply instanceof ServerError)

@@ -1,19 +1,19 @@
 import { CollectionType } from '@dcache/base';
 import { type DumpedGroup, databasePrefixBytes } from '@dcache/protocol';
 
-/** What `--max-bytes` counts for an entry besides its key and value. */
+/** The overhead per entry that counts toward `--max-bytes`. */
 const entryBytes = 40;
 /** A collection up to these sizes is packed into its entry. A larger one is a tree, where an item takes more. */
 const packedItems = 128;
 const packedBytes = 4_096;
 const treeItemBytes = 16;
 
-/** Estimates what one key counts in `--max-bytes`. */
+/** Estimates how much one key counts toward `--max-bytes`. */
 export class MemoryEstimate {
   #keyBytes: number;
   #items = 0;
   #packedBytes = 0;
-  /** What a tree needs for its second order. */
+  /** The memory for a tree's secondary index. */
   #indexBytes = 0;
 
   constructor(database: number, key: Uint8Array) {

@@ -27,14 +27,14 @@ export interface MirrorOptions {
 }
 
 export interface PassOptions {
-  /** Called after each portion, with the number of keys that were read and of all keys. It may reject, to end the pass. */
+  /** Called after each chunk, with the number of keys read and the total. It can reject to cancel the pass. */
   readonly between: (read: number, total: number) => Promise<void> | void;
   readonly isComparing?: boolean;
 }
 
 /**
- * Copies keys of a running server. It writes or deletes a key only if the key has changed in the source since its last copy. So
- * repeating any step does no harm. (docs/design/commands.md#import-and-export)
+ * Copies keys of a running server. It writes or deletes a key only if the key has changed in the source since its last
+ * copy. So repeating any step does no harm. (docs/design/commands.md#import-and-export)
  */
 export class Mirror {
   readonly #options: MirrorOptions;
@@ -42,9 +42,9 @@ export class Mirror {
   /** The databases that have had keys. */
   readonly #databases = new Set<number>();
   #libraries = new Map<string, Uint8Array>();
-  /** The losses of the cluster that were made up for. */
+  /** How many data losses in the target have been repaired. */
   #losses = 0;
-  /** The count of `countChanges`, while it runs. */
+  /** The running total during `countChanges`. */
   #changes: number | undefined;
   /** The number of values that were written, and of keys that were deleted. */
   writes = 0;
@@ -76,7 +76,10 @@ export class Mirror {
     return true;
   }
 
-  /** Runs `copy`, and counts the keys and libraries that have changed in the source. A new checksum alone is no change, nor is an expiry. */
+  /**
+   * Runs `copy`, and counts the keys and libraries that have changed in the source. A new checksum alone is no change,
+   * nor is an expiry.
+   */
   async countChanges(copy: () => Promise<void>): Promise<number> {
     this.#changes = 0;
     try {
@@ -230,7 +233,10 @@ export class Mirror {
     await writer.advance();
   }
 
-  /** Notes the checksum of what was written. Until then it notes a wrong one, because the source may fail between two pages. */
+  /**
+   * Records the checksum of the written value. Until the value is complete, the recorded checksum is deliberately
+   * wrong, because the source may fail between two pages.
+   */
   async #copyPages(one: SourceKey, value: PagedValue): Promise<boolean> {
     this.#copied.note(one, ~value.checksum, one.expiresAtMs, 0);
     const isWritten = await this.#options.writer.writePages(one, value.parts());
@@ -253,7 +259,7 @@ export class Mirror {
     }
   }
 
-  /** Each key with its difference, if it has one. It leaves out those that the report has as not whole. */
+  /** Returns each key with its difference, if any. Omits keys that are already reported as skipped or incomplete. */
   async #compared(keys: readonly SourceKey[]): Promise<(readonly [Expected, string | undefined])[]> {
     const { writer, report, target } = this.#options;
     if (keys.length === 0) return [];
@@ -263,7 +269,7 @@ export class Mirror {
     return expected.map((one, at) => [one, faults[at]]);
   }
 
-  /** The names of keys that a pass has not seen are known only to the cluster. */
+  /** Only hashes are stored here, so the names of the keys that a pass has not seen must come from the target. */
   async #deleteGone(source: Source): Promise<void> {
     for await (const { database, page } of this.#options.target!.pages()) {
       const unseen = page.filter((key) => this.#copied.isUnseen({ database, key }));

@@ -30,7 +30,10 @@ const abilityOf: Readonly<Record<CollectionType, Ability>> = {
 /** Redis may store a text up to this length as a smaller integer. */
 const maxIntegerDigits = 20;
 
-/** Fits the target to the source, and finds what would stop the export before anything is deleted. Rejects with a `ClientError`. */
+/**
+ * Configures the target for this source, and checks that the export can succeed before anything is deleted. Rejects
+ * with a `ClientError`.
+ */
 export async function prepareExport(check: ExportCheck): Promise<void> {
   const { source, target, existing, report } = check;
   if (!source.info.has('dcache_version'))
@@ -71,7 +74,7 @@ export async function prepareExport(check: ExportCheck): Promise<void> {
     report.notes.add(`the target evicts keys (${policy}), unlike the source; queues and sessions need noeviction`);
 }
 
-/** Reads all of the source, because the data of the target must not give way to a copy that cannot be complete. */
+/** Reads the whole source first, so that the target's data is never replaced by a copy that cannot be completed. */
 async function checkReplacement(check: ExportCheck, missing: ReadonlyMap<Ability, string>): Promise<void> {
   const { source, target, signal } = check;
   const advice = 'nothing was deleted. To export what fits, empty the target yourself, or use --merge';
@@ -110,7 +113,7 @@ function abilitiesFor(part: ValuePart): Ability[] {
   return hasTimes ? ['hashes', 'expiring fields'] : [abilityOf[part.collection]];
 }
 
-/** The texts that Redis must store. It can share the names of fields. */
+/** The strings that Redis must store. Redis can share field names between items. */
 function contentOf(part: ValuePart): Uint8Array[] {
   if ('value' in part) return [part.value];
   if ('entries' in part) return part.entries.flatMap(({ fields }) => fields.filter((_, at) => at % 2 === 1));

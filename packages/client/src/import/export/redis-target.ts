@@ -16,12 +16,12 @@ import { directions } from '../report/direction.js';
 import { Target, type TargetPage, type TargetWrite } from '../target/target.js';
 import { isInClusterMode, Shards } from './shards.js';
 
-/** So many random keys reach every shard of a large cluster. */
+/** The number of random keys that is enough to reach every shard of a large cluster. */
 const sampledKeys = 1_000;
 
 /**
- * The Redis that receives an export. Each command has one key, and there are no transactions, so any sharding works. Other
- * applications may use the databases that the export does not write. (docs/design/commands.md#import-and-export)
+ * The Redis that receives an export. Each command has one key, and there are no transactions, so any sharding works.
+ * Other applications may use the databases that the export does not write. (docs/design/commands.md#import-and-export)
  */
 export class RedisTarget extends Target {
   readonly #shards: Shards;
@@ -86,7 +86,7 @@ export class RedisTarget extends Target {
     if ((await this.otherDatabases()).length === 0) await this.askShards(['FUNCTION', 'FLUSH']);
   }
 
-  /** That of the first shard, with the memory and the evictions of all. */
+  /** Returns the first shard's information, with the memory and evictions summed over all shards. */
   async info(): Promise<Info> {
     const infos = await this.#infos();
     const total = (name: string): [string, string] => [
@@ -111,7 +111,7 @@ export class RedisTarget extends Target {
   async size(kind: 'all' | 'lasting' = 'all'): Promise<number> {
     let keys = 0;
     for (const database of this.databases) keys += await this.sizeOf(database);
-    // Read second, so that a key which expires in between does not look like the loss of a lasting one.
+    // Read this last, so that a key that expires in between is not mistaken for a lost key without a TTL.
     for (const info of kind === 'lasting' ? await this.#infos() : [])
       for (const database of this.databases) keys -= keyCounts(info, 'expires').get(database) || 0;
     return keys;
@@ -148,7 +148,7 @@ export class RedisTarget extends Target {
 
   async release(): Promise<void> {
     this.#isReleased = true;
-    // A batch that is still under way must not open a connection after the end.
+    // A batch that is still in flight must not open a connection after the export has ended.
     await this.repeat(async () => {});
   }
 
@@ -157,7 +157,7 @@ export class RedisTarget extends Target {
     this.#shards.close();
   }
 
-  /** With `--follow`, the source can begin to use a database after the checks of the start. */
+  /** With `--follow`, the source can start using a database after the initial checks. */
   async #claim(database: number): Promise<void> {
     if (!this.databases.has(database) && !this.isMerging && (await this.sizeOf(database)) > 0)
       throw new ClientError(

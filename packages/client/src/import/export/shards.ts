@@ -24,8 +24,8 @@ interface Route {
 }
 
 /**
- * The connections to the target of an export: to one endpoint, or to each primary of a Redis Cluster. Methods reject with a
- * `LostError` if one fails. Calls must not overlap.
+ * The connections to the target of an export: to one endpoint, or to each primary of a Redis Cluster. Methods reject
+ * with a `LostError` if one fails. Calls must not overlap.
  */
 export class Shards {
   readonly #seed: string;
@@ -81,7 +81,10 @@ export class Shards {
     return replies;
   }
 
-  /** Sends commands with one key each. After a redirection, it repeats all commands of that key, which keeps their order. */
+  /**
+   * Sends commands with one key each. After a redirection, it repeats all commands of that key, which keeps their
+   * order.
+   */
   async route(database: number, commands: readonly RequestArguments[]): Promise<ServerReply[]> {
     const byKey = new Map<string, Route>();
     for (const [position, args] of commands.entries()) {
@@ -134,7 +137,7 @@ export class Shards {
     const { address } = wire;
     const questions = isInClusterMode(info) ? ['SLOTS', 'NODES'] : [];
     const [slots, nodes] = await wire.send(questions.map((name) => ['CLUSTER', name]));
-    // A proxy can report cluster mode, and still take all keys.
+    // A proxy can report cluster mode and still accept all keys.
     if (!Array.isArray(slots)) {
       this.primaries = [this.#seed];
       return;
@@ -156,7 +159,7 @@ export class Shards {
     if (last && !last.wire.failure) return last;
     const wire = await Wire.open(address, this.#accessTo(address));
     try {
-      // A pipeline that was given up must not overwrite later writes.
+      // An abandoned pipeline must not overwrite later writes.
       if (last?.isBusy && last.identity) await wire.send([['CLIENT', 'KILL', ...last.identity]]);
       const [, id, from] = /^id=(\d+) addr=(\S+)/.exec(textOf((await wire.send([['CLIENT', 'INFO']]))[0])) ?? [];
       const connection = { wire, database: 0, identity: id ? ['ID', id, 'ADDR', from!] : undefined, isBusy: false };

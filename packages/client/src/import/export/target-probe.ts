@@ -28,7 +28,10 @@ const probes = {
 
 export type Ability = keyof typeof probes | 'functions';
 
-/** A full target knows and allows the command, and `--replace` makes room. The other errors follow from that one. */
+/**
+ * Errors to ignore: a full target supports the command, and `--replace` frees memory. The other errors are consequences
+ * of that failure.
+ */
 const ofFullTarget = /^(OOM|NOGROUP) |no such key|requires the key to exist/;
 /** If the target refuses `DEL`, the key expires after this time. */
 const probeTtlMs = 60_000;

@@ -5,7 +5,7 @@ import type { Target } from '../target/target.js';
 
 const portionKeys = 4_000;
 
-/** Compares the keys of files with those of the cluster. It holds the name and the digest of a key until then. */
+/** Compares the keys in files with the target. Buffers each key's name and digest until it is compared. */
 export class FileComparison implements FileVisitor {
   readonly #target: Target;
   readonly #report: Report;
@@ -18,7 +18,7 @@ export class FileComparison implements FileVisitor {
   }
 
   begin({ database, key, expiresAtMs }: KeyHead): void {
-    // The copy of the name does not keep a chunk of the file in memory.
+    // Copy the name, because a view would keep a whole chunk of the file in memory.
     this.#current = { database, key: Buffer.from(key), expiresAtMs, digest: newDigest(this.#target) };
   }
 
@@ -38,7 +38,7 @@ export class FileComparison implements FileVisitor {
     if (this.#held.length >= portionKeys) await this.flush();
   }
 
-  /** Compares the keys that are held. */
+  /** Compares the buffered keys. */
   async flush(): Promise<void> {
     const report = this.#report;
     while (this.#held.length > 0) {
@@ -58,7 +58,7 @@ export class FileComparison implements FileVisitor {
     }
   }
 
-  /** The report has the others already. */
+  /** The other keys are already in the report. */
   #isComparable(one: Expected): boolean {
     const hasExpired = one.expiresAtMs !== 0 && one.expiresAtMs <= this.#target.nowMs;
     return !hasExpired && one.digest.items > 0 && this.#report.isWhole(one);

@@ -1,7 +1,7 @@
 import { fromLatin1 } from '@dcache/base';
 import { aofAdvice } from '@dcache/protocol';
 
-/** The number of first bytes that tell the format of a file. */
+/** The number of leading bytes that identify a file's format. */
 export const headBytes = 512;
 
 const packedWith = (name: string, command: string): string =>
@@ -25,7 +25,7 @@ export function isGzip(head: Uint8Array): boolean {
   return head[0] === 0x1f && head[1] === 0x8b;
 }
 
-/** Names a format that is not RDB, and the next step. Undefined for RDB and for unknown formats. */
+/** Describes a format other than RDB, with advice for the user. Undefined for RDB and for unknown formats. */
 export function otherFormat(head: Buffer): string | undefined {
   const text = fromLatin1(head.subarray(0, headBytes));
   if (/^(REDIS|VALKEY)\d{3}/.test(text)) return undefined;
@@ -35,7 +35,7 @@ export function otherFormat(head: Buffer): string | undefined {
   return marks.find(([mark]) => mark.test(hex))?.[1];
 }
 
-/** The next step for a folder with these entries. */
+/** Returns advice for a user who has passed a directory with these entries. */
 export function folderAdvice(names: readonly string[]): string {
   if (names.some((name) => /\.aof(\.manifest)?$|^appendonlydir$/.test(name)))
     return `it is a directory with append-only files (AOF); ${aofAdvice}`;

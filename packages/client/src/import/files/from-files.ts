@@ -21,7 +21,7 @@ export interface FileImport {
   readonly signal: AbortSignal;
 }
 
-/** A cluster whose clock is ahead of this machine's by more than this may take keys for expired. */
+/** If the cluster's clock is further ahead of this machine than this, keys may expire too early. */
 const maxAheadMs = 60_000;
 
 /** Reads each file three times: to check it, to write its keys, and to compare them. A pipe can be read only once. */
@@ -44,7 +44,7 @@ export async function importFiles({
       'bad-argument',
       '--replace checks the data before it deletes anything, so it needs a file instead of a pipe',
     );
-  // A damaged file changes nothing.
+  // Check the files first, so that a corrupt file changes nothing.
   const plan = new Report(report.direction, true);
   if (target) for (const file of regular) await read(file, new KeyWriter(plan, undefined, false), 'checked');
   if (target && existing === 'replace') {

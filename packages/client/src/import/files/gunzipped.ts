@@ -1,8 +1,8 @@
 import { createGunzip, type Gunzip } from 'node:zlib';
 
 /**
- * The content of all members of a gzip file. Tapes and block devices pad a member with zeros. A `Gunzip` ends there without an error,
- * and drops whatever follows. So a new one continues after the zeros.
+ * The content of all members of a gzip file. Tapes and block devices pad a member with zeros. A `Gunzip` ends there
+ * without an error, and drops whatever follows. So a new one continues after the zeros.
  */
 export async function* gunzipped(chunks: AsyncIterable<Buffer>, chunkSize: number): AsyncGenerator<Buffer> {
   let gunzip: Gunzip | undefined;
@@ -19,14 +19,14 @@ export async function* gunzipped(chunks: AsyncIterable<Buffer>, chunkSize: numbe
         gunzip.destroy();
         gunzip = undefined;
       }
-    // This fails for a member that is cut off.
+    // This fails for a truncated member.
     if (gunzip) yield* gunzip.end();
   } finally {
     gunzip?.destroy();
   }
 }
 
-/** Writes one chunk, and yields the output until the stream has taken as much of it as it wants. */
+/** Writes one chunk, and yields the output until the stream stops consuming the chunk. */
 async function* outputFor(gunzip: Gunzip, input: Buffer): AsyncGenerator<Buffer> {
   let isTaken = false;
   let wake = (): void => {};

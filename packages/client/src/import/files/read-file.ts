@@ -16,7 +16,10 @@ export interface FileConsumer extends FileVisitor {
 
 const chunkBytes = 131_072;
 
-/** Gives the content of an RDB file, which may be compressed, to `consumer`. `-` is standard input. `verb` begins the line of the progress. */
+/**
+ * Passes the content of an RDB file, which may be compressed, to `consumer`. `-` is standard input. `verb` starts the
+ * progress line.
+ */
 export async function readFile(
   file: string,
   consumer: FileConsumer,

@@ -24,7 +24,7 @@ export class Changes {
     if (keys.size > size) this.#bytes += key.length + keyBytes;
   }
 
-  /** Calls `copy` with the keys of each server, and forgets them. If it rejects, they stay. */
+  /** Calls `copy` with each server's changed keys, and then clears them. They are kept if `copy` rejects. */
   async take(copy: (address: string, keys: readonly Uint8Array[]) => Promise<void>): Promise<void> {
     const taken = Array.from(this.#keys, ([address, names]) => ({
       address,
@@ -39,7 +39,7 @@ export class Changes {
     }
   }
 
-  /** For a server that is no longer asked. */
+  /** Call it when a server is no longer followed. */
   forget(): void {
     [this.#keys, this.#bytes, this.needsPass] = [new Map(), 0, true];
   }

@@ -21,13 +21,13 @@ export interface FinalComparison {
   readonly signal: AbortSignal | undefined;
 }
 
-/** The most passes that look for a change which the source has counted. */
+/** The maximum number of passes that search for a write that the source has counted. */
 const maxPasses = 3;
 const stillWriting = 'so clients still write to it; stop them before the comparison, which --follow begins at Ctrl-C';
 
 /**
- * Compares every key. Then it makes sure that neither side has changed meanwhile, because a key that was equal early in the comparison
- * says nothing about its end. (docs/design/commands.md#import-and-export)
+ * Compares every key. Then it makes sure that neither side has changed meanwhile, because a key that was equal early in
+ * the comparison says nothing about its end. (docs/design/commands.md#import-and-export)
  */
 export async function compareSides(options: FinalComparison): Promise<void> {
   const { source, target, mirror, report, isMerging, copyChanges } = options;
@@ -44,7 +44,7 @@ export async function compareSides(options: FinalComparison): Promise<void> {
   await confirmTarget(target, report, losses);
 }
 
-/** Reports it if the source has changed since its keys were compared. */
+/** Reports whether the source has changed since its keys were compared. */
 async function confirmSource(options: FinalComparison): Promise<void> {
   const { source, mirror, report, copyChanges } = options;
   for (let passes = 1; ; passes++) {
@@ -66,7 +66,7 @@ async function confirmSource(options: FinalComparison): Promise<void> {
     if (!before || !after || before.writes === after.writes) return;
     if (passes < maxPasses) continue;
     const text = 'the source has counted writes during the comparison';
-    // These count as writes, too: those to other databases, and expiries on a replica or of fields.
+    // The counters also include writes to other databases, expired fields, and keys that expire on a replica.
     if (mirror.hasAllDatabases && !after.countsExpiries && before.expiredFields === after.expiredFields)
       report.problems.add(`${text}, ${stillWriting}`);
     else if (!hasSeenAll)

@@ -23,20 +23,26 @@ export interface FollowOptions {
   readonly display: Display;
   /** Connects again. It may also try these addresses. */
   readonly reconnect: (known: readonly string[]) => Promise<Source>;
-  /** Otherwise the comparison begins after the first copy. */
+  /** If false, the comparison starts after the first copy. */
   readonly isFollowing: boolean;
   readonly maySync: boolean;
   /** Whether the cluster has keys of its own. */
   readonly isMerging: boolean;
-  /** Aborts when the user wants the comparison. Before the first copy is complete, and without `isFollowing`, it ends the import. */
+  /**
+   * Aborts when the user wants the comparison. Before the first copy is complete, and without `isFollowing`, it ends
+   * the import.
+   */
   readonly signal: AbortSignal;
 }
 
-/** The pause after a round is as long as the round, within these limits. So a large busy key leaves the source time for its clients. */
+/**
+ * The pause after a round is as long as the round, within these limits. So a large busy key leaves the source time for
+ * its clients.
+ */
 const minPauseMs = 50;
 const maxPauseMs = 1_000;
 const reconnectMs = 500;
-/** An import that does not follow, or no longer does, gives up after so many attempts to connect. */
+/** The maximum number of connection attempts while the import is not following changes. */
 const maxReconnects = 20;
 /** Interval of the checks of both sides. */
 const checkMs = 2_000;
@@ -106,7 +112,7 @@ export class Follower {
       }
   }
 
-  /** The signal, as long as it means to end the import. */
+  /** Returns the signal while an interrupt would cancel the import instead of starting the comparison. */
   get #ending(): AbortSignal | undefined {
     return this.#currentAtMs === undefined ? this.#options.signal : undefined;
   }

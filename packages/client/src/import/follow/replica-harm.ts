@@ -6,7 +6,7 @@ export function needsGoodReplicas(info: Info): boolean {
   return info.has('min_slaves_good_slaves');
 }
 
-/** Tells how a replica that stores nothing would mislead this server. Undefined if nothing is known against it. */
+/** Explains how a replica that stores nothing would mislead this server. Undefined if there is no known risk. */
 export async function replicaHarm(source: Source, address: string): Promise<string | undefined> {
   if (needsGoodReplicas(await source.infoOf(address, 'replication')))
     return 'it would count the import for min-replicas-to-write';

@@ -5,13 +5,13 @@ import type { Source } from '../source/source.js';
 import type { Changes, Feed } from './changes.js';
 import { needsGoodReplicas } from './replica-harm.js';
 
-/** A place in the stream of commands that a server sends to its replicas. */
+/** A position in a server's replication stream. */
 export interface Position {
   id: string;
   offset: number;
 }
 
-/** The places of a command's keys. A negative `last` counts from the end. */
+/** The positions of a command's keys. A negative `last` counts from the end. */
 type KeyPlaces = readonly [first: number, last: number, step: number];
 
 const acknowledgeMs = 250;
@@ -23,8 +23,9 @@ const withoutKeys = new Set(['select', 'ping', 'multi', 'exec', 'publish', 'spub
 const withAllKeys = new Set(['flushall', 'flushdb', 'swapdb', 'sflush', 'trimslots', 'cluster']);
 
 /**
- * Connects as a replica, and reports the keys of the commands that it gets. It asks to continue from the present, which costs the server
- * nothing. A server that never had a replica sends a file first, which is dropped, because keys are read in one way only.
+ * Connects as a replica, and reports the keys of the commands that it gets. It asks to continue from the present, which
+ * costs the server nothing. A server that never had a replica sends a file first, which is dropped, because keys are
+ * read in one way only.
  */
 export class ReplicationFeed implements Feed {
   readonly #wire: Wire;
@@ -44,7 +45,7 @@ export class ReplicationFeed implements Feed {
   #isAsked = false;
   #heardAtMs = performance.now();
 
-  /** Continues from `from` if the server can. Returns the server's refusal if it takes no replica. */
+  /** Resumes at `from` if possible. Returns the server's error if it does not accept a replica. */
   static async open(
     source: Source,
     address: string,
@@ -111,7 +112,7 @@ export class ReplicationFeed implements Feed {
   }
 
   #acknowledge(): void {
-    // The next request reports a server that cannot be asked.
+    // If the server is unreachable, the next request reports that.
     if (this.#isAsked) this.#leaveAtShutdown().catch(() => {});
     this.#isAsked = false;
     if (performance.now() - this.#heardAtMs > maxSilenceMs) this.#wire.close('it sends nothing to its replica');
@@ -119,7 +120,7 @@ export class ReplicationFeed implements Feed {
     else if (this.#state === 'commands') this.#wire.tell('REPLCONF', 'ACK', '0');
   }
 
-  /** A server that shuts down waits for replicas that are behind. The import always seems to be, so it leaves. */
+  /** A server that is shutting down waits for lagging replicas. The import always appears to lag, so it disconnects. */
   async #leaveAtShutdown(): Promise<void> {
     const wire = await this.#source.connect(this.#wire.address);
     const info = infoOf(await wire.call('INFO', 'server').finally(() => wire.close()));
@@ -180,7 +181,7 @@ export class ReplicationFeed implements Feed {
     else if (name === 'function') this.#changes.needsLibraries = true;
     else if (withAllKeys.has(name)) this.#changes.needsPass = true;
     else if (!withoutKeys.has(name)) {
-      // If the places are unknown, every argument may be a key.
+      // If the key positions are unknown, every argument may be a key.
       const [first, last, step] = this.#places.get(name) ?? [1, -1, 1];
       for (let at = first; at < args.length && at <= (last < 0 ? args.length + last : last); at += step)
         if (args[at]!.length <= maxLimits.maxKeyBytes) this.#changes.add(this.#wire.address, args[at]!);
@@ -192,7 +193,7 @@ function isShuttingDown(info: Info): boolean {
   return info.has('shutdown_in_milliseconds');
 }
 
-/** The commands whose keys have fixed places. */
+/** The commands whose keys have fixed positions. */
 async function placesOf(source: Source, address: string): Promise<ReadonlyMap<string, KeyPlaces>> {
   const places = new Map<string, KeyPlaces>([['xgroup', [2, 2, 1]]]);
   for (const row of listOf((await source.send(address, 0, [['COMMAND']]))[0])) {

@@ -5,7 +5,10 @@ import type { Changes, Feed } from './changes.js';
 
 const pingMs = 500;
 
-/** Learns of changed keys as a cache of a client does. This needs Redis 6, and no right of an administrator. Returns a refusal. */
+/**
+ * Detects changed keys with `CLIENT TRACKING`, which requires Redis 6 but no admin permissions. Returns the server's
+ * error if it rejects tracking.
+ */
 export async function trackingFeed(source: Source, address: string, changes: Changes): Promise<Feed | ServerError> {
   const wire = await source.connect(address);
   wire.takeMessage = (reply) => {

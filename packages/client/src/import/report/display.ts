@@ -10,7 +10,7 @@ export interface Lag {
 }
 
 const barWidth = 24;
-/** Interval of the lines about the lag, if the output is no terminal. */
+/** The interval between lag reports if the output is not a terminal. */
 const lineMs = 2_000;
 
 /** What an import prints while it runs. With `isJson`, each line is an object. */

@@ -14,7 +14,7 @@ const maxNameBytes = 1_024;
 
 const idOf = ({ database, key }: KeyName): string => `${database} ${fromLatin1(key)}`;
 
-/** Keys, each with what is wrong with it. */
+/** A list of keys, each with a description of its problem. */
 export class KeyList {
   readonly #rows = new Map<string, { readonly database: number; readonly key: string; readonly reason: string }>();
   #unlisted = 0;
@@ -78,13 +78,13 @@ export class Report {
   neededBytes = 0;
   /** The number of keys that were compared. Undefined without a comparison. */
   compared: number | undefined;
-  /** The number of those that never expire. */
+  /** The number of compared keys that have no TTL. */
   lasting = 0;
   readonly skipped: KeyList = new KeyList();
-  /** Keys that were imported, although something of them is missing. */
+  /** Keys that were only partly imported. */
   readonly partial: KeyList = new KeyList();
   readonly different: KeyList = new KeyList();
-  /** Losses that concern no single key. */
+  /** Missing data that does not belong to a single key. */
   readonly problems: Set<string> = new Set();
   /** What the user should know, although no data is missing. */
   readonly notes: Set<string> = new Set();
@@ -98,7 +98,7 @@ export class Report {
     return this.skipped.size + this.partial.size + this.different.size + this.problems.size === 0;
   }
 
-  /** Whether a key is not listed as left out or as imported in part. */
+  /** Whether a key is listed neither as skipped nor as partly imported. */
   isWhole(name: KeyName): boolean {
     return name.database < databaseCount && !this.skipped.has(name) && !this.partial.has(name);
   }

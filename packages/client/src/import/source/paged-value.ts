@@ -16,8 +16,8 @@ const collections = new Map<string, readonly [CollectionType, string]>([
 ]);
 
 /**
- * A large collection of the source, in place of its `DUMP`. Neither side holds all of it. A change between two pages gives a
- * mixed copy, whose checksum differs from that of the next reading, so it is copied again.
+ * A large collection of the source, in place of its `DUMP`. Neither side holds all of it. A change between two pages
+ * gives a mixed copy, whose checksum differs from that of the next reading, so it is copied again.
  */
 export class PagedValue {
   readonly #value: LargeValue;

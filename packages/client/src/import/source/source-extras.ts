@@ -7,9 +7,9 @@ import type { Source } from './source.js';
  */
 
 export interface SourceLibraries {
-  /** The code by the name of the library. */
+  /** The code of each library, by name. */
   readonly libraries: Map<string, Uint8Array>;
-  /** Tells which libraries are left out. */
+  /** Messages about skipped libraries. */
   readonly faults: readonly string[];
 }
 
@@ -30,13 +30,13 @@ export async function readLibraries(source: Source): Promise<SourceLibraries> {
   return { libraries, faults };
 }
 
-/** Tells what the source has now, and an import does not copy. */
+/** Describes the source's current data that an import does not copy. */
 export async function leftOut(source: Source): Promise<string[]> {
   const texts = [...(await source.unreadKeys()), ...(await readLibraries(source)).faults];
   // A node would log the next command as unknown.
   if (source.info.has('dcache_version')) return texts;
   for (const address of source.primaries) {
-    // The indexes of the module for search are no keys.
+    // The search module's indexes are not keys.
     const [names] = await source.send(address, 0, [['FT._LIST']]);
     for (const name of listOf(names)) texts.push(`the index ${JSON.stringify(textOf(name))} is left out`);
   }

@@ -18,7 +18,10 @@ function isReplica(info: Info): boolean {
   return info.get('role') === 'slave' && info.has('master_host');
 }
 
-/** Tells why a server with this `INFO` may lack writes of its primary. Undefined for a primary, and for a replica with a link. */
+/**
+ * Explains why a server with this `INFO` may be missing its primary's writes. Undefined for a primary or a connected
+ * replica.
+ */
 export function linkFault(address: string, info: Info): string | undefined {
   const isUp = info.get('master_link_status') === 'up';
   if (!isReplica(info) || (isUp && !(1_000 * Number(info.get('master_last_io_seconds_ago')) > maxSilenceMs)))
@@ -26,12 +29,15 @@ export function linkFault(address: string, info: Info): string | undefined {
   return `${address} is a replica that ${isUp ? 'hears nothing from' : 'has no link to'} its primary ${primaryOf(info)}, so it may lack writes; import the primary, or make this one a primary with REPLICAOF NO ONE`;
 }
 
-/** Whether a replica has not had a link since its start. */
+/** Whether a replica has never connected to its primary since it started. */
 export function hasNeverSynchronized(info: Info): boolean {
   return info.get('master_link_down_since_seconds') === '-1';
 }
 
-/** Waits until a replica has all that its primary has now. Reports it if that does not happen, or cannot be known. */
+/**
+ * Waits until a replica has caught up with its primary. Reports a problem if it does not, or if that cannot be
+ * verified.
+ */
 export async function awaitPrimary(source: Source, address: string, report: Report): Promise<void> {
   let info = await source.infoOf(address, 'replication');
   const isOfDcache = source.info.has('dcache_version');

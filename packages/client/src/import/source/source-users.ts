@@ -3,10 +3,10 @@ import { formatKey } from '../../output/format.js';
 import { listOf, textOf } from '../../redis/wire.js';
 import type { Source } from './source.js';
 
-/** Rules that limit nothing, and passwords. */
+/** ACL rules that restrict nothing, and passwords. */
 const neutral = /^(on|nopass|[#>].*|(skip-)?sanitize-payload|~\*|%RW~\*|&\*|all(keys|channels|dbs)|resetchannels)$/;
 
-/** Names the users of the source who would get more rights with a token, which may read everything, or also write everything. */
+/** Lists the source's users who would gain permissions with a token, because tokens apply to all keys. */
 export async function narrowUsers(source: Source): Promise<string | undefined> {
   const [reply] = await source.send(source.primaries[0]!, 0, [['ACL', 'LIST']]);
   const tokens = 'A token may read all keys, or also write all keys';

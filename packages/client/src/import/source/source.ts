@@ -11,11 +11,11 @@ import type { SourceKey } from './source-key.js';
 export interface SourceOptions {
   readonly access: Access;
   readonly clocks: Clocks;
-  /** Ends attempts to connect. */
+  /** Cancels connection attempts. */
   readonly signal: AbortSignal;
 }
 
-/** What the servers of a source have counted. The texts are only for comparing. */
+/** The counters of the source's servers. The strings are only compared for equality. */
 export interface Counters {
   readonly writes: string;
   readonly expiredFields: string;
@@ -23,17 +23,20 @@ export interface Counters {
   readonly countsExpiries: boolean;
 }
 
-/** One request reads so many keys that its reply has about this size. */
+/** The target size of a reply, which determines how many keys one request reads. */
 const replyBytes = 4 * 1_048_576;
 const maxRequestKeys = 1_000;
 /** A node of dcache returns a larger collection in pages. */
 const pagedBytes = 2 * 1_048_576;
 const maxRedirections = 5;
-/** How often two nodes that disagree about the primaries are asked, and the pause in between. */
+/** The number of attempts, and the pause between them, while two nodes disagree about the primaries. */
 const agreementAttempts = 60;
 const agreementPauseMs = 250;
 
-/** The connections to a Redis or Valkey, or to all primaries of a cluster. Methods reject with a `LostError` if one fails. */
+/**
+ * The connections to a Redis or Valkey, or to all primaries of a cluster. Methods reject with a `LostError` if one
+ * fails.
+ */
 export class Source {
   readonly #options: SourceOptions;
   /** The `run_id` of each server when it was first asked. */
@@ -96,7 +99,7 @@ export class Source {
     return keyCounts(await this.infoOf(address, 'keyspace'));
   }
 
-  /** Whether expiry times are read as such. Otherwise they are computed from the remaining time. */
+  /** Whether the server reports absolute expiry times. Otherwise they are computed from the remaining TTL. */
   hasExactTimes(address: string): boolean {
     return this.#hasExactTimes && this.#options.clocks.shiftOf(address) !== undefined;
   }
@@ -125,7 +128,7 @@ export class Source {
     };
   }
 
-  /** Tells which keys of a cluster may be on nodes that are not read. */
+  /** Describes which keys may be on cluster nodes that are not read. */
   async unreadKeys(): Promise<string[]> {
     const texts: (string | undefined)[] = [];
     for (const address of this.#isCluster ? this.primaries : []) {
@@ -166,7 +169,10 @@ export class Source {
     for (const wire of this.#wires.values()) wire.close();
   }
 
-  /** A server may close a connection that is idle. Its next one continues, also with the cursor of `SCAN`, unless it has restarted. */
+  /**
+   * A server may close an idle connection. Unless it has restarted, a new connection can continue with the same `SCAN`
+   * cursor.
+   */
   async #use<Result>(address: string, use: (wire: Wire) => Promise<Result>): Promise<Result> {
     const known = this.#wires.get(address);
     try {
@@ -226,7 +232,7 @@ export class Source {
     return primariesIn(slots!, nodes!, address);
   }
 
-  /** A node of dcache may have a small host, and tells sizes at no cost. */
+  /** Check sizes first: a dcache node may have little memory, and it reports sizes cheaply. */
   async *#readBySize(address: string, database: number, keys: readonly Uint8Array[]): AsyncGenerator<SourceKey[]> {
     for (let at = 0; at < keys.length; at += maxRequestKeys) {
       const some = keys.slice(at, at + maxRequestKeys);

@@ -4,7 +4,7 @@ import type { Direction } from '../report/direction.js';
 import type { Report } from '../report/report.js';
 import type { Target } from './target.js';
 
-/** A key on its way to the cluster. */
+/** A key that is being written to the target. */
 export interface Outgoing extends KeyHead {
   /** Whether the report counts it as imported. */
   isCounted: boolean;
@@ -13,9 +13,9 @@ export interface Outgoing extends KeyHead {
 
 export interface Write {
   readonly args: RequestArguments;
-  /** The reply that it must have. */
+  /** The expected reply. */
   readonly expects?: number;
-  /** Matches the error that it has if an earlier attempt was applied. */
+  /** Matches the error that the write returns if an earlier attempt was applied. */
   readonly repeated?: RegExp;
   /** The part of the key that is lost if the reply is an empty list. */
   readonly lossIfEmpty?: string;
@@ -26,7 +26,7 @@ type Batch = { readonly owner: Outgoing; readonly write: Write }[];
 const batchCommands = 1_000;
 const batchBytes = 524_288;
 
-/** Sends the writes of keys in batches. One is under way while the next is collected, so a repeated one keeps the order. */
+/** Sends writes in batches. Only one batch is in flight while the next is collected, so retries preserve the order. */
 export class Batches {
   readonly #target: Target;
   readonly #report: Report;
@@ -49,7 +49,7 @@ export class Batches {
     if (this.#open.length >= batchCommands || this.#openBytes >= batchBytes) this.#close();
   }
 
-  /** Waits until the last full batch is under way. */
+  /** Waits until the last full batch has been sent. */
   async advance(): Promise<void> {
     for (const batch of this.#full.splice(0)) {
       await this.#sending;
@@ -86,7 +86,7 @@ export class Batches {
       this.#report.skipped.add(owner, fault);
       failed.push(owner);
     }
-    // No part of a value stays.
+    // Do not leave a partial value behind.
     await this.#run(toEach(failed, 'DEL'));
     await this.#removeDefaultTtl(batch);
   }
@@ -119,7 +119,7 @@ function faultOf({ expects, repeated }: Write, reply: ServerReply): string | und
   return expects === undefined || reply === expects ? undefined : `it had ${String(reply)} items instead of ${expects}`;
 }
 
-/** Throws for an error that concerns all further keys. */
+/** Throws if the error would also affect all remaining keys. */
 function checkFatal({ message }: ServerError, direction: Direction): void {
   const stop = (code: ClientError['code'], advice: string): never => {
     throw new ClientError(code, `the ${direction.verb} is incomplete: ${message}; ${advice}`);

@@ -6,8 +6,9 @@ import { refusal, type Wire } from '../../redis/wire.js';
 export const fenceKey = 'dcache-import-fence';
 
 /**
- * Makes sure that a batch which was given up has no effect later. Each batch is a transaction that watches one key, and is sent only
- * after the reply to its `WATCH`. Each new connection changes that key, and so does the end of the import. (docs/design/commands.md#import-and-export)
+ * Makes sure that a batch which was given up has no effect later. Each batch is a transaction that watches one key, and
+ * is sent only after the reply to its `WATCH`. Each new connection changes that key, and so does the end of the import.
+ * (docs/design/commands.md#import-and-export)
  */
 export class Fence {
   readonly #id = randomUUID();
@@ -15,7 +16,9 @@ export class Fence {
   #watcher: Wire | undefined;
   #changes = 0;
   #wasWritten = false;
-  /** The last database, where the key does not disturb `DBSIZE`. A port for clients of Redis Cluster has only the first. */
+  /**
+   * The last database, where the key does not disturb `DBSIZE`. A port for clients of Redis Cluster has only the first.
+   */
   readonly database: number;
   /** How often the key was missing. The cluster has then lost other keys, too. */
   losses = 0;
@@ -60,7 +63,7 @@ export class Fence {
   async #take(wire: Wire): Promise<void> {
     const exists = (await wire.send([...this.#watch(), ['EXISTS', fenceKey]])).at(-1);
     if (exists === 0 && this.#wasWritten) this.losses++;
-    // The fields of killed imports go. A running one writes its field again.
+    // This also removes the fields of killed imports. A running import writes its field again.
     const cleaning = this.#changes === 0 ? [['DEL', fenceKey]] : [];
     if (exists === 0) this.#wasWritten = false;
     const writes = [...cleaning, this.mark(), ['PERSIST', fenceKey]];

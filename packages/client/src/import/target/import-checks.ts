@@ -4,7 +4,7 @@ import { keyCounts } from '../../redis/wire.js';
 import { amount } from '../report/report.js';
 import type { Target } from './target.js';
 
-/** The estimate of the memory can be this many times too high. */
+/** The memory estimate can be too high by this factor. */
 const maxOverestimate = 1.3;
 
 /**

@@ -18,14 +18,14 @@ import type { KeyName } from '../report/report.js';
 import { Fence, fenceKey } from './fence.js';
 import { Target, type TargetPage, type TargetWrite } from './target.js';
 
-/** The cluster that receives an import. Any of its nodes takes all keys. */
+/** The cluster that receives an import. Every node accepts all keys. */
 export class NodeTarget extends Target {
   readonly #addresses: readonly string[];
   readonly #access: Access;
   #wire: Wire;
   #attempts = 0;
   #fence!: Fence;
-  /** Whether the cluster may have the key of the fence. */
+  /** Whether the fence key may exist in the cluster. */
   #isFenced = false;
   #isReleased = false;
 
@@ -64,7 +64,7 @@ export class NodeTarget extends Target {
     return database === this.#fence.database && key.length === fenceKey.length && textOf(key) === fenceKey;
   }
 
-  /** An attempt that is given up has no effect after the next one has begun. */
+  /** An abandoned attempt has no effect once the next attempt has started. */
   async write(writes: readonly TargetWrite[]): Promise<ServerReply[]> {
     if (writes.length === 0) return [];
     const commands: RequestArguments[] = [['MULTI']];
@@ -83,7 +83,7 @@ export class NodeTarget extends Target {
     while (replies.at(-1) === nullArray);
     const result = replies.at(-1);
     if (Array.isArray(result)) return places.map((place) => result[place]!);
-    // The cluster has refused the whole transaction. Halving it finds the write that is the cause.
+    // The cluster has rejected the whole transaction. Bisect it to find the responsible write.
     const error = replies.find((reply) => reply instanceof ServerError)!;
     if (writes.length === 1 || /^(OOM|MISCONF|NOPERM) /.test(error.message)) return writes.map(() => error);
     const half = writes.length >> 1;
@@ -130,15 +130,18 @@ export class NodeTarget extends Target {
     return sumOf(keyCounts(info).values()) - fences - (kind === 'all' ? 0 : sumOf(keyCounts(info, 'expires').values()));
   }
 
-  /** It creates the fence, so it is not for a dry run. */
+  /** Do not call it in a dry run, because it creates the fence. */
   async check(): Promise<void> {
     this.#isFenced = true;
-    // The first one finds that the key has changed, and the second one finds out why.
+    // The first call detects that the key has changed, and the second call finds out why.
     for (let left = 2; left > 0; left--) await this.read(0, []);
     await this.#repeat((wire) => this.readClock(wire));
   }
 
-  /** Removes the fence, which also cancels a batch that is still on its way. It asks each node once if `isPatient` is false. */
+  /**
+   * Removes the fence, which also cancels a batch that is still on its way. It asks each node once if `isPatient` is
+   * false.
+   */
   async release(isPatient: boolean): Promise<void> {
     this.#isReleased = true;
     if (!this.#isFenced) return;

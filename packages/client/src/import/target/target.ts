@@ -20,7 +20,7 @@ export interface TargetPage {
   readonly page: readonly Uint8Array[];
 }
 
-/** What receives the keys: a `NodeTarget` or a `RedisTarget`. Commands are repeated, so running one twice must do no harm. */
+/** The destination of the keys: a `NodeTarget` or a `RedisTarget`. Commands are retried, so they must be idempotent. */
 export abstract class Target {
   readonly direction: Direction;
   readonly #tell: (text: string) => void;
@@ -28,11 +28,11 @@ export abstract class Target {
   /** Pipelines run one after the other. */
   #turn: Promise<unknown> = Promise.resolve();
   limits: Limits = defaultLimits;
-  /** Whether `RESTORE` takes a stream. */
+  /** Whether `RESTORE` accepts a stream. */
   canRestore = true;
-  /** Whether `XSETID` and `XGROUP CREATE` take the counters of a stream. */
+  /** Whether `XSETID` and `XGROUP CREATE` accept a stream's counters. */
   canSetCounters = true;
-  /** Ends the waiting for a cluster that does not serve. */
+  /** Cancels the wait for an unavailable cluster. */
   signal: AbortSignal | undefined;
 
   /** `tell` gets messages for the user. */
@@ -51,7 +51,7 @@ export abstract class Target {
     return Math.floor(performance.now() + this.#clock.offsetMs);
   }
 
-  /** How often the cluster was found without the data that it had acknowledged. */
+  /** How many times the cluster has lost acknowledged data. */
   abstract readonly losses: number;
   /** Applies writes, and returns their replies. */
   abstract write(writes: readonly TargetWrite[]): Promise<ServerReply[]>;

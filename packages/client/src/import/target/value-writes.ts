@@ -60,7 +60,10 @@ export function* streamEndWrites(
   }
 }
 
-/** Without `XSETID`: a stream keeps the id of a deleted entry as its last one, and outlives the group that has created it. */
+/**
+ * Without `XSETID`: a stream keeps the id of a deleted entry as its last one, and outlives the group that has created
+ * it.
+ */
 function lastIdWrites(key: Uint8Array, id: StreamId): Write[] {
   if (id === 0n)
     return [

@@ -12,7 +12,7 @@ const sameMs = 1_000;
 /** A reading with a larger error is repeated. */
 const goodMs = 100;
 
-/** Undefined if the server does not tell its time. */
+/** Undefined if the server does not report its time. */
 export async function readClock(wire: Wire): Promise<ClockReading | undefined> {
   let best: ClockReading | undefined;
   for (let left = 3; left > 0 && !(best && best.errorMs < goodMs); left--) {
@@ -30,7 +30,10 @@ export async function readClock(wire: Wire): Promise<ClockReading | undefined> {
   return best;
 }
 
-/** Translates the times of the source's servers to the clock of the cluster, so that a key lives as long as it would have there. */
+/**
+ * Translates the times of the source's servers to the clock of the cluster, so that a key lives as long as it would
+ * have there.
+ */
 export class Clocks {
   readonly #cluster: () => ClockReading;
   readonly #note: (text: string) => void;
@@ -38,7 +41,7 @@ export class Clocks {
   /** How often a shift has changed. */
   changes = 0;
 
-  /** Without a cluster, the clock of this machine counts. `note` gets messages for the user. */
+  /** Without a cluster, this machine's clock is used. `note` receives messages for the user. */
   constructor(target: { readonly clock: ClockReading } | undefined, note: (text: string) => void) {
     this.#cluster = () => target?.clock ?? { offsetMs: Date.now() - performance.now(), errorMs: 0 };
     this.#note = note;
@@ -54,7 +57,7 @@ export class Clocks {
     return this.#shifts.get(address);
   }
 
-  /** A shift stays until it is wrong for certain, because each change copies all keys again. */
+  /** Keep a shift until it is certainly wrong, because changing it copies all keys again. */
   async measure(wire: Wire): Promise<void> {
     const [theirs, ours] = [await readClock(wire), this.#cluster()];
     if (!theirs) return;
