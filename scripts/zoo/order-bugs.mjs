@@ -4,7 +4,7 @@ export const orderBugs = [
     name: 'batch-ignores-a-busy-key',
     story: 'a call with two keys joins a batch while one of them is still busy',
     file: 'client/dist/order/batch.js',
-    edits: [['place.entries.every(', 'place.entries.some(']],
+    edits: [['position.entries.every(', 'position.entries.some(']],
   },
   {
     name: 'repeats-an-overtaken-read',

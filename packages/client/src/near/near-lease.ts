@@ -85,14 +85,14 @@ export class NearLease {
 /** The messages between a near cache and the leader. */
 export class LeaseRequests {
   readonly #near: Near;
-  readonly #say: (ask: number, forgotten: number) => void;
+  readonly #send: (ask: number, forgotten: number) => void;
   /** The unanswered lease requests, with the time at which each was sent. */
   readonly #asked = new Map<number, ClockReading>();
   #asks = 0;
 
-  constructor(near: Near, say: (ask: number, forgotten: number) => void) {
+  constructor(near: Near, send: (ask: number, forgotten: number) => void) {
     this.#near = near;
-    this.#say = say;
+    this.#send = send;
   }
 
   /** Requests a lease if the cache is in use. Returns false if there was no answer for too long. */
@@ -103,14 +103,14 @@ export class LeaseRequests {
     if (moment.monotonicMs - this.#near.usedMs > idleMs) return true;
     // Take the time before sending the request, because the lease starts there.
     this.#asked.set(++this.#asks, moment);
-    this.#say(this.#asks, 0);
+    this.#send(this.#asks, 0);
     return true;
   }
 
   onNews({ cache, ask, leaseMs, number, keys, isAll }: Required<NearNews>): void {
     if (isAll) this.#near.forgetAll();
     for (const key of keys) this.#near.forget(nameOf(key));
-    if (number !== 0) this.#say(0, number);
+    if (number !== 0) this.#send(0, number);
     const moment = this.#asked.get(ask);
     this.#asked.delete(ask);
     if (moment) this.#near.extend(moment, leaseMs);

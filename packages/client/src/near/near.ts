@@ -51,12 +51,12 @@ export class Near {
   /** The value of the wall clock at the last full check. Reads in the same millisecond need no further check. */
   #polledWallMs = Number.NaN;
   /** Whether all changes are being reported. */
-  #isTold = false;
+  #isFollowing = false;
   #hasBegun = false;
   readonly #isLocal: boolean;
   /** Number of hits that may follow without reading the clock. */
-  #unasked = 0;
-  #isAskingLess = false;
+  #uncheckedHits = 0;
+  #isSkippingClock = false;
   /** Approximate time of the last read, on the monotonic clock. */
   #usedMs = Number.NEGATIVE_INFINITY;
 
@@ -164,7 +164,7 @@ export class Near {
   /** All changes until `moment` were reported. Cached values may be used for `forMs` after it. */
   extend({ monotonicMs, wallMs }: ClockReading, forMs: number): void {
     if (this.#ending.signal.aborted) return;
-    this.#isTold = true;
+    this.#isFollowing = true;
     if (monotonicMs + forMs <= this.#freshUntilMs) return;
     this.#freshUntilMs = monotonicMs + forMs;
     this.#freshUntilWallMs = wallMs + forMs;
@@ -191,24 +191,24 @@ export class Near {
    * event loop reads it.
    */
   #mayUse(): boolean {
-    if (this.#unasked > 0) {
-      this.#unasked--;
+    if (this.#uncheckedHits > 0) {
+      this.#uncheckedHits--;
       return true;
     }
     // Use the wall clock, because the monotonic clock may have stopped while the machine was suspended.
     const wallMs = this.#clock.wallMs();
     if (wallMs !== this.#polledWallMs || Date.now !== systemNow) return this.#poll(wallMs);
-    if (this.#isLocal) this.#askLess();
+    if (this.#isLocal) this.#skipClockChecks();
     return true;
   }
 
-  #askLess(): void {
-    this.#unasked = 63;
-    if (this.#isAskingLess) return;
-    this.#isAskingLess = true;
+  #skipClockChecks(): void {
+    this.#uncheckedHits = 63;
+    if (this.#isSkippingClock) return;
+    this.#isSkippingClock = true;
     setImmediate(() => {
-      this.#isAskingLess = false;
-      this.#unasked = 0;
+      this.#isSkippingClock = false;
+      this.#uncheckedHits = 0;
     });
   }
 
@@ -226,7 +226,7 @@ export class Near {
     if (!this.#hasBegun) void this.#run();
     const name = nameOf(key);
     // Before all changes are reported, a value may change without notice.
-    const isVoid = !this.#isTold || this.#writing.has(name);
+    const isVoid = !this.#isFollowing || this.#writing.has(name);
     const fill = { name, minRevision: isVoid ? Number.POSITIVE_INFINITY : 0 };
     const fills = this.#fills.get(name) ?? new Set();
     this.#fills.set(name, fills.add(fill));
@@ -249,10 +249,10 @@ export class Near {
   }
 
   #lose(): void {
-    this.#isTold = false;
+    this.#isFollowing = false;
     this.#freshUntilMs = Number.NEGATIVE_INFINITY;
     this.#polledWallMs = Number.NaN;
-    this.#unasked = 0;
+    this.#uncheckedHits = 0;
     this.forgetAll();
   }
 }

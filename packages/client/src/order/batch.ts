@@ -1,6 +1,6 @@
 import { maxBatchCalls, maxBatchKeys } from '@dcache/protocol';
 import type { QueuedCall } from './call.js';
-import type { Entry, Place } from './key-order.js';
+import type { Entry, Position } from './key-order.js';
 
 /** Below the default request limit of nginx, which is 1 MiB. */
 const maxBytes = 1_000_000;
@@ -10,7 +10,7 @@ const maxSharedBytes = 65_536;
 /** Selects the calls for one request. A call may join if all the calls that block it have joined. */
 export class Batch {
   /** In the order in which they must run. */
-  readonly calls: Map<Place, QueuedCall> = new Map();
+  readonly calls: Map<Position, QueuedCall> = new Map();
   /** The entries that are in this batch, together with all earlier entries of their keys. */
   readonly #covered = new Set<Entry>();
   #maxCalls = maxBatchCalls;
@@ -22,24 +22,24 @@ export class Batch {
   }
 
   /** Moves an unblocked call from `queue` to this batch, followed by as many of the calls behind it as possible. */
-  take(first: Place, queue: Map<Place, QueuedCall>): void {
+  take(first: Position, queue: Map<Position, QueuedCall>): void {
     const candidates = new Set([first]);
-    for (const place of candidates) {
+    for (const position of candidates) {
       // A call with several keys becomes a candidate again when another of its predecessors joins.
-      candidates.delete(place);
-      const queued = queue.get(place);
-      if (!queued || (place !== first && !this.#fits(queued))) continue;
-      if (!place.entries.every(({ isClear, previous }) => isClear || this.#covered.has(previous!))) continue;
-      queue.delete(place);
-      this.calls.set(place, queued);
+      candidates.delete(position);
+      const queued = queue.get(position);
+      if (!queued || (position !== first && !this.#fits(queued))) continue;
+      if (!position.entries.every(({ isUnblocked, previous }) => isUnblocked || this.#covered.has(previous!))) continue;
+      queue.delete(position);
+      this.calls.set(position, queued);
       this.#maxCalls = Math.min(this.#maxCalls, queued.maxCalls);
       this.#keys += keyCount(queued);
       this.#bytes += queued.bytes;
-      for (const own of place.entries) {
+      for (const own of position.entries) {
         if (own.previous && !this.#covered.has(own.previous)) continue;
         let entry: Entry | undefined = own;
-        for (; entry && this.calls.has(entry.place); entry = entry.next) this.#covered.add(entry);
-        if (entry) candidates.add(entry.place);
+        for (; entry && this.calls.has(entry.position); entry = entry.next) this.#covered.add(entry);
+        if (entry) candidates.add(entry.position);
       }
     }
   }

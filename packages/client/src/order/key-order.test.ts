@@ -2,33 +2,33 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
 import { keyName } from './call.js';
-import { KeyOrder, type Place } from './key-order.js';
+import { KeyOrder, type Position } from './key-order.js';
 
 interface Call {
-  readonly place: Place;
+  readonly position: Position;
   readonly names: string[];
 }
 
 const conflicts = (one: Call, other: Call): boolean =>
-  (one.place.isWrite || other.place.isWrite) && one.names.some((name) => other.names.includes(name));
+  (one.position.isWrite || other.position.isWrite) && one.names.some((name) => other.names.includes(name));
 
-test('a call is clear and woken exactly when no earlier call conflicts with it, in whatever order calls end', () => {
+test('a call is unblocked and woken exactly when no earlier call conflicts with it, in whatever order calls end', () => {
   const random = new SeededRandom(1);
   const name = (): string => ['a', 'ab', 'abc', 'ac', 'b', 'c'][random.below(6)]!;
-  const started = new Set<Place>();
-  const order = new KeyOrder((place) => started.add(place));
+  const started = new Set<Position>();
+  const order = new KeyOrder((position) => started.add(position));
   const calls: Call[] = [];
   for (let step = 0; step < 10_000; step++) {
-    if (random.below(12) < calls.length) order.leave(calls.splice(random.below(calls.length), 1)[0]!.place);
+    if (random.below(12) < calls.length) order.leave(calls.splice(random.below(calls.length), 1)[0]!.position);
     else {
       const names = Array.from({ length: 1 + random.below(3) }, name);
-      const place = order.enter(names, random.below(2) === 0);
-      if (place.blocked === 0) started.add(place);
-      calls.push({ place, names });
+      const position = order.enter(names, random.below(2) === 0);
+      if (position.blocked === 0) started.add(position);
+      calls.push({ position, names });
     }
     for (const [at, call] of calls.entries()) {
-      const isClear = !calls.slice(0, at).some((earlier) => conflicts(earlier, call));
-      assert.deepEqual([call.place.blocked === 0, started.has(call.place)], [isClear, isClear], `step ${step}`);
+      const isUnblocked = !calls.slice(0, at).some((earlier) => conflicts(earlier, call));
+      assert.deepEqual([call.position.blocked === 0, started.has(call.position)], [isUnblocked, isUnblocked], `step ${step}`);
     }
   }
 });

@@ -1,18 +1,18 @@
 /** A call in the queue of one key. */
 export interface Entry {
   readonly name: string;
-  readonly place: Place;
+  readonly position: Position;
   previous: Entry | undefined;
   next: Entry | undefined;
   /** Whether it is the first entry, or a read with only reads before it. */
-  isClear: boolean;
+  isUnblocked: boolean;
 }
 
 /** The position of one call among the calls on its keys. */
-export interface Place {
+export interface Position {
   readonly isWrite: boolean;
   entries: Entry[];
-  /** The number of entries that are not clear. At 0, all conflicting earlier calls have ended. */
+  /** The number of blocked entries. At 0, all conflicting earlier calls have ended. */
   blocked: number;
   onLeave: (() => void)[] | undefined;
 }
@@ -22,33 +22,33 @@ export interface Place {
  * made, so calls cannot wait for each other in a cycle.
  */
 export class KeyOrder {
-  readonly #wake: (place: Place) => void;
+  readonly #wake: (position: Position) => void;
   readonly #last = new Map<string, Entry>();
 
   /** `wake` is called when a call is no longer blocked. */
-  constructor(wake: (place: Place) => void) {
+  constructor(wake: (position: Position) => void) {
     this.#wake = wake;
   }
 
-  enter(names: readonly string[], isWrite: boolean): Place {
-    const place: Place = { isWrite, entries: [], blocked: 0, onLeave: undefined };
+  enter(names: readonly string[], isWrite: boolean): Position {
+    const position: Position = { isWrite, entries: [], blocked: 0, onLeave: undefined };
     for (const name of names) {
       const previous = this.#last.get(name);
-      if (previous?.place === place) continue;
-      const entry: Entry = { name, place, previous, next: undefined, isClear: false };
-      entry.isClear = isClear(entry);
-      if (!entry.isClear) place.blocked++;
+      if (previous?.position === position) continue;
+      const entry: Entry = { name, position, previous, next: undefined, isUnblocked: false };
+      entry.isUnblocked = isUnblocked(entry);
+      if (!entry.isUnblocked) position.blocked++;
       if (previous) previous.next = entry;
       // The first `push` would reserve room for 17 entries, and most calls have one key.
-      if (place.entries.length === 0) place.entries = [entry];
-      else place.entries.push(entry);
+      if (position.entries.length === 0) position.entries = [entry];
+      else position.entries.push(entry);
       this.#last.set(name, entry);
     }
-    return place;
+    return position;
   }
 
-  leave(place: Place): void {
-    for (const entry of place.entries) {
+  leave(position: Position): void {
+    for (const entry of position.entries) {
       const { name, previous, next } = entry;
       // An entry in the old generation of the heap would keep all later entries alive.
       entry.next = undefined;
@@ -56,24 +56,24 @@ export class KeyOrder {
       if (next) next.previous = previous;
       else if (previous) this.#last.set(name, previous);
       else this.#last.delete(name);
-      for (let later = next; later && !later.isClear && isClear(later); later = later.next) {
-        later.isClear = true;
-        if (--later.place.blocked === 0) this.#wake(later.place);
+      for (let later = next; later && !later.isUnblocked && isUnblocked(later); later = later.next) {
+        later.isUnblocked = true;
+        if (--later.position.blocked === 0) this.#wake(later.position);
       }
     }
-    if (place.onLeave) for (const listener of place.onLeave) listener();
+    if (position.onLeave) for (const listener of position.onLeave) listener();
   }
 
   /** Returns the unfinished writes of keys with this prefix. */
-  writesWith(prefix: string): Set<Place> {
-    const writes = new Set<Place>();
+  writesWith(prefix: string): Set<Position> {
+    const writes = new Set<Position>();
     for (const [name, last] of this.#last)
       for (let entry = name.startsWith(prefix) ? last : undefined; entry; entry = entry.previous)
-        if (entry.place.isWrite) writes.add(entry.place);
+        if (entry.position.isWrite) writes.add(entry.position);
     return writes;
   }
 }
 
-function isClear({ place, previous }: Entry): boolean {
-  return !previous || (previous.isClear && !place.isWrite && !previous.place.isWrite);
+function isUnblocked({ position, previous }: Entry): boolean {
+  return !previous || (previous.isUnblocked && !position.isWrite && !previous.position.isWrite);
 }

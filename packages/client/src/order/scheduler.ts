@@ -4,7 +4,7 @@ import { WaitingCalls } from '../connection/waiting-calls.js';
 import { Batch } from './batch.js';
 import type { BatchSender } from './batch-sender.js';
 import type { Call, QueuedCall } from './call.js';
-import { KeyOrder, type Place } from './key-order.js';
+import { KeyOrder, type Position } from './key-order.js';
 
 /** An upper bound for the encoding around a key or a header, in bytes. */
 const framingBytes = 48;
@@ -14,14 +14,14 @@ const framingBytes = 48;
  * made meanwhile are then sent as one batch, so each waits for about one round trip, whatever the call rate.
  */
 export class Scheduler {
-  readonly #order = new KeyOrder((place) => this.#wake(place));
+  readonly #order = new KeyOrder((position) => this.#wake(position));
   readonly #sender: BatchSender;
   readonly #waiting: WaitingCalls;
-  readonly #queue = new Map<Place, QueuedCall>();
+  readonly #queue = new Map<Position, QueuedCall>();
   /** Queued calls that are no longer blocked. */
-  readonly #ready: Place[] = [];
-  /** Batched calls keep their places until the next flush, so that their callers' next calls share a batch again. */
-  readonly #finished: Place[] = [];
+  readonly #ready: Position[] = [];
+  /** Batched calls keep their positions until the next flush, so that their callers' next calls share a batch again. */
+  readonly #finished: Position[] = [];
   #flushing: NodeJS.Immediate | undefined;
 
   constructor(sender: BatchSender, closing: AbortSignal) {
@@ -34,73 +34,73 @@ export class Scheduler {
 
   /** With `isFollowed`, even a call on an idle key is queued, so that it shares a request with the next call. */
   run<Result>(call: Call<Result>, isFollowed = false): Promise<Result> {
-    const place = this.#order.enter(call.names, call.isWrite);
-    if (place.blocked === 0 && !isFollowed) return this.#sendAlone(place, call);
+    const position = this.#order.enter(call.names, call.isWrite);
+    if (position.blocked === 0 && !isFollowed) return this.#sendAlone(position, call);
     const texts = call.names.concat(call.limit.span?.metadata ?? []);
     const bytes = texts.reduce((sum, text) => sum + text.length + framingBytes, call.valueBytes);
     const maxCalls = call.method === 'deleteMany' ? 1 : maxBatchCalls;
-    return new Promise((resolve, reject) => this.#enqueue(place, { call, bytes, maxCalls, resolve, reject }));
+    return new Promise((resolve, reject) => this.#enqueue(position, { call, bytes, maxCalls, resolve, reject }));
   }
 
   /** Waits for the unfinished writes of keys with this prefix, without delaying later calls. */
   async afterWrites(prefix: string, limit: CallLimit): Promise<void> {
     const writes = this.#order.writesWith(prefix);
-    for (const place of writes) {
-      place.onLeave ??= [];
-      place.onLeave.push(() => writes.delete(place) && writes.size === 0 && this.#waiting.wake(writes));
+    for (const position of writes) {
+      position.onLeave ??= [];
+      position.onLeave.push(() => writes.delete(position) && writes.size === 0 && this.#waiting.wake(writes));
     }
     if (writes.size > 0) await this.#waiting.wait(writes, limit);
   }
 
-  #enqueue(place: Place, queued: QueuedCall): void {
-    this.#queue.set(place, queued);
-    this.#waiting.wait(place, queued.call.limit, queued.bytes).catch((error) => {
-      this.#queue.delete(place);
-      this.#order.leave(place);
+  #enqueue(position: Position, queued: QueuedCall): void {
+    this.#queue.set(position, queued);
+    this.#waiting.wait(position, queued.call.limit, queued.bytes).catch((error) => {
+      this.#queue.delete(position);
+      this.#order.leave(position);
       queued.reject(error);
     });
-    if (place.blocked === 0) this.#wake(place);
+    if (position.blocked === 0) this.#wake(position);
   }
 
-  #wake(place: Place): void {
-    this.#ready.push(place);
+  #wake(position: Position): void {
+    this.#ready.push(position);
     this.#flushing ??= setImmediate(this.#flush);
   }
 
   readonly #flush = (): void => {
-    for (const place of this.#finished.splice(0)) this.#order.leave(place);
+    for (const position of this.#finished.splice(0)) this.#order.leave(position);
     this.#flushing = undefined;
     let batch = new Batch();
-    for (const place of this.#ready.splice(0)) {
-      const queued = this.#queue.get(place);
+    for (const position of this.#ready.splice(0)) {
+      const queued = this.#queue.get(position);
       if (!queued) continue;
       if (!this.#sender.isSupported) queued.maxCalls = 1;
       if (!batch.mayShareWith(queued)) {
         void this.#send(batch);
         batch = new Batch();
       }
-      batch.take(place, this.#queue);
+      batch.take(position, this.#queue);
     }
     void this.#send(batch);
   };
 
   async #send({ calls }: Batch): Promise<void> {
-    for (const place of calls.keys()) this.#waiting.wake(place);
+    for (const position of calls.keys()) this.#waiting.wake(position);
     const members = [...calls.values()];
     if (members.length === 1 || !members.some(({ call }) => call.isWrite)) {
-      for (const [place, { call, resolve, reject }] of calls) this.#sendAlone(place, call).then(resolve, reject);
+      for (const [position, { call, resolve, reject }] of calls) this.#sendAlone(position, call).then(resolve, reject);
       return;
     }
     const unsettled = await this.#sender.send(members);
-    for (const [place, queued] of calls)
-      if (unsettled.has(queued)) this.#enqueue(place, queued);
-      else this.#finished.push(place);
+    for (const [position, queued] of calls)
+      if (unsettled.has(queued)) this.#enqueue(position, queued);
+      else this.#finished.push(position);
     this.#flushing ??= setImmediate(this.#flush);
   }
 
-  #sendAlone<Result>(place: Place, call: Call<Result>): Promise<Result> {
+  #sendAlone<Result>(position: Position, call: Call<Result>): Promise<Result> {
     const result = call.send();
-    const leave = (): void => this.#order.leave(place);
+    const leave = (): void => this.#order.leave(position);
     result.then(leave, leave);
     return result;
   }

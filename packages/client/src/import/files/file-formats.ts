@@ -36,7 +36,7 @@ export function otherFormat(head: Buffer): string | undefined {
 }
 
 /** Returns advice for a user who has passed a directory with these entries. */
-export function folderAdvice(names: readonly string[]): string {
+export function directoryAdvice(names: readonly string[]): string {
   if (names.some((name) => /\.aof(\.manifest)?$|^appendonlydir$/.test(name)))
     return `it is a directory with append-only files (AOF); ${aofAdvice}`;
   const file = names.find((name) => /\.rdb(\.gz)?$/.test(name));

@@ -6,7 +6,7 @@ import { FileError, isOfDisk } from '../../output/file-error.js';
 import { openFor, refuseTerminal } from '../../output/files.js';
 import { formatBytes } from '../../output/format.js';
 import type { Display } from '../report/display.js';
-import { folderAdvice, headBytes, isGzip, otherFormat } from './file-formats.js';
+import { directoryAdvice, headBytes, isGzip, otherFormat } from './file-formats.js';
 import { gunzipped } from './gunzipped.js';
 
 export interface FileConsumer extends FileVisitor {
@@ -26,7 +26,7 @@ export async function readFile(
   { display, verb, signal }: { readonly display: Display; readonly verb: string; readonly signal: AbortSignal },
 ): Promise<void> {
   const names = file === '-' ? undefined : await readdir(file).catch(() => undefined);
-  if (names) throw new ClientError('bad-argument', `${file} cannot be imported: ${folderAdvice(names)}`);
+  if (names) throw new ClientError('bad-argument', `${file} cannot be imported: ${directoryAdvice(names)}`);
   const handle = file === '-' ? undefined : await openFor('read', file, 'r', { signal });
   const name = handle ? file : 'standard input';
   const stream = handle ? handle.createReadStream({ highWaterMark: chunkBytes }) : process.stdin;
