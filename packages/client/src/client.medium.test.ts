@@ -444,12 +444,12 @@ test('an error names the invalid option and its valid values', () => {
   const refused = (options: Partial<ClientOptions>, message: RegExp): void => {
     assert.throws(() => new Client({ address: 'h:1', ...options }), { name: 'TypeError', message });
   };
-  refused({ address: [] }, /address is empty; it takes host:port/);
-  refused({ address: 'h' }, /address is "h"; it takes host:port/);
+  refused({ address: [] }, /address is empty; it must be host:port/);
+  refused({ address: 'h' }, /address is "h"; it must be host:port/);
   refused({ address: ['h:1', 'h:70000'] }, /"h:70000"/);
-  refused({ timeoutMs: 0 }, /timeoutMs is 0; it takes an integer from 1/);
+  refused({ timeoutMs: 0 }, /timeoutMs is 0; it must be an integer from 1/);
   refused({ maxPendingWrites: 5_000 }, /from 1 to 4000/);
-  refused({ token: 'a b' }, /token .*; it takes/);
+  refused({ token: 'a b' }, /token .*; it must be/);
   refused({ tls: { cert: 'x' } }, /both or neither/);
 });
 
@@ -458,7 +458,7 @@ test('too many keys are refused before anything is sent', async () => {
   const client = await connect(server.address);
   const keys = Array.from({ length: 1_025 }, (_, at) => `k${at}`);
   for (const [call, message] of [
-    [() => client.getMany(keys), /keys has 1025 elements; it takes 1024 at most/],
+    [() => client.getMany(keys), /keys has 1025 elements; the limit is 1024/],
     [() => client.setMany(keys.map((key) => ({ key, value: '' }))), /entries has 1025 elements/],
     [async () => client.watch({ keys }), /keys has 1025 elements/],
   ] as [() => Promise<unknown>, RegExp][])

@@ -254,7 +254,7 @@ test('dcache-client lists and checks a backup, and restores the state before a F
     cli('backup-restore', url, '--at', at),
     cli('backup-restore', url, '--to', url),
   ]);
-  assert.match(list.stdout, /^\S+Z {2}snapshot .*\n\S+Z {2}latest .*runs or has crashed\n$/);
+  assert.match(list.stdout, /^\S+Z {2}snapshot .*\n\S+Z {2}latest .*is running or has crashed\n$/);
   assert.deepEqual([JSON.parse(check.stdout).entries, check.code], [1, 0]);
   assert.deepEqual([nothing.code, vague.code, kept.code, keptPlace.code], [3, 2, 4, 4]);
   assert.match((await cli('backup-restore', url, '--at', at, '--replace')).stdout, /^the state of \S+: restored/);

@@ -70,7 +70,7 @@ test('encryption is enabled, rotated and disabled, and the latest state then nee
     assert.equal(site.count('snapshots'), snapshots + 1);
   }
   const { code, stdout } = await client('', 'backup-check', site.s3.url('p'));
-  assert.match(stdout, /none of \d+ objects damaged; \d+ of earlier states need a key/);
+  assert.match(stdout, /none of \d+ objects damaged; \d+ older objects require a missing backup key/);
   assert.equal(code, 0);
   const pruning = await site.start('pruning', { backupRetentionMs: 1_000 });
   await eventually('the objects of removed keys are deleted', () => site.count('snapshots') === 1);

@@ -103,7 +103,7 @@ describe('an import', { skip: noRedis }, () => {
       await theirs.pipeline().xack('stream:5', 'group', '1-1').rename('set:1', 'renamed').set('number', 'next').exec();
       await has('number', 'next');
       assert.match(await ends(importer, 0, 'SIGINT'), /compared 22 keys: both sides are equal/);
-      assert.doesNotMatch(importer.stderr, /takes no replica/);
+      assert.doesNotMatch(importer.stderr, /does not accept a replica/);
       assert.deepEqual(await contentOf(ours), await contentOf(theirs));
     });
 
@@ -151,7 +151,10 @@ describe('an import', { skip: noRedis }, () => {
     await ends(importer, 0, 'SIGINT');
 
     await theirs.pipeline().flushall().set('twice', '1').save().exec();
-    assert.match(await ends(start(t, engine.file, engine.file, '--replace'), 7), /db 0 twice: several files have it/);
+    assert.match(
+      await ends(start(t, engine.file, engine.file, '--replace'), 7),
+      /db 0 twice: it occurs in several files/,
+    );
   });
 
   test('fails if it leaves out functions, indexes or the state of a module', async (t) => {
@@ -194,7 +197,7 @@ describe('an import', { skip: noRedis }, () => {
       await ends(start(t, `redis://127.0.0.1:${cluster.nodes[0]!.rpcPort}`, '--replace'), 1),
       /delete the source/,
     );
-    assert.match(await ends(start(t, engine.file, '--replace', '--addr', engine.url.slice(8)), 1), /no node of dcache/);
+    assert.match(await ends(start(t, engine.file, '--replace', '--addr', engine.url.slice(8)), 1), /not a dcache node/);
     for (const url of ['redis://:secret@/x', 'redis+tls://:secret@127.0.0.1'])
       assert.doesNotMatch(await ends(start(t, url), 2), /secret/);
     assert.deepEqual(await ours.mget('a', 'b'), ['ours', 'ours']);
@@ -333,7 +336,7 @@ describe('an import', { skip: noRedis }, () => {
     writeFileSync(file, gzipSync(bytes));
     assert.match(await ends(start(t, file), 0), /compared 1 key: both sides are equal/);
     for (const [content, message] of [
-      [gzipSync(bytes).subarray(0, -9), /gzip is damaged/],
+      [gzipSync(bytes).subarray(0, -9), /gzip data is corrupt/],
       [Buffer.concat([gzipSync(bytes), Buffer.alloc(512), gzipSync(bytes)]), /more follows its end/],
       [gzipSync(tar), /tar archive; unpack it with "tar xf"/],
       [Buffer.from('28b52ffd00', 'hex'), /compressed with zstd/],
@@ -405,7 +408,7 @@ describe('an import', { skip: noRedis }, () => {
     assert.match(await ends(start(t, engine.url, '--replace'), 0), /2 libraries.*compared 2 keys/s);
     assert.deepEqual([await ours.fcall('one', 0), await ours.fcall('two', 0)], [1, 2]);
     await to.function('LOAD', library('one', 3));
-    assert.match(await ends(start(t, engine.url, '--replace'), 7), /other code for the library one/);
+    assert.match(await ends(start(t, engine.url, '--replace'), 7), /different code for the library one/);
   });
 
   test('deletes nothing for a replica that has never synchronized', async (t) => {
@@ -504,7 +507,7 @@ describe('an import', { skip: noRedis }, () => {
       /WRONGPASS.*DCACHE_SOURCE_PASSWORD/,
     );
     const importer = start(t, `rediss://mover:p%40ss@127.0.0.1:${port}`, '--follow', ...tls);
-    await importer.says(/takes no replica: NOPERM.*all keys are copied/s);
+    await importer.says(/does not accept a replica: NOPERM.*all keys are copied/s);
     await ends(importer, 0, 'SIGINT');
     assert.equal(await ours.get('a'), '1');
   });

@@ -119,7 +119,7 @@ test('HTTP can increment, touch, return the time to live, and read, list and del
 test('the command line has commands for these operations', async () => {
   assert.deepEqual(await cli('increment', 'c', '--by', '-5'), { code: 0, stdout: '-5\n', stderr: '' });
   assert.equal((await cli('--json', 'increment', 'c')).stdout, '{"key":"c","value":"-4"}\n');
-  assert.match((await cli('increment', 'c', '--by', 'x')).stderr, /takes an integer/);
+  assert.match((await cli('increment', 'c', '--by', 'x')).stderr, /must be a 64-bit integer/);
   assert.equal((await cli('touch', 'c', '1h')).code, 0);
   assert.match((await cli('scan', 'c', '--json')).stdout, /^\{"key":"c","revision":\d+,"ttlMs":3[56]\d{5}\}\n$/);
   assert.equal((await cli('scan', 'c')).stdout, 'c\n');

@@ -111,9 +111,9 @@ describe('a node with many watches', () => {
       });
       await assert.rejects(client({ token: 'of-nobody-0123456789', near }).get('kept'), { code: 'unauthenticated' });
     }
-    assert.throws(() => client({ near: { maxBytes: 1 } }), { message: /near.maxBytes is 1; it takes/ });
+    assert.throws(() => client({ near: { maxBytes: 1 } }), { message: /near.maxBytes is 1; it must be/ });
     assert.throws(() => client({ near: { maxBytes: 5_000, level: 'linearizable' as 'lease' } }), {
-      message: /near.level is .*linearizable.*; it takes local, lease/,
+      message: /near.level is .*linearizable.*; it must be local or lease/,
     });
   });
 });

@@ -123,7 +123,7 @@ export class Admin {
     let servers = await this.#caller.servers(options);
     if (!servers.some(isMeant)) servers = await this.#caller.leaderServers(limit);
     if (servers.length === 0)
-      throw new ClientError('unavailable', 'the server that answered belongs to no cluster yet; ask another');
+      throw new ClientError('unavailable', 'the server has not joined a cluster yet; try another server');
     const member = servers.find(isMeant);
     const request = v1LeaveRequest(name);
     try {
@@ -145,7 +145,7 @@ export class Admin {
     const { address } = options;
     if (address !== undefined) checkAddress(address);
     if (options.onMoment !== undefined && typeof options.onMoment !== 'function')
-      throw new ArgumentError(`onMoment is ${show(options.onMoment)}; it takes a function`);
+      throw new ArgumentError(`onMoment is ${show(options.onMoment)}; it must be a function`);
     yield* this.#calls.stream('admin.saveSnapshot', options, ({ signal }) => this.#save({ ...options, signal }));
   }
 
@@ -174,7 +174,9 @@ export class Admin {
     checkCall('admin.restoreSnapshot', options, knownOfRestore);
     checkBoolean('replace', options.replace);
     if (typeof (Object(file) as Partial<typeof file>)[Symbol.asyncIterator] !== 'function')
-      throw new ArgumentError(`file is ${show(file)}; it takes a stream of bytes, such as createReadStream gives`);
+      throw new ArgumentError(
+        `file is ${show(file)}; it must be a stream of bytes, such as the result of createReadStream`,
+      );
     return this.#calls.run('admin.restoreSnapshot', options, (call) =>
       this.#restore(file, options.replace ?? false, call),
     );

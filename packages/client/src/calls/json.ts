@@ -9,9 +9,11 @@ export function toJson(value: unknown): string {
   try {
     text = JSON.stringify(value);
   } catch (error) {
-    throw new ArgumentError(`value cannot be JSON: ${(error as Error).message}; it takes what JSON.stringify does`);
+    throw new ArgumentError(
+      `value cannot be JSON: ${(error as Error).message}; it must be serializable with JSON.stringify`,
+    );
   }
-  if (text === undefined) throw new ArgumentError(`value is ${show(value)}; it takes what JSON has a form for`);
+  if (text === undefined) throw new ArgumentError(`value is ${show(value)}; it must be serializable as JSON`);
   return text;
 }
 
@@ -29,5 +31,5 @@ export function fromJson(value: Uint8Array, key: unknown): unknown {
 export function toInteger64(name: string, value: unknown): bigint {
   if (Number.isSafeInteger(value)) return BigInt(value as number);
   if (typeof value === 'bigint' && isInteger64(value)) return value;
-  throw new ArgumentError(`${name} is ${show(value)}; it takes an integer, as a bigint up to 64 bits`);
+  throw new ArgumentError(`${name} is ${show(value)}; it must be an integer, as a bigint up to 64 bits`);
 }

@@ -67,13 +67,13 @@ export function watch(
   const { prefix, keys, position, onStart, signal } = options;
   if (prefix !== undefined && keys !== undefined) throw new ArgumentError('prefix and keys are both given; give one');
   if (keys) checkArray('keys', keys, 'keys');
-  if (position !== undefined) checkText('position', position, 'what an earlier watch gave');
-  if (onStart !== undefined && typeof onStart !== 'function') throw new ArgumentError('onStart takes a function');
+  if (position !== undefined) checkText('position', position, 'a position from an earlier watch');
+  if (onStart !== undefined && typeof onStart !== 'function') throw new ArgumentError('onStart must be a function');
   const filter: WatchFilter = keys
     ? { keys: Array.from(keys, (key, at) => toBytes(`keys[${at}]`, key)) }
     : { prefix: toBytes('prefix', prefix ?? '') };
   if ('keys' in filter && filter.keys.length === 0)
-    throw new ArgumentError('keys is empty; it takes 1 key or more, or leave it out for all');
+    throw new ArgumentError('keys is empty; pass at least one key, or omit it to watch all keys');
   // A watch can last as long as the process, so it has no span.
   return calls.stream(undefined, { signal }, (call) => changes(caller, filter, position ?? '', call.signal, onStart));
 }
@@ -150,7 +150,7 @@ export async function* watchNews(
 }
 
 /**
- * Returns the changes from one server. Rejects with an `AttemptError`, also if the server sends nothing for too long.
+ * Returns the changes from one server. Rejects with an `AttemptError`, also if the server stopped responding for too long.
  */
 async function* receiveNews(
   link: ServerLink,
@@ -165,7 +165,7 @@ async function* receiveNews(
   try {
     for (;;) {
       // The timer runs only while waiting for the server, and not while the caller processes a change.
-      const cancel = clock.after(silenceMs, () => silence.abort(new Error('the server sends nothing')));
+      const cancel = clock.after(silenceMs, () => silence.abort(new Error('the server stopped responding')));
       const next = await responses.next().finally(cancel);
       if (next.done) return;
       yield fromV1WatchResponse(next.value);

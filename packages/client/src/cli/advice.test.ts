@@ -12,7 +12,7 @@ test('after a call with a very short timeout, the message names the timeout and 
   );
   assert.match(
     explain(late, 10_000),
-    /^h:1 does not answer in time; --addr takes a server's RPC port[^;]* \[no-answer\]$/,
+    /^h:1 does not answer in time; --addr must be a server's RPC port[^;]* \[no-answer\]$/,
   );
   assert.match(
     explain(new ClientError('timeout', 'h:1: no response in time'), 5),

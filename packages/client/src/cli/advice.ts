@@ -4,27 +4,27 @@ import type { ClientError, ClientErrorCode } from '../errors/errors.js';
 const rpcPort = "a server's RPC port (its --rpc-port, 9200 by default)";
 
 const byReason: Readonly<Record<ClientErrorReason, string>> = {
-  refused: `does a server run there? --addr takes ${rpcPort}`,
-  'unknown-host': '--addr takes host:port',
-  unreachable: '--addr takes host:port',
-  'no-answer': `--addr takes ${rpcPort}`,
-  closed: `--addr takes ${rpcPort}, and the server runs with --grpc`,
+  refused: `is a server running there? --addr must be ${rpcPort}`,
+  'unknown-host': '--addr must be host:port',
+  unreachable: '--addr must be host:port',
+  'no-answer': `--addr must be ${rpcPort}`,
+  closed: `--addr must be ${rpcPort}, and the server runs with --grpc`,
   'wants-tls': "give --tls-ca-file FILE, or --tls to trust the system's authorities",
-  'no-tls': `--addr takes ${rpcPort}; if it is right, leave the --tls flags out`,
+  'no-tls': `--addr must be ${rpcPort}; if it is right, leave the --tls flags out`,
   'certificate-untrusted': "give the certificate of the servers' authority as --tls-ca-file FILE",
-  'certificate-wrong-name': 'dial a name that it has, or give one as --tls-server-name NAME',
+  'certificate-wrong-name': 'connect to a name in the certificate, or set --tls-server-name NAME',
   'certificate-expired': 'the server needs a new one',
   'certificate-wanted': 'give --tls-cert-file FILE and --tls-key-file FILE',
-  'certificate-refused': "--tls-cert-file takes one of an authority in the server's --server-tls-ca-file",
-  'tls-failed': 'TLS 1.2 or later is spoken',
-  'not-grpc': `--addr takes ${rpcPort}, not the Serf port (9000)`,
+  'certificate-refused': "--tls-cert-file must be signed by an authority in the server's --server-tls-ca-file",
+  'tls-failed': 'TLS 1.2 or later is required',
+  'not-grpc': `--addr must be ${rpcPort}, not the Serf port (9000)`,
   'grpc-disabled': 'or give another node as --addr',
-  'no-leader': 'dcache-client status tells which of them answer',
+  'no-leader': 'dcache-client status shows which voters respond',
 };
 
 const byCode: Partial<Readonly<Record<ClientErrorCode, string>>> = {
   unauthenticated: 'give it as --token-file FILE, --token TOKEN or DCACHE_TOKEN',
-  forbidden: 'give one that may do this as --token-file FILE, --token TOKEN or DCACHE_TOKEN',
+  forbidden: 'pass a token with this permission as --token-file FILE, --token TOKEN or DCACHE_TOKEN',
 };
 
 /** With a shorter timeout in milliseconds, a call may end before a healthy server has answered. */

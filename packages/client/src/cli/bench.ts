@@ -107,7 +107,7 @@ export function formatBench(result: BenchResult): string[] {
   if (result.misses > 0) lines.push(`${result.misses} reads found no value: the cache evicts`);
   for (const [code, times] of Object.entries(result.errors)) lines.push(`${times} operations failed: ${code}`);
   lines.push(
-    `its keys, dcache-bench-0 to dcache-bench-${result.keys - 1}, end by themselves within ${Math.ceil(result.ttlMs / 60_000)} minutes`,
+    `its keys, dcache-bench-0 to dcache-bench-${result.keys - 1}, expire within ${Math.ceil(result.ttlMs / 60_000)} minutes`,
   );
   return lines;
 }

@@ -94,7 +94,7 @@ export async function localBackup(given: Connection, action: Action): Promise<st
   const node = chosenNode(await matchingNodes(given));
   const isDoubtful = node && given.isDefaultAddress && effectOf(action) !== 'read' && doubtOf(node, given);
   if (node?.backup && !isDoubtful) return node.backup;
-  throw new ArgumentError('the command lacks the backup location; it takes a URL as its argument, or in DCACHE_BACKUP');
+  throw new ArgumentError('the backup location is missing; pass its URL as an argument, or set DCACHE_BACKUP');
 }
 
 function shellOf({ token, dataDir = process.env['DCACHE_DATA_DIR'] }: Connection): Shell {

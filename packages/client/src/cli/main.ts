@@ -100,7 +100,7 @@ async function checkEncoding(args: readonly string[]): Promise<void> {
   const bytes = await readFile('/proc/self/cmdline').catch(() => undefined);
   if (bytes && isUtf8(bytes)) return;
   throw new ArgumentError(
-    `the argument ${JSON.stringify(doubtful)} is not valid UTF-8; it takes text (for a key of other bytes, use HTTP with percent-encoding)`,
+    `the argument ${JSON.stringify(doubtful)} is not valid UTF-8; it must be text (for a key of other bytes, use HTTP with percent-encoding)`,
   );
 }
 
@@ -154,7 +154,7 @@ function readText(flag: string, file: string, takes: string): string {
   } catch (error) {
     const { cause } = error as Error;
     const { message } = cause ? new FileError(file, 'read', cause as NodeJS.ErrnoException) : (error as Error);
-    throw new ArgumentError(`${flag} ${message}; it takes a file with ${takes}`, { cause: error });
+    throw new ArgumentError(`${flag} ${message}; it must be a file with ${takes}`, { cause: error });
   }
 }
 
@@ -192,9 +192,9 @@ function tokenIn(file: string): string {
   const wrong = first && /^[!-~]+$/.test(first.text) ? second : first;
   if (!first || wrong)
     throw new ArgumentError(
-      `${name} does not contain a single token; it takes exactly one, unlike --auth-token-file of a server${wrong ? ` (see line ${wrong.number})` : ''}`,
+      `${name} does not contain a single token; it must contain exactly one, unlike --auth-token-file of a server${wrong ? ` (see line ${wrong.number})` : ''}`,
     );
   const mistake = tokenMistake(first.text);
-  if (mistake) throw new ArgumentError(`${name} line ${first.number} ${mistake}; it takes the token alone`);
+  if (mistake) throw new ArgumentError(`${name} line ${first.number} ${mistake}; it must be the token alone`);
   return first.text;
 }

@@ -77,7 +77,7 @@ class BackupRun {
     if (this.#surroundings.isJson) return json(states.map((state) => ({ time: formatTime(state.timeMs), ...state })));
     for (const { kind, timeMs, cluster, bytes = 0, isReleased, keyId } of states) {
       const key = keyId === undefined ? '' : `key ${keyId}, `;
-      const writer = isReleased ? 'which has shut down cleanly' : 'which runs or has crashed';
+      const writer = isReleased ? 'which has shut down cleanly' : 'which is running or has crashed';
       line(
         `${formatTime(timeMs)}  ${kind.padEnd(8)}  ${key}cluster ${cluster}, ${kind === 'latest' ? writer : formatBytes(bytes)}`,
       );
@@ -90,7 +90,7 @@ class BackupRun {
     const { timeMs, entries } = await this.#rebuild(atMs);
     const all = objects === undefined ? '' : `; ${this.damage.size || 'none'} of ${objects} objects damaged`;
     const withUnknownKey = this.#locked.length;
-    const locked = withUnknownKey === 0 ? '' : `; ${withUnknownKey} of earlier states need a key that was not given`;
+    const locked = withUnknownKey === 0 ? '' : `; ${withUnknownKey} older objects require a missing backup key`;
     const text = `the state of ${formatTime(timeMs)} is intact and has ${counted(entries)}${all}${locked}`;
     this.#print({ time: formatTime(timeMs), entries, objects, damaged: this.damage.size, withUnknownKey }, text);
   }

@@ -30,7 +30,7 @@ export async function runRedis(
 ): Promise<ExitCode> {
   if (action.kind !== 'redis' && ((action.kind !== 'get' && action.kind !== 'scan') || action.level))
     throw new ArgumentError(
-      `--db does not apply here; it takes get or scan without --consistency, or redis, as in --db ${database} redis DEL key`,
+      `--db does not apply here; use it with get or scan without --consistency, or redis, as in --db ${database} redis DEL key`,
     );
   const wire = await openWire(settings);
   const close = (): void => wire.close();

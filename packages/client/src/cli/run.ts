@@ -190,7 +190,7 @@ async function save(client: Client, action: Of<'snapshot-save'>, surroundings: S
     else await replaceFile(file, copyTo);
   } catch (error) {
     if (!(error instanceof ClientError)) throw error;
-    const left = kind === 'file' ? `${file} is as it was` : 'what was written is not a whole snapshot';
+    const left = kind === 'file' ? `${file} is as it was` : 'the written snapshot is incomplete';
     throw new ClientError(error.code, `${error.message}; ${left}`, { cause: error, reason: error.reason });
   } finally {
     progress.clear();
@@ -216,7 +216,7 @@ async function restore(client: Client, action: Of<'snapshot-restore'>, surroundi
       progress.show(`sent ${formatBytes(bytes)}`);
       yield chunk as Buffer;
     }
-    progress.show(`sent ${formatBytes(bytes)}; the cluster takes it`);
+    progress.show(`sent ${formatBytes(bytes)}; the cluster is restoring it`);
   };
   try {
     refuseTerminal(handle?.fd ?? process.stdin.fd, handle ? file : 'standard input', 'read');

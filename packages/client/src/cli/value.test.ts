@@ -21,7 +21,7 @@ test('empty standard input is refused as a value, unless it was requested explic
   const refused = {
     name: 'TypeError',
     code: 'bad-argument',
-    message: /^there is no value: .*; it takes .*''.*--file -/,
+    message: /^there is no value: .*; pass .*''.*--file -/,
   };
   await assert.rejects(readValue(undefined, signal, input(false)), refused);
   await assert.rejects(
@@ -67,7 +67,7 @@ test('a directory as standard input is refused, and does not count as an empty v
         encoding: 'utf8',
       });
       assert.deepEqual([ended.status, ended.stdout], [2, ''], ended.stderr);
-      assert.match(ended.stderr, /^dcache-client: standard input is a directory; it takes a file or a pipe/);
+      assert.match(ended.stderr, /^dcache-client: standard input is a directory; it must be a file or a pipe/);
     }
   } finally {
     closeSync(folder);

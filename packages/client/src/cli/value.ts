@@ -25,7 +25,7 @@ export async function readValue(
   const name = isFile ? file : 'standard input';
   // Reading a directory as standard input returns nothing, or fails on Windows.
   if (!isFile && input === process.stdin && isFolder(0))
-    throw new ArgumentError('standard input is a directory; it takes a file or a pipe');
+    throw new ArgumentError('standard input is a directory; it must be a file or a pipe');
   // Tell the user that the program waits for input.
   if (!isFile && input.isTTY)
     tell('dcache-client: the value is read from standard input, to its end (Ctrl-D at the beginning of a line)\n');
@@ -39,7 +39,7 @@ export async function readValue(
         if (bytes > maxValueBytes)
           throw new ClientError(
             'too-large',
-            `the value in ${name} has more than ${maxValueBytes} bytes; no server takes more (--max-value-bytes)`,
+            `the value in ${name} has more than ${maxValueBytes} bytes; no server accepts more (--max-value-bytes)`,
           );
         parts.push(part);
       }
@@ -51,7 +51,7 @@ export async function readValue(
   }
   if (bytes === 0 && file === undefined)
     throw new ArgumentError(
-      "there is no value: none was given, and standard input is empty; it takes one after the key, in --file or on standard input, and '' or --file - for an empty one",
+      "there is no value: none was given, and standard input is empty; pass a value after the key, in --file or on standard input, and '' or --file - for an empty one",
     );
   return Buffer.concat(parts);
 }

@@ -44,27 +44,27 @@ export function duration(minMs = 1): (text: string) => number {
       if (!(error instanceof DcacheError)) throw error;
     }
     throw new InvalidArgumentError(
-      `it takes a number with ms, s, m, h, d or w, such as 30s, ${min} and up to ${maxDurationMs / 86_400_000}d; without a unit it counts milliseconds.`,
+      `it must be a number with ms, s, m, h, d or w, such as 30s, ${min} and up to ${maxDurationMs / 86_400_000}d; without a unit it counts milliseconds.`,
     );
   };
 }
 
 export function revision(text: string): number {
   if (!/^\d{1,16}$/.test(text) || !Number.isSafeInteger(Number(text)))
-    throw new InvalidArgumentError('it takes a revision as get --json or set --json prints it.');
+    throw new InvalidArgumentError('it must be a revision printed by get --json or set --json.');
   return Number(text);
 }
 
 export function count(max: number, min = 1): (text: string) => number {
   return (text) => {
     const value = /^\d{1,9}$/.test(text) ? Number(text) : Number.NaN;
-    if (!(value >= min && value <= max)) throw new InvalidArgumentError(`it takes ${min} to ${max}.`);
+    if (!(value >= min && value <= max)) throw new InvalidArgumentError(`it must be from ${min} to ${max}.`);
     return value;
   };
 }
 
 export function integer(text: string): bigint {
   const value = /^[+-]?\d{1,19}$/.test(text) ? BigInt(text) : undefined;
-  if (value === undefined || !isInteger64(value)) throw new InvalidArgumentError('it takes an integer of 64 bits.');
+  if (value === undefined || !isInteger64(value)) throw new InvalidArgumentError('it must be a 64-bit integer.');
   return value;
 }

@@ -16,7 +16,7 @@ export class CallQueue {
     this.#maxRunning = maxRunning;
     this.#waiting = new WaitingCalls(
       closing,
-      `the call had no turn in time, because ${maxRunning} calls of this client are under way; nothing was sent: make fewer calls at once, or raise timeoutMs`,
+      `the call timed out in the queue, because ${maxRunning} calls of this client are under way; nothing was sent: make fewer concurrent calls, or raise timeoutMs`,
     );
   }
 

@@ -78,7 +78,7 @@ test('the error for an untrusted certificate, or one with another name, names th
 test('the error for a missing client certificate differs from that of an unreachable server', async () => {
   const address = await listenTls({ requestCert: true, rejectUnauthorized: true, ca: certificate });
   const tls = { ca: certificate, serverName: 'dcache.test' };
-  await refused('certificate-wanted', { address, tls }, /asks for a certificate of this client/);
+  await refused('certificate-wanted', { address, tls }, /requires a client certificate/);
 });
 
 test('a server without gRPC is detected, whether it answers or closes the connection', async () => {
@@ -90,7 +90,7 @@ test('a server without gRPC is detected, whether it answers or closes the connec
   await refused('not-grpc', { address: talks }, /does not speak gRPC/);
   await refused('no-tls', { address: talks, tls: true }, /does not speak TLS/);
   const closes = await listen(createServer((socket) => socket.once('data', () => socket.destroy())));
-  await refused('closed', { address: closes }, /closes connections without a word/);
+  await refused('closed', { address: closes }, /closes connections without responding/);
 });
 
 test('an HTTP/2 server without gRPC is detected, whatever it answers', async () => {
@@ -169,7 +169,7 @@ test('an invalid certificate or key is refused by name before any connection', (
   const refusedOption = (tls: ClientOptions['tls'], message: RegExp): void => {
     assert.throws(() => new Client({ address: 'h:1', tls }), { name: 'TypeError', message });
   };
-  refusedOption({ ca: 'no PEM' }, /^tls\.ca holds no certificate; it takes PEM/);
+  refusedOption({ ca: 'no PEM' }, /^tls\.ca holds no certificate; it must be PEM/);
   refusedOption({ ca: key }, /^tls\.ca holds no certificate/);
   refusedOption({ cert: 'no PEM', key }, /^tls\.cert holds no certificate/);
   refusedOption({ cert: certificate, key: certificate }, /^tls\.key holds no private key/);

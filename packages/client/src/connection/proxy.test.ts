@@ -44,6 +44,6 @@ test('a proxy of another kind is ignored, with one warning that lacks its passwo
     assert.equal(proxyFor('cache.test', { grpc_proxy: value }), undefined);
   assert.deepEqual(
     warn.mock.calls.map((call) => call.arguments[0]),
-    ['the dcache client ignores grpc_proxy and connects directly; it takes http://host:port'],
+    ['the dcache client ignores grpc_proxy and connects directly; the value must be http://host:port'],
   );
 });

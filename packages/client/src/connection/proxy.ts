@@ -29,7 +29,9 @@ export function proxyFor(host: string, env: NodeJS.ProcessEnv = process.env): Ht
   if (url?.protocol !== 'http:') {
     // The value may contain a password.
     if (!reported.has(variable))
-      process.emitWarning(`the dcache client ignores ${variable} and connects directly; it takes http://host:port`);
+      process.emitWarning(
+        `the dcache client ignores ${variable} and connects directly; the value must be http://host:port`,
+      );
     reported.add(variable);
     return undefined;
   }

@@ -95,24 +95,24 @@ export function tlsFault(error: NodeJS.ErrnoException, name: string, hasCertific
   const code = error.code ?? '';
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID')
     return lasting('certificate-wrong-name', `shows a certificate that is not for ${name}${namesOf(error)}`);
-  if (code === 'CERT_HAS_EXPIRED') return lasting('certificate-expired', 'shows a certificate that has expired');
+  if (code === 'CERT_HAS_EXPIRED') return lasting('certificate-expired', 'presented an expired certificate');
   if (untrusted.has(code))
     return lasting('certificate-untrusted', `shows a certificate that is not trusted here: ${error.message}`);
   if (/ALERT_CERTIFICATE_REQUIRED/.test(code) && !hasCertificate)
-    return lasting('certificate-wanted', 'asks for a certificate of this client, and it has none');
+    return lasting('certificate-wanted', 'requires a client certificate, but none is configured');
   if (/ALERT_(BAD_CERTIFICATE|UNKNOWN_CA|CERTIFICATE_\w+|UNSUPPORTED_CERTIFICATE|ACCESS_DENIED)/.test(code))
-    return lasting('certificate-refused', `refuses the certificate of this client: ${reasonOf(error)}`);
+    return lasting('certificate-refused', `rejected the client certificate: ${reasonOf(error)}`);
   // The received data is not a TLS record.
   if (/WRONG_VERSION_NUMBER|HTTP_REQUEST|PACKET_LENGTH_TOO_LONG|RECORD_LENGTH_MISMATCH/.test(code))
     return lasting('no-tls', 'does not speak TLS, and this client does');
   if (code === 'ECONNRESET' || code === 'EPIPE') return { ...silence, isGuess: true };
-  return temporary('tls-failed', `does not finish the TLS handshake: ${reasonOf(error)}`);
+  return temporary('tls-failed', `failed the TLS handshake: ${reasonOf(error)}`);
 }
 
 /** The server accepted the connection and closed it. */
 export const silence: ConnectFault = {
   reason: 'closed',
-  text: 'closes connections without a word',
+  text: 'closes connections without responding',
   isLasting: false,
 };
 
@@ -122,13 +122,13 @@ export const silence: ConnectFault = {
  */
 export const silenceAtCertificate: ConnectFault = {
   ...silence,
-  text: `${silence.text} after the handshake: it may not take this client's certificate`,
+  text: `${silence.text} after the handshake: it may have rejected the client certificate`,
 };
 
 export const wantsTls: ConnectFault = lasting('wants-tls', 'speaks TLS, and this client does not');
 export const speaksNoTls: ConnectFault = lasting('no-tls', 'does not speak TLS, and this client does');
 export const notGrpc: ConnectFault = lasting('not-grpc', 'answers, but does not speak gRPC');
-export const unknownHost: ConnectFault = temporary('unknown-host', 'has a name that no resolver knows');
+export const unknownHost: ConnectFault = temporary('unknown-host', 'has a host name that cannot be resolved');
 export const noAnswer: ConnectFault = temporary('no-answer', 'does not answer in time');
 
 /** OpenSSL's error codes for untrusted certificates, as named by Node. (`X509_V_ERR_…`) */

@@ -49,7 +49,7 @@ export class NearLease {
       await leader.duplexStream(cacheServiceV1.near, ends, (send) => {
         const requests = new LeaseRequests(near, (ask, forgotten) => send(v1NearRequest({ ask, forgotten })));
         stop = this.#clock.every(askMs, () => {
-          if (!requests.ask()) silence.abort(new Error('the server sends nothing'));
+          if (!requests.ask()) silence.abort(new Error('the server stopped responding'));
         });
         requests.ask();
         return (response) => {

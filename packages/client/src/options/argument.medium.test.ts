@@ -36,7 +36,7 @@ async function refused(call: Promise<unknown>, message: RegExp): Promise<void> {
 
 test('a missing value, or one of another type, is refused and nothing is sent', async () => {
   const { fake, client } = await connected();
-  await refused(client.set('k'), /^value is undefined; it takes bytes .* or text$/);
+  await refused(client.set('k'), /^value is undefined; it must be bytes .* or text$/);
   await refused(client.set('k', undefined), /^value is undefined;/);
   await refused(client.set('k', null), /^value is null;/);
   await refused(client.set('k', { a: 1 }), /^value is an object;/);
@@ -67,9 +67,9 @@ test('every call refuses a key of another type', async () => {
   }
   // biome-ignore lint/suspicious/noSparseArray: a hole is what must not be passed over
   await refused(client.getMany([, 'a']), /^keys\[0\] is undefined/);
-  await refused(client.getMany('abc'), /^keys is "abc"; it takes an array of keys$/);
-  await refused(client.setMany({ a: 1 }), /^entries is an object; it takes an array/);
-  await refused(client.setMany([5]), /entries\[0\] .*5; it takes an object/);
+  await refused(client.getMany('abc'), /^keys is "abc"; it must be an array of keys$/);
+  await refused(client.setMany({ a: 1 }), /^entries is an object; it must be an array/);
+  await refused(client.setMany([5]), /entries\[0\] .*5; they must be an object/);
   assert.equal(fake.gets + fake.sets.length + fake.sessions, 0);
 });
 
@@ -78,7 +78,7 @@ test('text with half of a surrogate pair is refused as a key and as a value, and
   for (const half of ['\ud800', 'a\udfff', '\udc00\ud800']) {
     await refused(
       client.set(half, 'x'),
-      /^key is text with half of a surrogate pair at index \d+; it takes text .*UTF-8/,
+      /^key is text with half of a surrogate pair at index \d+; it must be text .*UTF-8/,
     );
     await refused(client.set('k', half), /^value is .*surrogate/);
     await refused(client.get(half), /^key is .*surrogate/);
@@ -117,18 +117,21 @@ test('an unknown option is refused, with a list of the valid ones', async () => 
 
 test('an option with an invalid value is refused', async () => {
   const { fake, client } = await connected();
-  await refused(client.get('k', { level: 'LOCAL' }), /^level is "LOCAL"; it takes local, lease, linearizable$/);
-  await refused(client.set('k', 'x', { ifAbsent: 'no' }), /^ifAbsent is "no"; it takes true or false$/);
+  await refused(
+    client.get('k', { level: 'LOCAL' }),
+    /^level is "LOCAL"; it must be one of local, lease, linearizable$/,
+  );
+  await refused(client.set('k', 'x', { ifAbsent: 'no' }), /^ifAbsent is "no"; it must be true or false$/);
   await refused(client.set('k', 'x', { ifPresent: 1 }), /^ifPresent is 1;/);
-  await refused(client.delete('k', { ifRevision: '7' }), /^ifRevision is "7"; it takes an integer/);
+  await refused(client.delete('k', { ifRevision: '7' }), /^ifRevision is "7"; it must be an integer/);
   await refused(client.set('k', 'x', { ifRevision: null }), /^ifRevision is null;/);
-  await refused(client.set('k', 'x', { ifAbsent: true, ifPresent: true }), /it takes one of/);
-  await refused(client.set('k', 'x', { ttlMs: '5' }), /^ttlMs is "5"; it takes an integer/);
+  await refused(client.set('k', 'x', { ifAbsent: true, ifPresent: true }), /use only one of/);
+  await refused(client.set('k', 'x', { ttlMs: '5' }), /^ttlMs is "5"; it must be an integer/);
   await refused(client.set('k', 'x', { ttlMs: 1.5 }), /^ttlMs is 1\.5;/);
   await refused(client.setMany([{ key: 'k', value: 'x', ttlMs: 0 }]), /^entries\[0\]\.ttlMs is 0;/);
   for (const timeoutMs of [0, '5', -1, Number.NaN, 86_400_001, null])
-    await refused(client.get('k', { timeoutMs }), /^timeoutMs is .*; it takes a number above 0/);
-  await refused(client.get('k', { signal: {} }), /^signal is an object; it takes an AbortSignal/);
+    await refused(client.get('k', { timeoutMs }), /^timeoutMs is .*; it must be a number above 0/);
+  await refused(client.get('k', { signal: {} }), /^signal is an object; it must be an AbortSignal/);
   assert.equal(fake.gets + fake.sets.length + fake.sessions, 0);
   await client.set('k', 'x', { ttlMs: undefined, ifAbsent: undefined, signal: new AbortController().signal });
   await client.get('k', { level: undefined, timeoutMs: 0.5 + 9_999 });
@@ -136,34 +139,34 @@ test('an option with an invalid value is refused', async () => {
 
 test('the operations for administrators check their arguments in the same way', async () => {
   const { admin } = (await connected()).client;
-  await refused(admin.status(5), /^address is 5; it takes host:port/);
-  await refused(admin.status('h'), /^address is "h"; it takes host:port/);
+  await refused(admin.status(5), /^address is 5; it must be host:port/);
+  await refused(admin.status('h'), /^address is "h"; it must be host:port/);
   await refused(admin.transferLeadership({ to: 'n' }), /^to is an object;/);
   await refused(admin.leave(), /^name is undefined;/);
   await refused(admin.saveSnapshot({ consistency: 'local' }).next(), /^admin\.saveSnapshot .*is level meant/);
   await refused(admin.saveSnapshot({ level: 'near' }).next(), /^level is "near"/);
   await refused(admin.saveSnapshot({ onMoment: 5 }).next(), /^onMoment is 5/);
-  await refused(admin.restoreSnapshot(new Uint8Array(3), { replace: true }), /^file is .*; it takes a stream/);
-  await refused(admin.restoreSnapshot(noBytes(), { replace: 'yes' }), /^replace is "yes"; it takes true or false/);
+  await refused(admin.restoreSnapshot(new Uint8Array(3), { replace: true }), /^file is .*; it must be a stream/);
+  await refused(admin.restoreSnapshot(noBytes(), { replace: 'yes' }), /^replace is "yes"; it must be true or false/);
 });
 
 test('invalid options of the client are refused', () => {
   const made: [Untyped, RegExp][] = [
-    [undefined, /^the options of new Client are undefined; it takes an object/],
-    ['localhost:9200', /^the options of new Client are "localhost:9200"; it takes an object/],
-    [{}, /^address is undefined; it takes host:port of a server, such as localhost:9200/],
+    [undefined, /^the options of new Client are undefined; they must be an object/],
+    ['localhost:9200', /^the options of new Client are "localhost:9200"; they must be an object/],
+    [{}, /^address is undefined; it must be host:port of a server, such as localhost:9200/],
     [{ address: 5 }, /^address is 5;/],
-    [{ address: [5] }, /^address is 5; it takes host:port/],
+    [{ address: [5] }, /^address is 5; it must be host:port/],
     [{ adress: 'h:1' }, /^new Client has no option "adress"; it takes address, .*; is address meant\?/],
     [{ address: 'h:1', timeout: 5 }, /is timeoutMs meant/],
-    [{ address: 'h:1', level: 'foo' }, /^level is "foo"; it takes local,/],
-    [{ address: 'h:1', tls: 'yes' }, /^tls is "yes"; it takes true, false or \{/],
+    [{ address: 'h:1', level: 'foo' }, /^level is "foo"; it must be one of local,/],
+    [{ address: 'h:1', tls: 'yes' }, /^tls is "yes"; it must be true, false or \{/],
     [{ address: 'h:1', tls: { CA: 'x' } }, /^tls has no option "CA"; it takes ca, cert/],
     [{ address: 'h:1', tls: { ca: 5 } }, /^tls\.ca is 5;/],
     [{ address: 'h:1', tls: { serverName: 5 } }, /^tls\.serverName is 5;/],
-    [{ address: 'h:1', token: 5 }, /^token is not a string; it takes/],
-    [{ address: 'h:1', discover: 'no' }, /^discover is "no"; it takes true or false/],
-    [{ address: 'h:1', timeoutMs: '5' }, /^timeoutMs is "5"; it takes an integer/],
+    [{ address: 'h:1', token: 5 }, /^token is not a string; it must be/],
+    [{ address: 'h:1', discover: 'no' }, /^discover is "no"; it must be true or false/],
+    [{ address: 'h:1', timeoutMs: '5' }, /^timeoutMs is "5"; it must be an integer/],
     [{ address: 'h:1', refreshMs: Number.NaN }, /^refreshMs is NaN;/],
   ];
   for (const [options, message] of made)
@@ -201,7 +204,7 @@ test('a time to live can be given as in bcache, in ttl or ttlMs but not in both'
   await refused(client.set('k', 'v', { ttl: '1h', ttlMs: 5 }), /^both ttl and ttlMs are given/);
   await refused(client.set('k', 'v', { ttl: '60' }), /^ttl takes a number of milliseconds, or a string with a unit/);
   await refused(client.increment('k', 1, { ttl: 'soon' }), /^ttl takes milliseconds or a string such as/);
-  await refused(client.touch('k', '-1s'), /^ttl is "-1s"; it takes a duration above 0/);
+  await refused(client.touch('k', '-1s'), /^ttl is "-1s"; it must be a duration above 0/);
   await refused(client.setMany([{ key: 'k', value: 'v', ttl: 0 }]), /^entries\[0\]\.ttl is 0;/);
   assert.equal(warn.mock.callCount(), 0);
   for (const ttl of [60, 300]) await client.set('k', 'v', { ttl });

@@ -21,7 +21,7 @@ const aliases: Readonly<Record<string, string>> = { consistency: 'level', adress
  */
 export function checkKnown(of: string, options: unknown, known: Readonly<Record<string, true>>): void {
   if (options === null || typeof options !== 'object' || Array.isArray(options))
-    throw new ArgumentError(`the options of ${of} are ${show(options)}; it takes an object`);
+    throw new ArgumentError(`the options of ${of} are ${show(options)}; they must be an object`);
   const fault = unknownOption(of, options, known, aliases);
   if (fault !== undefined) throw new ArgumentError(fault);
 }
@@ -45,45 +45,45 @@ export function checkCall(
   // Does not use `instanceof`, because other realms and libraries have their own classes.
   const methods = signal as Partial<AbortSignal> | null;
   if (signal !== undefined && (typeof methods?.aborted !== 'boolean' || typeof methods.addEventListener !== 'function'))
-    throw new ArgumentError(`signal is ${show(signal)}; it takes an AbortSignal`);
+    throw new ArgumentError(`signal is ${show(signal)}; it must be an AbortSignal`);
 }
 
 function checkTimeout(value: unknown): void {
   if (value !== undefined && !(typeof value === 'number' && value > 0 && value <= maxTimeoutMs))
-    throw new ArgumentError(`timeoutMs is ${show(value)}; it takes a number above 0 and up to ${maxTimeoutMs}`);
+    throw new ArgumentError(`timeoutMs is ${show(value)}; it must be a number above 0 and up to ${maxTimeoutMs}`);
 }
 
 const levels: readonly unknown[] = Object.values(ReadLevel);
 
 export function checkLevel(value: unknown): void {
   if (value !== undefined && !levels.includes(value))
-    throw new ArgumentError(`level is ${show(value)}; it takes ${levels.join(', ')}`);
+    throw new ArgumentError(`level is ${show(value)}; it must be one of ${levels.join(', ')}`);
 }
 
 export function checkBoolean(name: string, value: unknown): void {
   if (value !== undefined && typeof value !== 'boolean')
-    throw new ArgumentError(`${name} is ${show(value)}; it takes true or false`);
+    throw new ArgumentError(`${name} is ${show(value)}; it must be true or false`);
 }
 
 /** Checks an integer option. It may be undefined. */
 export function checkInteger(name: string, value: unknown, min: number, max: number): void {
   if (value !== undefined && !(Number.isSafeInteger(value) && (value as number) >= min && (value as number) <= max))
-    throw new ArgumentError(`${name} is ${show(value)}; it takes an integer from ${min} to ${max}`);
+    throw new ArgumentError(`${name} is ${show(value)}; it must be an integer from ${min} to ${max}`);
 }
 
 export function checkText(name: string, value: unknown, takes: string): void {
-  if (typeof value !== 'string') throw new ArgumentError(`${name} is ${show(value)}; it takes ${takes}`);
+  if (typeof value !== 'string') throw new ArgumentError(`${name} is ${show(value)}; it must be ${takes}`);
 }
 
 export function checkArray(name: string, value: unknown, of: string): void {
-  if (!Array.isArray(value)) throw new ArgumentError(`${name} is ${show(value)}; it takes an array of ${of}`);
+  if (!Array.isArray(value)) throw new ArgumentError(`${name} is ${show(value)}; it must be an array of ${of}`);
   if (value.length > maxManyKeys)
-    throw new ArgumentError(`${name} has ${value.length} elements; it takes ${maxManyKeys} at most: use several calls`);
+    throw new ArgumentError(`${name} has ${value.length} elements; the limit is ${maxManyKeys}, so use several calls`);
 }
 
 /** Also accepts arrays of another realm, for example of a test runner. */
 export function checkBytes(name: string, value: unknown): void {
-  if (!types.isUint8Array(value)) throw new ArgumentError(`${name} is ${show(value)}; it takes bytes (a Uint8Array)`);
+  if (!types.isUint8Array(value)) throw new ArgumentError(`${name} is ${show(value)}; it must be bytes (a Uint8Array)`);
 }
 
 /** Converts a key or a value to bytes. `undefined` and `null` are refused, and do not count as empty. */
@@ -93,11 +93,11 @@ export function toBytes(name: string, value: unknown): Uint8Array {
     if (!value.isWellFormed())
       throw new ArgumentError(
         `${name} is text with half of a surrogate pair at index ${value.search(/\p{Surrogate}/u)}; ` +
-          'it takes text that UTF-8 can hold, or bytes',
+          'it must be text that is valid in UTF-8, or bytes',
       );
     // `Buffer` takes a longer text from its pool, which is much faster than memory of its own.
     return value.length > 64 ? Buffer.from(value) : utf8(value);
   }
   if (types.isUint8Array(value)) return value;
-  throw new ArgumentError(`${name} is ${show(value)}; it takes bytes (a Uint8Array) or text`);
+  throw new ArgumentError(`${name} is ${show(value)}; it must be bytes (a Uint8Array) or text`);
 }

@@ -124,9 +124,9 @@ function resolveAddresses(address: ClientOptions['address']): string[] {
   const addresses = typeof address === 'string' ? [address] : address;
   if (!Array.isArray(addresses))
     throw new ArgumentError(
-      `address is ${show(address)}; it takes host:port of a server, such as localhost:9200, or an array of several`,
+      `address is ${show(address)}; it must be host:port of a server, such as localhost:9200, or an array of several`,
     );
-  if (addresses.length === 0) throw new ArgumentError('address is empty; it takes host:port of at least one server');
+  if (addresses.length === 0) throw new ArgumentError('address is empty; it must be host:port of at least one server');
   const copy = Array.from<string>(addresses);
   for (const one of copy) checkAddress(one);
   return copy;
@@ -135,9 +135,11 @@ function resolveAddresses(address: ClientOptions['address']): string[] {
 /** The message does not contain the value, because it may be a mistyped secret. */
 function resolveToken(token: string | undefined): string | undefined {
   if (token === undefined) return undefined;
-  if (typeof token !== 'string') throw new ArgumentError(`token is not a string; it takes visible ASCII characters`);
+  if (typeof token !== 'string') throw new ArgumentError(`token is not a string; it must be visible ASCII characters`);
   if (!/^[\x21-\x7e]+$/.test(token))
-    throw new ArgumentError('token is empty or has other characters; it takes visible ASCII characters without spaces');
+    throw new ArgumentError(
+      'token is empty or has invalid characters; it must be visible ASCII characters without spaces',
+    );
   return token;
 }
 
@@ -145,7 +147,7 @@ function resolveTls(tls: ClientOptions['tls']): TlsOptions | undefined {
   if (tls === undefined || tls === false) return undefined;
   if (tls === true) return {};
   if (tls === null || typeof tls !== 'object')
-    throw new ArgumentError(`tls is ${show(tls)}; it takes true, false or { ca, cert, key, serverName }`);
+    throw new ArgumentError(`tls is ${show(tls)}; it must be true, false or { ca, cert, key, serverName }`);
   checkTls(tls);
   return tls;
 }
@@ -156,10 +158,10 @@ function resolveNear(near: ClientOptions['near']): NearOptions | undefined {
   const { prefix, level = 'local' } = near;
   const maxBytes = typeof near.maxBytes === 'string' ? parseSize(near.maxBytes) : near.maxBytes;
   if (maxBytes === undefined)
-    throw new ArgumentError(`near.maxBytes is ${show(near.maxBytes)}; it takes bytes, or a size such as '64mb'`);
+    throw new ArgumentError(`near.maxBytes is ${show(near.maxBytes)}; it must be bytes, or a size such as '64mb'`);
   if (prefix !== undefined) checkText('near.prefix', prefix, 'text that keys begin with');
   if (level !== 'local' && level !== 'lease')
-    throw new ArgumentError(`near.level is ${show(level)}; it takes local, lease`);
+    throw new ArgumentError(`near.level is ${show(level)}; it must be local or lease`);
   return { maxBytes: integer('near.maxBytes', maxBytes, 1_024, Number.MAX_SAFE_INTEGER), prefix, level };
 }
 

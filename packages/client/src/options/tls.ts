@@ -31,14 +31,14 @@ export function checkTls(tls: TlsOptions): void {
   for (const [name, pem] of Object.entries({ ca, cert, key })) if (pem !== undefined) toBytes(`tls.${name}`, pem);
   if (serverName !== undefined) checkText('tls.serverName', serverName, "a name of the server's certificate");
   if ((cert === undefined) !== (key === undefined))
-    throw new ArgumentError('tls has one of cert and key; it takes both or neither');
+    throw new ArgumentError('tls has only one of cert and key; set both or neither');
   // OpenSSL ignores unknown content in the list of authorities.
   if (ca !== undefined && !/-----BEGIN (TRUSTED |X509 )?CERTIFICATE-----/.test(text(ca)))
-    throw new ArgumentError('tls.ca holds no certificate; it takes PEM, -----BEGIN CERTIFICATE-----');
+    throw new ArgumentError('tls.ca holds no certificate; it must be PEM, -----BEGIN CERTIFICATE-----');
   if (cert !== undefined && !/-----BEGIN (TRUSTED |X509 )?CERTIFICATE-----/.test(text(cert)))
-    throw new ArgumentError('tls.cert holds no certificate; it takes PEM, -----BEGIN CERTIFICATE-----');
+    throw new ArgumentError('tls.cert holds no certificate; it must be PEM, -----BEGIN CERTIFICATE-----');
   if (key !== undefined && !/-----BEGIN [A-Z ]*PRIVATE KEY-----/.test(text(key)))
-    throw new ArgumentError('tls.key holds no private key; it takes PEM, -----BEGIN PRIVATE KEY-----');
+    throw new ArgumentError('tls.key holds no private key; it must be PEM, -----BEGIN PRIVATE KEY-----');
   tryContext('tls.ca', 'certificates in PEM', { ca });
   tryContext('tls.cert', 'a certificate in PEM', { cert });
   tryContext('tls.key', 'a private key in PEM without a passphrase', { key });
@@ -49,7 +49,7 @@ function tryContext(name: string, takes: string, tls: TlsOptions): void {
   try {
     secureContext(tls);
   } catch (error) {
-    throw new ArgumentError(`${name} cannot be used (${(error as Error).message}); it takes ${takes}`, {
+    throw new ArgumentError(`${name} cannot be used (${(error as Error).message}); it must be ${takes}`, {
       cause: error,
     });
   }

@@ -73,7 +73,7 @@ export function toCondition({ ifAbsent, ifPresent, ifRevision }: ConditionOption
   checkBoolean(`${of}ifPresent`, ifPresent);
   checkInteger(`${of}ifRevision`, ifRevision, 0, Number.MAX_SAFE_INTEGER);
   if (Number(ifAbsent ?? false) + Number(ifPresent ?? false) + Number(ifRevision !== undefined) > 1)
-    throw new ArgumentError('a write has several conditions; it takes one of ifAbsent, ifPresent and ifRevision');
+    throw new ArgumentError('a write has several conditions; use only one of ifAbsent, ifPresent and ifRevision');
   if (ifAbsent) return { type: ConditionType.absent, revision: 0 };
   if (ifPresent) return { type: ConditionType.present, revision: 0 };
   if (ifRevision === undefined) return undefined;
@@ -83,7 +83,7 @@ export function toCondition({ ifAbsent, ifPresent, ifRevision }: ConditionOption
 /** Converts to the value of the protocol: 0 for the default of the server, `noTtl` for no limit. */
 export function toTtl({ ttl, ttlMs }: TtlOptions, of = ''): number {
   if (ttl !== undefined && ttlMs !== undefined)
-    throw new ArgumentError(`both ${of}ttl and ${of}ttlMs are given; a write takes one of them`);
+    throw new ArgumentError(`both ${of}ttl and ${of}ttlMs are given; use only one of them`);
   if (ttl === Number.POSITIVE_INFINITY || ttlMs === Number.POSITIVE_INFINITY) return noTtl;
   if (ttl === undefined) {
     checkInteger(`${of}ttlMs`, ttlMs, 1, maxDurationMs);
@@ -92,7 +92,7 @@ export function toTtl({ ttl, ttlMs }: TtlOptions, of = ''): number {
   const ms = toDurationMs(ttl, `${of}ttl`);
   if (!(ms > 0 && ms <= maxDurationMs))
     throw new ArgumentError(
-      `${of}ttl is ${show(ttl)}; it takes a duration above 0 and up to ${maxDurationMs / 86_400_000}d, or Infinity`,
+      `${of}ttl is ${show(ttl)}; it must be a duration above 0 and up to ${maxDurationMs / 86_400_000}d, or Infinity`,
     );
   if (looksLikeSeconds(ttl)) warnOfSeconds(ttl);
   // Rounding down could give 0, which means the default of the server.

@@ -28,7 +28,11 @@ test('a call is unblocked and woken exactly when no earlier call conflicts with 
     }
     for (const [at, call] of calls.entries()) {
       const isUnblocked = !calls.slice(0, at).some((earlier) => conflicts(earlier, call));
-      assert.deepEqual([call.position.blocked === 0, started.has(call.position)], [isUnblocked, isUnblocked], `step ${step}`);
+      assert.deepEqual(
+        [call.position.blocked === 0, started.has(call.position)],
+        [isUnblocked, isUnblocked],
+        `step ${step}`,
+      );
     }
   }
 });

@@ -38,7 +38,7 @@ export function addressOf(host: string, port: string, from: string): string {
 /** The addresses of all primaries, from the replies of `from` to `CLUSTER SLOTS` and `CLUSTER NODES`. */
 export function primariesIn(slots: ServerReply, nodes: ServerReply, from: string): string[] {
   const places = listOf(slots).map((range) => listOf(listOf(range)[2]));
-  if (places.length === 0) throw new LostError(`${from} knows no slots of its cluster`);
+  if (places.length === 0) throw new LostError(`${from} reports no slots for its cluster`);
   const usesNames = isIP(textOf(places[0]![0])) === 0;
   const withoutSlots = membersIn(nodes).filter((one) => isPrimary(one) && one.slots.every((slot) => slot[0] === '['));
   const all = [

@@ -30,7 +30,7 @@ export function parseSourceUrl(text: string, name = 'the source'): SourceUrl {
     };
   } catch {
     throw new ArgumentError(
-      `${name} is not a valid URL; it takes redis://user:password@host:port/database, where only the host is required, or rediss:// for TLS, with percent-encoding in the password`,
+      `${name} is not a valid URL; it must be redis://user:password@host:port/database, where only the host is required, or rediss:// for TLS, with percent-encoding in the password`,
     );
   }
 }

@@ -130,7 +130,7 @@ export class KeyWriter implements FileVisitor {
     if (!current.hasWrites) return;
     current.isCounted = true;
     if (this.earlier?.note(current, 0, 0, 0) === false)
-      this.#report.partial.add(current, 'several files have it, and only the last value stays');
+      this.#report.partial.add(current, 'it occurs in several files, and only the last value is kept');
     else this.#report.keys++;
     this.#report.neededBytes += current.memory.bytes;
     if (type !== undefined && expiresAtMs !== 0) this.#write([{ args: ['PEXPIREAT', key, String(expiresAtMs)] }]);
@@ -147,7 +147,7 @@ export class KeyWriter implements FileVisitor {
     }
     this.end();
     if (this.#current.isCounted && payload[0] === FileMark.keyMetadata)
-      this.#report.partial.add(head, 'what modules have attached to it is left out');
+      this.#report.partial.add(head, 'its module metadata is skipped');
     return this.#current.isCounted;
   }
 
@@ -202,14 +202,14 @@ export class KeyWriter implements FileVisitor {
       if (reply instanceof ServerError)
         report.problems.add(`the library ${JSON.stringify(title)} is left out: ${reply.message}`);
       else if (this.loaded.has(name))
-        report.problems.add(`several files have the library ${name}, and only the last one stays`);
+        report.problems.add(`several files have the library ${name}, and only the last version is kept`);
       if (!(reply instanceof ServerError)) this.loaded.set(name, code);
     }
     report.libraries = this.loaded.size;
   }
 
   #nameFault({ database, key }: KeyName): string | undefined {
-    if (this.#target?.isFence({ database, key })) return 'the import uses this name itself';
+    if (this.#target?.isFence({ database, key })) return 'this name is reserved for the import';
     if (database >= databaseCount) return `there are only the databases 0 to ${databaseCount - 1}`;
     try {
       if (key.length === 0) checkKey(key, this.#limits);
@@ -297,7 +297,7 @@ export class KeyWriter implements FileVisitor {
         'the target cannot set the counters of streams, so entries-added and lag in XINFO may differ',
       );
     if (end.groups.some(({ consumers }) => consumers.length > 0))
-      this.#report.notes.add('in large streams, consumers count as just seen');
+      this.#report.notes.add('in large streams, the idle times of consumers are reset');
     if (this.#batches) return;
     // The ids of the entries are not kept, so a dry run cannot find all that are missing.
     const [{ firstId }, { highestDeletedId }] = [current, end.about];

@@ -37,7 +37,7 @@ const maxIntegerDigits = 20;
 export async function prepareExport(check: ExportCheck): Promise<void> {
   const { source, target, existing, report } = check;
   if (!source.info.has('dcache_version'))
-    throw new ClientError('bad-argument', `${source.primaries[0]} is no node of dcache; --addr names the source`);
+    throw new ClientError('bad-argument', `${source.primaries[0]} is not a dcache node; --addr names the source`);
   target.isMerging = existing === 'merge';
   for (const database of keyCounts(source.info).keys()) {
     target.databases.add(database);

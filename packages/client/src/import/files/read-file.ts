@@ -49,7 +49,7 @@ export async function readFile(
     if (!isOfGzip && isOfDisk(error)) throw new FileError(file, 'read', error);
     if (!isOfGzip && !(error instanceof PayloadError)) throw error;
     const place = reader.position > 9 ? ` at byte ${reader.position}` : '';
-    const reason = `${isOfGzip ? 'its compression with gzip is damaged: ' : ''}${(error as Error).message}`;
+    const reason = `${isOfGzip ? 'its gzip data is corrupt: ' : ''}${(error as Error).message}`;
     throw new ClientError('bad-argument', `${name} cannot be imported${place}: ${reason}`, { cause: error });
   } finally {
     stream.destroy();

@@ -154,10 +154,10 @@ export class Follower {
         continue;
       }
       this.#seesAll = false;
-      if (replica) display.tellOnce(`${address} takes no replica: ${shortened(replica)}`);
+      if (replica) display.tellOnce(`${address} does not accept a replica: ${shortened(replica)}`);
       const feed = await trackingFeed(source, address, this.#changes);
       if (feed instanceof ServerError) {
-        display.tellOnce(`${address} tracks no keys: ${shortened(feed)}`);
+        display.tellOnce(`${address} does not support key tracking: ${shortened(feed)}`);
         this.#seesChanges = false;
       } else this.#feeds.push(feed);
       display.tellOnce(feed instanceof ServerError ? blindSpots.scan : blindSpots.tracking);

@@ -115,7 +115,7 @@ export class ReplicationFeed implements Feed {
     // If the server is unreachable, the next request reports that.
     if (this.#isAsked) this.#leaveAtShutdown().catch(() => {});
     this.#isAsked = false;
-    if (performance.now() - this.#heardAtMs > maxSilenceMs) this.#wire.close('it sends nothing to its replica');
+    if (performance.now() - this.#heardAtMs > maxSilenceMs) this.#wire.close('its replication stream is silent');
     // With the offset 0, WAIT never counts this connection as a copy of a write.
     else if (this.#state === 'commands') this.#wire.tell('REPLCONF', 'ACK', '0');
   }

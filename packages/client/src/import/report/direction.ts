@@ -14,7 +14,7 @@ export const directions: Readonly<Record<Direction['verb'], Direction>> = {
     verb: 'import',
     target: 'the cluster',
     product: 'dcache',
-    memoryAdvice: '--dry-run tells how much memory it needs',
+    memoryAdvice: '--dry-run shows how much memory it needs',
     accessAdvice: 'give a token that may write',
     addressAdvice: 'import speaks Redis, so --addr must be the --redis-port of a node, or its --rpc-port with --resp',
   },

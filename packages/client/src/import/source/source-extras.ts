@@ -24,7 +24,7 @@ export async function readLibraries(source: Source): Promise<SourceLibraries> {
       if (!libraries.has(name)) libraries.set(name, code);
       else if (Buffer.compare(code, libraries.get(name)!) !== 0)
         faults.push(
-          `${address} has other code for the library ${name}, which is left out; load the same on all primaries`,
+          `${address} has different code for the library ${name}, which is left out; load the same on all primaries`,
         );
   }
   return { libraries, faults };

@@ -58,7 +58,7 @@ export async function awaitPrimary(source: Source, address: string, report: Repo
   }
   if (isReplica(info) && known === undefined)
     report.notes.add(
-      `${address} is a replica. Its link works, but its primary ${primaryOf(info)} cannot be asked whether more is on the way`,
+      `${address} is a replica. Its link works, but its primary ${primaryOf(info)} cannot be queried for pending writes`,
     );
 }
 

@@ -107,7 +107,7 @@ export class Source {
   /** Reads the clocks again. Rejects with a `LostError` if the cluster has other primaries now. */
   async check(): Promise<void> {
     const now = await this.#primariesOf(this.primaries[0]!);
-    if (now.join() !== this.primaries.join()) throw new LostError('the source has other primaries now');
+    if (now.join() !== this.primaries.join()) throw new LostError('the primaries of the source have changed');
     await this.#readClocks();
   }
 

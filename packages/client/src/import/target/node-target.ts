@@ -173,7 +173,7 @@ export class NodeTarget extends Target {
     if (!infoOf(await wire.call('INFO', 'server')).has('dcache_version'))
       throw new ClientError(
         'bad-argument',
-        `${wire.address} is no node of dcache; --addr names the new cluster, and export copies to Redis`,
+        `${wire.address} is not a dcache node; --addr names the new cluster, and export copies to Redis`,
       );
     await this.readClock(wire);
     this.#fence = await Fence.open(wire);
