@@ -17,8 +17,8 @@ export interface RelayedCall {
   refuse(): void;
   /** Lets the server run the call, and then resets the stream instead of responding. */
   loseReply(): Promise<void>;
-  /** Responds with an error, as a server would. */
-  fail(code: ErrorCode): void;
+  /** Responds with an error, as a server would, or with an HTTP status, as a proxy would. */
+  fail(code: ErrorCode | number): void;
 }
 
 function framed(message: Buffer): Buffer {
@@ -62,6 +62,8 @@ export async function startRelay(
         refuse: () => stream.close(constants.NGHTTP2_REFUSED_STREAM),
         loseReply: () => forward(undefined, call).then(call.refuse, call.refuse),
         fail(code) {
+          if (typeof code === 'number')
+            return void (stream.closed || stream.respond({ ':status': code }, { endStream: true }));
           const status = { 'grpc-status': errorTable[code].grpc, [errorMetadata]: code };
           if (!stream.closed) stream.respond({ 'content-type': 'application/grpc', ...status }, { endStream: true });
         },

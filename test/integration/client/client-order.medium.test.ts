@@ -35,7 +35,7 @@ for (let seed = 0; seed < Number(process.env['ORDER_SEEDS'] ?? 2 * scenarios.len
     const address = await startRelay(t, server.port, async (call) => {
       if (call.method === 'Batch' && scenario === 'an old server') return call.fail('method-not-allowed');
       if (call.method === 'Batch' && scenario === 'small batches' && call.body.length > 150)
-        return call.fail('too-large');
+        return call.fail(faults.below(2) === 0 ? 'too-large' : 413);
       if (call.method === 'Batch' && scenario === 'failovers') forgetReads(call);
       if (faults.below(4) === 0) await delayed.shift()?.forward();
       const fault = faults.below(call.method === 'Batch' ? 5 : 30);

@@ -11,9 +11,9 @@ const earlyMs = 60;
 /**
  * The limits of a request that carries several calls.
  *
- * While the request has certainly had no effect, it ends with its most urgent call. That call can then report that
- * nothing was written, and the others are sent without it. Once an attempt may have been applied, the request can no
- * longer change, so it continues for as long as any call waits.
+ * Normally, the request continues for as long as any call waits, because cancelling it would waste its work. While the
+ * cluster is unavailable, it ends with its most urgent call, unless an attempt may have been applied. That call can
+ * then report that nothing was written, and the others are sent without it.
  */
 export class SharedLimit {
   /** The limit until `extend` is called. */
@@ -28,7 +28,7 @@ export class SharedLimit {
   readonly #cleanups: (() => void)[] = [];
 
   /** `onStop` is called with the index of a call that ends before the request, possibly more than once. */
-  constructor(limits: readonly CallLimit[], onStop: (at: number, error: ClientError) => void) {
+  constructor(limits: readonly CallLimit[], isUnavailable: boolean, onStop: (at: number, error: ClientError) => void) {
     this.#limits = limits;
     this.#onStop = onStop;
     const onAttempt = (address: string): void => {
@@ -38,7 +38,8 @@ export class SharedLimit {
     const outage = limits.find((limit) => limit.outage)?.outage;
     const { deadlineMs: lastMs, timeoutMs } = limits.reduce((a, b) => (a.deadlineMs > b.deadlineMs ? a : b));
     const firstMs = limits.reduce((ms, limit) => Math.min(ms, limit.deadlineMs), lastMs);
-    const deadlineMs = Math.min(lastMs, Math.max(firstMs, performance.now() + minAttemptMs));
+    const endsEarly = isUnavailable || lastMs - firstMs < earlyMs;
+    const deadlineMs = endsEarly ? Math.min(lastMs, Math.max(firstMs, performance.now() + minAttemptMs)) : lastMs;
     this.#overAtMs = deadlineMs - (deadlineMs - performance.now()) * (1 - waitingShare) - earlyMs;
     const span = { metadata: [], onAttempt };
     this.first = { deadlineMs, timeoutMs, signal: undefined, needsLeader: true, outage, span };

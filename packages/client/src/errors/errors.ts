@@ -132,6 +132,19 @@ export function toFailure(error: CallFailure, address: string): Failure {
   }
 }
 
+/** A proxy may reject a batch for its method or its size, although it would accept the calls. The batch had no effect. */
+export function toBatchFailure(failure: Failure, address: string): Failure {
+  const { error } = failure;
+  if (isTransportLimit(error)) return tooLarge(error.cause as CallFailure, address);
+  return error.code === 'unsupported' ? { ...failure, isForeign: false } : failure;
+}
+
+/** Whether a server or proxy has rejected a request for its size, before decoding it. */
+export function isTransportLimit(error: ClientError): boolean {
+  const cause = error.cause as CallFailure | undefined;
+  return cause?.http?.status === 413 || (error.code === 'too-large' && cause?.code === Status.resourceExhausted);
+}
+
 /** Converts the error of one call in a batch. */
 export function batchedError({ code, message }: { code: string; message: string }, address: string): ClientError {
   const known = Object.hasOwn(errorTable, code) ? (code as ErrorCode) : 'internal';

@@ -2,19 +2,24 @@ import { type BatchMethod, type BatchOutcome, cacheServiceV1, v1BatchCall, v1Bat
 import { stopReason } from '../connection/call-limit.js';
 import type { Caller } from '../connection/caller.js';
 import { SharedLimit } from '../connection/shared-limit.js';
-import { batchedError, ClientError } from '../errors/errors.js';
+import { batchedError, ClientError, isTransportLimit } from '../errors/errors.js';
 import { unknownOutcome } from '../errors/final-error.js';
 import type { QueuedCall } from './call.js';
 import type { Writer } from './writer.js';
 
 /** How long calls are sent singly after a server has rejected a batch as unsupported, in milliseconds. */
 const unsupportedMs = 5_000;
+const maxBatchBytes = 4_000_000;
+/** After a rejection for its size, batches stay below nginx's default limit of 1 MiB for this long, in milliseconds. */
+const reducedMs = 60_000;
+const reducedBytes = 1_000_000;
 
 /** Sends a batch under one session stamp, and gives each call its own result. */
 export class BatchSender {
   readonly #caller: Caller;
   readonly #writer: Writer;
   #unsupportedUntilMs = 0;
+  #reducedUntilMs = 0;
 
   constructor(caller: Caller, writer: Writer) {
     this.#caller = caller;
@@ -25,12 +30,16 @@ export class BatchSender {
     return performance.now() >= this.#unsupportedUntilMs;
   }
 
+  get maxBytes(): number {
+    return performance.now() < this.#reducedUntilMs ? reducedBytes : maxBatchBytes;
+  }
+
   /** Returns the calls that had no effect and must be queued again, and settles all others. Never rejects. */
   async send(members: readonly QueuedCall[]): Promise<Set<QueuedCall>> {
     const open = new Set(members);
     const fail = (member: QueuedCall, error: unknown): void => void (open.delete(member) && member.reject(error));
     const limits = members.map(({ call }) => call.limit);
-    const shared = new SharedLimit(limits, (at, error) =>
+    const shared = new SharedLimit(limits, this.#writer.isUnavailable, (at, error) =>
       fail(members[at]!, members[at]!.call.isWrite ? unknownOutcome(error, 'stamped') : error),
     );
     let outcomes: readonly BatchOutcome[] = [];
@@ -38,6 +47,7 @@ export class BatchSender {
       outcomes = await this.#request(members, shared);
     } catch (thrown) {
       const error = thrown as ClientError;
+      if (isTransportLimit(error)) this.#reducedUntilMs = performance.now() + reducedMs;
       if (error.code !== 'unknown-outcome') {
         for (const member of open) if (!this.#mayRequeue(member, members.length, error, shared)) fail(member, error);
         return open;

@@ -2,8 +2,6 @@ import { maxBatchCalls, maxBatchKeys } from '@dcache/protocol';
 import type { QueuedCall } from './call.js';
 import type { Entry, Position } from './key-order.js';
 
-/** Below the default request limit of nginx, which is 1 MiB. */
-const maxBytes = 1_000_000;
 /** A larger batch accepts no unrelated keys, because it would delay them. */
 const maxSharedBytes = 65_536;
 
@@ -16,6 +14,11 @@ export class Batch {
   #maxCalls = maxBatchCalls;
   #keys = 0;
   #bytes = 0;
+  readonly #maxBytes: number;
+
+  constructor(maxBytes: number) {
+    this.#maxBytes = maxBytes;
+  }
 
   mayShareWith(queued: QueuedCall): boolean {
     return this.#bytes + queued.bytes <= maxSharedBytes && this.#fits(queued);
@@ -46,7 +49,7 @@ export class Batch {
 
   #fits(queued: QueuedCall): boolean {
     if (this.calls.size >= Math.min(this.#maxCalls, queued.maxCalls)) return false;
-    return this.#keys + keyCount(queued) <= maxBatchKeys && this.#bytes + queued.bytes <= maxBytes;
+    return this.#keys + keyCount(queued) <= maxBatchKeys && this.#bytes + queued.bytes <= this.#maxBytes;
   }
 }
 

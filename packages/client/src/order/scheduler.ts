@@ -70,14 +70,14 @@ export class Scheduler {
   readonly #flush = (): void => {
     for (const position of this.#finished.splice(0)) this.#order.leave(position);
     this.#flushing = undefined;
-    let batch = new Batch();
+    let batch = new Batch(this.#sender.maxBytes);
     for (const position of this.#ready.splice(0)) {
       const queued = this.#queue.get(position);
       if (!queued) continue;
       if (!this.#sender.isSupported) queued.maxCalls = 1;
       if (!batch.mayShareWith(queued)) {
         void this.#send(batch);
-        batch = new Batch();
+        batch = new Batch(this.#sender.maxBytes);
       }
       batch.take(position, this.#queue);
     }

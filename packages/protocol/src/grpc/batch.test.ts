@@ -37,6 +37,18 @@ test('the results of a batch are decoded as the library decodes them', () => {
   }
 });
 
+test('large results of a batch are encoded as the library encodes them', () => {
+  const get = { entry: { value: Buffer.alloc(300_000, 'v'), revision: 7n, ttlMs: 9n } };
+  const responses = [
+    { case: 'get', value: get },
+    { case: 'set', value: {} },
+    { case: 'getMany', value: { results: [get, {}, get] } },
+    { case: undefined },
+  ];
+  const batch = create(BatchResponseSchema, { results: responses.map((response) => ({ response }) as never) });
+  assert.ok(cacheServiceV1.batch.responseSerialize(batch).equals(library.responseSerialize(batch)));
+});
+
 test('a batch with a SetMany needs a feature level that version 0.10.0 does not have', () => {
   const level = levelOf({
     type: CommandType.transaction,

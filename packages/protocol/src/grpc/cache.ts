@@ -55,7 +55,7 @@ import {
   encodeIncrementRequest,
   encodeSetRequest,
 } from './client-codec.js';
-import { encodeGetResponse } from './large-entry.js';
+import { encodeBatchResponse, encodeGetResponse } from './large-entry.js';
 import { type GrpcMethods, grpcMethods } from './method.js';
 
 /**
@@ -70,7 +70,7 @@ function withFastCodecs(methods: GrpcMethods<typeof Cache>): GrpcMethods<typeof 
     batch: {
       ...batch,
       requestSerialize: (request) => encodeBatchRequest(request, fast) ?? batch.requestSerialize(request),
-      // Responses are encoded by the library: `encodeGetResponse` would recycle values that a server keeps for a retry.
+      responseSerialize: encodeBatchResponse,
       responseDeserialize: (bytes) => decodeBatchResponse(bytes, fast) ?? batch.responseDeserialize(bytes),
     },
     get: {

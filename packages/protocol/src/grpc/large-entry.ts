@@ -1,9 +1,19 @@
 import { create, toBinary } from '@bufbuild/protobuf';
 import { lendBuffer, maxEagerBytes, returnBuffer } from '@dcache/base';
-import { EntrySchema, type GetResponse, GetResponseSchema } from '../gen/dcache/v1/cache_pb.js';
+import {
+  type BatchResponse,
+  BatchResponseSchema,
+  BatchResultSchema,
+  EntrySchema,
+  type GetResponse,
+  GetResponseSchema,
+} from '../gen/dcache/v1/cache_pb.js';
+import { smallBytes } from '../limits.js';
+import { asBuffer } from './method.js';
 
-/** The tag of field 1 in both messages. */
+/** The tags of length-delimited fields 1 and 2. */
 const firstField = 0x0a;
+const secondField = 0x12;
 
 /**
  * Encodes a `GetResponse`. The library encodes a nested message separately, so it would copy a large value twice into
@@ -15,16 +25,52 @@ export function encodeGetResponse(response: GetResponse): Buffer {
     const bytes = toBinary(GetResponseSchema, response);
     return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   }
-  const { value, revision, ttlMs } = entry;
-  const rest = toBinary(EntrySchema, create(EntrySchema, { revision, ttlMs }));
-  const valueLength = varint(value.length);
-  const entryLength = varint(1 + valueLength.length + value.length + rest.length);
-  const head = Uint8Array.from([firstField, ...entryLength, firstField, ...valueLength]);
-  const bytes = lendBuffer(head.length + value.length + rest.length);
-  bytes.set(head);
-  bytes.set(value, head.length);
-  bytes.set(rest, head.length + value.length);
-  returnBuffer(value);
+  const bytes = joined(partsOf(response));
+  returnBuffer(entry.value);
+  return bytes;
+}
+
+/**
+ * Encodes a `BatchResponse`, and copies each large value only once. The result may be lent. Lent values are not
+ * returned, because the server keeps them for a retry.
+ */
+export function encodeBatchResponse(batch: BatchResponse): Buffer {
+  const reads = batch.results.map(({ response }) => {
+    if (response.case === 'getMany') return response.value.results;
+    return response.case === 'get' ? [response.value] : [];
+  });
+  const hasLargeValue = (gets: GetResponse[]) => gets.some(({ entry }) => entry && entry.value.length > smallBytes);
+  if (!reads.some(hasLargeValue)) return asBuffer(toBinary(BatchResponseSchema, batch));
+  const parts = batch.results.flatMap((result, at) => {
+    if (!hasLargeValue(reads[at]!)) return field(firstField, [toBinary(BatchResultSchema, result)]);
+    const gets = reads[at]!.flatMap((get) => field(firstField, partsOf(get)));
+    return field(firstField, result.response.case === 'get' ? gets : field(secondField, gets));
+  });
+  return joined(parts);
+}
+
+function partsOf({ entry }: GetResponse): Uint8Array[] {
+  if (!entry) return [];
+  const rest = toBinary(EntrySchema, create(EntrySchema, { revision: entry.revision, ttlMs: entry.ttlMs }));
+  return field(firstField, [...field(firstField, [entry.value]), rest]);
+}
+
+/** Adds the tag and length of a field to the parts of its content. */
+function field(tag: number, parts: readonly Uint8Array[]): Uint8Array[] {
+  return [Uint8Array.of(tag, ...varint(lengthOf(parts))), ...parts];
+}
+
+function lengthOf(parts: readonly Uint8Array[]): number {
+  return parts.reduce((sum, part) => sum + part.length, 0);
+}
+
+function joined(parts: readonly Uint8Array[]): Buffer {
+  const bytes = lendBuffer(lengthOf(parts));
+  let at = 0;
+  for (const part of parts) {
+    bytes.set(part, at);
+    at += part.length;
+  }
   return bytes;
 }
 
