@@ -45,6 +45,16 @@ for (const eviction of ['s3fifo', 'volatile'] as const)
         assert.equal(reportedReads(store, 0), 1);
       });
 
+    test('the first read of a key is reported before the reads of recently moved keys', () => {
+      const store = storeWith(300);
+      reportedReads(store, 0, 100);
+      reportedReads(store, 101, 100);
+      write(store, 1_000, 20);
+      for (let key = 0; key <= 200; key++) store.view(keyOf(key));
+      assert.deepEqual(store.takeTouched(1), [keyOf(100)]);
+      assert.equal(store.takeTouched().length, 200);
+    });
+
     test('a key is reported less often in a cache that is far from full', () => {
       const store = storeWith(1);
       reportedReads(store, 0);

@@ -26,6 +26,12 @@ export class AccessPeriods {
     return id < this.#periods.length && this.#periods[id] === this.#current;
   }
 
+  /** Whether the entry was accessed within the last quarter of a turnover, so that its eviction is probably not near. */
+  isRecent(id: number): boolean {
+    const period = id < this.#periods.length ? this.#periods[id]! : 0;
+    return period !== 0 && (this.#current - period + 255) % 255 < PERIODS_PER_TURNOVER / 4;
+  }
+
   noteAccess(id: number): void {
     if (id >= this.#periods.length) {
       const old = this.#periods;

@@ -1,38 +1,86 @@
-/** Number of keys that are remembered between two calls of `take`. */
+import { scramble } from '../hashing/hash.js';
+import type { AccessPeriods } from './access-periods.js';
+
+/** Number of keys that each table remembers between two calls of `take`. */
 const PLACES = 4096;
 
 /**
  * A sample of the entries that were read on this node and for which an access would change the replicated state. It has
- * a fixed size and is not replicated. A read stores the id at the position that its low bits select. So an entry that
- * is read often needs one place, and of two entries with the same position, the later one is kept.
+ * a fixed size and is not replicated.
+ *
+ * A busy node reads more keys than it may report. Reads of recently moved entries therefore have their own table, so
+ * that they cannot displace the reads that save an entry from eviction.
  */
 export class TouchSample {
+  readonly #periods: AccessPeriods;
+  readonly #urgent = new IdTable();
+  readonly #recent = new IdTable();
+
+  constructor(periods: AccessPeriods) {
+    this.#periods = periods;
+  }
+
+  note(id: number): void {
+    if (this.#periods.isRecent(id)) this.#recent.note(id);
+    else {
+      this.#recent.forget(id);
+      this.#urgent.note(id);
+    }
+  }
+
+  /** Removes and returns up to `limit` ids, beginning with the urgent ones. */
+  take(limit: number): number[] {
+    const ids = this.#urgent.take(limit);
+    return ids.length < limit ? ids.concat(this.#recent.take(limit - ids.length)) : ids;
+  }
+
+  /** Must be called when an entry is removed, because its id can be reused. */
+  forget(id: number): void {
+    this.#urgent.forget(id);
+    this.#recent.forget(id);
+  }
+}
+
+/** A set of ids in which each id has two possible positions. If both are taken, the new id replaces another. */
+class IdTable {
   readonly #ids: Uint32Array = new Uint32Array(PLACES);
-  #isEmpty = true;
+  #count = 0;
   /** The position at which the next `take` continues, so that all places are returned even with a small limit. */
   #next = 0;
 
   note(id: number): void {
-    this.#ids[id & (PLACES - 1)] = id;
-    this.#isEmpty = false;
+    const at = this.#positionOf(id);
+    if (this.#ids[at] === 0) this.#count++;
+    this.#ids[at] = id;
   }
 
   /** Removes and returns up to `limit` ids. */
   take(limit: number): number[] {
     const ids: number[] = [];
-    let looked = 0;
-    for (; !this.#isEmpty && looked < PLACES && ids.length < limit; looked++) {
+    while (ids.length < this.#count && ids.length < limit) {
       const id = this.#ids[this.#next]!;
       if (id !== 0) ids.push(id);
       this.#ids[this.#next] = 0;
       this.#next = (this.#next + 1) & (PLACES - 1);
     }
-    this.#isEmpty ||= looked === PLACES;
+    this.#count -= ids.length;
     return ids;
   }
 
-  /** Must be called when an entry is removed, because its id can be reused. */
   forget(id: number): void {
-    if (this.#ids[id & (PLACES - 1)] === id) this.#ids[id & (PLACES - 1)] = 0;
+    if (this.#count === 0) return;
+    const at = this.#positionOf(id);
+    if (this.#ids[at] !== id) return;
+    this.#ids[at] = 0;
+    this.#count--;
+  }
+
+  /** The position that holds the id, or else the best position for it. */
+  #positionOf(id: number): number {
+    const ids = this.#ids;
+    const first = id & (PLACES - 1);
+    if (ids[first] === id) return first;
+    const second = scramble(id) & (PLACES - 1);
+    return ids[second] === id || (ids[first] !== 0 && ids[second] === 0) ? second : first;
   }
 }
