@@ -69,7 +69,7 @@ async function libOf(version) {
 /** Runs both versions concurrently, so that other load on the machine affects them equally. */
 async function runPair(scenario, libs) {
   const asRoot = process.getuid() === 0 ? [] : ['--map-root-user'];
-  const sides = libs.map(() => startWorker('run.mjs', ['unshare', ...asRoot, '--net']));
+  const sides = libs.map(() => startWorker('run.mjs', ['unshare', ...asRoot, '--net', '--mount']));
   await Promise.all(sides.map((side, at) => side.call('prepare', scenario, libs[at])));
   const pair = await Promise.all(sides.map((side) => side.call('measure')));
   await Promise.all(sides.map((side) => side.close()));

@@ -1,4 +1,4 @@
-// Runs one scenario on one version, in a network namespace of its own.
+// Runs one scenario on one version, in its own network and mount namespaces.
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -15,7 +15,12 @@ const probeIntervalMs = 250;
 const probeTimeoutMs = 1_000;
 
 const bench = new Bench();
-process.on('exit', () => bench.end());
+// On a real disk, the two versions would stall each other.
+execFileSync('mount', ['-t', 'tmpfs', 'tmpfs', bench.folder]);
+process.on('exit', () => {
+  execFileSync('umount', ['--lazy', bench.folder]);
+  bench.end();
+});
 let deployment;
 let injectFault;
 serveCalls({ prepare, measure });
@@ -24,7 +29,7 @@ async function prepare(scenario, lib) {
   const { condition } = scenario;
   const severity = new SeededRandom(scenario.seed + 1).next();
   const between = (low, high) => Math.round(low + severity * (high - low));
-  const syncMs = { 'link-delay': 0, 'slow-storage': between(10, 100), 'stalled-storage': between(7_000, 9_000) }[
+  const syncMs = { 'link-delay': 0, 'slow-storage': between(10, 40), 'stalled-storage': between(7_000, 9_000) }[
     condition
   ];
   const startDelays = syncMs === undefined ? undefined : await prepareDelays(bench, between(2, 15), syncMs);
