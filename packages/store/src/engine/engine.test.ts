@@ -18,7 +18,8 @@ function filled(): Engine {
 
 test('a write throws if the process has no memory, and does not change the state', () => {
   const engine = filled();
-  const before = { hash: stateHashOf(engine), liveBytes: engine.liveBytes, count: engine.entries.count };
+  const other = filled();
+  const stateOf = (one: Engine) => ({ hash: stateHashOf(one), liveBytes: one.liveBytes, count: one.entries.count });
   const reserve = engine.arena.reserve.bind(engine.arena);
   engine.arena.reserve = () => {
     throw new RangeError('Array buffer allocation failed');
@@ -31,12 +32,10 @@ test('a write throws if the process has no memory, and does not change the state
   for (const [key, bytes] of writes)
     assert.throws(() => set(engine, Uint8Array.of(key), new Uint8Array(bytes), 50, 2000, 0), RangeError);
   // An overwrite counts as an access before the store knows whether there is memory for it.
-  engine.entries.setTouches(engine.find(Uint8Array.of(3)), 0);
-  engine.entries.setTouches(engine.find(Uint8Array.of(4)), 0);
-  assert.deepEqual({ hash: stateHashOf(engine), liveBytes: engine.liveBytes, count: engine.entries.count }, before);
+  for (const key of [3, 4]) other.touch(other.find(Uint8Array.of(key)));
+  assert.deepEqual(stateOf(engine), stateOf(other));
   engine.arena.reserve = reserve;
   // Later operations have the same results as in a store that never ran out of memory.
-  const other = filled();
   for (const each of [engine, other]) {
     for (let i = 0; i < 60; i++) set(each, Uint8Array.of(i), new Uint8Array(300 - i), 100 + i, 1500 + i, 0);
     advance(each, 1520, 10);

@@ -96,3 +96,19 @@ test('volatile keeps a key in use if keys without a TTL take nearly all memory, 
     reportedReads(store, 1_000);
   }
 });
+
+test('a recently moved key is not reported if it was deleted after its read', () => {
+  const store = new Store({ maxBytes: capacity * entryBytes });
+  write(store, 0, 300);
+  reportedReads(store, 0, 2);
+  write(store, 1_000, 20);
+  for (const key of [0, 1]) store.view(keyOf(key));
+  store.delete(keyOf(0));
+  assert.deepEqual(store.takeTouched(), [keyOf(1)]);
+});
+
+test('each of thousands of keys is reported only once', () => {
+  const store = new Store();
+  write(store, 0, 2_000);
+  assert.deepEqual([reportedReads(store, 0, 2_000), reportedReads(store, 0, 2_000)], [2_000, 0]);
+});

@@ -147,3 +147,21 @@ for (const eviction of ['sieve', 'volatile'] as const)
     const earlier = readSnapshot(running.chunks()).entries.map(({ key }) => key);
     assert.equal(earlier.join(''), 'ABDEFGHI', 'a snapshot that has begun keeps its order');
   });
+
+test('the first access after a switch from SIEVE makes its entry the newest one', () => {
+  const { put, store } = storeOf('sieve', 5);
+  put('ABCDE');
+  touch(store, 'AB');
+  put('F');
+  store.setEvictionVersion(4);
+  touch(store, 'E');
+  assert.equal(keysOf(store), 'DFABE');
+});
+
+test('volatile does not move a key without a TTL when it is accessed', () => {
+  const { put, store } = storeOf('volatile', 5);
+  store.setEvictionVersion(4);
+  put('AB');
+  touch(store, 'A');
+  assert.equal(keysOf(store), 'AB');
+});
