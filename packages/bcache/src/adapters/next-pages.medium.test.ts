@@ -87,3 +87,12 @@ test("a 'use cache' entry is served between revalidate and expire, however long 
   await handler.set(key, Promise.resolve({ ...times, tags: [], value: new Response('42').body! }));
   assert.equal(await new Response((await handler.get(key, []))?.value).text(), '42');
 });
+
+test("a handler on the application's cache does not use namespaces with common names", async () => {
+  const cache = await createCache();
+  const own = ['pages', 'prerendered', 'marks'].map((name) => cache.namespace(name, { maxKeys: 1 }).set('own', 1));
+  const handler = serve(cache, build('a'));
+  await handler.set('/', page('a'));
+  assert.equal(await html(handler), 'prerendered');
+  for (const namespace of own) assert.deepEqual([...namespace.keys()], ['own']);
+});

@@ -25,8 +25,8 @@ export class NextPages {
   constructor(next: NextCache, build: NextBuild) {
     this.#next = next;
     this.#build = build;
-    this.#rendered = next.cache.namespace('pages');
-    this.#copies = next.cache.namespace('prerendered');
+    this.#rendered = next.cache.namespace('isr-pages');
+    this.#copies = next.cache.namespace('isr-prerendered');
   }
 
   async get(setup: NextSetup, cacheKey: string, context: NextContext): Promise<Kept | undefined> {

@@ -27,7 +27,7 @@ export class NextTags {
   constructor(cache: Namespace<unknown>) {
     // Each read of an entry also reads its tags. So with `lru`, a tag is not evicted before its entries.
     this.#states = cache.namespace<TagState>('tags', { ttl: forever });
-    this.#marks = cache.namespace<Mark>('marks', { ttl: forever, maxKeys: maxMarks });
+    this.#marks = cache.namespace<Mark>('isr-marks', { ttl: forever, maxKeys: maxMarks });
   }
 
   /** Records the time of an event on all servers. */

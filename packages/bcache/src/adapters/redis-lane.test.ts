@@ -44,3 +44,22 @@ test('a lane pauses without acknowledgments, and recovers from lost frames witho
     [true],
   );
 });
+
+test('a part that extends beyond its message is invalid', () => {
+  const part = { kind: 'direct', position: 0, size: 3, offset: 2, bytes: Buffer.of(1, 2) } as const;
+  assert.equal(decodeFrame(encodeFrame(instance, part)), undefined);
+});
+
+test('a lane ignores the acknowledgment of data that it has not sent', () => {
+  const lane = new Lane('direct', 0, () => {});
+  lane.send(new Uint8Array(3 << 20));
+  lane.acknowledge(1 << 30);
+  assert.equal(lane.isEmpty, false);
+});
+
+test('a full lane accepts only eight more large messages', () => {
+  const lane = new Lane('direct', 0, () => {});
+  const message = new Uint8Array(3 << 20);
+  const accepted = Array.from({ length: 20 }, () => lane.send(message)).filter(Boolean);
+  assert.equal(accepted.length, 1 + 8);
+});

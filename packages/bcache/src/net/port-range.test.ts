@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { systemClock } from '@dcache/base';
 import { Listener } from './listener.js';
 import { resolveNetwork } from './options.js';
+import { expandRange } from './port-range.js';
 
 test('peers can have a port range, or use the range of listen', () => {
   const { peers } = resolveNetwork({ listen: '[::1]:7-8', peers: ['web-1', '[::2]:1-2', 'b:5'] }, false);
@@ -25,4 +26,8 @@ test('the stream listener does not take a port that is reserved for gossip', asy
     await listener.close();
     assert.notEqual(port % 3, 0);
   }
+});
+
+test('a descending range is rejected instead of being empty', () => {
+  assert.throws(() => expandRange('peers', '127.0.0.1:9-8'), /must be ascending/);
 });
