@@ -62,7 +62,7 @@ export class KeyCalls {
     this.#caller = caller;
     this.#near = near;
     this.#reads = new CallQueue(maxPendingReads, caller.closing);
-    this.#scheduler = new Scheduler(new BatchSender(caller, this.writer), caller.closing);
+    this.#scheduler = new Scheduler(new BatchSender(caller, this.writer), this.writer, caller.closing);
   }
 
   get({ key, name, level, near, isValueOnly }: Get, options: TracedOptions): Promise<EntryView | undefined> {

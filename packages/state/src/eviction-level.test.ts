@@ -12,6 +12,13 @@ import {
 } from '@dcache/protocol/commands';
 import { cut, Machine, set } from '#test/state-machine.js';
 
+/** Raises the level without a `RaiseCommand`. */
+const batchedSetMany: Command = {
+  type: CommandType.transaction,
+  checks: [],
+  writes: [{ type: CommandType.setMany, sets: [{ key: utf8('many'), value: utf8('value'), ttlMs: 0, flags: 0 }] }],
+};
+
 for (const policy of ['sieve', 's3fifo', 'volatile'] as const)
   test(`${policy} evicts the same keys after a restore, before and after the switch of its algorithm`, async () => {
     const running = new Machine();
@@ -28,7 +35,8 @@ for (const policy of ['sieve', 's3fifo', 'volatile'] as const)
         assert.ok(restored.inner.store.extraSmallBytes > 0);
         commands.push({ type: CommandType.raise, level: adaptiveEvictionLevel });
       }
-      if (step === 760) commands.push({ type: CommandType.raise, level: recencyEvictionLevel });
+      if (step === 760)
+        commands.push(policy === 'sieve' ? batchedSetMany : { type: CommandType.raise, level: recencyEvictionLevel });
       if (step > 400 && step % 10 === 0)
         commands.push({ type: CommandType.touch, keys: [], missedBytes: step % 30 === 0 || step > 700 ? -300 : 500 });
       assert.deepEqual(restored.apply(...commands), running.apply(...commands));

@@ -122,6 +122,39 @@ test('a call that is aborted or times out does not fail the other calls of its b
   }
 });
 
+test('a batch is marked as a retry after a lost reply', async (t) => {
+  const flags: unknown[] = [];
+  await using client = await open(t, (call) => {
+    if (call.method !== 'Batch') return call.forward();
+    flags.push(cacheServiceV1.batch.requestDeserialize(call.body.subarray(5)).retry);
+    return flags.length === 1 ? call.loseReply() : call.forward();
+  });
+  assert.deepEqual(await Promise.all(times(3, () => client.increment('retried'))), [1, 2, 3]);
+  assert.deepEqual(flags, [false, true]);
+});
+
+test('while writes are stalled, the reads between them succeed', async (t) => {
+  let isStalled = false;
+  const held: RelayedCall[] = [];
+  await using client = await open(t, (call) => (isStalled && call.method !== 'Get' ? held.push(call) : call.forward()));
+  await client.set('stalled', '0');
+  isStalled = true;
+  const aborting = new AbortController();
+  const lost = codes([client.set('stalled', '1', { signal: aborting.signal })]);
+  await until('the write has been sent', () => held.length === 1);
+  const calls = times(5, (at) =>
+    at % 2 ? client.set('stalled', '2', { timeoutMs: 200 * at }) : client.get('stalled', { timeoutMs: 10_000 }),
+  );
+  const patient = Promise.all([client.increment('stalled', 10), client.getJson('stalled')]);
+  aborting.abort();
+  const outcomes = [...(await lost), ...(await codes(calls))];
+  isStalled = false;
+  for (const call of held.toReversed()) await call.forward();
+  assert.deepEqual(await patient, [10, 10]);
+  assert.deepEqual(outcomes, ['unknown-outcome', 'ok', 'unavailable', 'ok', 'unavailable', 'ok']);
+  assert.equal(held.map(({ method }) => method).join(), 'Set,Delete');
+});
+
 test('the backlog of a busy key has a memory limit, and close rejects it', async (t) => {
   const client = await open(t, (call) => call.method === 'Get' || call.forward());
   const value = Buffer.alloc(64 * 1_048_576);
@@ -162,10 +195,13 @@ test('an oversized or malformed batch is rejected and has no effect', async (t) 
       undefined,
     ),
   );
+  await client.set('wide', 'x'.repeat(100_000));
+  const wide = v1BatchCall('getMany', v1GetManyRequest([Buffer.from('wide')], undefined));
   const cases: [(typeof remove)[], RegExp][] = [
     [[], /at least one call/],
     [times(1_025, () => remove), /1025 calls/],
     [[remove, ...times(4, () => manyKeys)], /4097 keys/],
+    [[remove, ...times(100, () => wide)], /would read \d+ bytes/],
     [[remove, { ...remove, request: { case: undefined } }], /call 1 .* no request/],
     [[remove, v1BatchCall('delete', stamped)], /call 1 .* own session/],
     [[{ ...remove, metadata: ['name'] }], /call 0 .* without a value/],

@@ -153,6 +153,33 @@ test('a cluster of the released version can be upgraded node by node under load,
   }
 });
 
+test('calls on a busy key keep their order on each node of a mixed cluster', { skip: whyNotReleased() }, async (t) => {
+  const [old, current] = [await Node.create('old', []), await Node.create('current', [])];
+  const cluster = new Cluster([old, current]);
+  t.after(() => cluster.destroy());
+  old.bin = (await builtRelease()).server;
+  old.start('--bootstrap');
+  current.start('--join', old.serfAddress);
+  await cluster.formed(2);
+  const counts = Array.from({ length: 10 }, (_, at) => at + 1);
+  for (const leader of [old, current]) {
+    await eventually(`${leader.name} leads`, async () => {
+      await run(process.execPath, [clientBin, '--addr', addressOf(leader), 'transfer-leadership', leader.name]);
+      return (await leader.status()).role === 'leader';
+    });
+    for (const node of cluster.nodes) {
+      await using client = new Client({ address: addressOf(node), discover: false, timeoutMs: 60_000 });
+      const key = `${leader.name}:${node.name}`;
+      // Version 0.10.0 can apply a batch of increments, but a batched setMany must stay out of its log.
+      for (const write of [() => client.increment(key), (n: number) => client.setMany([{ key, value: `${n}` }])]) {
+        const reads = counts.map(async (n) => (await Promise.all([write(n), client.getJson(key)]))[1]);
+        assert.deepEqual(await Promise.all(reads), counts);
+      }
+    }
+    await cluster.converged();
+  }
+});
+
 test('a full cluster of the released version is upgraded under writes, and switches its eviction with the last member', {
   skip: whyNotReleased(),
 }, async (t) => {

@@ -150,7 +150,7 @@ export async function* watchNews(
 }
 
 /**
- * Returns the changes from one server. Rejects with an `AttemptError`, also if the server stopped responding for too long.
+ * Returns the changes from one server. Rejects with an `AttemptError`, also if the server is silent for too long.
  */
 async function* receiveNews(
   link: ServerLink,

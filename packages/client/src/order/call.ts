@@ -25,6 +25,7 @@ export interface QueuedCall {
   readonly bytes: number;
   /** The largest batch that it may join. It shrinks when a server rejects a batch. */
   maxCalls: number;
+  hasAwaitedFences?: boolean;
   resolve(result: unknown): void;
   reject(error: unknown): void;
 }

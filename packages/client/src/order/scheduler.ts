@@ -5,6 +5,7 @@ import { Batch } from './batch.js';
 import type { BatchSender } from './batch-sender.js';
 import type { Call, QueuedCall } from './call.js';
 import { KeyOrder, type Position } from './key-order.js';
+import type { Writer } from './writer.js';
 
 /** An upper bound for the encoding around a key or a header, in bytes. */
 const framingBytes = 48;
@@ -16,6 +17,7 @@ const framingBytes = 48;
 export class Scheduler {
   readonly #order = new KeyOrder((position) => this.#wake(position));
   readonly #sender: BatchSender;
+  readonly #writer: Writer;
   readonly #waiting: WaitingCalls;
   readonly #queue = new Map<Position, QueuedCall>();
   /** Queued calls that are no longer blocked. */
@@ -24,7 +26,8 @@ export class Scheduler {
   readonly #finished: Position[] = [];
   #flushing: NodeJS.Immediate | undefined;
 
-  constructor(sender: BatchSender, closing: AbortSignal) {
+  constructor(sender: BatchSender, writer: Writer, closing: AbortSignal) {
+    this.#writer = writer;
     this.#sender = sender;
     this.#waiting = new WaitingCalls(
       closing,
@@ -73,7 +76,7 @@ export class Scheduler {
     let batch = new Batch(this.#sender.maxBytes);
     for (const position of this.#ready.splice(0)) {
       const queued = this.#queue.get(position);
-      if (!queued) continue;
+      if (!queued || this.#awaitsFences(position, queued)) continue;
       if (!this.#sender.isSupported) queued.maxCalls = 1;
       if (!batch.mayShareWith(queued)) {
         void this.#send(batch);
@@ -83,6 +86,22 @@ export class Scheduler {
     }
     void this.#send(batch);
   };
+
+  /**
+   * After an unknown outcome, writes may be stalled while reads still work. A write therefore stays in the queue until
+   * its fences have finished. If it times out there, nothing was written, and the reads behind it are sent on their own.
+   */
+  #awaitsFences(position: Position, queued: QueuedCall): boolean {
+    const fences = !queued.hasAwaitedFences && this.#writer.startFences(queued.call.names);
+    if (!fences) return false;
+    if (!queued.call.isWrite) {
+      queued.maxCalls = 1;
+      return false;
+    }
+    queued.hasAwaitedFences = true;
+    void fences.then(() => this.#wake(position));
+    return true;
+  }
 
   async #send({ calls }: Batch): Promise<void> {
     for (const position of calls.keys()) this.#waiting.wake(position);
