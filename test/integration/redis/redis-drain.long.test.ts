@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { eventually, freePort } from '@dcache/testing';
 import { Cluster as IoCluster } from 'ioredis';
+import { createCluster } from 'redis';
 import { Cluster } from '../support/harness.js';
 import { RespWire } from '../support/resp-wire.js';
 
@@ -20,7 +21,11 @@ test('a draining leader redirects Cluster clients, except where that would fail 
   const ioredis = new IoCluster([{ host: '127.0.0.1', port }]).on('error', () => {});
   t.after(() => ioredis.disconnect());
   await ioredis.set('foo', '1');
+  const nodeRedis = createCluster({ rootNodes: [{ url: `redis://127.0.0.1:${port}` }] }).on('error', () => {});
+  await nodeRedis.connect();
+  t.after(() => nodeRedis.destroy());
   const watcher = connect();
+  await watcher.send('CLIENT', 'SETINFO', 'LIB-NAME', 'go-redis(,go1.24)');
   await watcher.send('WATCH', 'foo');
   const blocked = connect().send('BLPOP', '{foo}jobs', '0');
 
@@ -42,4 +47,6 @@ test('a draining leader redirects Cluster clients, except where that would fail 
     [null, 4],
     [null, 1],
   ]);
+  assert.deepEqual(await nodeRedis.multi().incr('foo').incr('foo').execAsPipeline(), [5, 6]);
+  assert.deepEqual(await nodeRedis.multi().incr('foo').exec(), [7]);
 });

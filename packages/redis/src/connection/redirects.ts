@@ -36,25 +36,23 @@ export function checkRedirect(command: RespCommand, args: Arguments, client: Res
   if (redirect === undefined || command.group === 'pubsub') return;
   // This node is still listed as a replica, so a client that reads from replicas would come back.
   if (client.readsFromReplica && command.kind === 'read') return;
-  // node-redis follows redirects only outside of transactions.
-  if (client.transaction && client.libraryName.startsWith('node-redis')) return;
   throw moved(slotOf(key), redirect);
 }
 
 function targetOf(client: RespClient): string | undefined {
   const { role, watched, server } = client;
   // On another node, the transaction would run without its WATCH.
-  return server.successor && role === 'cluster' && watched.size === 0 && !isIoredis(client)
+  return server.successor && role === 'cluster' && watched.size === 0 && needsRedirect(client)
     ? server.successor
     : undefined;
 }
 
 /**
- * ioredis moves to the leader by itself when its connection closes, whereas `MOVED` fails its transactions and pipelines
- * that span several slots. Its older versions send no library name, but begin each connection with INFO.
+ * Of the libraries that send their name, only go-redis is known to follow `MOVED` for all requests. In ioredis and
+ * node-redis, it fails transactions and pipelines. Older versions of ioredis send no name, but begin with INFO.
  */
-function isIoredis({ libraryName, hasSentInfo }: RespClient): boolean {
-  return libraryName ? libraryName.startsWith('ioredis') : hasSentInfo;
+function needsRedirect({ libraryName, hasSentInfo }: RespClient): boolean {
+  return libraryName ? libraryName.startsWith('go-redis') : !hasSentInfo;
 }
 
 function moved(slot: number, target: string): RespError {
