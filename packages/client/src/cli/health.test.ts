@@ -102,3 +102,16 @@ test('if only one node can be asked, it must know a leader', () => {
   assert.equal(faultSeenBy({ id: 'a', leader: 'b' }), undefined);
   assert.equal(faultSeenBy({ id: 'a', leader: undefined })?.reason, 'no-leader');
 });
+
+test('under a leader of an earlier version, full disks and a lost majority are still faults', () => {
+  const full = (id: string): View => ({ ...follower(id), isDiskFull: true });
+  const faultTolerance = { toleratedFailures: 0, lostNodes: [] };
+  for (const version of ['0.9.0', '0.10.0']) {
+    const old = { ...leader('a'), version, faultTolerance };
+    assert.equal(faultOf(three, [old, full('b'), follower('c')]), undefined);
+    faulty(faultOf(three, [old, full('b'), full('c')]), /^1 of 3 voters have room/, 'disk-full');
+    faulty(faultOf(three, [old, down('b'), down('c')]), /^1 of 3 voters answer/);
+  }
+  const current = { ...leader('a'), version: '0.11.0', faultTolerance };
+  assert.equal(faultOf(three, [current, full('b'), down('c')]), undefined);
+});

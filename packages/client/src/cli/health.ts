@@ -4,9 +4,15 @@ import { escapeLine } from '../output/format.js';
 /** The roles of nodes that accept writes: the leader of a cluster, and every node with an engine. */
 const takesWrites: ReadonlySet<string> = new Set(['leader', 'engine']);
 
+/** Before version 0.11.0, a leader's assessment covers neither full disks nor lost connections. */
+const partialAssessmentVersions = /^0\.(\d|10)\./;
+
 /** The status of a server, or the reason why it is missing. */
 export type View =
-  | Pick<NodeStatus, 'id' | 'raftId' | 'cluster' | 'role' | 'appliedIndex' | 'servers' | 'faultTolerance'>
+  | (Pick<NodeStatus, 'id' | 'raftId' | 'cluster' | 'role' | 'appliedIndex' | 'servers' | 'faultTolerance'> & {
+      readonly isDiskFull?: boolean;
+      readonly version?: string;
+    })
   | { readonly id: string; readonly error: string };
 type Answer = Exclude<View, { readonly error: string }>;
 
@@ -28,7 +34,8 @@ export function faultOf(
   const answers = views.filter((view): view is Answer => !('error' in view));
   // An isolated leader may not know of its successor yet.
   const [leader] = answers.filter(({ role }) => role === 'leader').sort((a, b) => b.appliedIndex - a.appliedIndex);
-  if (!leader?.faultTolerance) return missingQuorum(servers, answers);
+  if (!leader?.faultTolerance || partialAssessmentVersions.test(leader.version ?? ''))
+    return missingQuorum(servers, answers) ?? missingSpace(servers, answers) ?? outageOf(leader ?? {});
   const outage = outageOf(leader);
   return outage?.code === 'unavailable' ? (missingQuorum(servers, answers) ?? outage) : outage;
 }
@@ -61,6 +68,21 @@ function missingQuorum(
       `${present.length} of ${voters.length} voters answer and none leads; the cluster takes no writes until one is elected`,
     );
   return undefined;
+}
+
+/** Undefined if a majority of the voters reports free disk space. */
+function missingSpace(
+  servers: readonly Pick<ServerInfo, 'id' | 'voteStatus'>[],
+  answers: readonly Answer[],
+): ClusterFault | undefined {
+  const voters = servers.filter(({ voteStatus }) => voteStatus === 'Voter');
+  const strangers = strangersAmong(answers);
+  const { length } = voters.filter(
+    ({ id }) => !strangers.has(id) && answers.some((view) => view.id === id && !view.isDiskFull),
+  );
+  if (length * 2 > voters.length) return undefined;
+  const message = `${length} of ${voters.length} voters have room on their disks, so the cluster rejects writes; free up space or expand the volumes`;
+  return { code: 'disk-full', reason: undefined, message };
 }
 
 function outageOf({ faultTolerance }: Pick<NodeStatus, 'faultTolerance'>): ClusterFault | undefined {

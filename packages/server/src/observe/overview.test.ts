@@ -15,7 +15,7 @@ const names = ['n1', 'n2', 'n3', 'n4'];
 function members(progress: readonly Partial<MemberProgress>[]): readonly OverviewMember[] {
   const servers = names.map((id, raftId) => ({ id, raftId, rpcAddr: '', isLeader: false, voteStatus: 'Voter' }));
   const { members } = overview({
-    status: { id: 'n1', servers } as unknown as ServerStatus,
+    status: { id: 'n1', isDiskFull: false, servers } as unknown as ServerStatus,
     stats: {
       mux: {},
       assessment: () => ({ problems: new Map([[1, 'disk full']]) }),
@@ -36,6 +36,10 @@ test('a leader shows which disks are full, and how far behind each member is', (
     { id: 2, matchIndex: 10, hasRoom: true },
     { id: 3, matchIndex: 0, hasRoom: undefined },
   ]);
+  assert.deepEqual(
+    seen.map(({ isDiskFull }) => isDiskFull),
+    [false, true, false, false],
+  );
   assert.deepEqual(
     seen.map(({ problem }) => problem),
     [undefined, 'disk full', undefined, undefined],

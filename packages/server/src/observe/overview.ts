@@ -17,6 +17,8 @@ export interface OverviewMember {
   readonly gossip: string | undefined;
   /** How many entries the member's log is behind. Known only on the leader. */
   readonly lagEntries: number | undefined;
+  /** Whether the member's disk is too full to extend the log. A follower knows only its own state. */
+  readonly isDiskFull: boolean | undefined;
   /** From the leader's assessment. Undefined for a healthy member. */
   readonly problem: MemberProblem | undefined;
 }
@@ -76,6 +78,7 @@ export function overview(source: OverviewSource): Overview {
       isSelf,
       gossip: source.gossip(id),
       lagEntries: progress && Math.max(0, raft!.status.lastIndex - progress.matchIndex),
+      isDiskFull: isSelf ? status.isDiskFull : progress && progress.hasRoom === false,
       problem: problems?.get(raftId ?? 0),
     };
   };
