@@ -70,3 +70,27 @@ test('requests start although no earlier request has finished, and errors count 
   const result = await new Traffic({ seed: 1, values: 'small', keys: 'hot' }, { get: call, set: call }).run(0.08);
   assert.deepEqual([result.calls, result.failed, result.firstError], [28, 28, 'overloaded']);
 });
+
+test('CPU time is compared only with the concurrent run', async () => {
+  const slower = (nodeCpu: number) => [{ nodeCpu }, { nodeCpu: 1.4 * nodeCpu }] as const;
+  assert.deepEqual(await reported([slower(1_000), slower(2_000)]), ['nodeCpu']);
+});
+
+test('lost events are reported even if the base fails more calls', async () => {
+  assert.deepEqual(await reported([[{ failed: 900 }, { events: 100 }]]), ['events']);
+});
+
+test('each scenario has the nodes and the storage that its fault needs', () => {
+  for (const { name, condition, nodes, storage } of generateScenarios(5)) {
+    if (/leader|follower/.test(condition)) assert.equal(nodes, 3, name);
+    if (/storage/.test(condition)) assert.equal(storage, 'disk', name);
+  }
+});
+
+test('only reads that return a value count as hits', async () => {
+  for (const value of ['value', undefined]) {
+    const api = { get: () => value, set: () => 'OK' };
+    const { hits } = await new Traffic({ seed: 1, values: 'small', keys: 'hot' }, api).run(0.08);
+    assert.equal(hits, value ? 100 : 0);
+  }
+});

@@ -32,3 +32,31 @@ test('the young generation stops growing, unless the operator has set its size',
   assert.ok(semiSpaceMib('') <= 8);
   assert.equal(semiSpaceMib('--max-semi-space-size=16'), 16);
 });
+
+/** Prints whether the heap growth is raised after each of four full collections, and how often the limit was read. */
+const growthProgram = `
+  import { syncBuiltinESMExports } from 'node:module';
+  import v8 from 'node:v8';
+  import { lendBuffer, returnBuffer } from '${import.meta.resolve('@dcache/base')}';
+  import { tuneGarbageCollector } from '${new URL('./garbage-collector.js', import.meta.url)}';
+  let flags = [];
+  let reads = 0;
+  v8.setFlagsFromString = (flag) => flag.includes('heap-growing') && flags.push(flag);
+  syncBuiltinESMExports();
+  tuneGarbageCollector(() => (reads++, 64 * 2 ** 20));
+  const raised = [];
+  for (const bytes of [10_000, 100_000, 100_000, 10_000]) {
+    flags = [];
+    for (let count = 0; count < 500; count++) returnBuffer(lendBuffer(bytes));
+    gc();
+    while (flags.length === 0) await new Promise(setImmediate);
+    raised.push(!flags[0].endsWith('=100'));
+  }
+  process.stdout.write(JSON.stringify({ raised, reads }));`;
+
+test('the heap growth is raised only while large values are transferred', () => {
+  const options = { input: growthProgram, encoding: 'utf8', timeout: 60_000 } as const;
+  const { stdout, stderr } = spawnSync(process.execPath, ['--expose-gc', '--input-type=module'], options);
+  assert.equal(stderr, '');
+  assert.deepEqual(JSON.parse(stdout), { raised: [false, true, true, false], reads: 1 });
+});

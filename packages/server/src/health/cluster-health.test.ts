@@ -102,3 +102,26 @@ test('the assessment of a silent leader expires, unless a large message delays i
   run();
   assert.equal(health.assessment.toleratedFailures, 0);
 });
+
+test('under a leader of version 0.10.0, a follower is stuck only if it does not apply committed entries', () => {
+  const { health, status, run } = member(2);
+  const commit = (): void => {
+    health.receive(1, Buffer.from('070100000000000000020001000000', 'hex'));
+    status.commitIndex++;
+  };
+  run(() => {
+    assert.equal(health.node.whyStuck, undefined);
+    status.appliedIndex = status.commitIndex;
+    commit();
+  });
+  run(commit);
+  assert.match(health.node.whyStuck!, /behind the leader/);
+});
+
+test('a follower is stuck while the leader does not receive its reports', () => {
+  const { health, hear, run } = member(2);
+  run(() => health.receive(1, encodeReport({ heard: [], backup, isStuck: false, assessment, appliedIndex: 0 })));
+  assert.match(health.node.whyStuck!, /does not receive/);
+  run(() => hear(0));
+  assert.equal(health.node.whyStuck, undefined);
+});

@@ -90,3 +90,17 @@ test('if one write does not complete, the state machine still accepts later ones
   assert.equal(leader.opened, 2, 'one more session, for all that came after');
   assert.equal(table.once(hanging, 0, () => ({ type: ReplyType.ok, revision: 7 })).revision, 7, 'nor that one');
 });
+
+test('a write uses the session of its predecessor, and does not overtake writes that wait for a session', async () => {
+  const leader = new FakeLeader();
+  const session = new NodeSession();
+  const stamps = await Promise.all(Array.from({ length: 4_000 }, () => session.begin(leader.open)));
+  const waiting = session.begin(leader.open);
+  session.end(stamps[0]!);
+  assert.equal(session.next(), undefined);
+  const lastOfFirst = await waiting;
+  const firstOfSecond = await session.begin(leader.open);
+  assert.equal(session.next(lastOfFirst), undefined);
+  for (const stamp of stamps) session.end(stamp);
+  assert.deepEqual(session.next(firstOfSecond), { session: 200, sequence: 2, lowestUnanswered: 1, after: 1 });
+});
