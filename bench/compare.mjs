@@ -29,6 +29,8 @@ const { values: options } = parseArgs({
     list: { type: 'boolean' },
   },
 });
+/** The scenarios in which neither version worked, so that a regression could not show. */
+const inconclusive = new Set();
 const bench = new Bench();
 process.on('exit', () => bench.end());
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(2));
@@ -57,6 +59,8 @@ async function compare(scenarios) {
     const command = `npm run bench -- compare ${versions} --seed ${options.seed} --only ${scenario.name}`;
     reports.push(`WORSE: ${regressions.join(', ')}\n  ${command}`);
   }
+  for (const name of inconclusive)
+    console.log(`INCONCLUSIVE: both versions failed most calls or delivered no events in ${name}; try an idle machine`);
   console.log(['', ...reports, `${reports.length} of ${scenarios.length} scenarios are clearly worse`].join('\n'));
   process.exitCode = reports.length > 0 ? 1 : 0;
 }
@@ -74,5 +78,8 @@ async function runPair(scenario, libs) {
   const pair = await Promise.all(sides.map((side) => side.call('measure')));
   await Promise.all(sides.map((side) => side.close()));
   console.log(`  ${formatPair(pair)}`);
+  // Stalled storage fails most calls by design.
+  const isOverloaded = ({ failed, calls }) => failed > calls / 2 && scenario.condition !== 'stalled-storage';
+  if (pair.every((result) => isOverloaded(result) || result.events === 0)) inconclusive.add(scenario.name);
   return pair;
 }

@@ -21,6 +21,7 @@ process.on('exit', () => {
   execFileSync('umount', ['--lazy', bench.folder]);
   bench.end();
 });
+process.on('SIGTERM', () => process.exit(1));
 let deployment;
 let injectFault;
 serveCalls({ prepare, measure });

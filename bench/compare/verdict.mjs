@@ -45,6 +45,7 @@ export async function judge(runPair, tradeOffs) {
       if ((needsEqualWork && hasBaseDoneLess) || !isWorse(base[name], candidate[name], base)) return false;
       const isAlwaysWorse = pairs.every(([one]) => pairs.every(([, other]) => isWorse(one[name], other[name], one)));
       if (!isAlwaysWorse && !name.endsWith('Cpu')) return false;
+      // Like any other difference, an excess over a trade-off's limit must appear in every run.
       const tradeOff = tradeOffs.find(({ measure, allows }) => measure === name && allows(base[name], candidate[name]));
       if (tradeOff) accepted.add(tradeOff);
       return !tradeOff;
