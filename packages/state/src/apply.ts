@@ -1,4 +1,7 @@
-/** The effect of each write on a `Keyspace`. The result depends only on the arguments. Logs of all versions must give the same state. */
+/**
+ * Applies each kind of write to a `Keyspace`. The result depends only on the arguments. A log written by any earlier
+ * version must still produce the same state.
+ */
 
 import { assert } from '@dcache/base';
 import {
@@ -22,7 +25,7 @@ import { okWith } from './ok-with.js';
 import { refused } from './refused.js';
 import { applyUpdate, isOverwrite, type ValueUpdate } from './updates.js';
 
-/** The commands that change keys which they name. */
+/** Commands that write explicitly named keys. */
 export type KeyWrite = SetCommand | DeleteCommand | UpdateCommand | SetManyCommand;
 
 const ok = (revision: number): Reply => ({ type: ReplyType.ok, revision });
@@ -46,13 +49,13 @@ export function applyWrite(keyspace: Keyspace, command: KeyWrite): Reply {
   return updateValue(keyspace, key, update, command.newTtlMs);
 }
 
-/** Whether a condition holds for an entry with this revision. It is 0 for a missing key. */
+/** Whether a condition holds for an entry. Pass revision 0 for a missing key. */
 export function holds({ type, revision: required }: Condition, revision: number): boolean {
   if (type === ConditionType.revision) return revision === required;
   return (revision === 0) === (type === ConditionType.absent);
 }
 
-/** The reply if a condition does not hold. */
+/** Returns the failure reply if the condition does not hold, or undefined if the write may proceed. */
 export function failedCondition(
   { entries }: Keyspace,
   key: Uint8Array,
@@ -67,7 +70,7 @@ export function writtenBy({ value, ttlMs, flags }: EntryWrite, stampMs: number):
   return { value, flags, expiresAtMs: ttlMs === 0 ? 0 : expiresAfter(stampMs, ttlMs) };
 }
 
-/** The name of a change of a value for Redis clients. Undefined for `set`. */
+/** Returns the Redis keyspace event name for a value update, or undefined to use the default name. */
 export function eventOf(update: ValueUpdate): ValueEvent | undefined {
   switch (update.type) {
     case UpdateType.add:
@@ -120,7 +123,7 @@ function updateValue(keyspace: Keyspace, key: Uint8Array, update: ValueUpdate, n
     const isNamed = 'event' in update && update.event !== undefined;
     const isTimed = !isNamed && 'expiry' in update && update.expiry.ms !== 0 && expiresAtMs !== 0;
     keyspace.tell('set', key, ++keyspace.revision, { by: eventOf(update), isTimed });
-    // The entry was not kept.
+    // The expiry time has already passed, so the store did not keep the entry.
     if (hasExpired(expiresAtMs, stampMs)) keyspace.tell('expired', key, keyspace.revision);
     return okWith(keyspace.revision, outcome.said);
   }

@@ -45,7 +45,7 @@ export function changedKeysOf(command: Command): readonly Uint8Array[] | 'all' {
   }
 }
 
-/** An update changes another key if it moves something there. */
+/** Returns the keys that an update changes, including the destination of a move or transfer. */
 function keysOf({ key, update }: KeyUpdate): readonly Uint8Array[] {
   if (update.type === UpdateType.move) return [key, update.to];
   const isTransfer = update.type === UpdateType.items && update.operation.type === ItemsOperationType.transfer;

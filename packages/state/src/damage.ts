@@ -2,7 +2,7 @@ import { fromLatin1, redactKey } from '@dcache/base';
 import { type Command, databaseOf, keyWithoutDatabase, maxLimits } from '@dcache/protocol/commands';
 import type { Damage } from '@dcache/store';
 
-// What an operator must know about data that version 0.2.0 has damaged, or that is lost. The node continues.
+// Non-fatal warnings for operators about lost data, and about data damaged by version 0.2.0.
 
 /** Receives a message for the log of the node. */
 export type WarningListener = (message: string) => void;
@@ -25,14 +25,14 @@ export function lostCollectionMessage(key: Uint8Array): string {
   return `the cache is full and has evicted a collection without a TTL: ${loggedKey(key)}. If it holds queues or other data that must stay, evict only keys with a TTL: CONFIG SET maxmemory-policy volatile-lru. Further cases are only counted, in store_evicted_collections_total`;
 }
 
-/** Names a stored key for the log of the node, without the ids in it. */
+/** Formats a stored key for logging, with any IDs in it redacted. */
 function loggedKey(stored: Uint8Array): string {
   const key = keyWithoutDatabase(stored);
   const size = key.length > maxShownBytes ? ` (${key.length} bytes)` : '';
   return `the key "${redactKey(fromLatin1(key))}"${size} in database ${databaseOf(stored)}`;
 }
 
-/** Names a stored key in ASCII, for a client that may read it. */
+/** Formats a stored key as escaped ASCII. It is not redacted, so show it only to clients that may read the key. */
 export function describeKey(stored: Uint8Array): string {
   const key = keyWithoutDatabase(stored);
   const escaped = (one: string): string => `\\x${one.charCodeAt(0).toString(16).padStart(2, '0')}`;

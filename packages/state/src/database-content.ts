@@ -15,10 +15,10 @@ import type { Change, ChangeKind } from './changes.js';
 import { damageMessage, type WarningListener } from './damage.js';
 import { keepLibraries } from './kept-libraries.js';
 
-/** Maximum number of entries in two databases that are exchanged, because this blocks all nodes. Part of the format. */
+/** Maximum total entries in two swapped databases, because a swap blocks all nodes. Part of the log format. */
 export const maxSwapped = 100_000;
 
-/** The parts of `CacheContent` that changes of whole databases use. */
+/** The parts of `CacheContent` needed to clear or swap databases. */
 interface DatabaseHost {
   readonly store: Store;
   readonly eviction: EvictionPolicy;
@@ -30,16 +30,16 @@ interface DatabaseHost {
 const noKey = new Uint8Array();
 const ok = ({ revision }: DatabaseHost): Reply => ({ type: ReplyType.ok, revision });
 
-/** The number of entries without the libraries of functions. */
+/** Returns the number of entries, excluding the hidden entry for function libraries. */
 export function keyCountOf(store: Store): number {
   return store.stats().entries - Number(store.has(librariesKey));
 }
 
-/** Deletes the entries of a database, or of all databases. The libraries of functions stay. */
+/** Deletes the entries of one database or all databases. Keeps the function libraries. */
 export function clearDatabase(host: DatabaseHost, database?: number): Reply {
   const { store } = host;
   const entries = database === undefined ? 0 : store.countOf(database).entries;
-  // Much faster if there are no other entries.
+  // Clearing the whole store is much faster, and is equivalent if all other databases are empty.
   if (database === undefined || entries === keyCountOf(store)) {
     const libraries = store.get(librariesKey)?.value;
     store.clear();
@@ -67,7 +67,7 @@ export function swapDatabases(host: DatabaseHost, { databases, checksKeys }: Swa
   store.exchange(databases, (stored) => {
     const database = databaseOf(stored) === one ? other : one;
     const key = keyWithoutDatabase(stored);
-    // Without `checksKeys`, a key can get into a third database. The writes after this one in an old log depend on that.
+    // Without `checksKeys`, a key can end up in a third database. Later writes in old logs depend on this behavior.
     return isKeyOf(database, key) ? keyIn(database, key) : key;
   });
   if (invalid) store.deleteDuplicates((damage) => host.onWarning(damageMessage(damage)));

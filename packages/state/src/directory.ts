@@ -23,8 +23,8 @@ export function readIdentity(reader: ByteReader): Identity {
 }
 
 /**
- * Replicated state: the name and address for each Raft id of the cluster. It is part of the snapshot, because the
- * entries that contain them are deleted.
+ * Maps each Raft ID to the node's name and address. This replicated state is saved in snapshots, because compaction
+ * deletes the log entries that it came from.
  */
 export class Directory {
   readonly #identities = new Map<number, Identity>();
@@ -37,7 +37,7 @@ export class Directory {
     return this.#identities.entries();
   }
 
-  /** Stores the identity in a membership change. An empty context changes nothing. */
+  /** Records the identity carried in a membership change's context. Ignores an empty context. */
   learn(id: number, context: Uint8Array): void {
     if (context.length > 0) this.#identities.set(id, readIdentity(new ByteReader(context)));
   }

@@ -6,8 +6,8 @@ import type { Entry, StoredValue } from '@dcache/store';
 export type Find = (key: Uint8Array) => Found | undefined;
 
 /**
- * Like `Find`, without a copy of the value, for fast paths. The result is valid until the next call. `ask` means that only the general
- * path can read the entry: it is a collection, it may have expired, or another thread has it.
+ * A zero-copy `Find` for fast paths. The result is valid until the next call. `ask` means that the caller must use the
+ * general path, because the entry is a collection, may have expired, or must be read by another thread.
  */
 export type FindView = (key: Uint8Array) => StoredValue | 'ask' | undefined;
 
@@ -37,7 +37,7 @@ export function storedOf(found: Found): Stored {
   return { value, flags, expiresAtMs, revision, collection };
 }
 
-/** A path that only knows values gets an error for a collection, and never its stored form. */
+/** A collection entry. Reading `value` throws a type error, so value-only code never sees the internal encoding. */
 class FoundCollection implements Found {
   readonly collection: Collection;
   readonly revision: number;

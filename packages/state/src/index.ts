@@ -10,8 +10,8 @@
  * machine.apply({ data: encodeLogEntry({ stampMs: Date.now(), commands: [set] }) });
  * ```
  *
- * Read next: `state-machine.ts` (entries of the log, sessions, snapshots), `cache-content.ts` (the entries of the cache), `apply.ts` (the
- * effect of each write), and `overlay/overlay.ts` (the same writes before they are in the log).
+ * Read next: `state-machine.ts` (log entries, sessions and snapshots), `cache-content.ts` (cache entries), `apply.ts`
+ * (the effect of each write), and `overlay/overlay.ts` (the same writes before they enter the log).
  */
 export { holds } from './apply.js';
 export { CacheContent, type ContentCommand, renewedBy } from './cache-content.js';

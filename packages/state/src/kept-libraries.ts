@@ -2,8 +2,8 @@ import { CommandType, ConditionType, ifAbsent, librariesKey, type TransactionCom
 import type { Store } from '@dcache/store';
 
 /**
- * Writes the libraries of functions again. Clients do not expect to lose functions, so they are stored even if they are larger
- * than the whole cache, because its limit was lowered.
+ * Restores the function libraries after an eviction or a clear. Clients do not expect to lose functions, so this
+ * succeeds even if the memory limit has been lowered below their size.
  */
 export function keepLibraries(store: Store, value: Uint8Array, revision: number): void {
   if (store.set(librariesKey, value, { revision }) === 'stored') return;
@@ -13,7 +13,7 @@ export function keepLibraries(store: Store, value: Uint8Array, revision: number)
   store.setMaxBytes(maxBytes, 0);
 }
 
-/** Whether the libraries alone exceed the limit. Then each eviction would take them, so the store has no room for keys. */
+/** Whether the function libraries alone exceed the memory limit, which leaves no room for keys. */
 export function isFilledByLibraries(store: Store): boolean {
   const bytes = store.sizeOf(librariesKey);
   return bytes > 0 && bytes > store.stats().maxBytes;
@@ -24,7 +24,7 @@ export function librariesIn(store: Store): Uint8Array | undefined {
   return store.withoutTouches(() => store.get(librariesKey)?.value);
 }
 
-/** Replaces the value of `librariesKey`, if it still has this revision. Undefined means that it was absent. */
+/** Builds a compare-and-set transaction for `librariesKey`. An undefined `revision` requires the key to be absent. */
 export function replaceLibraries(value: Uint8Array, revision: number | undefined): TransactionCommand {
   // Without the condition, the write could undo a FUNCTION LOAD or a CONFIG SET of another client.
   const condition = revision === undefined ? ifAbsent : { type: ConditionType.revision, revision };

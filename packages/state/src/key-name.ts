@@ -1,6 +1,6 @@
 import { fromLatin1 } from '@dcache/base';
 
-/** A key or another text as a string with one character for each byte, for use in a Map. */
+/** Converts bytes to a Latin-1 string for use as a `Map` key. */
 export function nameOf(key: Uint8Array): string {
   return fromLatin1(key);
 }

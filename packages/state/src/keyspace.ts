@@ -5,8 +5,8 @@ import type { Change, ChangeKind } from './changes.js';
 import type { Prepared } from './collections/items.js';
 
 /**
- * What `applyWrite` reads and changes. There are two implementations: `CacheContent` has the entries of the store, and `Overlay` those of a
- * script or transaction that is not in the log yet.
+ * The state that `applyWrite` operates on. `CacheContent` implements it for the store, and `Overlay` for a script or
+ * transaction that is not in the log yet.
  */
 export interface Keyspace {
   readonly entries: EntryTable;
@@ -27,7 +27,7 @@ export interface Keyspace {
 /** The methods of the store that create collections without a key. */
 export type Drafts = Pick<Store, 'newDraft' | 'combining' | 'parting'>;
 
-/** The methods of the store that ignore its limit. */
+/** The store methods that do not enforce the memory limit. */
 export interface EntryTable
   extends Drafts,
     Pick<Store, 'delete' | 'expire' | 'edit' | 'assign' | 'discard' | 'move' | 'copy'> {
@@ -35,16 +35,19 @@ export interface EntryTable
   borrow(key: Uint8Array): Omit<Entry, 'valueBytes'> | undefined;
 }
 
-/** Evicts entries before a write. Each method returns the reply if the write does not fit. It can evict the entries of the write. */
+/**
+ * Makes room for a write by evicting entries, possibly including those that the write uses. The `for…` methods return
+ * an error reply if the write does not fit.
+ */
 export interface Room {
   /** `timed` is the result of `timedFields`, if it is known. */
   forItems(key: Uint8Array, update: ItemsUpdate, timed?: readonly Uint8Array[]): Reply | undefined;
-  /** For a collection that replaces the entry of a key. */
+  /** Makes room for a collection that replaces the key's entry. */
   forCollection(key: Uint8Array, collection: Collection): Reply | undefined;
   forMove(key: Uint8Array, to: Uint8Array, keeps: boolean): Reply | undefined;
-  /** The index of the first entry that would not fit into an empty cache with those before it, or -1. */
+  /** Returns the index of the first entry at which the cumulative size would overflow an empty cache, or -1. */
   firstTooLarge(sets: readonly EntryWrite[]): number;
-  /** Afterwards `put` stores each of the entries. */
+  /** Checks that all entries fit. On success, `put` is guaranteed to store each of them. */
   forAll(sets: readonly EntryWrite[]): Reply | undefined;
 }
 

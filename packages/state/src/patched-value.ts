@@ -1,9 +1,9 @@
 import { LargeValue, valueLength, type WithValue } from '@dcache/base';
 
-/** A script can change one value many times. After this number, a copy is cheaper than the patches. */
+/** Limits the chain of patches that a script can build on one value. Beyond this, copying is cheaper. */
 const maxPatches = 256;
 
-/** A large value with `bytes` at the position `at`, and zeros in a gap. The store applies only this change. */
+/** A large value with `bytes` written at offset `at`, zero-padded if needed. The store applies only the patch. */
 export class PatchedValue extends LargeValue {
   readonly at: number;
   readonly bytes: Uint8Array;

@@ -2,10 +2,10 @@ import { eagerBytes, hostLimits } from '@dcache/base';
 import { DcacheError, type Found } from '@dcache/protocol/commands';
 import type { Find } from './found.js';
 
-/** Limit for the values that one request reads, in bytes. The largest value is readable on any host. */
+/** Maximum total size of the values that one request reads. On every host, it allows the largest possible value. */
 export const maxReadBytes: number = hostLimits().request.readBytes;
 
-/** Limits the values that a request for many keys reads. Otherwise a few requests could use all memory of the node. */
+/** Wraps `find` to throw after reading `maxBytes`, so that multi-key requests cannot exhaust the node's memory. */
 export function limited(find: Find, maxBytes: number = maxReadBytes): Find {
   let bytes = 0;
   return (key): Found | undefined => {

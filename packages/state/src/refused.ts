@@ -1,7 +1,7 @@
 import { type Reply, ReplyType } from '@dcache/protocol/commands';
 import type { SetResult } from '@dcache/store';
 
-/** The reply to a write that the store has refused. */
+/** Converts a failed store result to a reply. */
 export function refused(result: Exclude<SetResult, 'stored'>): Reply {
   return { type: result === 'full' ? ReplyType.full : ReplyType.tooLarge, revision: 0 };
 }

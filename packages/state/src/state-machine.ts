@@ -37,9 +37,9 @@ import { SessionTable } from './sessions/session-table.js';
 import { readSnapshotStream, writeSnapshotStream } from './snapshot-stream.js';
 
 /**
- * Format 2 added the idempotency keys, and format 3 the level. Format 3 is written only after the log has used a
- * feature that needs it. So nodes of earlier versions can read snapshots during an upgrade. From `missesLevel` on, the size
- * of the small queue follows the level.
+ * Format 2 adds idempotency keys, and format 3 adds the feature level. Format 3 is written only once the log uses a
+ * feature that needs it, so that older nodes can read snapshots during an upgrade. Starting at `missesLevel`, the small
+ * queue's size is stored after the level.
  */
 const snapshotFormat = 3;
 
@@ -82,7 +82,7 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     this.#onBounds = onBounds;
   }
 
-  /** Do not keep it: a snapshot or `configure` can replace it. */
+  /** The current store. Do not retain the reference, because a snapshot or `configure` can replace it. */
   get store(): Store {
     return this.#content.store;
   }
@@ -96,7 +96,7 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     return this.#content.preparations;
   }
 
-  /** Call it periodically. Frees memory that is no longer needed. Does not change the replicated state. Returns as `Store.tidy`. */
+  /** Call periodically to free unused memory. Does not change replicated state. Returns whether more work remains. */
   tidy(): boolean {
     const hasMore = this.store.tidy();
     this.preparations.tidy();
@@ -116,28 +116,29 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     return this.#content.revision;
   }
 
-  /** Lets a new state that is not replicated continue the revisions of the one that it replaces. */
+  /** Continues the revision numbers of a state that this one replaces. Only for unreplicated state. */
   continueAfter(revision: number): void {
     this.#content.revision = revision;
   }
 
-  /** Lowers the log time of a state that is not replicated. With `keepsTtls`, keys keep their remaining time instead of their expiry time. */
+  /**
+   * Moves log time backwards. Only for unreplicated state. With `keepsTtls`, keys keep their remaining TTL instead of
+   * their absolute expiry time.
+   */
   setTimeBack(stampMs: number, keepsTtls: boolean): void {
     this.store.setTimeBack(stampMs, keepsTtls ? this.stampMs - stampMs : 0);
     this.#content.stampMs = stampMs;
-    // Both tables expire in the order of their times, so an entry of the future would keep all later ones.
+    // Both tables expire oldest first, so an entry with a future timestamp would block the expiry of later entries.
     this.#sessions = new SessionTable();
     this.#idempotency = new IdempotencyTable();
   }
 
-  /**
-   * The index of the last entry that is in the state, as in `Change.index`. Internal entries of Raft do not count.
-   */
+  /** The `Change.index` of the last applied entry, ignoring Raft's internal entries. */
   get appliedIndex(): number {
     return this.#content.index;
   }
 
-  /** What is added to a log index to get that of a change or a position of a watch. */
+  /** The offset from a log index to the corresponding change index or watch position. */
   get indexBase(): number {
     return this.#content.indexBase;
   }
@@ -174,8 +175,8 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
   }
 
   /**
-   * Called with the content of each receipt that is applied. Undefined means that some may be missing: after a snapshot,
-   * or if a write of the transaction was refused. The listener must not call this object.
+   * Called with the content of each receipt that is applied. Undefined means that some may be missing: after a
+   * snapshot, or if a write of the transaction was refused. The listener must not call this object.
    */
   set onReceipt(listener: (content: Uint8Array | undefined) => void) {
     this.#onReceipt = listener;
@@ -187,7 +188,7 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     this.#content.observerOf = find;
   }
 
-  /** Called if an entry of the log or a snapshot is damaged, but can be used, and for the first lost collection. */
+  /** Called for recoverable damage in a log entry or snapshot, and when a collection without a TTL is first evicted. */
   set onWarning(listener: WarningListener) {
     this.#content.onWarning = listener;
   }
@@ -204,7 +205,7 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     const replies = new Array<Reply>(commands.length);
     for (let i = 0; i < commands.length; i++) replies[i] = this.#applyOne(commands[i]!);
     if (replies.some(isFull)) this.refusals++;
-    // A short command, such as APPEND, can write a large value.
+    // Cap at the log entry's size, because a short command such as APPEND can write a large value.
     this.bulkBytes += Math.min(data.length, this.#content.room.takeBulkBytes());
     return replies;
   }
@@ -304,7 +305,7 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     this.#onReceipt(undefined);
   }
 
-  /** Equal on nodes that have applied the same entries. It covers the whole replicated state. */
+  /** Hashes the whole replicated state. Nodes that have applied the same entries return the same hash. */
   stateHash(): string {
     const rest = new ByteWriter();
     rest.u64(this.#content.revision).u64(this.#content.stampMs);
@@ -315,7 +316,7 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     return `${this.store.stateHash()}-${fnv1a(rest.finish()).toString(16).padStart(8, '0')}`;
   }
 
-  /** Writes the level, and the state that exists only from some level on. */
+  /** Writes the feature level and the fields that depend on it. */
   #writeLevel(writer: ByteWriter): void {
     const { level } = this.#content;
     if (level > 1) writer.u8(level);
@@ -371,7 +372,7 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
   }
 }
 
-/** FNV-1a with 32 bits. It detects differences, but not manipulation. */
+/** 32-bit FNV-1a. Detects accidental differences, but not tampering. */
 function fnv1a(bytes: Uint8Array): number {
   let hash = 0x811c9dc5;
   for (let i = 0; i < bytes.length; i++) hash = Math.imul(hash ^ bytes[i]!, 0x01000193);

@@ -19,15 +19,15 @@ import { PatchedValue } from './patched-value.js';
 import { refused } from './refused.js';
 
 /**
- * Maximum number of entries that one log entry expires, or evicts after a limit was lowered. This takes a few
- * milliseconds. Reads do not see the remaining expired entries, and later log entries remove them. This number is part
- * of the format: with another one, the states of nodes would differ.
+ * Maximum number of keys that one log entry expires, or evicts after the limit is lowered. This takes a few
+ * milliseconds. Remaining expired keys are hidden from reads and removed by later log entries. The number is part of
+ * the log format: changing it would make replicas diverge.
  */
 export const workBudget = 2_000;
 
-/** From this size, applying a value takes little more than copying it. */
+/** Values of at least this size count as bulk data: applying them costs little more than copying them. */
 const bulkValueBytes = 4_096;
-/** The same for an item of a collection. It is higher, so that the payloads of ordinary jobs do not count. */
+/** The bulk threshold for collection items. It is higher, to exclude ordinary job payloads. */
 const bulkItemBytes = 16_384;
 
 /** The parts of `CacheContent` that decide whether a write fits. */
@@ -40,12 +40,12 @@ interface RoomHost {
 const full: Reply = { type: ReplyType.full, revision: 0, count: 0 };
 
 /**
- * Keeps the store within its limit. Without eviction, expired entries are removed before the cache counts as full, because readers no
- * longer see them.
+ * Keeps the store within its limit. Without eviction, expired entries are removed before the cache counts as full,
+ * because readers no longer see them.
  */
 export class StoreRoom implements Room {
   readonly #host: RoomHost;
-  /** `isFilledByLibraries` at the start of the log entry. It saves each write a search. */
+  /** Caches `isFilledByLibraries` at the start of the log entry, which saves a lookup on each write. */
   wasFilled = false;
   #bulkBytes = 0;
 
@@ -88,14 +88,14 @@ export class StoreRoom implements Room {
     return bytes === 0 ? undefined : this.#make(bytes);
   }
 
-  /** The entry that is replaced gives its own room. */
+  /** The replaced entry's memory counts as available. */
   forCollection(key: Uint8Array, collection: Collection): Reply | undefined {
     const { store } = this.#host;
     const bytes = store.growthOfNew(key, collection);
     if (bytes > store.stats().maxBytes) return refused('too-large');
     const oldBytes = store.sizeOf(key);
     const refusal = this.#make(Math.max(0, bytes - oldBytes));
-    // The old entry may have been evicted, and its room used.
+    // If the old entry was evicted, its memory was counted twice, so make room for the full size.
     return !refusal && oldBytes > 0 && !store.has(key) ? this.#make(bytes) : refusal;
   }
 
@@ -184,5 +184,5 @@ function addedBy(store: Store, key: Uint8Array, operation: ItemsOperation): read
   }
 }
 
-/** Stands for a decimal integer of 64 bits, which has at most this length. */
+/** A placeholder with the maximum length of a 64-bit decimal integer. */
 const longest = new Uint8Array(20);

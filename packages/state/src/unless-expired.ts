@@ -4,8 +4,8 @@ import { hasExpired, type Store } from '@dcache/store';
 import { type FindView, foundOf, storedOf } from './found.js';
 
 /**
- * An entry, or undefined if it has expired by the clock of this node, which can be before the log removes it. A hash with such fields
- * becomes another object without them. `toleratedMs` is the time for which both are still returned.
+ * Hides data that has expired by this node's clock but that the log has not removed yet. Returns undefined for an
+ * expired entry, and a filtered view for a hash with expired fields. `toleratedMs` is a grace period for both.
  */
 export function unlessExpired<Entry extends Pick<Found, 'expiresAtMs' | 'collection'>>(
   found: Entry | undefined,
@@ -24,7 +24,7 @@ export function unlessExpired<Entry extends Pick<Found, 'expiresAtMs' | 'collect
     : (foundOf({ ...storedOf(found as Entry & Found), collection }) as Entry & Found);
 }
 
-/** The view of a key for a fast path. With `nowMs`, an entry that has expired by the clock of this node is missing. */
+/** Implements `FindView` for a store. With `nowMs`, entries expired by this node's clock are treated as missing. */
 export function viewIn(
   store: Pick<Store, 'view' | 'noteMiss'>,
   key: Uint8Array,

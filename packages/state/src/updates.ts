@@ -44,7 +44,10 @@ export function isOverwrite(update: ValueUpdate): boolean {
   return update.type === UpdateType.replace && update.event !== undefined && update.expiry.type !== ExpiryType.keep;
 }
 
-/** A pure function, so all replicas get the same result. A new entry expires at `newExpiresAtMs`, unless the update has an expiry. */
+/**
+ * Computes an update's outcome. It is pure, so all replicas get the same result. A new entry expires at
+ * `newExpiresAtMs` unless the update specifies an expiry.
+ */
 export function applyUpdate(
   entry: Entry | undefined,
   update: ValueUpdate,
@@ -87,7 +90,7 @@ function writeAt(
   newExpiresAtMs: number,
 ): Outcome {
   const oldLength = bareLength(entry);
-  // Writing nothing does not change an entry. Only an append creates one.
+  // An empty write changes nothing, except that an append creates a missing entry.
   if (bytes.length === 0 && (entry || type === UpdateType.setRange))
     return { refusal: { type: ReplyType.ok, revision: entry?.revision ?? 0, count: oldLength } };
   const length = Math.max(oldLength, offset + bytes.length);

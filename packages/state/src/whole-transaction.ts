@@ -20,10 +20,10 @@ interface TransactionHost {
 const full: Reply = { type: ReplyType.full, revision: 0 };
 
 /**
- * Applies all writes of a script or transaction in a cache that can be full, or none: if it was applied in part, the data of a
- * queue could be broken. As in Redis, only its first change can be refused because the cache is full. The others may exceed the
- * limit, and then nothing grows until there is room again. If the transaction is refused, each write has this reply. Other errors,
- * such as a wrong type, concern one write.
+ * Applies all or none of a transaction's writes in a cache that can become full, because a partial transaction could
+ * corrupt a job queue. As in Redis, only the first change can be rejected for lack of memory, and then every write gets
+ * that reply. Later changes may exceed the limit, which blocks further growth until there is room again. Other errors,
+ * such as a wrong type, affect only their own write.
  */
 export function applyWhole(
   host: TransactionHost,

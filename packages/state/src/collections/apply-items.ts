@@ -36,7 +36,7 @@ const wrongType: Reply = { type: ReplyType.wrongType, revision: 0 };
 export function updateItems(keyspace: Keyspace, key: Uint8Array, update: ItemsUpdate): Reply {
   const { entries } = keyspace;
   const { collection, operation, replaces } = update;
-  // As in Redis, the types count only if there is something to move.
+  // As in Redis, a missing source takes precedence over type errors.
   if (operation.type === ItemsOperationType.transfer && !entries.peekMeta(key)) return notFound;
   if (!replaces && hasOtherType(entries, key, collection)) return wrongType;
   if (operation.type === ItemsOperationType.transfer && hasOtherType(entries, operation.to, collection))
@@ -45,7 +45,7 @@ export function updateItems(keyspace: Keyspace, key: Uint8Array, update: ItemsUp
   const prepared = keyspace.prepared(key, update);
   const revision = prepared && entries.peekMeta(key)?.revision;
   const refusal = keyspace.room?.forItems(key, update, prepared?.timed);
-  // To make room, the store can have evicted the collection.
+  // Making room may have evicted the collection, which invalidates the prepared result.
   const isUsable = prepared && !refusal && entries.peekMeta(key)?.revision === revision;
   if (prepared?.collection && !isUsable) entries.discard(prepared.collection);
   if (refusal) return refusal;
@@ -113,7 +113,7 @@ function expiresAt({ stampMs }: Keyspace, { newTtlMs }: ItemsUpdate): number {
   return newTtlMs === undefined ? 0 : expiresAfter(stampMs, newTtlMs);
 }
 
-/** Changes the collection of a key. `writes` is the number of revisions that the whole update has used then. */
+/** Edits a key's collection. `writes` is the revision offset: 2 for the destination of a transfer, otherwise 1. */
 function edit(
   keyspace: Keyspace,
   key: Uint8Array,
@@ -138,7 +138,7 @@ function transfer(keyspace: Keyspace, key: Uint8Array, update: ItemsUpdate, oper
   );
 }
 
-/** Gives an entry another key, or copies it. */
+/** Renames, moves or copies an entry. */
 export function moveEntry(keyspace: Keyspace, key: Uint8Array, { to, isCareful, keeps }: MoveUpdate): Reply {
   const { entries } = keyspace;
   const target = entries.peekMeta(to);
@@ -160,7 +160,7 @@ export function moveEntry(keyspace: Keyspace, key: Uint8Array, { to, isCareful, 
   return { type: ReplyType.ok, revision: keyspace.revision };
 }
 
-/** Reports a change, in the order of Redis: an element is in its new list before it leaves the old one. */
+/** Reports an update's events in Redis's order. For a list move, the push comes before the pop. */
 function tellChanged(
   keyspace: Keyspace,
   key: Uint8Array,

@@ -1,12 +1,12 @@
 import { ByteReader, type Collection, CollectionType, fromUtf8, type Item, utf8, visibleRanks } from '@dcache/base';
 import { DcacheError, type Found, typedValue } from '@dcache/protocol/commands';
 
-/** Limit for the logical size of a collection that is returned as one value, in bytes. Its JSON takes about ten milliseconds. */
+/** Maximum logical size of a collection returned as one value. Encoding this much JSON takes about 10 ms. */
 export const maxJsonBytes = 1_048_576;
 
 /**
- * Converts a collection to a JSON value, for protocols that only have values. Copies a large value, with `lendBuffer`. Must run in
- * the turn in which the entry was found, because both are valid until the store changes.
+ * Returns an entry as a plain value, for protocols without collections. A collection becomes JSON, and a large value is
+ * copied with `lendBuffer`. Call in the same turn as the lookup, because both are valid only until the store changes.
  */
 export function asValue(found: Found | undefined): Found | undefined {
   const collection = found?.collection;
@@ -46,7 +46,7 @@ function itemText({ member, value, score }: Item, type: CollectionType): string 
   }
 }
 
-/** The member of an entry is one byte and the two halves of its id. Its value has fields and values in turns. */
+/** Formats a stream entry. `member` is one byte followed by the two ID halves; `value` alternates fields and values. */
 function entryText(member: Uint8Array, value: Uint8Array): string {
   const id = new DataView(member.buffer, member.byteOffset + 1, 16);
   const fields: string[] = [];

@@ -15,7 +15,7 @@ export function isDerivation(operation: ItemsOperation): operation is Derivation
   return type === ItemsOperationType.combine || type === ItemsOperationType.select || type === ItemsOperationType.sort;
 }
 
-/** Returns the collection of a key, undefined if the key is missing, or null if it has a value. */
+/** Returns a key's collection, undefined if the key is missing, or null if it holds a plain value. */
 type Read = (key: Uint8Array) => Collection | undefined | null;
 
 /** Elements that are added to a list in one step. */
@@ -24,7 +24,7 @@ const stepItems = 200;
 const wrongType: Refusal = { refusal: { type: ReplyType.wrongType, revision: 0 } };
 const notNumber: Refusal = { refusal: { type: ReplyType.notInteger, revision: 0, count: 3 } };
 
-/** Creates a collection that belongs to no key yet: see `Store.combining`. */
+/** Combines, selects from or sorts collections. The result is not yet assigned to a key (see `Store.combining`). */
 export function* derivingItems(
   store: Pick<Store, 'combining' | 'parting' | 'newDraft'>,
   type: CollectionType,
@@ -57,7 +57,7 @@ function* listOf(store: Pick<Store, 'newDraft'>, elements: readonly Uint8Array[]
   return list;
 }
 
-/** The ranks that a selection counts from: in reverse order, ranks count from the end. */
+/** Returns the half-open rank range of a selection. With `isReverse`, the requested ranks count from the end. */
 export function selectedRanks(
   collection: Collection,
   { range, isReverse }: Pick<Extract<Derivation, { readonly range: unknown }>, 'range' | 'isReverse'>,
@@ -66,7 +66,7 @@ export function selectedRanks(
   return isReverse && range.by === 'rank' ? [collection.size - to, collection.size - from] : [from, to];
 }
 
-/** The ranks of the part of a range from `offset` on, with at most `most` items. A negative number means all. */
+/** Applies an offset and a limit (`most`) to a rank range. A negative limit means no limit. */
 export function partOf(
   [from, to]: readonly [number, number],
   { offset, most, isReverse }: { readonly offset: number; readonly most: number; readonly isReverse: boolean },

@@ -23,7 +23,7 @@ export function timesFields(operation: ItemsOperation): operation is FieldsOpera
   return operation.type === ItemsOperationType.expire || operation.type === ItemsOperationType.putTimed;
 }
 
-/** `event` is that of the update. The result depends only on the arguments. */
+/** Applies a field expiry operation deterministically, in steps. `event` is the enclosing update's event name. */
 export function* applyingFields(
   draft: CollectionDraft,
   operation: FieldsOperation,
@@ -37,19 +37,19 @@ export function* applyingFields(
   return { isChanged: isSet && operation.items.length > 0, said: { count: Number(isSet) }, events };
 }
 
-/** The name of what an operation does with the times, as in Redis. */
+/** Returns the Redis event name for an operation's effect on field expiry times. */
 export function effectOf({ expiry }: FieldsOperation, stampMs: number): 'hexpire' | 'hpersist' | 'hdel' {
   if (!expiry) return 'hexpire';
   const atMs = expiresAt(expiry, 0, stampMs);
   return atMs === 0 ? 'hpersist' : hasExpired(atMs, stampMs) ? 'hdel' : 'hexpire';
 }
 
-/** The TTL that an update gives to fields. Undefined unless it counts from the stamp of the log entry. */
+/** Returns the relative TTL that an update sets on hash fields, or undefined if it sets none. */
 export function fieldTtlMs({ operation }: ItemsUpdate): number | undefined {
   return timesFields(operation) && operation.expiry?.type === ExpiryType.after ? operation.expiry.ms : undefined;
 }
 
-/** The same update with a TTL that counts from `stampMs`, although the log applies it later. */
+/** Converts a relative field TTL to an absolute time from `stampMs`, so that applying it later does not extend it. */
 export function withFixedTime(update: ItemsUpdate, stampMs: number): ItemsUpdate {
   const ttlMs = fieldTtlMs(update);
   if (ttlMs === undefined) return update;
@@ -104,7 +104,7 @@ function* expire(draft: CollectionDraft, operation: Expire, stampMs: number): St
   };
 }
 
-/** The encoded items of the fields that exist, each once. */
+/** Encodes the requested fields, skipping missing fields and duplicates. */
 function* reading(hash: Collection, fields: readonly Uint8Array[]): Steps<Uint8Array> {
   const writer = new ByteWriter(64);
   const seen = new TextSet();
@@ -117,7 +117,7 @@ function* reading(hash: Collection, fields: readonly Uint8Array[]): Steps<Uint8A
   return writer.copy();
 }
 
-/** Returns whether the rules hold. */
+/** Writes fields with their expiry times. Returns false and writes nothing if any field violates `rules`. */
 function* putTimed(draft: CollectionDraft, { items, rules, expiry }: PutTimed, stampMs: number): Steps<boolean> {
   let holds = true;
   if (rules !== 0)
@@ -132,7 +132,7 @@ function* putTimed(draft: CollectionDraft, { items, rules, expiry }: PutTimed, s
   return true;
 }
 
-/** Returns false if the time has passed. Then the field is deleted. */
+/** Sets a field's expiry time. If that time has passed, deletes the field and returns false. */
 function setTime(draft: CollectionDraft, member: Uint8Array, atMs: number, stampMs: number): boolean {
   if (hasExpired(atMs, stampMs)) return !draft.remove(member);
   draft.expire(member, atMs);

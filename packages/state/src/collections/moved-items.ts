@@ -3,11 +3,11 @@ import { ItemsOperationType, type ItemsUpdate } from '@dcache/protocol/commands'
 import type { Store } from '@dcache/store';
 import { ranksOf } from './items.js';
 
-/** The leader prepares updates that move more items. This number takes a few milliseconds. */
+/** The leader prepares updates that move more items than this. Moving this many takes a few milliseconds. */
 export const fewItems = 4_000;
-/** Items that an update names count from this number on, because its preparation puts them into the log a second time. */
+/** The threshold for items passed as arguments. It is higher because preparing writes them to the log twice. */
 const manyNamed = 25_000;
-/** The same for the elements of a list, which need no search. */
+/** Like `manyNamed`, for list elements, which are cheaper because they need no lookup. */
 const manyElements = 200_000;
 /** Moving an item costs as much as comparing this number of elements. */
 const comparisonsPerMove = 16;
@@ -17,8 +17,8 @@ const movesPerSorted = 4;
 const named = ({ length }: readonly unknown[], min: number): number => (length < min ? 0 : length);
 
 /**
- * Estimates how many items an update of collections moves. Returns 0 if the operation alone shows that there are at most
- * `few`. This is the case for almost all updates, and needs no access to the collection.
+ * Estimates the cost of a collection update, in items moved. Returns 0 without reading the collection if the operation
+ * itself limits the cost to `few`, as almost all updates do.
  */
 export function movedItems(
   store: Pick<Store, 'get' | 'peekMeta'>,

@@ -20,10 +20,10 @@ import { derivingItems, isDerivation } from './derived-items.js';
 import { applyingFields, nextEffectMs, timedFields, timesFields } from './fields.js';
 import { applyingItems, isGradual, type Prepared } from './items.js';
 
-/** Maximum number of preparations. A further one replaces the oldest result. */
+/** Maximum number of preparations. At the limit, a new preparation replaces the oldest finished one. */
 const maxPrepared = 8;
 
-/** A result that no update has used is deleted after so many calls of `tidy`. */
+/** An unused result is discarded after this many calls to `tidy`. */
 const maxTidied = 300;
 
 /** The result of one update, computed from the collections as they were at the first step. */
@@ -32,7 +32,7 @@ class Preparation {
   /** The encoded command. */
   readonly name: Uint8Array;
   readonly #store: Store;
-  /** The keys that were read, and their revisions then. */
+  /** The keys that were read, with their revisions at that time. */
   readonly #seen: (readonly [key: Uint8Array, revision: number | undefined])[] = [];
   readonly #kept: KeptCollection[] = [];
   readonly #steps: Steps<Prepared | undefined>;
@@ -41,7 +41,7 @@ class Preparation {
   /** From this log time on, the result is outdated, because a field has expired. */
   #endMs = Number.POSITIVE_INFINITY;
   #result: Prepared | undefined;
-  /** `isCurrent` needs the first step. */
+  /** Whether the first step has run. `isCurrent` is meaningful only after that. */
   hasBegun = false;
   isDone = false;
   isUseless = false;
@@ -61,7 +61,7 @@ class Preparation {
       const { done, value } = this.#steps.next();
       if (done) this.#end(value);
     } catch {
-      // The update itself finds the same fault, and then the message names its log entry.
+      // Applying the update will hit the same error, and will report it with its log entry.
       this.#end(undefined);
     }
   }
@@ -108,7 +108,7 @@ class Preparation {
     if (source?.expiring) this.#endMs = source.firstExpiryMs;
     if (!timesFields(operation)) return { collection, outcome: yield* applyingItems(collection, operation) };
     this.#endMs = Math.min(this.#endMs, nextEffectMs(operation, stampMs));
-    // `Room.forItems` asks the entry before it is replaced.
+    // `Room.forItems` inspects the old entry, so a replacing update cannot precompute this from the new one.
     const timed = replaces ? undefined : yield* timedFields(collection, operation, stampMs);
     return { collection, timed, outcome: yield* applyingFields(collection, operation, update.event, stampMs) };
   }
@@ -124,18 +124,18 @@ class Preparation {
 }
 
 /**
- * The results of updates that visit many items, computed in steps before the updates are in the log. An update uses such a
- * result only if the collections have not changed since. So it has the same effect with and without it, and nodes need not
- * agree about how much is prepared.
+ * Precomputes expensive collection updates in steps, before they reach the log. An update uses a prepared result only
+ * if its collections have not changed since. The effect is therefore the same either way, and nodes need not agree on
+ * what is prepared.
  */
 export class Preparations {
   readonly #all: Preparation[] = [];
-  /** Called when there is something to do. */
+  /** Called when a preparation is added, so that the owner can start calling `step`. */
   onBegin: () => void = () => {};
 
   begin(store: Store, key: Uint8Array, update: ItemsUpdate, stampMs: number): void {
     if (this.#all.length >= maxPrepared) {
-      // An update that is refused, for example because of its type, leaves its result here.
+      // Rejected updates, such as those with a wrong type, leave unused results behind.
       const oldest = this.#all.find(({ isDone }) => isDone);
       if (!oldest) return;
       this.#drop(oldest);
@@ -153,7 +153,7 @@ export class Preparations {
     return true;
   }
 
-  /** The result of an update that is applied now. Undefined if there is none, or if it is outdated. */
+  /** Finishes and removes an update's preparation. Returns its result, or undefined if it is missing or stale. */
   take(store: Store, key: Uint8Array, update: ItemsUpdate, stampMs: number): Prepared | undefined {
     if (this.#all.length === 0 || !this.#all.some((one) => equalBytes(one.key, key))) return undefined;
     const name = nameOf(key, update);
@@ -164,13 +164,13 @@ export class Preparations {
       this.#all.splice(this.#all.indexOf(one), 1);
       return one.finish();
     }
-    // Only the end of the steps frees what they have allocated.
+    // An unfinished preparation must run to completion to free its allocations.
     one.isUseless = true;
     if (one.isDone) this.#drop(one);
     return undefined;
   }
 
-  /** Call it periodically. Deletes results of updates that never came, because the leader has failed. */
+  /** Call periodically to discard results whose updates never arrived because the leader failed. */
   tidy(): void {
     for (const one of [...this.#all]) if (one.isDone && one.tidied++ >= maxTidied) this.#drop(one);
   }

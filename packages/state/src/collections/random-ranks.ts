@@ -6,14 +6,14 @@ const stepRanks = 16_384;
 const visitedShare = 1 / 32;
 
 /**
- * `count` different numbers below `size`, or all of them, from the lowest to the highest. They depend only on the
- * arguments, so a command in the log selects the same items on all nodes.
+ * Returns up to `count` distinct random ranks below `size`, in ascending order. The result depends only on the
+ * arguments, so a logged command selects the same items on all nodes.
  */
 export function randomRanks(size: number, count: number, seed: number): Float64Array {
   return finish(drawingRanks(size, count, seed));
 }
 
-/** The same in steps. */
+/** Incremental version of `randomRanks`. */
 export function* drawingRanks(size: number, count: number, seed: number): Steps<Float64Array> {
   if (count >= size) return Float64Array.from({ length: size }, (_, at) => at);
   const next = generator(seed);
@@ -36,8 +36,8 @@ export function* drawingRanks(size: number, count: number, seed: number): Steps<
 }
 
 /**
- * Mulberry32: numbers from 0 to 1. Part of the format, like the algorithms above: with other numbers, the states of nodes
- * would differ.
+ * The Mulberry32 generator, returning numbers in [0, 1). Like the algorithms above, it is part of the log format:
+ * changing it would make replicas diverge.
  */
 function generator(seed: number): () => number {
   let state = seed | 0;

@@ -4,7 +4,7 @@ import { orderingScores } from '@dcache/store';
 
 /** How `SORT` orders the elements of a list, or the members of a set or sorted set. */
 export interface Sorting {
-  /** `none` keeps the order of the collection. A set has none, so its members are sorted as texts. */
+  /** `none` keeps the collection's order. Sets are unordered, so their members are then sorted as text. */
   readonly order: 'number' | 'text' | 'none';
   readonly isDescending: boolean;
   readonly offset: number;
@@ -12,18 +12,18 @@ export interface Sorting {
   readonly most: number;
 }
 
-/** What decides the place of an element. Undefined if it has no such value. */
+/** Returns an element's sort key, or undefined if it has none. */
 type Weigh = (element: Uint8Array) => Uint8Array | undefined;
 
-/** The rules in which the operation `sort` of the log differs from Redis. */
+/** The behavior that differs between the log's `sort` operation and Redis's SORT. */
 export interface SortRules {
-  /** Reads a weight as a number. Undefined if it is none. */
+  /** Parses a weight. Returns undefined if it is not a number. */
   readonly toNumber: (text: string) => number | undefined;
-  /** The types that `isDescending` reverses if there is no order. */
+  /** The collection types that `isDescending` reverses when `order` is `none`. */
   readonly reversedTypes: readonly unknown[];
 }
 
-/** Stored entries must keep their results, so these must not change. */
+/** Do not change these rules: existing log entries must replay with the same results. */
 export const rulesOfLog: SortRules = { toNumber: numberInLog, reversedTypes: [CollectionType.sortedSet] };
 
 /** Elements that are read in one step. */
@@ -33,8 +33,8 @@ const stepItems = 1_000;
 export const sortableTypes: readonly unknown[] = [CollectionType.list, CollectionType.set, CollectionType.sortedSet];
 
 /**
- * The sorted elements of a collection, or of none, which counts as empty. Returns undefined if they are sorted as numbers and one
- * of them is no number. The result depends only on the arguments, so all nodes get the same one.
+ * Sorts a collection's elements in steps, treating a missing collection as empty. Returns undefined if a numeric sort
+ * finds a non-number. The result depends only on the arguments, so it is the same on all nodes.
  */
 export function* sortingElements(
   collection: Collection | undefined,
@@ -56,7 +56,7 @@ export function* sortingElements(
 /** The elements of a list, and the members of a set or sorted set. */
 function* readingElements(collection: Collection | undefined, isReverse: boolean): Steps<readonly Uint8Array[]> {
   const { size, type } = collection ?? { size: 0 };
-  // The array has its final length from the beginning. Growing would copy all of it, in one long step.
+  // Preallocate, because growing the array would copy all of it in one long step.
   const elements = new Array<Uint8Array>(size);
   for (let at = 0; at < size; at += stepItems) {
     const items = isReverse ? collection!.range(size - 1 - at, stepItems, -1) : collection!.range(at, stepItems);
@@ -81,7 +81,7 @@ function* ordering(
       weighed.push([one, weigh(one) ?? noBytes]);
       if (weighed.length % stepItems === 0) yield;
     }
-    // As in Redis, equal weights leave the order open.
+    // As in Redis, the order of elements with equal weights is unspecified.
     return (yield* mergeSort(weighed, ([, one], [, other]) => direction * compareBytes(one, other))).map(
       ([one]) => one,
     );
@@ -107,7 +107,8 @@ function* ordering(
 }
 
 /**
- * Unlike Redis, it refuses zero bytes, and hexadecimal numbers whose digits or power alone are beyond the range of doubles.
+ * Parses a sort weight. Unlike Redis, it rejects NUL bytes, and hexadecimal numbers whose mantissa or exponent alone is
+ * out of range for a double.
  */
 function numberInLog(element: string): number | undefined {
   const text = element.trimStart();

@@ -2,15 +2,15 @@ import { CollectionType, equalBytes } from '@dcache/base';
 import { ItemsOperationType, type ItemsUpdate, type Update, UpdateType } from '@dcache/protocol/commands';
 import type { Cut } from '../collections/items.js';
 
-/** Limits for one write: the size of the added elements in bytes, and the number of removed ones. */
+/** Limits for a merged write: bytes added, and number of elements removed. */
 const maxBytes = 8_192;
 const maxRemoved = 256;
 
 const allRanks = { by: 'rank', from: 0, to: -1 } as const;
 
 /**
- * Merges two consecutive changes of a list that add elements at the same end, or remove them there. Each write of the log reads and
- * stores its whole entry, and a queue does this for each job. Returns undefined for any other changes.
+ * Merges two consecutive pushes, or two consecutive pops, at the same end of a list. Returns undefined for other
+ * updates. This speeds up job queues, because each logged write reads and stores its whole entry.
  */
 export function mergedAtEnd(first: Update, next: Update): ItemsUpdate | undefined {
   if (!isOfList(first) || !isOfList(next) || first.event !== next.event) return undefined;
@@ -21,8 +21,8 @@ export function mergedAtEnd(first: Update, next: Update): ItemsUpdate | undefine
 }
 
 /**
- * The move of `element` to another list as two changes with their keys, which can be merged with others. They are in the order of their
- * events. Undefined for any other update.
+ * Splits a move between lists into a push and a pop, in event order, so that each can be merged with adjacent writes.
+ * Returns undefined for other updates.
  */
 export function popAndPush(
   key: Uint8Array,
@@ -72,7 +72,7 @@ function removed(first: ItemsUpdate, next: ItemsUpdate): ItemsUpdate['operation'
   return most > maxRemoved ? undefined : popping(most, before.isReverse);
 }
 
-/** The operation of an update that removes elements from an end. */
+/** Returns the update's operation if it pops from one end of a list. */
 function popOf({ operation }: ItemsUpdate): Cut | undefined {
   if (operation.type !== ItemsOperationType.cut || operation.isOutside) return undefined;
   const { range } = operation;

@@ -1,15 +1,15 @@
 import { CollectionType, type Item } from '@dcache/base';
 import { ItemsOperationType, type ItemsUpdate, type Update, UpdateType } from '@dcache/protocol/commands';
 
-/** Limit for the members and values of one write, in bytes. A cache makes room for all of them at once. */
+/** Maximum size of a merged write's members and values, because the cache must make room for all of them together. */
 const maxBytes = 8_192;
 
 /**
- * Consecutive writes that put items into one collection, as one write. Each write of the log reads and stores its whole entry, and a
- * queue adds several events to one stream for each job.
+ * Merges consecutive puts to one collection into a single write. Each logged write reads and stores its whole entry,
+ * and job queues add several events to the same stream for each job.
  */
 export class MergedPuts {
-  /** Contains the items that are added later, too. */
+  /** The merged update. `takes` modifies it in place. */
   readonly update: ItemsUpdate;
   readonly #items: Item[];
   #bytes: number;
@@ -33,14 +33,14 @@ export class MergedPuts {
     return items && new MergedPuts(update as ItemsUpdate, items);
   }
 
-  /** Adds the next update of the key, if that is possible. */
+  /** Tries to merge the key's next update. Returns whether it succeeded. */
   takes(next: Update): boolean {
     const items = plainItemsOf(next);
     if (!items || (next as ItemsUpdate).event !== this.update.event) return false;
     const bytes = this.#bytes + bytesOf(items);
     if (bytes > maxBytes) return false;
     this.#bytes = bytes;
-    // Each write of a stream begins with its description, and only the last one counts.
+    // Every stream write starts with the stream's metadata item. Only the latest version is needed.
     const isRepeated = items[0]!.member === this.#items[0]!.member && this.update.collection === CollectionType.stream;
     if (isRepeated) this.#items[0] = items[0]!;
     for (let at = Number(isRepeated); at < items.length; at++) this.#items.push(items[at]!);
@@ -48,7 +48,7 @@ export class MergedPuts {
   }
 }
 
-/** The items of an update that puts them without conditions. */
+/** Returns the items of an unconditional put, or undefined for any other update. */
 function plainItemsOf(update: Update): readonly Item[] | undefined {
   if (update.type !== UpdateType.items || update.replaces || update.newTtlMs !== undefined) return undefined;
   const { operation } = update;

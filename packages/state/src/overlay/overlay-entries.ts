@@ -17,7 +17,7 @@ import type { Drafts, EntryTable, Written } from '../keyspace.js';
 /** The methods of the store that an overlay uses. */
 export type OverlayStore = Drafts & Pick<Store, 'notesTouches' | 'view'>;
 
-/** What the commands have done with one key. */
+/** The overlay's view of one key. */
 export interface KeyState {
   readonly key: Uint8Array;
   readonly name: string;
@@ -34,10 +34,10 @@ export interface KeyState {
   readonly isRemembered: boolean;
 }
 
-/** Whether the transaction must check that a key is still as it was found. */
+/** Whether the transaction must verify that a key has not changed since it was read. */
 export type NeedsCheck = (key: Uint8Array, found: Found | undefined) => boolean;
 
-/** The keys that an overlay has used. In a script, an absent key counts again if it is forgotten and only read again. */
+/** Counts the keys that an overlay has used. A script that rereads a forgotten absent key counts it again. */
 export interface UsedKeys {
   count: number;
   max: number;
@@ -50,21 +50,21 @@ export interface UsedKeys {
 
 /** Counts the memory of an overlay, in bytes. `keep` and `copy` throw at the limit. */
 export interface OverlayMeter {
-  /** `bytes` is negative if the overlay keeps less than before. */
+  /** Counts retained memory. A negative value releases it. */
   keep(bytes: number): void;
-  /** Counts a copy that is dropped at once. */
+  /** Counts a temporary copy. */
   copy(bytes: number): void;
-  /** Called once for each stored collection, with the memory of its items as copies. */
+  /** Called once for each stored collection, with the memory needed to copy its items. */
   found?(bytes: number): void;
 }
 
 /** Maximum number of keys in one transaction, unless a script raises it. */
 const maxKeys = 100_000;
-/** V8 takes the length of a longer string as its hash, so a `Map` needs quadratic time for such keys. */
+/** V8 hashes longer strings by their length alone, so a `Map` of such keys takes quadratic time. */
 const maxHashedBytes = 16_383;
 const maxLongKeyBytes = 8 * 1_048_576;
 
-/** The states of this many keys are kept in full before `shrink` looks at them. */
+/** `shrink` does nothing until this many key states have accumulated. */
 const maxRecent = 256;
 /** Longer names of absent keys are not kept. */
 const maxAbsentNameBytes = 128;
@@ -73,27 +73,27 @@ const maxAbsentNameBytes = 128;
 const pending = -1;
 
 /**
- * Entries that are read from `find` and changed in memory. The first read of a key can add a check of its revision.
- * Collections are changed in private copies, which `Store.attempt` deletes.
+ * A copy-on-write view of the entries from `find`. The first read of a key may add a revision check. Collections are
+ * modified in private copies, which `Store.attempt` frees.
  */
 export class OverlayEntries implements EntryTable {
   /** The conditions under which the changes are valid. */
   readonly checks: Check[] = [];
-  /** The states that `shrink` has not seen, by the names of their keys. */
+  /** Key states created since the last `shrink`, by key name. */
   #recent = new Map<string, KeyState>();
-  /** Those that it had to keep. */
+  /** Key states that `shrink` had to keep in full. */
   #kept: Map<string, KeyState> | undefined;
-  /** All that is kept of the keys that `shrink` has removed. A state of the same key has priority. */
+  /** Keys that `shrink` reduced to a marker. A full state for the same key takes precedence. */
   #shrunk: Map<string, 'read' | 'deleted'> | undefined;
-  /** The absent keys that `shrink` has removed, so that they count once. Scripts can name too many for that. */
+  /** Absent keys removed by `shrink`, kept so that each counts once. Unused for scripts, which can read too many. */
   #absent: Set<string> | undefined;
-  /** The number of absent keys whose names are not kept, and that no created key has been set off against. */
+  /** The number of absent keys whose names were dropped, minus the keys created since, which may be the same keys. */
   #forgotten = 0;
   readonly usedKeys: UsedKeys = { count: 0, max: maxKeys, bonus: 0, items: 0, largest: 0 };
   readonly cleared: Set<number> = new Set();
   /** The number of changes. */
   changes = 0;
-  /** Receives the name of a key for each of its changes. */
+  /** Each change appends its key's name here. */
   changedNames: string[] = [];
   readonly #find: Find;
   readonly #nowMs: number;
@@ -125,8 +125,9 @@ export class OverlayEntries implements EntryTable {
   }
 
   /**
-   * Keeps only the names of keys that were read or deleted, and forgets absent keys. So a script can delete all that
-   * fits in the store (docs/design/scripts.md#from-a-script-to-a-log-entry). Call it between commands, when nothing refers to a state.
+   * Saves memory by keeping only the names of read or deleted keys, and forgetting absent keys. This lets a script
+   * delete as many keys as the store can hold (docs/design/scripts.md#from-a-script-to-a-log-entry). Call only between
+   * commands, when nothing holds a `KeyState`.
    */
   shrink(): void {
     if (this.#recent.size < maxRecent) return;
@@ -135,7 +136,7 @@ export class OverlayEntries implements EntryTable {
     for (const state of this.#recent.values()) {
       const { name, held, wasThere, isWritten, isRemembered } = state;
       if (isWritten && !wasThere && this.#forgotten > 0) {
-        // It may be a forgotten key, which has counted already.
+        // This may be a forgotten key that was already counted.
         this.#forgotten--;
         this.usedKeys.count--;
       }
@@ -155,7 +156,7 @@ export class OverlayEntries implements EntryTable {
     if (key !== this.#lastKey) this.#last = this.#read(key);
     this.#lastKey = key;
     const state = this.#last!;
-    // As when GET follows EXISTS. The second command would otherwise never reach the store.
+    // Record the access for eviction if the first read did not, such as when GET follows EXISTS.
     if (state.needsTouch && this.#store.notesTouches) {
       state.needsTouch = false;
       this.#store.view(key);
@@ -207,7 +208,7 @@ export class OverlayEntries implements EntryTable {
     if (draft.size > 0) this.#holdDraft(this.stateOf(key), draft, expiresAtMs);
   }
 
-  /** The end of the attempt deletes the collection. */
+  /** Does nothing, because `Store.attempt` frees the collection when it finishes. */
   discard(): void {}
 
   move(key: Uint8Array, to: Uint8Array): void {
@@ -264,7 +265,7 @@ export class OverlayEntries implements EntryTable {
 
   #count(key: Uint8Array, found: Found | undefined): void {
     const { usedKeys } = this;
-    // No reply of the command: an endless script that uses new keys must have no effect.
+    // Abort instead of returning a command error: an endless script that keeps using new keys must have no effect.
     if (usedKeys.count >= usedKeys.max)
       throw new DcacheError(
         'too-large',
@@ -289,7 +290,7 @@ export class OverlayEntries implements EntryTable {
     this.#longKeyBytes += length;
   }
 
-  /** A key of a cleared database needs no check. */
+  /** Returns a key's state, loading it on first use. Keys in a cleared database need no revision check. */
   #read(key: Uint8Array): KeyState {
     const name = nameOf(key);
     const known = this.#known(name);
@@ -320,7 +321,7 @@ export class OverlayEntries implements EntryTable {
     this.#hold(state, written, draft, draft);
   }
 
-  /** Changes what later commands see. */
+  /** Records a key's new content, or its deletion, for later commands to read. */
   #hold(
     state: KeyState,
     written: Written | undefined,

@@ -21,11 +21,11 @@ import type { ValueUpdate } from '../updates.js';
 import { mergedAtEnd } from './merged-list-ends.js';
 import { MergedPuts } from './merged-puts.js';
 
-/** If a value has more partial changes, the log gets the whole value. */
+/** After this many partial changes to a value, the whole value is logged instead. */
 const maxParts = 16;
 /** Applying a partial change costs about as much as writing this many bytes of a value. */
 const partBytes = 1_024;
-/** Size of the replaced writes that stay for keyspace notifications, in bytes. */
+/** Maximum total size of superseded writes that are kept for keyspace notifications, in bytes. */
 const maxTold = 65_536;
 
 /** The writes of one key. A later write of the whole key makes them superfluous. */
@@ -33,22 +33,22 @@ interface KeyWrites {
   places: number[];
   /** Whether the writes contain the whole value, or a deletion, and not only changes of the stored value. */
   isWhole: boolean;
-  /** The last write, if later items can become a part of it. */
+  /** The last write, if later puts can be merged into it. */
   puts: MergedPuts | undefined;
 }
 
 /**
- * The writes of a transaction that is not in the log yet, in their order. A write of a whole key replaces the earlier ones
- * of this key.
+ * The writes of a transaction that is not in the log yet, in their order. A write of a whole key replaces the earlier
+ * ones of this key.
  */
 export class PendingWrites {
   readonly #writes: (TransactionWrite | undefined)[] = [];
   readonly #own = new Map<string, KeyWrites>();
   readonly #tellsEach: boolean;
-  /** How many more bytes of replaced writes can stay. */
+  /** The remaining part of the `maxTold` budget. */
   #toldBytes: number;
 
-  /** `tellsEach`: whether no write is replaced or merged with another one, so that Redis clients are notified of each. */
+  /** Set `tellsEach` to keep writes separate, so that each produces a keyspace notification. */
   constructor(tellsEach = false) {
     this.#tellsEach = tellsEach;
     this.#toldBytes = tellsEach ? maxTold : 0;
@@ -59,12 +59,12 @@ export class PendingWrites {
   }
 
   delete(name: string, key: Uint8Array): void {
-    // Such a deletion has no entry in `#own`, so it stays if the key is written again. That happens once for a key.
+    // Compact deletes are not tracked in `#own`, so a later write does not replace them. This happens once per key.
     if (this.#writes.length >= manyWrites && !this.#own.has(name)) this.#writes.push(new CompactDelete(name));
     else this.#add(this.#renewed(name), { type: CommandType.delete, key });
   }
 
-  /** `event` is the name of the command that has computed the value, if it is no SET. */
+  /** Adds a write of a whole value. `event` names the command that computed it, unless that was SET. */
   set(name: string, key: Uint8Array, { value, flags, expiresAtMs }: Written, event?: ValueEvent): void {
     if (event) {
       const update = { type: UpdateType.replace, value, flags, expiry: atTime(expiresAtMs), event };
@@ -81,7 +81,7 @@ export class PendingWrites {
     else this.change(name, key, expiring(result.expiresAtMs), result);
   }
 
-  /** Adds a change of a part of a value. `result` is the whole value after it, which can need fewer writes. */
+  /** Adds a partial change, or writes the whole new value (`result`) if that is cheaper. */
   change(name: string, key: Uint8Array, update: ValueUpdate, result: Written): void {
     const { places, isWhole } = this.#ownOf(name);
     // A large value is replaced only if its changes are about as large.
@@ -92,7 +92,7 @@ export class PendingWrites {
     else this.update(name, key, update);
   }
 
-  /** Adds a change that has no shorter form. */
+  /** Adds an update, merging it with the key's previous write if possible. */
   update(name: string, key: Uint8Array, update: Update): void {
     const own = this.#ownOf(name);
     if (own.puts?.takes(update) || (!this.#tellsEach && this.#mergesWithLast(own, update))) return;
@@ -105,7 +105,7 @@ export class PendingWrites {
     this.#add(this.#renewed(name), { type: CommandType.update, key, update });
   }
 
-  /** Adds a change that uses several keys. It depends on their earlier writes, so later ones replace none of them. */
+  /** Adds a multi-key update. It depends on earlier writes to those keys, so they must no longer be replaced. */
   updateSeveral(names: readonly string[], key: Uint8Array, update: Update): void {
     this.#writes.push({ type: CommandType.update, key, update });
     for (const name of names) this.#own.delete(name);
@@ -120,7 +120,7 @@ export class PendingWrites {
     this.#writes.push(database === undefined ? { type: CommandType.clear } : { type: CommandType.flush, database });
   }
 
-  /** Makes an update a part of the last write of its key, if that is possible. */
+  /** Tries to merge a list update into the key's last write. Returns whether it succeeded. */
   #mergesWithLast({ places }: KeyWrites, next: Update): boolean {
     const place = places.at(-1);
     const last = place === undefined ? undefined : this.#writes[place];
@@ -132,12 +132,12 @@ export class PendingWrites {
 
   #add(own: KeyWrites, write: TransactionWrite): void {
     const place = this.#writes.push(write) - 1;
-    // An array that grows begins with room for 17 items, and most keys have one write.
+    // Pushing to an empty array allocates 17 slots, but most keys have only one write.
     if (own.places.length === 0) own.places = [place];
     else own.places.push(place);
   }
 
-  /** Removes the writes of a key, because the next one replaces it. */
+  /** Drops a key's pending writes, because the next write replaces the whole key. */
   #renewed(name: string): KeyWrites {
     const own = this.#ownOf(name);
     for (const place of own.places) {

@@ -28,12 +28,12 @@ interface Kept {
 }
 
 /**
- * Replicated state: the reply for each `Idempotency-Key`. A retry through any node is applied once and gets the same
- * reply. All times are log time, so every node deletes a key at the same log entry. If the table is full and no key has
- * reached its minimum time, new keys are refused.
+ * Replicated state: the reply for each `Idempotency-Key`. A write retried through any node is applied once and gets the
+ * same reply. All times are log time, so every node deletes a key at the same log entry. If the table is full and every
+ * key is younger than `idempotencyLeastMs`, new keys are rejected.
  */
 export class IdempotencyTable {
-  /** By the hash of the key as a Latin-1 string, oldest first. A key has the time of its first write. */
+  /** Indexed by the key's hash as a Latin-1 string, in order of first use. Retries do not refresh a key's time. */
   readonly #keys = new QueueMap<string, Kept>();
 
   get size(): number {

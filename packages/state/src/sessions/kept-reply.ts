@@ -1,6 +1,6 @@
 import { type Reply, ReplyType } from '@dcache/protocol/commands';
 
-/** Maximum size of a reply that is stored for retries, in bytes. After a larger one, a retry gets an error. */
+/** Maximum size of a reply stored for retries. Retrying a write with a larger reply returns an error. */
 export const maxKeptBytes = 65_536;
 
 /** The approximate size of a reply, without its revision. */
@@ -10,7 +10,7 @@ export function replyBytes({ value, results }: Reply): number {
   );
 }
 
-/** The part of a reply that is stored. For a large reply, it only says that the write was applied. */
+/** Returns the reply to store for retries. An oversized reply becomes an error, which still prevents a second write. */
 export function keptReply(reply: Reply): Reply {
   return replyBytes(reply) <= maxKeptBytes ? reply : { type: ReplyType.sessionExpired, revision: 0 };
 }

@@ -1,11 +1,10 @@
 import { type Reply, ReplyType } from '@dcache/protocol/commands';
 
-/** Numbers in each slot: the number of the write, its revision, and its position in the order of all replies. */
+/** Each slot holds three numbers: the write's sequence number, its revision, and its insertion position. */
 const width = 3;
 
 const firstSlots = 16;
 
-/** A stored reply. */
 export interface StoredReply {
   readonly sequence: number;
   readonly reply: Reply;
@@ -13,9 +12,9 @@ export interface StoredReply {
 }
 
 /**
- * The stored replies of a session by the numbers of their writes. Nearly all say only that a write was applied, and a
- * client numbers its writes without gaps. Such a reply is three numbers in a ring, at its number modulo the length. So
- * storing and deleting it needs no object, and leaves nothing for the garbage collector. All others are in a `Map`.
+ * A session's stored replies, by sequence number. Most replies are a plain OK, and sequence numbers are consecutive.
+ * Such replies are stored as three numbers in a ring, indexed by sequence number modulo the slot count, which avoids
+ * allocation and garbage collection. All other replies go in a `Map`.
  */
 export class SessionReplies {
   /** A slot whose position is 0 is free. */
@@ -36,7 +35,7 @@ export class SessionReplies {
     return { type: ReplyType.ok, revision: this.#ring[at + 1]! };
   }
 
-  /** There must be no reply for this number. */
+  /** Stores a reply. The sequence number must not already have one. */
   add(sequence: number, reply: Reply): void {
     this.#put(sequence, reply, ++this.#lastPosition);
   }
@@ -79,7 +78,7 @@ export class SessionReplies {
       this.#others.set(sequence, { sequence, reply, position });
       return;
     }
-    // Another number has the slot. A larger ring helps only if there are no large gaps between the numbers.
+    // Grow the ring on a collision, unless it is mostly empty: growing does not help with sparse sequence numbers.
     while (this.#ring[this.#slotOf(sequence) + 2] !== 0) {
       if (this.#used * 4 < this.#slots) {
         this.#others.set(sequence, { sequence, reply, position });

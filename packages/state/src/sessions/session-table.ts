@@ -3,14 +3,11 @@ import { type Reply, ReplyType, readReply, type SessionStamp, writeReply } from 
 import { keptReply, replyBytes } from './kept-reply.js';
 import { SessionReplies } from './session-replies.js';
 
-/** Maximum number of sessions. Above it, the session that was unused for longest is deleted. */
+/** Maximum number of sessions. Beyond it, the least recently used session is evicted. */
 export const maxSessions = 10_000;
-/** Maximum number of replies in all sessions. Above it, the sessions that were unused for longest are deleted. */
+/** Maximum number of replies across all sessions. Beyond it, the least recently used sessions are evicted. */
 export const maxReplies = 262_144;
-/**
- * Maximum size of the values in these replies, in bytes. Above it, the sessions that were unused for longest are
- * deleted.
- */
+/** Maximum total size of the values in stored replies. Beyond it, the least recently used sessions are evicted. */
 const maxAllReplyBytes = 67_108_864;
 /** Maximum number of replies for one session. A client with more unanswered writes gets an error. */
 export const maxUnanswered = 4_096;
@@ -56,7 +53,7 @@ export class SessionTable {
     return session !== undefined;
   }
 
-  /** Runs `apply` unless this write was applied before. Then it returns the reply of that time. */
+  /** Runs `apply` at most once for each write. A retry gets the stored reply. */
   once(stamp: SessionStamp, nowMs: number, apply: () => Reply): Reply {
     const session = this.#sessions.get(stamp.session);
     if (!session || nowMs - session.lastUsedMs > session.ttlMs) {
@@ -74,7 +71,7 @@ export class SessionTable {
     if (stamp.sequence < session.lowestUnanswered || session.replies.size >= maxUnanswered)
       return { type: ReplyType.sessionExpired, revision: 0 };
     const before = stamp.after ? (session.replies.get(stamp.after) ?? outOfOrder) : undefined;
-    // The refusal is stored like any reply. So no copy of the write is applied later, and the client can send it anew.
+    // Store `outOfOrder` like any reply, so that no duplicate is applied later and the client can safely resubmit.
     const reply = before?.type === ReplyType.outOfOrder ? outOfOrder : apply();
     const kept = keptReply(reply);
     const bytes = replyBytes(kept);
@@ -88,7 +85,7 @@ export class SessionTable {
     return reply;
   }
 
-  /** Whether the log has passed a write that has its reply. False if that is not known. */
+  /** Whether this write has already been processed. Returns false if the session is unknown. */
   hasPassed({ session, sequence }: SessionStamp): boolean {
     const known = this.#sessions.get(session);
     return known !== undefined && (sequence < known.lowestUnanswered || known.replies.get(sequence) !== undefined);
@@ -102,7 +99,9 @@ export class SessionTable {
     }
   }
 
-  /** count:varint | count x (id, ttlMs, lastUsedMs, lowestUnanswered, count, count x (sequence, reply)), oldest first. */
+  /**
+   * count:varint | count x (id, ttlMs, lastUsedMs, lowestUnanswered, count, count x (sequence, reply)), oldest first.
+   */
   write(writer: ByteWriter): void {
     writer.varint(this.#sessions.size);
     for (const [id, session] of this.#sessions) {
