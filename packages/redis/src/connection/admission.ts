@@ -11,7 +11,10 @@ import { checkSubcommand, hasArity } from '../syntax/subcommands.js';
 import { isEmbeddedStandby } from './outage-rules.js';
 import { checkRedirect } from './redirects.js';
 
-/** Limit for the keys of a command, and for the arguments of a session command, which are handled in one turn. (docs/design/commands.md#large-commands) */
+/**
+ * Maximum number of keys in a command, or arguments in a session command, since these are processed in one event loop
+ * turn (docs/design/commands.md#large-commands).
+ */
 const maxCount = 200_000;
 
 function checkCount(command: RespCommand, args: Arguments): void {
@@ -27,25 +30,28 @@ function checkCount(command: RespCommand, args: Arguments): void {
     );
 }
 
-/** Clients and health checks send PING to learn whether the server can be used. */
+/** Whether a command needs a loaded cache. Includes PING, which clients and health checks use to test readiness. */
 function needsData({ kind, group, name }: RespCommand): boolean {
   return kind !== 'session' || group === 'scripting' || name === 'ping';
 }
 
-/** Whether a command is useless on a node that is separated from the cluster that serves. */
+/** Whether a command requires this node to be connected to the serving cluster. */
 export function needsCluster(command: RespCommand): boolean {
   return needsData(command) || isPublish(command) || command.name === 'exec' || command.name === 'watch';
 }
 
 export const isPublish = ({ name }: RespCommand): boolean => name === 'publish' || name === 'spublish';
 
-/** For a node that is cut off. If it merely has no leader, other commands wait for one, or read at the level local. */
+/**
+ * Throws if an isolated node must reject the command. If the node only has no leader, most commands pass: they wait for
+ * a leader or read at the `local` level.
+ */
 function checkAvailable(command: RespCommand, { server, transaction }: RespClient): void {
   if (isPublish(command) && !transaction && isEmbeddedStandby(server)) return;
   const { reason } = server.isolation.availability;
   if (command.name === 'ping')
     throw reason === undefined ? cutOffError(server.isolation.whyStuck()) : new RespError(`CLUSTERDOWN ${reason}`);
-  // A message that needs no leader would silently miss the subscribers of the other nodes.
+  // A message that bypasses the leader would silently miss subscribers on other nodes.
   if (reason === undefined && isPublish(command) && !server.publisher.usesStream) throw cutOffError();
   if (reason !== undefined && needsCluster(command)) throw new DcacheError('not-ready', reason);
 }
@@ -64,7 +70,7 @@ export function checked(command: RespCommand | undefined, args: Arguments, clien
       throw new RespError(`ERR this server does not accept HTTP; start it with ${settingName('http')}`);
     }
     client.server.unknownCommands.add(name);
-    // As in C, a text ends at its first zero byte. 128 characters contain at most 42 arguments.
+    // Truncate each argument at its first NUL byte, as C does. At most 42 arguments fit in 128 characters.
     const begin = args.slice(1, 43).map((one) => `'${textOf(one.subarray(0, 128)).split('\0', 1)[0]}' `);
     throw new UnknownCommandError(
       `ERR unknown command '${name}', with args beginning with: ${begin.join('').slice(0, 128)}`,
@@ -90,7 +96,7 @@ export function checked(command: RespCommand | undefined, args: Arguments, clien
   if (client.server.isolation.isOn) checkAvailable(command, client);
   if (client.role !== 'mixed') checkRole(client.role, command, args);
   if (client.role === 'cluster') checkRedirect(command, args, client);
-  // An engine can have more subcommands. In a transaction, their errors would come too late.
+  // An engine may support more subcommands, so let it check them. In a transaction, its error would come too late.
   if (client.transaction || !client.server.engine?.takes(command)) checkSubcommand(command, args);
   if (args.length > maxCount) checkCount(command, args);
   if (command.kind === 'read' && !client.server.engine) command.onAdmit?.(args, client);

@@ -14,7 +14,7 @@ import { setCommands } from '../types/sets.js';
 import { sortedSetCommands } from '../types/sorted-sets.js';
 import { stringCommands } from '../types/strings.js';
 
-/** The reads of a cache. They use nothing but the values of their keys, not even the time. */
+/** Read commands that depend only on the values of their keys, and not on the time or other state. */
 const names = new Set(
   [
     'get mget getrange strlen exists type',
@@ -41,7 +41,7 @@ export class ApplicationRead {
     this.#nameBytes = Buffer.from(command.name);
   }
 
-  /** `given` has the arguments from the position `from` on. Undefined if the node has to run the command. */
+  /** Converts `given`, starting at index `from`, to arguments. Returns undefined if the node must run the command. */
   argumentsOf(given: readonly unknown[], from: number, database: number): Arguments | undefined {
     if (given.length > maxNow) return undefined;
     const args = [this.#nameBytes];
@@ -54,13 +54,13 @@ export class ApplicationRead {
     return hasArity(this.#command.arity, args) ? withStoredKeys(this.#command, args, database) : undefined;
   }
 
-  /** Throws the error of the command. */
+  /** Runs the read. Command errors are thrown. */
   run(args: Arguments, database: number, find: Find, inspector: Inspector): RespReply {
     return runRead({ command: this.#command, args, database }, { find, inspector } as Entries, whole);
   }
 }
 
-/** These reads by their names, in lower case and in upper case. */
+/** Returns the reads that an application thread can run, by both lowercase and uppercase name. */
 export function applicationReads(): ReadonlyMap<string, ApplicationRead> {
   const groups = [stringCommands, keyCommands, hashCommands, setCommands, listCommands, sortedSetCommands];
   const reads = new Map<string, ApplicationRead>();

@@ -31,11 +31,11 @@ export interface StarterHost {
   readonly replies: ReplyQueue;
   readonly reader: Pick<RespRequestReader, 'isStranger'>;
   readonly memory: ConnectionMemory;
-  /** Whether a command does not run, because its client has gone. */
+  /** Whether to skip a command because its client has disconnected. */
   readonly isDropped: (command: RespCommand) => boolean;
   /** See `SubscriptionSync.mayRun`. */
   readonly maySubscribe: (command: RespCommand, args: Arguments) => boolean;
-  /** These three concern the `FailedPipeline`. */
+  /** This and the next two callbacks delegate to the connection's `FailedPipeline`. */
   readonly refusal: () => ReturnType<FailedPipeline['refusalAt']>;
   readonly extendFailure: () => void;
   readonly failPipeline: () => void;
@@ -45,26 +45,28 @@ export interface StarterHost {
 }
 
 /**
- * Starts the parsed commands of one connection: each gets the place of its reply, and runs at once or becomes a step.
+ * Starts one connection's parsed commands. Each gets a reply slot, and either runs immediately or becomes a step.
  *
- * A command has these effects beside its own. A fast path must repeat each one, or leave the command to this class while it applies.
- * - Here: the wait for an election or failover, `CLIENT PAUSE`, `CLIENT REPLY`, planned faults, and the last command in `CLIENT LIST`.
- * - In `dispatch`: the check of rights, `MONITOR`, and the frequencies of keys.
- * - In `runRead`: tracking, and hits and misses.
- * - At its end: the metrics and the slow log. They count it once, however often it was tried, and without its wait for data.
+ * Running a command also involves the features below. A fast path must either implement each feature, or fall back to
+ * this class while the feature is active.
+ * - Here: waiting for an election or failover, `CLIENT PAUSE`, `CLIENT REPLY`, fault injection, and the last command in
+ *   `CLIENT LIST`.
+ * - In `dispatch`: permission checks, `MONITOR`, and key frequencies.
+ * - In `runRead`: tracking, and hit and miss counts.
+ * - On completion: metrics and the slow log. These count a command once despite retries, and exclude blocking time.
  */
 export class CommandStarter {
   readonly #host: StarterHost;
   readonly #owner: StepOwner;
-  /** Set while commands are admitted. */
+  /** The clock reading shared by commands that are admitted together. */
   #moment: ClockReading | undefined;
-  /** The time at which the steps of the current group have ended, or 0. Those of an engine end one by one. */
+  /** When the current group of steps finished, or 0. Engine steps are timed individually. */
   #endMs = 0;
-  /** The same for the group before. */
+  /** When the previous group finished. */
   #earlierEndMs = 0;
-  /** Set while a command waits for the prefixes of its keys. */
+  /** Set while database prefixes are being added to a large command's keys. */
   #prefixes: KeyPrefixes | undefined;
-  /** The place of the reply to a command that runs outside of the steps. */
+  /** The reply slot of the command that is running outside the step queue. */
   #running: Slot | undefined;
 
   constructor(host: StarterHost) {
@@ -77,12 +79,12 @@ export class CommandStarter {
     };
   }
 
-  /** Whether a command runs outside of the steps. Nothing else may start meanwhile, because it can change the state of the client. */
+  /** Whether a command is running outside the step queue. It may change client state, so nothing else may start. */
   get isRunning(): boolean {
     return this.#running !== undefined;
   }
 
-  /** Returns false if the command must wait. The next call must then have the same command. */
+  /** Starts a command. Returns false if it must wait, and the caller must then retry with the same command. */
   admit(args: Arguments): boolean {
     const hasStarted = this.#start(args);
     if (hasStarted) this.#prefixes = undefined;
@@ -109,7 +111,7 @@ export class CommandStarter {
     const { server } = client;
     const named = commands.named(args[0]!);
     const asked = client.debugger ? client.debugger.replace(named) : named;
-    // A definition may assume the number of its arguments. With another number, only `dispatch` sees it, and refuses it.
+    // Definitions may assume a valid argument count, so only `dispatch` sees a command with the wrong arity.
     const command = asked && hasArity(asked.arity, args) ? asked : undefined;
     if (this.#host.steps.first && !mayFollow(command, client)) return false;
     if (command && this.#host.isDropped(command)) return true;
@@ -124,9 +126,9 @@ export class CommandStarter {
     }
     if (command?.group === 'pubsub' && !this.#host.maySubscribe(command, args)) return false;
     if (command && args.length > stepKeys && !this.#hasPrefixes(command, args)) return false;
-    // Building the write can take longer than followers wait for a silent leader. Reads have a limit, or run in steps.
+    // Building a large write can outlast the election timeout. Reads are limited in size or run in steps.
     if (args.length >= manyItems && command?.kind !== 'read' && server.hasCache) server.cache.announceBusy?.();
-    // HELLO and RESET change the protocol only for their own replies and those after them.
+    // Encode earlier replies first, because HELLO and RESET may switch the protocol version.
     if (command?.kind === 'session') this.#host.replies.write();
     server.commands++;
     client.lastCommand = asked ? fullName(asked, args) : '';
@@ -135,7 +137,7 @@ export class CommandStarter {
     const opened = this.#host.replies.open();
     const slot = this.#run(asked, command, args, opened);
     if (slot !== opened) this.#host.replies.replace(opened, slot);
-    // CLIENT REPLY ON is answered.
+    // Check after running the command, so that CLIENT REPLY ON gets its reply.
     slot.isSilent = client.replies === 'off' || client.replies === 'skip';
     nextReplies(client);
     // CLIENT CACHING applies to the next command, or to the next transaction.
@@ -144,7 +146,7 @@ export class CommandStarter {
     return true;
   }
 
-  /** Whether the many keys of a command have the prefix of their database, or need none. The first call begins to add it. */
+  /** Whether a large command's keys are ready to use. The first call starts adding database prefixes, if needed. */
   #hasPrefixes(command: RespCommand, args: Arguments): boolean {
     const { transaction, server } = this.#host.client;
     const database = transaction?.database ?? this.#host.client.database;
@@ -156,7 +158,7 @@ export class CommandStarter {
     return this.#prefixes.isDone;
   }
 
-  /** Runs a command, or adds its step. Returns the place of its reply. `command` is `asked`, if its number of arguments is right. */
+  /** Runs or queues a command and returns its reply slot. `command` is `asked`, or undefined if the arity is wrong. */
   #run(asked: RespCommand | undefined, command: RespCommand | undefined, args: Arguments, slot: Slot): Slot {
     const { accounting, faults } = this.#host.client.server;
     const refusal = this.#host.refusal();
@@ -164,7 +166,7 @@ export class CommandStarter {
     let reply: RespReply | Promise<RespReply> | Step;
     this.#running = slot;
     try {
-      // Clients send the commands of the group `connection` by themselves when they connect.
+      // Inject no faults into `connection` commands, which client libraries send automatically on connect.
       reply =
         faults?.isPlanned && asked?.group !== 'connection'
           ? runWithFaults(
@@ -212,11 +214,11 @@ export class CommandStarter {
     const endMs = this.#endMs;
     const isCounted = asked.kind !== 'read' || !this.#host.client.isNoTouch;
     const { accounting, scripts } = this.#host.client.server;
-    // A command is not slow because its client has sent many before it, or because the interpreter had to be loaded once.
+    // A command must not count as slow because of earlier pipelined commands or the initial interpreter load.
     const turnMs = Math.max(this.#earlierEndMs, asked.runsScript ? scripts.loadedMs : 0);
-    // The time in which a client has waited for data says nothing about the server.
+    // Exclude blocking time, which does not reflect server latency.
     if (isCounted) accounting.done(asked, args, asked.canWait ? endMs : startMs, error, endMs, turnMs);
-    // The commands behind a wait without a reply do not run.
+    // If a blocking command ends without a reply, the commands after it must not run.
     if (reply === noReply) this.#host.client.end();
   }
 }

@@ -15,8 +15,8 @@ const stalled = withoutStack(
 );
 
 /**
- * The share of one connection in the memory for all clients: for commands that have not run, and for replies that the
- * client has not read. `onRoom` is called when the connection can continue after it had to wait.
+ * Tracks one connection's share of client memory, used for pending commands and unread replies. Calls `onRoom` when a
+ * connection that was waiting for memory can continue.
  */
 export class ConnectionMemory {
   readonly #resources: Resources;
@@ -30,7 +30,7 @@ export class ConnectionMemory {
   /** The client has to wait until the node has memory for more commands. */
   waitsForRequests = false;
 
-  /** `onStalled` is called with the error for the client if the rest of a command does not arrive and other clients need the memory. */
+  /** Calls `onStalled` with an error reply if an incomplete command stalls while other clients need its memory. */
   constructor(socket: Socket, resources: Resources, onStalled: (reason: RespError) => void, onRoom: () => void) {
     this.#resources = resources;
     this.#requests = resources.requests.open(() => onStalled(stalled));
@@ -39,7 +39,7 @@ export class ConnectionMemory {
     this.unread = new UnreadReplies(socket, resources);
   }
 
-  /** Call it when the client has sent something. */
+  /** Call when data arrives, so that the connection is not considered stalled. */
   moved(): void {
     this.#requests.moved();
   }
@@ -49,8 +49,8 @@ export class ConnectionMemory {
   }
 
   /**
-   * Counts the commands that have not run. `heldBytes` are in the reader, and `missingBytes` of the last command have
-   * not arrived. Sets `waitsForRequests` if they exceed the share of this client.
+   * Updates the memory charged for pending commands. `heldBytes` is buffered in the reader, and `missingBytes` is the
+   * rest of an incomplete command. Sets `waitsForRequests` if the client exceeds its share.
    */
   countRequests(heldBytes: number, queuedBytes: number, missingBytes: number, isEnding: boolean): void {
     if (heldBytes === 0) this.#reservedBytes = 0;

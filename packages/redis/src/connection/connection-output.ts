@@ -10,10 +10,10 @@ import { ReplyQueue, type Slot } from './reply-queue.js';
 const maxUnreadBytes = 1_048_576;
 /** A client with more bytes of unread messages is disconnected. */
 const maxPushedBytes = hostLimits().queues.subscriberBytes;
-/** After the last reply, a client may send this number of bytes until it notices the end. */
+/** Maximum input to discard after the last reply, while the client has not yet noticed the close. */
 const maxDroppedBytes = 1_048_576;
 
-/** The way of replies to the socket, and the limits for a client that does not read them: `replies`, then `writer`, then `sender`. */
+/** Sends replies to the socket through `replies`, `writer` and `sender`, and enforces the limits for slow readers. */
 export class ConnectionOutput {
   readonly replies: ReplyQueue;
   readonly writer: RespReplyWriter = new RespReplyWriter();
@@ -40,7 +40,7 @@ export class ConnectionOutput {
     this.#memory = memory;
   }
 
-  /** The encoded replies that the system has not taken. */
+  /** Size of the encoded replies that the operating system has not yet accepted. */
   get unreadBytes(): number {
     return this.sender.waitingBytes + this.writer.length;
   }
@@ -50,14 +50,17 @@ export class ConnectionOutput {
     return this.unreadBytes < maxUnreadBytes;
   }
 
-  /** Whether the reply to another command would fit, beside those that are still expected. */
+  /** Whether another command's reply would fit, in addition to the replies still expected. */
   get hasRoom(): boolean {
     const { expectedBytes, lastBytes } = this.replies;
     const fits = this.isRead && this.unreadBytes + expectedBytes <= maxUnreadBytes;
     return fits && (!this.#server.engine || this.#memory.fitsReply(lastBytes));
   }
 
-  /** Whether another message may be added. A publisher cannot wait for a slow client, so that client is disconnected instead. */
+  /**
+   * Whether another message may be added. A publisher cannot wait for a slow client, so that client is disconnected
+   * instead.
+   */
   admitsMessage(client: number, address: string): boolean {
     if (this.#socket.destroyed || this.replies.isAbandoned) return false;
     const unreadBytes = this.unreadBytes + this.replies.pushedBytes;
@@ -74,7 +77,7 @@ export class ConnectionOutput {
     this.#memory.unread.count(this.sender.waitingBytes);
   }
 
-  /** Ends the socket, unless a reply is missing. Further input is read and dropped, because a reset would discard the last replies. */
+  /** Closes the socket once no reply is pending. Drains further input, because a TCP reset would lose replies. */
   end(hasInputEnded: boolean): void {
     if ((this.replies.length > 0 && !this.replies.isAbandoned) || this.#socket.writableEnded) return;
     this.sender.flush(Number.POSITIVE_INFINITY);

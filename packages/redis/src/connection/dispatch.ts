@@ -14,10 +14,10 @@ import { isWriting } from './run-rules.js';
 import { addToTransaction, refusedIn } from './transaction-queue.js';
 import { isShared, transactionStep } from './transactions.js';
 
-/** Whether a command may be admitted while earlier ones of its connection wait. It has no effect before its step runs. */
+/** Whether a command may be admitted while earlier ones are pending. Admitting it must have no side effects. */
 export function mayFollow(command: RespCommand | undefined, client: RespClient): boolean {
   const { transaction, server } = client;
-  // Monitors see a command when it is admitted, and a fault concerns one command.
+  // Monitors see commands at admission, and injected faults target one command, so both need serial execution.
   if (server.monitors.isOn || server.faults?.isPlanned) return false;
   if (command?.kind !== 'session' || command.name === 'multi' || usesStream(command, client)) return true;
   return command.name === 'exec' ? isShared(client) : transaction !== undefined && !command.isImmediate;
@@ -39,9 +39,9 @@ function isRefused(command: RespCommand, args: Arguments, client: RespClient, re
 }
 
 /**
- * Admits a command. Returns its reply if it has run or waits for EXEC, a promise if it runs now, and otherwise its step.
- * `refusal` tells what is refused because an earlier command of its pipeline has failed.
- * `prefixed` is the result of `withStoredKeys`, if it is known. Throws a `RespError` or a `DcacheError`.
+ * Admits a command. Returns a reply if it has run or was queued for EXEC, a promise if it is running, or else its step.
+ * `refusal` says what to reject after a failure earlier in the pipeline. `prefixed` is the result of `withStoredKeys`,
+ * if already computed. Throws a `RespError` or a `DcacheError`.
  */
 export function dispatch(
   command: RespCommand | undefined,
@@ -78,7 +78,7 @@ export function dispatch(
     if (known.kind === 'session') return fromEngine(client, client.openReplyMemory(), isRead, ask);
     const step = new Step(owner, known, stored, database);
     step.run = () => fromEngine(client, step.openReplyMemory(), isRead, ask);
-    // One connection to the engine keeps the order of commands. Several shards do not.
+    // Pipelining preserves command order on a single engine connection, but not across shards.
     if (!known.canWait && !engine.isCluster) step.kind = 'engine';
     return step;
   }

@@ -1,4 +1,4 @@
-/** A client that sends fewer bytes in a turn of the event loop has reached the end of its pipeline. */
+/** If fewer bytes than this arrive in one event loop turn, the pipeline is assumed to have ended. */
 const streamingBytes = 8_192;
 
 /** What a failed pipeline needs to know of its connection. */
@@ -15,14 +15,14 @@ export interface PipelineInput {
 export type Refusal = 'none' | 'writes' | 'all';
 
 /**
- * The rest of a pipeline in which a command has failed because the cluster was not available. Its writes must not overtake that one,
- * and its reads must not wait for a leader, each group for the whole time limit.
+ * Rejects the rest of a pipeline after one of its commands fails because the cluster is unavailable. Later writes must
+ * not overtake the failed command, and each later group of reads must not wait a full timeout for a leader.
  *
- * The protocol does not mark the end of a pipeline. So it is open until no more input arrives and all of its errors can be sent: the
- * client has sent everything before that point without knowing of them. Each further refusal opens it again.
+ * RESP does not mark the end of a pipeline, so it stays open until input stops and all its errors can be sent. The
+ * client sent everything up to that point without seeing the errors. Each further rejection reopens the pipeline.
  *
- * Reads run if there is a leader, and errors wait behind them. With callers that share a connection, some error could always wait.
- * So the reads that arrive while an error waits are refused, too.
+ * Reads still run if there is a leader, and errors queue behind them. On a shared connection this could continue
+ * forever, so reads that arrive while an error is queued are rejected too.
  */
 export class FailedPipeline {
   readonly #input: () => PipelineInput;
@@ -33,7 +33,7 @@ export class FailedPipeline {
   #readsUntilBytes = 0;
   /** The errors may be in the output buffer of the connection. */
   #mayBeBuffered = false;
-  /** Whether the replies must wait, because it is being checked whether more input arrives. */
+  /** Whether replies are held back while `poll` checks for more input. */
   isWaiting = false;
 
   /** `onEnd` is called when the replies need not wait any more. */
@@ -47,32 +47,32 @@ export class FailedPipeline {
     return this.#untilBytes === Number.POSITIVE_INFINITY;
   }
 
-  /** A command has failed. */
+  /** Call when a command fails. */
   begin(): void {
     this.#readsUntilBytes = Number.POSITIVE_INFINITY;
     this.extend();
   }
 
-  /** A command of the pipeline was refused, and its client does not know that yet. */
+  /** Reopens the pipeline. Call after rejecting a command, because the client has not seen that error yet. */
   extend(): void {
     this.#untilBytes = Number.POSITIVE_INFINITY;
     this.#mayBeBuffered = true;
   }
 
-  /** Call it when input arrives. `isBuffering` tells whether the system has not taken all replies yet. */
+  /** Call when input arrives. `isBuffering` is true if the operating system has not yet accepted all replies. */
   receive(isBuffering: boolean): void {
     if (this.isOpen || !this.#mayBeBuffered) return;
     if (isBuffering) this.extend();
     else this.#mayBeBuffered = false;
   }
 
-  /** What is refused of the command that ends at this position of the input. */
+  /** Returns the rejection rule for the command that ends at this input position. */
   refusalAt(position: number): Refusal {
     if (position > this.#untilBytes) return 'none';
     return position > this.#readsUntilBytes ? 'all' : 'writes';
   }
 
-  /** Call it before replies are sent. */
+  /** Checks whether the pipeline has ended. Call before sending replies. */
   poll(): void {
     if (!this.isOpen || this.isWaiting) return;
     const before = this.#input();
@@ -82,7 +82,7 @@ export class FailedPipeline {
       return;
     }
     this.isWaiting = true;
-    // The event loop reads its sockets between these two.
+    // The event loop polls its sockets between the two callbacks.
     setImmediate(() =>
       setImmediate(() => {
         const { receivedBytes, isPaused, hasHeldError } = this.#input();

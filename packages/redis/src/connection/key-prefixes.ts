@@ -9,7 +9,7 @@ export const stepKeys = 20_000;
 /** Like `withStoredKeys`, over several turns, for a command with many keys in one of the databases 1 to 15. */
 export class KeyPrefixes {
   isDone = false;
-  /** Complete when `isDone` is set. Undefined if the places of the keys are invalid, which the admission reports. */
+  /** The prefixed arguments, complete once `isDone`. Undefined for invalid key positions, which admission reports. */
   readonly stored: Uint8Array[] | undefined;
   /** Resolves when `isDone` is set. */
   readonly done: Promise<void>;

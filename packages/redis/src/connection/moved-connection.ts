@@ -9,19 +9,19 @@ import type { TransactionGuard } from './transaction-guard.js';
  * notice only the wait. Nothing here may refer to the old node, whose memory is needed for the next one.
  */
 
-/** The input that has not run yet, and the reason to keep the connection. */
+/** The unprocessed input and transaction guard that move with a connection. */
 export interface PendingInput {
   readonly reader: RespRequestReader;
   readonly next: Arguments | undefined;
   readonly guard: TransactionGuard;
 }
 
-/** No key has this revision. The next node may have another timeline, so every watched key counts as changed. */
+/** A condition that always fails. The next node's history may differ, so every watched key counts as changed. */
 const changed = { type: ConditionType.revision, revision: Number.MAX_SAFE_INTEGER };
 
 const moved = new WeakMap<Socket, (client: RespClient) => PendingInput>();
 
-/** A blocked command cannot move. Its client repeats it on a new connection, unless that would lose a WATCH. */
+/** Ends a blocking command, which cannot move. Disconnects so that the client retries, unless that loses a WATCH. */
 export function endWaitForMove({ waiting, watched }: RespClient): void {
   if (watched.size === 0) waiting?.leave('closing');
   else waiting?.unblock(new RespError('CLUSTERDOWN a failover has ended the wait; send the command again'));

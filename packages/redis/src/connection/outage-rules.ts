@@ -18,15 +18,15 @@ export function waitsForService({ server, isHttpRequest }: RespClient): boolean 
   return kind === 'electing' || (kind === 'failing-over' && !isHttpRequest && server.holdsCommands?.() === true);
 }
 
-/** Whether this error of an embedded node only reports an outage after which the command would succeed. */
+/** Whether an embedded node's error is caused by a temporary outage, so that a retry would succeed. */
 export function isPassingError(error: RespError, { outage, isolation }: RespServer): boolean {
   const { kind } = isolation.availability;
   if (!(error instanceof OutageError) || kind === 'unavailable' || !outage?.isPassing) return false;
-  // A node that serves refuses writes on purpose, during a handover or beyond the maximum backup lag.
+  // A healthy node rejects writes deliberately during a handover, or when the backup lag exceeds its limit.
   return kind !== 'normal' || !error.message.startsWith('LOADING');
 }
 
-/** Whether no command runs twice if the client repeats these. The first one has failed. */
+/** Whether the client can resend these commands without applying a write twice. The first command has failed. */
 export function mayBeRepeated(unanswered: readonly Slot[], hasRunningSteps: boolean): boolean {
   const writes = (slot: Slot): boolean => (slot instanceof Step ? mayWrite(slot) : slot.reply instanceof OutageError);
   // No write overtakes one that has failed.
@@ -37,20 +37,21 @@ export function mayBeRepeated(unanswered: readonly Slot[], hasRunningSteps: bool
 }
 
 /**
- * Whether this embedded node has handed its data over to an instance that it cannot join. Its application may be
- * stopped next or serve again, so its commands get errors and do not wait. But libraries await no pub/sub command, so
- * those succeed, and a message reaches no subscriber.
+ * Whether this embedded node has handed its data to an instance that it cannot join. Its application may next be
+ * stopped or resume serving, so commands fail instead of waiting. Libraries do not await pub/sub commands, so those
+ * succeed, but their messages are not delivered.
  */
 export function isEmbeddedStandby({ outage, isolation }: RespServer): boolean {
   return outage !== undefined && isolation.availability.kind === 'unavailable';
 }
 
 /**
- * On a node that is cut off, these clients would hear nothing more. The end of its connection makes a client connect again,
- * possibly to another node, and repeat its command. The application of an embedded node has no other node.
+ * Disconnects subscribers, tracking clients and blocked clients of an isolated node, which would otherwise wait in
+ * silence. They then reconnect, possibly to another node, and retry. An embedded node's application has no other node,
+ * so it stays connected where possible.
  *
- * If the whole cluster is unavailable, a blocked command gets the error that its repetition would get. A standby is usually
- * stopped next, and `close()` of a BullMQ worker never ends if it is called while the worker reconnects.
+ * If the whole cluster is unavailable, a blocked command instead gets the error that its retry would get. A standby is
+ * usually stopped next, and a BullMQ worker's `close()` hangs if it is called while the worker reconnects.
  */
 export function dismissWaitingClients(server: RespServer): void {
   const { availability } = server.isolation;

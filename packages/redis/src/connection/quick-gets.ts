@@ -12,16 +12,16 @@ export interface QuickConnection {
   readonly isIdle: boolean;
   /** The size of the last reply of the general path. */
   readonly lastReplyBytes: number;
-  /** Sends replies at once. Only allowed while the connection is idle. */
+  /** Sends replies immediately. The connection must be idle. */
   send(replies: Uint8Array): void;
   /** Gives received bytes to the general path, which reads them in a later turn. */
   giveBack(bytes: Uint8Array): void;
 }
 
-/** GET on a connection on which nothing else is pending. It needs neither the queue of replies nor objects for its arguments. */
+/** The fast path for GET on an idle connection. It bypasses the reply queue and allocates no argument objects. */
 export class QuickGets {
   readonly #connection: QuickConnection;
-  /** Chunks that begin with a GET, in their order, and their size. Each waits for a read barrier that began after its arrival. */
+  /** Queued chunks that start with a GET. Each waits for a read barrier that began after it arrived. */
   readonly #held: Uint8Array[] = [];
   #heldBytes = 0;
 
@@ -43,11 +43,11 @@ export class QuickGets {
 
   #isAllowed(): boolean {
     const { client, isIdle, lastReplyBytes } = this.#connection;
-    // A value that does not fit would wait for the read barrier twice.
+    // After a large reply, avoid the fast path: a value that overflows its buffer would wait for the barrier twice.
     return isIdle && lastReplyBytes <= outBytes && isPlain(client) && !client.server.metrics.tellsEach;
   }
 
-  /** Moves what waits here to the general path. Call it before anything else is added to the queue. */
+  /** Returns held chunks to the general path. Call before adding anything to the reply queue. */
   release(): void {
     while (this.isReading) this.#connection.giveBack(this.#shift());
   }
@@ -64,7 +64,7 @@ export class QuickGets {
     const views = client.server.cache.views();
     if (!(views instanceof Promise))
       return views && !this.isReading ? this.#answerGets(chunk, views, performance.now()) : 0;
-    // The general path counts the memory of more bytes, and reports a failure of the barrier.
+    // Leave larger input to the general path, which accounts for its memory and reports barrier failures.
     if (this.#heldBytes + chunk.length > maxAheadBytes) {
       views.catch(() => {});
       return 0;
@@ -78,19 +78,19 @@ export class QuickGets {
         () => this.#answerHeld(chunk, find, startMs),
         () => client.end(),
       );
-    // The general path waits for a leader, or reports the error.
+    // If the barrier fails, the general path waits for a leader or reports the error.
     views.then(end, () => end());
     return chunk.length;
   }
 
-  /** The barrier of `last` also covers the chunks before it. */
+  /** Replies to the held chunks up to `last`, whose barrier also covers the earlier chunks. */
   #answerHeld(last: Uint8Array, find: FindView | undefined, startMs: number): void {
     const { cache } = this.#connection.client.server;
     for (let count = this.#held.indexOf(last) + 1; count > 0; count--) {
       const chunk = this.#shift();
       const at = find && this.#isAllowed() ? this.#answerGets(chunk, untilDue(find, cache), startMs) : 0;
       if (at === chunk.length) continue;
-      // The next chunk may even begin in the middle of a command.
+      // Give back all later chunks too, because the next one may start in the middle of a command.
       this.#connection.giveBack(chunk.subarray(at));
       return this.release();
     }
@@ -132,7 +132,7 @@ export function isPlain(client: RespClient): boolean {
   );
 }
 
-/** Behind a barrier, only the log may expire an entry. The general path waits for that. */
+/** Defers expired entries to the general path. After a barrier, a read must wait for the log to expire them. */
 function untilDue(find: FindView, cache: Pick<RespCache, 'nowMs'>): FindView {
   return (key) => {
     const found = find(key);

@@ -8,7 +8,7 @@ import type { Arguments, RespClient, RespCommand, RespServer } from '../command/
 import { places } from '../shared/topology.js';
 import { firstKey } from '../syntax/key-places.js';
 
-/** Call it periodically while the node drains. The node keeps serving while it knows no other leader. */
+/** Updates the redirect target. Call periodically while draining. Without another leader, this node keeps serving. */
 export function updateSuccessor(server: RespServer): void {
   const [{ isSelf, host, port }] = places(server, 'cluster');
   server.successor = isSelf ? undefined : `${host}:${port}`;
@@ -19,8 +19,8 @@ export function updateSuccessor(server: RespServer): void {
 }
 
 /**
- * Call it when input arrives and all earlier commands are admitted. Redirects begin only then, because a client cannot
- * repeat a pipeline of which one part has run.
+ * Call when input arrives and all earlier commands are admitted. Redirects start only at this point, because a client
+ * cannot retry a pipeline that has partly run.
  */
 export function updateRedirect(client: RespClient): void {
   if (!client.transaction) client.redirect = targetOf(client);

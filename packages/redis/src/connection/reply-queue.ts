@@ -11,7 +11,7 @@ import {
 import { bytesOf } from '../node/reply-bytes.js';
 import type { ReplyRoom } from '../node/resources.js';
 
-/** The place of a reply in the order of commands. */
+/** Holds a reply's position in command order. */
 export interface Slot {
   reply: RespReply | undefined;
   isDone: boolean;
@@ -25,13 +25,13 @@ export interface Slot {
   room?: ReplyRoom | undefined;
 }
 
-/** `unanswered` returns the place of this error and all later ones. */
+/** `unanswered` returns the error's slot and all later slots. */
 type OnError = (error: RespError, unanswered: () => readonly Slot[]) => boolean;
 
 /** The expected size of the first reply, in bytes. */
 const firstReplyBytes = 131_072;
 
-/** The replies of one connection that wait for a reply before them. They are written in the order of the commands. */
+/** Buffers a connection's replies so that they are written in command order. */
 export class ReplyQueue {
   readonly #writer: RespReplyWriter;
   readonly #onError: OnError;
@@ -40,13 +40,13 @@ export class ReplyQueue {
   pushedBytes = 0;
   /** The expected size of a reply, based on the largest recent ones, in bytes. */
   replyBytes: number = firstReplyBytes;
-  /** The same without an assumption about the first reply. 0 before it. */
+  /** Size of the most recent reply, or 0 before the first. */
   lastBytes = 0;
   /** No further reply is written. */
   isAbandoned = false;
   /**
-   * The number of replies to MULTI and its queued commands that wait for the next reply. They share its write to the
-   * socket, or are abandoned with it: ioredis does not repeat a transaction that was partly answered.
+   * The number of MULTI and QUEUED replies held back until the next reply. They are sent or dropped together with it,
+   * because ioredis does not resend a transaction for which it has received some replies.
    */
   withheld = 0;
 
@@ -74,14 +74,14 @@ export class ReplyQueue {
     return this.#slots.length * this.replyBytes;
   }
 
-  /** Adds a place for the reply of a command that starts. */
+  /** Reserves a slot for a new command's reply. */
   open(): Slot {
     const slot: Slot = { reply: undefined, isDone: false, isSilent: false };
     this.#slots.push(slot);
     return slot;
   }
 
-  /** Gives the place that `open` has returned to another slot. */
+  /** Replaces a slot returned by `open`, keeping its position. */
   replace(opened: Slot, slot: Slot): void {
     let at = this.#slots.length - 1;
     while (this.#slots[at] !== opened) at--;
@@ -122,7 +122,7 @@ export class ReplyQueue {
         this.#encode(reply);
       }
     }
-    // Unlike a new length of 0, `pop` keeps the memory of the array.
+    // Unlike setting `length` to 0, `pop` keeps the array's capacity.
     if (count === this.#slots.length) while (count-- > 0) this.#slots.pop();
     else if (count > 0) this.#slots.splice(0, count);
   }

@@ -15,8 +15,9 @@ export function outlives(command: RespCommand, { transaction }: RespClient): boo
 const lateScriptsMs = 1_000;
 
 /**
- * Whether the remaining commands of a client that has disconnected at `goneMs` are dropped, from this one on, because later commands
- * may depend on it. A pipeline of scripts could keep the node busy for minutes. An item that is taken for the client would be lost.
+ * Whether to drop a command whose client disconnected at `goneMs`. Pipelined scripts could keep the node busy for
+ * minutes, and an item popped by a blocking command would be lost. All later commands are dropped too, because they may
+ * depend on this one.
  */
 export function isTooLate(command: RespCommand, goneMs: number, { server }: RespClient): boolean {
   return command.canWait || (command.group === 'scripting' && server.clock.monotonicMs() - goneMs > lateScriptsMs);
@@ -27,7 +28,7 @@ export function isPaused(command: RespCommand, args: Arguments, client: RespClie
   const { pause } = client.server;
   // CLIENT must run, because it can end the pause.
   if (!pause.isOn || command.name === 'client') return false;
-  // It only gets an error.
+  // A command with the wrong arity only returns an error, so it need not wait.
   if (!hasArity(command.arity, args)) return false;
   return pause.holdsAll || isWriting(command, args, client);
 }
@@ -40,14 +41,17 @@ export function isWriting(command: RespCommand, args: Arguments, { server, trans
   return isWrite(command, args) || (command.kind === 'session' && rightOf(command, args) === 'write');
 }
 
-/** Whether a command is a write that gets `LOADING`. The node may be ready for the next one, and needs no data for a message. */
+/**
+ * Whether a write is rejected with `LOADING`. This must fail the pipeline, because the node may be ready for the next
+ * write, and can publish a message without any data.
+ */
 export function isRefusedAtStart(command: RespCommand, args: Arguments, client: RespClient): boolean {
   const { isLoading, isolation } = client.server;
   const isRefused = isLoading || isolation.availability.reason !== undefined;
   return isRefused && command.kind !== 'session' && isWriting(command, args, client);
 }
 
-/** CLIENT REPLY SKIP applies to the next command. */
+/** Advances the CLIENT REPLY SKIP state after a command. */
 export function nextReplies(client: RespClient): void {
   if (client.replies === 'skip') client.replies = 'on';
   else if (client.replies === 'skip-next') client.replies = 'skip';

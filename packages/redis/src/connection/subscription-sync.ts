@@ -3,45 +3,45 @@ import { switchChannel } from '../shared/master-watch.js';
 import { textOf } from '../syntax/arguments.js';
 import { isEmbeddedStandby } from './outage-rules.js';
 
-/** What the waits need of their connection. */
+/** What `SubscriptionSync` needs from its connection. */
 export interface SyncedConnection {
   readonly client: RespClient;
   /** The number of bytes that have arrived, and how many of them belong to later commands than the current one. */
   readonly input: () => { readonly receivedBytes: number; readonly heldBytes: number };
-  /** A wait has ended. */
+  /** Called when a wait ends. */
   readonly resume: () => void;
-  /** No leader has answered. Unlike an error reply, the end of its connection makes a client subscribe again. */
+  /** Called if no leader responds. Unlike an error reply, a disconnect makes the client resubscribe. */
   readonly destroy: () => void;
 }
 
 /**
- * Gives the `SUBSCRIBE` and `UNSUBSCRIBE` commands of one connection their place in the order of messages. Each waits for
- * the leader before it runs, and again before its reply leaves. The waits are here and not in the commands, so that a
- * whole pipeline shares them. Messages that reach this node after such a command wait until it has run.
+ * Orders one connection's `SUBSCRIBE` and `UNSUBSCRIBE` commands relative to published messages. Each command waits for
+ * the leader before it runs, and again before its reply is sent. Waiting here, instead of in each command, lets a
+ * pipeline share the round trips. Messages that arrive after such a command are held until it has run.
  */
 export class SubscriptionSync {
   readonly #connection: SyncedConnection;
-  /** The input up to this byte has arrived before a barrier that has ended. */
+  /** Input up to this position is covered by a completed barrier. */
   #syncedBytes = 0;
   #isCatchingUp = false;
   /** The input up to this byte has run. */
   #ranBytes = 0;
-  /** Each delays later messages until the input up to its byte has run. */
+  /** Each hold delays new messages until the input up to position `bytes` has run. */
   readonly #holds: { readonly bytes: number; readonly release: () => void }[] = [];
-  /** Nothing is sent meanwhile. Nothing is admitted either, or further subscriptions could hold the replies without end. */
+  /** While true, nothing is sent or admitted. Otherwise new subscriptions could delay the replies forever. */
   isAnnouncing = false;
 
   constructor(connection: SyncedConnection) {
     this.#connection = connection;
   }
 
-  /** False until this node has delivered all earlier messages. They belong to the old subscriptions, and not to the new ones. */
+  /** Whether a command may run. A subscription change waits until earlier messages reach the old subscriptions. */
   mayRun({ name }: RespCommand, args: Arguments): boolean {
     const { client, input, resume, destroy } = this.#connection;
     const { publisher } = client.server;
     if (!name.endsWith('subscribe') || !publisher.usesStream || !client.access || client.transaction) return true;
     if (isEmbeddedStandby(client.server)) return true;
-    // A client of Sentinel must hear of the end of an election.
+    // Sentinel clients must be able to subscribe during an election, to learn its result.
     if (args.length === 2 && textOf(args[1]!) === switchChannel) return true;
     const { receivedBytes, heldBytes } = input();
     if (receivedBytes - heldBytes <= this.#syncedBytes) {
@@ -69,7 +69,10 @@ export class SubscriptionSync {
     this.#holds.push({ bytes: input().receivedBytes, release: client.server.publisher.holdMessages() });
   }
 
-  /** Call it when the connection has run all that it can. Only a barrier or an announcement may delay other clients. */
+  /**
+   * Releases held messages. Call after running all possible commands: only a barrier or an announcement may delay other
+   * clients.
+   */
   releaseMessages(isGone: boolean): void {
     const waits = !isGone && (this.#isCatchingUp || this.isAnnouncing);
     while (this.#holds[0] && (!waits || this.#holds[0].bytes <= this.#ranBytes)) this.#holds.shift()!.release();

@@ -1,17 +1,17 @@
 import type { RespClient } from '../command/command.js';
 import type { ReplyQueue } from './reply-queue.js';
 
-/** A dismissed client has between one and two periods of the check for stalled commands to finish its transaction. */
+/** A dismissed client has one to two stall-check intervals to finish its transaction. */
 const maxChecks = 2;
 
 /**
- * Keeps a connection open while its client relies on a WATCH or MULTI. ioredis restores neither on a new connection, and
- * reports no error: the transaction would overwrite the write of another client, or run as single commands.
+ * Keeps a connection open while its client relies on a WATCH or MULTI. ioredis restores neither on a new connection,
+ * and reports no error: the transaction would overwrite the write of another client, or run as single commands.
  */
 export class TransactionGuard {
   /** Stays true until the client has the reply to its EXEC. */
   isOn = false;
-  /** The connection is to end as soon as that is safe. */
+  /** Whether the connection should close as soon as it safely can. */
   isDismissed = false;
   #checks = 0;
 
@@ -21,7 +21,10 @@ export class TransactionGuard {
     this.isOn = watched.size > 0 || (isAnswered ? transaction !== undefined : this.isOn);
   }
 
-  /** Call it periodically while the node serves. A forgotten WATCH must not hide lost messages from a subscriber forever. */
+  /**
+   * Call periodically while serving, to time out the guard. Otherwise a forgotten WATCH would keep a subscriber from
+   * ever learning that it lost messages.
+   */
   check(): void {
     if (this.isDismissed) this.#checks++;
   }

@@ -9,7 +9,7 @@ const maxQueuedBytes = hostLimits().request.transactionBytes;
 /** The approximate memory of an argument in addition to its bytes. */
 const argumentOverheadBytes = 160;
 
-/** Adds a command to a transaction. Throws a `RespError`, and then EXEC fails. */
+/** Queues a command for EXEC. If it is not allowed, marks the transaction as failed and throws a `RespError`. */
 export function addToTransaction(transaction: Transaction, queued: Queued, server: Pick<RespServer, 'engine'>): void {
   const { name, group } = queued.command;
   if (group === 'pubsub' && name.endsWith('subscribe')) {
@@ -25,7 +25,7 @@ export function addToTransaction(transaction: Transaction, queued: Queued, serve
   if (name === 'select') transaction.database = selectedBy(queued.given, server) ?? queued.database;
 }
 
-/** A command was refused, so the transaction of the client fails. Returns the error for the client. */
+/** Fails the client's transaction after a command was rejected. Returns the error to send. */
 export function refusedIn(
   client: Pick<RespClient, 'transaction' | 'watched'>,
   command: RespCommand | undefined,

@@ -32,7 +32,10 @@ const dropped = withoutStack(
   ),
 );
 
-/** Runs the session commands of one transaction, after the others. They cannot be repeated, so a reply without memory is dropped. */
+/**
+ * Returns a runner for a transaction's session commands, which run last. They cannot be retried, so a reply that does
+ * not fit in memory is replaced with an error.
+ */
 function sessionsOf(client: RespClient): (command: SessionCommand, args: Arguments) => Promise<RespReply> {
   const { slices } = client.server.resources;
   const room = client.openReplyMemory();
@@ -54,7 +57,7 @@ function sessionsOf(client: RespClient): (command: SessionCommand, args: Argumen
   };
 }
 
-/** Whether EXEC is one step among those of its neighbours. Otherwise it has more to do after its step. */
+/** Whether EXEC can be queued as an ordinary step, because it has no work to do after that step. */
 export function isShared({ transaction, server }: RespClient): boolean {
   if (!transaction || transaction.isBroken || server.engine || server.monitors.isOn) return false;
   return transaction.queue.every(({ command, args }) => command.kind !== 'session' || isForLeader(command, args));
@@ -67,7 +70,7 @@ export function transactionStep(command: RespCommand, owner: StepOwner): Step {
   return classifyTransaction(step, ...takeTransaction(client));
 }
 
-/** Throws a `RespError`. */
+/** Removes and returns the client's queued commands and watches. Throws a `RespError` if EXEC must fail. */
 function takeTransaction(client: RespClient): [queue: readonly Queued[], checks: readonly Check[]] {
   const { transaction, watched } = client;
   if (!transaction) throw new RespError('ERR EXEC without MULTI');
@@ -117,7 +120,7 @@ async function execOn(
   return replies;
 }
 
-/** Monitors see the commands of a transaction if it has run, and `EXEC` in any case. */
+/** Runs EXEC and notifies monitors. They always see EXEC, but see the queued commands only if those ran. */
 async function execute(args: Arguments, client: RespClient): Promise<RespReply> {
   const { monitors } = client.server;
   const queue = monitors.isOn ? client.transaction?.queue : undefined;

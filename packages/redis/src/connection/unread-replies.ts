@@ -2,10 +2,10 @@ import type { Socket } from 'node:net';
 import { smallBytes } from '@dcache/protocol/commands';
 import type { Resources } from '../node/resources.js';
 
-/** Commands that are read before earlier ones can run, in bytes. */
+/** Maximum input to read ahead while earlier commands are waiting. */
 export const maxAheadBytes = 16_384;
 
-/** The replies that one client has not read, in the memory for those of all clients. Small ones are free. */
+/** Charges one client's unread replies to the shared client memory. Small amounts are not counted. */
 export class UnreadReplies {
   readonly #socket: Socket;
   readonly #resources: Resources;
@@ -16,7 +16,7 @@ export class UnreadReplies {
     this.#resources = resources;
   }
 
-  /** `waitingBytes` have not been accepted by the system. */
+  /** Updates the charge. `waitingBytes` is the output that the operating system has not yet accepted. */
   count(waitingBytes: number): void {
     const bytes = waitingBytes > smallBytes ? waitingBytes : 0;
     if (bytes === this.#bytes) return;
@@ -26,7 +26,7 @@ export class UnreadReplies {
     this.#bytes = bytes;
   }
 
-  /** Whether the client reads too slowly while all clients together have used the memory. */
+  /** Whether this client has unread replies while the shared memory is exhausted. */
   get isOverdrawn(): boolean {
     return this.#bytes > 0 && !this.#resources.answersOf(this.#socket).fits(0);
   }

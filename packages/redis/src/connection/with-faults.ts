@@ -20,7 +20,7 @@ export function runWithFaults(
   try {
     return faults.run(command?.name ?? '', run, disconnect);
   } catch (error) {
-    // Otherwise, the same happens as if the server had refused the command.
+    // A fault injected before the command ran fails the transaction, like any other rejection.
     throw hasRun || !client.transaction ? error : refusedIn(client, command, error);
   }
 }
