@@ -8,46 +8,46 @@ import { evictsAll, maxReadBytes, writeCount } from './write-batch.js';
 
 /** Limit for the arguments of steps that share a batch or a task, in bytes. */
 export const maxGroupBytes = 262_144;
-/** A session keeps 64 KiB of the reply to a batch. A larger one could be lost with its leader. */
+/** Limits a batch's reply. Sessions store at most 64 KiB for retries, so a leader failure could lose a larger reply. */
 const maxKeptBytes = 49_152;
 /** The size of the result of a write without its value. */
 const resultBytes = 32;
-/** A key with a shorter time to live can be gone before the next entry of the log, in milliseconds. */
+/** A key with a shorter TTL than this may expire before the next log entry. */
 const minTtlMs = 1_000;
 
 /**
- * Decides which consecutive steps go to the leader together, and whether they are a batch or a task. A batch is cheaper: it is one command
- * of the log, and this node answers its reads while it applies it. A task runs on the leader, which sees the data and the waiting
- * clients.
+ * Decides which consecutive steps go to the leader together, and whether they form a batch or a task. A batch is
+ * cheaper: it is one log command, and this node serves its reads while applying it. A task runs on the leader, which
+ * sees both the data and the blocked clients.
  *
- * A plan takes steps one by one. It begins as a batch, can become a task, and never goes back. It ends before a step that must be alone
- * or exceeds a limit. It is closed after a step that nothing may follow.
+ * A plan accepts steps one at a time. It starts as a batch and may become a task, but never the reverse. It stops
+ * before a step that must run alone or exceeds a limit, and after a step that nothing may follow.
  *
- * Invariant: the steps have the same replies together as one after the other. So the plan is a task if
- * - a step reads before it writes, or
- * - a step must be applied completely or not at all, and has neighbours, or
- * - a step reads or removes items that an earlier one has added. Clients that wait for these items must get them first.
+ * Invariant: the steps return the same replies as they would if run one by one. The plan therefore becomes a task if:
+ * - a step reads before it writes;
+ * - a step must be atomic and is not the only step; or
+ * - a step reads or removes items added by an earlier step, because blocked clients must receive those items first.
  *
- * Example: `RPUSH q x`, `SET a 1`, `GET a` are a batch. With `LLEN q` behind them, they are a task: a client in `BLPOP q` takes `x`
- * before `LLEN` counts it.
+ * Example: `RPUSH q x`, `SET a 1` and `GET a` form a batch. Adding `LLEN q` makes them a task, because a client blocked
+ * in `BLPOP q` must take `x` before `LLEN` counts it.
  */
 export class BatchPlan {
   readonly #valueBytes: number;
   #count = 0;
   #isTask = false;
-  /** A step must be applied completely or not at all. A batch promises that only for a step that is alone. */
+  /** Whether a step must be atomic. A batch guarantees that only if it has a single step. */
   #needsOwn = false;
   /** No further step may follow. */
   #isClosed = false;
-  /** The size of a value is not known, so no read may follow. */
+  /** Whether a write made a value's size unpredictable, so that no read may follow. */
   #hasGrown = false;
   /** The sizes of the arguments, of the replies to reads, and of the results of writes. */
   #bytes = 0;
   #readBytes = 0;
   #resultBytes = 0;
-  /** The keys for which clients may wait, and that earlier steps have filled. */
+  /** Keys that earlier steps added items to, and on which clients may be blocked. */
   #filled: Uint8Array[] = [];
-  /** The same keys by name. They move here only when a step needs them, because most plans do not. */
+  /** `#filled` as a set of names. Built lazily, because most plans never need it. */
   #filledNames: TextSet | undefined;
 
   /** `valueBytes` is the expected size of the value that a write returns. */
@@ -59,7 +59,7 @@ export class BatchPlan {
     return this.#isTask || (this.#needsOwn && this.#count > 1);
   }
 
-  /** Adds the first of these steps, until one must come later. Returns their number. A first step that writes is always taken. */
+  /** Accepts as many leading steps as possible and returns their count. Always accepts a first step that writes. */
   take(steps: readonly Step[]): number {
     let count = 0;
     while (count < steps.length && this.#takes(steps[count]!)) count++;
@@ -96,7 +96,7 @@ export class BatchPlan {
     if (this.#hasGrown) return false;
     this.#readBytes += replyBytesNow(step) + this.#bytes;
     if (this.#readBytes > maxReadBytes) return false;
-    // Clients that wait get their items before the read. Only the leader knows them.
+    // Blocked clients must get their items before this read, and only the leader knows those clients.
     this.#isTask ||= this.#filled.length > 0 && this.#hasFilled(keysIn(step.command, step.args) ?? []);
     return true;
   }
@@ -115,7 +115,7 @@ export class BatchPlan {
       this.#needsOwn ||= mayFail;
       this.#isTask ||= mayFail && isMember;
     }
-    // Clients that wait get their items before the next command runs. Only the leader knows them.
+    // Blocked clients must get their items before this write, and only the leader knows those clients.
     this.#isTask ||= this.#filled.length > 0 && this.#empties(write, step);
   }
 
@@ -138,7 +138,7 @@ export class BatchPlan {
   #hasFilled(keys: readonly Uint8Array[]): boolean {
     this.#filledNames ??= new TextSet();
     const names = this.#filledNames;
-    // The first key stays, so that the list is not empty.
+    // Keep the first key in `#filled`, because callers test whether that list is empty.
     for (const key of [this.#filled[0]!, ...this.#filled.splice(1)]) names.add(nameOf(key));
     return keys.some((key) => names.has(nameOf(key)));
   }
@@ -161,7 +161,7 @@ function expiresLater(write: Command, nowMs: number): boolean {
   return type === ExpiryType.after ? ms >= minTtlMs : type !== ExpiryType.at || ms - nowMs >= minTtlMs;
 }
 
-/** Whether the leader prepares a write before it appends it. Earlier writes of the same run would make that useless. */
+/** Whether the leader prepares this write in advance. Earlier writes in the same batch would invalidate that work. */
 function isLong({ write, owner }: Step): boolean {
   if (write?.type !== CommandType.update || write.update.type !== UpdateType.items) return false;
   return movedItems(owner.client.server.cache.store, write.key, write.update, fewItems) > fewItems;

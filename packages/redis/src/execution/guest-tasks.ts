@@ -13,8 +13,8 @@ import type { SendResults, TaskLink } from '../node/peers.js';
 import { freeBytes } from './run-task.js';
 
 /**
- * How many ended requests are remembered. After a reconnection, the end of a request can overtake the request itself. Its sender then
- * repeats the tasks, so the late request must not run.
+ * The number of ended requests to remember. After a reconnect, a cancellation can overtake its request. The sender then
+ * retries the tasks, so the late request must not run.
  */
 const maxEnded = 10_000;
 
@@ -24,7 +24,7 @@ type End = (results: Results, isEnd?: boolean) => ReturnType<SendResults>;
 interface Request {
   readonly from: number;
   readonly stops: readonly TaskStop[];
-  /** Sends the results on the connection of the sender's last message, because that of an earlier one may be closed. */
+  /** Sends results on the connection that the sender used last, because earlier connections may be closed. */
   end: End;
 }
 
@@ -40,7 +40,7 @@ export class GuestTasks {
     this.#run = run;
   }
 
-  /** Throws a `BytesError`. */
+  /** Handles a task request. A request without tasks cancels the original. Throws a `BytesError` if it is malformed. */
   receive(payload: Uint8Array, answer: SendResults, from: number): void {
     // Copied, because the memory of the frame is reused.
     const { jobs: tasks, nonce, number, term } = decodeJobRequest(new Uint8Array(payload));
@@ -55,7 +55,7 @@ export class GuestTasks {
     const all = tasks.map((task, at) =>
       this.#run({ ...task, fits: (bytes) => bytes <= task.maxBytes, stop: stops[at], guest: { request, at } }),
     );
-    // A task with an unknown outcome gets no result. Its sender then looks for a receipt in the log, and can tell its client the truth.
+    // Omit tasks with an unknown outcome. Their sender then finds the real outcome from the receipts in the log.
     const settled = Promise.all(all).then((results) =>
       results.flatMap((result, at): Results => {
         const code = result instanceof DcacheError ? result.code : undefined;
@@ -67,7 +67,7 @@ export class GuestTasks {
     const known: Request = { from, stops, end };
     this.#requests.set(id, known);
     void settled.then(async (results) => {
-      // The request stays known while large results are sent. Otherwise the answer to its end would overtake them.
+      // Keep the request until its results are sent, or the reply to a cancellation could overtake them.
       await known.end(results, results.length === tasks.length);
       this.#requests.delete(id);
     });
@@ -91,7 +91,7 @@ export class GuestTasks {
   }
 }
 
-/** The receipt of a task keeps the replies to its reads up to this size of all its replies. */
+/** A receipt omits read replies if the task's replies total more than this. */
 const maxReadReceiptBytes = 8_192;
 const lostRead = withoutStack(new DcacheError('busy', 'the leader that ran this read has failed; send it again'));
 const lostReply = withoutStack(
@@ -107,8 +107,8 @@ interface Done {
 }
 
 /**
- * The receipts for the tasks of other nodes in one transaction. They enlarge the log of every node, and are needed only after a failure.
- * So an error stands in for a large reply, and sooner for that of a read, which can be repeated.
+ * Builds a transaction's receipts for tasks from other nodes. Receipts enlarge every node's log and are needed only
+ * after a failure, so large replies are replaced with errors. The limit is lower for reads, which can be retried.
  */
 export function receiptsOf(all: readonly Done[], server: RespServer): readonly Uint8Array[] {
   const requests = new Map<NonNullable<LeaderTask['guest']>['request'], Results[number][]>();

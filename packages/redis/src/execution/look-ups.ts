@@ -4,13 +4,13 @@ import { collectionOf } from '../command/collections.js';
 import type { Arguments, Entries, Reading } from '../command/command.js';
 import type { Steps } from '../command/item-replies.js';
 
-/** More members are looked up in steps of this size. */
+/** Commands with more members than this look them up in steps of this size. */
 const stepItems = 1_000;
 
 /** The reply for one member. The collection is undefined if its key is missing. */
 type LookUp = (collection: Collection | undefined, member: Uint8Array, time: Pick<Entries, 'nowMs'>) => RespReply;
 
-/** How a command such as HMGET reads: it has a reply for each member that it names. The default are all arguments after the key. */
+/** Defines a read such as HMGET, with one reply per member. By default, all arguments after the key are members. */
 export function lookingUp(
   type: CollectionType,
   lookUp: LookUp,

@@ -10,16 +10,16 @@ export interface QueuedTask {
   readonly settle: (result: JobResult | DcacheError) => void;
   /** The monotonic time of its arrival. */
   readonly sinceMs: number;
-  /** Set when its command has found nothing. */
+  /** Set when a blocking command found no items and had to wait. */
   plan: WaitPlan | undefined;
   isParked: boolean;
-  /** It has a result in a batch that is not applied yet. */
+  /** Whether the task has a result in a batch that has not been applied yet. */
   isTaken: boolean;
-  /** The number of its batches whose checks have failed. */
+  /** How many batches containing this task have failed their checks. */
   failures: number;
 }
 
-/** The tasks of all nodes that wait for items, by their keys and in the order of their arrival. */
+/** Blocked tasks from all nodes, indexed by key in arrival order. */
 export class ParkedTasks {
   readonly #server: () => RespServer;
   readonly #onReady: () => void;
@@ -27,7 +27,7 @@ export class ParkedTasks {
   #ready = new TextSet();
   #stopListening: (() => void) | undefined;
 
-  /** `onReady` is called when a key has changed for which a task waits. That can be while an entry is applied, so it must not read the cache. */
+  /** `onReady` is called when an awaited key changes. It must not read the cache: a log entry may be half applied. */
   constructor(server: () => RespServer, onReady: () => void) {
     this.#server = server;
     this.#onReady = onReady;
@@ -74,7 +74,7 @@ export class ParkedTasks {
     this.#stopListening = undefined;
   }
 
-  /** The next batch looks at these keys. */
+  /** Marks keys whose blocked tasks the next batch should try to serve. */
   markReady(names: Iterable<string>): void {
     for (const name of names) if (this.#byName.has(name)) this.#ready.add(name);
     if (this.hasReady) this.#onReady();

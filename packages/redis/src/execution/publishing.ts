@@ -1,8 +1,8 @@
 import type { Arguments, RespClient, RespCommand } from '../command/command.js';
 
 /**
- * A PUBLISH of a transaction gets this extra argument if the leader must run it, so that its message has the place of the
- * transaction among the others. A node that is alone publishes itself after the transaction.
+ * Marks a transaction's PUBLISH to run on the leader, by appending an empty argument. This orders the message together
+ * with its transaction. A single node instead publishes locally after the transaction.
  */
 export const forLeader = (args: Arguments): Arguments => [...args, new Uint8Array()];
 
@@ -10,7 +10,7 @@ export function isForLeader(command: RespCommand, args: Arguments): boolean {
   return command.kind === 'session' && command.toMessage !== undefined && args.length > command.arity;
 }
 
-/** Whether a command publishes a message that must pass the leader. */
+/** Whether a command publishes a message that must go through the leader. */
 export function usesStream(command: RespCommand, { server }: RespClient): boolean {
   return command.kind === 'session' && command.toMessage !== undefined && server.publisher.usesStream;
 }

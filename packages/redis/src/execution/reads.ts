@@ -14,13 +14,13 @@ import { maxAtOnce, type Step } from './step.js';
 
 /** A read with more arguments runs alone. */
 export const maxNow = 128;
-/** A command that reads all keys runs in steps if there are more. */
+/** Commands that scan all keys run in steps if the cache has more entries than this. */
 const maxEntries = 10_000;
 /** Time for the steps of a command in one turn of the event loop, in milliseconds. */
 const stepsMs = 5;
 /** Maximum number of steps in one turn. */
 const maxSteps = 50;
-/** Consecutive reads end when their replies have this many bytes. */
+/** A group of reads is cut off once its replies exceed this size. */
 const maxTogetherBytes = 524_288;
 
 /** The result of a read that must run alone, because it needs steps, time or memory. */
@@ -62,10 +62,10 @@ function unlessLargeIn(version: RespVersion): ReadForm<RespReply | LargeRead> {
   };
 }
 
-/** For each version of the protocol, the form that gives the reply if that is quick. */
+/** Read strategies by RESP version. Each returns the reply if that is cheap, or else a `LargeRead`. */
 const unlessLarge = { 2: unlessLargeIn(2), 3: unlessLargeIn(3) };
 
-/** The error of a read among the replies of others. */
+/** Wraps a read's error so that it can be stored among replies. */
 class Failed {
   readonly error: unknown;
 
@@ -74,7 +74,7 @@ class Failed {
   }
 }
 
-/** Runs the first of these reads, as long as they are short. */
+/** Runs reads in order, stopping at the first that needs too much time or memory. */
 function readFirst(steps: readonly Step[], find: Find): readonly (RespReply | Failed)[] {
   const { server } = steps[0]!.owner.client;
   const entries = entriesOf(server, find);
@@ -124,7 +124,7 @@ export function readTogether(steps: readonly Step[]): Promise<void> | undefined 
   return cache.readStore(options, (seen) => readFirst(steps, seen)).then(end, fail);
 }
 
-/** The keys of some reads. Undefined if one of them reads more than its keys. */
+/** Returns the keys of the given reads, or undefined if any read may access other keys. */
 function keysOf(steps: readonly Step[]): readonly Uint8Array[] | undefined {
   const all: Uint8Array[] = [];
   for (const { command, args } of steps) {
@@ -143,7 +143,7 @@ export function endWith(step: Step, result: Promise<RespReply>): Promise<void> {
   );
 }
 
-/** The size that the reply to a read would have on this node now. `Infinity` if it cannot run between writes. */
+/** Estimates a read's reply size with a trial run. Returns `Infinity` if it cannot run inside a write batch. */
 export function replyBytesNow(step: Step): number {
   const { server } = step.owner.client;
   const { store } = server.cache;
@@ -159,7 +159,7 @@ export function replyBytesNow(step: Step): number {
     const reply = readNow(step, entries, { command, args, database });
     return reply === later ? Number.POSITIVE_INFINITY : bytesOf(reply);
   } catch {
-    // The error may be gone after the writes before it.
+    // The read may succeed once the preceding writes are applied.
     return smallBytes;
   }
 }
@@ -188,7 +188,7 @@ export async function readAlone(step: Step): Promise<RespReply> {
   );
 }
 
-/** The work on collections that follows a read of them. `kept` are their items at that moment. */
+/** Deferred work on collections. `kept` holds snapshots of them from the time of the read. */
 class LaterWork {
   readonly kept: readonly (KeptCollection | undefined)[];
   readonly run: (kept: LaterWork['kept']) => Promise<RespReply>;
@@ -204,8 +204,8 @@ class LaterWork {
 }
 
 /**
- * Reads collections. Much work is done in steps, while they can change. If there is no memory for a step, the command
- * starts again later.
+ * Runs a collection read. Large reads proceed in steps while the collections may change. If a step runs out of memory,
+ * the command restarts later.
  */
 function readCollections(step: Step): Promise<RespReply> {
   const { server, writer } = step.owner.client;
@@ -233,7 +233,7 @@ function readCollections(step: Step): Promise<RespReply> {
     let work: LaterWork | undefined;
     try {
       const found = await server.cache.readStore({ admit, keys: () => keysOf([step]) }, (find) => {
-        // The first result was not valid.
+        // If the read is being retried, release the previous attempt's snapshots.
         work?.release();
         const begun = begin(find, admit);
         if (begun instanceof LaterWork) work = begun;
@@ -261,11 +261,11 @@ function readInSteps(step: Step): Promise<RespReply> {
     room.begin();
     const allowance = new Allowance(admit);
     let current: Find = () => undefined;
-    // A read that finds an expired entry lets the log remove it, and is then repeated. But the steps cannot go back, so the repetition
-    // reads the next keys. The entry must therefore count as missing in the first read.
+    // Normally, a read that finds an expired entry is retried after the log removes it. A generator cannot rewind, so
+    // the retry would move on to the next keys. Treat the entry as missing the first time instead.
     const nowMs = (): number => server.cache.nowMs();
     const find: Find = (key) => unlessExpired(current(key), nowMs);
-    // The steps run after `runRead` has returned.
+    // Suppress touches for each lookup, because the steps run after `runRead` has returned.
     const entries = entriesOf(
       server,
       step.isNoTouch ? (key) => server.cache.store.withoutTouches(() => find(key)) : find,
@@ -273,7 +273,7 @@ function readInSteps(step: Step): Promise<RespReply> {
     const steps = runRead(step, entries, inSteps, allowance);
     let next: IteratorResult<undefined, RespReply> | undefined;
     const runSome = (): IteratorResult<undefined, RespReply> => {
-      // The last read can be repeated, too. A generator returns its result only once.
+      // The final read may also be retried, but a generator returns its result only once.
       if (next?.done) return next;
       const untilMs = performance.now() + stepsMs;
       for (let count = 1; ; count++) {

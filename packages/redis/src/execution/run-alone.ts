@@ -5,7 +5,7 @@ import type { Step } from './step.js';
 import { waitFor } from './waits.js';
 import { writeAlone } from './write-batch.js';
 
-/** Runs a step that shares nothing with its neighbours. Returns a promise if it has to wait. */
+/** Runs a step that cannot be grouped with others. Returns a promise if it has to wait. */
 export function runAlone(step: Step): Promise<void> | undefined {
   const { command, args, members } = step;
   try {

@@ -3,7 +3,10 @@ import type { Arguments, RespClient, RespCommand } from '../command/command.js';
 import { ClockReading, classify, Step, type StepOwner } from './step.js';
 import { StepQueue } from './step-queue.js';
 
-/** Runs a step outside of the queue of a connection. `make` returns it, or a reply. Rejects with a `RespError` or a `DcacheError`. */
+/**
+ * Runs the step that `make` returns, outside the connection's queue. `make` may return a reply instead. Rejects with a
+ * `RespError` or a `DcacheError`.
+ */
 export function runStep(
   client: RespClient,
   make: (owner: StepOwner) => Step | RespReply | Promise<RespReply>,
@@ -27,7 +30,7 @@ export function runStep(
   });
 }
 
-/** The same for a command. `args` have the keys as the store keeps them. */
+/** Runs a command through `runStep`. Keys in `args` must include their database prefix. */
 export function runCommand(command: RespCommand, args: Arguments, client: RespClient): Promise<RespReply> {
   return runStep(client, (owner) =>
     command.kind === 'session'

@@ -11,14 +11,11 @@ export const freeBytes = 65_536;
 
 /** What a connection has learned from its last tasks. */
 export interface TaskHints {
-  /** The size of a large reply, which the next task may have, too. */
+  /** Expected reply size for the next task, based on recent large replies. */
   replyBytes: number;
 }
 
-/**
- * Lets the leader run these steps, and ends at least one of them. If it rejects, the error concerns all steps that have not
- * ended.
- */
+/** Runs steps on the leader, finishing at least one. A rejection applies to all unfinished steps. */
 export async function runTask(steps: readonly Step[], hints: TaskHints): Promise<void> {
   const first = steps[0]!;
   const { client } = first.owner;
@@ -47,7 +44,7 @@ export async function runTask(steps: readonly Step[], hints: TaskHints): Promise
         const outcome = outcomes[at];
         const round = roundResultOf(task.steps[at]!, outcome);
         if (round) {
-          // A command that is not over is the last one that has run. The step keeps its count.
+          // Accumulate the count across rounds. An unfinished command is always the last one that ran.
           const step = steps[at]!;
           step.reply = Number(step.reply ?? 0) + round.count;
           if (round.isOver) step.end(step.reply);
@@ -62,7 +59,7 @@ export async function runTask(steps: readonly Step[], hints: TaskHints): Promise
     }
     hasTexts ||= result.lacksScript === true;
     if (first.isDone || !result.neededBytes) continue;
-    // The data can grow before the next attempt. With the exact size, a task on a growing key would be repeated without end.
+    // Reserve extra memory. With the exact size, a task that reads a growing key could be retried forever.
     maxBytes = Math.max(Math.ceil(1.25 * result.neededBytes), 2 * maxBytes);
     await first.openReplyMemory().read(async (admit) => admit(maxBytes));
   }
@@ -87,7 +84,10 @@ function toTaskStep(
   return { kind, commands: [sent({ asked, args, database })], watched, remember };
 }
 
-/** Turns EVALSHA into EVAL. A restarted leader has lost its scripts, but the client relies on a script that this node has confirmed. */
+/**
+ * Turns EVALSHA into EVAL. A restarted leader has lost its scripts, but the client relies on a script that this node
+ * has confirmed.
+ */
 function withText(name: string, args: Arguments, { scripts }: RespServer): Arguments {
   const script = scripts.get(textOf(args[1]!));
   return script ? [Buffer.from(name.replace('sha', '')), script.text, ...args.slice(2)] : args;

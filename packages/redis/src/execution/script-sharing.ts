@@ -8,7 +8,7 @@ import { textOf } from '../syntax/arguments.js';
 
 type Node = Pick<RespServer, 'scripts' | 'relay'>;
 
-/** The owners of the read-only tokens that clients have used, because a digest takes longer than a short script. */
+/** Caches the owner ID of each client's read-only token, because hashing takes longer than a short script. */
 const readers = new WeakMap<object, { readonly authorization: string; readonly owner: Owner }>();
 
 /** The owner of the scripts that a client stores. It is the same on all nodes. */
@@ -28,7 +28,7 @@ export function learn(text: Uint8Array, owner: Owner, node: Node): Script {
   return share(node.scripts.scriptOf(text), owner, node);
 }
 
-/** Keeps a script for an owner on all nodes, whoever has stored it. */
+/** Stores a script for `owner` on all nodes, even if another owner has already stored it. */
 export function share(script: Script, owner: Owner, { scripts, relay }: Node): Script {
   if (!scripts.cache.keep(script, owner)) return script;
   relay.send(messageOf(script, owner));
@@ -36,7 +36,7 @@ export function share(script: Script, owner: Owner, { scripts, relay }: Node): S
   return script;
 }
 
-/** For each node: the last question to the others, and the number of scripts that it had sent before. */
+/** Per node: the number of scripts sent, the latest confirmation request, and how many scripts that covers. */
 const confirmations = new WeakMap<Scripts, { sent: number; confirmed: number; answered: Promise<unknown> }>();
 
 function confirmationsOf(scripts: Scripts): NonNullable<ReturnType<typeof confirmations.get>> {
@@ -45,7 +45,7 @@ function confirmationsOf(scripts: Scripts): NonNullable<ReturnType<typeof confir
   return known;
 }
 
-/** Resolves when all nodes that answer have the scripts that this node has sent. They get messages and questions in order. */
+/** Resolves once all responsive nodes have this node's scripts. An empty query suffices, as delivery is ordered. */
 export function shared({ scripts, relay }: Node): Promise<unknown> {
   const known = confirmationsOf(scripts);
   if (known.confirmed < known.sent) known.answered = relay.ask([]);

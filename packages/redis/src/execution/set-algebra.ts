@@ -20,10 +20,10 @@ import { syntaxError, word } from '../syntax/arguments.js';
 /** Items between two checks of the time. */
 const stepItems = 1_000;
 
-/** In a difference, a set is small if the first one has at least this many times its items. */
+/** In a difference, a set counts as small if the first set is at least this many times larger. */
 const smallShare = 8;
 
-/** A sorted set, or a set whose members have the score 1, and the factor for its scores. */
+/** A weighted input collection. Members of a plain set have score 1. */
 interface Operand {
   readonly items: Collection | undefined;
   readonly weight: number;
@@ -33,7 +33,7 @@ export type Aggregate = (one: number, other: number) => number;
 
 type Combine = (operands: readonly Operand[], maxCount: number, aggregate: Aggregate) => Generator<undefined, Item[]>;
 
-/** As in Redis, the sum of both infinities is 0, and 0 times infinity, too. */
+/** Maps NaN to 0, as Redis does for the sum of opposite infinities and for 0 times infinity. */
 export function orZero(score: number): number {
   return Number.isNaN(score) ? 0 : score;
 }
@@ -88,7 +88,7 @@ const intersect: Combine = function* (operands, maxCount, aggregate) {
 
 const subtract: Combine = function* ([first, ...others]) {
   const found: Item[] = [];
-  // Small sets are read once, and large ones are asked for each member. So the work is at most the number of all items.
+  // Scan small sets once, and probe large sets for each member. This bounds the work by the total number of items.
   const size = first!.items?.size ?? 0;
   const large = others.filter(({ items }) => items && items.size * smallShare > size);
   const excluded = new TextSet();
@@ -121,12 +121,12 @@ export function plainly(how: Combining['how']): Combining {
   return { how, weights: [], aggregate: 'sum' };
 }
 
-/** Each key once, in the order of the first occurrences. Otherwise, the work is the product of repetitions and items. */
+/** Removes duplicate keys, preserving order, so that a repeated key does not multiply the work. */
 export function distinct(keys: Arguments): Arguments {
   return [...new TextMap(keys.map((key) => [nameOf(key), key])).values()];
 }
 
-/** The keys of a combination, without repetitions that change nothing. A difference is empty if its first key occurs again. */
+/** Removes redundant keys. A difference keeps a repeat of its first key, because that makes the result empty. */
 export function neededKeys(how: Combining['how'], keys: Arguments): Arguments {
   return how === 'difference' ? [keys[0]!, ...distinct(keys.slice(1))] : distinct(keys);
 }
@@ -163,12 +163,12 @@ export function countingCommon(
   };
 }
 
-/** Whether combining collections at once would delay other clients. */
+/** Whether combining the collections in one turn would delay other clients. */
 export function isLargeCombination({ collections, size }: Combination): boolean {
   return (size ?? collections.reduce((sum, one) => sum + (one?.size ?? 0), 0)) > stepItems;
 }
 
-/** Combines collections in steps. `collections` were kept, and are released. `nextTurn` rejects if the client has gone. */
+/** Combines collections in steps, then releases them. `nextTurn` rejects if the client has disconnected. */
 export async function combineInSteps(
   { toSteps }: Combination,
   collections: readonly (KeptCollection | undefined)[],

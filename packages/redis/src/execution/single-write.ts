@@ -1,7 +1,7 @@
 import { type Command, CommandType, type Limits } from '@dcache/protocol/commands';
 import type { Arguments, RespCommand } from '../command/command.js';
 
-/** The command of the log that is the whole effect of a command, whatever its key contains. Throws a `RespError`. */
+/** Converts a Redis command to one log command, if that works for any content of the key. Throws a `RespError`. */
 export function singleWrite(
   command: RespCommand,
   args: Arguments,

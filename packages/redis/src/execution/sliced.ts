@@ -1,4 +1,7 @@
-/** Commands with a very long list of independent keys or ids run as several commands (docs/design/commands.md#large-commands). */
+/**
+ * Commands with a very long list of independent keys or ids run as several commands
+ * (docs/design/commands.md#large-commands).
+ */
 import { DcacheError, isUnknownOutcome, RespError, type RespReply } from '@dcache/protocol/commands';
 import { maxReadBytes, tooManyBytes } from '@dcache/state';
 import type { Arguments, Division } from '../command/command.js';
@@ -8,12 +11,15 @@ import { runTask } from './run-task.js';
 import { insideOf, maxAtOnce, Step } from './step.js';
 import { writeAlone } from './write-batch.js';
 
-/** Runs the slices one after the other. Continues even if the client disconnects, so that the command is applied completely. */
+/**
+ * Runs the slices one after the other. Continues even if the client disconnects, so that the command is applied
+ * completely.
+ */
 export async function runInSlices(step: Step, { from, to, isCounted, check }: Division): Promise<RespReply> {
   const { args, owner } = step;
   const { slices } = owner.client.server.resources;
   const listAt = (at: number): Arguments => args.slice(at, Math.min(to, at + maxAtOnce));
-  // An invalid argument refuses the whole command.
+  // Validate everything first, so that an invalid argument rejects the whole command.
   for (let at = from; check && at < to; at += maxAtOnce) {
     for (const one of listAt(at)) check(one);
     await slices.next();

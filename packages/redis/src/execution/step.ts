@@ -17,16 +17,14 @@ import { isShareable } from './single-write.js';
 
 /** A write with more arguments runs alone. */
 export const maxAtOnce = 10_000;
-/** A change with more bytes that becomes a write runs alone, too. */
+/** A `change` command that is converted to a plain write runs alone if its arguments exceed this size. */
 export const largeChangeBytes = 65_536;
-/** From this size on, it can take a second to turn a change into a write. */
+/** Converting a `change` command of this size to a write can take a second, so the node announces that it is busy. */
 const announcedBytes = 2_097_152;
 
-/** The readings of the clocks. They take as long as a simple command, so the commands that arrive together share them. */
+/** Clock values shared by commands that arrive together, since reading clocks costs as much as a simple command. */
 export class ClockReading {
-  /** Of `performance.now()`. */
   readonly startMs: number = performance.now();
-  /** Of the node's clock. */
   readonly monotonicMs: number;
   readonly #server: RespServer;
   #nowMs: number | undefined;
@@ -58,7 +56,7 @@ export interface StepOwner {
   readonly ended: (step: Step) => void;
 }
 
-/** The barrier of reads that has begun while earlier commands ran. `order` is that of the last batch among them. */
+/** A read barrier started while earlier commands were running. `order` belongs to the last of their batches. */
 export interface EarlyBarrier {
   readonly barrier: Promise<void>;
   readonly order: WriteOrder | undefined;
@@ -72,31 +70,33 @@ export class Step {
   readonly owner: StepOwner;
   /** The command that the client has named. */
   readonly asked: RespCommand;
-  /** How it runs with these arguments. */
+  /** The definition to run. For some arguments, this is a simpler form of `asked` (see `plainForm`). */
   command: RespCommand;
   readonly args: Arguments;
   readonly database: number;
   readonly remember: Remember | undefined;
   readonly startMs: number;
   /**
-   * A `read` needs no log. A `write` is known before anything is read. A `task` reads before it writes. A step that runs `alone`
-   * shares nothing with its neighbours. Those of an `engine` are sent together, and so are those with a `message`.
-   *
-   * This tells how the step could run by itself, not how it has run: a `read` or a `write` can join the task of a neighbour.
+   * How the step would run by itself. A `read` or `write` may still join an adjacent step's task.
+   * - `read` does not use the log.
+   * - `write` is known without reading any data.
+   * - `task` reads before it writes.
+   * - `alone` is never grouped with other steps.
+   * - `engine` and `message` are sent together with adjacent steps of the same kind.
    */
   kind: 'read' | 'write' | 'task' | 'alone' | 'engine' | 'message' = 'alone';
   message: Message | undefined = undefined;
-  /** For a step that runs alone or on an engine. Default: as the kind of its command demands. */
+  /** Overrides how an `alone` or `engine` step runs. By default, the command's kind decides. */
   run: (() => RespReply | Promise<RespReply>) | undefined = undefined;
   write: Command | undefined = undefined;
-  /** The list of a command that runs in slices. */
+  /** The argument range to split, if the command runs in slices. */
   division: Division | undefined = undefined;
   /** The commands of a transaction. */
   members: readonly Step[] | undefined = undefined;
   watched: readonly Check[] = noChecks;
   /** The size of the arguments. */
   bytes = 0;
-  /** The first write of this step in the transaction of its batch, or for a read the number of writes before it. */
+  /** The number of writes that precede this step in its batch's transaction. */
   place = 0;
   early: EarlyBarrier | undefined = undefined;
   reply: RespReply = undefined;
@@ -116,7 +116,7 @@ export class Step {
     this.remember = remember;
   }
 
-  /** As in Redis, `TOUCH` is an exception. */
+  /** Whether CLIENT NO-TOUCH applies. As in Redis, it does not apply to `TOUCH`. */
   get isNoTouch(): boolean {
     return this.owner.client.isNoTouch && this.command.name !== 'touch';
   }
@@ -140,7 +140,7 @@ export class Step {
   }
 }
 
-/** Decides how a command that uses entries runs. Ends it if it needs nothing of them. Throws a `RespError`. */
+/** Sets the `kind` of a data command's step, or finishes it if it has nothing to do. Throws a `RespError`. */
 export function classify(step: Step): Step {
   const { asked, args, database, owner } = step;
   for (const one of args) step.bytes += one.length;
@@ -158,7 +158,7 @@ export function classify(step: Step): Step {
   }
   // A command that removes more than 99 items may need steps for its reply.
   if (args.length > maxAtOnce || (command.removal?.(args) && (args[2]?.length ?? 0) > 2)) return step;
-  // The node checks the write with its batch. If one is invalid, they run one by one.
+  // Validation happens later, for the whole batch. If any write is invalid, the writes are retried individually.
   const write = command.toCommand(args, owner.moment(), database);
   step.write = write;
   if (!write) step.end(command.toReply(undefined, args));
@@ -176,7 +176,7 @@ export function mayNeedTask({ write, command }: Step): boolean {
   return write?.type === CommandType.update && command.kind === 'write' && command.replaceCollection !== undefined;
 }
 
-/** A change as a read or a write, if its arguments allow that. */
+/** Simplifies a `change` command to a plain read or write, if its arguments allow it. */
 function plainForm(command: RespCommand & { kind: 'change' }, args: Arguments): RespCommand {
   const read = command.asRead?.(args);
   if (read) return { ...command, ...read, run: read.read, kind: 'read', right: 'read', toPlan: () => undefined };
@@ -213,7 +213,7 @@ export function classifyTransaction(step: Step, queue: readonly Queued[], watche
     hasRead ||= member.kind === 'read';
     isTask ||= (!member.isDone && member.kind !== 'write' && member.kind !== 'read') || mayNeedTask(member);
   }
-  // A read in a batch can miss its place, and the reply to a transaction must be complete.
+  // Mixing reads and writes needs a task: a read in a batch can miss its position, but EXEC must return every reply.
   step.kind = isTask || (hasWrite && hasRead) ? 'task' : hasWrite ? 'write' : 'alone';
   return step;
 }

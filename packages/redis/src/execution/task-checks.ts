@@ -2,8 +2,9 @@ import type { NeedsCheck } from '@dcache/state';
 import type { RespCache } from '../node/cache.js';
 
 /**
- * No write comes between a task and its log entry. Only that entry itself can change a key first: it evicts keys of a
- * store that exceeds its limit, and removes expired fields. Other keys need no check (docs/design/scripts.md#from-a-script-to-a-log-entry).
+ * Decides which keys need revision checks. No write can come between a task and its log entry, but that entry may
+ * itself first evict keys from an overfull store or remove expired fields. Only keys that this can affect need a check
+ * (docs/design/scripts.md#from-a-script-to-a-log-entry).
  */
 export function checksOfTasks({ store, usage, eviction }: RespCache, nowMs: number): NeedsCheck {
   const stats = eviction === 'none' ? undefined : usage.stats();

@@ -20,41 +20,42 @@ import { type BatchedTask, TaskBatch } from './task-batch.js';
 /** Maximum number of tasks in one transaction. */
 const maxTogether = 256;
 /**
- * Limit for the repetitions of a task whose checks fail. No write comes between a batch and its entry. So a check fails only if that entry
- * itself first removes a key, such as an expired one, and a repetition nearly always succeeds.
+ * Maximum attempts for a task whose checks fail. No write comes between a batch and its log entry, so a check fails
+ * only if that entry first removes a key, such as an expired one. A retry nearly always succeeds.
  */
 const maxFailures = 100;
-/** A task does not begin after it has waited for this time, in milliseconds. */
+/** A task that has been queued for longer than this is rejected. */
 const maxQueuedMs = 20_000;
 
 /** The result of a task that did nothing, and can run again. */
 export const notRun: JobResult = { outcomes: [] };
 
 /**
- * Runs the tasks of all nodes on the leader, one after the other. Those that wait together become one transaction (docs/design/scripts.md#from-a-script-to-a-log-entry). A task is
- * in one of these states:
+ * Runs tasks from all nodes sequentially on the leader. Tasks that are queued together become one transaction
+ * (docs/design/scripts.md#from-a-script-to-a-log-entry). A task is in one of these states:
  *
- *   queued   In `#tasks`. The cache calls for the next batch when it has applied its whole log.
- *   taken    It has a result in a `TaskBatch` whose transaction is in the log. Its client knows nothing yet.
- *   parked   In `ParkedTasks`: its command has found no items. A batch takes it when a key changes. When its time is over, it is queued.
- *   settled  Its client has a result, an error, or `notRun`.
+ * - Queued: it is in `#tasks`. The cache requests the next batch once it has applied its whole log.
+ * - Taken: it has a result in a `TaskBatch` whose transaction is in the log. Its client has not been told yet.
+ * - Parked: it is in `ParkedTasks`, because its command found no items. A batch takes it when one of its keys changes.
+ *   It is requeued when it times out.
+ * - Settled: its client has received a result, an error or `notRun`.
  *
  * Invariants:
- * - A result is given, and the messages of a script are sent, only after the transaction is applied.
- * - A taken task is queued again only if the log has refused its transaction. It gets `notRun` only if that was never appended, or
- *   another entry took its place. If the outcome is unknown, so is that of the task.
- * - Tasks begin in the order of their arrival.
+ * - Results and script messages are released only after the transaction is applied.
+ * - A taken task is requeued only if the log rejected its transaction. It gets `notRun` only if the transaction was
+ *   never appended or was overwritten. If the transaction's outcome is unknown, so is the task's.
+ * - Tasks start in arrival order.
  *
- * Example: three scripts arrive in one turn, and become one batch. The cache is full, and refuses the transaction. Each script then runs
- * in a transaction of its own. The second one only deletes a key, and succeeds. The other two get `OOM`.
+ * Example: three scripts arrive in one turn and form one batch. The cache is full and rejects the transaction, so each
+ * script is retried in its own transaction. The second only deletes a key, and succeeds. The other two get `OOM`.
  */
 export class TaskQueue {
   readonly #server: () => RespServer;
   readonly #parked: ParkedTasks;
   #tasks: QueuedTask[] = [];
-  /** `transact` was called, and has not called for its batch yet. */
+  /** True between calling `transact` and its request for the batch. */
   #isAsking = false;
-  /** The number of batches that have one step, because the cache has refused these steps together. */
+  /** The number of steps to retry individually, because the cache rejected their batch. */
   #singles = 0;
 
   constructor(server: () => RespServer) {
@@ -62,7 +63,7 @@ export class TaskQueue {
     this.#parked = new ParkedTasks(server, () => this.#ask());
   }
 
-  /** Never rejects. An error concerns all steps. */
+  /** Queues a task and resolves with its result. Never rejects. A returned error applies to all steps. */
   run(task: LeaderTask): Promise<JobResult | DcacheError> {
     return new Promise((settle) => {
       const sinceMs = this.#server().clock.monotonicMs();
@@ -81,12 +82,15 @@ export class TaskQueue {
     });
   }
 
-  /** Ends the parked tasks with `notRun`, so that they go to the new leader. A taken task must wait: its entry can still be committed. */
+  /**
+   * Ends the parked tasks with `notRun`, so that they go to the new leader. A taken task must wait: its entry can still
+   * be committed.
+   */
   releaseParked(): void {
     for (const queued of this.#parked.all) if (!queued.isTaken) this.#settle(queued, notRun);
   }
 
-  /** Queues a task whose wait is over. It must not get its empty reply at once: a deposed leader would miss items that its successor has. */
+  /** Requeues a task whose wait has ended. Replying immediately is unsafe: a deposed leader could miss newer items. */
   #stopWaiting(queued: QueuedTask): void {
     if (!queued.isParked || queued.isTaken) return;
     this.#parked.delete(queued);
@@ -122,7 +126,10 @@ export class TaskQueue {
     return new TaskBatch(this.#server(), this.#parked, this.#tasks.splice(0, maxTogether), isSingle);
   }
 
-  /** Refuses the tasks that have waited for `maxQueuedMs`. Those that were parked are exempt, because their clients have chosen to wait. */
+  /**
+   * Refuses the tasks that have waited for `maxQueuedMs`. Those that were parked are exempt, because their clients have
+   * chosen to wait.
+   */
   #dropOverdue(): void {
     const dueMs = this.#server().clock.monotonicMs() - maxQueuedMs;
     const isOverdue = ({ sinceMs, plan }: QueuedTask): boolean => sinceMs < dueMs && !plan;
@@ -133,8 +140,8 @@ export class TaskQueue {
   }
 
   /**
-   * Puts the tasks that a batch has not reached at the front of the queue, which keeps their order. `before` are the tasks that it had taken
-   * when it was last computed. `#stopWaiting` ignores a taken task, so a wait that has ended since then must be ended again.
+   * Returns the tasks that a batch did not reach to the front of the queue. `before` lists the tasks taken by its
+   * previous computation. `#stopWaiting` ignored them while they were taken, so it must be called again.
    */
   #keepRest(batch: TaskBatch, before: readonly BatchedTask[]): void {
     const rest = batch.tasks.filter(({ isTaken, isParked }) => !isTaken && !isParked);
@@ -155,7 +162,7 @@ export class TaskQueue {
     }
     if (refused.size > 0) this.#parked.markReady(batch.names);
     const isAllRefused = refused.size > 0 && results.every(isRefused);
-    // A full cache decides by the first write. A later step may only delete, so each gets its own chance.
+    // A full cache judges a transaction by its first write. Retry separately, since a later step may only delete.
     if (isAllRefused && batch.stepCount > 1) return this.#again(batch, batch.stepCount);
     const { guard, cache, publisher } = this.#server();
     const runEffects = (): void => {
@@ -184,22 +191,25 @@ export class TaskQueue {
     this.#failed(batch, new DcacheError('busy', message), false);
   }
 
-  /** With `hasNotRun`, the cache has refused before it asked for a batch, as on a follower. That concerns all queued and parked tasks, too. */
+  /**
+   * Handles a failed batch. `hasNotRun` means that the cache failed before requesting a batch, as on a follower. The
+   * failure then applies to all queued and parked tasks too.
+   */
   #failed(batch: TaskBatch, error: unknown, hasNotRun: boolean): void {
-    // One step may have caused the error, or only their total size. Each runs alone, so that no client gets the error of another.
-    // A nearly full volume refuses only the steps that add data.
+    // The cause may be one step or the total size, so retry each step alone to keep errors with the right client. A
+    // nearly full disk rejects only the steps that add data.
     const isOfOne = isOfOneWrite(error) || (error instanceof DcacheError && error.code === 'disk-full');
     if (batch.stepCount > 1 && isOfOne) return this.#again(batch, batch.stepCount);
     const result = error instanceof NotAppendedError ? notRun : toDcacheError(error);
     const others = hasNotRun ? [...this.#tasks.splice(0), ...this.#parked.all.filter(({ isTaken }) => !isTaken)] : [];
     for (const queued of [...batch.tasks, ...batch.taken.map((batched) => batched.queued), ...others])
       this.#settle(queued, result);
-    // The items that this batch has taken may still be there for other parked tasks. But `markReady` asks for a batch, so on a node that
-    // refuses each one it would cause an endless loop.
+    // Items taken by the failed batch may still be available to other parked tasks. Skip this on a node that rejects
+    // every batch, because `markReady` requests another batch and would loop forever.
     if (!hasNotRun) this.#parked.markReady(batch.names);
   }
 
-  /** Nothing of the batch was done. Its tasks run next; the first `singles` steps in transactions of their own. */
+  /** Requeues a batch that had no effect, at the front. The first `singles` steps each get their own transaction. */
   #again(batch: TaskBatch, singles: number): void {
     batch.release();
     this.#singles += singles;
@@ -215,7 +225,7 @@ export class TaskQueue {
   }
 }
 
-/** The error of a step that has written a key which the cache has refused. */
+/** Returns the error for a step if the cache rejected a write to any of its keys. */
 function refusalOf(names: readonly string[], refused: TextMap<Reply>): RespError | undefined {
   try {
     for (const name of names) if (refused.has(name)) checkRefused(refused.get(name)!);

@@ -10,8 +10,8 @@ import { notRun, TaskQueue } from './task-queue.js';
 import { commandOf } from './task-step.js';
 
 /**
- * A blocking command that returns unserved after this time, in milliseconds, was parked at a leader. Its time limit for finding a leader
- * then begins again. Otherwise a BLPOP that has waited for an hour would fail at once in an election.
+ * A blocking command that comes back unserved after this long is assumed to have been parked, and its timeout for
+ * finding a leader restarts. Otherwise an hour-old BLPOP would fail as soon as an election began.
  */
 const parkedMs = 1_000;
 
@@ -21,7 +21,7 @@ function hasRun(result: JobResult | DcacheError): boolean {
   );
 }
 
-/** Brings the tasks of this node to the leader, and runs those of all nodes if this node leads. */
+/** Routes this node's tasks to the leader. On the leader, runs the tasks from all nodes. */
 export class TaskRouter {
   readonly #server: () => RespServer;
   readonly #queue: TaskQueue;
@@ -49,7 +49,9 @@ export class TaskRouter {
     this.#peers = { link, sent };
   }
 
-  /** Resolves when the leader has run a step of the task, or has said what the first one needs. Rejects with a `DcacheError`. */
+  /**
+   * Resolves once the leader has run a step, or has asked for reply memory or a script. Rejects with a `DcacheError`.
+   */
   async run(task: LeaderTask): Promise<JobResult> {
     const { cache, clock } = this.#server();
     let sinceMs = clock.monotonicMs();
@@ -58,7 +60,7 @@ export class TaskRouter {
       if (admitted) {
         const heldMs = clock.monotonicMs();
         await admitted;
-        // The time limit is for the search for a leader.
+        // Waiting for admission does not count towards the timeout for finding a leader.
         sinceMs += clock.monotonicMs() - heldMs;
       }
       const startMs = clock.monotonicMs();
@@ -76,7 +78,7 @@ export class TaskRouter {
     }
   }
 
-  /** The leader does not know what a client tracks, so all keys that the task may read count as read. */
+  /** Sends a task to the leader. The leader cannot track keys for our clients, so track all keys that it may read. */
   #send(task: LeaderTask): Promise<JobResult | DcacheError> {
     for (const { commands, remember } of task.steps)
       for (const { args } of remember ? commands : []) {

@@ -4,7 +4,7 @@ import type { TrackedStep } from '../command/leader-task.js';
 import { textOf } from '../syntax/arguments.js';
 import { runOn, runQueued } from './invoke.js';
 
-/** Throws a `RespError` for a command that only a later version knows. */
+/** Looks up a task's command. Throws a `RespError` if it comes from a newer version and is unknown here. */
 export function commandOf(args: Arguments, server: RespServer): RespCommand {
   const command = server.commandNamed(args[0]!);
   if (command) return command;
@@ -19,9 +19,9 @@ export function lacksScript({ commands }: TrackedStep, server: RespServer): bool
 }
 
 /**
- * Whether a step must wait for the next batch if an earlier step of its task has published. Messages are sent only after their
- * transaction, so a write in the same one would overtake them. A script behind a script does not wait: some queues publish in each script, and a
- * pipeline would need one entry of the log for each.
+ * Whether a step must wait for the next batch, given that an earlier step of its task has published. Messages are sent
+ * after their transaction, so a write in the same transaction would overtake them. Consecutive scripts are exempt: some
+ * job queues publish in every script, which would then cost one log entry per script.
  */
 export function waitsForMessages({ commands }: TrackedStep, before: TrackedStep, server: RespServer): boolean {
   if (before.commands.some(({ args }) => server.commandNamed(args[0]!)?.group === 'pubsub')) return true;
@@ -31,7 +31,7 @@ export function waitsForMessages({ commands }: TrackedStep, before: TrackedStep,
   });
 }
 
-/** Runs a step of a task. Throws the error that undoes the step. */
+/** Runs one step of a task. If this throws, the caller must undo the step. */
 export function runTaskStep({ kind, commands, remember }: TrackedStep, entries: Entries): RespReply {
   const calls = commands.map(({ args, database }) => ({
     command: commandOf(args, entries.server),

@@ -6,7 +6,7 @@ import { isUnavailable } from '../syntax/errors.js';
 import { isForLeader } from './publishing.js';
 import type { Step } from './step.js';
 
-/** The error of a command behind one that has failed. A write would overtake it, and a read would wait for a leader again. */
+/** The error for commands after a failed one. A write would overtake it, and a read would wait for a leader again. */
 export const overtaking = (): DcacheError =>
   new DcacheError(
     'no-leader',
@@ -24,7 +24,7 @@ export function lacksLeader(server: RespServer): boolean {
   try {
     return server.hasCache && server.cache.tasks?.leader === 'none' && !server.cache.findNow();
   } catch {
-    // The read gets this error at once.
+    // The read will fail with this error immediately, without waiting.
     return false;
   }
 }

@@ -7,12 +7,12 @@ import { runRead, whole } from './invoke.js';
 import { freeBytes } from './run-task.js';
 import type { Step } from './step.js';
 
-/** If the input of a client ends within this time after its command, the client has probably sent both together. In milliseconds. */
+/** If end of input follows a command within this time, the client probably sent both together. */
 const togetherMs = 100;
 
 /**
- * Runs a command that can wait for items. It waits on the leader, as a task (docs/design/commands.md#blocking-commands). This node ends the wait when its time is over
- * or its client leaves. Rejects with a `RespError` or a `DcacheError`.
+ * Runs a blocking command, which waits on the leader as a task (docs/design/commands.md#blocking-commands). This node
+ * ends the wait on timeout or disconnect. Rejects with a `RespError` or a `DcacheError`.
  */
 export async function waitFor(step: Step, plan: WaitPlan): Promise<RespReply> {
   const { client } = step.owner;
@@ -21,7 +21,7 @@ export async function waitFor(step: Step, plan: WaitPlan): Promise<RespReply> {
   const stop = new TaskStop();
   /** The reply if there are no items. */
   let last = nullArray as RespReply;
-  /** The client gets no items any more, so those on their way return to their key. */
+  /** Set once the client can no longer receive items. Any items in flight are then put back. */
   let isGone = false;
   const finish = (reply: RespReply): void => {
     if (!stop.isStopped || reply === noReply) last = reply;
@@ -32,7 +32,7 @@ export async function waitFor(step: Step, plan: WaitPlan): Promise<RespReply> {
     isStarting: step.command.kind === 'read',
     unblock: (error) => finish(error ?? nullArray),
     leave: (reason) => {
-      // Redis answers at once if there are items, before it notices the end of the input.
+      // If items are available, Redis replies before it notices the end of input.
       const isAnswered =
         reason === 'closing' || (reason === 'end-of-input' && clock.monotonicMs() - startMs < togetherMs);
       isGone ||= !isAnswered;
@@ -47,7 +47,7 @@ export async function waitFor(step: Step, plan: WaitPlan): Promise<RespReply> {
       step.openReplyMemory().hold(bytesOf(reply));
       return reply;
     }
-    // An item is returned or sent, never both. Others may have filled the cache meanwhile.
+    // An item is either put back or sent, never both. Allow exceeding the limit, since the cache may have filled up.
     const atomic = { mayExceed: true, receipts: [] };
     await cache.write({ type: CommandType.transaction, checks: [], writes: [plan.giveBack(reply)], atomic });
     return noReply;
@@ -66,7 +66,7 @@ async function take(step: Step, plan: WaitPlan, stop: TaskStop, isGone: () => bo
   const { server, writer } = owner.client;
   let { args } = step;
   while (!isGone()) {
-    // A read needs the leader only if this node has nothing for it.
+    // Try a blocking read locally first. It needs the leader only if it has to wait.
     if (command.kind === 'read') {
       const [reply, fixed] = await step.openReplyMemory().read((admit) =>
         server.cache.readStore({ admit }, (find) => {
@@ -81,7 +81,7 @@ async function take(step: Step, plan: WaitPlan, stop: TaskStop, isGone: () => bo
       args = fixed;
       owner.client.waiting!.isStarting = false;
     }
-    // An item that is taken goes to one client, so the data limits the memory. A read goes to all that wait.
+    // A popped item goes to one client, so the data size bounds its memory. A read is copied for every waiting client.
     const maxBytes = command.kind === 'read' ? freeBytes : Number.MAX_SAFE_INTEGER;
     const task: LeaderTask = {
       steps: [{ kind: 'wait', commands: [{ args, database }], watched: [], remember }],

@@ -37,15 +37,15 @@ export const maxReadBytes = 2_097_152;
 const missed = (): DcacheError =>
   new DcacheError('busy', 'this node could not read between the writes of the pipeline; send the read again');
 
-/** The number of writes that stand for a command in a transaction. */
+/** Returns how many transaction writes a command expands to. */
 export function writeCount(write: Command): number {
   if (write.type === CommandType.transaction) return write.writes.length;
   return write.type === CommandType.setMany ? write.sets.length : 1;
 }
 
 /**
- * A write batch: consecutive writes of one connection as one command of the log (docs/design/commands.md#order-within-a-connection). The reads between them are not in the log. This
- * node answers them at their places while it applies the writes.
+ * Combines a connection's consecutive writes into one log command (docs/design/commands.md#order-within-a-connection).
+ * Reads between the writes are not logged. This node runs each at its position while applying the writes.
  */
 export class WriteBatch implements WriteReceiver {
   readonly observe: WriteObserver | undefined;
@@ -61,7 +61,7 @@ export class WriteBatch implements WriteReceiver {
   #readCount = 0;
   #readBytes = 0;
 
-  /** `onEnd` is called with the reply of the log, or an error. All steps have ended then, unless they must run again. */
+  /** `onEnd` receives the log's reply or an error. By then, all steps have finished unless they must be retried. */
   constructor(
     steps: readonly Step[],
     order: WriteOrder | undefined,
@@ -103,7 +103,9 @@ export class WriteBatch implements WriteReceiver {
     };
   }
 
-  /** The results stay in the steps until the batch ends, so that all replies are sent together. */
+  /**
+   * Runs the reads that are due after `applied` writes. Their results are held so that all replies are sent together.
+   */
   #read(...[applied, find, stampMs]: Parameters<WriteObserver>): void {
     for (
       let step = this.#reads[this.#readCount];
@@ -115,7 +117,7 @@ export class WriteBatch implements WriteReceiver {
         const reply = runRead(step, this.#entries, whole, new Allowance());
         const bytes = bytesOf(reply);
         this.#readBytes += bytes;
-        // Other clients have made the values much larger meanwhile.
+        // The replies exceed the planned size only if other clients have enlarged the values in the meantime.
         if (this.#readBytes <= maxReadBytes + smallBytes || this.#steps.at(-1)!.openReplyMemory().fits(this.#readBytes))
           step.reply = reply;
         else step.error = missed();
@@ -163,9 +165,9 @@ export function evictsAll({ owner }: Step): boolean {
 }
 
 /**
- * Gives the buffers of large values back to the pool. That is only safe after a batch: its log entry has a copy, and its reads have
- * used the store. In a task, the overlay keeps the argument itself, so a later read replies with a view of it. The socket may send
- * that reply after the request of another client has overwritten the buffer.
+ * Returns large value buffers to the pool. This is safe after a batch, because the log entry has a copy and reads use
+ * the store. It is not safe after a task: the overlay keeps the argument itself, so an unsent reply may still refer to
+ * the buffer when another client's request overwrites it.
  */
 function returnValues({ write }: Step): void {
   if (write?.type === CommandType.set) returnTied(write.value);
