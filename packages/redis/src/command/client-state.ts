@@ -5,20 +5,23 @@ import type { ClientTracking } from '../shared/tracking.js';
 
 /** A command that waits for data, such as BLPOP. */
 export interface Waiting {
-  /** In the form of the store. */
+  /** The awaited keys, including their database prefix. */
   readonly keys?: readonly Uint8Array[] | undefined;
-  /** A read has not read its keys yet, or the engine lacks the command. It does not count as blocked, because `$` would still skip a new entry. */
+  /**
+   * True until a blocking read has first read its keys, or the engine has received the command. The client does not
+   * count as blocked yet, because `$` would still skip a newly added entry.
+   */
   isStarting?: boolean;
-  /** Ends the wait as if its time were over, or with an error. */
+  /** Ends the wait as if it had timed out, or with an error. */
   unblock(error?: RespError): void;
   /**
-   * Ends the wait without a reply. The client has `disconnected`, it has closed its sending side (`end-of-input`), or the node is
-   * `closing` the connection. In the last case, the client still gets items that were taken for it.
+   * Ends the wait without a reply. The client has `disconnected`, it has closed its sending side (`end-of-input`), or
+   * the node is `closing` the connection. In the last case, the client still gets items that were taken for it.
    */
   leave(reason: 'disconnected' | 'end-of-input' | 'closing'): void;
 }
 
-/** What the commands of a connection set. The part of `RespClient` that refers to neither commands nor the server. */
+/** Per-connection state. This is the part of `RespClient` that does not depend on command or server types. */
 export class ClientState {
   name = '';
   libraryName = '';
@@ -41,13 +44,13 @@ export class ClientState {
   isPaused = false;
   /** The revision of the cache after the last write of this client. */
   revision = 0;
-  /** It has published without the leader's stream since its last write. Its next write waits for the other nodes. */
+  /** Whether the client has published outside the leader's stream. If so, its next write waits for the other nodes. */
   hasPublished = false;
-  /** It has changed its subscriptions since its last replies were sent. The next ones wait until the other nodes know that. */
+  /** Whether subscriptions have changed since the last replies. If so, the next replies wait until other nodes know. */
   hasChangedSubscriptions = false;
-  /** `CLIENT NO-TOUCH`: its reads count neither for eviction nor in the metrics. */
+  /** Set by `CLIENT NO-TOUCH`, which excludes the client's reads from eviction order and metrics. */
   isNoTouch = false;
-  /** The connection stands for one HTTP request, which ends with its node. */
+  /** Whether the connection represents a single HTTP request, which never moves to another node. */
   isHttpRequest = false;
   /** `CLIENT REPLY`. */
   replies: 'on' | 'off' | 'skip' | 'skip-next' = 'on';

@@ -41,14 +41,14 @@ export function collectionOf(
   return found?.collection;
 }
 
-/** The same for one type. */
+/** Returns `collectionOf` bound to one collection type. */
 export function collectionsOf(
   type: CollectionType,
 ): (entries: Pick<Entries, 'find'>, key: Uint8Array | undefined) => Collection | undefined {
   return (entries, key) => collectionOf(entries, key!, type);
 }
 
-/** The command of the log that changes a collection. With `replaces`, any old value of the key is deleted first. */
+/** Builds the log command that updates a collection. With `replaces`, the key's old value is deleted first. */
 export function changeOf(
   key: Uint8Array,
   collection: CollectionType,
@@ -65,7 +65,6 @@ export function put(items: readonly Item[], rules = 0): ItemsOperation {
   return { type: ItemsOperationType.put, items, rules };
 }
 
-/** The operation that removes arguments from a collection. */
 export function remove(members: readonly Uint8Array[]): ItemsOperation {
   return { type: ItemsOperationType.remove, members };
 }
@@ -80,12 +79,12 @@ export function cut(range: ItemRange, options: CutOptions = {}): Cut {
 
 export const allRanks: ItemRange = { by: 'rank', from: 0, to: -1 };
 
-/** Different random items. The log contains the seed, so that all nodes select the same ones. */
+/** Selects distinct random items. The seed is logged, so all nodes select the same items. */
 export function randomRange(count: number): ItemRange {
   return { by: 'random', count, seed: Math.floor(Math.random() * 2 ** 32) };
 }
 
-/** The reply to a write. Throws the errors that every command has in common. */
+/** Returns a write's reply, or throws if the write was rejected. */
 export function accepted(reply: Reply | undefined): Reply {
   checkRefused(reply!);
   return reply!;

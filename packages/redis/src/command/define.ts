@@ -38,9 +38,9 @@ type Written<Command extends CommandSpec> = Omit<Command, Derived> &
   };
 
 /**
- * A command as its file defines it. The function that runs it has the name of its kind; a write has `toCommand` instead.
- * Everything that follows from the kind or the syntax is derived. By default, the flags are `readonly` for a read, and
- * `write` for a write or a change, and the reply to a write is the number of its changes.
+ * A command definition, as written in the command files. The handler's name (`read`, `change`, `session`, or
+ * `toCommand` for a write) determines the kind. Other fields are derived from the kind and the syntax. Flags default to
+ * `readonly` for reads and `write` for writes and changes. A write's default reply is its change count.
  */
 export type Definition =
   | (Written<ReadCommand> & Reading & { readonly right?: RightOf })
@@ -100,7 +100,7 @@ const fields: Readonly<Record<Field, 0>> = {
   toMessage: 0,
 };
 
-/** Gives all commands the same fields in the same order. With many shapes, V8 searches for a field at each access. */
+/** Gives all commands the same fields in the same order, so that V8's property accesses stay monomorphic. */
 function inOneShape(command: RespCommand): RespCommand {
   const { group, flags } = command;
   const derived = {
@@ -109,13 +109,13 @@ function inOneShape(command: RespCommand): RespCommand {
     canWait: flags.includes('blocking'),
   };
   const values: Partial<Record<string, unknown>> = { ...command, ...derived };
-  // The copy has fast properties, which an object from so many entries has not.
+  // Copy the object to get V8's fast properties, which `fromEntries` does not produce for this many fields.
   return {
     ...Object.fromEntries(Object.keys(fields).map((field) => [field, values[field]])),
   } as unknown as RespCommand;
 }
 
-/** The kind of a command with its function, and what follows from them. */
+/** Derives a command's kind, handler and defaults from its definition. */
 function kindOf(definition: Definition): Pick<RespCommand, 'kind' | 'right' | 'flags'> & {
   readonly run?: unknown;
   readonly toReply?: WriteCommand['toReply'];
@@ -134,7 +134,7 @@ function complete(group: CommandSpec['group'], definition: Definition): RespComm
   const command = {
     group,
     ...kindOf(definition),
-    // The subcommands have their own.
+    // Subcommands have their own flags.
     ...(subcommands && { flags: '' }),
     arity: arityOf(parts),
     keys: keyRangeOf(parts),

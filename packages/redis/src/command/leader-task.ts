@@ -6,7 +6,7 @@ export interface LeaderTask extends RemoteJob {
   /** Reserves memory for the replies, in bytes. Returns false if there is too little. */
   readonly fits: (bytes: number) => boolean;
   readonly stop?: TaskStop | undefined;
-  /** Set for a task of another node: its request, and its place there. */
+  /** Set for a task from another node: its request, and its index in that request. */
   readonly guest?: { readonly request: Pick<JobRequest, 'nonce' | 'number' | 'term'>; readonly at: number } | undefined;
 }
 
@@ -15,10 +15,10 @@ export interface TrackedStep extends JobStep {
   readonly remember?: ((names: readonly string[]) => void) | undefined;
 }
 
-/** Ends the wait of a task. The task of another node does not begin any more. */
+/** A cancellation signal that ends a task's wait. It also prevents a task from another node from starting. */
 export class TaskStop {
   isStopped = false;
-  /** Set by the place that has the task now. */
+  /** Set by whichever component currently holds the task. */
   onStop: () => void = () => {};
 
   stop(): void {
