@@ -5,20 +5,20 @@ import { maxReadBytes, nameOf } from '@dcache/state';
 import type { RespCache } from './cache.js';
 import { bytesOf, overheadBytes } from './reply-bytes.js';
 
-/** A request may copy this many times as much as it may hold at once. This limits its time. */
+/** A request may copy this multiple of its memory limit in total, which bounds its running time. */
 const maxTurnover = 16;
 /** Smaller collections do not raise the limit. */
 const largeCollectionBytes = 65_536;
-/** A request checks the heap each time that it has counted this many bytes. So small requests never do. */
+/** The heap is checked after every this many counted bytes, so small requests never pay for a check. */
 const heapCheckBytes = 1_048_576;
 
 /**
- * The memory of one command, transaction or script (docs/design/commands.md#memory-of-a-request). The store, the readers of dumps and all other code that copies
- * or expands data call `spend`, so a command is limited without code of its own.
+ * Limits the memory of one command, transaction or script (docs/design/commands.md#memory-of-a-request). All code that
+ * copies or expands data calls `spend`, including the store and dump readers, so commands need no checks of their own.
  *
- * The limit is `maxReadBytes`. Each large collection that the request names raises it once, because a request may read all
- * of its items. Repeating a key, a field or a pattern does not raise it. Whatever its limit, a request ends when the
- * heap is nearly full (docs/design/capacity.md#memory).
+ * The limit starts at `maxReadBytes`. Each large collection that the request uses raises it once, because the request
+ * may read all its items. Repeating a key, field or pattern does not raise it. Regardless of its limit, a request fails
+ * when the heap is nearly full (docs/design/capacity.md#memory).
  */
 export class Allowance implements Meter {
   readonly #reserve: ((bytes: number) => void) | undefined;
@@ -27,19 +27,21 @@ export class Allowance implements Meter {
   #heldBytes = 0;
   /** All copies. */
   #totalBytes = 0;
-  /** Large collections that have not raised the limit yet. Few requests need that, and comparing keys takes time. */
+  /**
+   * Large collections not yet added to the limit. This is deferred, because deduplicating is slow and rarely needed.
+   */
   #found: [key: Uint8Array, bytes: number][] | undefined;
   #counted: TextSet | undefined;
   /** The values and changes that a transaction keeps until it is in the log. They have the same limit, separately. */
   keptBytes = 0;
   #uncheckedBytes = 0;
 
-  /** `reserve` is called when the request holds more, and throws if the memory for all clients has no room for that. */
+  /** `reserve` is called as the request's memory grows. It throws if the shared client memory is exhausted. */
   constructor(reserve?: (bytes: number) => void) {
     this.#reserve = reserve;
   }
 
-  /** That of the running request. Undefined outside of `run`. */
+  /** The running request's allowance. Undefined outside `run`. */
   static get current(): Allowance | undefined {
     const meter = currentMeter();
     return meter instanceof Allowance ? meter : undefined;
@@ -54,25 +56,25 @@ export class Allowance implements Meter {
     this.#heldBytes += bytes;
     this.#check(this.#heldBytes);
     this.copy(bytes);
-    // With the overhead of the reply. Otherwise, a read that has its memory would wait again for these few bytes.
+    // Include the reply overhead, so that a read does not have to wait a second time for those few bytes.
     this.#reserve?.(this.#heldBytes + 2 * overheadBytes);
   }
 
-  /** Counts a copy that is dropped at once. */
+  /** Counts a temporary copy. */
   copy(bytes: number): void {
     this.#totalBytes += bytes;
     this.#check(this.#totalBytes / maxTurnover);
     this.#checkHeap(bytes);
   }
 
-  /** `bytes` is negative if the transaction keeps less than before. */
+  /** Counts memory that a transaction retains. A negative value releases it. */
   keep(bytes: number): void {
     this.keptBytes += bytes;
     this.#check(this.keptBytes);
     this.#checkHeap(objectBytes + Math.max(0, bytes));
   }
 
-  /** As `name`, for a small collection. The caller knows that the request has not used its key before. */
+  /** Raises the limit for a small collection, which `name` ignores. Call at most once per key. */
   found(bytes: number): void {
     if (bytes < largeCollectionBytes) this.#maxBytes += 2 * bytes;
   }
@@ -83,7 +85,7 @@ export class Allowance implements Meter {
     return this.#maxBytes - maxReadBytes;
   }
 
-  /** Runs work after which nothing refers to its copies. */
+  /** Runs `work`, then releases the memory that it spent. The caller must not retain its copies. */
   briefly<Result>(work: () => Result): Result {
     const before = this.#heldBytes;
     try {
@@ -93,7 +95,9 @@ export class Allowance implements Meter {
     }
   }
 
-  /** The request names a collection whose items take this much memory as copies. */
+  /**
+   * Records that the request uses a collection whose items take `bytes` to copy. A large collection raises the limit.
+   */
   name(key: Uint8Array, bytes: number): void {
     if (bytes < largeCollectionBytes) return;
     this.#found ??= [];
@@ -138,7 +142,7 @@ export function briefly<Result>(work: () => Result): Result {
   return allowance ? allowance.briefly(work) : work();
 }
 
-/** Runs one of several commands. Afterwards, only its reply counts. */
+/** Runs one command of a larger request. Afterwards, only its reply remains charged to the allowance. */
 export function replying(run: () => RespReply): RespReply {
   const allowance = Allowance.current;
   if (!allowance) return run();
@@ -147,7 +151,7 @@ export function replying(run: () => RespReply): RespReply {
   return reply;
 }
 
-/** Tells the running request what `find` finds. */
+/** Wraps `find` to report each entry to the running request's allowance. */
 export function metered(find: Find): Find {
   return (key) => {
     const found = find(key);
@@ -159,7 +163,7 @@ export function metered(find: Find): Find {
   };
 }
 
-/** The same cache, in which each `read` has an allowance. `admit` of its options reserves the memory. */
+/** Wraps a cache so that each `readStore` call gets an allowance, which reserves memory through `options.admit`. */
 export function withAllowances(cache: RespCache): RespCache {
   return {
     readStore: (options, read) =>
@@ -195,7 +199,7 @@ export function withAllowances(cache: RespCache): RespCache {
   };
 }
 
-/** Counts arguments that a script keeps until its transaction is applied, as those of a message. */
+/** Charges for arguments that a script retains until its transaction is applied, such as a published message. */
 export function keepArguments(args: readonly Uint8Array[]): void {
   for (const { length } of args) Allowance.current?.keep(length);
 }

@@ -1,19 +1,19 @@
 /** The continuous backup of a node. */
 export interface RespBackup {
-  /** Whether this node uploads a snapshot. */
+  /** Whether this node is uploading a snapshot. */
   readonly isSaving: boolean;
   /** Whether the last `BGSAVE` of this node has failed, or the continuous backup fails. */
   readonly hasSaveFailed: boolean;
-  /** Call it when input arrives. If the writer's lease has expired, it updates the availability at once. */
+  /** Call when input arrives. Immediately updates the availability if the writer's lease has expired. */
   checkLease(): void;
   /**
-   * Begins to upload all acknowledged writes and a snapshot. Returns a promise unless the node accepts requests right now.
+   * Starts uploading all acknowledged writes and a snapshot. Returns a promise if the request must wait for admission.
    * Throws or rejects with a `DcacheError` if the node cannot save.
    */
   save(): Promise<void> | void;
   /** The time of the latest state in the backup, in milliseconds since 1970. Undefined if it is unknown. */
   savedAtMs(): Promise<number | undefined>;
-  /** What this node knows without asking the storage. */
+  /** Returns locally known state, without querying the object store. */
   stats(): { readonly savedAtMs: number | undefined };
 }
 
@@ -26,6 +26,6 @@ export type Availability =
 
 /** The outages of an embedded node, whose clients have no other node to go to. */
 export interface RespOutage {
-  /** Whether the node has lost or changed its leader lately, and expects to serve again. */
+  /** Whether the outage is temporary: the node recently lost or changed its leader, and expects to serve again. */
   readonly isPassing: boolean;
 }

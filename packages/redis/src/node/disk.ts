@@ -1,6 +1,6 @@
-/** The log of a node that has it on disk. */
+/** The state of a node's on-disk log. */
 export interface RespDisk {
-  /** When writes are synced at present, as `appendfsync` of Redis names it. */
+  /** The current sync policy, in terms of Redis's `appendfsync`. */
   readonly fsync: 'always' | 'everysec' | 'no';
   /** Whether all acknowledged writes would survive a crash of the machine. */
   readonly isSynced: boolean;

@@ -17,7 +17,7 @@ export interface Metrics {
   readonly disconnectedSubscribers: Record<'gap' | 'slow', number>;
   of(protocol: string, verb: string): Series;
   nextId(): number | undefined;
-  /** A request that began at `startMs` of `performance.now()` has ended, by default now. */
+  /** Records a finished request. Times come from `performance.now()`, and `endMs` defaults to now. */
   done(
     series: Series,
     startMs: number,

@@ -25,13 +25,16 @@ export interface ReplyRoom {
   fits(bytes: number): boolean;
   /** Reserves memory for a reply that exists already. */
   hold(bytes: number): void;
-  /** Runs `read`, which calls `admit` with the size of its reply. Without memory or time, it ends there and runs again later. */
+  /**
+   * Runs `read`, which must call `admit` with its reply size. If memory or time is short, `admit` aborts the read, and
+   * it is retried later.
+   */
   read<Result>(read: (admit: (bytes: number) => void) => Promise<Result>): Promise<Result>;
   /** Call it first in a `read` that can take milliseconds. */
   begin(): void;
   /** Continues in a later turn of the event loop. Rejects if the client has disconnected. */
   nextTurn(bytes?: number): Promise<void>;
   release(): void;
-  /** The client has accepted a part of the reply. */
+  /** Call when the client has accepted part of the reply. */
   moved(): void;
 }

@@ -7,7 +7,7 @@ export type Authorize = (authorization: string | undefined, access: Access) => v
 /** Calls `revoked` when the token is revoked. Returns a function that stops this. */
 export type HoldToken = (authorization: string | undefined, access: Access, revoked: () => void) => () => void;
 
-/** Prevents that an exception in a handler of a client's input stops the process. */
+/** Prevents an exception in a client input handler from crashing the process. */
 export interface Guard {
   /** If `handler` throws, logs the cause and calls `failed`. */
   run(source: 'client', handler: () => void, failed?: (error: Error) => void): void;

@@ -1,4 +1,4 @@
-/** What the Redis clients of an I/O thread need of it, and of the main thread. */
+/** What an I/O thread's Redis connections need from that thread and from the main thread. */
 
 import type { Socket } from 'node:net';
 import type { Command, Limits, Reply, RespVersion } from '@dcache/protocol/commands';
@@ -34,26 +34,31 @@ export interface PlainState {
 }
 
 export interface RelayEvents {
-  /** The main thread has room for more again. */
+  /** Called when the main thread can accept input again. */
   readonly onRoom: () => void;
-  /** The main thread has answered everything, and closes the connection. */
+  /** Called when the main thread has sent all replies and is closing the connection. */
   readonly onEnd: () => void;
-  /** The main thread has answered everything, and the connection is idle. */
+  /** Called when the main thread has sent all replies and the connection is idle. */
   readonly onPlain?: (state: PlainState) => void;
 }
 
-/** The connection that the main thread has for a client of an I/O thread. It writes its replies to the client's socket. */
+/**
+ * The connection that the main thread has for a client of an I/O thread. It writes its replies to the client's socket.
+ */
 export interface MainConnection {
   readonly id: number;
   /** Whether the client has to wait before it sends more. */
   readonly isFull: boolean;
-  /** Set while the client has input that must wait for a write of this thread. The caller then calls `close` if necessary. */
+  /**
+   * Keeps the connection open while this thread has a write in flight. If the client disconnects during that time, the
+   * caller must call `close`.
+   */
   keepsOpen: boolean;
   send(bytes: Uint8Array): void;
   /** See `RespConnection.failPipeline`. */
   failPipeline(): void;
-  /** The client sends nothing more. */
+  /** Signals the end of the client's input. */
   end(): void;
-  /** The client has disconnected, after its last bytes. */
+  /** Signals that the client has disconnected. `last` is its remaining input. */
   close(last?: Uint8Array): void;
 }
