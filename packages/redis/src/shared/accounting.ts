@@ -15,11 +15,13 @@ const codes: Readonly<Record<string, ErrorCode>> = {
   MISCONF: 'disk-full',
 };
 
-/** Clients provoke these replies to find out what exists, so they are no errors of an application. INFO counts them. */
+/**
+ * Clients trigger these errors deliberately to probe the server, so the metrics ignore them. INFO still counts them.
+ */
 const probeReplies = /^(NOSCRIPT|BUSYGROUP|NOPROTO|MOVED) /i;
 const probedSubcommands: ReadonlySet<string> = new Set(['maint_notifications', 'capa']);
 
-/** Maximum number of different first words of errors. */
+/** Maximum number of distinct error prefixes to count. */
 const maxErrors = 128;
 
 /** The calls of one command. */
@@ -32,7 +34,7 @@ export class Accounting {
   #get: Series | undefined;
   /** Error replies by their first word, for INFO. */
   readonly errors: Map<string, number> = new Map();
-  /** The calls of each command before CONFIG RESETSTAT. The metrics go on counting. */
+  /** The call counts at the last CONFIG RESETSTAT. They are subtracted, because the metrics are never reset. */
   readonly #before = new Map<string, Calls>();
 
   constructor(metrics: Metrics) {
@@ -70,8 +72,8 @@ export class Accounting {
   }
 
   /**
-   * A command that began at `startMs` of `performance.now()` has ended, by default now; `thrown` is its error, if any.
-   * The slow log counts its time from `turnMs` on, if that is later.
+   * Records a finished command and its error, if any. Times come from `performance.now()`, and `endMs` defaults to now.
+   * The slow log measures from `turnMs` if that is later than `startMs`.
    */
   done(
     command: CommandSpec,
@@ -91,14 +93,14 @@ export class Accounting {
     this.#metrics.done(series, startMs, { id: this.#metrics.nextId(), key, error, turnMs }, endMs);
   }
 
-  /** Counts the keys of a command for OBJECT FREQ. They have the form of the store. */
+  /** Counts key accesses for OBJECT FREQ. The keys must include their database prefix. */
   usesKeys(command: CommandSpec, args: Arguments): void {
     const { frequencies } = this.#metrics;
     if (frequencies.isOn && !isInspection(command.name))
       for (const key of keysIn(command, args) ?? []) frequencies.add(key);
   }
 
-  /** Several GETs that began at `startMs` have ended. */
+  /** Records a run of fast-path GETs that began at `startMs`. */
   gets({ count, hits, key }: GetFastPath, startMs: number): void {
     this.#metrics.hits += hits;
     this.#metrics.misses += count - hits;
@@ -106,14 +108,14 @@ export class Accounting {
     this.#metrics.doneTogether(this.#get, startMs, count, key);
   }
 
-  /** An error is sent to a client. Scripts can create any first word, so their number is limited. */
+  /** Counts an error reply by its prefix. The number of prefixes is capped, because scripts can invent them. */
   repliedError({ message }: RespError): void {
     this.#metrics.noteError('resp', message);
     const name = /^[^\s:=,]{1,32}/.exec(message)?.[0] ?? 'ERR';
     if (this.errors.has(name) || this.errors.size < maxErrors) this.errors.set(name, (this.errors.get(name) ?? 0) + 1);
   }
 
-  /** A command was refused before it began. */
+  /** Records a command that was rejected before it started. */
   refused(thrown: unknown): void {
     if (!(thrown instanceof UnknownCommandError) && !isProbeReply(thrown))
       this.#metrics.failed('resp', faultOf(thrown).code);

@@ -2,8 +2,8 @@ const carriageReturn = 0x0d;
 const lineFeed = 0x0a;
 
 /**
- * Whether `begin` is at `at`. It contains the name of a command in capital letters, from `nameAt` to `nameEnd`. Clients
- * may send it in any case.
+ * Whether `bytes` contains `begin` at offset `at`. The range of `begin` from `nameAt` to `nameEnd` is an uppercase
+ * command name, which is matched case-insensitively.
  */
 export function beginsWith(bytes: Uint8Array, at: number, begin: Uint8Array, nameAt: number, nameEnd: number): boolean {
   if (at + begin.length + 1 > bytes.length) return false;
@@ -15,8 +15,8 @@ export function beginsWith(bytes: Uint8Array, at: number, begin: Uint8Array, nam
 }
 
 /**
- * The position of the bulk string whose length begins at `from`. Returns -1 for a length with more digits or a leading
- * 0, which the general path handles.
+ * Returns the data offset of the bulk string whose length starts at `from`. Returns -1 if the length has more than
+ * `maxDigits` digits or a leading zero, leaving it to the general path.
  */
 export function bulkStart(bytes: Uint8Array, from: number, maxDigits: number): number {
   if (!(bytes[from]! >= 0x31 && bytes[from]! <= 0x39)) return -1;
@@ -28,7 +28,7 @@ export function bulkStart(bytes: Uint8Array, from: number, maxDigits: number): n
   return -1;
 }
 
-/** The end of the bulk string at `start`, if it is complete, or -1. `bulkStart` has checked its length at `from`. */
+/** Returns a bulk string's end offset, or -1 if it is incomplete. `start` must come from `bulkStart` for `from`. */
 export function bulkEnd(bytes: Uint8Array, from: number, start: number): number {
   let length = 0;
   for (let at = from; bytes[at] !== carriageReturn; at++) length = length * 10 + bytes[at]! - 0x30;

@@ -16,20 +16,21 @@ export const defaultLimits = {
   'zset-max-listpack-value': 64,
   'list-max-listpack-size': -2,
   'list-compress-depth': 0,
-  /** No setting of Redis. From 8 on, dumped streams have the sizes of Redis 8.8 and Valkey 9.1 (docs/design/commands.md#copies-for-redis). */
+  /**
+   * Specific to dcache. With 8 or higher, dumped streams encode sizes as Redis 8.8 and Valkey 9.1 do
+   * (docs/design/commands.md#copies-for-redis).
+   */
   'dump-stream-version': 7,
 };
 export type EncodingLimits = Record<keyof typeof defaultLimits, number>;
 
-/** The setting with this name, or with the name that it had before Redis 7.0. Undefined for any other name. */
+/** Returns the current name of an encoding setting, also accepting names from before Redis 7.0. */
 export function limitName(name: string): keyof EncodingLimits | undefined {
   const present = name.replace('ziplist', 'listpack');
   return Object.hasOwn(defaultLimits, present) ? (present as keyof EncodingLimits) : undefined;
 }
 
-/**
- * The encoding that Redis would use for an entry. Programs look for it, but it says nothing about the memory of this server.
- */
+/** Returns the encoding that Redis would report. This is for compatibility, and does not reflect our storage. */
 export function encodingOf(found: Found, limits: EncodingLimits): string {
   if (found.collection) return encodingOfItems(found.collection, limits);
   const { value } = found;
@@ -42,7 +43,7 @@ export function hasShortSizes(limits: EncodingLimits): boolean {
   return limits['dump-stream-version'] >= 8;
 }
 
-/** A positive `limit` counts items, which may have 8 KiB together. -1 to -5 mean 4 to 64 KiB. */
+/** Whether a list fits in one listpack. A positive `limit` counts items, up to 8 KiB. -1 to -5 mean 4 to 64 KiB. */
 function isOneNode(list: Collection, limit: number): boolean {
   const maxBytes = limit >= 0 ? 8_192 : 2_048 * 2 ** Math.min(-limit, 5);
   if (list.size > (limit >= 0 ? Math.max(1, limit) : maxBytes / 2)) return false;

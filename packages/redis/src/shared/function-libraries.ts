@@ -14,10 +14,10 @@ import { textOf } from '../syntax/arguments.js';
  */
 
 const format = 1;
-/** Limit for the number of libraries. The limit for a value applies to their size together. */
+/** Maximum number of libraries. Their total size is bounded by the value size limit. */
 const maxLibraries = 1_000;
 
-/** In the order in which Redis returns them. Append only: their places are stored. */
+/** Listed in the order that Redis returns them. Append only: the indexes are stored as bit positions. */
 export const functionFlags = [
   'no-writes',
   'allow-oom',
@@ -36,7 +36,7 @@ export interface LibraryFunction {
 
 export interface FunctionLibrary {
   readonly name: string;
-  /** With the first line, which names the engine and the library. */
+  /** The source, including the first line that names the engine and the library. */
   readonly code: Uint8Array;
   readonly functions: readonly LibraryFunction[];
 }
@@ -94,7 +94,10 @@ export class FunctionLibraries {
     return this.#functions.get(name.toLowerCase());
   }
 
-  /** Throws a `RespError` if a library or function exists. With `replaces`, libraries of the same name are replaced. */
+  /**
+   * Returns a copy with libraries added. Throws a `RespError` on a name conflict, but `replaces` allows overwriting a
+   * library of the same name.
+   */
   with(added: readonly FunctionLibrary[], replaces: boolean): FunctionLibraries {
     const names = new Set(added.map(({ name }) => name));
     const existing = this.all.find(({ name }) => names.has(name));
@@ -127,7 +130,7 @@ export class FunctionLibraries {
     return writer.copy();
   }
 
-  /** Undefined means that there are none. Throws a `BytesError`. */
+  /** Decodes the stored libraries, treating undefined as none. Throws a `BytesError`. */
   static decode(bytes: Uint8Array | undefined): FunctionLibraries {
     if (!bytes) return new FunctionLibraries([]);
     const reader = new ByteReader(bytes);

@@ -4,15 +4,17 @@ import type { Availability } from '../node/backup.js';
 
 /** Interval of the check, in milliseconds. */
 const pollIntervalMs = 1_000;
-/** An election takes less time than this many checks. They are counted, because a long script delays them. */
+/** Elections finish within this many checks. Count checks instead of time, because a long script delays them. */
 const maxFailedChecks = 3 * timeoutScale;
 
-/** The reply to health checks, and to questions for other nodes. */
+/** The error that an isolated node returns for health checks and for requests about other nodes. */
 export function cutOffError(reason = 'it reaches no leader or no engine'): RespError {
   return new RespError(`CLUSTERDOWN this node cannot serve, because ${reason}; connect to another node`);
 }
 
-/** Notices that this node has lost the rest of its cluster or is stuck, so that its clients should go to another node. */
+/**
+ * Notices that this node has lost the rest of its cluster or is stuck, so that its clients should go to another node.
+ */
 export class IsolationMonitor {
   readonly #canServe: () => boolean;
   readonly whyStuck: () => string | undefined;
@@ -22,7 +24,7 @@ export class IsolationMonitor {
   readonly #dismiss: () => void;
   readonly #held = new Set<() => void>();
 
-  /** Without `canServe`, the node is never cut off. `dismiss` is called at each check while it is. */
+  /** Calls `dismiss` at each check while the node is isolated. Without `canServe`, no checks run. */
   constructor(
     canServe: (() => boolean) | undefined,
     clock: Clock,
@@ -40,7 +42,7 @@ export class IsolationMonitor {
     this.stop = canServe ? clock.every(pollIntervalMs, poll) : () => {};
   }
 
-  /** False as soon as the node can serve again. */
+  /** Whether the node is isolated or stuck. Becomes false as soon as it can serve again. */
   get isOn(): boolean {
     return this.#isCutOff || this.whyStuck() !== undefined;
   }

@@ -5,16 +5,16 @@ import type { RespRole } from './roles.js';
 import type { Subscriptions } from './subscriptions.js';
 import { type Place, type Topology, watchedBy } from './topology.js';
 
-/** The name in most examples. Some clients look for their name in the list of all masters. */
+/** The conventional master name. It is always listed, because some clients search the list of masters for theirs. */
 export const usualName = 'mymaster';
 /** The channel on which a Sentinel names the new master. */
 export const switchChannel = '+switch-master';
-/** Interval at which a new master is noticed while clients may want to know, in milliseconds. An idle node is awake then anyway. */
+/** Interval of the check for a new master. An idle node wakes this often anyway. */
 const pollIntervalMs = 400;
 /** Maximum number of remembered names, and their maximum length. */
 const maxNames = 1_000;
 const maxNameLength = 1_024;
-/** A name is sent to the other nodes at most once in this time, in milliseconds. They may have restarted since. */
+/** Minimum interval between broadcasts of a name. It is repeated because other nodes may have restarted. */
 const shareMs = 5_000;
 
 interface Watched extends Topology {
@@ -23,8 +23,8 @@ interface Watched extends Topology {
 }
 
 /**
- * Tells clients of Sentinel when there is another master. A client asks one Sentinel for the master and can listen to all, so the
- * nodes share the names for which they were asked.
+ * Notifies Sentinel clients when the master changes. A client may query one Sentinel and subscribe to all of them, so
+ * nodes share the master names that clients have asked for.
  */
 export class MasterWatch {
   readonly role: 'mixed' | 'sentinel';
@@ -45,7 +45,7 @@ export class MasterWatch {
     return [...this.#names.keys()];
   }
 
-  /** A client of this node has asked for this name. */
+  /** Records a master name that a local client asked for, and shares it with the other nodes. */
   learn(name: string): void {
     this.receive(name);
     const nowMs = this.#clock.monotonicMs();
@@ -54,7 +54,7 @@ export class MasterWatch {
     this.#server().relay.send({ topic: RelayTopic.masterName, parts: [Buffer.from(this.role), Buffer.from(name)] });
   }
 
-  /** A client of any node has asked for this name. */
+  /** Records a master name that a client of any node asked for. */
   receive(name: string): void {
     const fits = this.#names.size < maxNames && name.length <= maxNameLength;
     if (fits && !this.#names.has(name)) this.#names.set(name, Number.NEGATIVE_INFINITY);

@@ -2,7 +2,7 @@ import type { Clock } from '@dcache/base';
 import { type ChangeListener, hidesWrites } from '@dcache/state';
 import type { RespCache } from '../node/cache.js';
 
-/** A node that needs longer to apply the writes before a message drops its waiting messages. In milliseconds. */
+/** Waiting messages are dropped if the writes that precede them are not applied within this time. */
 const maxWaitMs = 10_000;
 const overheadBytes = 256;
 
@@ -11,7 +11,7 @@ interface Waiting {
   readonly bytes: number;
   readonly untilMs: number;
   readonly deliver: () => void;
-  /** It is no message, and is also called if the messages before it are dropped. */
+  /** Marks a callback from `drained`, which runs even if the messages before it are dropped. */
   readonly isBarrier: boolean;
 }
 
@@ -24,8 +24,9 @@ export interface MessageOrderLimit {
 }
 
 /**
- * Messages do not use the log, so they could reach a node before the writes that their publisher has sent earlier. Here they wait until
- * this node has applied these writes, and no longer, so that later writes do not overtake them. They keep their order.
+ * Orders pub/sub messages relative to writes. Messages bypass the log, so they can arrive before their publisher's
+ * earlier writes. They wait here, in order, until those writes are applied. They wait no longer, so that later writes
+ * do not overtake them.
  */
 export class MessageOrder {
   readonly #cache: Pick<RespCache, 'revision' | 'listen'> | undefined;
@@ -34,7 +35,7 @@ export class MessageOrder {
   #waiting: Waiting[] = [];
   #bytes = 0;
   #barriers = 0;
-  /** Set while this looks for due messages. */
+  /** Set while listening for changes that make messages due. */
   #stopListening: (() => void) | undefined;
   #isDeliveryScheduled = false;
   #isHeld = false;
@@ -51,8 +52,8 @@ export class MessageOrder {
   }
 
   /**
-   * As `RespCache.listen`, for listeners that send something to clients. Each gets a change after the messages that
-   * precede its write, and before those that follow it, in whatever order the cache calls its listeners.
+   * Like `RespCache.listen`, for listeners that notify clients. Each change is reported after the messages that precede
+   * its write and before those that follow it, regardless of listener order.
    */
   readonly listen = (listener: ChangeListener): (() => void) => {
     // An engine does not report its changes.
@@ -66,7 +67,7 @@ export class MessageOrder {
     });
   };
 
-  /** Whether a message may be delivered now whose publisher has written up to this revision. */
+  /** Whether a message can be delivered now, given the revision of its publisher's last write. */
   isDue(revision: number): boolean {
     return this.#waiting.length === 0 && (revision === 0 || !this.#cache || this.#cache.revision >= revision);
   }
@@ -114,7 +115,7 @@ export class MessageOrder {
     queueMicrotask(() => queueMicrotask(release));
   }
 
-  /** One write can make several changes, and only its end shows which one was the last. */
+  /** Defers delivery until the current write has finished, because one write can report several changes. */
   #deliverAfterWrite(): void {
     if (this.#isDeliveryScheduled) return;
     this.#isDeliveryScheduled = true;
@@ -124,7 +125,7 @@ export class MessageOrder {
     });
   }
 
-  /** Checks the time limit. The revision can also grow without a change. */
+  /** Enforces the timeout, and delivers messages if the revision advanced without a reported change. */
   readonly #poll = (): void => {
     this.#deliverUpTo(this.#cache!.revision);
     if (this.#waiting[0] && this.#waiting[0].untilMs <= this.#clock.monotonicMs()) this.#drop();

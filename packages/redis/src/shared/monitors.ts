@@ -69,7 +69,7 @@ function isHidden(name: string, args: Arguments): boolean {
   return hidden.has(name) || subcommandFlags(name, word(args[1]).toLowerCase()).includes('admin');
 }
 
-/** A malformed HELLO can have its token anywhere, so only the words that are certainly no token remain. */
+/** Redacts tokens in AUTH and HELLO. A malformed HELLO can have its token anywhere, so only safe words are kept. */
 function withoutSecrets(args: Arguments): Arguments {
   const name = word(args[0]);
   if (name === 'AUTH') return [args[0]!, redacted];

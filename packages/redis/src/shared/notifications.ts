@@ -22,7 +22,7 @@ const classOf: ReadonlyMap<string, string> = new Map(
   }).flatMap(([letter, events]) => events.map((event) => [event, letter] as const)),
 );
 
-/** The name of an event, its channel, and the beginning of the channels of keys. */
+/** An event's encoded name, keyevent channel and keyspace channel prefix. */
 interface EventTexts {
   readonly database: number;
   readonly name: Uint8Array;
@@ -35,18 +35,21 @@ interface Notification {
   readonly texts: EventTexts;
 }
 
-/** One write can change 50,000 keys, and each notification can have many subscribers. Those beyond this number wait for later turns. */
+/** Maximum notifications per turn. One write can change 50,000 keys, each with many subscribers. */
 const maxInTurn = 5_000;
 const maxWaitingBytes = hostLimits().queues.notificationBytes;
 const waitingOverheadBytes = 160;
 
-/** Notifies the subscribers of this node of changes, on the channels `__keyspace@DATABASE__:KEY` and `__keyevent@DATABASE__:EVENT`. */
+/**
+ * Notifies the subscribers of this node of changes, on the channels `__keyspace@DATABASE__:KEY` and
+ * `__keyevent@DATABASE__:EVENT`.
+ */
 export class Notifications {
   readonly #subscriptions: Pick<Subscriptions, 'deliver' | 'isEmpty'>;
   readonly #listen: (listener: (change: Change) => void) => () => void;
-  /** Called when a snapshot replaces the state, so that the changes in it get no notifications. */
+  /** Called when a snapshot replaces the state, because the changes in it produce no notifications. */
   readonly #onGap: (() => void) | undefined;
-  /** Those of the last notification of each event. One write can cause thousands. */
+  /** Caches the latest texts for each event, because one write can cause thousands of notifications. */
   readonly #texts = new Map<string, EventTexts>();
   readonly #deliveries = new PacedQueue<Notification>((one) => this.#deliver(one), maxInTurn, maxWaitingBytes);
   #flags: ReadonlySet<string> = new Set();
@@ -74,7 +77,7 @@ export class Notifications {
   set flags(text: string) {
     this.#flags = new Set(parseFlags(text));
     this.#stop();
-    // Without subscribers for them, changes cost nothing.
+    // Listen only while notifications are enabled, so that changes otherwise cost nothing.
     this.#stop = this.isOn ? this.#listen((change) => this.#changed(change)) : () => {};
   }
 

@@ -1,6 +1,6 @@
 /**
- * Handles items in their order, at once as long as there are few in one turn of the event loop. Further ones wait for the next turns. If
- * too many wait, the oldest are handled at once, so none is lost.
+ * Handles items in order, up to `maxInTurn` per event loop turn, and defers the rest. If deferred items exceed
+ * `maxBytes`, the oldest are handled immediately, so none is lost.
  */
 export class PacedQueue<Item> {
   readonly #handle: (item: Item) => void;

@@ -20,16 +20,16 @@ function placeOf(anchor: string): number {
 }
 
 /**
- * Finds the patterns that can match a text, in a time that depends on the text and not on the number of patterns. Each pattern is
- * stored under an anchor: a few of its plain bytes, which every matching text contains. Of the possible anchors, it gets the one
- * that the fewest others have. Patterns and texts have one character for each byte.
+ * Finds the patterns that may match a text, in time that depends on the text and not on the number of patterns. Each
+ * pattern is indexed by an anchor: a short literal substring that every match must contain. The least used candidate
+ * anchor is chosen. Patterns and texts are Latin-1 strings.
  */
 export class PatternIndex {
   /** The anchor of each pattern, in the order of `add`. It is empty if the pattern has no plain byte. */
   readonly #anchors = new Map<string, string>();
   /** Most anchors have one pattern, which needs no set. */
   readonly #patterns = new Map<string, string | Set<string>>();
-  /** The number of patterns for each hash of an anchor. It spares most lookups. Undefined before the first pattern. */
+  /** Pattern counts by anchor hash, used to skip most map lookups. Allocated on the first `add`. */
   #filter: Int32Array | undefined;
 
   /** The pattern must be new. */
@@ -53,7 +53,7 @@ export class PatternIndex {
     this.#filter![placeOf(anchor)]!--;
   }
 
-  /** All patterns that match, and some others. If the work does not suffice for the search, these are all patterns. */
+  /** Returns a superset of the matching patterns. Returns all patterns if the search would exceed the `work` budget. */
   candidates(text: string, work: Work = { left: Number.POSITIVE_INFINITY }): readonly string[] {
     if (this.#anchors.size <= fewPatterns || byteSteps * text.length > work.left) return [...this.#anchors.keys()];
     work.left -= byteSteps * text.length;
@@ -73,12 +73,12 @@ export class PatternIndex {
   #rarestAnchor(pattern: string): string {
     let [best, fewest] = ['', Number.POSITIVE_INFINITY];
     const bytes = Buffer.from(pattern, 'latin1');
-    // Patterns differ most at their end, so the search begins there. It is limited, because one command can add many patterns.
+    // Search from the end, where patterns differ most. Limit the tries, because one command can add many patterns.
     let tries = 8;
     for (const [from, to] of literalsOf(bytes).toReversed())
       for (let at = Math.max(from, to - anchorBytes); at >= from; at--) {
         const anchor = pattern.slice(at, Math.min(to, at + anchorBytes));
-        // More texts contain a short anchor.
+        // Penalize short anchors, which occur in more texts.
         const weight = sizeOf(this.#patterns.get(anchor)) + anchorBytes - anchor.length;
         if (weight < fewest) [best, fewest] = [anchor, weight];
         if (fewest === 0 || --tries === 0) return best;

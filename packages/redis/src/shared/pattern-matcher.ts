@@ -2,8 +2,8 @@ import { matches, type Work } from '../syntax/glob.js';
 import { PatternIndex } from './pattern-index.js';
 
 /**
- * Limits for matching messages with patterns, in the steps of `Work`. Each message has steps of its own, which are enough for a few
- * patterns. It takes further ones from those of the turn of the event loop, because one write can cause many notifications.
+ * Pattern matching budgets, in `Work` steps. Each message has its own budget, enough for a few patterns. Beyond that,
+ * it draws on a shared per-turn budget, because one write can cause many notifications.
  */
 const ownSteps = 2_000;
 const ownStepsPerByte = 16;
@@ -13,14 +13,16 @@ const turnSteps = 60_000_000;
 const patternSteps = 64;
 const maxRecent = 32;
 
-/** Patterns of channels, which are matched within a limit of work. (docs/design/messages.md#pattern-matching) */
+/** Matches channels against patterns within a work budget (docs/design/messages.md#pattern-matching). */
 export class PatternMatcher extends PatternIndex {
   /** The bytes of the last patterns that were used. One write can cause thousands of messages for them. */
   readonly #recentBytes = new Map<string, Uint8Array>();
   /** The part of `turnSteps` that is used. */
   #usedSteps = 0;
 
-  /** If not all candidates can be tested in time, they are tested once more in the order of `rank`. */
+  /**
+   * Finds the patterns that match a channel. If the budget runs out, retries once in the priority order from `rank`.
+   */
   match(name: string, channel: Uint8Array, rank: (candidates: readonly string[]) => readonly string[]): Matched {
     const own = ownSteps + ownStepsPerByte * channel.length;
     const steps = own + Math.max(0, Math.min(messageSteps, turnSteps - this.#usedSteps));
@@ -67,7 +69,7 @@ interface Matched {
 
 let scratch = Buffer.alloc(0);
 
-/** The result is valid until the next call. New memory for each of many patterns would take longer than matching them. */
+/** Encodes a pattern into a scratch buffer, valid until the next call. Allocating would cost more than matching. */
 function briefBytesOf(pattern: string): Uint8Array {
   if (scratch.length < pattern.length) scratch = Buffer.alloc(pattern.length);
   return scratch.subarray(0, scratch.write(pattern, 'latin1'));

@@ -16,7 +16,7 @@ export class Pause {
     this.#clock = clock;
   }
 
-  /** Has no effect if the current pause lasts longer. */
+  /** Starts or extends the pause. Never shortens an existing pause. */
   begin(ms: number, holdsAll: boolean): void {
     this.#untilMs = Math.max(this.#untilMs, this.#clock.monotonicMs() + ms);
     this.holdsAll ||= holdsAll;

@@ -23,7 +23,7 @@ export interface PublisherContext {
   readonly order: MessageOrder;
   readonly tracking: Pick<Tracking, 'sendBatches'>;
   readonly clock: Clock;
-  /** This node has missed messages. */
+  /** Called when this node has missed messages. */
   readonly onGap: () => void;
 }
 
@@ -31,30 +31,30 @@ export interface PublisherContext {
 interface Publication {
   readonly messages: readonly Message[];
   readonly bytes: number;
-  /** It waits for the holds up to this number. */
+  /** The publication waits until all holds up to this number are released. */
   readonly lastHold: number;
   readonly resolve: (counts: readonly number[]) => void;
   readonly reject: (error: DcacheError) => void;
 }
 
 /**
- * Publishes the messages of this node's clients, and delivers those of all nodes.
+ * Publishes messages from this node's clients, and delivers messages from all nodes.
  *
- * In a cluster, every message takes the `RespStream` of the leader. A node that is alone delivers directly. So do the
- * nodes of the server for tests, which share a process and have no leader.
+ * In a cluster, every message goes through the leader's `RespStream`. A single node delivers directly. So do test
+ * server nodes, which share a process and have no leader.
  */
 export class Publisher {
   readonly #context: PublisherContext;
   readonly #batchDelay: BatchDelay;
   #waiting: Publication[] = [];
   #waitingBytes = 0;
-  /** Those of the request that is on its way. */
+  /** The publications in the in-flight request. */
   #sent: readonly Publication[] = [];
   #isScheduled = false;
   /** The numbers of the open holds, in ascending order. */
   readonly #holds = new Set<number>();
   #lastHold = 0;
-  /** Set while the effects of a log entry run. */
+  /** Collects messages while a log entry's effects run. */
   #committed: Message[] | undefined;
 
   constructor(context: PublisherContext) {
@@ -69,7 +69,7 @@ export class Publisher {
     };
   }
 
-  /** Whether messages take the stream now. Otherwise they can be published with `publishDirectly`. */
+  /** Whether messages currently go through the stream. If not, use `publishDirectly`. */
   get usesStream(): boolean {
     return this.#context.stream?.isUsed ?? false;
   }
@@ -80,12 +80,15 @@ export class Publisher {
     return subscriptions.receivers(kind, channel) + (remoteSubscribers?.receivers(kind, channel) ?? 0);
   }
 
-  /** Resolves with the number of receivers of each message. Their bytes must not change until then. Rejects with a `DcacheError`. */
+  /**
+   * Resolves with the number of receivers of each message. Their bytes must not change until then. Rejects with a
+   * `DcacheError`.
+   */
   publish(messages: readonly Message[]): Promise<readonly number[]> {
     return this.#enqueue(messages, this.#lastHold);
   }
 
-  /** Resolves when an empty request has passed the leader. No hold delays it. Rejects with a `DcacheError`. */
+  /** Makes an empty round trip to the leader, ignoring holds. Rejects with a `DcacheError`. */
   roundTrip(): Promise<unknown> {
     return this.#enqueue([], 0);
   }
@@ -114,13 +117,16 @@ export class Publisher {
     });
   }
 
-  /** Resolves when this node has delivered every message that was published before the call. Rejects with a `DcacheError`. */
+  /**
+   * Resolves when this node has delivered every message that was published before the call. Rejects with a
+   * `DcacheError`.
+   */
   async barrier(): Promise<void> {
     await this.roundTrip();
     await this.#context.order.drained();
   }
 
-  /** Returns the number of receivers. */
+  /** Publishes without going through the leader. Returns the number of receivers. */
   publishDirectly({ kind, revision, channel, payload }: Message): number {
     const { relay, remoteSubscribers, order } = this.#context;
     // Copied, because small arguments share the memory of the received data.
@@ -134,8 +140,8 @@ export class Publisher {
   }
 
   /**
-   * A write waits for this if its client has published without waiting for the leader. The message of a script is
-   * numbered at once, except by a new leader. Never rejects.
+   * Returns a promise to await before a write, so that it cannot overtake messages published without waiting for the
+   * leader. A script's messages are sequenced immediately, except on a new leader. Never rejects.
    */
   confirm(): Promise<unknown> | undefined {
     const { relay, stream } = this.#context;
@@ -150,7 +156,7 @@ export class Publisher {
     else this.publish(decodeBatch(encodeBatch([message]))).catch(this.#context.onGap);
   }
 
-  /** Runs the effects of a log entry that has the `receipt` of the stream, and numbers their messages at once. */
+  /** Runs the effects of a log entry that carries the stream's `receipt`, and sequences their messages immediately. */
   commit(runEffects: () => void): void {
     const messages: Message[] = [];
     this.#committed = messages;
@@ -159,14 +165,17 @@ export class Publisher {
     this.#context.stream!.sendCommitted(encodeBatches(messages));
   }
 
-  /** Gives a message to the subscribers of this node, when it has applied the earlier writes of the publisher. */
+  /** Delivers a message to local subscribers once the publisher's earlier writes have been applied. */
   deliver({ kind, revision, channel, payload }: Message): void {
     const { order } = this.#context;
     if (order.isDue(revision)) this.#deliverNow(kind, channel, payload);
     else order.add(revision, channel.length + payload.length, () => this.#deliverNow(kind, channel, payload));
   }
 
-  /** Invalidations go first, or a client that reacts to the message would read its stale copy. Returns the number of receivers. */
+  /**
+   * Invalidations go first, or a client that reacts to the message would read its stale copy. Returns the number of
+   * receivers.
+   */
   #deliverNow(kind: Message['kind'], channel: Uint8Array, payload: Uint8Array): number {
     const { subscriptions, tracking } = this.#context;
     tracking.sendBatches();

@@ -5,30 +5,33 @@ import { PatternMatcher } from './pattern-matcher.js';
 import { type Counted, decodeCounts, SubscriberFeed } from './subscriber-feed.js';
 import type { SubscriptionKind, Subscriptions } from './subscriptions.js';
 
-/** Asks a node for its feed, and is its answer. A node without Redis clients gives an empty answer. */
+/** Both the request for a node's feed and its acknowledgment. A node that does not serve Redis sends an empty reply. */
 const question = Buffer.from('subscribers');
 /** Interval at which nodes without a feed are asked again, in milliseconds. */
 const retryMs = 250;
-/** The same after a missing answer. The question itself may be what keeps that node busy. */
+/** The retry interval after a timeout. It is longer, because the request itself may be keeping that node busy. */
 const silentMs = 2_000;
 
 /** What this node knows of another one. */
 interface Peer {
   readonly counts: Record<SubscriptionKind, TextMap<number>>;
-  /** The node must be asked after this time. Infinite while it sends its changes itself. */
+  /** When to query the peer again. Infinite while it pushes its changes. */
   validUntilMs: number;
-  /** Its connection has ended, or it has not answered in time. No publisher waits for it. */
+  /** Whether the peer has disconnected or timed out. Publishers do not wait for silent peers. */
   isSilent: boolean;
   asking: Promise<void> | undefined;
 }
 
-/** The numbers of subscribers on the other nodes, for the reply of PUBLISH. They are kept here, because a script cannot wait. (docs/design/messages.md#subscriber-counts) */
+/**
+ * Caches other nodes' subscriber counts for PUBLISH replies, because a script cannot wait for a query
+ * (docs/design/messages.md#subscriber-counts).
+ */
 export class RemoteSubscribers {
   readonly feed: SubscriberFeed;
   readonly #links: RelayLinks;
   readonly #clock: Clock;
   readonly #peers = new Map<number, Peer>();
-  /** Invariant: it has the patterns that have a count at some peer. */
+  /** Invariant: contains exactly the patterns that have subscribers on some peer. */
   readonly #patterns = new PatternMatcher();
   /** Every member sends its changes or is silent, so `update` need not list the members for each message. */
   #isSettled = false;
@@ -44,13 +47,13 @@ export class RemoteSubscribers {
       this.#isSettled = false;
       if (!isFed(peer)) peer.validUntilMs = 0;
       if (isUp) return this.feed.send();
-      // Usually the node has ended, and its clients with it. Otherwise both sides begin again.
+      // Usually the peer has exited and its clients are gone. If not, both sides restart their feeds.
       this.feed.forget(id);
       this.#replace(peer, [], 0);
     };
   }
 
-  /** Repairs lost messages, and follows the members, until `stop`. */
+  /** Starts periodically repairing broken feeds and tracking membership changes. */
   start(): void {
     this.#stop = this.#clock.every(retryMs, () => {
       this.#isSettled = false;
@@ -72,7 +75,10 @@ export class RemoteSubscribers {
     this.#stop?.();
   }
 
-  /** The number of subscriptions that a message reaches on the other nodes. Patterns that cannot be tested in time do not count. */
+  /**
+   * The number of subscriptions that a message reaches on the other nodes. Patterns that cannot be tested in time do
+   * not count.
+   */
   receivers(kind: 'channel' | 'shard', channel: Uint8Array): number {
     if (this.#peers.size === 0) return 0;
     const name = nameOf(channel);
@@ -85,7 +91,7 @@ export class RemoteSubscribers {
     return [...this.#peers.values()].flatMap(({ counts }) => [...counts[kind].keys()]);
   }
 
-  /** Asks the members whose counts are not known. Undefined if there is nothing to wait for, which is the rule. Never rejects. */
+  /** Queries members whose counts are unknown. Usually there are none, and it returns undefined. Never rejects. */
   update(): Promise<unknown> | undefined {
     if (this.#isSettled) return undefined;
     this.#isSettled = true;
@@ -100,7 +106,7 @@ export class RemoteSubscribers {
     return waits.length > 0 ? Promise.all(waits) : undefined;
   }
 
-  /** Takes a message of a feed. Throws a `BytesError`. */
+  /** Applies a message from a peer's feed. Throws a `BytesError`. */
   receive(bytes: Uint8Array, from: number): void {
     const { isFirst, counts } = decodeCounts(bytes);
     const peer = this.#peer(from);
@@ -108,7 +114,7 @@ export class RemoteSubscribers {
     else for (const one of counts) this.#set(peer, one);
   }
 
-  /** Undefined for any other question. */
+  /** Handles a peer's request for this node's feed. Returns undefined for other queries. */
   answer([asked]: readonly Uint8Array[], from: number): readonly Uint8Array[] | undefined {
     if (!asked || !equalBytes(asked, question)) return undefined;
     this.feed.copyTo(from);

@@ -3,8 +3,8 @@ import { integer, word } from '../syntax/arguments.js';
 import type { Arguments, CommandSpec } from '../syntax/command-spec.js';
 
 /**
- * What kind of Redis a port claims to be. Clients that find this out by themselves need one answer. `mixed` is the port that all
- * protocols share: it answers the questions of all three kinds. (docs/design/protocols.md#one-port)
+ * The kind of Redis server that a port presents itself as. Clients that detect the topology need a single kind. `mixed`
+ * is the port shared by all protocols, which acts as all three (docs/design/protocols.md#one-port).
  */
 export type RespRole = 'mixed' | 'standalone' | 'cluster' | 'sentinel';
 

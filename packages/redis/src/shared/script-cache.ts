@@ -1,9 +1,9 @@
 import { hostLimits, TextMap } from '@dcache/base';
 import { nameOf } from '@dcache/state';
 
-/** Whose memory a script uses: `writers`, or the name of one token that may only read. */
+/** The owner that a script's memory is charged to: `writers`, or the ID of a read-only token. */
 export type Owner = string;
-/** All clients that may write. They can delete each other's scripts anyway, with SCRIPT FLUSH. */
+/** The shared owner for all clients with write access, which can already flush each other's scripts. */
 export const writers: Owner = '';
 
 /** Memory for the scripts of `writers`, and for those of all other owners together, in bytes. */
@@ -19,22 +19,22 @@ interface Cached {
 
 /** The scripts of one owner, the oldest first. */
 interface Share<Script> {
-  /** For each script, whether it was used since it got its place. */
+  /** Scripts in eviction order. `isUsed` records a use since the script was last queued. */
   readonly scripts: Map<Script, { isUsed: boolean }>;
   bytes: number;
 }
 
-/** The text is also the key of a map. */
+/** A script's memory. The text counts twice, because it is also a map key. */
 const bytesOf = ({ text }: Cached): number => 2 * text.length + overheadBytes;
 
 /**
- * The scripts that can be run by their digest. A script stays while one of its owners keeps it. Readers have their own memory, so
- * they cannot evict the scripts of writers. Among readers, the token with the most memory loses a script. Among the scripts of one
- * owner, those in use get a second chance.
+ * Caches scripts by digest. A script stays cached while any owner holds it. Read-only tokens have a separate budget, so
+ * they cannot evict writers' scripts. Among readers, eviction targets the token that uses the most memory. Each owner's
+ * scripts are evicted in second-chance order.
  */
 export class ScriptCache<Script extends Cached> {
   readonly #digests = new Map<string, Script>();
-  /** The same scripts by their text, because the digest of a text takes longer than a short script. */
+  /** The same scripts by text, because hashing a short script takes longer than running it. */
   readonly #texts = new TextMap<Script>();
   /** For each length, the script that was found last. Comparing a text is cheaper than making it a key of a map. */
   readonly #lengths = new Map<number, Script>();
@@ -78,7 +78,7 @@ export class ScriptCache<Script extends Cached> {
     }
     share ??= { scripts: new Map(), bytes: 0 };
     this.#shares.set(owner, share);
-    // Before the script is added, so that it stays even if it exceeds the limit alone.
+    // Evict before inserting, so that the new script is kept even if it exceeds the limit by itself.
     share.bytes += bytesOf(script);
     while (this.#evict(owner));
     share.scripts.set(script, { isUsed: false });
@@ -99,7 +99,7 @@ export class ScriptCache<Script extends Cached> {
     for (const map of [this.#digests, this.#texts, this.#lengths, this.#shares]) map.clear();
   }
 
-  /** Evicts a script if the memory that this owner uses is full. Returns whether it has. */
+  /** Evicts one script if the budget that applies to this owner is exceeded. Returns whether it did. */
   #evict(newcomer: Owner): boolean {
     const isWriter = newcomer === writers;
     const rivals = [...this.#shares].filter(([owner]) => (owner === writers) === isWriter);

@@ -3,11 +3,11 @@ import { DcacheError } from '@dcache/protocol/commands';
 
 /** The default of `--script-timeout`, in milliseconds. */
 export const defaultScriptTimeoutMs = 1_000;
-/** The CPU time that a script may spend for each key that it uses for the first time, without counting. In milliseconds. */
+/** Extra CPU time allowed for each distinct key that a script uses. */
 const keyMs = 0.03;
-/** The same for each item of the largest collection that it uses. Reading a million ids into Lua takes seconds. */
+/** Extra CPU time per item of the script's largest collection. Reading a million IDs into Lua takes seconds. */
 const itemMs = 0.005;
-/** Reading the CPU time costs as much as a short script. So it begins after this time, in milliseconds. */
+/** Delay before the first CPU time reading, which costs as much as a short script. */
 const shortScriptMs = 1;
 /** Interval of the later readings. */
 const readingMs = 5;
@@ -25,9 +25,10 @@ export interface TimeLimitOptions {
 }
 
 /**
- * Returns a function that throws when the time of a script that starts now is over (docs/design/scripts.md#time-limits). `usedKeys` returns the number of
- * different keys that it has used. Work on new keys does not count, because their number has a limit of its own. So a script that
- * deletes a large queue gets the time that it needs, and an endless loop gets only `timeoutMs`.
+ * Starts timing a script, and returns a function that throws once it has timed out
+ * (docs/design/scripts.md#time-limits). `usedKeys` returns the number of distinct keys used so far. Work on new keys is
+ * exempt, because their number is limited separately. A script that deletes a large queue thus gets the time it needs,
+ * while an endless loop gets only `timeoutMs`.
  */
 export function timeLimit(
   options: TimeLimitOptions,
@@ -50,11 +51,11 @@ export function timeLimit(
       announceBusy?.();
     }
     firstCpuMs ??= cpuMs();
-    // Where only the CPU time of the process is known, it can pass faster than the clock.
+    // Cap at elapsed time, because the fallback, process-wide CPU time, can advance faster than the clock.
     const usedMs = Math.min(cpuMs() - firstCpuMs, nowMs - startMs);
     if (usedKeys() > keys) {
       keys = usedKeys();
-      // Twice: after its last key, a script may remove as many members from an index, or return what it has read.
+      // Allow double the time: after its last key, a script may remove as many index members, or return what it read.
       uncountedMs = Math.min(2 * usedMs, keys * keyMs);
     }
     if (usedMs - uncountedMs > timeoutMs + largestSize() * itemMs)

@@ -11,13 +11,13 @@ import { type TimeLimitOptions, timeLimit } from './script-time-limit.js';
 const noKeys = (): number => 0;
 
 export interface Script extends LuaSource {
-  /** The whole script. The source has no first line with flags. */
+  /** The whole script. Unlike `source`, it includes the shebang line. */
   readonly text: Uint8Array;
-  /** Undefined if the script does not begin with a line for flags. */
+  /** Undefined if the script has no shebang line. */
   readonly flags: readonly FunctionFlag[] | undefined;
 }
 
-/** The scripts that this node knows, and the interpreter, which is created for the first one. */
+/** This node's script cache and its lazily created Lua interpreter. */
 export class Scripts {
   readonly cache: ScriptCache<Script> = new ScriptCache();
   /** When the interpreter was ready, by `performance.now()`; 0 before. */
@@ -36,7 +36,7 @@ export class Scripts {
     return { texts: this.cache.bytes, interpreter: this.#machine?.bytes ?? 0 };
   }
 
-  /** The script with this digest, in any case. */
+  /** Looks up a script by digest, ignoring case. */
   get(digest: string): Script | undefined {
     return this.cache.get(digest) ?? this.cache.get(digest.toLowerCase());
   }
@@ -68,8 +68,8 @@ export class Scripts {
   }
 
   /**
-   * Runs a script or a function. Errors of the script are returned as replies. Throws a `DcacheError` if the script was interrupted;
-   * then none of its writes are applied. The last two arguments are those of `timeLimit`.
+   * Runs a script or a function. Errors of the script are returned as replies. Throws a `DcacheError` if the script was
+   * interrupted; then none of its writes are applied. The last two arguments are those of `timeLimit`.
    */
   run(
     script: LuaSource,
@@ -91,7 +91,7 @@ export class Scripts {
       version: redisVersion,
       versionNumber: redisVersionNumber,
       typed: typedReplies,
-      // Readers must not make the scripts of writers compile again. Only writers can load a library.
+      // Readers' scripts must not displace writers' compiled scripts. Only writers can load a library.
       isGuest: ({ sha, isLibrary }) => {
         const script = this.cache.get(sha);
         return !isLibrary && !(script && this.cache.ownersOf(script).includes(writers));
@@ -102,7 +102,7 @@ export class Scripts {
   }
 }
 
-/** A lack of memory is no reply, so that the writes of the script are not applied. */
+/** Converts a Lua error. Running out of memory becomes a `DcacheError`, so that the script's writes are discarded. */
 function translated(error: unknown): unknown {
   if (!(error instanceof LuaError)) return error;
   if (error.code === 'invalid') return new RespError(error.message);

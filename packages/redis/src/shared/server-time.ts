@@ -2,12 +2,13 @@ import type { Clock } from '@dcache/base';
 
 /** Log time counts as equal to the wall clock if they differ by less, in milliseconds. */
 const closeMs = 5;
-/** A clock that goes back by more was set, in microseconds. Only a server for tests allows this. */
+/** A larger backward jump means that the clock was set deliberately, which only the test server allows. */
 const setBackUs = 1_000_000;
 
 /**
- * The time for TIME, in microseconds. Each result is higher than the one before, because scripts use it to name things. Log time has
- * whole milliseconds. While it agrees with the wall clock, the result is that clock, with the fraction from the monotonic one.
+ * Produces microsecond timestamps for TIME. They strictly increase, because scripts use them as unique names. Log time
+ * has only millisecond resolution, so while it agrees with the wall clock, this uses the wall clock plus a fraction
+ * from the monotonic clock.
  */
 export class ServerTime {
   readonly #clock: Pick<Clock, 'wallMs' | 'monotonicMs'>;

@@ -19,7 +19,7 @@ export type Counted = readonly [...Named, count: number];
 /** Other clients are served after a message of this size, in bytes. */
 const messageBytes = 65_536;
 
-/** Throws a `BytesError`. Kinds of later versions are left out. */
+/** Decodes a feed message, skipping unknown subscription kinds. Throws a `BytesError`. */
 export function decodeCounts(bytes: Uint8Array): { readonly isFirst: boolean; readonly counts: readonly Counted[] } {
   const reader = new ByteReader(bytes);
   const isFirst = reader.u8() === 1;
@@ -35,12 +35,12 @@ export function decodeCounts(bytes: Uint8Array): { readonly isFirst: boolean; re
 export class SubscriberFeed {
   readonly #own: Subscriptions;
   readonly #links: RelayLinks;
-  /** The nodes that have got every message since a first one, with the rest of their copy. */
+  /** The peers whose feed is unbroken, each with the unsent remainder of its initial copy. */
   readonly #fed = new Map<number, Iterator<Named>>();
   #changed: Named[] = [];
   /** The number of changes that have been taken from `#changed`. */
   #sent = 0;
-  /** A node that has never had a subscriber opens no connection for this. */
+  /** False until the first subscription, so that a node without subscribers opens no connections for the feed. */
   #isUsed = false;
   #isDue = false;
 
@@ -60,7 +60,7 @@ export class SubscriberFeed {
     for (this.send(); this.#sent < until; this.send()) yield;
   }
 
-  /** The node may have missed a message, so it needs a new copy. */
+  /** Call when a peer may have missed a message, so that it gets a new copy. */
   forget(id: number): void {
     this.#fed.delete(id);
   }
@@ -72,7 +72,7 @@ export class SubscriberFeed {
     this.#sendTo(id, this.#encode(rest, true).bytes);
   }
 
-  /** Sends the next messages, and goes on in later turns if there are more. A node that could not take one is tried at the next call. */
+  /** Sends pending messages, continuing in later turns if needed. Failed peers are retried on the next call. */
   send(): void {
     const changes = this.#encode(this.#changed.values(), false);
     this.#changed = this.#changed.slice(changes.count);
@@ -81,7 +81,7 @@ export class SubscriberFeed {
     for (const [id, rest] of this.#fed)
       for (const { bytes, count } of [changes, this.#encode(rest, false)]) if (count > 0) this.#sendTo(id, bytes);
     if (!this.#isUsed) return;
-    // The empty message spares the copy for a node that is down.
+    // Probe with an empty message first, to avoid encoding a copy for a node that is down.
     for (const id of this.#links.others())
       if (!this.#fed.has(id) && this.#sendTo(id, Uint8Array.of(0))) this.copyTo(id);
   }

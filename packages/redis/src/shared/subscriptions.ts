@@ -7,7 +7,7 @@ import type { RespRole } from './roles.js';
 /** Channels, patterns of channels, and the separate channels of SPUBLISH. */
 export type SubscriptionKind = 'channel' | 'pattern' | 'shard';
 
-// Append only: the places are sent to other nodes.
+// Append only: the indexes are sent to other nodes.
 export const subscriptionKinds: readonly SubscriptionKind[] = ['channel', 'pattern', 'shard'];
 
 /** A client that can subscribe. */
@@ -24,7 +24,7 @@ export interface Subscriber {
 /** Memory for the names to which clients of this node have subscribed, in bytes. */
 const maxNameBytes = hostLimits().tables.subscriptionBytes;
 const nameOverheadBytes = 200;
-/** Other clients are served after names with this much memory, in bytes. */
+/** `subscribing` yields to other clients after processing this many bytes of names. */
 const stepBytes = 524_288;
 /** Maximum length of a name, in bytes: enough for a notification about the longest key. */
 const maxChannelBytes = 131_072;
@@ -43,7 +43,7 @@ export class Subscriptions {
     shard: new TextMap(),
   };
   readonly #patterns = new PatternMatcher();
-  /** A pending change of a name, for which later subscribers wait, too. */
+  /** Subscriptions that are not in effect yet. Later subscribers to the same name wait for the same promise. */
   readonly #pending = new TextMap<Promise<void>>();
   /** The clients for which `subscribing` runs. */
   readonly #subscribing = new Set<Subscriber>();
@@ -54,8 +54,9 @@ export class Subscriptions {
   onInterest: ((kind: SubscriptionKind, name: string, isWanted: boolean) => Promise<void>) | undefined;
 
   /**
-   * Subscribes a client to names in steps, and calls `added` after each name. The promise, if any, tells when that subscription is in
-   * effect. Throws a `RespError` without any change if the client would exceed its share. Ends early after `deleteAll`.
+   * Subscribes a client to names in steps, and calls `added` after each name. The promise, if any, tells when that
+   * subscription is in effect. Throws a `RespError` without any change if the client would exceed its share. Ends early
+   * after `deleteAll`.
    */
   *subscribing(
     kind: SubscriptionKind,
@@ -147,7 +148,7 @@ export class Subscriptions {
     if (clients.size > 1) return void clients.delete(client);
     this.#clients[kind].delete(name);
     if (kind === 'pattern') this.#patterns.delete(name);
-    // No client receives the messages that still arrive.
+    // Ignore a failure: any messages that still arrive simply have no recipients.
     this.onInterest?.(kind, name, false).catch(() => {});
   }
 
@@ -163,7 +164,10 @@ export class Subscriptions {
     return count;
   }
 
-  /** If not all patterns can be tested in time, those of the clients with the fewest bytes of patterns come first. (docs/design/messages.md#pattern-matching) */
+  /**
+   * Prioritizes patterns when not all can be tested. Clients with the fewest pattern bytes come first
+   * (docs/design/messages.md#pattern-matching).
+   */
   readonly #rank = (candidates: readonly string[]): readonly string[] => {
     const bytes = new Map<Subscriber, number>();
     const clientsOf = (pattern: string): Subscriber[] => [...this.#clients.pattern.get(pattern)!];
@@ -198,7 +202,7 @@ export class Subscriptions {
     return count;
   }
 
-  /** Whether there are no subscriptions. */
+  /** Whether there are no channel or pattern subscriptions. Ignores shard channels. */
   get isEmpty(): boolean {
     return this.#clients.channel.size + this.#clients.pattern.size === 0;
   }

@@ -2,7 +2,7 @@ import { openSync, readSync } from 'node:fs';
 
 const sumMs = ({ user, system }: NodeJS.CpuUsage): number => (user + system) / 1_000;
 
-/** The file stays open, so that reading it cannot fail when clients have taken all descriptors. Throws on other systems. */
+/** Reads thread CPU time on Linux, and throws elsewhere. Keeps the file open in case clients exhaust descriptors. */
 function fromLinux(): () => number {
   const file = openSync('/proc/thread-self/schedstat', 'r');
   const text = Buffer.alloc(64);
@@ -11,14 +11,14 @@ function fromLinux(): () => number {
 }
 
 function choose(): () => number {
-  // Node.js 23.9 has it.
+  // Available since Node.js 23.9.
   const { threadCpuUsage } = process as { readonly threadCpuUsage?: () => NodeJS.CpuUsage };
   if (threadCpuUsage) return () => sumMs(threadCpuUsage.call(process));
   try {
     const read = fromLinux();
     if (read() > 0) return read;
   } catch {
-    // The time of the process is the best that is left.
+    // Fall back to process CPU time.
   }
   return () => sumMs(process.cpuUsage());
 }
@@ -26,8 +26,8 @@ function choose(): () => number {
 let chosen: (() => number) | undefined;
 
 /**
- * The CPU time of this thread in milliseconds, or that of the process where it is not available. The threads of the compiler and of
- * the garbage collector can take more than a script, especially soon after the start.
+ * Returns this thread's CPU time, falling back to process CPU time. The fallback includes compiler and garbage
+ * collector threads, which can use more than a script does, especially just after startup.
  */
 export function threadCpuMs(): number {
   chosen ??= choose();

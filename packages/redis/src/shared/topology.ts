@@ -23,13 +23,13 @@ export interface Place {
 
 export interface Topology {
   readonly status: () => Pick<NodeStatus, 'id' | 'rpcAddr' | 'leader' | 'servers'>;
-  /** Whether the node with this name answers, according to gossip. */
+  /** Whether gossip considers the named node alive. */
   readonly isAlive: (name: string) => boolean;
   /** The port of this role on the node with this name. Undefined if it has none. */
   readonly portOf: (name: string, role: Exclude<RespRole, 'mixed'>) => number | undefined;
 }
 
-/** The nodes that answer on a port of this role, the master first. This node must have such a port. */
+/** Returns the live nodes that have a port for this role, master first. This node must have such a port. */
 export function places({ status, isAlive, portOf }: Topology, role: RespRole): readonly [Place, ...Place[]] {
   const { id: self, rpcAddr, leader, servers } = status();
   const known = servers.filter(({ id }) => id === self || isAlive(id));
@@ -43,11 +43,11 @@ export function places({ status, isAlive, portOf }: Topology, role: RespRole): r
       return port === undefined ? [] : [{ name, host, port, id: runIdOf(name), isSelf: name === self }];
     })
     .sort((a, b) => rankOf(a.name) - rankOf(b.name) || (a.name < b.name ? -1 : 1));
-  // A leader that does not answer is not among them, so this node comes first.
+  // If the leader is down, it is not listed and this node comes first.
   return [first!, ...rest];
 }
 
-/** The master and its replicas, as a Sentinel of this role names them. The port for plain Redis is a master on every node. */
+/** Returns the master and replicas for Sentinel replies. Standalone ports have no replicas: each acts as a master. */
 export function watchedBy(topology: Topology, role: RespRole): readonly [Place, ...Place[]] {
   return role === 'sentinel' ? [places(topology, 'standalone')[0]] : places(topology, role);
 }

@@ -29,11 +29,14 @@ export interface TrackingOptions {
   readonly reads: 'all' | 'optin' | 'optout';
   /** The id of the client that receives the messages instead, or 0. */
   readonly redirect: number;
-  /** Prefixes of keys for `isBroadcast`, with one character for each byte. The empty one stands for all keys. They are sorted. */
+  /**
+   * Prefixes of keys for `isBroadcast`, with one character for each byte. The empty one stands for all keys. They are
+   * sorted.
+   */
   readonly prefixes: readonly string[];
 }
 
-/** A change that this client may have made itself. */
+/** An invalidation, which NOLOOP may hold back until it is known whether the client itself caused it. */
 interface Held {
   readonly name: string | undefined;
   readonly revision: number;
@@ -84,7 +87,7 @@ export class Tracking {
     this.#cache = cache;
   }
 
-  /** The most keys in the table, as in Redis. 0 means that only their memory is limited. */
+  /** Maximum number of tracked keys, as in Redis. With 0, only their memory is limited. */
   get maxKeys(): number {
     return this.#maxKeys;
   }
@@ -147,8 +150,8 @@ export class Tracking {
   }
 
   /**
-   * Call it before a write. With NOLOOP, which excludes the client's own changes, it returns a function for the revisions of the
-   * write. The changes may arrive here before or after the leader's reply.
+   * Call before a write. With NOLOOP, returns a callback that must receive the write's revisions, so that the client's
+   * own changes can be skipped. Those changes may arrive before or after the leader's reply.
    */
   beginWrite(client: TrackedClient): ((revisions: readonly number[]) => void) | undefined {
     const { tracking } = client;
@@ -204,7 +207,7 @@ export class Tracking {
     for (const client of this.#trackers) {
       const { isBroadcast, prefixes } = client.tracking!;
       const prefix = prefixOf(ofClient, prefixes);
-      // As in Redis, a key of several databases is named once.
+      // As in Redis, the same key in several databases is reported once.
       if (isBroadcast && prefix !== undefined) this.#tell(client, { name: ofClient, revision, prefix });
     }
   }
@@ -266,8 +269,8 @@ export class Tracking {
 }
 
 /**
- * Without the right to write, a client can only send its invalidations to a connection with its own token that has asked for them.
- * In RESP2, only subscribers of the channel get them anyway.
+ * Whether `client` may redirect invalidations to `target`. For a read-only client, the target must use the same token
+ * and subscribe to the invalidation channel. `#send` checks the subscription for RESP2.
  */
 export function mayRedirect(client: TrackedClient, target: TrackedClient): boolean {
   if (client.access === 'write' || target === client) return true;
@@ -275,7 +278,7 @@ export function mayRedirect(client: TrackedClient, target: TrackedClient): boole
   return hasAsked && target.authorization === client.authorization;
 }
 
-/** Prefixes do not overlap, so only the last one that is not after the key can be its prefix. */
+/** Finds a key's prefix by binary search. Prefixes do not overlap, so only the greatest one <= `key` can match. */
 function prefixOf(key: string, sorted: readonly string[]): string | undefined {
   let [low, high] = [0, sorted.length];
   while (low < high) {
@@ -286,7 +289,7 @@ function prefixOf(key: string, sorted: readonly string[]): string | undefined {
   return low > 0 && key.startsWith(sorted[low - 1]!) ? sorted[low - 1] : undefined;
 }
 
-/** Each change has its own revision. Those of one command are consecutive. */
+/** Returns the revisions that a command produced. Its changes have consecutive revisions. */
 export function revisionsOf(command: Command, { revision, results }: Reply): readonly number[] {
   if (command.type === CommandType.setMany) return command.sets.map((_, at) => revision - at);
   return (results ?? [{ revision }]).map((one) => one.revision);

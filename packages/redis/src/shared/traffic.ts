@@ -17,7 +17,7 @@ const shortestMs = 1_000;
 /** What the Redis clients of this node have sent and received, for INFO. */
 export class Traffic {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
-  /** Of the connections that have ended. */
+  /** Totals for closed connections. */
   #past: Moved = { received: 0, sent: 0 };
   /** An earlier reading, since which rates are calculated. */
   #from: Sample;
@@ -29,7 +29,7 @@ export class Traffic {
     this.#from = this.#last;
   }
 
-  /** A connection has ended. */
+  /** Adds a closed connection's traffic to the totals. */
   ended({ received, sent }: Moved): void {
     this.#past = { received: this.#past.received + received, sent: this.#past.sent + sent };
   }
