@@ -1,10 +1,10 @@
 /**
- * The Redis protocol and its commands, for a node that implements the interfaces in `node/`. `RespApi` serves the sockets that the node
- * has accepted.
+ * The Redis protocol and its commands, for a node that implements the interfaces in `node/`. `RespApi` serves the
+ * sockets that the node accepts.
  *
- * Each folder imports only those before it: `node` (interfaces), `syntax` (arguments), `shared` (the state of all connections), `command`
- * (what a command is), `execution` (how it runs), `types`, `rdb`, `scripts` and `admin` (the commands), `connection` (sockets and replies),
- * `rest` (commands and replies as JSON).
+ * Each directory imports only from earlier ones: `node` (interfaces), `syntax` (arguments), `shared` (state shared by
+ * all connections), `command` (command kinds), `execution` (running commands), `types`, `rdb`, `scripts` and `admin`
+ * (command definitions), `connection` (sockets and replies), and `rest` (commands and replies as JSON).
  *
  * Read next: `command/command.ts`, `types/hashes.ts`, `connection/connection.ts` and `execution/step-queue.ts`.
  */

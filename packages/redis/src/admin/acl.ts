@@ -77,7 +77,7 @@ function password(bits: Uint8Array | undefined): string {
     .slice(0, digits);
 }
 
-/** ACL describes the permissions of the client that asks. The argument returns all commands. */
+/** Defines ACL, which describes the calling client's permissions. `table` returns all commands. */
 export function aclCommand(table: () => Table): Definition {
   return {
     syntax: 'acl',

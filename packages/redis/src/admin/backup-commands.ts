@@ -6,7 +6,7 @@ import { syntaxError, word } from '../syntax/arguments.js';
 
 type Asker = Pick<RespClient, 'server'>;
 
-/** In seconds since 1970. As in a Redis that has never saved, it is the start of a node that knows no backup. */
+/** Returns LASTSAVE in Unix seconds. Without a backup this is the start time, as in a Redis that has never saved. */
 export function lastSaveOf({ clock, startedMs }: RespServer, savedAtMs: number | undefined): number {
   return Math.floor((savedAtMs ?? clock.wallMs() - clock.monotonicMs() + startedMs) / 1_000);
 }

@@ -1,6 +1,6 @@
 /**
- * The subcommands of CLIENT that concern other clients. The ids of clients are unique in the cluster. A node passes such a command
- * to the other nodes, and each runs it on its own clients.
+ * The subcommands of CLIENT that concern other clients. The ids of clients are unique in the cluster. A node passes
+ * such a command to the other nodes, and each runs it on its own clients.
  */
 import type { NodeStatus } from '@dcache/protocol';
 import {
@@ -21,10 +21,10 @@ const maxShownKeys = 8;
 const maxShownBytes = 128;
 /** A node sends at most this much of its list to another node, in bytes: about 2,500 clients. */
 const maxPageBytes = 1_000_000;
-/** The first part of a question to the other nodes. The second one is the id after which a list continues. */
+/** Identifies a CLIENT query to other nodes. The query's second part is the client ID after which to resume. */
 const question = 'client';
 
-/** Writes bytes that would end a field or a key as `%` and two hexadecimal digits. */
+/** Percent-encodes separators and unprintable bytes. */
 function escaped(bytes: Uint8Array): string {
   return Buffer.from(bytes)
     .toString('latin1')
@@ -45,9 +45,9 @@ export function describe(client: RespClient, node: Node): string {
   const fields = {
     id,
     addr: address,
-    // I/O threads do not tell it.
+    // I/O threads do not report the local address.
     laddr: client.localAddress || node.rpcAddr,
-    // Node.js does not tell it.
+    // Node.js does not expose the file descriptor.
     fd: -1,
     name,
     age: Math.floor((nowMs - sinceMs) / 1_000),
@@ -96,7 +96,7 @@ export function describe(client: RespClient, node: Node): string {
     .join(' ');
 }
 
-/** Throws a `RespError` for a type that Redis does not have. */
+/** Returns a predicate for a client type. Throws a `RespError` for an unknown type. */
 function typeTest(type: Uint8Array): (one: RespClient) => boolean {
   switch (word(type)) {
     case 'NORMAL':
@@ -149,7 +149,10 @@ export function list(args: Arguments, server: RespServer): RespReply | Promise<R
     : listOfOthers(args, server).then((more) => new RespVerbatim(text + more));
 }
 
-/** Asks until no node has more. The first question is for all nodes; each later one is for the node that has given the id. */
+/**
+ * Collects all pages from the other nodes. Every node replies to the first query, but only the node that owns the
+ * client ID replies to a continuation.
+ */
 async function listOfOthers(args: Arguments, server: RespServer): Promise<string> {
   const pages: string[] = [];
   for (const positions = ['']; positions.length > 0; )

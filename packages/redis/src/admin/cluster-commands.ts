@@ -10,14 +10,14 @@ import { type Asker, roleOf } from './replication.js';
 const lastSlot = slotCount - 1;
 const selfManaged = 'ERR the nodes of this cluster manage their members themselves; see dcache-client --help';
 
-/** One shard has all slots. Only a draining node redirects clients. */
+/** Implements CLUSTER. One shard owns all slots, and only a draining node redirects clients. */
 function cluster(args: Arguments, asker: Asker): RespReply {
   const { server } = asker;
-  // Scripts come here without the checks of their port.
+  // Check the role here too, because scripts bypass admission.
   checkRole(roleOf(asker), { name: 'cluster', group: 'cluster' }, args);
   const [master, ...replicas] = places(server, roleOf(asker));
   const what = word(args[1]);
-  // The client then asks another node.
+  // Fail, so that the client asks another node.
   if (server.isolation.isOn && ['SLOTS', 'SHARDS', 'NODES'].includes(what))
     throw cutOffError(server.isolation.whyStuck());
   switch (what) {
@@ -52,7 +52,7 @@ function cluster(args: Arguments, asker: Asker): RespReply {
   }
 }
 
-/** Only an operator's last resort is supported, and not in scripts. */
+/** Adds CLUSTER FAILOVER TAKEOVER, the only supported failover. It is a last resort, and unavailable to scripts. */
 function clusterSession(args: Arguments, asker: Asker): RespReply | Promise<RespReply> {
   const { forceQuorum } = asker.server;
   if (!isFailover(args) || word(args[2]) !== 'TAKEOVER' || args.length !== 3 || !forceQuorum)
@@ -99,7 +99,7 @@ function infoText(nodes: number, isCutOff: boolean): string {
     .join('');
 }
 
-/** Reads may go to every node anyway. */
+/** Shared fields for commands that simply succeed, because every node already serves reads. */
 const accepted = {
   flags: 'loading stale fast',
   categories: ['@connection'],

@@ -123,7 +123,7 @@ function keysOf(args: Arguments, all: Table): NonNullable<ReturnType<typeof keyU
   throw new RespError('ERR Invalid arguments specified for command');
 }
 
-/** A reply that is created once for each command. */
+/** Memoizes each command's reply and its size. */
 function cached<Reply extends RespReply>(toReply: (one: Described) => Reply): (one: Described) => Sized<Reply> {
   const known = new WeakMap<Described, Sized<Reply>>();
   return (one) => {
@@ -146,12 +146,15 @@ const unknown: Sized<undefined> = { reply: undefined, bytes: overheadBytes };
 
 const plain = (reply: RespReply): Sized<RespReply> => ({ reply, bytes: 0 });
 
-/** A short name has a long reply, and a client can repeat it. So the size of these replies is known before they are encoded. */
+/**
+ * Joins replies and sums their sizes. The size is checked before encoding, because repeating a short command name can
+ * produce a huge reply.
+ */
 function joined<Part>(parts: readonly Sized<Part>[], join: (parts: readonly Part[]) => RespReply): Sized<RespReply> {
   return { reply: join(parts.map(({ reply }) => reply)), bytes: parts.reduce((sum, { bytes }) => sum + bytes, 0) };
 }
 
-/** COMMAND. The argument returns all commands. */
+/** Defines COMMAND. `table` returns all commands. */
 export function commandCommand(table: () => Table): Definition {
   let described: readonly Described[] | undefined;
   const answer = (args: Arguments, role: RespRole): Sized<RespReply> => {

@@ -19,7 +19,7 @@ import { parsePolicy, policyOf } from './eviction-policy.js';
 import { frequencySetting, setCounting } from './hot-keys.js';
 import { setterOf, storeSettings } from './stored-settings.js';
 
-/** The settings of Redis that programs use. The others do not exist. */
+/** Returns the supported Redis settings, which are those that applications use. */
 function configuration(server: RespServer): Readonly<Record<string, string>> {
   const { maxBytes } = server.data.usage.stats();
   const disk = server.disk?.();
@@ -36,7 +36,7 @@ function configuration(server: RespServer): Readonly<Record<string, string>> {
     'notify-keyspace-events': server.notifications.flags,
     'proto-max-bulk-len': String(server.limits.maxValueBytes),
     save: '',
-    // The slowest requests of any duration.
+    // The slow log keeps the slowest requests, with no minimum duration.
     'slowlog-log-slower-than': '0',
     'slowlog-max-len': String(server.metrics.slow.maxLength),
     'stream-node-max-entries': String(blockEntries),
@@ -52,7 +52,7 @@ interface Change {
   readonly stored?: readonly [name: string, text: string];
 }
 
-/** Checks a value without a change, so that all values are checked before the first one. Throws a `RespError`. */
+/** Validates a setting without applying it, so that all can be validated first. Throws a `RespError`. */
 function changeOf(name: string, text: string, server: RespServer): Change {
   switch (name) {
     case 'maxmemory':
@@ -75,9 +75,9 @@ function changeOf(name: string, text: string, server: RespServer): Change {
   }
 }
 
-/** These have flags, so other nodes may have another value although none is stored. */
+/** Settings that also have command-line flags, so nodes may differ even when no value is stored. */
 const ofFlags: ReadonlySet<string> = new Set(['notify-keyspace-events', 'latency-monitor-threshold']);
-/** CONFIG GET also answers without a leader, after this time in milliseconds. */
+/** How long CONFIG GET waits for a leader before replying with local values. */
 const catchUpMs = 250;
 
 /** Resolves when this node has applied all acknowledged changes of these settings. */
@@ -92,7 +92,9 @@ async function configure(server: RespServer, change: Partial<Omit<ConfigureComma
   await caughtUp(server);
 }
 
-/** Returns a function that undoes all later `CONFIG SET`, except for the limits of the cache, which are in its state. */
+/**
+ * Returns a function that undoes all later `CONFIG SET`, except for the limits of the cache, which are in its state.
+ */
 export function keepSettings(server: RespServer): () => void {
   const { notifications, tracking, metrics, encodingLimits } = server;
   const [flags, maxKeys, thresholdMs] = [notifications.flags, tracking.maxKeys, metrics.slow.thresholdMs];
@@ -153,7 +155,7 @@ async function set(args: Arguments, { server }: RespClient): Promise<RespReply> 
       seen.add(name);
       // Programs often set a value that is already set.
       if (text === now[name] && (server.engine || !ofFlags.has(name))) return {};
-      // The record of slow requests is that of the node.
+      // The slow request log belongs to the node, not the engine.
       if (server.engine && name !== 'latency-monitor-threshold')
         throw new RespError('ERR this node uses an engine: change the setting there');
       return changeOf(name, text, server);

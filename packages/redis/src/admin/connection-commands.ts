@@ -19,7 +19,7 @@ import { helloRole } from './replication.js';
 function login(client: RespClient, password: Uint8Array, user?: Uint8Array): void {
   const { authorize } = client.server;
   if (!authorize && user) {
-    // As in Redis, the default user without a password accepts any.
+    // As in Redis, a default user without a password accepts any password.
     if (textOf(user) === 'default') return;
     throw new RespError('WRONGPASS invalid username-password pair or user is disabled.');
   }

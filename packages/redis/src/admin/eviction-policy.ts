@@ -3,13 +3,13 @@ import { RespError } from '@dcache/protocol/commands';
 import { canBeFull, type EvictionPolicy } from '@dcache/store';
 import type { RespServer } from '../command/command.js';
 
-/** The closest policy of Redis, which evicts the same kind of keys. Programs that must not lose keys ask for it. */
+/** Returns the closest Redis eviction policy. Applications that must not lose keys check it. */
 export function policyOf({ data, metrics }: Pick<RespServer, 'data' | 'metrics'>): string {
   if (data.eviction === 'none') return 'noeviction';
   return `${data.eviction === 'volatile' ? 'volatile' : 'allkeys'}-${metrics.frequencies.isOn ? 'lfu' : 'lru'}`;
 }
 
-/** What a value of `maxmemory-policy` asks for. `counts` tells whether uses of keys are counted. Throws a `RespError`. */
+/** Parses `maxmemory-policy`. `counts` says whether to track key frequencies. Throws a `RespError`. */
 export function parsePolicy(
   text: string,
   present: EvictionPolicy,

@@ -58,7 +58,7 @@ function human(bytes: number): string {
   return `${power === 0 ? bytes : (bytes / 1_024 ** power).toFixed(2)}${units[power]}`;
 }
 
-/** 1 if there is nothing to compare with. */
+/** Formats a ratio, using 1 if the denominator is 0. */
 function ratio(bytes: number, of: number): string {
   return (of === 0 ? 1 : bytes / of).toFixed(2);
 }
@@ -176,7 +176,7 @@ function sectionsOf(asker: Asker): Readonly<Record<string, () => Fields>> {
       Object.fromEntries([...accounting.errors].map(([name, count]) => [`errorstat_${name}`, `count=${count}`])),
     Commandstats: () => commandStats(server),
     Latencystats: () => percentiles(server),
-    // Clients for Redis Cluster check this before they ask for the slots. A client in another database than 0 is none of them.
+    // Cluster clients check this before requesting slots. A client outside database 0 cannot be a cluster client.
     Cluster: () => ({ cluster_enabled: Number(role === 'cluster' || (role === 'mixed' && database === 0)) }),
     Keyspace: () => keyspace(server),
     Sentinel: () => sentinelFields(server),

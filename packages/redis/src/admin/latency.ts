@@ -7,7 +7,7 @@ import { textOf, word } from '../syntax/arguments.js';
 /** The only event that is measured: a request of any protocol that took at least `--slow-request`. */
 const slowRequest = 'command';
 
-/** The slow requests of the last ten minutes by their second, the oldest first. */
+/** Returns the worst latency for each second with slow requests in the last ten minutes, oldest first. */
 function history({ metrics: { slow } }: RespServer): readonly (readonly [second: number, ms: number])[] {
   const slowest = new Map<number, number>();
   for (const { atMs, ms } of slow.thresholdMs === 0 ? [] : slow.slowest()) {
@@ -17,7 +17,7 @@ function history({ metrics: { slow } }: RespServer): readonly (readonly [second:
   return [...slowest].sort(([one], [other]) => one - other);
 }
 
-/** The durations of the commands with these names, or of all. As in Redis, each count includes the faster calls. */
+/** Returns latency histograms for the named commands, or all commands. As in Redis, counts are cumulative. */
 function histogram(names: Arguments, { accounting }: RespServer): RespReply {
   const wanted = new Set(names.map((name) => textOf(name).toLowerCase()));
   return new RespMap(
@@ -41,7 +41,7 @@ function histogram(names: Arguments, { accounting }: RespServer): RespReply {
   );
 }
 
-/** For each command, the times within which 50, 99 and 99.9 % of its calls ended. They are bounds of the metrics. */
+/** Returns each command's p50, p99 and p99.9 latency, rounded to histogram bucket bounds. */
 export function percentiles({ accounting }: Pick<RespServer, 'accounting'>): Readonly<Record<string, string>> {
   return Object.fromEntries(
     accounting.calls.map(({ verb, count, counts }) => {

@@ -2,7 +2,10 @@ import { librariesKey, RespDouble, RespMap, type RespReply } from '@dcache/proto
 import type { RespServer } from '../command/command.js';
 import { infoSection } from './info.js';
 
-/** The reply to MEMORY STATS: the numbers of INFO under other names. The memory of an entry includes its place in the index. */
+/**
+ * The reply to MEMORY STATS: the numbers of INFO under other names. The memory of an entry includes its place in the
+ * index.
+ */
 export function memoryStats(server: RespServer): RespReply {
   const memory = infoSection(server, 'Memory');
   const of = (field: string): number => Number(memory[field]);

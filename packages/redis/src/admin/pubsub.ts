@@ -15,7 +15,7 @@ type Subscribed = Pick<RespServer, 'subscriptions'> & Partial<Pick<RespServer, '
 
 const bytesOf = (name: string): Uint8Array => Buffer.from(name, 'latin1');
 const switchBytes = bytesOf(switchChannel);
-/** Begins a question for the leader about the subscriptions of all nodes. */
+/** The prefix of a query that asks the leader for all nodes' subscriptions. */
 const allNodes = bytesOf('all-nodes');
 /** Confirmations that are created in one step. */
 const stepReplies = 5_000;
@@ -60,7 +60,7 @@ function* subscribe(
     if (count > countBefore + added.length) added.push(one);
     replies.push(new RespPush([label, one, count]));
     if (!heard) return;
-    // It can be rejected before the last step.
+    // Avoid an unhandled rejection if this fails before the last step.
     heard.catch(() => {});
     waits.push(heard);
   });
@@ -97,7 +97,7 @@ function* unsubscribe(
 ): Steps<RespReply> {
   const names = given.length > 0 ? given.map(nameOf) : [...client.subscriptions[kind]];
   if (names.length === 0) return new RespPush([label, undefined, countOf(client, kind)]);
-  // All end in one step. Otherwise a message could follow the confirmation of its end.
+  // Unsubscribe from everything in one step. Otherwise a message could follow the confirmation.
   const counts = names.map((one) => {
     client.server.subscriptions.delete(kind, one, client);
     return countOf(client, kind);
@@ -109,7 +109,7 @@ function* unsubscribe(
   return new RespReplies(replies);
 }
 
-/** Runs the first step at once, and each further one in a later turn of the event loop. */
+/** Runs the first step immediately, and each later step in a new event loop turn. */
 function inTurns(steps: Steps<RespReply | Promise<RespReply>>, { server }: RespClient): RespReply | Promise<RespReply> {
   const { done, value } = steps.next();
   if (done) return value;
@@ -155,8 +155,8 @@ function definePublish(name: string, kind: 'channel' | 'shard'): Definition {
 }
 
 /**
- * Answers PUBSUB of another node. If the question begins with `allNodes`, so does the answer, because a node without
- * Redis clients gives an empty answer to every question.
+ * Handles another node's PUBSUB query. The `allNodes` prefix is echoed, to distinguish the reply from the empty reply
+ * of a node that does not serve Redis.
  */
 export function answerPubsub(server: Subscribed, parts: Arguments): Arguments {
   const isForAll = parts[0] !== undefined && equalBytes(parts[0], allNodes);
@@ -165,10 +165,10 @@ export function answerPubsub(server: Subscribed, parts: Arguments): Arguments {
     : subscriptionsOf(server, parts, false);
 }
 
-/** The question contains the kind and, for counts, the names. */
+/** Returns subscriber counts for the given names, or all subscribed names if none are given. */
 function subscriptionsOf(server: Subscribed, [kind, ...names]: Arguments, isForAll: boolean): Arguments {
   const asked = textOf(kind ?? new Uint8Array()) as SubscriptionKind;
-  // The question of a later version.
+  // An unknown kind comes from a newer version.
   if (!subscriptionKinds.includes(asked)) return [];
   const own = server.subscriptions;
   const remote = isForAll ? server.remoteSubscribers : undefined;
@@ -178,7 +178,7 @@ function subscriptionsOf(server: Subscribed, [kind, ...names]: Arguments, isForA
     .map((name) => new ByteWriter(8).varint(own.count(asked, name) + (remote?.count(asked, name) ?? 0)).copy());
 }
 
-/** The question of PUBSUB for each node, and the reply for their answers. */
+/** The query that PUBSUB sends to each node, and the function that merges their replies. */
 interface Inquiry {
   readonly question: Arguments;
   readonly toReply: (answers: readonly Arguments[]) => Steps<RespReply>;

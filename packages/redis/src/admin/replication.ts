@@ -1,4 +1,4 @@
-/** What a node tells about its place in the replication, in ROLE, INFO and HELLO. */
+/** The replication role that a node reports in ROLE, INFO and HELLO. */
 import type { RespReply } from '@dcache/protocol/commands';
 import type { RespClient } from '../command/command.js';
 import type { RespRole } from '../shared/roles.js';
@@ -15,7 +15,7 @@ type Replication =
   | { readonly isMaster: true; readonly replicas: readonly Place[] }
   | { readonly isMaster: false; readonly master: Place; readonly isConnected: boolean };
 
-/** A node that is cut off is a replica without a connection, so that health checks which look for a master fail. */
+/** An isolated node reports itself as a disconnected replica, so that health checks that expect a master fail. */
 function replicationOf(asker: Asker, isAlwaysMaster: boolean): Replication {
   const { server } = asker;
   const role = roleOf(asker);
@@ -27,7 +27,8 @@ function replicationOf(asker: Asker, isAlwaysMaster: boolean): Replication {
 }
 
 /**
- * The reply to ROLE. Clients of Sentinel compare it with the role that they were told, so on the mixed port, a follower is a replica.
+ * The reply to ROLE. Clients of Sentinel compare it with the role that they were told, so on the mixed port, a follower
+ * is a replica.
  */
 export function roleReply(asker: Asker): RespReply {
   if (roleOf(asker) === 'sentinel') return ['sentinel', [...asker.server.masters.names]];
@@ -38,8 +39,8 @@ export function roleReply(asker: Asker): RespReply {
 }
 
 /**
- * The fields of INFO. Clients with one address refuse to write to a replica, so on the mixed port, every node that can serve is a
- * master.
+ * Returns INFO's replication fields. On the mixed port, every serving node claims to be a master, because
+ * single-address clients will not write to a replica.
  */
 export function replicationFields(asker: Asker): Readonly<Record<string, string | number>> {
   const state = replicationOf(asker, roleOf(asker) === 'mixed');
@@ -66,7 +67,7 @@ export function replicationFields(asker: Asker): Readonly<Record<string, string 
   };
 }
 
-/** The field `role` of HELLO. Pools send it for each connection, so only the port of a cluster looks at the other nodes. */
+/** Returns HELLO's `role`. Pools send HELLO on every connection, so only the cluster port consults the topology. */
 export function helloRole(asker: Asker): string {
   const isReplica =
     asker.server.isolation.isOn || (roleOf(asker) === 'cluster' && !replicationOf(asker, false).isMaster);

@@ -7,7 +7,7 @@ import { textOf, word } from '../syntax/arguments.js';
 import { RefusedCallError } from '../syntax/errors.js';
 import { type Asker, roleOf, roleReply } from './replication.js';
 
-/** Such a node can only name itself as the master, so clients must ask another Sentinel. */
+/** Whether clients should ask another Sentinel, because this node could only report itself as the master. */
 function isDown({ isolation, isLoading }: RespServer): boolean {
   return isolation.isOn || isLoading;
 }
@@ -33,7 +33,7 @@ function sentinel(args: Arguments, asker: Asker & Partial<Pick<RespClient, 'end'
     case 'GET-MASTER-ADDR-BY-NAME':
       if (!isDown(server)) return [master.host, String(master.port)];
       if (role === 'mixed') return nullArray;
-      // After nil, Predis gives up, and after an error, redis-rb does. All clients leave a Sentinel that disconnects.
+      // Predis gives up on nil, and redis-rb on an error. All clients try another Sentinel after a disconnect.
       asker.end?.();
       return noReply;
     case 'MASTER':
@@ -79,7 +79,7 @@ export function sentinelFields(server: RespServer): Readonly<Record<string, stri
     sentinel_running_scripts: 0,
     sentinel_scripts_queue_length: 0,
     sentinel_simulate_failure_flags: 0,
-    // A name must not begin another field or line.
+    // Sanitize names, so that they cannot inject fields or lines.
     ...Object.fromEntries(names.map((name, at) => [`master${at}`, `name=${name.replace(/[^!-~]|,/g, '_')},${state}`])),
   };
 }

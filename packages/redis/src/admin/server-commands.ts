@@ -11,7 +11,7 @@ import { info } from './info.js';
 import { latencyCommand } from './latency.js';
 import { memoryStats } from './memory-stats.js';
 
-/** Clients parse the address. Redis writes this for one that it does not know. */
+/** Redis's placeholder for an unknown client address. Clients parse this field, so it must be well-formed. */
 const unknownClient = '?:0';
 
 /** Returns the slowest requests of the last ten minutes, of all protocols. */
@@ -42,7 +42,7 @@ function wait([, wanted, timeout]: Arguments, client: Pick<RespClient, 'server'>
   return Math.floor(client.server.status().servers.filter((one) => one.voteStatus === 'Voter').length / 2);
 }
 
-/** WAITAOF: only a single node with `everysec` has to wait. It syncs at once. */
+/** Implements WAITAOF. Only a single node with `everysec` has to wait, and it starts a sync immediately. */
 function waitForDisks(args: Arguments, client: RespClient): RespReply | Promise<RespReply> {
   const present = countDisks(args, client);
   const disk = client.server.disk?.();
@@ -54,7 +54,9 @@ function waitForDisks(args: Arguments, client: RespClient): RespReply | Promise<
   );
 }
 
-/** With `always`, every acknowledged write is already on the disks of a majority. One of them counts as the local one. */
+/**
+ * With `always`, every acknowledged write is already on the disks of a majority. One of them counts as the local one.
+ */
 function countDisks([name, local, replicas, timeout]: Arguments, client: Pick<RespClient, 'server'>): RespReply {
   if (integer(local) !== 0n && integer(local) !== 1n)
     throw new RespError('ERR value is out of range, value must between 0 and 1');
@@ -98,7 +100,7 @@ export const serverCommands: readonly RespCommand[] = define('server', [
     flags: 'admin noscript loading stale',
     categories: ['@admin', '@dangerous'],
     summary: 'Shows the commands of all clients of this node.',
-    // It shows the values that others write.
+    // Requires write access, because it reveals the values that other clients write.
     right: 'write',
     session: (_, client) => {
       const { monitors } = client.server;

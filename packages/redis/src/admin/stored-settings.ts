@@ -1,4 +1,7 @@
-/** The settings of CONFIG SET are replicated state, so they reach later nodes, and survive restarts and a start from a backup. (docs/design/capacity.md#settings) */
+/**
+ * CONFIG SET stores settings in the replicated state, so they reach nodes that join later, and survive restarts and
+ * restores (docs/design/capacity.md#settings).
+ */
 
 import { checkReply, librariesKey, ReplyType, RespError } from '@dcache/protocol/commands';
 import { replaceLibraries } from '@dcache/state';
@@ -10,10 +13,13 @@ import { frequencySetting, setCounting } from './hot-keys.js';
 
 type Settings = readonly (readonly [name: string, text: string])[];
 
-/** One of the clients that compete succeeds in each round, so this many can change settings at the same moment. */
+/** Retry limit for conflicting changes. One client wins each round, so this many can change settings concurrently. */
 const maxAttempts = 100;
 
-/** Returns the function that gives a setting this value on this node. Undefined for other names. Throws a `RespError` for a wrong value. */
+/**
+ * Validates a setting, and returns a function that applies it on this node. Returns undefined for an unknown name, and
+ * throws a `RespError` for an invalid value.
+ */
 export function setterOf(name: string, text: string, server: RespServer): (() => void) | undefined {
   const { notifications, tracking, metrics, encodingLimits } = server;
   switch (name) {
@@ -46,7 +52,10 @@ function wholeNumber(text: string, form = /^\d+$/): number {
   throw new RespError("argument couldn't be parsed into an integer");
 }
 
-/** Applies the stored settings now, and each change at its place in the log. So every node notifies of all writes that follow a change. */
+/**
+ * Applies the stored settings now, and each later change at its position in the log. For example, all nodes start
+ * sending keyspace notifications at the same write.
+ */
 export function followSettings(server: RespServer): void {
   if (!server.hasCache) return;
   const apply = (value: Uint8Array | undefined): void => {
@@ -60,7 +69,10 @@ export function followSettings(server: RespServer): void {
   apply(server.cache.store.get(librariesKey)?.value);
 }
 
-/** Resolves when the settings are in the log, and in effect on this node. A node with an engine has no log, and changes only itself. */
+/**
+ * Resolves when the settings are in the log, and in effect on this node. A node with an engine has no log, and changes
+ * only itself.
+ */
 export async function storeSettings(settings: Settings, server: RespServer): Promise<void> {
   if (settings.length === 0) return;
   if (server.hasCache) await write(settings, server);
@@ -77,7 +89,7 @@ async function write(settings: Settings, { cache }: RespServer): Promise<void> {
     const reply = await cache.write(replaceLibraries(value, found?.revision));
     if (reply.type === ReplyType.preconditionFailed) continue;
     checkReply(reply.results?.[0] ?? reply);
-    // A follower gets the reply before it has applied the write.
+    // Wait until the write is applied locally, because a follower may get the reply first.
     await read();
     return;
   }

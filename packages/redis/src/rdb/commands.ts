@@ -35,7 +35,9 @@ import { fill } from './streams.js';
 
 interface RestoreOptions {
   readonly replaces: boolean;
-  /** In log time; 0 means never. */
+  /**
+   * The expiry in log time, or 0 for none. Without ABSTTL, parsing with `nowMs` = 0 yields the relative TTL instead.
+   */
   readonly expiresAtMs: number;
   readonly isTimeOfDay: boolean;
 }
@@ -48,7 +50,7 @@ function optionsOf(args: Arguments, nowMs: number): RestoreOptions {
   for (let at = 4; at < args.length; at++) {
     const option = word(args[at]);
     if (option === 'REPLACE' || option === 'ABSTTL') words.add(option);
-    // They say how the entry was last used, which is unknown here. Only one of them is possible.
+    // IDLETIME and FREQ are mutually exclusive eviction hints. They are validated, but otherwise ignored.
     else if (option === 'IDLETIME' && at + 1 < args.length && !words.has('FREQ')) {
       words.add(option);
       if (integer(args[++at]) < 0n) throw new RespError('ERR Invalid IDLETIME value, must be >= 0');
@@ -89,7 +91,7 @@ function parsed(payload: Uint8Array): Dumped {
   throw new RespError('ERR DUMP payload version or checksum are wrong');
 }
 
-/** Replaces the key without deleting it first, because Redis sends no event `del`. */
+/** Replaces the key without deleting it first, because Redis does not emit a `del` event here. */
 function write(entries: Entries, key: Uint8Array, dumped: Dumped, expiresAtMs: number): void {
   if ('value' in dumped) {
     const expiry = expiresAtMs === 0 ? defaultExpiry(entries, key) : atTime(expiresAtMs);
@@ -113,7 +115,10 @@ function expiryCommand(key: Uint8Array, expiry: Expiry): UpdateCommand {
   return { type: CommandType.update, key, update: { type: UpdateType.expire, expiry, only: ExpireOnly.always } };
 }
 
-/** A large collection is restored by a write, because the leader prepares those in steps. `restore` reports all faults. */
+/**
+ * Converts a RESTORE of a large collection to a plain write, which the leader can prepare in steps. Returns undefined
+ * for other values and for invalid arguments, which `restore` handles.
+ */
 function asWrite(args: Arguments): Pick<WriteCommand, 'toCommand' | 'toReply'> | undefined {
   const [, key, , payload] = args as [Uint8Array, Uint8Array, Uint8Array, Uint8Array];
   if (payload.length <= largeChangeBytes || payload[0] === stringType) return undefined;
@@ -141,7 +146,7 @@ function asWrite(args: Arguments): Pick<WriteCommand, 'toCommand' | 'toReply'> |
   };
 }
 
-/** The expiry that SET would give the key, by `--default-ttl`. */
+/** Returns the expiry that SET would give the key under `--default-ttl`. */
 function defaultExpiry({ server }: Entries, key: Uint8Array): Expiry {
   const { ttlMs } = server.cache.withDefaults(setCommand(key, new Uint8Array())) as SetCommand;
   return ttlMs === 0 ? never : { type: ExpiryType.after, ms: ttlMs };

@@ -35,7 +35,7 @@ export interface FileContent {
   readonly hasShortSizes?: boolean;
 }
 
-/** A file in chunks, each of which takes little time. A chunk can be empty. */
+/** Generates an RDB file in chunks that are each quick to produce. A chunk may be empty. */
 export function* fileChunks(content: FileContent): Generator<Uint8Array, void> {
   let sum = 0n;
   let parts: Uint8Array[] = [];
@@ -47,7 +47,7 @@ export function* fileChunks(content: FileContent): Generator<Uint8Array, void> {
     return chunk;
   };
   for (const step of stepsOf(content)) {
-    // An empty step has taken time, too.
+    // A step that produced no bytes still took time.
     if (step.length === 0) work += chunkParts / 16;
     for (const whole of step)
       for (let at = 0; at < whole.length; at += chunkBytes) {

@@ -17,13 +17,13 @@ import { dumpStream } from './streams.js';
  * Writes values for DUMP and for files. `protocol/src/rdb` describes the formats, and reads them.
  */
 
-/** The version of Redis 7.0, which has added functions and another form of streams. */
+/** The RDB version of Redis 7.0, which added functions and a new stream encoding. */
 export const latest = 10;
 
-/** The version of Redis 7.4, which has added expiring fields. Only what has such fields is written with it, because Valkey refuses it. */
+/** The RDB version of Redis 7.4, which added field expiry. Used only when needed, because Valkey rejects it. */
 export const fieldsVersion = 12;
 
-/** The types by those of collections. Other values are strings. */
+/** The RDB value type for each collection type. */
 const collectionTypes: Readonly<Record<CollectionType, number>> = {
   [CollectionType.list]: ValueType.list,
   [CollectionType.set]: ValueType.set,
@@ -32,7 +32,7 @@ const collectionTypes: Readonly<Record<CollectionType, number>> = {
   [CollectionType.stream]: streamTypes.current,
 };
 
-/** The first byte of a value, or of a collection. */
+/** Returns the RDB type byte for a collection, or for a string if `collection` is undefined. */
 export function typeByte(collection: Collection | undefined): Uint8Array {
   if (collection?.expiring) return Uint8Array.of(ValueType.timedHash);
   return Uint8Array.of(collection ? collectionTypes[collection.type] : ValueType.string);
@@ -42,7 +42,7 @@ export function dumpString(value: Uint8Array): Uint8Array {
   return sealed([typeByte(undefined), ...stringParts(value)]);
 }
 
-/** Yields when other clients may be served. */
+/** Encodes a collection as a DUMP payload, yielding so that other clients can be served. */
 export function* dumpCollection(collection: Collection, hasShortSizes = false): Generator<undefined, Uint8Array> {
   const all: Uint8Array[] = [typeByte(collection)];
   for (const parts of collectionParts(collection, hasShortSizes)) {
@@ -63,7 +63,7 @@ export function dumpLibraries({ all }: FunctionLibraries): Uint8Array {
 const stepItems = 1_000;
 const stepBytes = 262_144;
 
-/** What follows the type of a collection, in steps. A step can be empty. */
+/** Encodes a collection's body, which follows its type byte, in steps. A step may be empty. */
 export function* collectionParts(
   collection: Collection,
   hasShortSizes: boolean,

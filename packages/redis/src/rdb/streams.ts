@@ -16,7 +16,7 @@ const nodeBytes = 4_096;
 const idBytes = 16;
 /** Pending entries between two checks of the time. */
 const stepPending = 1_000;
-/** Stands for the number of entries that a group has read if this number is unknown. */
+/** The value stored when a group's entries-read counter is unknown. */
 const unknown = lastSequence;
 
 const idParts = (id: StreamId): readonly Uint8Array[] => [lengthBytes(msOf(id)), lengthBytes(sequenceOf(id))];
@@ -27,7 +27,7 @@ function rawId(id: StreamId): Uint8Array {
   return bytes;
 }
 
-/** Yields when other clients may be served. */
+/** Encodes a stream, yielding so that other clients can be served. */
 export function* dumpStream(stream: Stream, hasShortSizes: boolean): Generator<undefined, readonly Uint8Array[]> {
   const nodes: Uint8Array[] = [];
   const next = (from: StreamId): readonly StreamEntry[] =>
@@ -50,7 +50,7 @@ export function* dumpStream(stream: Stream, hasShortSizes: boolean): Generator<u
   return all.flat();
 }
 
-/** Returns what follows the last one of `some`. `read` returns what follows from an id on. */
+/** Returns the page after `some`. `read` returns the page that starts at a given ID. */
 function nextOf<One extends { readonly id: StreamId }>(
   some: readonly One[],
   read: (from: StreamId) => readonly One[],
@@ -59,7 +59,7 @@ function nextOf<One extends { readonly id: StreamId }>(
   return last === lastId ? [] : read(last + 1n);
 }
 
-/** The first entries that have at most this many bytes, at least one. */
+/** Returns the leading entries that fit in `maxBytes`, but always at least one. */
 function upTo(entries: readonly StreamEntry[], maxBytes: number): readonly StreamEntry[] {
   let bytes = 0;
   const end = entries.findIndex(({ fields }, at) => {
@@ -107,7 +107,7 @@ function* groupParts(stream: Stream, group: Group): Generator<undefined, readonl
   return parts;
 }
 
-/** Adds everything to an empty stream. */
+/** Loads a dump's entries and groups into an empty stream. */
 export function fill(stream: Stream, { about, entries, groups }: DumpedStream): void {
   stream.about = { ...about, nextGroup: groups.length + 1 };
   for (const { id, fields } of entries) stream.putEntry(id, fields);

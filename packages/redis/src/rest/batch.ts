@@ -1,13 +1,13 @@
 import type { Steps } from '@dcache/base';
 import { commands } from '../connection/table.js';
 
-/** The name and the arguments of a command, with one character for each byte. */
+/** A command's name and arguments as Latin-1 strings. */
 export type Words = readonly string[];
 
 const needsConnection = 'it changes a connection, which HTTP does not keep; use a Redis client';
 const because = (reason: string, names: string) => names.split(' ').map((name) => [name, reason] as const);
 
-/** The commands that make no sense without a connection, or whose replies are not one for each command. */
+/** Why each unsupported command is rejected. These need a connection, or do not have exactly one reply. */
 const reasons: ReadonlyMap<string, string> = new Map([
   ...because('send the commands of a transaction to /-/redis/multi-exec', 'multi exec discard'),
   ...because('use a script, or a Redis client', 'watch unwatch'),
@@ -19,7 +19,7 @@ const reasons: ReadonlyMap<string, string> = new Map([
   ...because('it waits; use a Redis client', 'wait waitaof'),
   ...because(needsConnection, 'hello quit reset sync psync replconf asking readonly readwrite script|debug'),
   ...because(needsConnection, 'client|reply client|tracking client|caching client|setname'),
-  // A Redis connection ends at these words, because it takes them for HTTP.
+  // These words would make the Redis connection close, because it treats them as an HTTP request.
   ...because('there is no such command', 'post host:'),
 ]);
 
@@ -71,7 +71,7 @@ export class RestBatch {
   /** The errors of the commands that may not run, by their positions. */
   readonly refusals: Map<number, string> = new Map();
 
-  /** Yields when other clients should be served. */
+  /** Encodes a command or records its rejection. Yields so that other clients can be served. */
   *add(words: Words): Steps<void> {
     const refusal = refusalOf(words);
     if (refusal !== undefined) this.refusals.set(this.count, refusal);

@@ -2,7 +2,7 @@ import { StringDecoder } from 'node:string_decoder';
 import type { RestBatch } from './batch.js';
 import type { ReplyVisitor } from './reply-scanner.js';
 
-/** Turns replies into the body of an answer, while they arrive. */
+/** Converts replies to an HTTP response body as they arrive. */
 export interface Format extends ReplyVisitor {
   readonly contentType: string;
   readonly encoding: 'utf8' | 'latin1';
@@ -13,10 +13,10 @@ export interface Format extends ReplyVisitor {
   readonly isDone: boolean;
 }
 
-/** An error can repeat an argument of many megabytes. Its JSON is created in one step, so the rest is left out. */
+/** Errors are truncated to this size, because they can echo a huge argument and are encoded in one step. */
 const maxErrorBytes = 1_048_576;
 
-/** The text of an error that has one character for each byte. */
+/** Decodes an error message whose UTF-8 bytes were read as Latin-1. */
 function decodeUtf8(line: string): string {
   return Buffer.from(line.slice(0, maxErrorBytes), 'latin1').toString();
 }
@@ -80,7 +80,7 @@ export class JsonFormat implements Format {
     this.#skipRefused();
   }
 
-  /** Clients decode every string but an OK that is the whole result. */
+  /** Encodes a status reply. In base64 mode, clients decode every string except a top-level OK. */
   #status(line: string, depth: number): string {
     const isPlain = !this.#isBase64 || (line === 'OK' && depth === 0);
     return JSON.stringify(Buffer.from(line, 'latin1').toString(isPlain ? 'utf8' : 'base64'));
@@ -128,7 +128,7 @@ export class TransactionFormat extends JsonFormat {
   }
 }
 
-/** The replies as a Redis client gets them. */
+/** Passes replies through as raw RESP. */
 export class RespFormat implements Format {
   readonly contentType = 'application/octet-stream';
   readonly encoding = 'latin1';
@@ -195,8 +195,8 @@ export class EventFormat implements Format {
   }
 
   /**
-   * Upstash's client takes each line that begins with `data: ` for a message. Further lines of a message lack the space, so that
-   * a publisher cannot forge one. Browsers join the lines, and remove one space from each.
+   * Upstash's client treats every line that starts with `data: ` as a message. Continuation lines therefore omit the
+   * space, so that a publisher cannot forge a message. Browsers join the lines and strip one leading space from each.
    */
   part(bytes: Buffer): void {
     let last = this.#last;

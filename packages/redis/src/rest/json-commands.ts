@@ -12,8 +12,8 @@ const space = /[ \n\r\t]+/y;
 const literal = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false/y;
 
 /**
- * Reads one command, `["SET", "a", 1]`, or an array of them, and runs the steps of `take` for each. Yields when other clients should be served.
- * Throws a `DcacheError`.
+ * Reads one command, `["SET", "a", 1]`, or an array of them, and runs the steps of `take` for each. Yields when other
+ * clients should be served. Throws a `DcacheError`.
  *
  * `JSON.parse` would round integers of 64 bits, and would block the node while it builds megabytes of nested arrays.
  */
@@ -83,7 +83,7 @@ function unescaped(word: string): string | undefined {
   return bytes.toString('latin1', 0, end);
 }
 
-/** A position in JSON that has one character for each byte. */
+/** A JSON tokenizer over a Latin-1 string. */
 class JsonText {
   readonly #text: string;
   readonly #isMany: boolean;
@@ -94,7 +94,7 @@ class JsonText {
     this.#isMany = isMany;
   }
 
-  /** Reads the start of an array. Returns false, after its end, if it is empty. */
+  /** Consumes `[`. If the array is empty, also consumes `]` and returns false. */
   opens(): boolean {
     if (!this.#takes('[')) throw this.#expected('[');
     return !this.#takes(']');

@@ -6,13 +6,15 @@ export interface ReplyVisitor {
   part(bytes: Buffer): void;
   /** Whether a long status goes to `part`, like a bulk string. Those of MONITOR can be very long. */
   readonly takesStatusParts?: boolean;
-  /** The element that was opened last, of those that are still open, has ended. */
+  /** Called when the innermost open element ends. */
   close(depth: number): void;
 }
 
 const longLine = 1_024;
 
-/** Reads RESP2 from chunks of any size. It keeps only an incomplete line, so a reply of any size needs little memory. */
+/**
+ * Reads RESP2 from chunks of any size. It keeps only an incomplete line, so a reply of any size needs little memory.
+ */
 export class ReplyScanner {
   readonly #visitor: ReplyVisitor;
   /** For each open array, the number of elements that have not ended. */

@@ -4,8 +4,8 @@ import { rightOf } from '../command/rights.js';
 import type { CommandTable } from '../syntax/command-table.js';
 
 /**
- * Implements `redis.acl_check_cmd`. The token is not known here, because the leader can run the scripts of other nodes. But only a
- * token that may write can start a script that may write.
+ * Implements `redis.acl_check_cmd`. The caller's token is unknown, because the leader runs other nodes' scripts.
+ * `isReadOnly` is used instead, since only a write token can start a script that writes.
  */
 export function mayCall(args: Arguments, isReadOnly: boolean, commands: CommandTable<RespCommand>): RespReply {
   if (args.length === 0) return new RespError('ERR Please specify at least one argument for this redis lib call');

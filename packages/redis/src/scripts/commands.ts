@@ -14,10 +14,10 @@ function defineEval(name: 'eval' | 'evalsha', isReadOnly: boolean, all: Table): 
   const find = (args: Arguments, { server }: Seen): Script => {
     const script = name === 'eval' ? server.scripts.scriptOf(args[1]!) : server.scripts.get(textOf(args[1]!));
     if (!script) throw new RespError('NOSCRIPT No matching script. Please use EVAL.');
-    // Only writers can send the other commands.
+    // Only clients with write access can send EVAL and EVALSHA.
     return isReadOnly ? script : share(script, writers, server);
   };
-  // The client is not known later, because the leader can run the transactions of other nodes.
+  // Record the owner at admission. The client is unknown later, since the leader runs other nodes' transactions.
   const onAdmit = ([, given]: Arguments, client: RespClient): void => {
     const { server } = client;
     try {
@@ -46,21 +46,21 @@ function defineEval(name: 'eval' | 'evalsha', isReadOnly: boolean, all: Table): 
     try {
       return withoutFlags(script!).flags?.includes('no-writes') ?? false;
     } catch {
-      // The script only gets an error.
+      // An invalid script only returns an error, so it writes nothing.
       return true;
     }
   };
   return isReadOnly ? { ...described, read: run, onAdmit } : { ...described, change: run, declaresNoWrites };
 }
 
-/** Throws a `RespError`. */
+/** Implements SCRIPT LOAD. Throws a `RespError` for an invalid script. */
 function load([, , text]: Arguments, client: RespClient): Script {
   const { scripts } = client.server;
   if (!scripts.cache.find(text!)) scripts.check(scripts.scriptOf(text!));
   return learn(text!, ownerOf(client), client.server);
 }
 
-/** The later commands of a transaction can use a script that it loads. */
+/** Runs SCRIPT LOAD before its transaction, so that the other commands can use the script. */
 function beforeExec(args: Arguments, client: RespClient): void {
   try {
     if (word(args[1]) === 'LOAD') load(args, client);

@@ -102,7 +102,7 @@ function load(code: Uint8Array, name: string, entries: Seen, all: Table): Functi
   return { ...library, functions };
 }
 
-/** A function in the form of `functionPrelude`. */
+/** Parses a function description returned by `functionPrelude`. */
 function registered(reply: RespReply): LibraryFunction {
   const [name, description, flags] = reply as readonly [Uint8Array, Uint8Array | undefined, readonly Uint8Array[]];
   return {
@@ -112,7 +112,7 @@ function registered(reply: RespReply): LibraryFunction {
   };
 }
 
-/** The settings in the same entry stay. */
+/** Writes the libraries, preserving the settings that share their entry. */
 function store({ all }: FunctionLibraries, entries: Entries): void {
   const { apply } = entries;
   const libraries = new FunctionLibraries(all, librariesOf(entries).settings);

@@ -9,8 +9,8 @@ import { writeReply } from '../shared/lua-values.js';
 const sliceItems = 1_000;
 
 /**
- * Reads for a script, with the conversions of RESP2. Many items of a collection are written to `result` in slices, and
- * there is no reply. As a reply, each item would take 250 bytes of heap.
+ * A read strategy for RESP2 scripts. It writes a large listing directly to `result` in slices and returns undefined,
+ * because building a reply would take 250 bytes of heap per item.
  */
 export function writingLongLists(result: LuaWriter): ReadForm<RespReply> {
   return (command, call, entries) => {

@@ -9,10 +9,10 @@ export const wrongArity = (name: string): RespError =>
   new RespError(`ERR wrong number of arguments for '${name}' command`);
 const notInteger = 'ERR value is not an integer or out of range';
 
-/** No name of an option is as long. */
+/** Longer than any option name. */
 const maxWordBytes = 256;
 
-/** The beginning of an argument in upper case, for the names of options. */
+/** Returns an argument in uppercase, truncated to `maxWordBytes`, for matching option names. */
 export function word(argument: Uint8Array | undefined): string {
   if (argument === undefined) return '';
   return textOf(argument.length > maxWordBytes ? argument.subarray(0, maxWordBytes) : argument).toUpperCase();
@@ -22,7 +22,7 @@ export function textOf(bytes: Uint8Array): string {
   return fromShortAscii(bytes) ?? Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString();
 }
 
-/** An argument as a string of C, which ends at a zero byte. Redis reads cursors and the ids of streams so. */
+/** Decodes an argument up to its first NUL byte, as Redis does for cursors and stream IDs. */
 export function stringOf(bytes: Uint8Array): string {
   const end = bytes.indexOf(0);
   return textOf(end === -1 ? bytes : bytes.subarray(0, end));
@@ -35,7 +35,7 @@ export function integer(argument: Uint8Array | undefined, message: string = notI
   return value;
 }
 
-/** A count or position. One that is too large for an exact number becomes the nearest exact number: no collection is that long. */
+/** Parses a count or index, clamped to the safe integer range. No collection is large enough for this to matter. */
 export function count(argument: Uint8Array | undefined): number {
   return Math.max(-Number.MAX_SAFE_INTEGER, Math.min(Number(integer(argument)), Number.MAX_SAFE_INTEGER));
 }
@@ -52,7 +52,7 @@ export function notDouble(): RespError {
   return new RespError("ERR One or more scores can't be converted into double");
 }
 
-/** Throws the errors that every command has in common. */
+/** Throws the matching Redis error if a write was rejected. */
 export function checkRefused(reply: Reply): void {
   if (reply.type === ReplyType.full) throw new RespError("OOM command not allowed when used memory > 'maxmemory'.");
   if (reply.type === ReplyType.tooLarge)
@@ -66,7 +66,10 @@ export function checkRefused(reply: Reply): void {
   throw new RespError(reply.count === 1 ? 'ERR increment or decrement would overflow' : notInteger);
 }
 
-/** The result of `parse`, or undefined if the arguments are wrong. For questions before a command runs, which then reports the error. */
+/**
+ * Returns the result of `parse`, or undefined if it throws. Use this to inspect arguments before a command runs; the
+ * command itself then reports the error.
+ */
 export function ifValid<Result>(parse: () => Result): Result | undefined {
   try {
     return parse();

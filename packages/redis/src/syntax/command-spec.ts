@@ -42,8 +42,8 @@ export interface CommandSpec {
   /** Positions of its keys: first, last (negative: from the end) and step. Undefined if it has none. */
   readonly keys?: KeyRange | undefined;
   /**
-   * Returns the positions of all keys, for commands where these depend on the arguments. Undefined if there are none, or if
-   * they are unknown.
+   * Returns the positions of all keys, for commands where these depend on the arguments. Undefined if there are none,
+   * or if they are unknown.
    */
   readonly keysAt?: ((args: Arguments) => readonly number[] | undefined) | undefined;
   /** For `COMMAND DOCS`. */

@@ -95,7 +95,7 @@ function isFixed(argument: Argument): boolean {
   return type !== 'oneof' || new Set(parts!.map(sizeOf)).size === 1;
 }
 
-/** As `CommandSpec.arity`. */
+/** Derives `CommandSpec.arity` from the syntax. */
 export function arityOf(parts: readonly Argument[]): number {
   const minCount = parts.reduce((sum, part) => sum + sizeOf(part), 1);
   return parts.every(isFixed) ? minCount : -minCount;
@@ -106,7 +106,7 @@ function isKey({ type, token, parts }: Argument): boolean {
   return token === undefined && (type === 'key' || (type === 'block' && parts![0]!.type === 'key'));
 }
 
-/** As `CommandSpec.keys`: the first keys whose positions are always the same. */
+/** Derives `CommandSpec.keys`: the first run of keys at fixed positions. */
 export function keyRangeOf(parts: readonly Argument[]): KeyRange | undefined {
   const at = parts.findIndex(isKey);
   const before = parts.slice(0, at);
@@ -120,7 +120,7 @@ export function keyRangeOf(parts: readonly Argument[]): KeyRange | undefined {
   return [first, -1 - behind, last.parts ? sizeOf(last) : 1];
 }
 
-/** As `CommandSpec.keysAt`, for commands with `numkeys`. Undefined for all others. */
+/** Derives `CommandSpec.keysAt` for commands with `numkeys`. Returns undefined for other commands. */
 export function keysAtOf(parts: readonly Argument[]): CommandSpec['keysAt'] {
   const at = parts.findIndex(({ name }) => name === 'numkeys') + 1;
   if (at === 0) return undefined;
@@ -129,7 +129,7 @@ export function keysAtOf(parts: readonly Argument[]): CommandSpec['keysAt'] {
   const step = parts[at]?.type === 'block' && isKey(parts[at]!) ? sizeOf(parts[at]!) : 1;
   return (args) => {
     const given = args[at];
-    // Most commands have up to nine keys.
+    // Fast path for a single-digit count.
     const digit = given?.length === 1 ? given[0]! - 0x30 : -1;
     const count = digit >= 0 && digit <= 9 ? digit : Number(given && textOf(given));
     if (!(Number.isInteger(count) && count > 0 && step * count < args.length - at)) return undefined;

@@ -32,7 +32,7 @@ export function addDecimals(one: string, other: string): string {
   return print(sum);
 }
 
-/** Returns whether a number is finite. Throws a `RespError` with this message for a text that is no number. */
+/** Returns whether a number is finite. Throws a `RespError` with `message` if the text is not a number. */
 export function checkDecimal(text: Uint8Array, message: string): boolean {
   try {
     return parse(textOf(text)) !== 'infinite';
@@ -83,7 +83,7 @@ function rounded(numerator: bigint, denominator: bigint): Float {
   return { digits: divided(scaled, denominator << BigInt(surplus)), exponent: surplus - shift };
 }
 
-/** Rounds to the nearest integer, and to an even one if two are equally near. */
+/** Divides, rounding half to even. */
 function divided(numerator: bigint, denominator: bigint): bigint {
   if (numerator < 0n) return -divided(-numerator, denominator);
   const quotient = numerator / denominator;

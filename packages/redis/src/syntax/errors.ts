@@ -8,8 +8,8 @@ import {
 } from '@dcache/protocol/commands';
 
 /**
- * The error reply for a command that failed in a transaction or script, after which the others run. Throws everything that is
- * no reply of the command, such as a timeout.
+ * Converts a command's failure in a transaction or script to an error reply, so that execution can continue. Rethrows
+ * errors that must abort the whole request, such as a timeout.
  */
 export function failureOf(thrown: unknown): RespError {
   if (thrown instanceof RespError) return thrown;
@@ -18,7 +18,7 @@ export function failureOf(thrown: unknown): RespError {
   throw thrown;
 }
 
-/** The reply to a command that has failed only because its cluster does not serve. No script can produce it. */
+/** The reply to a command that failed only because the cluster is unavailable. Scripts cannot produce it. */
 export class OutageError extends RespError {}
 
 /** The command may have run. */
@@ -40,7 +40,7 @@ const outages: ReadonlySet<ErrorCode> = new Set([
 export function toError(thrown: unknown): RespError {
   if (thrown instanceof RespError) return thrown;
   const error = toDcacheError(thrown);
-  // A command that runs in slices has an unknown outcome whatever has stopped it.
+  // Check the cause too, because a sliced command reports an unknown outcome regardless of what stopped it.
   const { code } = error.cause instanceof DcacheError ? error.cause : error;
   const message = `${errorTable[error.code].resp} ${error.message}`;
   if (!outages.has(error.code) || !outages.has(code) || error.cause instanceof RespError) return new RespError(message);

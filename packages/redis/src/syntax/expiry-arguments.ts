@@ -3,7 +3,7 @@ import { integer } from './arguments.js';
 
 export const never: Expiry = { type: ExpiryType.never, ms: 0 };
 
-/** The options before a time: its unit, and whether it is absolute. */
+/** The unit of each expiry option, and whether its time is absolute. */
 const words: Readonly<Record<string, { readonly unitMs: number; readonly isTimeOfDay: boolean }>> = {
   EX: { unitMs: 1_000, isTimeOfDay: false },
   PX: { unitMs: 1, isTimeOfDay: false },
@@ -23,14 +23,14 @@ export function isExpiryWord(word: string): boolean {
   return Object.hasOwn(words, word);
 }
 
-/** The expiry that an option and its time mean. The expiry must be in the future if `command` sets a value. */
+/** Parses an expiry option such as `EX 10`. The amount must be positive. */
 export function expiryOf(command: string, word: string, time: Uint8Array, nowMs: number): Expiry {
   const amount = integer(time);
   if (amount <= 0n) throw invalidTime(command);
   return timeOf(command, word, amount, nowMs);
 }
 
-/** The same, but the expiry may be in the past. */
+/** Like `expiryOf`, but takes a parsed amount, which may be zero or negative. */
 export function timeOf(command: string, word: string, amount: bigint, nowMs: number): Expiry {
   const { unitMs, isTimeOfDay } = words[word]!;
   const ms = amount * BigInt(unitMs);

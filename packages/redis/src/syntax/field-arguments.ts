@@ -1,4 +1,6 @@
-/** The arguments of the commands that name fields of a hash after the word FIELDS. All functions throw a `RespError`. */
+/**
+ * The arguments of the commands that name fields of a hash after the word FIELDS. All functions throw a `RespError`.
+ */
 
 import {
   ExpireOnly,
@@ -27,7 +29,7 @@ interface ListForm {
   readonly width: number;
   readonly badCount: string;
   readonly tooFew: string;
-  /** For a word that is no option. `isAfter`: it follows the fields. */
+  /** Builds the error for an unknown option. `isAfter` is true if it follows the field list. */
   readonly unknown: (text: string, isAfter: boolean) => RespError;
 }
 
@@ -47,8 +49,8 @@ const pairs: ListForm = {
 };
 
 /**
- * Returns the arguments of the fields. Options can be before and after them. `take` reads the option at a position, and returns the
- * number of its arguments, or 0 if it is unknown.
+ * Parses and returns the FIELDS list, which options may precede or follow. `take` parses the option at a position and
+ * returns how many arguments it consumed, or 0 if it is unknown.
  */
 function listOf(args: Arguments, from: number, form: ListForm, take: (at: number) => number = () => 0): Arguments {
   let list: Arguments | undefined;
@@ -75,7 +77,7 @@ export function fieldsOf(args: Arguments): Arguments {
   return listOf(args, 2, names);
 }
 
-/** The expiry that a time after EX or a similar word means. It may be in the past. */
+/** Parses a field expiry such as `EX 10`. The time may be in the past. */
 export function fieldExpiry(command: string, unit: string, time: Uint8Array | undefined, nowMs: number): Expiry {
   if (!time) throw new RespError('ERR missing expire time');
   const amount = integer(time);
@@ -85,7 +87,7 @@ export function fieldExpiry(command: string, unit: string, time: Uint8Array | un
   return expiry;
 }
 
-/** What follows the time of HEXPIRE and its relatives. */
+/** Parses the arguments after the time in HEXPIRE and related commands. */
 export function expireOptions(args: Arguments): { readonly fields: Arguments; readonly only: ExpireOnly } {
   let only: ExpireOnly = ExpireOnly.always;
   const form = { ...names, badCount: 'ERR Parameter `numFields` should be greater than 0' };

@@ -19,7 +19,7 @@ export function checkPattern(pattern: Uint8Array): void {
     throw new RespError(`ERR the pattern has ${pattern.length} bytes; at most ${maxPatternBytes} are allowed`);
 }
 
-/** The steps of matching that a request may still take. A step takes a few nanoseconds. */
+/** A request's remaining budget for pattern matching. One step takes a few nanoseconds. */
 export interface Work {
   /** Negative if the limit was reached. Results of `matches` are then meaningless. */
   left: number;
@@ -28,7 +28,7 @@ export interface Work {
 /** The steps for the pattern of one command. */
 const commandSteps = 60_000_000;
 
-/** Returns a test for the texts of one command. It throws a `RespError` with the advice when all of them together take too long. */
+/** Returns a matcher whose calls share one work budget. When that runs out, it throws a `RespError` with `advice`. */
 export function limitedMatcher(pattern: Uint8Array, advice: string): (bytes: Uint8Array) => boolean {
   const work: Work = { left: commandSteps };
   return (bytes) => {
@@ -114,7 +114,7 @@ class Automaton {
   readonly #last: number;
   /** For each byte, the states that advance. */
   readonly #accepts: Int32Array;
-  /** The states with a star. They remain for every byte. */
+  /** The states with a star, which stay active on any byte. */
   readonly #keeps: Int32Array;
 
   constructor(pattern: Uint8Array) {
@@ -174,7 +174,7 @@ class Automaton {
   }
 }
 
-/** The position after the element. It is negated if the element does not match this byte. */
+/** Matches one pattern element against a byte. Returns the position after the element, negated on a mismatch. */
 function matchOne(pattern: Uint8Array, at: number, byte: number): number {
   const sign = pattern[at]!;
   if (sign === question) return at + 1;

@@ -2,7 +2,10 @@ const inspections: ReadonlySet<string> = new Set(
   'object memory type exists watch ttl pttl expiretime pexpiretime'.split(' '),
 );
 
-/** Whether a command only inspects its keys. As in Redis, it neither protects them from eviction nor counts for `OBJECT FREQ`. */
+/**
+ * Whether a command only inspects its keys. As in Redis, it neither protects them from eviction nor counts for `OBJECT
+ * FREQ`.
+ */
 export function isInspection(name: string): boolean {
   return inspections.has(name);
 }

@@ -1,7 +1,10 @@
 import { databaseOf, keyIn } from '@dcache/protocol/commands';
 import type { Arguments, CommandSpec } from './command-spec.js';
 
-/** Calls `visit` for the position of each key among the arguments. Returns false if there are none, or if they are unknown. */
+/**
+ * Calls `visit` for the position of each key among the arguments. Returns false if there are none, or if they are
+ * unknown.
+ */
 export function forEachKey({ keys, keysAt }: CommandSpec, args: Arguments, visit: (at: number) => void): boolean {
   const places = keysAt?.(args);
   if (places) {
@@ -21,7 +24,7 @@ export function keysIn(command: CommandSpec, args: Arguments): Arguments | undef
   return forEachKey(command, args, (at) => keys.push(args[at]!)) ? keys : undefined;
 }
 
-/** The first of the keys, without a list of them. */
+/** Returns the first key without building the full key list. */
 export function firstKey({ keys, keysAt }: CommandSpec, args: Arguments): Uint8Array | undefined {
   const at = keys ? keys[0] : keysAt?.(args)?.[0];
   return at === undefined ? undefined : args[at];
@@ -37,9 +40,7 @@ function hasDatabase(key: Uint8Array): boolean {
   return databaseOf(key) !== 0;
 }
 
-/**
- * Returns the arguments with the keys as the store keeps them. All commands run on such arguments. Throws as `keyIn` does.
- */
+/** Adds the database prefix to each key. All commands expect arguments in this form. Throws as `keyIn` does. */
 export function withStoredKeys(command: CommandSpec, args: Arguments, database: number): Arguments {
   // Hardly any argument has the prefix, and finding the keys costs more than looking at all arguments.
   if (database === 0 && !args.some(hasDatabase)) return args;

@@ -2,11 +2,11 @@ import { RespMap, type RespReply, RespSet, RespSimple } from '@dcache/protocol/c
 import { textOf, word } from './arguments.js';
 import type { Arguments, CommandSpec } from './command-spec.js';
 
-/** Where the first key is: at a position, or behind a keyword, which is searched from the position `from` on. */
+/** Locates the first key: at a fixed position, or after a keyword that is searched for starting at `from`. */
 type First = number | readonly [keyword: string, from: number] | 'unknown';
 
 interface Range {
-  /** From the first key if positive or 0, else from the end. */
+  /** The last key's position: relative to the first key if non-negative, otherwise relative to the end. */
   readonly last: number;
   readonly step: number;
   /** With 2, half of the arguments behind the first key are keys. */
@@ -18,7 +18,7 @@ interface KeySpec {
   /** `RO`, `RW`, `OW` (overwrites) or `RM` (removes), and what happens with the value. */
   readonly flags: string;
   readonly first: First;
-  /** `counted`: a number is before the keys. The same with `pairs`, in which each key has a value. */
+  /** `counted` means that a count precedes the keys. `pairs` is the same, with a value after each key. */
   readonly find: Range | 'counted' | 'pairs';
 }
 
@@ -155,7 +155,7 @@ export function keyUses(
   { keysAt }: Pick<CommandSpec, 'keysAt'>,
   args: Arguments,
 ): readonly (readonly [key: Uint8Array, flags: string])[] | undefined {
-  // Its key for the result can be anywhere.
+  // SORT's STORE key can be at any position.
   if (name === 'sort') return keysAt!(args)?.map((at) => [args[at]!, at === 1 ? reads : writes]);
   const uses: (readonly [Uint8Array, string])[] = [];
   for (const spec of specs.get(name)?.filter(isKey) ?? []) {

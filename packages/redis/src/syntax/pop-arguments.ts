@@ -11,8 +11,8 @@ export interface PopArguments {
 }
 
 /**
- * Reads `numkeys key ... side [COUNT count]` from the argument `at` on. `sides` tells for each word whether it means the end.
- * Throws a `RespError`.
+ * Parses `numkeys key ... side [COUNT count]`, starting at `at`. `sides` maps each side's name to `isReverse`. Throws a
+ * `RespError`.
  */
 export function popArguments(args: Arguments, at: number, sides: Readonly<Record<string, boolean>>): PopArguments {
   const keyCount = Number(parseInteger(args[at]!) ?? 0n);

@@ -4,7 +4,7 @@ import { integer, stringOf, syntaxError, textOf, word } from './arguments.js';
 import type { Arguments } from './command-spec.js';
 import { checkPattern, limitedMatcher } from './glob.js';
 
-/** The most that a page of SCAN and its relatives reads. */
+/** Maximum COUNT for one page of SCAN and related commands. */
 const maxScanned = 10_000;
 
 export interface ScanOptions {

@@ -18,12 +18,12 @@ export interface SetOptions {
   readonly wantsOld: boolean;
 }
 
-/** A missing value is equal to none. */
+/** Evaluates IFEQ or IFNE. A missing value is unequal to everything. */
 export function holdsFor({ value, isEqual }: Comparison, old: Uint8Array | undefined): boolean {
   return (old !== undefined && equalBytes(old, value)) === isEqual;
 }
 
-/** The options from the argument `from` on. An option can be repeated; the last time counts. Throws a `RespError`. */
+/** Parses SET options, starting at `from`. If an option is repeated, the last one wins. Throws a `RespError`. */
 export function setOptions(command: 'set' | 'msetex', args: Arguments, from: number, nowMs: number): SetOptions {
   let [lifetime, condition] = ['', ''];
   let time: Uint8Array | undefined;

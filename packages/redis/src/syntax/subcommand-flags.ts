@@ -1,4 +1,4 @@
-/** The flags of subcommands as Redis 7.0 returns them. A name without a subcommand stands for all others of the command. */
+/** Subcommand flags as Redis 7.0 reports them. A bare command name gives the default for its subcommands. */
 const flags: Readonly<Record<string, string>> = {
   xgroup: 'write',
   'xgroup|create': 'write denyoom',

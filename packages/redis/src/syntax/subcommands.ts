@@ -25,7 +25,7 @@ export function checkSubcommand({ name, subcommands }: CommandSpec, args: Argume
   if (!hasArity(known.arity, args)) throw wrongArity(`${name}|${asked.toLowerCase()}`);
 }
 
-/** Longer arguments are no subcommand. */
+/** No subcommand name is longer than this. */
 const maxNameBytes = 32;
 
 /** The name of a command with its subcommand, such as `client|list`. */
@@ -36,7 +36,7 @@ export function fullName({ name, subcommands }: CommandSpec, args: Arguments): s
   return subcommands.has(asked) ? `${name}|${asked}` : name;
 }
 
-/** The error for a subcommand with too many arguments, where Redis has no exact one. */
+/** Redis's generic error for a subcommand with the wrong arguments. */
 export function misused([command, subcommand]: Arguments): RespError {
   const name = textOf(subcommand!).slice(0, 128);
   const container = textOf(command!).toUpperCase();

@@ -17,7 +17,7 @@ interface Operation {
   readonly overflow: Overflow;
 }
 
-/** Bytes of a value, without `to`. */
+/** A byte range of a value. `to` is exclusive. */
 interface Span {
   readonly from: number;
   readonly to: number;
@@ -85,7 +85,7 @@ class Fields {
     this.length = valueLength(found);
   }
 
-  /** Zeros follow the value. */
+  /** Returns a byte range with the changes applied, zero-padded beyond the end of the value. */
   bytes(from: number, to: number): Uint8Array {
     const bytes = new Uint8Array(to - from);
     bytes.set(valuePart(this.#found, from, to));

@@ -3,7 +3,7 @@ import type { Entries } from '../command/command.js';
 import { checkRefused, integer } from '../syntax/arguments.js';
 import { updateCommand } from './strings.js';
 
-/** The length of the longest value in Redis. Reads accept offsets up to its end, as there. */
+/** Redis's maximum value size. As in Redis, reads accept offsets up to this limit. */
 export const longestValueBytes = 536_870_912;
 
 /** The offset of a bit in a value of the permitted length. Throws a `RespError`. */
@@ -18,7 +18,7 @@ export function bitAt(value: Uint8Array, offset: number): number {
   return ((value[Math.floor(offset / 8)] ?? 0) >> (7 - (offset & 7))) & 1;
 }
 
-/** Writes a part of a value with bits. The log contains only this part. */
+/** Overwrites part of a bitmap. Only the changed bytes are logged. */
 export function writePart(entries: Entries, key: Uint8Array, offset: number, bytes: Uint8Array): void {
   const update: Update = { type: UpdateType.setRange, offset, bytes, maxBytes: entries.maxValueBytes, event: 'setbit' };
   checkRefused(entries.apply(updateCommand(key, update)));

@@ -24,7 +24,7 @@ const maxTimeoutMs = Number(2n ** 63n - 1n);
 /** A timer cannot wait longer. About 24 days, in milliseconds. */
 const maxTimerMs = 2 ** 31 - 1;
 
-/** A timeout in seconds, in milliseconds. Throws a `RespError`. */
+/** Parses a timeout in seconds and returns milliseconds. Throws a `RespError`. */
 function timeoutOf(argument: Uint8Array | undefined): number {
   checkDecimal(argument!, 'ERR timeout is not a float or out of range');
   const ms = Math.ceil(parseAnyDouble(textOf(argument!))! * 1_000);
@@ -37,8 +37,8 @@ function timeoutOf(argument: Uint8Array | undefined): number {
 type Taking = (keys: readonly Uint8Array[]) => Omit<WaitPlan, 'timeoutMs'>;
 
 /**
- * Takes items from one end of a list or sorted set. `toReply` receives at least one item. Its result begins with the key, and has the
- * elements, or each member with its score.
+ * Plans a pop from one end of a list or sorted set. `toReply` receives at least one item. So that the pop can be
+ * undone, its result must be the key followed by the elements, or by each member and its score.
  */
 function planPop(
   type: typeof list | typeof sortedSet,
@@ -78,7 +78,7 @@ function undoPop(
     at: isReverse ? -1 : 0,
     elements: isReverse ? elements.reverse() : elements,
   } as const;
-  // The element that was removed first returns to the end of the list, and the others follow behind it.
+  // Restore the original order: the element that was popped first becomes the outermost again.
   return changeOf(key, type, isReverse ? 'rpush' : 'lpush', operation);
 }
 
@@ -120,7 +120,10 @@ function definePop(
   }));
 }
 
-/** LMPOP and ZMPOP, `numkeys key ... side [COUNT count]`, and BLMPOP and BZMPOP, which have a timeout before that and wait. */
+/**
+ * LMPOP and ZMPOP, `numkeys key ... side [COUNT count]`, and BLMPOP and BZMPOP, which have a timeout before that and
+ * wait.
+ */
 function defineMultiPop(
   name: string,
   summary: string,

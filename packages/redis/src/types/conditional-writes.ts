@@ -31,7 +31,7 @@ function deleteCompared(args: Arguments, entries: Entries): RespReply {
   return deleteIf(entries, key!, holdsFor({ value, isEqual: word(option) === 'IFEQ' }, found.value));
 }
 
-/** The arguments of MSETEX. `pairs` are the keys and values after one other argument, as MSET has them. */
+/** Parses MSETEX. `pairs` has MSET's layout: one ignored argument, followed by keys and values. */
 function manyOptions(args: Arguments, nowMs: number): SetOptions & { readonly pairs: Arguments } {
   const count = parseInteger(args[1]!) ?? 0n;
   if (count < 1n || count >= 2n ** 31n) throw new RespError('ERR invalid numkeys value');
@@ -40,13 +40,13 @@ function manyOptions(args: Arguments, nowMs: number): SetOptions & { readonly pa
   return { ...setOptions('msetex', args, end, nowMs), pairs: args.slice(1, end) };
 }
 
-/** Whether one command of the log can express MSETEX, because its keys get a TTL or none. A TTL near the limit becomes a time of day. */
+/** Whether MSETEX fits in one log command, which requires a relative TTL or none. Huge TTLs become absolute times. */
 function isOneCommand(args: Arguments): boolean {
   const type = ifValid(() => manyOptions(args, Number.MAX_SAFE_INTEGER / 2))?.expiry.type;
   return type === ExpiryType.after || type === ExpiryType.never;
 }
 
-/** MSETEX in all other cases. */
+/** Runs MSETEX key by key, when `isOneCommand` is false. */
 function setEach(args: Arguments, entries: Entries): RespReply {
   const { pairs, expiry, condition } = manyOptions(args, entries.nowMs);
   for (let at = 1; condition && at < pairs.length; at += 2)

@@ -14,7 +14,7 @@ export function unitOf(argument: Uint8Array | undefined): number {
   return meters;
 }
 
-/** Throws a `RespError`. */
+/** Parses and validates coordinates. Throws a `RespError`. */
 export function placeIn(longitude: Uint8Array, latitude: Uint8Array): Place {
   const place = { longitude: scoreOf(longitude), latitude: scoreOf(latitude) };
   if (isPlace(place)) return place;
@@ -59,7 +59,9 @@ export function readRadius(search: Search, args: Arguments, at: number): void {
   search.radius = radius * search.unit;
 }
 
-/** The place of a member. Throws a `RespError`. Any place if there is no collection, because nothing is found then. */
+/**
+ * Returns a member's coordinates, or throws a `RespError`. For a missing key they are arbitrary, as nothing matches.
+ */
 export function placeOfMember(collection: Collection | undefined, member: Uint8Array): Place {
   const found = collection?.find(member);
   if (collection && !found) throw new RespError('ERR could not decode requested zset member');
@@ -138,7 +140,7 @@ export interface Found {
   readonly distance: number;
 }
 
-/** Items that are read at once. */
+/** The number of items read per step. */
 const partItems = 1_000;
 
 /** The distance of a place from the center. Undefined if it is outside of the area. */
@@ -158,7 +160,7 @@ function candidates(
   { center, box, radius }: Search,
 ): (readonly [number, number])[] {
   if (!collection) return [];
-  // In a box, no place is farther from the center than along two of its sides.
+  // Half the width plus half the height bounds the distance from a box's center to any point in it.
   const meters = box ? (box[0] + box[1]) / 2 : radius!;
   return rangesAround(center!, meters).map(([from, to]) => [
     collection.countBelow(from, false),

@@ -79,7 +79,7 @@ function store(
 
 type Asked = readonly [collection: Collection | undefined, search: Search];
 
-/** GEORADIUS and GEORADIUSBYMEMBER. `at` is the place of the radius. */
+/** Parses GEORADIUS or GEORADIUSBYMEMBER. `at` is the index of the radius argument. */
 function around(args: Arguments, entries: Pick<Entries, 'find'>, at: number, canStore: boolean): Asked {
   const collection = collectionOf(entries, args[1]!, sortedSet);
   const search = newSearch();
@@ -110,7 +110,7 @@ function reading(ask: (args: Arguments, entries: Pick<Entries, 'find'>) => Asked
   };
 }
 
-/** The key of GEORADIUS, and the one in which it stores its result. */
+/** Returns the positions of GEORADIUS's source key and its STORE key, if any. */
 function storedAt(args: Arguments): readonly number[] {
   const places = [1];
   for (let at = 5; at + 1 < args.length; at++) if (/^STORE(DIST)?$/.test(word(args[at]))) places[1] = ++at;

@@ -1,5 +1,5 @@
-// Places as numbers of 52 bits, as in Redis: the longitude and latitude are divided into 2^26 parts, and their bits alternate. So places
-// in a square have consecutive numbers.
+// Encodes coordinates as 52-bit geohashes, as Redis does. Longitude and latitude are each quantized to 26 bits and
+// interleaved, so the points in a grid cell form a contiguous range.
 
 export interface Place {
   readonly longitude: number;
@@ -12,7 +12,7 @@ const parts = 2 ** partBits;
 const maxLatitude = 85.05112878;
 const earthRadiusMeters = 6_372_797.560856;
 const alphabet = '0123456789bcdefghjkmnpqrstuvwxyz';
-/** Squares are divided into smaller ones as long as no more than this number remains. */
+/** A search subdivides its grid cells for as long as their number stays within this limit. */
 const maxRanges = 24;
 
 export function isPlace({ longitude, latitude }: Place): boolean {
@@ -38,7 +38,7 @@ function separate(hash: number): readonly [odd: number, even: number] {
   return [odd, even];
 }
 
-/** ZADD can give a member any score. Redis on x86-64 converts it to an unsigned integer of 64 bits in this way. */
+/** Decodes an out-of-range score, which ZADD can set. Mimics Redis's conversion to uint64 on x86-64. */
 function separateAny(score: number): readonly [odd: number, even: number] {
   const bits = score >= 2 ** 64 ? 0n : BigInt.asUintN(64, BigInt(Math.trunc(Math.max(score, -(2 ** 63)))));
   const [low, high] = [separate(Number(BigInt.asUintN(52, bits))), separate(Number(bits >> 52n))];
@@ -53,7 +53,7 @@ export function hashOf({ longitude, latitude }: Place, max: number = maxLatitude
   return interleave(partOf(longitude, 180), partOf(latitude, max));
 }
 
-/** The middle of the square that a number means. */
+/** Decodes a geohash score to the center of its cell. */
 export function placeOf(score: number): Place {
   const [x, y] = score >= 0 && score < parts * parts ? separate(Math.floor(score)) : separateAny(score);
   const middle = (part: number, max: number): number => {
@@ -63,7 +63,7 @@ export function placeOf(score: number): Place {
   return { longitude: middle(x, 180), latitude: middle(y, maxLatitude) };
 }
 
-/** The usual text of a place, with 11 characters. The last one has no information. */
+/** Returns the standard 11-character geohash string. The last character is always 0. */
 export function geohashOf({ longitude, latitude }: Place): string {
   // 180 and -180 are the same meridian, and Redis writes it as -180.
   const hash = hashOf({ longitude: longitude === 180 ? -180 : longitude, latitude }, 90);
@@ -91,13 +91,13 @@ interface Square {
   readonly depth: number;
 }
 
-/** Ranges of numbers that contain all places up to a distance in meters from another one, in ascending order. */
+/** Returns ascending score ranges that cover every point within `meters` of a location. */
 export function rangesAround({ longitude, latitude }: Place, meters: number): readonly (readonly [number, number])[] {
   const angle = Math.min(meters / earthRadiusMeters, Math.PI);
   const height = (angle * 180) / Math.PI;
   const isAtPole = Math.abs(latitude) + height >= 90;
   const width = isAtPole ? 180 : (Math.asin(Math.sin(angle) / Math.cos(radians(latitude))) * 180) / Math.PI;
-  // A little more, because of rounding. Beyond the date line, all longitudes count.
+  // Add a margin for rounding errors. If the area crosses the date line, search all longitudes.
   const isAround = isAtPole || Math.abs(longitude) + width >= 180;
   const [left, right] = isAround ? [-180, 180] : [longitude - width - 1e-6, longitude + width + 1e-6];
   const [bottom, top] = [latitude - height - 1e-6, latitude + height + 1e-6];

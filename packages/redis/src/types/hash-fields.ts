@@ -34,7 +34,7 @@ function expire(key: Uint8Array, members: Arguments, expiry: Expiry, only: Expir
   return changeOf(key, hash, 'hexpire', { type: ItemsOperationType.expire, members, expiry, only, isReturned });
 }
 
-/** A number for each field. `unchanged` is the one for a field whose condition is false. */
+/** Converts per-field outcomes to Redis's codes. `unchanged` is the code for a field whose condition failed. */
 function outcomesOf(reply: Reply | undefined, unchanged: number): RespReply {
   return Array.from(accepted(reply).value!, (outcome) =>
     outcome === FieldOutcome.missing ? missing : outcome === FieldOutcome.unchanged ? unchanged : outcome,
@@ -73,7 +73,7 @@ function defineTtl(name: string, unitMs: number, isTimeOfDay: boolean, summary: 
   };
 }
 
-/** The values of fields in the reply of the log. Only the first of equal names gets one. */
+/** Maps the returned items to the requested fields. A repeated field gets its value only the first time. */
 function valuesOf(reply: Reply | undefined, fields: Arguments): RespReply {
   const found = itemsIn(reply, hash);
   let next = 0;
@@ -83,7 +83,7 @@ function valuesOf(reply: Reply | undefined, fields: Arguments): RespReply {
   );
 }
 
-/** HGETEX for a request that counts each copy of a value. */
+/** Runs HGETEX as a read followed by a write, so that every copy of a value counts against the request's allowance. */
 function getEach(args: Arguments, entries: Entries): RespReply {
   const key = args[1]!;
   const found = hashOf(entries, key);
@@ -139,7 +139,8 @@ export const hashFieldCommands: readonly RespCommand[] = define('hash', [
       const from = fields ? args.indexOf(fields[0]!, 3) : 0;
       return fields && { from, to: from + fields.length, isCounted: true };
     },
-    // The reply of the log has each value once, so that it is never larger than the hash.
+    // Repeated fields need `getEach`: the log's reply has each value only once, so that it never exceeds the hash's
+    // size.
     insteadFor: (args) => {
       const options = validOptions(args);
       return options?.expiry && new TextSet(options.fields.map(nameOf)).size === options.fields.length

@@ -36,7 +36,7 @@ export function lcs(args: Arguments, { find }: Pick<Entries, 'find'>): RespReply
   if ((a.length + 1) * width > maxCells)
     throw new RespError('ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len');
   spend(2 * (a.length + 1) * width);
-  // A cell takes as long as copying many more bytes.
+  // Charge extra for CPU time, because computing a cell costs more than copying its bytes.
   Allowance.current?.copy(16 * (a.length + 1) * width);
   const lengths = new Uint16Array((a.length + 1) * width);
   for (let i = 1; i <= a.length; i++)

@@ -8,9 +8,9 @@ const hash = 0x23;
 const dash = 0x2d;
 const greater = 0x3e;
 
-/** The bytes of a name or a weight that cost nothing. The size of the reply limits their number. */
+/** Names and weights are not charged up to this length. The reply size already limits their number. */
 const freeBytes = 64;
-/** Each other byte counts as this many copies. A `write` keeps and encodes its names in one turn, and a `number` is parsed. */
+/** Cost per additional byte, in copies. A `write` retains and encodes its names in one turn; a `number` is parsed. */
 const copies = { read: 8, write: 128, number: 128 };
 
 /** Charges the allowance for the work on a name or a weight. Throws at its limit. */
@@ -53,7 +53,9 @@ export class SortPattern {
     return this.hasStar ? 1 + (this.#text.length + elementBytes) / costlyBytes : 1;
   }
 
-  /** What the pattern means for an element. Undefined if there is no such value. Throws at the limit of the allowance. */
+  /**
+   * Resolves the pattern for an element. Returns undefined if there is no value. Throws if the allowance is exceeded.
+   */
   lookUp(element: Uint8Array, source: Source): Uint8Array | undefined {
     const { entries, database, use } = source;
     const [text, starAt, keyEnd] = [this.#text, this.#starAt, this.#keyEnd];

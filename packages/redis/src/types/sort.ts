@@ -30,7 +30,7 @@ interface SortOptions {
   readonly target: Uint8Array | undefined;
 }
 
-/** The positions of the key of SORT, and of the one in which it stores its result. */
+/** Returns the positions of SORT's source key and its STORE key, if any. */
 function sortedAt(args: Arguments): readonly number[] {
   let places = [1];
   for (let at = 2; at + 1 < args.length; at++) {
@@ -82,12 +82,15 @@ function sortingOf({ by, isText, isDescending, offset, maxCount }: SortOptions):
 }
 
 const rulesOfRedis: SortRules = {
-  // As in C, spaces before the number are skipped, and nothing is 0.
+  // As in C, leading spaces are skipped and an empty string is 0.
   toNumber: (text) => parseDouble(numberPartOf(text) || '0'),
   reversedTypes: sortableTypes,
 };
 
-/** STORE writes its items in one turn. Each counts as a copy of this size, which allows half a million more than there are elements. */
+/**
+ * The charge per stored item, because STORE writes them all in one turn. It allows about half a million items more than
+ * the source has elements.
+ */
 const storedBytes = 4_096;
 
 function* sort(
@@ -112,7 +115,7 @@ function* sort(
   for (const one of selected)
     for (const pattern of shown) {
       const value = briefly(() => pattern.lookUp(one, source));
-      // Also a missing value, and the element itself, which nothing has copied.
+      // Charge even for missing values and for `#`, which no copy has counted.
       spend((value?.length ?? 0) + overheadBytes);
       if (target) Allowance.current?.copy(storedBytes);
       found.push(value);
@@ -137,7 +140,7 @@ function sortNow(
 function sortAndStore(args: Arguments, entries: Entries, database: number): RespReply {
   const options = optionsOf(args, true);
   const { target, shown } = options;
-  // Few arguments can make a write with many items (docs/design/commands.md#large-commands).
+  // SORT can produce a huge write from only a few arguments (docs/design/commands.md#large-commands).
   if ((sortable(entries, args[1]!)?.size ?? 0) * Math.max(1, shown.length) >= manyItems)
     entries.server.cache.announceBusy?.();
   const found = sortNow(args, entries, options, database);
@@ -148,7 +151,10 @@ function sortAndStore(args: Arguments, entries: Entries, database: number): Resp
   return elements.length;
 }
 
-/** If no values of other keys are needed, each node sorts the elements itself, so the log does not contain them. */
+/**
+ * Converts SORT STORE to a plain write if it reads no other keys. Each node then sorts for itself, so the elements need
+ * not be logged.
+ */
 function storing(args: Arguments): Pick<WriteCommand, 'toCommand' | 'toReply'> | undefined {
   const options = ifValid(() => optionsOf(args, true));
   if (!options) return undefined;

@@ -23,7 +23,7 @@ interface Asked {
   readonly withScores: boolean;
 }
 
-/** The number of keys, from which the keys follow. Throws a `RespError`. */
+/** Parses `numkeys` at position `at`, and returns the keys that follow. Throws a `RespError`. */
 function keysFrom(args: Arguments, at: number): Arguments {
   const keyCount = Number(integer(args[at]));
   const name = textOf(args[0]!).toLowerCase();
@@ -32,7 +32,7 @@ function keysFrom(args: Arguments, at: number): Arguments {
   return args.slice(at + 1, at + 1 + keyCount);
 }
 
-/** Each occurrence of a key adds its scores again, so all of its items are read again. */
+/** Limits how often a key may be repeated, because each occurrence reads all its items again. */
 const maxRepetitions = 16;
 
 /** Returns the keys. Throws a `RespError` if one occurs too often. */
@@ -54,7 +54,7 @@ function inputOf(entries: Pick<Entries, 'find'>, key: Uint8Array): Collection | 
   return found?.collection;
 }
 
-/** Keys that are not read. */
+/** An empty keyspace, for parsing arguments without reading data. */
 const nothing: Pick<Entries, 'find'> = { find: () => undefined };
 
 /** Reads `numkeys key ... [WEIGHTS weight ...] [AGGREGATE ...] [WITHSCORES]`. ZDIFF has neither of the first two. */

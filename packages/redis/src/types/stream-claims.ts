@@ -23,7 +23,7 @@ function afterClaim(old: Pending, consumer: Uint8Array, claim: Claim): Pending {
   return { id: old.id, consumer, deliveredMs: claim.deliveredMs, deliveries };
 }
 
-/** Whether its consumer keeps an entry, because it was delivered after `sinceMs`. No one keeps a deleted entry. */
+/** Whether a pending entry was delivered too recently to be claimed. Always false for a deleted entry. */
 function isKept(stream: Stream, { id, deliveredMs }: Pending, sinceMs: number): boolean {
   return deliveredMs > sinceMs && stream.hasEntry(id);
 }
@@ -96,14 +96,14 @@ function claim(args: Arguments, entries: Entries): RespReply {
   return replies;
 }
 
-/** A consumer that gets nothing is noted as seen once in this time, because that is a write. In milliseconds. */
+/** Minimum interval between updates of an idle consumer's last-seen time, because each update is a write. */
 const seenMs = 1_000;
 
 /**
- * Writes the changes of a stream, and notes that the consumer has asked. It was `served` new or claimed entries, has read its
- * `history`, or the result was `empty`. A missing consumer is always created.
+ * Saves a stream's changes and records the consumer's activity, creating the consumer if needed. `outcome` is `served`
+ * if it received new or claimed entries, `history` if it reread pending entries, and otherwise `empty`.
  *
- * As in Redis, a full cache does not refuse this. Otherwise, no consumer could empty a queue that has filled it.
+ * As in Redis, this succeeds in a full cache. Otherwise consumers could not drain the queue that filled it.
  */
 export function saveConsumer(
   stream: Stream,
@@ -122,16 +122,19 @@ export function saveConsumer(
   stream.save(entries, key, old ? 'quiet' : 'xgroup-createconsumer');
 }
 
-/** More than the pending entries of one command take in the store, in bytes. */
+/** An upper bound on the store memory for the pending entries that one command creates. */
 const deliveryBytes = 8 * 1_048_576;
 
-/** A write that may exceed the limit of the cache needs its own entry of the log, so this is avoided while there is room. */
+/**
+ * Whether a delivery may need to exceed the memory limit. That costs a separate log entry, so it is avoided if
+ * possible.
+ */
 function isAlmostFull({ server }: Entries): boolean {
   const { eviction, usage } = server.data;
   return canBeFull(eviction) && (usage.keptBytes?.() ?? 0) + deliveryBytes > usage.stats().maxBytes;
 }
 
-/** The log contains each entry that a consumer gets, with its name. So one command takes at most this many, in about 2 MB. */
+/** Returns the maximum entries per command. Each is logged with the consumer's name, and should total about 2 MB. */
 export function maxDelivered(consumer: Uint8Array): number {
   return Math.min(10_000, Math.ceil(1_900_000 / (consumer.length + 140)));
 }

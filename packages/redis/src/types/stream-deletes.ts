@@ -1,4 +1,4 @@
-/** XDELEX and XACKDEL: they delete entries, and say what happens with the groups that still need them. */
+/** XDELEX and XACKDEL, which delete stream entries with a policy for consumer groups that still refer to them. */
 import { parseInteger, RespError, type RespReply } from '@dcache/protocol/commands';
 import type { Arguments, Divide, Entries, RespCommand } from '../command/command.js';
 import { define } from '../command/define.js';
@@ -12,7 +12,7 @@ import { removeEntries } from './streams.js';
 /** The reply for an id. */
 const Outcome = { missing: -1, deleted: 1, needed: 2 } as const;
 
-/** Throws a `RespError`. */
+/** Parses `[KEEPREF | DELREF | ACKED] IDS numids id ...`. Throws a `RespError`. */
 function parse(options: Arguments): { readonly mode: string; readonly ids: Arguments; readonly idsAt: number } {
   let mode: string | undefined;
   let ids: Arguments | undefined;
@@ -44,7 +44,7 @@ function dividing(first: number): Divide {
   };
 }
 
-/** With the name of a group, only its pending entries are deleted, and they are acknowledged first. */
+/** Deletes entries. If a group `name` is given (XACKDEL), acknowledges and deletes only its pending entries. */
 function remove(key: Uint8Array, name: Uint8Array | undefined, options: Arguments, entries: Entries): RespReply {
   const stream = Stream.find(entries, key);
   const { mode, ids } = parse(options);

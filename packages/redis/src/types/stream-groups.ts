@@ -38,7 +38,7 @@ export function groupIn(
   return [stream, group];
 }
 
-/** The number of entries that a group has read, if it begins after `id`. Undefined if deleted entries make it unknown. */
+/** Returns the entries-read counter for a group positioned at `id`, or undefined if deletions make it unknown. */
 export function readUpTo(stream: Stream, id: StreamId): number | undefined {
   const { added, lastId: last, highestDeletedId } = stream.about;
   if (added === 0) return 0;
@@ -54,7 +54,7 @@ export function readUpTo(stream: Stream, id: StreamId): number | undefined {
   return undefined;
 }
 
-/** Whether an entry from `id` on may have been deleted between others. */
+/** Whether the stream may have a gap from a deleted entry at or after `id`. */
 export function hasGapAfter(stream: Stream, id: StreamId): boolean {
   const { highestDeletedId } = stream.about;
   const [first] = stream.entries(0n, lastId, { maxCount: 1 });
@@ -120,7 +120,7 @@ function existingGroup([, , key, name]: Arguments, entries: Entries): readonly [
 /** Pending entries that `XGROUP DELCONSUMER` removes in one round. */
 const roundEntries = 1_000;
 
-/** Removes up to `maxCount` pending entries of a consumer, and with the last of them the consumer. */
+/** Removes up to `maxCount` of a consumer's pending entries, and the consumer itself once none remain. */
 function deleteConsumer(
   args: Arguments,
   entries: Entries,

@@ -1,4 +1,4 @@
-/** What the removal of entries does with the groups that still need them. */
+/** How trimming a stream treats the consumer groups that still refer to its entries. */
 import type { Stream } from './stream-data.js';
 import { lastId, type StreamId } from './stream-ids.js';
 

@@ -35,8 +35,8 @@ import { holdsFor, setOptions } from '../syntax/set-arguments.js';
 import { lcs } from './lcs.js';
 
 /**
- * The command of the log that writes a value. It is a `set`, which is the smallest one, if the value never expires or
- * expires after some time. Any other expiry needs an `update`.
+ * Builds the log command that writes a value. Uses the compact `set` for a relative TTL or none, and otherwise
+ * `update`.
  */
 export function setCommand(key: Uint8Array, value: Uint8Array, expiry: Expiry = never, condition?: Condition): Command {
   const { type, ms } = expiry;
@@ -56,7 +56,10 @@ function hasOption(args: Arguments, ...options: readonly string[]): boolean {
   return false;
 }
 
-/** SET if it needs the old value, or replaces a collection. The log does the latter in one step only without an expiry time. */
+/**
+ * The read-then-write form of SET. It is used if SET needs the old value, or replaces a collection with an expiry that
+ * one log command cannot express.
+ */
 function setAnew(args: Arguments, entries: Entries): RespReply {
   const { expiry, condition, compared, wantsOld } = setOptions('set', args, 3, entries.nowMs);
   const [, key, value] = args;
@@ -69,7 +72,7 @@ function setAnew(args: Arguments, entries: Entries): RespReply {
   return wantsOld ? old : isWanted ? ok : undefined;
 }
 
-/** Sets a key of any type. */
+/** Overwrites a key of any type with a string. */
 export function replaceAny(entries: Entries, key: Uint8Array, value: Uint8Array, expiry: Expiry): void {
   const found = entries.find(key);
   const time = expiry === keepExpiry && found ? atTime(found.expiresAtMs) : expiry;
@@ -95,7 +98,7 @@ function rewrite(
   checkRefused(entries.apply(updateCommand(key, update)));
 }
 
-/** In Redis, this counts as a change. For the log, it is none. */
+/** Handles an empty APPEND by rewriting the value. Redis counts it as a change, but the log's append does not. */
 function appendNothing([, key]: Arguments, entries: Entries): RespReply {
   const found = entries.find(key!);
   const value = found?.value ?? new Uint8Array();
@@ -148,7 +151,7 @@ function range(name: string): Definition {
   };
 }
 
-/** If a key occurs twice, the last value counts. */
+/** Builds the write for MSET. If a key is repeated, its last value wins. */
 export function setMany(args: Arguments, condition?: Condition, ttlMs = 0): Command {
   if (args.length % 2 === 0) throw wrongArity(textOf(args[0]!).toLowerCase());
   let sets = times(args.length >> 1, (at) => {
@@ -161,7 +164,7 @@ export function setMany(args: Arguments, condition?: Condition, ttlMs = 0): Comm
 /** Up to this number of keys, comparing all pairs is cheaper than a map. */
 const maxCompared = 16;
 
-/** False if all keys are different. Similar keys usually differ in their last byte. */
+/** Returns false only if all keys are distinct. Compares last bytes first, where similar keys usually differ. */
 function mayRepeat(sets: SetManyCommand['sets']): boolean {
   if (sets.length > maxCompared) return true;
   for (let at = 1; at < sets.length; at++) {
@@ -199,7 +202,7 @@ export const stringCommands: readonly RespCommand[] = define('string', [
       return updateCommand(key!, { type: UpdateType.replace, value: value!, flags: 0, expiry }, condition);
     },
     toReply: (reply, args) => (hasOption(args, 'GET') ? accepted(reply).value : withWrite(reply)),
-    // The log compares no values, and its reply lacks the value that has prevented a write.
+    // These options need a read: the log cannot compare values, or return the old value when a condition fails.
     insteadFor: (args) =>
       hasOption(args, 'IFEQ', 'IFNE') || (hasOption(args, 'GET') && hasOption(args, 'NX')) ? setAnew : undefined,
     replaceCollection: setAnew,
@@ -238,7 +241,7 @@ export const stringCommands: readonly RespCommand[] = define('string', [
     change: (args, entries) => {
       const option = word(args[2]);
       const persists = option === 'PERSIST';
-      // An option can be repeated, and its last time counts.
+      // An option may be repeated, and the last one wins.
       for (let at = 2; at < args.length; at += persists ? 1 : 2)
         if (word(args[at]) !== option || !(persists || (isExpiryWord(option) && args[at + 1]))) throw syntaxError();
       const value = valueToSend(entries.find(args[1]!));

@@ -3,11 +3,11 @@ import type { Change } from '@dcache/state';
 import { nameOf } from '@dcache/state';
 import { CopyEnded } from './copy-output.js';
 
-/** Limit for the memory of the keys that wait, and the memory of a key without its text. In bytes. */
+/** Memory limit for the queued keys. Each key costs its length plus `overheadBytes`. */
 const maxBytes = hostLimits().queues.syncKeyBytes;
 const overheadBytes = 64;
 
-/** The keys that have changed since a copy got them, oldest first. A key waits once, however often it changes. */
+/** A queue of the keys that must be resent to a SYNC client, oldest first. Each key is queued at most once. */
 export class ChangedKeys {
   readonly #names = new TextSet();
   #bytes = 0;
@@ -26,7 +26,7 @@ export class ChangedKeys {
     this.onChange();
   }
 
-  /** Undefined if none waits. Throws a `CopyEnded` if only a new copy can be correct. */
+  /** Removes and returns the oldest key, if any. Throws `CopyEnded` if the client needs a full resync. */
   take(): Uint8Array | undefined {
     if (this.#fault) throw new CopyEnded(this.#fault);
     const name = this.#names.oldest();

@@ -18,7 +18,7 @@ export function copiesOf(server: RespServer): number {
   return begun.get(server) ?? 0;
 }
 
-/** Whether the client gets a copy, and has not read all that was sent. */
+/** Whether the client is receiving a SYNC copy and has unread output. */
 export function isBehindWithCopy(client: RespClient): boolean {
   return running.get(client.server)?.has(client) === true && client.buffered().replies > 0;
 }
@@ -62,7 +62,7 @@ function sync(_: Arguments, client: RespClient): RespReply {
   void copy
     .send()
     .catch((error: unknown) => {
-      // Only the wait for a leader fails otherwise, before anything is sent.
+      // Any other error comes from waiting for a leader. Nothing has been sent yet, so an error reply is safe.
       if (!(error instanceof CopyEnded)) client.push(toError(error));
       const reason = (error as Error).message;
       if (reason !== '')
@@ -81,7 +81,7 @@ export const syncCommands: readonly RespCommand[] = define('server', [
     flags: 'admin noscript no_async_loading no_multi',
     categories: ['@admin', '@dangerous'],
     summary: 'Sends all data as an RDB file, and then the keys that change.',
-    // It can double the memory of the node.
+    // Requires write access, because it can double the node's memory.
     right: 'write',
     isImmediate: true,
     session: sync,

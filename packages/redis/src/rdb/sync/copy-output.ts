@@ -2,13 +2,13 @@ import { pause } from '@dcache/base';
 import { RespEncoded } from '@dcache/protocol/commands';
 import type { RespClient } from '../../command/command.js';
 
-/** Nothing more is sent while the client has not read this number of bytes. */
+/** Sending pauses while the client has more unread output than this. */
 const maxUnreadBytes = 262_144;
-/** Interval at which a slow client is checked, and the time after which one that reads nothing loses its copy. In milliseconds. */
+/** How often to poll a slow client, and how long it may stall before its copy is aborted. */
 const checkMs = 5;
 const maxStalledMs = 60_000;
 
-/** The client has disconnected, reads nothing, or may no longer get the copy. */
+/** Aborts a SYNC copy, such as when the client disconnects, stalls or loses its permission. */
 export class CopyEnded extends Error {}
 
 /** Sends a copy of the data as fast as its client reads, and lets other clients be served in between. */
@@ -43,7 +43,7 @@ export class CopyOutput {
 
   #push(parts: readonly Uint8Array[]): void {
     const client = this.#client;
-    // After RESET, or AUTH with another token, revoking the token of SYNC would not end the connection.
+    // Recheck access, because after RESET or a new AUTH, revoking the original token would not close the connection.
     if (client.access !== 'write') throw new CopyEnded('the client no longer has write permission');
     if (!client.server.clients.has(client.id) || !client.push(new RespEncoded(parts))) throw new CopyEnded('');
   }

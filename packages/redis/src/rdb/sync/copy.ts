@@ -9,7 +9,7 @@ import { dumpCollection } from '../payload.js';
 import { ChangedKeys } from './changed-keys.js';
 import { CopyOutput } from './copy-output.js';
 
-/** Interval of PING while nothing changes, in milliseconds. A replica takes silence for a failure. */
+/** PING interval while idle, because a replica treats silence as a failure. */
 const pingMs = 1_000;
 
 /** What a client has asked for with REPLCONF. */
@@ -22,8 +22,8 @@ export interface CopyOptions {
 }
 
 /**
- * The answer to SYNC: an RDB file with the data of one moment, and then commands for the keys that change. These set a key to its
- * present content, so the copy becomes equal to this node, but can skip states.
+ * Serves a SYNC request: a point-in-time RDB file, followed by commands for the keys that change. Each command writes
+ * the key's current content, so the replica converges but may skip intermediate states.
  */
 export class Copy {
   readonly #server: RespServer;
@@ -39,7 +39,7 @@ export class Copy {
     this.#output = new CopyOutput(client);
   }
 
-  /** Resolves after the file if no changes follow. Otherwise it ends by rejecting. */
+  /** Sends the copy. Resolves after the file if `isFileOnly` is set. Otherwise, it runs until it rejects. */
   async send(): Promise<void> {
     const { cache, scripts, encodingLimits } = this.#server;
     const { isFileOnly, omitsEntries, omitsFunctions } = this.#options;
@@ -54,8 +54,8 @@ export class Copy {
         nowMs: cache.nowMs(),
         hasShortSizes: hasShortSizes(encodingLimits),
       };
-      // The length of the file is not known, so a random mark follows it. `redis-cli --cluster backup` accepts this, although it
-      // does not announce it with `REPLCONF capa eof`.
+      // The length of the file is not known, so a random mark follows it. `redis-cli --cluster backup` accepts this,
+      // although it does not announce it with `REPLCONF capa eof`.
       const mark = randomBytes(20).toString('hex');
       await this.#output.send(utf8(`$EOF:${mark}\r\n`));
       for (const chunk of fileChunks(content)) await this.#output.send(chunk);
@@ -68,7 +68,10 @@ export class Copy {
     }
   }
 
-  /** The client has read the file. It finds the mark only at the end of what it has received, so nothing may follow before. */
+  /**
+   * Call when the client acknowledges the file. Nothing may be sent before then, because the client looks for the end
+   * marker only at the end of its received data.
+   */
   acknowledge(): void {
     if (this.#isAcknowledged) return;
     this.#isAcknowledged = true;
@@ -76,7 +79,7 @@ export class Copy {
   }
 
   async #follow(): Promise<never> {
-    // Sending nothing finds out whether the client is still there.
+    // An empty send detects whether the client has disconnected.
     for (; !this.#isAcknowledged; await this.#waitForChange()) await this.#output.send(noBytes);
     for (;;) {
       const key = this.#changed.take();
@@ -85,7 +88,7 @@ export class Copy {
     }
   }
 
-  /** Resolves with false after the interval of PING. */
+  /** Resolves with true on the next change, or with false after `pingMs`. */
   #waitForChange(): Promise<boolean> {
     return new Promise((resolve) => {
       const cancel = this.#server.clock.after(pingMs, () => resolve(false));

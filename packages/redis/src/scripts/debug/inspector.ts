@@ -1,8 +1,8 @@
 /**
- * The part of the debugger that runs in the interpreter, in Lua 5.1. It is loaded before each run of a debugged script, and returns
- * the function that the hook of `LuaMachine` calls. That one executes the requests of `Replay`: lists with a name and arguments.
+ * The Lua 5.1 part of the debugger. It is loaded before each run of a debugged script, and returns the function that
+ * `LuaMachine`'s hook calls. That function executes requests from `Replay`, each a list of a name and arguments.
  *
- * `redis.debug` and `eval` run again in each replay. They must use the same memory each time, so they do not depend on `maxlen`.
+ * `redis.debug` and `eval` run again in every replay. They must use the same memory each time, so they ignore `maxlen`.
  */
 export const inspector: Uint8Array = Buffer.from(`
 local ask, loaded = ...

@@ -5,12 +5,13 @@ import { word } from '../../syntax/arguments.js';
 import type { Table } from '../evaluate.js';
 import { DebugSession } from './session.js';
 
-/** Implements SCRIPT DEBUG. Throws a `RespError`. Without `all`, the node has an engine. */
+/** Implements SCRIPT DEBUG. Omit `all` on an engine node. Throws a `RespError`. */
 export function setDebugMode(args: Arguments, client: EngineUser, all?: Table): RespReply {
   const mode = word(args[2]);
   if (!['YES', 'SYNC', 'NO'].includes(mode)) throw new RespError('ERR Use SCRIPT DEBUG YES/SYNC/NO');
   client.debugger = mode === 'NO' ? undefined : new DebugMode(mode === 'SYNC', all);
-  // `redis-cli --ldb` ignores this error, and its user expects that nothing is written. So the mode is on, and refuses scripts.
+  // Leave debug mode on so that it rejects scripts: `redis-cli --ldb` ignores this error, and its user expects that
+  // nothing is written.
   if (client.debugger && !all) throw notWithEngine();
   return ok;
 }
@@ -65,7 +66,9 @@ function beginningOf(command: RespCommand): SessionCommand {
   return { ...command, kind: 'session', isImmediate: true, run };
 }
 
-/** Commands of the debugger count as calls of SCRIPT. Those that can end with a write wait during CLIENT PAUSE WRITE. */
+/**
+ * Commands of the debugger count as calls of SCRIPT. Those that can end with a write wait during CLIENT PAUSE WRITE.
+ */
 const [readingRequest, writingRequest] = define(
   'scripting',
   (['read', 'write'] as const).map((right) => ({

@@ -17,7 +17,7 @@ export class View {
   readonly breakpoints: Set<number> = new Set();
   /** Values are cut at this length. 0 means no limit. */
   maxLength = 256;
-  /** Whether the person was told how to see whole values. */
+  /** Whether the user has seen the `maxlen` hint. */
   knowsMaxLength = false;
 
   constructor(text: Uint8Array) {
@@ -27,7 +27,7 @@ export class View {
   }
 }
 
-/** The lines that answer one command of the debugger. Texts have one character for each byte. */
+/** Collects the output lines of one debugger command, as Latin-1 strings. */
 export class DebugOutput {
   readonly #view: View;
   readonly #lines: RespSimple[] = [];
@@ -37,7 +37,7 @@ export class DebugOutput {
     this.#view = view;
   }
 
-  /** The lines, and then those that must not be left out. */
+  /** Returns the collected lines followed by `last`, which is included even if the output was truncated. */
   toReply(...last: readonly string[]): RespSimple[] {
     const cut = this.#isFull ? [`<hint> The output was cut after ${maxOutputBytes} bytes.`] : [];
     return [...this.#lines, ...[...cut, ...last].map(toLine)];
@@ -106,7 +106,7 @@ const brackets: Readonly<Record<string, readonly [string, string]>> = {
   '%': ['{', '}'],
 };
 
-/** A reply as text, which ends soon after `maxBytes`. It is encoded first, because the protocol decides its shape. */
+/** Formats a reply, stopping soon after `maxBytes`. Encodes it first, because its shape depends on the RESP version. */
 function describe(reply: RespReply, version: RespVersion, maxBytes: number): string {
   const writer = new RespReplyWriter();
   writer.version = version;

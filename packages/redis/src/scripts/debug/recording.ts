@@ -11,23 +11,25 @@ export const overheadBytes = 256;
 
 /** A command that the script has run. */
 export interface RecordedCall {
-  /** As `LuaWriter` has encoded it. */
+  /** The reply, encoded by `LuaWriter`. */
   readonly reply: Uint8Array;
   readonly isError: boolean;
   /**
-   * Its changes, as encoded commands of the log. The command itself cannot run again, because SPOP or XADD would have another
-   * effect.
+   * The call's writes, as encoded log commands. Rerunning a command such as SPOP or XADD would have a different effect.
    */
   readonly writes: readonly Uint8Array[];
 }
 
-/** Everything that is needed to run a script again up to the place where it has stopped. It refers to no memory of the store. */
+/**
+ * Everything that is needed to run a script again up to the place where it has stopped. It refers to no memory of the
+ * store.
+ */
 export class Recording {
   readonly seed: number = randomInt(2 ** 31 - 1);
   readonly calls: RecordedCall[] = [];
   /** The requests that can have an effect on the script, by the position at which they ran. */
   readonly requests: Map<number, Arguments[]> = new Map();
-  /** The number of lines that have begun to run. The script has stopped before the last one. */
+  /** The number of line events so far. The script is paused just before executing the last of these lines. */
   position = 0;
   /** The number of this line in the source. */
   line = 0;
@@ -62,7 +64,7 @@ export class Recording {
     this.requests.get(this.position)!.push(this.keep(request));
   }
 
-  /** Counts arguments, and returns a copy. The originals can be small parts of a large buffer. */
+  /** Copies arguments and counts their memory. The originals could keep a much larger buffer alive. */
   keep(args: Arguments): Arguments {
     for (const one of args) this.bytes += one.length + overheadBytes;
     this.checkRoom(0);

@@ -21,15 +21,15 @@ export interface Debugged {
   readonly view: View;
 }
 
-/** What happens at the place where the script has stopped: it goes on, or `inspector` executes a request. */
+/** What to do at the paused position: resume the script, or have `inspector` execute a request. */
 export type Goal = 'step' | 'continue' | Arguments;
 
 /** Thrown through the interpreter to end a run. */
 const stopped = Symbol('the script has stopped');
 
 /**
- * One run of a debugged script. Up to the place of the last stop, the script gets the recorded replies. Then the run is live, up to the
- * next stop. It changes nothing outside of `entries`: the caller adds its results to the recording.
+ * One run of a debugged script. It replays recorded replies up to the previous stop, then runs live until the next
+ * stop. It changes nothing outside `entries`, so the caller must add its results to the recording.
  */
 export class Replay implements LuaHost, LuaDebugger {
   readonly debugger: LuaDebugger = this;
@@ -39,7 +39,7 @@ export class Replay implements LuaHost, LuaDebugger {
   /** The calls of the live part, and their memory. */
   readonly calls: RecordedCall[] = [];
   bytes = 0;
-  /** Effects of the live part that need not wait for the end: lines of the log, and of MONITOR. */
+  /** Effects of the live part that need not wait for the script to finish: log lines and MONITOR output. */
   readonly reports: (() => void)[] = [];
   /** Effects of the whole run that count as writes, such as PUBLISH. */
   readonly messages: (() => void)[] = [];
@@ -150,7 +150,7 @@ export class Replay implements LuaHost, LuaDebugger {
     return true;
   }
 
-  /** Undefined if the script goes on. */
+  /** Returns the inspector's next request, or undefined to resume the script. */
   #nextRequest(): Arguments | undefined {
     // The request of this run is done.
     if (this.#isLive) throw stopped;

@@ -29,8 +29,8 @@ redis.breakpoint()    Stops before the next line.`;
 const names = 'step next continue list whole print break trace eval redis maxlen abort help'.split(' ');
 
 /**
- * Interprets a command of the debugger. If the script need not run for it, adds the answer to `output` and returns undefined.
- * `current` is the line at which the script has stopped.
+ * Interprets a debugger command. If the script need not run, writes the reply to `output` and returns undefined.
+ * `current` is the line at which the script is paused.
  */
 export function interpret(
   args: Arguments,

@@ -21,12 +21,12 @@ import { interpret } from './requests.js';
 
 /** The approximate memory of a line of the source, with a breakpoint. */
 const lineBytes = 64;
-/** Takes the place of the log: each run changes only its own overlay. */
+/** Reports a conflict. The debugger detects conflicts itself, because each run changes only its own overlay. */
 const changed = 'another client has changed a key that the script has used';
 
 /**
- * The debugging of one script, from EVAL to the end of the connection. Between two commands, it holds only a `Recording`: no
- * interpreter, no lock and no view of the store. See docs/design/scripts.md#the-debugger.
+ * The debugging of one script, from EVAL to the end of the connection. Between two commands, it holds only a
+ * `Recording`: no interpreter, no lock and no view of the store. See docs/design/scripts.md#the-debugger.
  */
 export class DebugSession {
   readonly #client: RespClient;
@@ -84,7 +84,7 @@ export class DebugSession {
     });
   }
 
-  /** An exception ends the session. */
+  /** Runs a debugger action and accounts for its reply. An exception ends the session. */
   async #answer(run: () => Promise<RespReply>): Promise<RespReply> {
     const room = this.#client.openReplyMemory();
     this.#memory.moved();
@@ -162,7 +162,7 @@ export class DebugSession {
     return result;
   }
 
-  /** Applies the writes of a script that has ended, if its keys are still as it has seen them. */
+  /** In SYNC mode, applies a finished script's writes, provided that its keys have not changed. */
   async #commit({ messages }: Replay): Promise<void> {
     const { script, recording } = this.#debugged!;
     const { calls, checks, isOutdated } = recording;
