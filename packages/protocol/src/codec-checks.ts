@@ -8,7 +8,7 @@ export function upTo(value: number, max: number, what: string): number {
   return value;
 }
 
-/** The position of a name in a table of the format. */
+/** Returns a name's index in a table, which is its encoded form. */
 export function placeIn<Name extends string>(names: readonly Name[], name: Name, what: string): number {
   const place = names.indexOf(name);
   if (place === -1) throw new BytesError(`unknown ${what} ${name}`);

@@ -1,11 +1,12 @@
 import { CommandType, type DeleteCommand } from './command.js';
 
-/** In a transaction, deletions after this many writes are compact. */
+/** After this many writes, a transaction stores its deletions as `CompactDelete`. */
 export const manyWrites = 1_024;
 
 /**
- * A deletion that keeps its key as a string, with one character for each byte. An array of bytes takes 100 bytes of
- * heap more, and keeps the buffer around it alive. A script can delete hundreds of thousands of keys (docs/design/scripts.md#from-a-script-to-a-log-entry).
+ * A deletion that stores its key as a Latin-1 string, because a script can delete hundreds of thousands of keys. A byte
+ * array would use 100 more bytes of heap and keep its backing buffer alive
+ * (docs/design/scripts.md#from-a-script-to-a-log-entry).
  */
 export class CompactDelete implements DeleteCommand {
   readonly type: typeof CommandType.delete = CommandType.delete;

@@ -119,8 +119,7 @@ function decodeType(bytes: Uint8Array): string {
 }
 
 /**
- * The Content-Type of a value with these flags and no type before it. Bytes if none was given, or if a newer version
- * wrote it.
+ * Returns the Content-Type encoded in `flags`, or `application/octet-stream` if it is unset or from a newer version.
  */
 export function contentTypeOf(flags: number): string {
   return types[flags & 0xff] ?? 'application/octet-stream';

@@ -9,14 +9,14 @@ import { DcacheError } from './errors.js';
 export const databaseCount = 16;
 
 /**
- * The database of `librariesKey`. No client can select it, and its entry stays when all keys are deleted. Entries of the
- * log with it need `collectionsLevel`.
+ * The database of `librariesKey`. No client can select it, and its entry stays when all keys are deleted. Entries of
+ * the log with it need `collectionsLevel`.
  */
 const libraryDatabase: number = databaseCount;
 
 /**
- * Followed by the number of the database in one byte. Append only: stored keys contain it. It is not valid UTF-8, so no
- * text starts with it. It is long enough that a random key does not start with it either.
+ * The key prefix, followed by one byte for the database number. Never change it: stored keys contain it. It is invalid
+ * UTF-8, so no text starts with it, and it is too long for a random key to start with it.
  */
 const prefix: Uint8Array = Uint8Array.of(0xff, 0xfe, 0x64, 0x62, 0xfe, 0xff, 0x00);
 
@@ -36,12 +36,12 @@ export function databaseOf(key: Uint8Array): number {
   return databaseAt(key, 0, key.length);
 }
 
-/** Whether a client can have this key in a database. In database 0, a key with the prefix would be one of another database. */
+/** Whether a key is valid in a database. In database 0, a prefixed key would collide with another database. */
 export function isKeyOf(database: number, key: Uint8Array): boolean {
   return database !== 0 || databaseOf(key) === 0;
 }
 
-/** The stored key for a key of a client. It is always in this database. Throws `bad-argument` unless `isKeyOf` is true. */
+/** Converts a client's key to its stored form in `database`. Throws `bad-argument` unless `isKeyOf` is true. */
 export function keyIn(database: number, key: Uint8Array): Uint8Array {
   if (!isKeyOf(database, key))
     throw new DcacheError(
@@ -56,7 +56,7 @@ export function keyIn(database: number, key: Uint8Array): Uint8Array {
   return stored;
 }
 
-/** The key of the libraries of functions, which Redis clients load. No client can read or write it as a key. */
+/** The hidden key that stores Redis function libraries. Clients cannot access it directly. */
 export const librariesKey: Uint8Array = keyIn(libraryDatabase, new TextEncoder().encode('libraries'));
 
 /** Whether a stored key is `librariesKey`. */
@@ -64,7 +64,7 @@ export function isLibrariesKey(key: Uint8Array): boolean {
   return databaseOf(key) === libraryDatabase;
 }
 
-/** The key as the client knows it. */
+/** Strips the database prefix from a stored key. */
 export function keyWithoutDatabase(key: Uint8Array): Uint8Array {
   return databaseOf(key) === 0 ? key : key.subarray(databasePrefixBytes);
 }

@@ -6,7 +6,7 @@ import { DcacheError } from './errors.js';
  * `bad-argument` for anything else.
  */
 export function parseDuration(text: string, name: string): number {
-  // In a URL, a plus sign becomes a space.
+  // Reject surrounding spaces, which may come from a plus sign in a URL.
   const value = text !== text.trim() ? Number.NaN : Math.round(durationMs(text) ?? Number.NaN);
   if (!(value >= 0 && value <= maxDurationMs))
     throw new DcacheError(

@@ -1,4 +1,4 @@
-/** The forms of version 0.2.0. No node needs them, but they are released exports. */
+/** Conversions to the formats of version 0.2.0. Nodes no longer use them, but they are part of the published API. */
 
 import { type Command, CommandType, type TransactionWrite } from './command.js';
 import { DcacheError } from './errors.js';
@@ -6,16 +6,28 @@ import { timesFields } from './levels.js';
 import { withMarkerChecks } from './marker-checks.js';
 import type { RemoteJob } from './resp/job-codec.js';
 
-/** @deprecated No supported version needs it. What the encoding of the result of a job has depended on. */
+/**
+ * The job fields that determined how its result was encoded.
+ *
+ * @deprecated No supported version needs it.
+ */
 export type JobForm = Pick<RemoteJob, 'steps' | 'version'> & { readonly isEarlier?: boolean };
 
-/** @deprecated No supported version needs it. Whether a leader of version 0.2.0 can run the first step of a job. */
+/**
+ * Whether a version 0.2.0 leader can run a job's first step.
+ *
+ * @deprecated No supported version needs it.
+ */
 export function hasEarlierForm({ steps: [step], isAlone, hasTexts }: RemoteJob): boolean {
   const isKnown = step!.kind === 'single' || step!.kind === 'transaction';
   return isKnown && step!.watched.length === 0 && !isAlone && !hasTexts;
 }
 
-/** @deprecated No supported version needs it. The command as version 0.2.0 writes it. Throws a `DcacheError` if there is no such form. */
+/**
+ * Converts a command to version 0.2.0's format. Throws a `DcacheError` if that is impossible.
+ *
+ * @deprecated No supported version needs it.
+ */
 export function earlierForm(command: Command): Command {
   switch (command.type) {
     case CommandType.transaction:

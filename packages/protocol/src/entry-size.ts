@@ -4,10 +4,10 @@ import { defaultLimits, orRaiseValueLimit, oversize } from './limits.js';
 
 /** A transaction may exceed the usual limit by this many bytes for each key that it checks or writes. */
 const bytesOfKey = 128;
-/** Limit for such a transaction. It must fit into the send queue of a connection between nodes. */
+/** The absolute size limit for a transaction, which must fit in a peer connection's send queue. */
 export const maxTransactionBytes: number = 30 * 1_048_576;
 
-/** The limit for an entry of the log with these commands. Without them, the limit for any entry. */
+/** Returns the size limit for a log entry with these commands, or the highest possible limit if they are omitted. */
 export function maxEntryBytes(maxValueBytes: number, commands?: readonly Command[]): number {
   const usual = maxValueBytes + defaultLimits.maxKeyBytes + 2 * 1_048_576;
   const keys = commands?.reduce((sum, one) => sum + keyCountOf(one), 0);

@@ -72,7 +72,7 @@ export const errorTable: Readonly<Record<ErrorCode, ErrorRow>> = {
   'unknown-outcome': { grpc: 4, http: 504, resp: 'UNKNOWN' },
   /** The session of the write has expired. It was not applied now, but may have been applied before. */
   'session-expired': { grpc: 10, http: 504, resp: 'UNKNOWN' },
-  /** The write that this one must follow was not processed first. No attempt with this number has any effect. */
+  /** The write's predecessor was not processed first. Retrying with the same sequence number has no effect. */
   'out-of-order': { grpc: 10, http: 409, resp: 'ERR' },
   /** The cache is full, and its policy evicts nothing more. */
   full: { grpc: 8, http: 507, resp: 'OOM' },
@@ -89,7 +89,7 @@ export function isUnknownOutcome(code: ErrorCode): boolean {
 interface DcacheErrorOptions extends ErrorOptions {
   /** Replaces the status of the table, for errors with a more specific one in HTTP. */
   readonly httpStatus?: number;
-  /** The message already says that the outcome is unknown, if it is: for example, it quotes another `DcacheError`. */
+  /** Suppresses the unknown-outcome suffix, for a message that already includes it, such as a quoted `DcacheError`. */
   readonly statesOutcome?: boolean;
 }
 
@@ -101,7 +101,7 @@ export class DcacheError extends Error {
   readonly #httpStatus: number | undefined;
 
   constructor(code: ErrorCode, message: string, options?: DcacheErrorOptions) {
-    // A client that takes an unknown outcome for a refusal writes twice. So the message says it, wherever it comes from.
+    // Always state an unknown outcome in the message. A client that mistook it for a rejection would write twice.
     const needsDoubt = isUnknownOutcome(code) && !options?.statesOutcome;
     super(needsDoubt ? `${message}; the write may or may not have been applied` : message, options);
     this.code = code;
@@ -120,13 +120,15 @@ export class DcacheError extends Error {
 /** Trailing metadata of a failed gRPC call with the error code, which is more specific than the gRPC status. */
 export const errorMetadata = 'dcache-error';
 
-/** Trailing metadata with a `FailureReason`, for the cases that it lists. Servers up to 0.7.0 lack it. */
+/** The trailing metadata key for a `FailureReason`. Servers up to 0.7.0 do not send it. */
 export const reasonMetadata = 'dcache-reason';
 
 /**
- * `no-leader`: no leader took the call in time. `too-late`: the deadline passed before the call started. The message
- * of both says that nothing was done. `unfinished`: the call has started, and has no result. `grpc-disabled`, with the
- * code `not-ready`: this node serves only other protocols.
+ * Why a gRPC call failed:
+ * - `no-leader`: no leader accepted the call in time. The message says that nothing was done.
+ * - `too-late`: the deadline passed before the call started. The message says that nothing was done.
+ * - `unfinished`: the call started but has no result.
+ * - `grpc-disabled`: this node serves only other protocols. Used with the code `not-ready`.
  */
 export type FailureReason = 'no-leader' | 'too-late' | 'unfinished' | 'grpc-disabled';
 
@@ -136,7 +138,10 @@ export function toDcacheError(error: unknown): DcacheError {
   return new DcacheError('internal', error instanceof Error ? error.message : String(error), { cause: error });
 }
 
-/** The entry is certainly not in the log, so it can be sent again, to this leader or the next one. No client sees this error. */
+/**
+ * The entry is certainly not in the log, so it can be sent again, to this leader or the next one. No client sees this
+ * error.
+ */
 export class NotAppendedError extends Error {
   override readonly name = 'NotAppendedError';
 }

@@ -4,12 +4,12 @@ import { upTo } from './codec-checks.js';
 
 // Append only: these numbers are in the log.
 export const ExpiryType = {
-  /** Keeps the current time. A new entry has no limit. */
+  /** Keeps the current expiry. A new entry never expires. */
   keep: 0,
   never: 1,
-  /** `ms` milliseconds after the stamp of the entry. */
+  /** `ms` milliseconds after the log entry's timestamp. */
   after: 2,
-  /** At `ms` of log time, which is the time of day. */
+  /** At the absolute log time `ms`, in Unix milliseconds. */
   at: 3,
 } as const;
 export type ExpiryType = (typeof ExpiryType)[keyof typeof ExpiryType];

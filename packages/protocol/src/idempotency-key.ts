@@ -4,10 +4,9 @@ import { DcacheError } from './errors.js';
 export const maxIdempotencyKeyBytes = 255;
 
 /**
- * Parses an `Idempotency-Key` header. Undefined without a header. The draft requires a quoted string (RFC 8941 §3.3.3),
- * but many clients send it without quotes, which means the same key. Throws `bad-argument` for an empty key, more than
- * 255 bytes, several keys, or parameters. Such a header is not
- * ignored, because the client relies on it.
+ * Parses an optional `Idempotency-Key` header. The draft requires a quoted string (RFC 8941 §3.3.3), but many clients
+ * omit the quotes, so both forms give the same key. Throws `bad-argument` for an empty key, more than 255 bytes,
+ * several keys, or parameters. An invalid header is never ignored, because the client relies on it.
  *
  * @see draft-ietf-httpapi-idempotency-key-header-07 §2.1
  */

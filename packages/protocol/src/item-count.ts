@@ -1,7 +1,10 @@
 import { type Command, CommandType, type TransactionWrite } from './command.js';
 import { UpdateType } from './update.js';
 
-/** Parsing, encoding or applying this many items can block a node for a good part of an election timeout. (docs/design/commands.md#large-commands) */
+/**
+ * Parsing, encoding or applying this many items can block a node for a good part of an election timeout.
+ * (docs/design/commands.md#large-commands)
+ */
 export const manyItems = 50_000;
 
 /** The number of entries or items of collections that a write contains. */

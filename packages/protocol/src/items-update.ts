@@ -32,8 +32,8 @@ export const PutRule = {
   /** Changes the score of an existing member only if the new one is lower. */
   less: 8,
   /**
-   * Adds to the present number, which counts as 0 for a new member. In a hash, the values are decimal integers of 64
-   * bits. Then there is one item.
+   * Increments the existing number, or 0 for a new member. Hash values must be 64-bit decimal integers. The operation
+   * must have exactly one item.
    */
   add: 16,
   /** `count` of the reply includes the members whose score or value has changed. */
@@ -69,17 +69,17 @@ export type ListEnd = 0 | -1;
 
 export type ItemsOperation =
   /**
-   * Adds items, or replaces those with the same member. `rules` are bits of `PutRule`. `count` of the reply is the number
-   * of new members. With `PutRule.add`, `value` is the sum: decimal, or the item of a sorted set. It is undefined if a
-   * rule has prevented the change.
+   * Adds items, or replaces those with the same member. `rules` are bits of `PutRule`. `count` of the reply is the
+   * number of new members. With `PutRule.add`, `value` is the sum: decimal, or the item of a sorted set. It is
+   * undefined if a rule has prevented the change.
    */
   | { readonly type: typeof ItemsOperationType.put; readonly items: readonly Item[]; readonly rules: number }
   /** Removes members. `count` of the reply is the number of those that existed. */
   | { readonly type: typeof ItemsOperationType.remove; readonly members: readonly Uint8Array[] }
   /**
-   * Removes the selected items, at most `most`, beginning at the end of the range with `isReverse`. With `isOutside`,
-   * removes all other items instead. `count` of the reply is their number. With `isReturned`, `value` contains them in
-   * the order of their removal: `readItems`.
+   * Removes up to `most` selected items, starting from the end of the range if `isReverse` is set. With `isOutside`,
+   * removes the items outside the range instead. The reply's `count` is the number removed. With `isReturned`, its
+   * `value` holds them in removal order (see `readItems`).
    */
   | {
       readonly type: typeof ItemsOperationType.cut;
@@ -120,8 +120,8 @@ export type ItemsOperation =
    */
   | { readonly type: typeof ItemsOperationType.replace; readonly at: number; readonly element: Uint8Array }
   /**
-   * Moves one item to another key, which can be the same. In a list, it is the element at the side `from`, which goes to
-   * the side `at`. Otherwise it is `member`. The reply is `notFound` if there is no such item, and `value` the element.
+   * Moves one item to the key `to`, which may be the same key. A list element moves from end `from` to end `at`. For
+   * other types, `member` moves. The reply's `value` is the element, or the reply is `notFound` if there is none.
    */
   | {
       readonly type: typeof ItemsOperationType.transfer;
@@ -131,8 +131,8 @@ export type ItemsOperation =
       readonly at: ListEnd;
     }
   /**
-   * Stores a combination of sets and sorted sets, which replaces the entry of the key. So the log needs no members. `count` of the
-   * reply is their number.
+   * Replaces the key with a union, intersection or difference of sets and sorted sets. Each node computes it, so the
+   * members are not logged. The reply's `count` is the result's size.
    */
   | {
       readonly type: typeof ItemsOperationType.combine;
@@ -140,9 +140,8 @@ export type ItemsOperation =
       readonly combining: Combining;
     }
   /**
-   * Stores a part of the sorted set of another key, which replaces the entry of the key: the items of a range from `offset` on, at
-   * most `most` of them, or all if it is negative. With `isReverse`, counts from the end of the range. `count` of the reply is the
-   * number of items.
+   * Replaces the key with a range of the sorted set at `from`. Skips `offset` items, then takes up to `most`, or all if
+   * that is negative. `isReverse` counts from the end of the range. The reply's `count` is the result's size.
    */
   | {
       readonly type: typeof ItemsOperationType.select;
@@ -153,9 +152,9 @@ export type ItemsOperation =
       readonly isReverse: boolean;
     }
   /**
-   * Stores a list with the sorted elements of a list, or members of a set or sorted set, which replaces the entry of the key. `offset`
-   * and `most` are as for `select`. `none` keeps the order, but sorts the members of a set as texts. `count` of the reply is the number
-   * of elements. With `number`, the reply is `notInteger` with `count` 3 if one of them is no number.
+   * Replaces the key with a sorted list of the elements of a list, set or sorted set. `offset` and `most` work as in
+   * `select`. The order `none` keeps the existing order, but sorts a set as text. The reply's `count` is the result's
+   * size. If a numeric sort finds a non-number, the reply is `notInteger` with `count` 3.
    */
   | {
       readonly type: typeof ItemsOperationType.sort;
@@ -166,8 +165,8 @@ export type ItemsOperation =
       readonly most: number;
     }
   /**
-   * Changes the expiry times of fields of a hash. A time that has passed deletes them. `value` of the reply has a `FieldOutcome` for each
-   * member. With `isReturned`, it has the fields that were found instead, each once: `readItems`.
+   * Changes the expiry of hash fields. A time in the past deletes them. The reply's `value` has one `FieldOutcome` per
+   * field. With `isReturned`, it instead has the existing fields, without duplicates (see `readItems`).
    */
   | {
       readonly type: typeof ItemsOperationType.expire;
@@ -177,8 +176,9 @@ export type ItemsOperation =
       readonly isReturned: boolean;
     }
   /**
-   * Sets fields of a hash with their expiry times. Without `expiry`, the score of each item is its time, or 0 for none. With the rule
-   * `absent` or `present`, nothing changes unless it holds for all fields. `count` of the reply is 1 if they were set, else 0.
+   * Sets fields of a hash with their expiry times. Without `expiry`, the score of each item is its time, or 0 for none.
+   * With the rule `absent` or `present`, nothing changes unless it holds for all fields. `count` of the reply is 1 if
+   * they were set, else 0.
    */
   | {
       readonly type: typeof ItemsOperationType.putTimed;
@@ -187,7 +187,7 @@ export type ItemsOperation =
       readonly expiry: Expiry | undefined;
     };
 
-/** The operation that adds items to a collection, as a copy or a backup has them. In a hash, their scores are expiry times. */
+/** Builds the operation that restores items from a dump or backup. For a hash, their scores hold the expiry times. */
 export function restoring(collection: CollectionType, items: readonly Item[]): ItemsOperation {
   if (collection === CollectionType.list)
     return { type: ItemsOperationType.insert, at: -1, elements: items.map(({ value }) => value) };
@@ -242,7 +242,7 @@ export const itemsEvents = [
   'xgroup-delconsumer',
   'xgroup-destroy',
   'xgroup-setid',
-  /** Another part of a change whose event is reported already, or a change without an event. */
+  /** Emits no event. Used for silent changes, and for the additional parts of a change that is already reported. */
   'quiet',
   'georadiusstore',
   'geosearchstore',
@@ -259,9 +259,14 @@ export type ItemsEvent = (typeof itemsEvents)[number];
 export interface ItemsChange {
   readonly collection: CollectionType;
   readonly operation: ItemsOperation;
-  /** A transfer has the events of its two parts instead, and an `expire` that of its effect. */
+  /**
+   * The keyspace event. A transfer instead emits one event per side, and an `expire` emits the event for its effect.
+   */
   readonly event: ItemsEvent;
-  /** Deletes the entry first, whatever its type. For commands that store a result. Always true for `combine`, `select` and `sort`. */
+  /**
+   * Deletes the entry first, whatever its type. For commands that store a result. Always true for `combine`, `select`
+   * and `sort`.
+   */
   readonly replaces: boolean;
   /** Time to live of a new entry, in milliseconds. Undefined means no limit. An existing entry keeps its own. */
   readonly newTtlMs?: number;

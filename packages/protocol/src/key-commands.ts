@@ -9,7 +9,7 @@ export interface FoundKey {
   readonly revision: number;
   /** Milliseconds of log time. 0 means never. */
   readonly expiresAtMs: number;
-  /** What the key has instead of a value: its type with the name of Redis, and the number of items. */
+  /** Set if the key holds a collection: its Redis type name and item count. */
   readonly collection?: { readonly type: string; readonly items: number } | undefined;
 }
 

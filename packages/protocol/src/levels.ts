@@ -5,37 +5,45 @@ import { databaseOf, isLibrariesKey } from './database.js';
 import { ItemsOperationType } from './items-update.js';
 import { type Update, UpdateType } from './update.js';
 
-/** Feature level for commands with another database than 0. An earlier version would mix the databases. */
+/** Feature level for databases other than 0. Earlier versions would mix the databases up. */
 export const databasesLevel = 5;
 /** Feature level for `RenewCommand`. */
 export const renewalLevel = 6;
 /** Feature level for collections, moved entries, named changes and functions. */
 export const collectionsLevel = 7;
 /**
- * Feature level for `TransactionCommand.atomic`, `SwapCommand.checksKeys`, `ConfigureCommand.only`, `UpdateCommand.newTtlMs` and expiring
- * fields. It is that of version 0.3.0.
+ * Feature level of version 0.3.0. It adds `TransactionCommand.atomic`, `SwapCommand.checksKeys`,
+ * `ConfigureCommand.only`, `UpdateCommand.newTtlMs` and hash field expiry.
  */
 export const atomicLevel = 8;
-/** @deprecated All supported peers have it. Feature level of nodes that answer a `timeRequest` of another node. */
+/**
+ * Feature level for replying to another node's `timeRequest`.
+ *
+ * @deprecated All supported peers have it.
+ */
 export const timeProbeLevel = 9;
 /** Feature level for `SealCommand`. */
 const sealLevel = 9;
-/** @deprecated All supported peers have it. Feature level of nodes that take part in the leader's stream of pub/sub messages. It is that of version 0.6.0. */
+/**
+ * Feature level for the leader's pub/sub message stream (version 0.6.0).
+ *
+ * @deprecated All supported peers have it.
+ */
 export const messageStreamLevel = 10;
-/** Feature level from which the store evicts by version 2 of its policies. It is that of version 0.8.0. */
+/** Feature level for version 2 of the eviction policies (release 0.8.0). */
 export const evictionLevel = 11;
-/** Feature level for `TouchCommand.missedBytes`. It is that of version 0.9.0. */
+/** Feature level for `TouchCommand.missedBytes` (release 0.9.0). */
 export const missesLevel = 12;
-/** Feature level from which the store evicts by version 3 of its policies. Version 0.10.0 has this level. */
+/** Feature level for version 3 of the eviction policies (release 0.10.0). */
 export const adaptiveEvictionLevel = 13;
-/** Feature level from which the store evicts by version 4 of its policies. Version 0.11.0 has this level. */
+/** Feature level for version 4 of the eviction policies (release 0.11.0). */
 export const recencyEvictionLevel = 14;
 /** Feature level for a `SetManyCommand` within a transaction. Version 0.11.0 has this level. */
 const nestedSetManyLevel = 14;
 /** The highest feature level that this version knows. */
 export const latestLevel: number = 14;
 
-/** The feature level for a key that a command writes. `first` is that of a key of database 0. */
+/** Returns the feature level needed to write a key. `first` is the level needed in database 0. */
 function levelOfKey(key: Uint8Array, first: number): number {
   if (databaseOf(key) === 0) return first;
   return isLibrariesKey(key) ? collectionsLevel : databasesLevel;

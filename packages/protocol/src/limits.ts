@@ -29,7 +29,7 @@ export function keySizeFault(bytes: number, { maxKeyBytes }: Limits): string | u
   return bytes > maxKeyBytes ? `the key has ${bytes} bytes; at most ${maxKeyBytes} are allowed` : undefined;
 }
 
-/** How a refusal by the limit for values begins; `#` is the size. Plain words only, because they become a pattern. */
+/** The opening clauses of value size errors, with `#` for the size. Use plain words: they become part of a regex. */
 const oversizeClauses = {
   value: 'the value has # bytes',
   entry: 'the write takes # bytes',
@@ -48,8 +48,8 @@ const aboutValueLimit = new RegExp(
 );
 
 /**
- * Whether an error names the limit for values, or was composed with `oversize`. A field could not tell this, because
- * only the text of an error passes through a Lua script or an engine.
+ * Whether an error message concerns the value size limit. This must match the text, because only an error's text
+ * survives a Lua script or an engine.
  */
 export function isAboutValueLimit(message: string): boolean {
   return aboutValueLimit.test(message);
@@ -77,12 +77,12 @@ export function checkValueBytes(bytes: number, limits: Limits): void {
   if (fault) throw new DcacheError('too-large', fault);
 }
 
-/** Ends a message about the size limit of values. Empty for an embedded node, which always has the highest limit. */
+/** Returns a message suffix that names the value size setting. Empty for embedded nodes, which use the maximum. */
 export function valueLimitName(): string {
   return settingAdvice('max-value-bytes', (name) => ` (${name})`);
 }
 
-/** As `valueLimitName`, after other advice. */
+/** Like `valueLimitName`, but phrased to follow other advice. */
 export function orRaiseValueLimit(remark = ''): string {
   return settingAdvice('max-value-bytes', (name) => `, or raise ${name}${remark}`);
 }

@@ -1,5 +1,5 @@
 /**
- * In logs of version 0.2.0, a transaction has no field `atomic`. It has checks instead that require a marker key to be absent:
+ * Transactions in version 0.2.0 logs have no `atomic` field. They encode it as checks that a marker key is absent:
  *
  *   ff fe 64 62 fe ff 01 | content    a receipt
  *   ff fe 64 62 fe ff 02              no other meaning; any check makes a transaction atomic
@@ -16,7 +16,7 @@ const prefix: Uint8Array = Uint8Array.of(0xff, 0xfe, 0x64, 0x62, 0xfe, 0xff);
 // Append only: these numbers are in the log.
 const Marker = { receipt: 1, atomic: 2, mayExceed: 3 } as const;
 
-/** The field `atomic` of a transaction of any level. */
+/** Returns a transaction's `atomic` field, decoding it from marker checks if necessary. */
 export function atomicOf({ atomic, checks }: TransactionCommand): Atomic | undefined {
   if (atomic || checks.length === 0) return atomic;
   let mayExceed = false;
@@ -30,7 +30,7 @@ export function atomicOf({ atomic, checks }: TransactionCommand): Atomic | undef
   return { mayExceed, receipts };
 }
 
-/** The same transaction without the field `atomic`. */
+/** Converts a transaction's `atomic` field to marker checks. */
 export function withMarkerChecks(command: TransactionCommand): TransactionCommand {
   const { atomic } = command;
   if (!atomic) return command;

@@ -10,8 +10,8 @@ const hasResults = 0x20;
 const nestedResults = (): BytesError => new BytesError('a result of a transaction has results of its own');
 
 /**
- * Writes a reply: `type:u8 | revision:varint | [count:varint] | [value:bytes] | [count:varint | count x reply]`. Throws for a reply that
- * `readReply` would refuse.
+ * Writes a reply: `type:u8 | revision:varint | [count:varint] | [value:bytes] | [count:varint | count x reply]`. Throws
+ * for a reply that `readReply` would refuse.
  */
 export function writeReply(writer: ByteWriter, reply: Reply): void {
   const { type, revision, count, value, results } = reply;
@@ -48,7 +48,7 @@ export function readReply(reader: ByteReader, isResult = false): Reply {
   return { type, revision, count, value, results: reader.many(() => readReply(reader, true)) };
 }
 
-/** An unknown code from a newer version counts as `internal`. */
+/** Reads an error. An unknown code from a newer version becomes `internal`. */
 export function readError(reader: ByteReader): DcacheError {
   const code = reader.text();
   const message = reader.text();

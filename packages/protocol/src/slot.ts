@@ -11,7 +11,7 @@ const crcOf = Uint16Array.from({ length: 256 }, (_, byte) => {
   return crc;
 });
 
-/** The slot of a key: of its first `{part}`, or of the whole key if this part is empty or missing. */
+/** Returns a key's hash slot. Hashes its first `{tag}`, or the whole key if the tag is empty or missing. */
 export function slotOf(key: Uint8Array): number {
   const from = key.indexOf(open);
   const to = from === -1 ? -1 : key.indexOf(close, from + 1);

@@ -24,8 +24,8 @@ export function idText(id: StreamId): string {
 }
 
 /**
- * Use it instead of a `Map` or `Set` of ids. V8 hashes only the lowest 64 bits of a big integer. These are the sequence number, which
- * is 0 in most ids, so n ids would take n² steps.
+ * Use this instead of a `Map` or `Set` of stream IDs. V8 hashes only a bigint's low 64 bits, which hold the sequence
+ * number and are usually 0. A native map would therefore take quadratic time.
  */
 export class IdMap<Value> {
   readonly #values = new Map<string, Value>();

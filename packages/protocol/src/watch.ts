@@ -33,7 +33,7 @@ export interface WatchedNews {
 /** The watched keys: a list, or all keys with a prefix. */
 export type WatchFilter = { readonly prefix: Uint8Array } | { readonly keys: readonly Uint8Array[] };
 
-/** Throws a `DcacheError` if both are given, for too many keys, and for invalid ones. */
+/** Builds a filter from either a prefix or keys. Throws a `DcacheError` for both, or for invalid or too many keys. */
 export function watchFilter(prefix: Uint8Array, keys: readonly Uint8Array[], limits: Limits): WatchFilter {
   if (keys.length > 0 && prefix.length > 0)
     throw new DcacheError('bad-argument', 'a watch takes a prefix or keys, not both');

@@ -33,8 +33,8 @@ export class WriteSequence {
   }
 
   /**
-   * Returns the stamp for a new write. Undefined if an old write has been unanswered for too long; later writes then
-   * need a new session. `after` is that of the stamp.
+   * Returns the stamp for a new write. Returns undefined if too many writes follow the oldest unanswered one, and the
+   * caller must then open a new session. See `SessionStamp.after` for `after`.
    */
   next(after?: number): SessionStamp | undefined {
     while (this.#lowest <= this.#last && this.#ring[this.#lowest % ringLength] === 0) this.#lowest++;
@@ -48,7 +48,7 @@ export class WriteSequence {
     return after ? { session, sequence, lowestUnanswered, after } : { session, sequence, lowestUnanswered };
   }
 
-  /** The write was answered or cancelled, and will not be sent again. Has no effect for a stamp of another session. */
+  /** Call once a write has its reply or is cancelled, and will not be resent. Ignores stamps from other sessions. */
   end({ session, sequence }: SessionStamp): void {
     if (session !== this.session || sequence < this.#lowest || this.#ring[sequence % ringLength] === 0) return;
     this.#ring[sequence % ringLength] = 0;

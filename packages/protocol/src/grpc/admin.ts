@@ -199,7 +199,7 @@ export function grpcLeft(): LeaveResponse {
   return create(LeaveResponseSchema);
 }
 
-/** The consistency level of the snapshot: that of the request, else that of its metadata, else linearizable. */
+/** Returns the snapshot's consistency level from the request or else its metadata. Defaults to linearizable. */
 export function grpcSaveLevel(request: SnapshotSaveRequest, metadata: string | undefined): ReadLevel {
   return v1ReadLevel(request.consistency, metadata) ?? ReadLevel.linearizable;
 }

@@ -68,7 +68,7 @@ export function v1DeleteManyResponse(reply: Reply): DeleteManyResponse {
   return create(DeleteManyResponseSchema, { deleted: deletedOf(reply) });
 }
 
-/** Undefined if neither is given. */
+/** Converts `ttl_ms` and `no_ttl` to an expiry. Returns undefined if neither is set. */
 function expiryOf({ ttlMs, noTtl }: { readonly ttlMs: bigint; readonly noTtl: boolean }): Expiry | undefined {
   const ms = toNumber(ttlMs, 'ttl_ms', maxDurationMs);
   if (noTtl && ms !== 0)

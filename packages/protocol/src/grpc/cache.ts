@@ -96,7 +96,7 @@ function withFastCodecs(methods: GrpcMethods<typeof Cache>): GrpcMethods<typeof 
 const defaultSessionTtlMs = 300_000;
 const maxSessionTtlMs = 86_400_000;
 
-/** The consistency level of the request, else that of its metadata. Undefined means the default of the server. */
+/** Returns the consistency level from the request or else its metadata. Undefined selects the server's default. */
 export function v1ReadLevel(consistency: Consistency, metadata: string | undefined): ReadLevel | undefined {
   switch (consistency) {
     case Consistency.UNSPECIFIED:
@@ -124,7 +124,7 @@ export function v1SetCommand(request: SetRequest, limits: Limits): Command {
   return { type: CommandType.set, key, value, ttlMs, flags, condition, session, idempotency: undefined };
 }
 
-/** Also throws if a key occurs twice, because it would be unclear which value counts. */
+/** Validates and converts a `SetMany` request. Duplicate keys are rejected as ambiguous. */
 export function v1SetManyCommand(request: SetManyRequest, limits: Limits): SetManyCommand {
   checkCount(request.sets.length, 'sets');
   let bytes = 0;

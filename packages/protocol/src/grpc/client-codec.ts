@@ -94,7 +94,7 @@ function numberBytes(value: bigint): number {
 
 const conditionFields = { ifAbsent: 4, ifPresent: 5, ifRevision: 6 } as const;
 
-/** The value is a view. */
+/** Decodes a `GetResponse`. Its value is a view of `bytes`. */
 export function decodeGetResponse(bytes: Buffer): GetResponse | undefined {
   const $typeName = 'dcache.v1.GetResponse';
   if (bytes.length === 0) return { $typeName };
@@ -200,7 +200,7 @@ function takeMessage(): Buffer {
     }
     return message;
   } finally {
-    // Also if there is no memory for this message, the next one must begin empty.
+    // Reset even if the allocation fails, so that the next message starts empty.
     writer.reset();
   }
 }

@@ -2,12 +2,12 @@ import { type DescField, type DescMessage, ScalarType } from '@bufbuild/protobuf
 import { BinaryReader, WireType } from '@bufbuild/protobuf/wire';
 import { maxManyKeys } from '../limits.js';
 
-/** Limit for the fields of a request, with those of its inner messages. The largest valid `SetMany` has a quarter of them. */
+/** Maximum fields in a request, including nested messages. The largest valid `SetMany` uses a quarter of this. */
 export const maxFields: number = 32 * maxManyKeys;
 
 /**
- * Throws if a request has too many fields. A field can have two bytes, and the library needs a microsecond for each, even for an
- * unknown one. So it would take seconds for a message of the allowed size.
+ * Throws if a request has too many fields. A field can be as small as two bytes, and the protobuf library spends a
+ * microsecond on each, even unknown ones. A message within the size limit could otherwise take seconds to decode.
  */
 export function checkFieldCount(schema: DescMessage, bytes: Uint8Array): void {
   if (bytes.length > maxFields && fieldsLeft(schema, bytes, maxFields) < 0)
@@ -19,7 +19,7 @@ function fieldsLeft(schema: DescMessage, bytes: Uint8Array, left: number): numbe
   while (reader.pos < reader.len && --left >= 0) {
     const [number, type] = reader.tag();
     const field = schema.fields.find((one) => one.number === number);
-    // The library reads a known field by its schema, so with another wire type it would see other fields than this count.
+    // The library parses known fields by their schema, so a wrong wire type could hide fields from this count.
     if (field && type !== wireTypeOf(field)) throw new Error(`field ${number} has the wire type ${type}`);
     if (field?.message) left = fieldsLeft(field.message, reader.bytes(), left);
     // The fields of an unknown group count like others.
@@ -28,7 +28,7 @@ function fieldsLeft(schema: DescMessage, bytes: Uint8Array, left: number): numbe
   return left;
 }
 
-/** No request has numbers of a fixed size, or lists of numbers. */
+/** Returns a field's expected wire type. Assumes that requests have no fixed-width or repeated numbers. */
 function wireTypeOf({ message, scalar }: DescField): WireType {
   return message || scalar === ScalarType.BYTES || scalar === ScalarType.STRING
     ? WireType.LengthDelimited

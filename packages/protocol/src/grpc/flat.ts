@@ -50,7 +50,7 @@ export function readFlat<Name extends string>(
   return new FlatRequest(typeName, key, new Uint8Array(bytes.buffer, bytes.byteOffset + valueStart, valueLength));
 }
 
-/** Encodes a message with only field 1. A lent value is returned, and a large result is lent. */
+/** Encodes a message with only field 1. Returns a lent `value` to the buffer pool. A large result uses `lendBuffer`. */
 export function writeFlat(value: Uint8Array): Buffer {
   const { length } = value;
   if (length === 0) return Buffer.alloc(0);

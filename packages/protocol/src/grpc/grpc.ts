@@ -79,7 +79,7 @@ export function grpcKey(text: string, limits: Limits): Uint8Array {
   return key;
 }
 
-/** Like `grpcKey`, for the key of a request, which may still have its bytes. */
+/** Like `grpcKey`, but reuses the raw key bytes of a `FlatRequest`. */
 export function requestKey(request: { readonly key: string }, limits: Limits): Uint8Array {
   if (!(request instanceof FlatRequest)) return grpcKey(request.key, limits);
   checkKey(request.keyBytes, limits);
@@ -100,7 +100,6 @@ export function grpcEmpty(): Empty {
   return empty;
 }
 
-/** Creates a request of a client. */
 export function grpcSetRequest(key: string, value: Uint8Array): SetRequest {
   return create(SetRequestSchema, { key, value });
 }

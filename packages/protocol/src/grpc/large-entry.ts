@@ -16,8 +16,8 @@ const firstField = 0x0a;
 const secondField = 0x12;
 
 /**
- * Encodes a `GetResponse`. The library encodes a nested message separately, so it would copy a large value twice into
- * new memory. A lent value is returned, and the result is lent.
+ * Encodes a `GetResponse`. The library encodes nested messages separately, so it would copy a large value twice. For a
+ * large value, the result comes from `lendBuffer`, and the value's own buffer goes back to the pool if it was lent.
  */
 export function encodeGetResponse(response: GetResponse): Buffer {
   const { entry } = response;
@@ -31,8 +31,8 @@ export function encodeGetResponse(response: GetResponse): Buffer {
 }
 
 /**
- * Encodes a `BatchResponse`, and copies each large value only once. The result may be lent. Lent values are not
- * returned, because the server keeps them for a retry.
+ * Encodes a `BatchResponse`, copying each large value only once. The result may come from `lendBuffer`. The values are
+ * not returned to the pool, because the server keeps them for retries.
  */
 export function encodeBatchResponse(batch: BatchResponse): Buffer {
   const reads = batch.results.map(({ response }) => {

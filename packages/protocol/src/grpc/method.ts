@@ -55,7 +55,7 @@ export function keepByteOrderMarks(): void {
   });
 }
 
-/** Does not copy. */
+/** Returns a `Buffer` view of the bytes without copying them. */
 export function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }

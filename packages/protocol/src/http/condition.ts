@@ -18,7 +18,7 @@ import { DcacheError } from '../errors.js';
 
 type Header = string | readonly string[] | undefined;
 
-/** The content of the header: `*` for any existing value, or unchanged ETags with their `W/`. */
+/** A parsed header: `*` for any existing value, or the ETags as sent, including any `W/` prefix. */
 export type EtagList = '*' | readonly string[];
 
 /** The conditions of a read. */

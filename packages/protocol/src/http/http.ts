@@ -209,9 +209,8 @@ function textOf(header: string | readonly string[] | undefined): string | undefi
 }
 
 /**
- * Headers with the revision, the type and the remaining time to live in milliseconds of log time, if there is a limit.
- * A value may be an HTML page that another client wrote. The browser must not treat it as a page of this server,
- * because it could then read and write every key.
+ * Returns a value's response headers: its revision, type and remaining TTL in milliseconds, if any. Typed values are
+ * sandboxed, because an HTML page written by another client could otherwise read and write every key.
  */
 export function httpFoundHeaders(found: Found, nowMs: number): Record<string, string | number> {
   const headers = {
@@ -261,7 +260,7 @@ function parseQuery(method: string, query: string): Parameters {
  */
 function readQuery(method: string, query: string): Parameters {
   const taken = Object.hasOwn(parameters, method) ? parameters[method]! : undefined;
-  // Then the method is reported as the error.
+  // The caller reports the unsupported method.
   if (taken === undefined) return noParameters;
   const found: { -readonly [Name in keyof Parameters]: Parameters[Name] } = {};
   for (const [name, value] of new URLSearchParams(query)) {

@@ -15,7 +15,7 @@ for (let byte = 0; byte < 256; byte++) {
   lows[byte] = Number(sum & 0xffff_ffffn);
 }
 
-/** `before` is the sum of the bytes before these. */
+/** Computes the checksum. To continue an earlier checksum, pass it as `before`. */
 export function crc64(bytes: Uint8Array, before = 0n): bigint {
   let [high, low] = [Number(before >> 32n) | 0, Number(before & 0xffff_ffffn) | 0];
   for (let next = 0; next < bytes.length; next++) {

@@ -26,7 +26,7 @@ export type Dumped =
 
 const templates = new Map<number, never>();
 
-/** Opens what `sealed` or Redis has returned. Undefined if the checksum is wrong. */
+/** Verifies a DUMP payload and returns a reader for its body, or undefined if the checksum is wrong. */
 export function opened(payload: Uint8Array): PayloadReader | undefined {
   if (payload.length < 11) return undefined;
   const bytes = new Uint8Array(payload.buffer, payload.byteOffset, payload.length);
@@ -50,7 +50,7 @@ export function visitDump(payload: Uint8Array, visit: (part: ValuePart) => void)
   return true;
 }
 
-/** Reads what DUMP of this server, Redis or Valkey has returned. Undefined if the checksum is wrong. Throws a `PayloadError`. */
+/** Decodes a dcache, Redis or Valkey DUMP payload. Returns undefined for a bad checksum. Throws a `PayloadError`. */
 export function readDump(payload: Uint8Array): Dumped | undefined {
   const items: Item[] = [];
   const entries: DumpedEntry[] = [];

@@ -40,14 +40,14 @@ export interface FileVisitor {
   add(part: ValuePart): void;
   end(): void;
   library(code: Uint8Array): void;
-  /** Something that is no key and does not exist here. */
+  /** Reports unsupported content other than keys, such as module state. */
   leaveOut(text: string): void;
 }
 
 /** The next step for a user who has append-only files. */
 export const aofAdvice = 'start a Redis with its append-only files, and import that server, or the file of its BGSAVE';
 
-/** `redis-cli --rdb -` leaves the end mark of replication behind the file. */
+/** Matches the replication end marker that `redis-cli --rdb -` leaves after the file. */
 const replicationMark = /^[0-9a-f]{0,40}$/;
 
 /** Reads an RDB file from chunks of any size. It holds one step of a value at a time, such as a field of a hash. */
@@ -71,7 +71,7 @@ export class RdbFileReader {
     this.#visitor = visitor;
   }
 
-  /** The number of bytes that were understood. */
+  /** The number of bytes parsed so far. */
   get position(): number {
     return this.#offset + this.#reader.position;
   }
@@ -100,7 +100,7 @@ export class RdbFileReader {
     this.#run.next();
   }
 
-  /** Calls `read` until it has enough bytes. So `read` must read everything before it has an effect. */
+  /** Retries `read` until enough input has arrived. `read` must therefore finish reading before it has side effects. */
   *#step<Result>(read: (reader: PayloadReader) => Result): Generator<undefined, Result> {
     for (;;) {
       const reader = this.#reader;
@@ -112,7 +112,7 @@ export class RdbFileReader {
       }
       const heldBytes = this.#bytes.length - position;
       if (heldBytes + reader.missingBytes > maxStringBytes) throw new PayloadError('a value has more than 1 GiB');
-      // The bytes at least double, so that the repetitions take linear time.
+      // Wait for at least twice the input, so that the retries take linear time overall.
       this.#neededBytes = Math.max(reader.missingBytes, heldBytes);
       this.#reader = new PayloadReader(this.#bytes);
       this.#reader.take(position);
@@ -131,7 +131,7 @@ export class RdbFileReader {
     }
     const sum = crc64(this.#reader.since(0), this.#sum);
     const stored = version < 5 ? 0n : yield* this.#step((reader) => BigInt.asUintN(64, reader.integer(8)));
-    // With `rdbchecksum no`, it is 0.
+    // The stored checksum is 0 with `rdbchecksum no`.
     if (stored !== 0n && stored !== sum) throw new PayloadError('its checksum is wrong');
     this.#isComplete = true;
     for (; replicationMark.test(fromLatin1(this.#bytes.subarray(this.#reader.position).subarray(0, 41))); ) yield;

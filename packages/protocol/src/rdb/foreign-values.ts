@@ -6,7 +6,9 @@ import { PayloadError, type PayloadReader } from './payload-reader.js';
 
 const letters = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
 
-/** Skips the data of a module, and returns the name of its type. The id has nine letters of 6 bits, and a version of 10. */
+/**
+ * Skips the data of a module, and returns the name of its type. The id has nine letters of 6 bits, and a version of 10.
+ */
 export function skipModule(reader: PayloadReader): string {
   const id = reader.wideLength();
   skipFields(reader);

@@ -17,18 +17,21 @@ export function listpack(reader: PayloadReader): Uint8Array[] {
   for (let first = reader.u8(); first !== end; first = reader.u8()) {
     const [element, bytes] = listpackElement(reader, first);
     elements.push(counted(element));
-    // A size with one byte too many begins with 0.
+    // Skip the trailing length. A leading 0 means that it has one extra byte (see `sizeLength`).
     reader.take(sizeLength(bytes) - (reader.u8() === 0 ? 0 : 1));
   }
   return elements;
 }
 
-/** Redis 7 takes one byte more for the highest size of each length from 2 on. Redis 8.8 and Valkey 9.1 do not. */
+/**
+ * Returns the byte count of an element's trailing length. Redis 7 uses one extra byte for the largest size in each
+ * multi-byte range. Redis 8.8 and Valkey 9.1 do not.
+ */
 function sizeLength(size: number): number {
   return size < 2 ** 7 ? 1 : size < 2 ** 14 ? 2 : size < 2 ** 21 ? 3 : size < 2 ** 28 ? 4 : 5;
 }
 
-/** The size of an element as it follows it, so that it can be read backwards. */
+/** Encodes the length that follows each element, which lets a listpack be read backwards. */
 function sizeBytes(size: number, hasShortSizes: boolean): Uint8Array {
   const count = sizeLength(size < 128 || hasShortSizes ? size : size + 1);
   return Uint8Array.from({ length: count }, (_, at) => {
@@ -37,7 +40,10 @@ function sizeBytes(size: number, hasShortSizes: boolean): Uint8Array {
   });
 }
 
-/** Creates a listpack of strings and integers, for Redis 7, or with `hasShortSizes` for later servers. (docs/design/commands.md#copies-for-redis) */
+/**
+ * Creates a listpack of strings and integers, for Redis 7, or with `hasShortSizes` for later servers.
+ * (docs/design/commands.md#copies-for-redis)
+ */
 export function packed(elements: readonly (Uint8Array | bigint)[], hasShortSizes = false): Uint8Array {
   const parts = elements.flatMap((element) => {
     const own = typeof element === 'bigint' ? packedInteger(element) : packedString(element);
@@ -56,7 +62,7 @@ export function packed(elements: readonly (Uint8Array | bigint)[], hasShortSizes
     parts.reduce((sum, part) => sum + part.length, head.length + 1),
     true,
   );
-  // The highest number means that Redis has to count them.
+  // A count of 65,535 tells Redis to count the elements itself.
   view.setUint16(4, Math.min(elements.length, 65_535), true);
   return concatBytes([head, ...parts, Uint8Array.of(end)]);
 }

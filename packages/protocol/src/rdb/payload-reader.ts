@@ -1,6 +1,6 @@
 import { objectBytes, spend, utf8 } from '@dcache/base';
 
-/** The bytes are not a value that Redis has dumped. */
+/** Thrown for invalid or unsupported RDB or DUMP data. */
 export class PayloadError extends Error {}
 
 /** A value that cannot be read, although its end is known. */
@@ -8,7 +8,10 @@ export interface Unreadable {
   readonly fault: string;
 }
 
-/** `read` must use only bytes that were taken from the file already. Then the keys after a value that it refuses can still be read. */
+/**
+ * Converts a `PayloadError` to an `Unreadable`. `read` must use only bytes already consumed from the file, so that
+ * later keys remain readable.
+ */
 export function orUnreadable<Part>(read: () => Part): Part | Unreadable {
   try {
     return read();
@@ -38,7 +41,9 @@ export function counted<Element>(element: Element): Element {
 
 const ends = (): PayloadError => new PayloadError('the value ends too early');
 
-/** Reads the lengths, numbers and strings of a dumped value. Throws a `PayloadError`, or the error of the current meter. */
+/**
+ * Reads the lengths, numbers and strings of a dumped value. Throws a `PayloadError`, or the error of the current meter.
+ */
 export class PayloadReader {
   readonly #bytes: Uint8Array;
   readonly #view: DataView;
@@ -77,7 +82,7 @@ export class PayloadReader {
     return this.#bytes[this.#skip(1)]!;
   }
 
-  /** A signed integer of 1, 2, 3, 4 or 8 bytes, the lowest one first. */
+  /** Reads a signed little-endian integer of 1, 2, 3, 4 or 8 bytes. */
   integer(size: number): bigint {
     const start = this.#skip(size);
     if (size === 8) return this.#view.getBigInt64(start, true);
@@ -86,17 +91,17 @@ export class PayloadReader {
     return BigInt(value >= 2 ** (8 * size - 1) ? value - 2 ** (8 * size) : value);
   }
 
-  /** The same without a sign. */
+  /** Reads an unsigned little-endian integer. */
   unsigned(size: 2 | 4): number {
     return Number(BigInt.asUintN(8 * size, this.integer(size)));
   }
 
-  /** The highest byte first. */
+  /** Reads an unsigned big-endian integer. */
   big(size: number): number {
     return this.take(size).reduce((sum, byte) => sum * 256 + byte, 0);
   }
 
-  /** The same with 8 bytes. */
+  /** Reads an unsigned big-endian 64-bit integer. */
   wide(): bigint {
     return this.#view.getBigUint64(this.#skip(8));
   }
@@ -151,7 +156,7 @@ export class PayloadReader {
     return new PayloadReader(this.string());
   }
 
-  /** Returns the position before these bytes. */
+  /** Advances by `count` bytes and returns the previous position. */
   #skip(count: number): number {
     if (this.#at + count > this.#bytes.length) {
       this.#missingBytes = this.#at + count - this.#bytes.length;

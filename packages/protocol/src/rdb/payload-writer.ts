@@ -4,7 +4,7 @@ import { crc64 } from './crc64.js';
 /** Redis 5 and later read this version of the format. */
 const version = 9;
 
-/** A length. Numbers have this form, too. */
+/** Encodes an RDB length, which is also used for plain numbers. */
 export function lengthBytes(length: number | bigint): Uint8Array {
   if (length < 64) return Uint8Array.of(Number(length));
   if (length < 16_384) return Uint8Array.of(0x40 | (Number(length) >> 8), Number(length) & 0xff);
@@ -30,7 +30,7 @@ export function timeBytes(timeMs: number): Uint8Array {
   return bytes;
 }
 
-/** A string after its length. */
+/** Encodes a length-prefixed string. */
 export const stringParts = (value: Uint8Array): readonly Uint8Array[] => [lengthBytes(value.length), value];
 
 /** Adds the version of the format and the checksum. */

@@ -22,8 +22,9 @@ import { orUnreadable, PayloadError, PayloadReader, type Unreadable } from './pa
  */
 
 /**
- * The types in Redis 5 to 6.2, in 7.0, and in 7.2, where a consumer also has the time of its last success. Redis 8.6 appends the ids
- * that producers have used, and 8.8 appends to each group its pending entries without a consumer: `count | count x id:16 bytes`.
+ * RDB stream types. `old` is for Redis 5 to 6.2, and `current` for 7.0. Redis 7.2 adds each consumer's last active
+ * time, and 8.6 appends the IDs that producers have used. Redis 8.8 appends each group's unowned pending entries:
+ * `count | count x id:16 bytes`.
  */
 export const streamTypes = { old: 15, current: 19, withActivity: 21, withProducers: 26, withReleased: 27 } as const;
 const deleted = 1;
@@ -31,7 +32,7 @@ export const sameFields = 2;
 
 export interface DumpedEntry {
   readonly id: StreamId;
-  /** Fields and values in turns. */
+  /** Alternating fields and values. */
   readonly fields: readonly Uint8Array[];
 }
 
@@ -51,11 +52,11 @@ export interface DumpedGroup {
 export interface StreamEnd {
   readonly about: { readonly lastId: StreamId; readonly highestDeletedId: StreamId; readonly added: number };
   readonly groups: readonly DumpedGroup[];
-  /** Whether the stream remembers ids of `XADD … IDMP`, which do not exist here. */
+  /** Whether the stream has producer IDs from `XADD … IDMP`, which dcache does not support. */
   readonly hasProducers: boolean;
 }
 
-/** `raw` contains the bytes that were read for it. */
+/** A decoded part of a stream. `raw` holds its encoded bytes. */
 export type StreamPart =
   | { readonly entries: readonly DumpedEntry[]; readonly raw: Uint8Array }
   | { readonly end: StreamEnd; readonly type: number; readonly raw: Uint8Array };
@@ -106,8 +107,8 @@ export class StreamReader {
   }
 
   /**
-   * How many entries a group has read if the id `start` was the last one. Undefined if this is unknown: entries may have been deleted,
-   * so the number is certain only at the beginning and at the end of the stream.
+   * Estimates the entries-read counter for a group whose last delivered ID is `start`. Entries may have been deleted,
+   * so it is known only at the start or end of the stream, and otherwise undefined.
    */
   #estimated(last: StreamId, start: StreamId): number | undefined {
     if (this.#length === 0 || start < this.#firstId) return 0;
@@ -121,7 +122,7 @@ const readRawId = (reader: PayloadReader): StreamId => idOf(reader.wide(), reade
 
 /** `duration | size | count | count x (producer:string | count | count x (its id:string | id)) | added | duplicates` */
 function countProducers(reader: PayloadReader): number {
-  // These have the form of an id: two lengths.
+  // Skip the duration and size, which are two lengths, just like an ID.
   readId(reader);
   const { length } = reader.many(() => [reader.string(), reader.many(() => [reader.string(), readId(reader)])]);
   readId(reader);
@@ -186,7 +187,7 @@ function readConsumers(
     readOwned(name);
     return { name, seenMs, activeMs: Number.isSafeInteger(active) && active >= 0 ? active : undefined };
   });
-  // A consumer without a name gets these. Others can claim them at once, because their time is 0.
+  // Give unowned pending entries to an unnamed consumer. Their time is 0, so others can claim them immediately.
   const noName = new Uint8Array();
   const hasReleased = type >= streamTypes.withReleased && readOwned(noName) > 0;
   if (hasReleased && consumers.every((one) => one.name.length > 0))

@@ -9,8 +9,8 @@ import { type StreamPart, StreamReader, streamTypes } from './stream-reader.js';
 export const ValueType = { string: 0, list: 1, set: 2, hash: 4, sortedSet: 5, timedHash: 24 } as const;
 
 /**
- * A value, or a piece of it. The elements of a list are the values of its items. The score of a field is its expiry time, or 0.
- * `foreign` describes a value that does not exist here.
+ * A value, or a piece of it. List elements are stored as item values. A hash field's score is its expiry time, or 0.
+ * `foreign` describes a value of an unsupported type.
  */
 export type ValuePart =
   | { readonly value: Uint8Array }
@@ -19,7 +19,10 @@ export type ValuePart =
   | { readonly foreign: string }
   | Unreadable;
 
-/** A value is read in steps, so that a large one needs little memory. A step that throws can be repeated with more bytes. */
+/**
+ * A value is read in steps, so that a large one needs little memory. A step that throws can be repeated with more
+ * bytes.
+ */
 export interface ValueSteps {
   readonly count: number;
   read(reader: PayloadReader, step: number): ValuePart;
@@ -50,7 +53,7 @@ const inner =
   };
 const listNode = inner((part) => listOf(listpack(part)));
 
-/** Values that begin with the number of their steps. */
+/** Readers for the RDB types that start with an element count. Each element is one step. */
 const repeated: Readonly<Record<number, Read>> = {
   [ValueType.list]: (reader) => listOf([reader.string()]),
   [ValueType.set]: (reader) => setOf([reader.string()]),
@@ -62,7 +65,7 @@ const repeated: Readonly<Record<number, Read>> = {
   18: (reader) => (reader.length() === 1 ? listOf([reader.string()]) : listNode(reader)),
 };
 
-/** Values of one step. */
+/** Readers for the RDB types that are decoded in a single step. */
 const whole: Readonly<Record<number, Read>> = {
   7: (reader) => ({ foreign: `a value of the module type ${skipModule(reader)}` }),
   9: inner((part) => hashOf(paired(zipmap(part)))),
@@ -134,7 +137,8 @@ function ofRedis(header: PayloadReader, type: number, { templates }: ValueContex
       };
       return { count, read };
     }
-    // Hashes with a template. 29 and 31 contain it, and the others have its id. A listpack of values begins with the id.
+    // Hashes with a template. 29 and 31 contain it, and the others have its id. A listpack of values begins with the
+    // id.
     case 29:
     case 30: {
       const own = type === 29 ? ownTemplate(header) : undefined;
@@ -161,7 +165,7 @@ function ownTemplate(reader: PayloadReader): readonly Uint8Array[] {
   return reader.length() === 0 ? listpack(reader.part()) : reader.many(() => reader.string());
 }
 
-/** An expiry time as it is stored here: exact, and never 0. */
+/** Clamps an expiry time to a positive safe integer, because 0 would mean no expiry. */
 export function expiryOf(timeMs: bigint | number): number {
   return Math.max(1, Math.min(Number(timeMs), Number.MAX_SAFE_INTEGER));
 }
@@ -188,7 +192,7 @@ function paired(elements: readonly Uint8Array[]): readonly Item[] {
   return Array.from({ length: elements.length / 2 }, (_, at) => item(elements[2 * at]!, elements[2 * at + 1]!));
 }
 
-/** Each field has its value and its time, which is 0 if it does not expire. */
+/** Decodes (field, value, expiry) triples. An expiry of 0 means none. */
 function timed(elements: readonly Uint8Array[]): readonly Item[] {
   if (elements.length % 3 !== 0) throw new PayloadError('a field without a time');
   return Array.from({ length: elements.length / 3 }, (_, at) =>
@@ -210,7 +214,7 @@ function scoreOf(text: Uint8Array): number {
   return parseDouble(fromLatin1(text)) ?? Number.NaN;
 }
 
-/** Scores of Redis 3 and earlier: a text after its length, or one of three numbers for those without digits. */
+/** Reads a score from Redis 3 or earlier: length-prefixed text, where lengths 253 to 255 mean NaN, +inf and -inf. */
 function oldScore(reader: PayloadReader): number {
   const length = reader.u8();
   if (length === 253) return Number.NaN;

@@ -1,4 +1,4 @@
-// Numbers as texts, as Redis reads and writes them. Reading takes linear time.
+// Parses and formats numbers as Redis does. Parsing takes linear time.
 
 const decimal = /^[+-]?(\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
 const hexadecimal = /^[+-]?0x([\da-f]+(?:\.[\da-f]*)?|\.[\da-f]+)(?:p([+-]?\d+))?$/i;
@@ -13,7 +13,9 @@ const maxExponent = 1_024;
 /** Hexadecimal digits that are enough for a significand and its rounding. */
 const keptDigits = 16;
 
-/** A number as `strtod` of C reads it, also if it is beyond the range of doubles. Undefined for anything else. Never NaN. */
+/**
+ * Parses a number like C's `strtod`, allowing overflow and underflow. Returns undefined for invalid text, never NaN.
+ */
 export function parseAnyDouble(text: string): number | undefined {
   if (decimal.test(text)) return Number(text);
   const sign = text.startsWith('-') ? -1 : 1;
@@ -22,7 +24,7 @@ export function parseAnyDouble(text: string): number | undefined {
   return digits === undefined ? undefined : sign * fromHexadecimal(digits, Number(power));
 }
 
-/** The same, but undefined for a number that is too large for a double, or so small that it would become 0. */
+/** Like `parseAnyDouble`, but returns undefined on overflow, or on underflow to 0. */
 export function parseDouble(text: string): number | undefined {
   const value = parseAnyDouble(text);
   if (value === undefined || (value !== 0 && Number.isFinite(value))) return value;
@@ -30,7 +32,10 @@ export function parseDouble(text: string): number | undefined {
   return /[^0.]/.test(digits) ? undefined : value;
 }
 
-/** The part of a text that `strtod` sees in a string of C: after the leading white space, and before the first zero byte. */
+/**
+ * The part of a text that `strtod` sees in a string of C: after the leading white space, and before the first zero
+ * byte.
+ */
 export function numberPartOf(text: string): string {
   const end = text.indexOf('\0');
   const whole = end === -1 ? text : text.slice(0, end);
@@ -44,7 +49,7 @@ function fromHexadecimal(text: string, power: number): number {
   const all = whole + fraction;
   const first = all.search(/[^0]/);
   if (first === -1) return 0;
-  // One more bit stands for all other digits: it tells whether the number is above the kept ones.
+  // Append a sticky bit, which is set if any discarded digit is nonzero.
   const kept = BigInt(`0x${all.slice(first, first + keptDigits).padEnd(keptDigits, '0')}`);
   const digits = 2n * kept + (/[^0]/.test(all.slice(first + keptDigits)) ? 1n : 0n);
   const exponent = power + 4 * (whole.length - first - keptDigits) - 1;

@@ -25,12 +25,12 @@ export interface RemoteCommand {
   readonly args: readonly Uint8Array[];
 }
 
-// Append only: the places are the protocol.
+// Append only: the indexes are part of the protocol.
 const kinds = ['single', 'transaction', 'part', 'wait'] as const;
 
 /**
- * One command, or those between MULTI and EXEC. `part` is the next round of a command that has several. `wait` is a command that
- * waits on the leader until there are items; it is the only step of its job.
+ * One command, or a MULTI transaction. `part` is one round of a multi-round command. `wait` is a blocking command that
+ * waits on the leader, and must be its job's only step.
  */
 export interface JobStep {
   readonly kind: (typeof kinds)[number];
@@ -42,7 +42,7 @@ export interface JobStep {
 /** Consecutive commands of one connection. */
 export interface RemoteJob {
   readonly steps: readonly JobStep[];
-  /** The version of the protocol of the client. */
+  /** The client's RESP version. */
   readonly version: 2 | 3;
   /** The memory that the sender has for the replies. */
   readonly maxBytes: number;
@@ -54,9 +54,9 @@ export interface RemoteJob {
 
 export interface JobRequest {
   readonly number: number;
-  /** The term of the leader for which the request is. */
+  /** The term of the leader that the request is addressed to. */
   readonly term: number;
-  /** A secret of the sender. */
+  /** A random secret that identifies the sender's results and receipts. */
   readonly nonce: number;
   readonly jobs: readonly RemoteJob[];
 }
@@ -73,7 +73,7 @@ export interface JobResult {
   readonly lacksScript?: boolean | undefined;
   /** The revision of the cache after the writes of the job. */
   readonly revision?: number | undefined;
-  /** For `isAlone`. */
+  /** The revisions of the job's writes. Set only with `isAlone`. */
   readonly revisions?: readonly number[] | undefined;
 }
 
@@ -144,7 +144,7 @@ function readJob(reader: ByteReader): RemoteJob {
   return { steps, version, maxBytes, isAlone: (flags & 1) !== 0, hasTexts: (flags & 2) !== 0 };
 }
 
-/** Each result comes with the version of the protocol of its client. */
+/** Encodes results, each for its client's RESP version. */
 export function encodeJobResults({ nonce, number, isEnd, results }: JobResults<2 | 3>): Uint8Array {
   const writer = new ByteWriter(256).u64(nonce).varint(number).u8(Number(isEnd)).varint(results.length);
   for (const [job, result, version] of results) {
@@ -161,7 +161,7 @@ export function encodeJobResults({ nonce, number, isEnd, results }: JobResults<2
   return writer.finish();
 }
 
-/** The sender looks into lists, numbers and bytes, so these keep their structure. */
+/** Encodes an outcome. Lists, numbers and strings keep their structure, because the requesting node inspects them. */
 function writeOutcome(writer: ByteWriter, outcome: StepOutcome, version: 2 | 3): void {
   if (outcome instanceof Uint8Array) writer.u8(Tag.bulk).bytes(outcome);
   else if (typeof outcome === 'string') writer.u8(Tag.bulk).text(outcome);

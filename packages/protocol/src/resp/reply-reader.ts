@@ -16,8 +16,8 @@ interface Open {
 const elementBytes = 32;
 
 /**
- * Reads replies of RESP2 and RESP3 from chunks of any size, in linear time. Bulk strings are views of the received chunks.
- * A reply above the limit is skipped, and a `ServerError` takes its place.
+ * Reads replies of RESP2 and RESP3 from chunks of any size, in linear time. Bulk strings are views of the received
+ * chunks. A reply above the limit is skipped, and a `ServerError` takes its place.
  */
 export class ReplyReader {
   #bytes: Buffer = noBytes;
@@ -52,7 +52,7 @@ export class ReplyReader {
     this.#heldBytes = 0;
   }
 
-  /** The next complete reply; undefined if more bytes are needed. Throws for other bytes. */
+  /** Returns the next complete reply, or undefined if more input is needed. Throws on invalid input. */
   next(): ServerReply | undefined {
     for (;;) {
       const item = this.#element();
@@ -88,7 +88,7 @@ export class ReplyReader {
     );
   }
 
-  /** Returns null when the string has ended. */
+  /** Skips part of an oversized string. Returns null at its end, or undefined if more input is needed. */
   #skip(): null | undefined {
     const count = Math.min(this.#skippedBytes, this.#bytes.length - this.#at);
     this.#at += count;
@@ -142,7 +142,7 @@ export class ReplyReader {
       case Kind.boolean:
         return bytes[at + 1] === 0x74;
       case Kind.double: {
-        // Versions of Redis write other digits.
+        // Keep the original text, because Redis versions format doubles differently.
         const text = bytes.toString('latin1', at + 1, end - 1);
         return new RespDouble(doubleOf(text), text);
       }
@@ -166,7 +166,7 @@ export class ReplyReader {
   }
 }
 
-/** The reply whose elements are complete. */
+/** Builds an array, set or map once all its elements have arrived. */
 function compound({ kind, items }: Open): ServerReply {
   if (kind === Kind.set) return new RespSet(items.map(toReply));
   if (kind !== Kind.map) return items;

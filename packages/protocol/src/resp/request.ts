@@ -46,7 +46,7 @@ const maxAllocatedArguments = 16;
 const strangerArguments = 10;
 const strangerBytes = 16_384;
 
-/** So many bytes before and after a large argument are copied, so that their chunks can be returned. */
+/** Up to this many bytes around a large argument are copied, so that their chunks can go back to the buffer pool. */
 const maxCopiedBytes = 1_024;
 
 const noArguments: Uint8Array[] = [];
@@ -60,16 +60,16 @@ const dollar = 0x24;
  * Splits a stream of bytes into commands, which are arrays of arguments or inline commands (the RESP specification).
  * Memory is only used for received bytes, and not for a claimed length.
  *
- * Arguments are views of the received bytes, or of a copy if the command arrived in several parts. To keep a small
- * argument, copy it. A large one may be tied to a lent buffer, which `returnTied` returns. This ends the life of that argument,
- * and of no other.
+ * Arguments are views of the received bytes, or of a copy if the command arrived in several parts. Copy a small
+ * argument to keep it. A large argument may be tied to a lent buffer. Releasing it with `returnTied` invalidates only
+ * that argument.
  */
 export class RespRequestReader {
   readonly #limits: RespRequestLimits;
   /** Set until the client is authenticated. */
   isStranger = false;
   #bytes: Uint8Array = new Uint8Array();
-  /** The place of `#bytes`. `subarray` is slower than the constructor, and returns a `Buffer` for some chunks. */
+  /** The backing buffer and offset of `#bytes`, for creating views. `subarray` is slower and may return a `Buffer`. */
   #buffer: ArrayBufferLike = this.#bytes.buffer;
   #offset = 0;
   #at = 0;
@@ -77,15 +77,17 @@ export class RespRequestReader {
   #later: Uint8Array[] = [];
   #laterBytes = 0;
   #wantedBytes = 0;
-  /** The length of the argument that is incomplete, and the argument when it has arrived, if it is large. */
+  /** The incomplete argument's length. If it is large, `#joined` holds it once it has fully arrived. */
   #wantedLength = 0;
   #joined: Uint8Array | undefined;
-  /** Whether the current command has begun at the start of `#bytes`, and a large argument of it there. */
+  /**
+   * Whether the current command began at the start of `#bytes`. `#large` is its large argument in that chunk, if any.
+   */
   #isAlone = false;
   #large: Uint8Array | undefined;
   /** Whether the next line is incomplete. */
   #waitsForLine = false;
-  /** Arguments of the incomplete command, their number, and that of the missing ones, which is -1 between commands. */
+  /** The current command's arguments so far. `#missing` counts the rest, and is -1 between commands. */
   #arguments = noArguments;
   #count = 0;
   #missing = -1;
@@ -110,7 +112,7 @@ export class RespRequestReader {
     return Math.max(0, this.#wantedBytes - (this.#bytes.length - this.#at) - this.#laterBytes);
   }
 
-  /** Returns a lent chunk when it has been copied. */
+  /** Adds received bytes. A lent chunk goes back to the buffer pool once it has been copied. */
   push(bytes: Uint8Array): void {
     const skipped = Math.min(this.#skipsBytes, bytes.length);
     this.#skipsBytes -= skipped;
@@ -129,7 +131,7 @@ export class RespRequestReader {
     this.#laterBytes = 0;
   }
 
-  /** Copies the argument that the last chunk completes. The bytes behind it stay where they are. */
+  /** Assembles a large argument from its chunks, then continues with the rest of the last chunk. */
   #join(left: number): void {
     const joined = lendBuffer(this.#wantedBytes);
     joined.set(this.#bytes.subarray(this.#at));
@@ -209,7 +211,10 @@ export class RespRequestReader {
     throw new RespTooLargeError(skippedBytes);
   }
 
-  /** The chunk has only this command. Its other arguments are copied, because keys live longer than a value, in plans and metrics. */
+  /**
+   * Ties a single-command chunk to its large argument. Copies the other arguments, because keys outlive the value in
+   * plans and metrics.
+   */
   #tieToChunk(large: Uint8Array): void {
     if (this.#bytes.length - large.length > maxCopiedBytes) return;
     for (const [at, one] of this.#arguments.entries()) if (one !== large) this.#arguments[at] = one.slice();
@@ -247,7 +252,7 @@ export class RespRequestReader {
     return argument;
   }
 
-  /** Skips an argument. The result is an empty one. */
+  /** Skips an oversized argument and returns an empty placeholder. */
   #skip(length: number): Uint8Array {
     const here = Math.min(length + 2, this.#bytes.length - this.#at);
     this.#at += here;
@@ -318,7 +323,8 @@ const isBlank = (byte: number): boolean => byte === 0x20 || (byte >= 0x09 && byt
 const escapes: Readonly<Record<string, number>> = { n: 0x0a, r: 0x0d, t: 0x09, b: 0x08, a: 0x07 };
 
 /**
- * Splits a line, such as an inline command, into words. `"…"` supports escapes, and `'…'` only `\'`. Undefined if a quote is not closed.
+ * Splits a line, such as an inline command, into words. `"…"` supports escapes, and `'…'` only `\'`. Undefined if a
+ * quote is not closed.
  */
 export function splitLine(line: Uint8Array): readonly Uint8Array[] | undefined {
   const words: Uint8Array[] = [];

@@ -10,7 +10,7 @@ import {
   type RespVerbatim,
 } from './reply.js';
 
-/** The types that only RESP3 has. Their elements are replies for clients already. */
+/** The RESP3-only types. Their elements are already converted to `RespReply`. */
 export type ServerReply3 = boolean | RespBigNumber | RespDouble | RespMap | RespSet | RespVerbatim;
 
 /** A reply of a server that speaks Redis. Bulk strings are bytes, simple strings are text. */
@@ -26,7 +26,7 @@ export type ServerReply =
   | readonly ServerReply[];
 export type RequestArguments = readonly (string | Uint8Array)[];
 
-/** Converts such a reply to one for a client. */
+/** Converts a server's reply to a reply for our own client. */
 export function toReply(reply: ServerReply): RespReply {
   if (reply === null) return undefined;
   if (typeof reply === 'string') return new RespSimple(reply);

@@ -5,8 +5,8 @@ import type { ServerReply } from './server-reply.js';
 const textOf = (reply: ServerReply | undefined): string => (reply instanceof Uint8Array ? fromUtf8(reply) : '');
 
 /**
- * The host of a server in the reply to `CLUSTER SLOTS`. Empty text means the host that was asked. A server with `?` lacks the
- * name that its cluster prefers, and can be on any host. Then its metadata has the IP address. Undefined if that is missing, too.
+ * Returns a server's host from a `CLUSTER SLOTS` reply. An empty string means the queried host. `?` means that the
+ * preferred endpoint is unknown, so this falls back to the IP address in the metadata, or undefined.
  */
 export function hostInSlots([endpoint, , , metadata]: readonly ServerReply[]): string | undefined {
   if (textOf(endpoint) !== '?') return textOf(endpoint);
