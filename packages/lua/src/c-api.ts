@@ -10,7 +10,7 @@ export const Index = { registry: -10_000, globals: -10_002, firstUpvalue: -10_00
 export const Collector = { stop: 0, collect: 2 } as const;
 export const lineHook = 4;
 
-/** The exports of the module. Section 3 of the manual of Lua 5.1 describes most of them. Texts and functions are addresses. */
+/** The module's exports, mostly described in section 3 of the Lua 5.1 manual. Strings and functions are addresses. */
 export interface CApi {
   readonly memory: WebAssembly.Memory;
   readonly __indirect_function_table: WebAssembly.Table;

@@ -9,13 +9,13 @@ import { Kind, LuaWriter } from './writer.js';
 /** Limits for the arguments of one call. Each is copied, and thousands of them can be the same long string. */
 const maxArguments = 8_000;
 const maxArgumentBytes = hostLimits().request.luaCallBytes;
-/** A call can take any time. But reading the clock after each one would slow down short scripts. */
+/** Fuel per host call. A call can be slow, but checking the clock after every call would slow down short scripts. */
 const callFuel = fullFuel / 4;
 
 /** Passes the calls of a script to the host, and its results to the script. */
 export class Calls {
   host: LuaHost | undefined;
-  /** Whether an exception comes from the host. */
+  /** True while host code runs, so that its exceptions can be told apart from interpreter failures. */
   isInHost = false;
   readonly #vm: Vm;
   readonly #writer = new LuaWriter();
@@ -29,7 +29,7 @@ export class Calls {
     this.#names = { ok: vm.name('ok'), err: vm.name('err'), null: vm.name('null'), tooDeep };
   }
 
-  /** Replaces the arguments on the stack by the result. Returns whether it is an error. */
+  /** Calls the host, replacing the arguments on the stack with its result. Returns whether that is an error. */
   answer(L: State, isCommand: boolean): boolean {
     const vm = this.#vm;
     const args = this.#arguments(L);
@@ -50,7 +50,7 @@ export class Calls {
     return isError;
   }
 
-  /** Returns the message of an error if they are invalid. */
+  /** Copies the arguments from the Lua stack. Returns an error message if they are invalid. */
   #arguments(L: State): Uint8Array[] | string {
     const vm = this.#vm;
     const count = vm.count(L);
@@ -71,11 +71,11 @@ export class Calls {
   }
 
   #numberText(L: State, number: number): string {
-    // Only C tells the sign of NaN. The sum makes 0 of -0.
+    // Only C can print the sign of NaN. Adding 0 converts -0 to 0.
     return Number.isNaN(number) ? this.#vm.numberText(L, number, 17) : formatDouble(number + 0);
   }
 
-  /** Pushes a value of `LuaWriter`. */
+  /** Decodes one value written by `LuaWriter`, and pushes it. */
   #push(L: State): void {
     const vm = this.#vm;
     const kind = vm.bytes[this.#at++];

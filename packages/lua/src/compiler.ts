@@ -9,8 +9,8 @@ const notCompiled = (reason: string): LuaError =>
   new LuaError('invalid', `ERR Error compiling script (new function): ${reason}`);
 
 /**
- * Compiles sources to bytecode, and loads it. The compiler leaves more garbage than code, and all memory in use is copied before
- * each run. So bytecode is loaded into memory that the compiler has not used. All methods throw a `LuaError`.
+ * Compiles source to bytecode, and loads it. Compiling leaves a lot of garbage, and all used memory is copied before
+ * each run, so callers load the bytecode into a clean state. Compile and load failures throw a `LuaError`.
  */
 export class Compiler {
   readonly #vm: Vm;
@@ -34,7 +34,7 @@ export class Compiler {
     return vm.bytes.slice(output.start, output.end);
   }
 
-  /** Pushes the function of a source or of bytecode. */
+  /** Loads source or bytecode, and pushes the resulting function. */
   load(L: State, code: Uint8Array, name: string): void {
     const vm = this.#vm;
     this.check(L, vm.c.luaL_loadbuffer(L, vm.output.set(code), code.length, vm.name(name)));

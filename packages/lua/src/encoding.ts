@@ -9,7 +9,7 @@ export function unsigned(value: number): number[] {
   return value < 128 ? [value] : [128 | (value & 127), ...unsigned(value >>> 7)];
 }
 
-/** Bytes behind their count. */
+/** Prefixes bytes with their length. */
 export function sized(bytes: readonly number[]): number[] {
   return unsigned(bytes.length).concat(bytes);
 }
@@ -29,7 +29,7 @@ export interface Callback {
   readonly hasResult: boolean;
 }
 
-/** Returns functions that can be stored in a table of WebAssembly. A small module imports and exports them. */
+/** Wraps JavaScript callbacks for use in a WebAssembly table, by passing them through a small generated module. */
 export function wrap(callbacks: readonly Callback[]): readonly unknown[] {
   const section = (id: number, encode: (callback: Callback, at: number) => number[]): number[] => [
     id,

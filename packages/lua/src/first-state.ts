@@ -5,13 +5,13 @@ import type { Library } from './libraries/library.js';
 import { Vm } from './vm.js';
 
 const standard = ['base', 'table', 'string', 'math', 'debug'] as const;
-/** What a usual script needs while it runs. Without this reserve, each run would repeat the same collection or resizing. */
+/** Capacity reserved for a typical script, so that every run does not repeat the same garbage collection or resize. */
 const spare = { bytes: 1_048_576, strings: 128, slots: 128 } as const;
 
 /** Links the module, and creates the state with which all scripts begin. The result of the prelude is on its stack. */
 export function createState(vm: Vm, compiler: Compiler, libraries: readonly Library[], prelude: string): State {
   const { c } = vm;
-  // Through `vm`, so that the table does not keep the first instance alive.
+  // Call through `vm`, so that the function table does not keep the first instance alive.
   const openers = standard.map((name) => vm.addressOf((L) => vm.c[`luaopen_${name}`](L)));
   vm.link();
   vm.saveVariables();
@@ -36,7 +36,7 @@ export function createState(vm: Vm, compiler: Compiler, libraries: readonly Libr
   return L;
 }
 
-/** Completes a state that will be restored many times. */
+/** Finalizes a state before it is saved as an image. */
 export function seal(vm: Vm, L: State): void {
   vm.output.release();
   vm.c.lua_checkstack(L, spare.slots);
@@ -46,7 +46,7 @@ export function seal(vm: Vm, L: State): void {
   vm.refuel();
 }
 
-/** The C API cannot resize the table of strings. So this creates strings until Lua does. */
+/** Grows the string table by creating strings until Lua resizes it. The C API cannot resize it directly. */
 function enlargeStrings(vm: Vm, L: State): void {
   const global = vm.word(L + offsets.state.global);
   const slots = (): number => vm.word(global + offsets.global.stringSlots);

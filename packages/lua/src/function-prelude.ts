@@ -1,8 +1,7 @@
 /**
- * The part of the prelude that loads the libraries of functions, in Lua 5.1. It adds the function `library` to the registry.
- * `library` runs the code of a library, and returns a function for `LuaMachine`. That one calls the registered function
- * that its last argument names. Without a name, it returns the registered functions as lists with their name, description
- * and flags.
+ * The Lua 5.1 prelude code that loads function libraries. It adds `library` to the registry, which runs a library's
+ * code and returns a dispatcher for `LuaMachine`. The dispatcher calls the function named by the last argument. Given
+ * an empty name, it returns each registered function's name, description and flags.
  */
 export const functionPrelude: string = `
 local flagNames = { ['no-writes'] = true, ['allow-oom'] = true, ['allow-stale'] = true, ['no-cluster'] = true, ['allow-cross-slot-keys'] = true,

@@ -4,7 +4,7 @@ import type { LuaWriter } from './writer.js';
 export interface LuaHost {
   /** Runs a command. Returns whether the result is an error for `redis.call`. */
   call(args: readonly Uint8Array[], result: LuaWriter): boolean;
-  /** Runs another function for the prelude. */
+  /** Runs a host function other than a command, such as `sha1` or `log`. */
   ask(name: string, args: readonly Uint8Array[], result: LuaWriter): void;
   /** The size of the stored data that the script has used. It may take this much more memory, if the host has it. */
   dataBytes?(): number;
@@ -26,7 +26,7 @@ export interface LuaSource {
   readonly isLibrary?: boolean;
   /** The digest of the source. */
   readonly sha: string;
-  /** The name of the script in errors. */
+  /** The script's name in error messages. */
   readonly name: string;
 }
 
@@ -39,7 +39,7 @@ export interface LuaInput {
 /** What a script returns, with the conversions of Redis. Undefined is nil or false. */
 export type LuaResult<Typed> = Uint8Array | number | bigint | undefined | Typed | readonly LuaResult<Typed>[];
 
-/** The fields with which a table names its type, and their content. */
+/** The fields that mark a returned table as a typed reply, such as `{err = …}`, and their content. */
 export interface LuaTypes<Typed> {
   readonly err: string;
   readonly ok: string;
@@ -50,5 +50,5 @@ export interface LuaTypes<Typed> {
   readonly verbatim_string: string;
 }
 
-/** Creates the result for each of these tables. */
+/** Converts each kind of typed table to a result. */
 export type LuaTyped<Typed> = { readonly [Field in keyof LuaTypes<Typed>]: (content: LuaTypes<Typed>[Field]) => Typed };

@@ -2,7 +2,7 @@ import { hostLimits } from '@dcache/base';
 
 /** Bytes that are compared and stored together. */
 const blockBytes = 1_024;
-/** Limits for the memory of the kept differences, in bytes: those of guests, and all others. */
+/** Memory limits for cached script images. Guest scripts have a separate limit (see `LuaOptions.isGuest`). */
 const maxGuestBytes = hostLimits().buffers.luaGuestImageBytes;
 const maxOwnBytes = hostLimits().buffers.luaImageBytes;
 /** Limit for the names of scripts that have run once. */
@@ -10,9 +10,9 @@ const maxSeen = 10_000;
 
 /** The memory after a script was compiled. */
 interface Compiled {
-  /** All of it. The parts that have not changed are views of the base state. */
+  /** The whole image. Unchanged parts are views of the base image. */
   readonly parts: readonly { readonly at: number; readonly bytes: Uint8Array }[];
-  /** The size of the other parts. */
+  /** The total size of the changed parts. */
   readonly bytes: number;
 }
 
@@ -47,8 +47,8 @@ class CompiledCache {
 }
 
 /**
- * The memory of the interpreter before a script runs. Each script starts with the same one, so it sees nothing of earlier
- * scripts. A script that runs again is not compiled again: the difference that compiling it makes is kept.
+ * Snapshots of the interpreter's memory. Every script starts from the same base image, which isolates it from earlier
+ * scripts. To avoid recompiling, the memory changes made by compiling a repeated script are cached.
  */
 export class LuaImage {
   readonly #from: number;
@@ -66,7 +66,7 @@ export class LuaImage {
     return this.#base.length + this.#own.bytes + this.#guests.bytes;
   }
 
-  /** Restores the state in which a script is compiled. If it is not known, restores the base state and returns false. */
+  /** Restores the image with script `id` compiled. If that is not cached, restores the base image and returns false. */
   restore(memory: Uint8Array, id: string | undefined): boolean {
     const known = id === undefined ? undefined : (this.#own.kept.get(id) ?? this.#guests.kept.get(id));
     if (!known) memory.set(this.#base, this.#from);

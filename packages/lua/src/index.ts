@@ -1,18 +1,25 @@
 /**
- * Lua 5.1 with the libraries of Redis, in WebAssembly. Each script starts with the same memory, and can be ended at any place.
+ * Lua 5.1 with Redis's libraries, in WebAssembly. Every script starts from the same memory image, and can be
+ * interrupted at any point.
  *
  * ```ts
  * import { LuaMachine } from '@dcache/lua';
  *
- * const typed = { err: Error, ok: String, double: Number, map: Object.fromEntries, set: Array.from, big_number: BigInt, verbatim_string: String };
+ * const typed = {
+ *   err: Error, ok: String, double: Number, map: Object.fromEntries,
+ *   set: Array.from, big_number: BigInt, verbatim_string: String,
+ * };
  * const machine = new LuaMachine({ version: '7.0.15', versionNumber: 0x07000f, typed });
- * const host = { call: (args, result) => (result.string(args[1]), false), ask: (_, __, result) => void result.boolean(false) };
+ * const host = {
+ *   call: (args, result) => (result.string(args[1]), false),
+ *   ask: (_, __, result) => void result.boolean(false),
+ * };
  * const script = { source: Buffer.from("return redis.call('echo', ARGV[1])"), sha: 'echo', name: 'echo' };
  * machine.run(script, { keys: [], args: [Buffer.from('hello')] }, host, () => {});
  * ```
  *
- * Read next: `machine.ts`, `vm.ts` (one instance of the module), `image.ts` (isolation), `libraries`, and `build/patch.ts`, which
- * adds the time limit to the module of `wasmoon-lua5.1` during the build.
+ * Read next: `machine.ts`, `vm.ts` (one module instance), `image.ts` (isolation), `libraries`, and `build/patch.ts`,
+ * which adds the time limit to the `wasmoon-lua5.1` module at build time.
  */
 export { LuaError, type LuaErrorCode } from './errors.js';
 export type { LuaDebugger, LuaHost, LuaInput, LuaResult, LuaSource, LuaTyped, LuaTypes } from './host.js';

@@ -10,9 +10,9 @@
 export const layout = {
   /** i32: the units of work until the host is called. */
   fuel: 16,
-  /** i32: the nearest position in a string for the last integer beyond 32 bits. */
+  /** i32: the clamped string position for the most recent integer that exceeded 32 bits. */
   position: 20,
-  /** f64: a number that C passes on with only 32 bits. */
+  /** f64: the full value of a number that the C code truncates to 32 bits. */
   wideNumber: 24,
   /** The text `%.14g`. */
   numberFormat: 3_715,

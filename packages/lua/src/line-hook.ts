@@ -5,12 +5,12 @@ import type { Vm } from './vm.js';
 
 export const scriptName = '@user_script';
 
-/** Lets the debugger inspect a script before its lines. Only a script that is debugged has the hook. */
+/** Lets the debugger inspect a script before each line. The hook is installed only while debugging. */
 export class LineHook {
   readonly #vm: Vm;
   readonly #calls: Calls;
   readonly #address: number;
-  /** Lua calls no hook during a hook, except in a coroutine. */
+  /** Prevents reentry. Lua disables hooks within a hook, but not in coroutines. */
   #isInspecting = false;
 
   constructor(vm: Vm, calls: Calls) {
@@ -20,7 +20,9 @@ export class LineHook {
     this.#address = vm.addressOf({ run, parameters: 2, hasResult: false });
   }
 
-  /** Runs the code of the debugger, which is on top of the stack. `ask` is the address of that function. Returns a status. */
+  /**
+   * Runs the debugger code on top of the stack, passing it the function at `ask`, and sets the hook. Returns a status.
+   */
   attach(L: State, ask: number): number {
     const vm = this.#vm;
     const { c } = vm;
@@ -30,7 +32,7 @@ export class LineHook {
     const status = c.lua_pcall(L, 2, 1, 0);
     if (status !== Status.ok) return status;
     c.lua_setfield(L, Index.registry, vm.name('inspect'));
-    // Coroutines inherit it.
+    // Coroutines inherit the hook.
     c.lua_sethook(L, this.#address, lineHook, 0);
     return status;
   }

@@ -21,7 +21,7 @@ export interface LuaOptions<Typed> extends RedisVersion {
   readonly isGuest?: (script: LuaSource) => boolean;
 }
 
-/** The host while a library is loaded to call one of its functions. The code of the library then has no effect. */
+/** The host used when a library is reloaded to call one of its functions. It suppresses the library's side effects. */
 const silentHost: LuaHost = {
   call: () => {
     throw new Error('a library has run a command');
@@ -29,12 +29,12 @@ const silentHost: LuaHost = {
   ask: (_, __, result) => void result.boolean(false),
 };
 
-/** The index of the function that explains errors. The prelude has left it on the stack. */
+/** The stack index of the error handler, which the prelude leaves on the stack. */
 const explain = 1;
 
 /**
- * Lua 5.1, the version of Redis. Before each script, the memory is restored to the same state. So no script sees data of another
- * one, and an interrupted script leaves nothing behind.
+ * Lua 5.1, the version of Redis. Before each script, the memory is restored to the same state. So no script sees data
+ * of another one, and an interrupted script leaves nothing behind.
  */
 export class LuaMachine<Typed> {
   readonly #options: LuaOptions<Typed>;
@@ -91,8 +91,8 @@ export class LuaMachine<Typed> {
   }
 
   /**
-   * Runs a script. Its errors are returned as the type `err`. `poll` is called regularly, and may throw to end the script.
-   * Throws a `LuaError`, or what `poll` and `host` throw.
+   * Runs a script. Its errors are returned as the type `err`. `poll` is called regularly, and may throw to end the
+   * script. Throws a `LuaError`, or what `poll` and `host` throw.
    */
   run(script: LuaSource, input: LuaInput, host: LuaHost, poll: () => void): LuaResult<Typed> {
     const vm = this.#vm;
@@ -119,7 +119,7 @@ export class LuaMachine<Typed> {
     }
   }
 
-  /** The stack of the module or of Node.js can be full at any place. */
+  /** Converts an overflow of the WebAssembly or Node.js stack to a memory error, unless it came from the host. */
   #thrown(error: unknown): unknown {
     const isOverflow = error instanceof WebAssembly.RuntimeError || error instanceof RangeError;
     return isOverflow && !this.#calls.isInHost ? tooMuchMemory() : error;
@@ -131,7 +131,7 @@ export class LuaMachine<Typed> {
     if (this.#vm.hasGrown) this.#vm.renew();
   }
 
-  /** Restores the state in which a script is compiled. If it is not known, restores the first state and returns false. */
+  /** Restores the image with script `id` compiled. If that is not cached, restores the base image and returns false. */
   #restore(id?: string): boolean {
     const vm = this.#vm;
     const isKnown = this.#image.restore(vm.bytes, id);
@@ -140,7 +140,7 @@ export class LuaMachine<Typed> {
     return isKnown;
   }
 
-  /** Leaves the function of the script on top of the stack. */
+  /** Restores or compiles a script, leaving its function on top of the stack. */
   #prepare(script: LuaSource, { args }: LuaInput, host: LuaHost): void {
     const { source, sha, isLibrary } = script;
     const vm = this.#vm;
@@ -149,7 +149,7 @@ export class LuaMachine<Typed> {
     const id = isLibrary ? `library ${sha}` : sha;
     if (this.#restore(id)) return;
     if (isLibrary) {
-      // Without the name of a function, a client loads the library with FUNCTION LOAD.
+      // An empty function name means that a client is running FUNCTION LOAD.
       this.#calls.host = args.at(-1)!.length === 0 ? host : silentHost;
       vm.c.lua_getfield(L, Index.registry, vm.name('library'));
       vm.c.lua_pushlstring(L, vm.output.set(source), source.length);
@@ -166,14 +166,14 @@ export class LuaMachine<Typed> {
       this.#image.keep(vm.bytes, id, vm.heapEnd, this.#options.isGuest?.(script) ?? false);
   }
 
-  /** The prelude explains an error as a place, a line break and a text. */
+  /** Parses the error handler's output: a source location, a newline and the message. */
   #explained(status: number): { readonly text: string; readonly place?: string } {
     const text = this.#compiler.message(this.#state);
     const end = status === Status.runtimeError ? text.indexOf('\n') : -1;
     return end === -1 ? { text: `ERR ${text}` } : { text: text.slice(end + 1), place: text.slice(0, end) };
   }
 
-  /** Runs the function in its argument, in protected mode. */
+  /** Sets KEYS and ARGV, calls the script passed as its argument, and reads the result. Runs in protected mode. */
   #main(L: State): number {
     this.#setStrings(L, this.#names.keys, this.#input!.keys);
     this.#setStrings(L, this.#names.args, this.#input!.args);

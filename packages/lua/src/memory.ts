@@ -5,8 +5,8 @@ import { offsets } from './layout.js';
 const { state, value, string, table } = offsets;
 
 /**
- * Views of the memory of the module. Values are read from the structures of Lua directly, which saves most calls. A slot is the
- * address of a value on the stack. Any call that allocates can replace the views and move the slots.
+ * Typed views of the module's memory. Reading Lua's structures directly avoids most C API calls. A slot is the address
+ * of a stack value. Any call that allocates can replace the views and move the slots.
  */
 export class Memory {
   bytes: Uint8Array = new Uint8Array();
@@ -35,7 +35,7 @@ export class Memory {
     return (this.word(L + state.top) - this.word(L + state.base)) >> 4;
   }
 
-  /** The index must be valid. */
+  /** Returns the address of the value at a stack index, which must be valid. */
   slot(L: State, index: number): number {
     return index > 0
       ? this.word(L + state.base) + value.bytes * (index - 1)
@@ -66,7 +66,7 @@ export class Memory {
     return this.word(slot) !== 0;
   }
 
-  /** The address of the bytes of a string. A zero follows them. */
+  /** Returns the address of a string's NUL-terminated bytes. */
   textAt(slot: number): number {
     return this.word(slot) + string.text;
   }
@@ -75,13 +75,15 @@ export class Memory {
     return this.word(this.word(slot) + string.length);
   }
 
-  /** False if the table in a slot certainly has only the part for keys from 1 on. */
+  /** Whether a table may have entries in its hash part. False means that it uses only its array part. */
   hasNodes(slot: number): boolean {
     const address = this.word(slot);
     return this.bytes[address + table.logNodes] !== 0 || this.typeAt(this.word(address + table.nodes)) !== LuaType.nil;
   }
 
-  /** Pushes an item of the table at this index, if it is in the part for keys from 1 on. Returns whether it is. */
+  /**
+   * Pushes an element from the array part of the table at `index`. Returns false if `position` is outside that part.
+   */
   protected pushItem(L: State, index: number, position: number): boolean {
     const address = this.word(this.slot(L, index));
     if (position > this.word(address + table.arraySize)) return false;

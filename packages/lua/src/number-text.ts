@@ -75,7 +75,7 @@ function toUnsignedLong(number: number): bigint {
   return BigInt.asUintN(64, toLong(number));
 }
 
-/** C11 §7.21.6.1 for `d`, `i`, `o`, `u`, `x` and `X`. Lua has checked the format. */
+/** Formats `d`, `i`, `o`, `u`, `x` and `X` as in C11 §7.21.6.1. Lua has already validated the format. */
 function integerText(format: string, number: number): string {
   const [, flags = '', width, precision, letter = ''] = /^%([-+ #0]*)(\d*)(?:\.(\d*))?l(.)$/.exec(format)!;
   const isSigned = letter === 'd' || letter === 'i';

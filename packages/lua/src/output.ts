@@ -12,8 +12,8 @@ export interface OutputContext {
 }
 
 /**
- * A buffer in the memory of the module, in which a function builds a string for Lua. There is only one, so no code of the script
- * may run meanwhile. It begins outside of the heap, and moves there when it grows.
+ * A buffer in the module's memory for building Lua strings. It is shared, so no script code may run while it is in use.
+ * It starts in a fixed area outside the heap, and moves to the heap when it outgrows that area.
  */
 export class Output {
   start: number;
@@ -33,7 +33,7 @@ export class Output {
     return this.start + this.length;
   }
 
-  /** Returns to the first place. Call it when the heap has been replaced. */
+  /** Returns to the fixed area without freeing anything. Call after the heap has been replaced. */
   reset(): void {
     this.start = this.#firstStart;
     this.#capacity = this.#firstCapacity;
@@ -77,7 +77,7 @@ export class Output {
     this.#vm.bytes[at] = byte;
   }
 
-  /** Each character is one byte. */
+  /** Appends Latin-1 text. */
   addText(text: string): this {
     const at = this.reserve(text.length);
     const { bytes } = this.#vm;

@@ -8,8 +8,8 @@ export interface RedisVersion {
 }
 
 /**
- * The functions for scripts beside the libraries of Lua, in Lua 5.1. The table `host` is from `machine.ts`. The prelude
- * returns the function that explains errors.
+ * The Lua 5.1 code that sets up the script environment beyond the standard libraries. `machine.ts` provides its `host`
+ * table. The prelude returns the error handler.
  */
 export const prelude = ({ version, versionNumber }: RedisVersion): string => String.raw`
 local call, protectedCall, ask, getinfo = host.call, host.pcall, host.ask, debug.getinfo

@@ -6,7 +6,7 @@ import { toLong } from './number-text.js';
 import { bytesAt, setError, textOf } from './strings.js';
 import type { Vm } from './vm.js';
 
-/** In the order in which Redis looks for them. */
+/** The fields that mark a typed reply, in the order that Redis checks them. */
 const fields = [
   ['err', LuaType.string],
   ['ok', LuaType.string],
@@ -18,7 +18,7 @@ const fields = [
 ] as const;
 
 const maxDepth = 1_000;
-/** Limit for a result, in bytes. A few tables can refer to each other so that they stand for any size. */
+/** Maximum result size. A few tables that refer to each other could otherwise expand without bound. */
 const maxBytes = 33_554_432;
 const valueBytes = 9;
 /** The approximate memory of a value in the reply, for the meter of the request. */
@@ -87,7 +87,7 @@ export class ResultReader<Typed> {
     return items;
   }
 
-  /** Returns its type. */
+  /** Pushes a table's field and returns its Lua type. */
   #pushField(L: State, table: number, name: number): number {
     const vm = this.#vm;
     vm.c.lua_pushstring(L, name);
@@ -95,7 +95,7 @@ export class ResultReader<Typed> {
     return vm.typeAt(vm.slot(L, -1));
   }
 
-  /** The content of the field is on top of the stack. Undefined if it is invalid. */
+  /** Converts the typed field on top of the stack. Returns undefined if its content is invalid. */
   #typedValue(L: State, field: keyof LuaTypes<Typed>, depth: number): Typed | undefined {
     const vm = this.#vm;
     const typed = this.#typed;
@@ -117,7 +117,7 @@ export class ResultReader<Typed> {
     return typed[field](textOf(this.#value(L, depth) as Uint8Array));
   }
 
-  /** `take` receives each key of the table on top of the stack, and must remove its value from there. */
+  /** Maps the entries of the table on top of the stack. `take` receives each key and must pop its value. */
   #entries<Entry>(L: State, depth: number, take: (key: LuaResult<Typed>) => Entry): Entry[] {
     const { c } = this.#vm;
     const table = this.#vm.count(L);
@@ -132,6 +132,6 @@ export class ResultReader<Typed> {
 
 function toInteger(value: number): number | bigint {
   const whole = Math.trunc(value);
-  // The sum turns -0 into 0.
+  // Adding 0 converts -0 to 0.
   return Number.isSafeInteger(whole) ? whole + 0 : toLong(whole);
 }

@@ -7,29 +7,31 @@ import { Memory } from './memory.js';
 import { formatInteger, formatNumber, isWrittenInFull, parseInteger } from './number-text.js';
 import { Output } from './output.js';
 
-/** Limit for the memory of a script, in bytes. The stack of the module takes 4 MiB more, of which scripts touch little. */
+/**
+ * Limit for the memory of a script, in bytes. The stack of the module takes 4 MiB more, of which scripts touch little.
+ */
 const maxHeapBytes = 63 * 1_048_576;
 /** Limit for the additional memory of a script that works on much stored data. */
 const maxAddedBytes = Math.max(0, hostLimits().request.luaBytes - maxHeapBytes);
 const growthBytes = 4_194_304;
 const pageBytes = 65_536;
-/** The fuel lasts for some tens of microseconds. */
+/** Units of work between calls to `poll`. This lasts for tens of microseconds. */
 export const fullFuel = 2_000;
 /** A copy of 2^8 bytes takes one unit of fuel. */
 const copyShift = 8;
 
-/** The places at the top of the stack: see `layout.ts`. */
+/** The regions reserved at the top of the stack (see `layout.ts`). */
 const copyOfVariables = layout.heap - (layout.variablesEnd - layout.variables);
 const names = copyOfVariables - 8_192;
 const outputBytes = 262_144;
 const stackTop = names - outputBytes - 16;
 
-/** Thrown through the module for errors of Lua, in place of `longjmp`. */
+/** Thrown through the module to emulate `longjmp` for Lua errors. */
 const longJump = Symbol('an error of Lua');
 
 let compiled: WebAssembly.Module | undefined;
 
-/** The module of Lua: its C API, its memory, its fuel, and the functions of JavaScript that it can call. */
+/** An instance of the Lua WebAssembly module, with its C API, memory, fuel and JavaScript callbacks. */
 export class Vm extends Memory {
   /** The first address of the memory that scripts can change, after `saveVariables`. */
   static readonly imageStart: number = copyOfVariables;
@@ -39,7 +41,7 @@ export class Vm extends Memory {
   poll: () => void = () => {};
   /** See `LuaHost.dataBytes`. */
   dataBytes: () => number = () => 0;
-  /** WebAssembly cannot reduce its memory, so only `renew` returns it. */
+  /** Whether the memory has grown. WebAssembly memory cannot shrink, so only `renew` frees it. */
   hasGrown = false;
   /** The size of the memory of a new instance. */
   readonly firstBytes: number;
@@ -70,7 +72,7 @@ export class Vm extends Memory {
 
   /** Replaces the instance by one with little memory. Functions and names keep their addresses. */
   renew(): void {
-    // A new instance has no fuel, and its start must not be ended.
+    // A new instance has no fuel, so disable polling to keep its startup from being interrupted.
     this.poll = () => {};
     const texts = this.bytes.slice(names, this.#namesEnd);
     this.c = this.#instantiate();
@@ -79,7 +81,7 @@ export class Vm extends Memory {
     this.#fillTable();
   }
 
-  /** Forgets a run that was ended. */
+  /** Resets the stack, output and fuel, which an interrupted run may have left in any state. */
   begin(): void {
     this.c.stackRestore(stackTop);
     this.output.reset();
@@ -98,7 +100,9 @@ export class Vm extends Memory {
     this.words[layout.fuel >> 2] = fullFuel;
   }
 
-  /** Every loop in JavaScript whose length a script decides must call this. A unit is about 16 simple steps. */
+  /**
+   * Spends fuel. Every JavaScript loop whose length a script controls must call this. A unit is about 16 simple steps.
+   */
   spend(units: number): void {
     const left = this.word(layout.fuel) - units;
     this.words[layout.fuel >> 2] = left < 0 ? fullFuel : left;
@@ -109,7 +113,7 @@ export class Vm extends Memory {
     this.spend(copied >>> copyShift);
   }
 
-  /** Returns the address of a function for C. It is valid after `link`. */
+  /** Registers a callback and returns its C function pointer, which is valid after `link`. */
   addressOf(run: LuaFunction | Callback): number {
     const callback = typeof run === 'function' ? { run, parameters: 1, hasResult: true } : run;
     return this.#firstCallback + this.#callbacks.push(callback) - 1;
@@ -121,7 +125,7 @@ export class Vm extends Memory {
     this.#fillTable();
   }
 
-  /** The address of a constant text. Never pass a text of a script: the memory is not freed. */
+  /** Interns a constant C string and returns its address. Never pass script data, because the memory is not freed. */
   name(text: string): number {
     let address = this.#names.get(text);
     if (address === undefined) {
@@ -139,7 +143,7 @@ export class Vm extends Memory {
     if (!this.pushItem(L, index, position)) this.c.lua_rawgeti(L, index, position);
   }
 
-  /** Each character is one byte. Returns 1, the number of results. */
+  /** Pushes a Latin-1 string. Returns 1, the number of results. */
   pushText(L: State, text: string): number {
     return this.output.clear().addText(text).push(L);
   }
@@ -196,7 +200,7 @@ export class Vm extends Memory {
           protectedFunctions[run] ??= c.__indirect_function_table.get(run);
           protectedFunctions[run]!(L, data);
         } catch (error) {
-          // A script may catch only errors of Lua. Others can interrupt the allocator or the collector, and leave the heap invalid.
+          // Scripts may catch only Lua errors. Others can interrupt the allocator or collector and corrupt the heap.
           if (error !== longJump) throw error;
           c.stackRestore(top);
           c.setThrew(1, 0);
@@ -207,7 +211,7 @@ export class Vm extends Memory {
         this.bytes.copyWithin(to, from, from + count);
       },
       emscripten_resize_heap: (bytes) => Number(this.#grow(bytes >>> 0)),
-      // An error: there are no environment variables.
+      // Return an error code, because there are no environment variables.
       environ_sizes_get: () => 1,
     };
     // The other imports serve `os` and `io`, which are never opened.
@@ -223,7 +227,7 @@ export class Vm extends Memory {
     return c;
   }
 
-  /** The module has no instruction that enlarges its memory, so this is the limit. */
+  /** Grows the memory up to the script's limit. The module cannot grow it by itself, so this enforces the limit. */
   #grow(wantedBytes: number): boolean {
     const maxBytes = layout.heap + maxHeapBytes + this.addedBytes;
     if (wantedBytes > maxBytes) return false;
@@ -239,7 +243,7 @@ export class Vm extends Memory {
   }
 }
 
-/** V8 reserves about 10 GB of addresses for the memory of each instance, however little of it is used. */
+/** Instantiates the module. This can fail because V8 reserves about 10 GB of address space for each instance. */
 function instanceOf(...args: ConstructorParameters<typeof WebAssembly.Instance>): WebAssembly.Instance {
   try {
     return new WebAssembly.Instance(...args);

@@ -3,7 +3,9 @@ import { type Code, code, op } from './instructions.js';
 
 /* Changes of single functions. The module has no names, so the numbers of functions and locals are those of its disassembly. */
 
-/** Imports that only the libraries `os` and `io` call, and that have the right type. They get these names and meanings. */
+/**
+ * Import slots reused for our host functions. They have suitable types, and only `os` and `io` originally used them.
+ */
 export const hostImports = { refuel: 5, formatNumber: 7, formatInteger: 8, parseInteger: 14 } as const;
 
 const functions = {
@@ -23,7 +25,7 @@ const functions = {
   strtoul: 517,
 } as const;
 
-/** Functions that first call the host with their arguments, and return 1 if it has done the work. See `number-text.ts`. */
+/** Functions patched to try a host fast path first, and return 1 if it succeeds. See `number-text.ts`. */
 export const shortcuts: ReadonlyMap<number, number> = new Map([
   [functions.luaO_str2d, hostImports.parseInteger],
   [functions.siprintf, hostImports.formatInteger],
@@ -33,7 +35,7 @@ export const shortcuts: ReadonlyMap<number, number> = new Map([
 export interface Edit {
   readonly function: number;
   readonly instruction: Code;
-  /** How often the function has this instruction. */
+  /** The expected number of occurrences of the instruction in the function. */
   readonly count: number;
   readonly replacement: Code;
   readonly isFirstOnly?: boolean;
@@ -47,8 +49,8 @@ const edit = (name: keyof typeof functions, instruction: Code, count: number, re
 });
 
 /**
- * The result of `lua_tointeger` for a number beyond 32 bits, which is in local 3. Redis converts it to 64 bits, where x86 gives
- * -2^63 for all that do not fit. Most callers then keep the lowest 32 bits. The others want a position in a string.
+ * Emulates `lua_tointeger` for a number beyond 32 bits, held in local 3. Redis converts it to 64 bits, which gives
+ * -2^63 on x86 if it does not fit. Most callers keep the low 32 bits. The rest need a clamped string position.
  */
 const fits = [...code.get(3), op.f64Abs, ...code.f64(2 ** 63), op.f64Lt];
 const wideInteger = [
@@ -63,7 +65,7 @@ const wideInteger = [
   ...code.choose(fits, [...code.get(3), op.i64TruncF64S, op.i32WrapI64], code.i32(0)),
 ];
 
-/** Calls a function that returns an integer argument, and prefers the position that `wideInteger` has stored. */
+/** Patches calls that read an integer argument to use the clamped position from `wideInteger`, if it stored one. */
 function position(name: keyof typeof functions, callee: keyof typeof functions, count: number): Edit {
   const call = code.call(functions[callee]);
   const stored = code.loadI32(layout.position);
@@ -76,9 +78,9 @@ function position(name: keyof typeof functions, callee: keyof typeof functions, 
 const wideResult = [op.drop, ...code.loadF64(layout.wideNumber)];
 
 export const edits: readonly Edit[] = [
-  // The hash of a string reads about 2^5 of its bytes. Long keys that differ only in a number would collide by the thousand.
+  // Hash up to about 2^8 bytes of a string instead of 2^5, or long keys that differ only in a number would collide.
   { ...edit('luaS_newlstr', code.i32(5), 2, code.i32(8)), isFirstOnly: true },
-  // C has a `long` and a `ptrdiff_t` of 32 bits here, and of 64 bits in Redis.
+  // `long` and `ptrdiff_t` are 32 bits wide in WebAssembly, but 64 bits wide in Redis.
   edit('lua_tointeger', code.i32(-(2 ** 31)), 1, wideInteger),
   position('str_sub', 'luaL_checkinteger', 1),
   position('str_sub', 'luaL_optinteger', 1),

@@ -49,7 +49,7 @@ export const code = {
   storeI32: (address: number, value: Code): Code => [...i32Const(address), ...value, 0x36, 2, 0],
   storeF64: (address: number, value: Code): Code => [...i32Const(address), ...value, 0x39, 3, 0],
   when: (condition: Code, body: Code): Code => [...condition, 0x04, 0x40, ...body, 0x0b],
-  /** The result is an i32. */
+  /** An if/else expression with an i32 result. */
   choose: (condition: Code, one: Code, other: Code): Code => [...condition, 0x04, 0x7f, ...one, 0x05, ...other, 0x0b],
 } as const;
 
@@ -80,7 +80,7 @@ export class Reader {
     return this.#bytes.subarray(this.#at - count, this.#at);
   }
 
-  /** Bytes behind their count. */
+  /** Reads length-prefixed bytes. */
   sized(): Uint8Array {
     return this.take(this.number());
   }
@@ -89,7 +89,9 @@ export class Reader {
     return Array.from({ length: this.number() }, (_, at) => read(at));
   }
 
-  /** The next instruction with its operands. Throws for one that could copy memory without spending fuel, or is unknown. */
+  /**
+   * The next instruction with its operands. Throws for one that could copy memory without spending fuel, or is unknown.
+   */
   instruction(): Uint8Array {
     const start = this.#at;
     const first = this.byte();

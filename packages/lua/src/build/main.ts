@@ -6,7 +6,7 @@ import { patch } from './patch.js';
 const dependency = (path: string): Buffer =>
   readFileSync(createRequire(import.meta.url).resolve(`wasmoon-lua5.1/${path}`));
 
-/** An unchanged file keeps its time, so that the bundle is not made again. Running programs never see a part of it. */
+/** Writes a file atomically. Leaves an unchanged file alone, so that its timestamp does not trigger a new bundle. */
 function write(name: string, content: Uint8Array): void {
   const file = new URL(`../${name}`, import.meta.url);
   if (existsSync(file) && readFileSync(file).equals(content)) return;
@@ -18,5 +18,5 @@ function write(name: string, content: Uint8Array): void {
 const notice = readFileSync(new URL('../../NOTICE.txt', import.meta.url));
 write('lua.wasm', patch(dependency('dist/liblua5.1.wasm')));
 write('lua-licenses.txt', Buffer.from(`${notice}\nwasmoon-lua5.1 (MIT)\n\n${dependency('LICENSE')}`));
-// In User-mode Linux, Node.js can otherwise wait without end for a task of its garbage collector.
+// Exit explicitly, because under User-mode Linux, Node.js can hang waiting for a garbage collector task.
 process.exit();

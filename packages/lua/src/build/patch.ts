@@ -6,10 +6,10 @@ import { type Code, code, op, Reader } from './instructions.js';
 
 /** The SHA-256 of `liblua5.1.wasm` in wasmoon-lua5.1 1.18.10. */
 const digest = 'cba969b97e8a319eba8996b5df488aed5cdd22a56f2de53b42598e474014e610';
-/** A function takes one unit of fuel for this number of iterations. It counts them in a local variable, which is faster. */
+/** Loop iterations per unit of fuel. Each function counts them in a local variable, which is faster than memory. */
 const iterationsOfUnit = 16;
 const stackPointer = 0;
-/** Functions without calls use the stack without moving its pointer. */
+/** Headroom for leaf functions, which use the stack without moving the stack pointer. */
 const stackReserveBytes = 65_536;
 
 /** `if (!left) { if (!fuel) fuel = refuel(); fuel--; left = iterationsOfUnit; } left--;` */
@@ -29,15 +29,17 @@ function countIteration(left: number): Code {
   ];
 }
 
-/** The stack grows towards the variables, so an overflow would overwrite them without a trap. */
+/** Traps on stack overflow, which would otherwise silently overwrite the global variables. */
 const guardStack = code.when(
   [...code.getGlobal(stackPointer), ...code.i32(layout.variablesEnd + stackReserveBytes), op.i32LtS],
   [op.unreachable],
 );
 
 /**
- * Returns the module of `wasmoon-lua5.1` with three additions: every loop spends fuel, so that no code runs for long without a call
- * of the host; an overflow of the stack traps; and the changes of `edits.ts`. Throws for any other module.
+ * Patches the `wasmoon-lua5.1` module, and throws for any other module:
+ * - Every loop spends fuel, so that no code runs for long without calling the host.
+ * - A stack overflow traps.
+ * - The changes in `edits.ts` are applied.
  */
 export function patch(module: Uint8Array): Uint8Array {
   if (createHash('sha256').update(module).digest('hex') !== digest)
@@ -71,7 +73,7 @@ function readParameters(section: Reader): number {
   return parameters.length;
 }
 
-/** All imports are functions. They move to one module, `host`. */
+/** Moves an import to the `host` module, renaming it if it is in `hostImports`. All imports are functions. */
 function patchImport(section: Reader, index: number): Code {
   const [, field] = [section.sized(), section.sized()];
   const own = Object.entries(hostImports).find(([, at]) => at === index)?.[0];

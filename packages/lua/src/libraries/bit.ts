@@ -4,7 +4,7 @@ import { type Library, library } from './library.js';
 
 /** The library `bit` of Redis: operations on integers of 32 bits. All results are signed. */
 export function bitLibrary(vm: Vm): Library {
-  // A sum with 2^52 + 2^51 rounds to an integer, which is in the lowest bits of its fraction.
+  // Adding 2^52 + 2^51 rounds to an integer and leaves it in the low bits of the mantissa.
   const sum = new Float64Array(1);
   const words = new Int32Array(sum.buffer);
   const bitsOf = (L: State, index: number): number => {
@@ -43,7 +43,7 @@ export function bitLibrary(vm: Vm): Library {
       const bits = bitsOf(L, 1);
       return result(L, (bits << 24) | ((bits & 0xff00) << 8) | ((bits >> 8) & 0xff00) | (bits >>> 24));
     },
-    // The last digits, at most eight. A negative number of digits means capitals.
+    // Returns up to eight low hexadecimal digits. A negative count selects uppercase.
     tohex: (L) => {
       const all = (bitsOf(L, 1) >>> 0).toString(16).padStart(8, '0');
       const digits = vm.c.lua_type(L, 2) <= LuaType.nil ? 8 : bitsOf(L, 2);

@@ -7,13 +7,13 @@ import { Setting, settingsOf } from './json-settings.js';
 /** The names of tokens in the errors of Redis. */
 const signs = '{}[]:,\0';
 const signNames = ['T_OBJ_BEGIN', 'T_OBJ_END', 'T_ARR_BEGIN', 'T_ARR_END', 'T_COLON', 'T_COMMA', 'T_END'];
-/** What `strtod` takes. */
+/** The number syntax that `strtod` accepts. */
 const numeral = /^[-+]?(?:0x[\da-f]+\.?[\da-f]*(?:p[-+]?\d+)?|(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d+)?|inf(?:inity)?|nan)/i;
 
 const endsNumber = (byte: number): boolean =>
   byte <= 0x20 || byte === Char.comma || byte === Char.arrayEnd || byte === Char.objectEnd;
 
-/** `cjson.decode`. As in Redis, strings may contain control characters. The input ends with a zero, as all strings of Lua do. */
+/** Implements `cjson.decode`. As in Redis, strings may contain control characters. Relies on Lua's NUL terminator. */
 export class JsonDecoder {
   readonly #vm: Vm;
   readonly #nullName: number;
@@ -82,7 +82,7 @@ export class JsonDecoder {
     this.#at++;
   }
 
-  /** Pushes a value that is no object or array. Returns the name of its token, or undefined if there is none. */
+  /** Pushes a scalar value and returns its token name, or returns undefined if the next token is not a scalar. */
   #simple(L: State, expected: string): string | undefined {
     const vm = this.#vm;
     const first = vm.bytes[this.#at];
@@ -202,7 +202,7 @@ export class JsonDecoder {
     return number;
   }
 
-  /** Reports the next token. */
+  /** Raises an error that names the next token. */
   #unexpected(L: State, expected: string): never {
     const at = this.#at;
     const name = signNames[signs.indexOf(String.fromCharCode(this.#vm.bytes[at]!))] ?? this.#simple(L, expected);

@@ -44,7 +44,7 @@ export class JsonEncoder {
     else if (type === LuaType.number) this.#number(L, vm.numberAt(slot));
     else if (type === LuaType.boolean) vm.output.addText(vm.isTrueAt(slot) ? 'true' : 'false');
     else if (type === LuaType.table) this.#table(L, depth);
-    // A script sees no other userdata than `cjson.null`.
+    // The only userdata that a script can see is `cjson.null`.
     else if (type === LuaType.nil || type === LuaType.userdata) vm.output.addText('null');
     else this.#refuse(L, type, 'type not supported');
     vm.pop(L, 1);

@@ -2,21 +2,24 @@ import { Index, type LuaFunction, LuaType, type State } from '../c-api.js';
 import type { Vm } from '../vm.js';
 
 /**
- * The settings of `cjson`, or of a result of `cjson.new`, by their place among the words of a userdata. Its functions have it as
- * their upvalue, so the settings are restored with the memory.
+ * Word offsets of the settings in a `cjson` instance's userdata. Its functions hold that userdata as an upvalue, so
+ * restoring the memory image also resets the settings.
  */
 export const Setting = {
   maxDepth: 0,
   maxDecodedDepth: 1,
   digits: 2,
-  /** An array is too sparse if its highest key is above `sparseSafe`, and above `sparseRatio` times the number of its items. */
+  /**
+   * An array is too sparse if its highest key is above `sparseSafe`, and above `sparseRatio` times the number of its
+   * items.
+   */
   convertsSparse: 3,
   sparseRatio: 4,
   sparseSafe: 5,
   /** One of `Invalid`. */
   invalidNumbers: 6,
   decodesInvalid: 7,
-  /** It has no effect. */
+  /** Accepted for compatibility, but has no effect. */
   keepsBuffer: 8,
 } as const;
 export type Setting = (typeof Setting)[keyof typeof Setting];
@@ -31,7 +34,7 @@ export function settingsOf(vm: Vm, L: State): number {
   return vm.c.lua_touserdata(L, Index.firstUpvalue) >> 2;
 }
 
-/** The functions that change a setting if they get an argument, and return it. */
+/** Creates the setting accessors. Each sets the value if given an argument, and returns the current value. */
 export function settingFunctions(vm: Vm): Readonly<Record<string, LuaFunction>> {
   const maxInteger = 2 ** 31 - 1;
   const integer =
@@ -46,7 +49,7 @@ export function settingFunctions(vm: Vm): Readonly<Record<string, LuaFunction>> 
       vm.pushNumber(L, vm.words[at]!);
       return 1;
     };
-  // The argument is a boolean or one of the names, which begin with those of false and true.
+  // Accepts a boolean or one of `names`, whose first two entries mean false and true.
   const choice =
     (setting: Setting, names: readonly string[] = ['off', 'on']): LuaFunction =>
     (L) => {

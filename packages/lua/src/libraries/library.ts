@@ -19,7 +19,7 @@ export function library(vm: Vm, name: string, functions: Readonly<Record<string,
   };
 }
 
-/** The key below the value on top of the stack, as `lua_next` leaves them. 0 if it is no positive integer. */
+/** Returns the key that `lua_next` left on the stack if it is a positive integer, and otherwise 0. */
 export function positionOfKey(vm: Vm, L: State): number {
   const slot = vm.slot(L, -2);
   const key = vm.typeAt(slot) === LuaType.number ? vm.numberAt(slot) : 0;

@@ -2,7 +2,7 @@ import { LuaType, type State } from '../c-api.js';
 import type { Vm } from '../vm.js';
 import { positionOfKey } from './library.js';
 
-/** Tables below this depth become nil, as in Redis. */
+/** Tables nested more deeply than this are encoded as nil, as in Redis. */
 const maxDepth = 16;
 
 /** `cmsgpack.pack`. All numbers are big-endian. */
@@ -56,7 +56,7 @@ export class Packer {
       return isSingle ? vm.view.setFloat32(at, number) : vm.view.setFloat64(at, number);
     }
     if (number >= -32 && number < 128) return vm.output.addByte(number);
-    // The number of bytes is 2 to this power.
+    // The integer takes 2^`size` bytes.
     const magnitude = number >= 0 ? number : -2 * number - 1;
     const size = magnitude < 0x100 ? 0 : magnitude < 0x1_0000 ? 1 : magnitude < 2 ** 32 ? 2 : 3;
     this.#integer((number >= 0 ? 0xcc : 0xd0) + size, number, 1 << size);
@@ -87,7 +87,7 @@ export class Packer {
     }
   }
 
-  /** The head of an array or a map: `few` plus the count, or `many` and 16 bits, or the next head and 32 bits. */
+  /** Writes an array or map header: `few + count`, `many` with a 16-bit count, or `many + 1` with a 32-bit count. */
   #count(count: number, few: number, many: number): void {
     if (count < 16) this.#vm.output.addByte(few + count);
     else if (count < 0x1_0000) this.#integer(many, count, 2);
@@ -101,7 +101,7 @@ export class Packer {
     else for (let i = 0; i < length; i++) bytes[at + i] = value >> (8 * (length - 1 - i));
   }
 
-  /** Returns the address of the bytes behind the head. */
+  /** Writes a type byte, reserves `length` bytes after it, and returns their address. */
   #head(head: number, length: number): number {
     this.#vm.output.addByte(head);
     return this.#vm.output.reserve(length);

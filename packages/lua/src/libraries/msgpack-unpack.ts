@@ -1,9 +1,9 @@
 import type { State } from '../c-api.js';
 import type { Vm } from '../vm.js';
 
-/** With more, the stack of Node.js could be full before that of Lua. */
+/** Deeper nesting could overflow the Node.js stack before Lua's. */
 const maxDepth = 2_000;
-/** A count is only a claim, so a table reserves memory for at most this number of items. */
+/** Caps table preallocation, because the count in the input is untrusted. */
 const maxReserved = 64;
 const tooMany = 'too many values at once; use unpack_one or unpack_limit';
 
@@ -20,7 +20,10 @@ export class Unpacker {
     this.#tooMany = vm.name(tooMany);
   }
 
-  /** Returns up to `limit` values from `offset` on, behind the next offset or -1. If both are 0, returns only all values. */
+  /**
+   * Pushes the next offset (or -1 at the end), then up to `limit` values starting at `offset`. If both arguments are 0,
+   * pushes all values and no offset.
+   */
   unpack(L: State, limit: number, offset: number): number {
     const vm = this.#vm;
     const text = vm.c.luaL_checklstring(L, 1, 0);
@@ -83,7 +86,7 @@ export class Unpacker {
     this.#vm.c.lua_pushlstring(L, this.#take(L, length), length);
   }
 
-  /** At most four bytes. */
+  /** Reads an unsigned integer of 1, 2 or 4 bytes. */
   #unsigned(L: State, length: number): number {
     const at = this.#take(L, length);
     const { view } = this.#vm;
@@ -96,7 +99,7 @@ export class Unpacker {
     return (this.#unsigned(L, length) << unusedBits) >> unusedBits;
   }
 
-  /** Returns the address of the next bytes. */
+  /** Consumes `length` input bytes and returns their address. */
   #take(L: State, length: number): number {
     if (length > this.#end - this.#at) this.#vm.fail(L, 'Missing bytes in input.');
     this.#at += length;

@@ -8,7 +8,7 @@ const half = 2 ** 24;
 /** The factor 0x5deece66d in halves of 24 bits, whose products are exact. */
 const [factorHigh, factorLow] = [0x5de, 0xece66d];
 
-/** The generator of `lrand48` in POSIX, which Redis uses. So a seed gives the same numbers as there. */
+/** The POSIX `lrand48` generator, so that a seed produces the same numbers as in Redis. */
 export class Rand48 {
   #high = 0;
   #low = 0;
@@ -21,7 +21,7 @@ export class Rand48 {
     this.#low = (((seed ?? 0) & 0xff) << 16) | 0x330e;
   }
 
-  /** From 0 to below 1. */
+  /** Returns a number in [0, 1). */
   next(): number {
     if (!this.#isSeeded) this.seed(randomInt(2 ** 32));
     const low = this.#low * factorLow + 0xb;
