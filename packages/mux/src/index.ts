@@ -6,9 +6,11 @@
  * import { http1, Mux } from '@dcache/mux';
  *
  * const web = createServer((_, response) => response.end('hello\n'));
- * const mux = new Mux({
- *   routes: [{ name: 'http', matcher: http1, accept: (socket) => { web.emit('connection', socket); socket.resume(); } }],
- * });
+ * const accept = (socket) => {
+ *   web.emit('connection', socket);
+ *   socket.resume();
+ * };
+ * const mux = new Mux({ routes: [{ name: 'http', matcher: http1, accept }] });
  * await mux.listen('127.0.0.1', 8080);
  * ```
  *

@@ -71,7 +71,7 @@ function beginsHttp1(bytes: Uint8Array): boolean {
 
 const versionStart = ascii('HTTP/1.');
 
-/** Whether the byte can be in a method: a `token` of RFC 9110 §5.6.2. Only letters, as in all registered methods. */
+/** Whether a byte can appear in a method: a letter, `-` or `_`. This is a subset of `token` in RFC 9110 §5.6.2. */
 function isToken(byte: number): boolean {
   return (byte >= 0x41 && byte <= 0x5a) || (byte >= 0x61 && byte <= 0x7a) || byte === 0x2d || byte === 0x5f;
 }
