@@ -25,17 +25,17 @@ import type { Route } from './service.js';
 import type { StatusError } from './status.js';
 
 /**
- * The initial flow control window of a stream, in bytes. It is that of RFC 9113 §6.9.2, which clients use before our
- * SETTINGS.
+ * A stream's initial flow control window. This is the default of RFC 9113 §6.9.2, which clients use until they receive
+ * our SETTINGS.
  */
 export const initialWindow = 65_535;
 
-/** Additional window of a stream of requests, whose handler takes one after the other. In bytes. */
+/** Extra flow control window for client-streaming calls, in bytes. */
 const streamWindow = 983_040;
 
 /** One call, from its headers to its status. It decodes the messages, calls the handler and sends the response. */
 export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamHost {
-  /** According to the server's clock; `Infinity` if the client set no deadline. */
+  /** The deadline on the server's monotonic clock, or `Infinity` if the client set none. */
   readonly deadlineMs: number;
   readonly #host: CallHost;
   readonly #stream: Stream<StreamOwner>;
@@ -45,11 +45,11 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
   #reader: RequestReader | undefined;
   /** The request, if the method expects a single one. */
   #request: Message | undefined;
-  /** The memory of a request that was compressed. The client has not sent these bytes, so flow control does not limit them. */
+  /** Memory reserved for the decompressed request, whose size flow control does not limit. */
   #unpacked: Share | undefined;
   /** The size of the request in the budget of its client. */
   #requestBytes = 0;
-  /** A large request waits for the others of its client. Until then it gets no more flow control window. */
+  /** Whether a large request is waiting for its client's request budget. Its window does not grow during that time. */
   #isWaiting = false;
   #unary: UnaryCall | undefined;
   /** Called when the handler has answered or failed. */
@@ -90,7 +90,7 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
   }
 
   /**
-   * Bytes that flow control has released. If none wait for it, also the bytes that the operating system has accepted.
+   * A progress counter: bytes passed by flow control, plus bytes that the OS has accepted if the stream is not blocked.
    */
   get progress(): number {
     const { waitingBytes, sentBytes } = this.#stream;
@@ -121,7 +121,7 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
     const messages = this.read(bytes);
     if (!messages) return;
     this.#consume(length);
-    // This includes a part of a second message: a large one would wait forever for flow control window.
+    // Reject even a partial second message, because a large one would wait forever for flow control.
     const hasSecond = messages.length + Number(this.#request !== undefined) > 1;
     this.#request ??= messages[0];
     if (hasSecond || (this.#request && this.#reader?.isInside)) return this.end(secondMessage);
@@ -129,7 +129,7 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
     if (this.#reader?.isInside || !this.#request) return this.end(cutOff);
     const { bytes: request, isCompressed } = this.#request;
     if (!isCompressed) return this.#dispatch(request);
-    // It waits for the other requests of its client while it is still small.
+    // Wait for the request budget before decompressing, while the message is still small.
     this.#enter(maxUnpackedBytes(request, this.#host.maxMessageBytes), request.length, () => this.#unpack(request));
   }
 
@@ -151,7 +151,7 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
     const reader = this.#reader!;
     const needed = reader.neededBytes ?? 0;
     if (needed <= initialWindow) return connection.consume(this.#stream, bytes);
-    // The window is then large enough for the whole message.
+    // Once admitted, the request gets enough window for the whole message.
     if (this.#requestBytes > 0 || this.#isWaiting) return;
     const start = (): void => {
       this.#requestBytes = needed;
@@ -261,7 +261,7 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
     } else this.#enter(bytes.length, bytes.length, () => this.#serve(bytes));
   }
 
-  /** Calls `run` when the budget of the client has room for a request of this size. `heldBytes` are in memory meanwhile. */
+  /** Calls `run` once the client's budget has room for `bytes`. `heldBytes` is the memory used while waiting. */
   #enter(bytes: number, heldBytes: number, run: () => void): void {
     if (this.#requestBytes > 0) return run();
     const start = (): boolean => {
@@ -298,7 +298,7 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
   /** See `UnaryCall`. */
   admit(bytes: number): void {
     const moreBytes = bytes - this.#reservedBytes;
-    // The response of a call that is repeated has its memory already.
+    // A retried call already has memory reserved for its response.
     if (this.#isPostponed || moreBytes <= 0) return;
     if (!this.#host.answers.take(moreBytes)) throw new ResponsePostponed(bytes);
     this.#reservedBytes = bytes;
@@ -409,7 +409,7 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
     this.#host.handlerFailed(error, this.#route.method.path);
   }
 
-  /** The handler has read all messages so far. */
+  /** Called when the handler has read all messages so far. */
   wanted(): void {
     this.#requests?.poll();
   }

@@ -10,9 +10,9 @@ import type { StatusError } from './status.js';
 export interface StreamOwner {
   /** Receives the body: `bytes` from `start` to `end`. */
   onData(bytes: Buffer, start: number, end: number, isEnd: boolean): void;
-  /** The client cancelled the call or disconnected. */
+  /** Called when the client cancels the call or disconnects. */
   cancel(): void;
-  /** All waiting data was sent. */
+  /** Called when all queued data has been sent. */
   drained(): void;
 }
 
@@ -31,11 +31,11 @@ export interface CallHost {
   readonly answers: ResponseBudget;
   /** Whether the socket is full. If so, `owner.drained()` is called when it has room again. */
   waitsForDrain(owner: StreamOwner): boolean;
-  /** The call was answered, and its handler has finished. */
+  /** Called once a call has responded and its handler has finished. */
   callOver(call: Dated): void;
-  /** The headers that report an error to the client. `path` is that of the method, if the call named one. */
+  /** Returns the headers that report an error to the client. `path` is the method's path, if known. */
   failure(error: StatusError, path: string | undefined): readonly string[];
-  /** The same for a client that does not use gRPC: without `grpc-status`. */
+  /** Like `failure`, but without `grpc-status`, for clients that do not use gRPC. */
   errorHeaders(error: StatusError): readonly string[];
   handlerFailed(error: unknown, path: string): void;
 }

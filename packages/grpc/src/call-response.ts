@@ -21,7 +21,7 @@ export function sendMessage(host: CallHost, stream: Stream<StreamOwner>, message
   return host.connection.sendPrefixed(stream, prefix, message);
 }
 
-/** Ends the response. `failure` are the headers of an error. Without an earlier message, the status is in the only headers. */
+/** Ends the response. `failure` holds an error's headers. If no message was sent, this is a trailers-only response. */
 export function sendStatus(
   { connection, sharedHeaders: { grpc } }: CallHost,
   stream: Stream<StreamOwner>,

@@ -3,7 +3,7 @@ import type { CallMetadata } from './metadata.js';
 import type { Method } from './method.js';
 import { Status, type StatusError } from './status.js';
 
-/** The connection of a call. */
+/** The transport operations that a call needs. */
 export interface Responder {
   /** Sends one message. Returns false if it has to wait. */
   send(message: Buffer): boolean;
@@ -13,10 +13,10 @@ export interface Responder {
   consume(bytes: number): void;
   /** Changes whenever the client accepts some of the data. */
   readonly progress: number;
-  /** The handler has read all messages so far. */
+  /** Called when the handler has read all messages so far. */
   wanted(): void;
   readonly peer: string;
-  /** An object of the connection. */
+  /** Identifies the connection. All its calls share this object. */
   readonly connection: object;
   /** See `UnaryCall`. Undefined if the memory for responses has no limit here. */
   admit?(bytes: number): void;
@@ -44,8 +44,8 @@ export class UnaryCall {
   }
 
   /**
-   * Reserves memory for the response. Call it with the size before the response is created. Throws a `ResponsePostponed`
-   * if there is too little. Pass that error to the callback only while the handler has had no effect, because it runs again.
+   * Reserves memory for the response. Call it before building the response. Throws `ResponsePostponed` if memory is
+   * short. Pass that error to the callback only if the handler has had no side effects, because it will run again.
    */
   admit(bytes: number): void {
     this.#responder.admit?.(bytes);
@@ -120,18 +120,18 @@ export class StreamCall extends Duplex {
     return this.#unread.length >= manyUnread;
   }
 
-  /** A message has arrived. `bytes` is its size on the wire. */
+  /** Queues a received message for the handler. `bytes` is its size on the wire. */
   receive(message: unknown, bytes: number): void {
     this.#unread.push({ message, bytes });
     this.#deliver();
   }
 
-  /** The client has sent all messages. */
+  /** Signals that the client has sent all its messages. */
   receiveEnd(): void {
     this.receive(null, 0);
   }
 
-  /** All waiting data was sent. */
+  /** Resumes writing once all queued data has been sent. */
   drained(): void {
     const onRoom = this.#onRoom;
     this.#onRoom = undefined;

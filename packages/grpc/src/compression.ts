@@ -8,14 +8,14 @@ export const acceptedEncodings = 'identity,deflate,gzip';
 /** The highest ratio of DEFLATE: two bits for a match of 258 bytes (RFC 1951 §3.2.5). */
 const maxExpansion = 1_032;
 
-/** The size that a compressed message can have at most. */
+/** Returns an upper bound on a message's decompressed size. */
 export function maxUnpackedBytes({ length }: Buffer, maxBytes: number): number {
   return Math.min(maxBytes, length * maxExpansion);
 }
 
 /**
- * Decompresses a message when `share` has room for the result, and leaves its size reserved there. Resolves with undefined if
- * the share is closed before. Rejects with a `StatusError`, also if the result exceeds `maxBytes`.
+ * Waits for room in `share`, then decompresses a message and leaves its size reserved. Resolves with undefined if the
+ * share closes first. Rejects with a `StatusError` if the message is invalid or exceeds `maxBytes`.
  */
 export async function decompress(
   bytes: Buffer,
@@ -25,7 +25,7 @@ export async function decompress(
 ): Promise<Buffer | undefined> {
   const reservedBytes = maxUnpackedBytes(bytes, maxBytes);
   if (!share.take(reservedBytes) && !(await share.wait(reservedBytes))) return undefined;
-  // The memory is in use until zlib has ended, even if the call ends before.
+  // Hold the memory until zlib finishes, even if the call ends first.
   const working = share.split(reservedBytes);
   try {
     const unpacked = await expand(bytes, encoding, maxBytes);

@@ -3,7 +3,7 @@ import type { Clock } from '@dcache/base';
 /** An object with a deadline, according to `Clock.monotonicMs`. */
 export interface Dated {
   readonly deadlineMs: number;
-  /** The deadline has passed. Can be called more than once. */
+  /** Called when the deadline has passed, possibly more than once. */
   expire(): void;
 }
 
@@ -21,7 +21,7 @@ export class Deadlines {
   /** The time of the timer, or Infinity. */
   #dueMs = Number.POSITIVE_INFINITY;
   #cancelTimer: () => void = () => {};
-  /** The global function at the time of `#arm`. When a test removes its fake timers, their callbacks never run. */
+  /** The `setTimeout` that armed the timer. If a test has since removed its fake timers, the timer must be rearmed. */
   #armedWith: unknown;
 
   constructor(clock: Clock) {

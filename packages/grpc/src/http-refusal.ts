@@ -40,7 +40,7 @@ export function wrongContentType(type: string): HttpResponse {
 /** Maximum size of an unused body that is read and dropped before the response. */
 const maxDroppedBytes = 16 * 1_048_576;
 
-/** Answers a request that is not a gRPC call when it is complete. Until then, it can still turn out to be malformed. */
+/** Rejects a non-gRPC request. Waits for the whole request first, because it may still turn out to be malformed. */
 export class HttpRefusal implements StreamOwner {
   readonly #host: CallHost;
   readonly #stream: Stream<StreamOwner>;

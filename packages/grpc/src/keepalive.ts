@@ -8,10 +8,10 @@ const slowestBytesPerSecond = 32_768;
 export type ClientState = 'alive' | 'ask' | 'dead';
 
 /**
- * Distinguishes slow clients from dead ones. A client is silent while it sends nothing and accepts no waiting data.
- * Data that the operating system buffers at once does not count, because it says nothing about the client. After
- * `pingAfter` silent ticks the client gets a PING. It is considered dead if it stays silent for the time that a slow
- * reader needs to reach the PING, and one more tick.
+ * Distinguishes slow clients from dead ones. A client is silent while it sends nothing and accepts no queued data. Data
+ * that the operating system buffers immediately does not count, because it says nothing about the client. After
+ * `pingAfter` silent ticks, the client gets a PING. It is considered dead if it stays silent for as long as a slow
+ * reader needs to reach that PING, plus one tick.
  */
 export class KeepaliveWatch {
   readonly #tickMs: number;

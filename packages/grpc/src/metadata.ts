@@ -2,7 +2,7 @@ import type { HeaderList } from './core/header-decoder.js';
 
 /** The metadata of a request: its headers, except for those of HTTP/2 and of gRPC itself. */
 export class CallMetadata {
-  /** All headers of the request: names and values in turn. */
+  /** All request headers, as alternating names and values. */
   readonly headers: HeaderList;
 
   constructor(headers: HeaderList) {

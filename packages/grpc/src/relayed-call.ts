@@ -25,7 +25,9 @@ export class RelayedCall {
   /** The single request. */
   #request: Buffer | undefined;
   #isOver = false;
-  /** The memory that the handler has reserved for its response. It is held until the client has accepted the response. */
+  /**
+   * The memory that the handler has reserved for its response. It is held until the client has accepted the response.
+   */
   #share: Share | undefined;
 
   /** `onEnd` is called once, in place of `origin.end`. */
@@ -54,7 +56,7 @@ export class RelayedCall {
     if (route.method.requestStream) this.#startStreaming(undefined);
   }
 
-  /** A message of the client has arrived, without its prefix. */
+  /** Handles a client message, without its length prefix. */
   receive(message: Buffer): void {
     if (this.#isOver) return;
     if (this.#streaming) {
@@ -68,7 +70,7 @@ export class RelayedCall {
     }
   }
 
-  /** The client has sent all messages. */
+  /** Signals that the client has sent all its messages. */
   receiveEnd(): void {
     if (this.#isOver) return;
     if (this.#streaming) return this.#streaming.receiveEnd();
@@ -88,7 +90,7 @@ export class RelayedCall {
     this.#call(this.#unary);
   }
 
-  /** The client does not wait any more. */
+  /** Cancels the call because the client has stopped waiting. */
   cancel(): void {
     this.#isOver = true;
     this.#share?.close();
@@ -96,7 +98,7 @@ export class RelayedCall {
     this.#streaming?.cancel();
   }
 
-  /** The client has accepted all data. */
+  /** Signals that the client has accepted all data. */
   drained(): void {
     this.#streaming?.drained();
     if (this.#share) this.#end(undefined);
@@ -105,7 +107,7 @@ export class RelayedCall {
   #admit(bytes: number, answers: SharedBudget): void {
     if (bytes <= smallBytes) return;
     if (this.#isOver) throw new ResponsePostponed(bytes);
-    // The other thread disconnects a client that stops reading.
+    // No eviction callback is needed, because the other thread disconnects a client that stops reading.
     this.#share ??= answers.open(() => {});
     const moreBytes = bytes - this.#share.bytes;
     if (moreBytes > 0 && !this.#share.take(moreBytes)) throw new ResponsePostponed(bytes);

@@ -17,13 +17,10 @@ export class RequestBudget {
   readonly #onFull: (isFull: boolean) => void;
   readonly #waiting: Waiting[] = [];
   #runningBytes = 0;
-  /** Complete requests that wait. */
+  /** Total size of the complete requests that are waiting. */
   #heldBytes = 0;
 
-  /**
-   * `onFull` reports whether complete requests that wait have more than `maxBytes`. The connection must not be read
-   * then.
-   */
+  /** `onFull` is called when waiting requests start or stop exceeding `maxBytes`. Pause reading while they do. */
   constructor(maxBytes: number, onFull: (isFull: boolean) => void) {
     this.#maxBytes = maxBytes;
     this.#onFull = onFull;

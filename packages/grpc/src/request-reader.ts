@@ -37,7 +37,7 @@ export class RequestReader extends MessageReader {
     };
     if (share.take(missing)) return grow();
     void share.wait(missing).then((isTaken) => {
-      // Otherwise the call has ended.
+      // A failed wait means that the call has ended.
       if (isTaken) grow();
     });
   }

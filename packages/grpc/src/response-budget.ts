@@ -57,7 +57,7 @@ export class ResponseBudget {
     this.#share = share;
   }
 
-  /** Whether there is room for a response. A single one is always accepted. */
+  /** Whether a response fits. A single response may exceed `maxBytes`, but must still fit in the shared memory. */
   has(bytes: number): boolean {
     if (bytes <= smallBytes) return true;
     const waiting = this.#waitingBytes() + this.#reservedBytes;
@@ -70,7 +70,7 @@ export class ResponseBudget {
   reserve(): number | undefined {
     if (this.#answerBytes <= smallBytes) return 0;
     if (!this.has(this.#answerBytes)) {
-      // The first response of a client is probably small. If it is not, it is dropped.
+      // Try the client's first call without a reservation. Its response is probably small, and is dropped if not.
       if (this.#isKnown || this.#isTrying) return undefined;
       this.#isTrying = true;
       return 0;
@@ -97,7 +97,7 @@ export class ResponseBudget {
     this.#reserve(-reservedBytes);
   }
 
-  /** Must be called with the size of each response. */
+  /** Updates the size estimate. Call with the size of each response. */
   learn(bytes: number): void {
     this.#answerBytes = this.#isKnown ? Math.max(bytes, this.#answerBytes - (this.#answerBytes >> 3)) : bytes;
     this.#isKnown = true;
@@ -109,7 +109,7 @@ export class ResponseBudget {
     this.#waitForShare(bytes ?? this.#answerBytes);
   }
 
-  /** Must be called when the client has accepted data or cancelled calls. */
+  /** Retries postponed calls that now fit. Call when the client has accepted data or cancelled calls. */
   poll(): void {
     // A handler can respond synchronously, which calls this method again.
     if (this.#isPolling || this.#postponed.length === 0) return;
@@ -127,7 +127,7 @@ export class ResponseBudget {
     this.#isPolling = false;
   }
 
-  /** Looks again when other clients have read enough. */
+  /** Polls again once other clients have freed enough shared memory. */
   #waitForShare(bytes: number): void {
     if (this.#waitsForShare || this.#share.fits(bytes)) return;
     this.#waitsForShare = true;

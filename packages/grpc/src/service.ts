@@ -2,7 +2,7 @@ import type { StreamCall, UnaryCall } from './call.js';
 import type { Method } from './method.js';
 import type { StatusError } from './status.js';
 
-/** Answers a call. Returns false if there is no room for the response now; the handler is then called again later. */
+/** Responds to a call. Returns false if the response does not fit yet, and the handler is then called again later. */
 export type Answer = (error: StatusError | null, response?: unknown) => boolean;
 
 /** Handles a call. Compatible with grpc-js. */
@@ -10,7 +10,7 @@ export type Handler =
   // biome-ignore lint/suspicious/noExplicitAny: a handler's call has its method's message types.
   ((call: any, answer: any) => void) | ((call: UnaryCall | StreamCall, answer: Answer) => void);
 
-/** Handles a call of a method that no service has. Its messages are bytes. */
+/** Handles a call to an unregistered method. Its messages are raw bytes. */
 export type OtherHandler = (path: string, call: StreamCall) => void;
 
 export type Service = Readonly<Record<string, Method>>;

@@ -18,8 +18,8 @@ export interface CallFailure {
   /** True only if the call was never sent. */
   readonly isUnprocessed?: boolean | undefined;
   /**
-   * The peer has refused the stream, with REFUSED_STREAM or GOAWAY. Despite RFC 9113 §8.7, the call may have been processed:
-   * HAProxy also refuses requests that it has already forwarded.
+   * The peer has refused the stream, with REFUSED_STREAM or GOAWAY. Despite RFC 9113 §8.7, the call may have been
+   * processed: HAProxy also refuses requests that it has already forwarded.
    */
   readonly isRefused?: boolean | undefined;
   /** Set if the response had no gRPC status. It may come from a proxy or a web server. */

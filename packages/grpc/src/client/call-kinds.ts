@@ -82,7 +82,7 @@ export async function clientStreamCall<Request, Response>(
     const call = session.start(headers, setup, {
       message: (bytes) => response.message(bytes),
       drained: () => wake(),
-      // The server may respond early, while the source waits for a person.
+      // The server may respond early, while the source is still waiting for user input.
       end: (error) => {
         isOver = true;
         response.end(error);
@@ -105,8 +105,8 @@ export async function clientStreamCall<Request, Response>(
 }
 
 /**
- * Opens a stream in both directions and waits for its end. `begin` receives a function to send messages, and returns one
- * that receives them.
+ * Opens a stream in both directions and waits for its end. `begin` receives a function to send messages, and returns
+ * one that receives them.
  */
 export function duplexCall<Request, Response>(
   setup: CallSetup<Request, Response>,

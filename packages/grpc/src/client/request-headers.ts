@@ -13,8 +13,8 @@ const ofGrpc = [
 ];
 
 /**
- * Returns a function that creates the headers of a method (gRPC over HTTP/2, "Requests"). The names of metadata must be in
- * lower case, and the values in printable ASCII.
+ * Returns a function that creates the headers of a method (gRPC over HTTP/2, "Requests"). The names of metadata must be
+ * in lower case, and the values in printable ASCII.
  */
 export function requestHeaders(
   authority: string,

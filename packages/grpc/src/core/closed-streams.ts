@@ -32,7 +32,7 @@ export class ClosedStreams {
   /** Ranges of skipped streams. Each has the opened streams on both sides of the gap. */
   readonly #gaps: (readonly [below: number, above: number])[] = [];
 
-  /** Stream `id` was opened, and is the highest so far. `last` was the highest one before. */
+  /** Records a newly opened stream. `last` is the previous highest stream ID. */
   opened(id: number, last: number): void {
     // Clients increase the id by two, so this condition is nearly always true.
     if (id <= last + 2) return;
@@ -45,7 +45,7 @@ export class ClosedStreams {
     if (this.#closed.size > maxRemembered) this.#closed.delete(this.#closed.oldestKey()!);
   }
 
-  /** The client has finished a stream that the server had closed before. */
+  /** Call when the client finishes a stream that the server had already closed. */
   ended(id: number): void {
     this.#closed.delete(id);
   }

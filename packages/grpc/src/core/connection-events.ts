@@ -9,7 +9,7 @@ export interface ConnectionLimits {
   readonly maxListBytes: number;
   /** Bytes that the peer may send on one stream before this side has processed them. Default 1 MiB. */
   readonly streamWindow: number;
-  /** Bytes in transit on all streams together. Received bytes are released at once. Default 4 MiB. */
+  /** Maximum bytes in flight across all streams. Received bytes are released immediately. Default 4 MiB. */
   readonly connectionWindow: number;
 }
 
@@ -25,28 +25,28 @@ export const defaultConnectionLimits: ConnectionLimits = {
 export interface StreamEvents<Owner> {
   /** A part of the body: `bytes` from `start` to `end`. */
   data(stream: Stream<Owner>, bytes: Uint8Array, start: number, end: number, isEnd: boolean): void;
-  /** The stream is closed: the peer has reset it, or has violated the protocol on it, which `fault` describes. */
+  /** Called when a stream is reset. `fault` describes the peer's protocol violation, if that was the cause. */
   reset(stream: Stream<Owner>, code: number, fault?: string): void;
-  /** All waiting data of this stream was sent. */
+  /** Called when all of a stream's queued data has been sent. */
   drained(stream: Stream<Owner>): void;
-  /** There is new output. */
+  /** Called when new output is available from `takeOutput`. */
   output(): void;
-  /** A malformed message was reset, for the reason `fault`. */
+  /** Called when a malformed message causes a stream reset. `fault` is the reason. */
   malformed?(fault: string): void;
 }
 
 /** Callbacks of the server side. */
 export interface ConnectionEvents<Owner> extends StreamEvents<Owner> {
-  /** A request has started. `isEnd` is true if it has no body. A header list above the limit is `tooLong`. */
+  /** Called when a request starts. `isEnd` is true if it has no body. An oversized header list is `tooLong`. */
   headers(stream: Stream<Owner>, headers: HeaderList, isEnd: boolean): void;
 }
 
 /** Callbacks of the client side. A stream that a GOAWAY excludes is reported as reset with REFUSED_STREAM. */
 export interface ClientEvents<Owner> extends StreamEvents<Owner> {
-  /** The final response has started. `isEnd` is true if it has no body. */
+  /** Called when the final response starts. `isEnd` is true if it has no body. */
   response(stream: Stream<Owner>, status: number, headers: HeaderList, isEnd: boolean): void;
-  /** The response has ended with a second header block. */
+  /** Called when the response ends with trailers. */
   trailers(stream: Stream<Owner>, headers: HeaderList): void;
-  /** The server accepts no new streams. `reason` is its debug data. */
+  /** Called when the server stops accepting new streams. `reason` is the GOAWAY's debug data. */
   goAway(code: number, reason: string): void;
 }

@@ -38,7 +38,7 @@ export class Connection<Owner> extends Endpoint<Owner> {
     this.noteOutput();
   }
 
-  /** The user keeps `bytes` of a request. Until `release`, the window of the connection is smaller by this amount. */
+  /** Withholds `bytes` from the connection window until `release`, while the caller retains request data. */
   hold(bytes: number): void {
     this.giveWindow(-bytes);
   }

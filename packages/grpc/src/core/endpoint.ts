@@ -12,8 +12,8 @@ import { StreamTable } from './stream-table.js';
 
 /**
  * What both sides of an HTTP/2 connection do (RFC 9113): frames, header tables and flow control. `Connection` adds the
- * role of a server, and `ClientConnection` that of a client. It is pure: it consumes and produces bytes, and uses neither
- * sockets nor time. Server push and priorities are not supported. Padding is accepted, but never sent.
+ * role of a server, and `ClientConnection` that of a client. It is pure: it consumes and produces bytes, and uses
+ * neither sockets nor time. Server push and priorities are not supported. Padding is accepted, but never sent.
  *
  * Memory is bounded for every input: there are limits for streams, header blocks and header lists, and flow control for
  * bodies. Each control frame produces a response. The user must therefore limit the input while the output is not
@@ -67,14 +67,14 @@ export abstract class Endpoint<Owner> {
     this.sender.windowUpdate(0, connectionWindow - defaultWindow);
   }
 
-  /** A complete header block has arrived. */
+  /** Called with each complete, decoded header block. */
   protected abstract onHeaderList(head: BlockHead, headers: HeaderList): void;
-  /** DATA or HEADERS have arrived on a closed stream. */
+  /** Called for DATA or HEADERS on a closed stream. */
   protected abstract onLateFrame(id: number, isEnd: boolean): void;
-  /** This side has sent the end of its message. */
+  /** Called when this side has sent the end of its message. */
   protected abstract onLocalEnd(stream: Stream<Owner>): void;
   protected onRemoteEnd(_stream: Stream<Owner>): void {}
-  /** One side has closed a stream on which the peer had not finished. */
+  /** Called when a stream is reset or closed before the peer has finished. */
   protected onEarlyClose(_id: number, _by: 'local' | 'remote'): void {}
   protected onPingAck(_payload: Uint8Array): void {}
   protected onGoAway(_lastStream: number, _code: number, _debugData: Uint8Array): void {}
@@ -133,7 +133,7 @@ export abstract class Endpoint<Owner> {
     return stream.waitingBytes === 0;
   }
 
-  /** Like `send` for both, in one frame if flow control allows it. The caller may modify the prefix afterwards. */
+  /** Sends `prefix` and `bytes`, in one frame if possible. Unlike `bytes`, `prefix` may be modified afterwards. */
   sendPrefixed(stream: Stream<Owner>, prefix: Uint8Array, bytes: Uint8Array, isEnd = false): boolean {
     if (!this.isOpen(stream)) return true;
     stream.isLocalEnded = isEnd;
@@ -150,7 +150,6 @@ export abstract class Endpoint<Owner> {
     this.noteOutput();
   }
 
-  /** Resets a stream. */
   reset(stream: Stream<Owner>, code: ErrorCode): void {
     if (stream.isClosed) return;
     this.sender.resetStream(stream.id, code);
@@ -158,7 +157,7 @@ export abstract class Endpoint<Owner> {
     this.noteOutput();
   }
 
-  /** The user has processed `bytes` of the stream, so the peer may send as many again. */
+  /** Returns `bytes` of flow control window to the peer. Call after processing that much of the stream. */
   consume(stream: Stream<Owner>, bytes: number): void {
     stream.consumed += bytes;
     if (stream.isRemoteEnded || stream.consumed * 2 < this.limits.streamWindow) return;
@@ -185,7 +184,7 @@ export abstract class Endpoint<Owner> {
     this.#events.output();
   }
 
-  /** The socket is closed: ends all streams. */
+  /** Ends all streams. Call when the socket has closed. */
   abandon(): void {
     this.#isClosed = true;
     this.#dropStreams(ErrorCode.cancel);
@@ -270,10 +269,7 @@ export abstract class Endpoint<Owner> {
     this.#events.data(stream, bytes, from, to, isEnd);
   }
 
-  /**
-   * Restores the window of the connection at once. The window of each stream limits the data that the user has not
-   * processed.
-   */
+  /** Replenishes the connection window on receipt. The per-stream windows limit unprocessed data. */
   protected giveWindow(bytes: number): void {
     this.#consumed += bytes;
     if (this.#consumed * 2 < this.limits.connectionWindow) return;
@@ -310,7 +306,7 @@ export abstract class Endpoint<Owner> {
     return true;
   }
 
-  /** Whether no stream with this id was opened yet. Servers open no streams, so a client knows no even id. */
+  /** Whether a stream has never been opened. For a client, all even IDs are idle because servers open no streams. */
   protected isIdle(id: number): boolean {
     return id === 0 || id > this.lastStream || (this.#isClient && id % 2 === 0);
   }

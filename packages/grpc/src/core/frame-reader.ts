@@ -3,8 +3,8 @@ import { broken, ErrorCode, Http2Error } from './http2-error.js';
 
 /**
  * Receives a complete frame. Its header of nine bytes starts at `at`, and its payload is from `start` to `end`. Returns
- * false to stop reading. The bytes may be part of the chunk given to `read`, which a client overwrites with its next read:
- * copy what you keep.
+ * false to stop reading. The bytes may be part of the chunk given to `read`, which a client overwrites with its next
+ * read: copy what you keep.
  */
 export type OnFrame = (bytes: Uint8Array, at: number, start: number, end: number) => boolean;
 

@@ -31,7 +31,7 @@ export class GracefulShutdown {
     this.#sender.ping(0, leavingPing);
   }
 
-  /** The client has answered a PING. `lastStream` is the last stream that it has opened. */
+  /** Handles a PING acknowledgment. `lastStream` is the last stream that the client has opened. */
   answered(payload: Uint8Array, lastStream: number): void {
     if (!this.#hasBegun || this.#isOver || payload[0] !== leavingPing[0]) return;
     this.#isOver = true;

@@ -43,7 +43,7 @@ export class HeaderDecoder {
   #from = 0;
   #tableBytes = 0;
   #tableLimit: number;
-  /** There are two, because the headers and trailers of responses alternate. */
+  /** Two cached blocks, because response headers and trailers alternate. */
   #newer = new RememberedBlock();
   #older = new RememberedBlock();
 

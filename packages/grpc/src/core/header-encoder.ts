@@ -49,8 +49,8 @@ export class HeaderEncoder {
   #lastTrailers: KnownBlock | undefined;
 
   /**
-   * Sets the peer's SETTINGS_HEADER_TABLE_SIZE. The next block then contains the used table size: after every reduction
-   * (RFC 9113 §4.3.1), and after several ones the smallest first (RFC 7541 §4.2).
+   * Sets the peer's SETTINGS_HEADER_TABLE_SIZE. After a reduction, the next block must announce the table size (RFC
+   * 9113 §4.3.1). After several changes, it announces the smallest size first (RFC 7541 §4.2).
    */
   setTableLimit(bytes: number): void {
     if (bytes < this.#limit || Math.min(bytes, defaultTableBytes) !== this.#tableBytes)
@@ -58,7 +58,10 @@ export class HeaderEncoder {
     this.#limit = bytes;
   }
 
-  /** Encodes a block. `status` is the HTTP status, or 0 for requests and trailers. The caller must not modify the arguments or the result. */
+  /**
+   * Encodes a block. `status` is the HTTP status, or 0 for requests and trailers. The caller must not modify the
+   * arguments or the result.
+   */
   encode(status: number, fixed: readonly FixedHeader[], others: readonly string[] = []): readonly number[] {
     const isPlain = this.#smallest === undefined;
     const last = status === 0 ? this.#lastTrailers : this.#lastAnswer;

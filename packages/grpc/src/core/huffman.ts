@@ -30,7 +30,7 @@ const maxLength = 30;
 const sorted: readonly number[] = codeLengths
   .map((_, symbol) => symbol)
   .sort((a, b) => codeLengths[a]! - codeLengths[b]! || a - b);
-/** For each length: the first code, the position of its symbol in `sorted`, and the end of the codes. */
+/** For each code length: the first code, its symbol's index in `sorted`, and the number of codes. */
 const firstCode = new Float64Array(maxLength + 1);
 const firstAt = new Uint16Array(maxLength + 1);
 const codesOf = new Uint16Array(maxLength + 1);
@@ -59,7 +59,7 @@ const short = new Uint16Array(256);
  */
 export function huffmanDecode(bytes: Uint8Array, start: number, end: number): string | undefined {
   let text = '';
-  /** Bits that are not decoded yet. There can be 37, so this is a number without bitwise operations. */
+  /** Undecoded bits. There can be up to 37, which is too many for bitwise operators. */
   let bits = 0;
   let count = 0;
   let at = start;

@@ -19,7 +19,7 @@ const brokenValue = /[\0\r\n]|^[ \t]|[ \t]$/;
 const method = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/;
 const scheme = /^[A-Za-z][A-Za-z0-9+\-.]*$/;
 
-/** Headers of a single connection. HTTP/2 uses frames instead (RFC 9113 §8.2.2). */
+/** Connection-specific headers, which HTTP/2 forbids (RFC 9113 §8.2.2). */
 const ofConnection: ReadonlySet<string> = new Set([
   'connection',
   'keep-alive',

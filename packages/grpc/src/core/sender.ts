@@ -10,23 +10,23 @@ const largeBytes = 32_768;
 
 /** Callbacks of a sender. */
 export interface SenderEvents<Owner> {
-  /** The complete message was sent. */
+  /** Called when the whole message has been sent. */
   ended(stream: Stream<Owner>): void;
-  /** All waiting data was sent, and the message continues. */
+  /** Called when all queued data has been sent but the message has not ended. */
   drained(stream: Stream<Owner>): void;
 }
 
 /**
- * Creates the output for the peer: control frames at once, and messages within the limits of its windows and settings
- * (RFC 9113 §5.2, §6).
+ * Produces the output for the peer. Control frames are sent immediately, and messages as the peer's windows and
+ * settings allow (RFC 9113 §5.2, §6).
  */
 export class Sender<Owner> {
   readonly #out = new Output();
   readonly #encoder = new HeaderEncoder();
   readonly #events: SenderEvents<Owner>;
   /**
-   * Streams with waiting data that only the connection's window or `allow` blocks, in the order of their turn. Streams
-   * without a window of their own are not here, so that updates for the connection do not visit them.
+   * Streams blocked only by the connection window or `allow`, in round-robin order. Streams whose own window is
+   * exhausted are excluded, so that connection window updates do not visit them.
    */
   readonly #blocked = new Set<Stream<Owner>>();
   #window = defaultWindow;
@@ -149,7 +149,7 @@ export class Sender<Owner> {
     return true;
   }
 
-  /** Sends one frame of each stream in turn, until the window of the connection is used up. */
+  /** Gives each blocked stream one turn to send, until the connection window or the allowance is used up. */
   flushAll(): void {
     // Streams that must wait again move to the end of the set.
     let left = this.#blocked.size;
@@ -201,7 +201,7 @@ export class Sender<Owner> {
     if (stream.sendWindow > 0) this.#blocked.add(stream);
   }
 
-  /** Like `data` for both, in one frame if it can be sent now. The prefix is copied. `isEnd` ends the message. */
+  /** Sends `prefix` and `bytes`, in one frame if possible. The prefix is copied. `isEnd` ends the message. */
   prefixed(stream: Stream<Owner>, prefix: Uint8Array, bytes: Uint8Array, isEnd: boolean): void {
     const length = prefix.length + bytes.length;
     if (stream.waitingBytes === 0 && length <= Math.min(this.#window, stream.sendWindow, this.#frameBytes)) {

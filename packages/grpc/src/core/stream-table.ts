@@ -57,7 +57,7 @@ export class StreamTable<Owner> {
     return streams;
   }
 
-  /** The ids of clients are odd. */
+  /** Drops the lowest bit, because client stream IDs are always odd. */
   #slotOf(id: number): number {
     return (id >>> 1) & (this.#slots.length - 1);
   }
