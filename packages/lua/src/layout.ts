@@ -4,8 +4,8 @@
  *   0       16     1024        26,096      30,272                                      4,224,576
  *   | unused | ours | constants | variables | stack, growing down | output | names | copy | heap, growing up
  *
- * We take the top of the stack for a buffer, for constant texts, and for a copy of the variables. With this copy, everything that
- * a script can change is one range of addresses.
+ * We reserve the top of the stack for an output buffer, constant strings and a copy of the variables. With that copy,
+ * everything that a script can change lies in one contiguous address range.
  */
 export const layout = {
   /** i32: the units of work until the host is called. */

@@ -2,8 +2,8 @@ import { layout } from './layout.js';
 import type { Memory } from './memory.js';
 
 /*
- * Conversions that the host does for C. Each returns 1 if it has done the work. The library of C emulates numbers of 128 bits,
- * which takes microseconds, and most numbers of scripts are integers.
+ * Number conversions that the host performs for the C code. Each returns 1 if it handled the conversion. The C library
+ * emulates 128-bit numbers, which takes microseconds, although most numbers in scripts are integers.
  */
 
 const [minus, zero, letterL] = [0x2d, 0x30, 0x6c];

@@ -4,7 +4,8 @@ import { BytesError, concatBytes } from '@dcache/base';
 /*
  * The format of a snapshot on the network and on disk. It is a stream, so the size of chunks does not matter:
  *
- *   length:u32 | crc:u32 of the header | header of the state machine | the store's bytes to the end, with their own checksums
+ *   length:u32 | crc:u32 of the header | header of the state machine
+ *   | the store's bytes to the end, with their own checksums
  */
 
 const preludeBytes = 8;

@@ -1,7 +1,10 @@
 import { layout } from '../layout.js';
 import { type Code, code, op } from './instructions.js';
 
-/* Changes of single functions. The module has no names, so the numbers of functions and locals are those of its disassembly. */
+/*
+ * Patches to individual functions. The module has no symbol names, so function and local indexes come from its
+ * disassembly.
+ */
 
 /**
  * Import slots reused for our host functions. They have suitable types, and only `os` and `io` originally used them.

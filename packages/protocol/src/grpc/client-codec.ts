@@ -14,9 +14,10 @@ import type {
 } from '../gen/dcache/v1/cache_pb.js';
 
 /*
- * A client's side of `Get`, `Set`, `Increment` and `Batch`, without reflection. The protobuf library would take longer than the rest of a small
- * call. The encoders write the same bytes as the library. The decoders read only the usual encoding: known fields, once
- * each and in order. Every function returns undefined for a message that the library must handle.
+ * Client codecs for `Get`, `Set`, `Increment` and `Batch` that avoid reflection. The protobuf library would take longer
+ * than the rest of a small call. The encoders write the same bytes as the library. The decoders read only the usual
+ * encoding: known fields, once each and in order. Every function returns undefined for a message that the library must
+ * handle.
  */
 
 /** A tag is the number of a field times eight, plus its wire type. */

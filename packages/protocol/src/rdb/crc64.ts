@@ -1,6 +1,6 @@
 /*
- * The checksum behind a dumped value: CRC-64 with the polynomial of Jones, reflected, without inversion. A sum is two halves of 32
- * bits, because JavaScript has no operators for 64.
+ * The checksum at the end of a dumped value: CRC-64 with the Jones polynomial, reflected and without inversion. It is
+ * computed in two 32-bit halves, because JavaScript numbers have no 64-bit operators.
  */
 
 /** 0xad93d23594c935a9 with its bits in reverse order. */

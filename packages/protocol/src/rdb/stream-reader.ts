@@ -4,7 +4,7 @@ import { listpack } from './packed-lists.js';
 import { orUnreadable, PayloadError, PayloadReader, type Unreadable } from './payload-reader.js';
 
 /*
- * A dumped stream. Numbers are lengths (see `payload-writer.ts`), and ids are two of them, unless something else is given:
+ * A dumped stream. Unless noted, numbers are encoded as lengths (see `payload-writer.ts`), and IDs as two lengths:
  *
  *   count | count x (first id:string of 16 bytes | entries:string)
  *   entries | last id | first id | highest deleted id | entries added
@@ -13,8 +13,8 @@ import { orUnreadable, PayloadError, PayloadReader, type Unreadable } from './pa
  *   pending    id:16 bytes | delivered:u64 | deliveries
  *   consumer   name:string | last seen:u64 | count | count x id:16 bytes
  *
- * Before Redis 7.0, the first id, the highest deleted id, and the entries added and read are missing. The entries of a node are a
- * listpack. It begins with their fields, which entries with the same ones do not repeat:
+ * Before Redis 7.0, the first ID, the highest deleted ID, and the entries added and read are absent. A node's entries
+ * form a listpack. It starts with a list of field names, which entries with the same fields do not repeat:
  *
  *   entries | deleted entries | count | count x field | 0
  *   flags | difference of the id:2 x integer | count | count x (field | value) | number of elements

@@ -7,9 +7,9 @@ import { nullArray, RespDouble, RespEncoded, RespError, type RespReply, RespSimp
 import { encodeRespReply } from './reply-writer.js';
 
 /*
- * The messages with which a node gives the jobs of its clients to the leader:
+ * The messages that carry leader tasks (jobs) and their results. A request without jobs ends an earlier request.
  *
- *   request   number:varint | term:varint | nonce:u64 | count:varint | count x job      (without jobs: ends an earlier one)
+ *   request   number:varint | term:varint | nonce:u64 | count:varint | count x job
  *   job       3:u8 | version:u8 | flags:u8 | maxBytes:varint | count:varint | count x (kind:u8 | commands | checks)
  *   commands  count:varint | count x (database:u8 | count:varint | count x argument:bytes)
  *   results   nonce:u64 | number:varint | isEnd:u8 | count:varint | count x (job:varint | result)

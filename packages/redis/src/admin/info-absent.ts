@@ -1,6 +1,6 @@
 /*
- * Fields of INFO about things that this server does not have, such as files with the data of a single node, replicas that copy
- * one, or processes that save it. Monitoring of Redis expects them, and their values say that nothing happens.
+ * INFO fields for features that dcache does not have, such as per-node RDB and AOF files, Redis replication and forked
+ * save processes. Redis monitoring tools expect these fields, so they report no activity.
  */
 
 /** The fields by section. */

@@ -5,8 +5,8 @@ import type { Arguments, RespClient } from '../command/command.js';
 import type { TransactionGuard } from './transaction-guard.js';
 
 /*
- * A failover replaces an embedded node by an empty one in the same process. Its connections move there, so that programs
- * notice only the wait. Nothing here may refer to the old node, whose memory is needed for the next one.
+ * A failover replaces an embedded node with an empty one in the same process. Its connections move to the new node, so
+ * applications notice only a delay. Nothing here may retain the old node, because the new one needs its memory.
  */
 
 /** The unprocessed input and transaction guard that move with a connection. */

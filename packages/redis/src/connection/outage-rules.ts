@@ -7,9 +7,9 @@ import { OutageError, UnknownOutcomeError } from '../syntax/errors.js';
 import type { Slot } from './reply-queue.js';
 
 /*
- * What Redis clients see of an outage. Libraries pass an error reply to the application, and end it if that has not awaited
- * the command. So the commands of an embedded node wait. If one fails nevertheless, a closed connection makes ioredis send
- * all unanswered commands again, without its WATCH. (docs/design/failover.md#what-clients-see)
+ * How an outage appears to Redis clients. An error reply crashes an application that has not awaited the command, so an
+ * embedded node makes commands wait instead. If one still fails, closing the connection makes ioredis resend all
+ * unanswered commands, though without its WATCH (docs/design/failover.md#what-clients-see).
  */
 
 /** Whether a command that needs the cluster waits before its admission. */

@@ -15,7 +15,8 @@ import { redisVersion } from '../syntax/version.js';
 import { collectionParts, fieldsVersion, latest, typeByte } from './payload.js';
 
 /*
- * The RDB file of Redis 7.0, or of 7.4 if fields expire. Types and values are those of DUMP, and numbers are little-endian.
+ * Writes an RDB file in the format of Redis 7.0, or 7.4 if hash fields expire. Types and values are encoded as in DUMP,
+ * and numbers are little-endian.
  *
  *   file    "REDIS" | version:4 digits | (0xfa | name | text)* | (0xf5 | library)* | entry* | 0xff | crc64:u64
  *   entry   [0xfe | database] | [0xfc | expiry in milliseconds:u64] | type:u8 | key | value

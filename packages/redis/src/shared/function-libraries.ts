@@ -10,7 +10,8 @@ import { textOf } from '../syntax/arguments.js';
  *   function      name:text | hasDescription:u8 | description:text | flags:u8, one bit for each of `functionFlags`
  *   setting       name:text | value:text
  *
- * Versions up to 0.4.0 ignore what follows the libraries, so they can read a log, a snapshot or a backup with settings. (docs/design/capacity.md#settings)
+ * Versions up to 0.4.0 ignore everything after the libraries, so they can read a log, snapshot or backup that contains
+ * settings (docs/design/capacity.md#settings).
  */
 
 const format = 1;

@@ -9,8 +9,9 @@ import { type SubscriptionKind, type Subscriptions, subscriptionKinds } from './
  *
  *   isFirst:u8 | any number of (kind:u8 | name:bytes | count:varint)
  *
- * A first message replaces all that the receiver knows of the sender. A count is that of the moment at which it is sent, and no
- * difference. So changes can be sent between the messages of a long copy, and a repeated name does no harm.
+ * A message with `isFirst` replaces everything that the receiver knows about the sender. Counts are absolute values at
+ * the time of sending, not deltas. Changes can therefore be interleaved with a long copy, and repeated names are
+ * harmless.
  */
 
 type Named = readonly [kind: SubscriptionKind, name: string];

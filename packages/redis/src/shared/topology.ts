@@ -3,8 +3,8 @@ import type { NodeStatus } from '@dcache/protocol';
 import type { RespRole } from './roles.js';
 
 /*
- * Redis clients find a living server by Sentinel or by Redis Cluster. Every node answers both kinds of questions itself.
- * Each node takes every command, so any living one can be called the master. The leader is named, because it writes
+ * Redis clients discover a live server through Sentinel or Redis Cluster, and every node supports both. All nodes
+ * accept all commands, so any live node could be reported as the master. We report the leader, because its writes are
  * fastest.
  *
  * Example: a program knows the nodes A and B, and A dies. The client asks B for the master `cache`. B names C, the new
