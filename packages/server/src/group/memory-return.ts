@@ -1,10 +1,10 @@
 import { collectGarbage, emptyBufferPool, hostLimits } from '@dcache/base';
 
-/** Minimum decrease of the store's size that justifies a garbage collection, in bytes. It takes some milliseconds. */
+/** The store must shrink by this many bytes to justify a garbage collection, which takes several milliseconds. */
 const minBytes = hostLimits().buffers.garbageBytes;
-/** The collection is repeated, because a snapshot that is being written or sent still refers to the old entries. */
+/** The polls that trigger a collection. One is not enough: a snapshot in progress still references the old entries. */
 const collectingPolls: readonly number[] = [0, 10, 20, 40, 80, 160, 320];
-/** The request that has deleted the data may have left a large and nearly empty heap. */
+/** The poll that also compacts the heap, which the deleting request may have left large and nearly empty. */
 const compactingPoll = 10;
 
 /**
@@ -16,7 +16,7 @@ export class MemoryReturn {
   /** The maximum size of the store since the last collection. */
   #maxBytes = 0;
   #lastBytes = 0;
-  /** The same for the log. */
+  /** The maximum size of the log since the last collection. */
   #maxLogBytes = 0;
   #lastLogBytes = 0;
   /** The number of polls since the store has become smaller. */
@@ -28,12 +28,12 @@ export class MemoryReturn {
   }
 
   /**
-   * Call it periodically with the current sizes of the store and of a log in memory. Returns whether the size of the store has
-   * changed since the last call.
+   * Call it periodically with the current sizes of the store and of a log in memory. Returns whether the size of the
+   * store has changed since the last call.
    */
   poll(allocatedBytes: number, logBytes = 0): boolean {
     const isSteady = allocatedBytes === this.#lastBytes;
-    // A log also shrinks when its entries become smaller. That is no reason to stop a node that has writes.
+    // A busy log also shrinks when its entries get smaller. Ignore that, to avoid pausing a node that serves writes.
     const logDecrease = logBytes === this.#lastLogBytes ? this.#maxLogBytes - logBytes : 0;
     this.#lastBytes = allocatedBytes;
     this.#lastLogBytes = logBytes;
@@ -49,7 +49,7 @@ export class MemoryReturn {
     return !isSteady;
   }
 
-  /** For a thread that reads the store. Call it periodically with the size of all segments that it has dropped so far. */
+  /** The equivalent of `poll` for reader threads. Call it periodically with the total size of all dropped segments. */
   dropped(bytes: number): void {
     if (bytes - this.#droppedBytes < minBytes) return;
     this.#droppedBytes = bytes;

@@ -43,14 +43,14 @@ export function peersOf(
   });
 }
 
-/** The address of a node. Gossip has the current one; the log also has those of nodes that gossip has lost. */
+/** Returns a node's current address from gossip. Falls back to the log if gossip does not list the node as alive. */
 function addressOf(group: Group, id: number): Address | undefined {
   const told = group.gossipOf(id);
   const rpcAddr = told?.status === 'alive' ? told.rpcAddr : group.stateMachine.directory.get(id)?.rpcAddr;
   return rpcAddr === undefined ? undefined : parseAddress(rpcAddr);
 }
 
-/** Where the main thread of a node with I/O threads accepts its peers: on the host of its RPC address. */
+/** Returns the address at which a node with I/O threads accepts peers on its main thread. It uses the RPC host. */
 function directAddressOf(group: Group, id: number): Address | undefined {
   const told = group.gossipOf(id);
   const host = told?.status === 'alive' && told.peerPort !== undefined ? parseAddress(told.rpcAddr)?.host : undefined;

@@ -1,17 +1,17 @@
 import { assert, type Clock, Pulse } from '@dcache/base';
 
-/** Time between two runs, in milliseconds: of a node with writes, and the most for a quiet one. */
+/** Interval between runs while there are writes. On an idle node, it grows to at most `maxMs`. */
 const intervalMs = 100;
 const maxMs = 1_000;
-/** A node without a write for so many runs is quiet. */
+/** A node counts as idle after this many runs without a write. */
 const quietAfter = 10;
 
-/** Runs small periodic tasks together, and rarely on a quiet node. */
+/** Runs small periodic tasks on a shared timer, which slows down while the node is idle. */
 export class PeriodicTasks implements Pick<Clock, 'every'> {
   readonly #tasks: (() => void)[] = [];
   readonly #pulse: Pulse;
 
-  /** `dueInMs` returns the time until a task must run, whether the node is quiet or not. */
+  /** `dueInMs` returns the time until a task must run even on an idle node. */
   constructor(clock: Clock, dueInMs: () => number) {
     this.#pulse = new Pulse({
       clock,
@@ -25,7 +25,7 @@ export class PeriodicTasks implements Pick<Clock, 'every'> {
     });
   }
 
-  /** All tasks have the same interval. */
+  /** Registers a task and returns a function that removes it. All tasks must use the same interval. */
   every(askedMs: number, task: () => void): () => void {
     assert(askedMs === intervalMs, `the tasks run every ${intervalMs} ms, not every ${askedMs}`);
     if (this.#tasks.push(task) === 1) this.#pulse.start();
@@ -35,7 +35,7 @@ export class PeriodicTasks implements Pick<Clock, 'every'> {
     };
   }
 
-  /** Call it for each write. */
+  /** Restores the short interval. Call this for each write. */
   wake(): void {
     this.#pulse.hurry();
   }

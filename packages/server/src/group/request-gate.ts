@@ -39,11 +39,11 @@ export interface WriteSettings {
 }
 
 /**
- * Every request of a client passes it, whatever the protocol and wherever the data is. It refuses invalid writes, and all requests
- * while the node starts or stops. It counts requests, so that pending ones can end before the node stops.
+ * The entry point for client requests, for every protocol and storage backend. It rejects invalid writes, and all
+ * requests during startup and shutdown. It also counts pending requests, so that they can finish before the node stops.
  */
 export class RequestGate implements CommandHandler {
-  /** Called when the gate closes, for reads that do not pass it. */
+  /** Called when the gate closes, to stop the reads that bypass it. */
   onClose: () => void = () => {};
   /** Called before each request. It may suspend or hold the gate. */
   onRequest: () => void = () => {};
@@ -84,7 +84,9 @@ export class RequestGate implements CommandHandler {
     return this.#state === 'open' && this.#suspendedFor === undefined && !this.#held;
   }
 
-  /** Lets new requests wait for a few seconds, until the node knows whether it may still serve. */
+  /**
+   * Holds or releases new requests. They are held for a few seconds while the node checks whether it may still serve.
+   */
   hold(isHeld: boolean): void {
     if (isHeld && this.#state === 'open') this.#held ??= new Promise((resolve) => (this.#release = resolve));
     else {
@@ -93,7 +95,7 @@ export class RequestGate implements CommandHandler {
     }
   }
 
-  /** Refuses new requests with this reason, until it is called without one. */
+  /** Rejects new requests with `reason`. Pass undefined to resume. */
   suspend(reason: string | undefined): void {
     this.#suspendedFor = reason;
   }
@@ -103,7 +105,7 @@ export class RequestGate implements CommandHandler {
     if (this.#state === 'starting') this.#state = 'open';
   }
 
-  /** Refuses new requests from now on. Pending ones continue. The first `reason` is their error. */
+  /** Rejects all further requests with the `reason` from the first call. Pending requests continue. */
   close(reason = 'this node is stopping; ask another'): void {
     this.#closedFor ??= reason;
     this.#state = 'closed';
@@ -130,7 +132,7 @@ export class RequestGate implements CommandHandler {
     throw new DcacheError('no-leader', 'this node is starting; try again in a moment');
   }
 
-  // The most frequent functions are not async, because a promise costs more than reading the store.
+  // The hot methods are not async, because an extra promise costs more than reading the store.
 
   write(command: Command, options?: RequestOptions): Promise<Reply> {
     return replyOf((receiver) => this.submit(command, receiver, options));
@@ -144,7 +146,7 @@ export class RequestGate implements CommandHandler {
       checkCommand(timed, this.#limits);
     } catch (error) {
       if (this.#held) return void this.#held.then(() => this.submit(command, receiver, options));
-      // The caller may not expect its answer before this returns.
+      // Report asynchronously, because the caller may not expect a result before `submit` returns.
       report(Promise.reject(error), receiver);
       return;
     }
@@ -162,7 +164,10 @@ export class RequestGate implements CommandHandler {
     return this.#target.read(key, options).then(this.#found, this.#failed);
   }
 
-  /** Undefined if a request may begin now. Otherwise it waits while requests are held, and rejects if they are refused. */
+  /**
+   * Returns undefined if a request may start now. Otherwise, returns a promise that waits while requests are held, and
+   * rejects if the gate does not accept them.
+   */
   admit(): Promise<void> | undefined {
     return this.isAccepting ? undefined : this.#admission();
   }
@@ -193,7 +198,7 @@ export class RequestGate implements CommandHandler {
     return this.#target.servers();
   }
 
-  /** Runs a request that the target does not count, unless requests are refused. */
+  /** Admits and runs a request, and counts it as pending. Use this for requests that the target does not count. */
   protected async counted<Result>(run: () => Promise<Result>): Promise<Result> {
     if (!this.isAccepting) await this.#admission();
     this.#pendingReads++;

@@ -45,7 +45,7 @@ interface RequestHooks {
   readonly keepsWaiting: () => boolean | undefined;
 }
 
-/** Creates the components of a `Group` that handle requests. Near caches and tasks call back into the path of requests. */
+/** Creates the request-handling components of a `Group`. Near caches and tasks call back into the request path. */
 export function createRequestParts(
   options: PartOptions,
   state: StateParts,
@@ -75,7 +75,7 @@ export function createRequestParts(
     isSelf: (id) => id === log.id,
     nameOf,
   });
-  // Appends an entry without any change, after all earlier entries.
+  // Appends a no-op, which resolves once all earlier entries are applied.
   const settle = (): Promise<Reply> => groupCommit.append({ type: CommandType.touch, keys: [] });
   const near: NearCaches = new NearCaches({
     lend: () => (requests.isAccepting ? log.lendLease() : 0),
@@ -118,7 +118,7 @@ export function createRequestParts(
   return { timeProbe, messages, relay, forwarder, near, tasks, volume, groupCommit, router, requests };
 }
 
-/** The way of a command into the leader's log, with all checks that can delay or reject it. */
+/** Creates the components that append commands to the leader's log, with all checks that can delay or reject them. */
 function createWritePath(
   options: PartOptions,
   { log, time, stateMachine }: StateParts,
@@ -150,7 +150,7 @@ function createWritePath(
     checkReadable: (command) => {
       gate.checkMembers(command);
       options.checkWrite?.(command);
-      // Raft's own refusal names the nodes whose disks are full.
+      // If Raft is out of space too, prefer its error, which lists the nodes whose disks are full.
       if (volume.maxBytes < Number.POSITIVE_INFINITY && !log.node.isOutOfSpace) volume.check(command);
     },
     delay: (command) => {

@@ -10,8 +10,9 @@ interface LoggedEntry {
 }
 
 /**
- * The state machine as Raft uses it. It leaves out the entries that an operator has named, and its errors tell how to name one. A node
- * never skips an entry by itself: the fault may be its own, such as a lack of memory, and its state would then differ from the others.
+ * Adapts the state machine for Raft, skipping the entries listed in `--skip-entry`. If an entry fails to apply, the
+ * error explains how to skip it. A node never skips an entry automatically: the cause may be local, such as a lack of
+ * memory, and its state would then diverge from the other nodes.
  */
 export function skippingMachine(
   machine: CacheStateMachine,
@@ -46,12 +47,12 @@ export function skippingMachine(
   };
 }
 
-/** The index of an entry and its checksum. So a setting that an operator has forgotten skips no entry of another cluster. */
+/** Identifies an entry by index and checksum, so that a leftover setting cannot skip another cluster's entry. */
 function entryName({ index, data }: LoggedEntry): string {
   return `${index}-${crc32(data).toString(16).padStart(8, '0')}`;
 }
 
-/** Adds to the cause what an operator can do. */
+/** Wraps the cause in an error that tells the operator how to skip the entry. */
 function failedEntry(entry: LoggedEntry, cause: unknown): Error {
   const fault = cause instanceof Error ? cause.message : String(cause);
   const cure =

@@ -12,7 +12,9 @@ export interface TaskRunnerContext {
   readonly stateMachine: CacheStateMachine;
 }
 
-/** Gives work that reads before it writes a state that no other write changes meanwhile (docs/design/scripts.md#from-a-script-to-a-log-entry). */
+/**
+ * Runs read-modify-write tasks in isolation from other writes (docs/design/scripts.md#from-a-script-to-a-log-entry).
+ */
 export class TaskRunner {
   readonly link: TaskLink;
   readonly #context: TaskRunnerContext;
@@ -48,7 +50,7 @@ export class TaskRunner {
       return hasRead && isDue ? { type: CommandType.touch, keys: [] } : undefined;
     }, clients);
     if (!hasRead) return reply;
-    // The state was current if this node has still been the leader afterwards. (Thesis §6.4)
+    // The task read current state only if this node is still the leader afterwards. (Thesis §6.4)
     if (!reply) await log.readBarrier();
     if (!reply && log.leaderTerm !== term) throw new NotAppendedError(`term ${term} has ended`);
     return undefined;

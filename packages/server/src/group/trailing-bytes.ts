@@ -3,8 +3,9 @@ import { hostLimits } from '@dcache/base';
 const mebibyte = 1_048_576;
 
 /**
- * The limit for the applied entries that a log keeps for followers that lag, in bytes. In memory it must fit into the plan of the
- * node. It grows with the cache, because a follower needs the entries that are written while it receives a snapshot.
+ * Returns how many bytes of applied entries the log retains for lagging followers. An in-memory log must fit the node's
+ * memory budget. Its limit grows with the cache size, because a follower needs the entries that are written while it
+ * receives a snapshot.
  */
 export function trailingBytesOf(maxBytes: number, inMemory: boolean): number {
   if (!inMemory) return 64 * mebibyte;

@@ -4,15 +4,17 @@ import type { StoreReadOptions } from '@dcache/redis';
 import { asValue, type Find, limited, maxJsonBytes, maxReadBytes, tooManyBytes } from '@dcache/state';
 import type { Store } from '@dcache/store';
 
-/** Calls `read` on one state of a store, when it may be read at the level of `options`. */
+/** Calls `read` on a consistent state of the store, once the consistency level in `options` allows it. */
 type Read = <Result>(options: StoreReadOptions, read: (find: Find) => Result) => Promise<Result>;
 
-/** The reads of HTTP and gRPC on every node that has a store. They reserve the memory for a response first. Collections become JSON. */
+/**
+ * Serves HTTP and gRPC reads from a store. Reserves memory for each response first, and returns collections as JSON.
+ */
 export class ValueReader {
   readonly #readStore: Read;
   readonly #state: { readonly store: Pick<Store, 'peekMeta' | 'sizeOf'> };
 
-  /** `state.store` can be another object at each read. */
+  /** `state.store` may be replaced between reads. */
   constructor(read: Read, state: { readonly store: Pick<Store, 'peekMeta' | 'sizeOf'> }) {
     this.#readStore = read;
     this.#state = state;
@@ -32,7 +34,7 @@ export class ValueReader {
   /** Reads the current state. The caller must ensure that this state is recent enough. */
   findMany(keys: readonly Uint8Array[], find: Find, admit: ReadOptions['admit']): readonly (Found | undefined)[] {
     const bytes = keys.reduce((sum, key) => sum + this.sizeOf(key), 0);
-    // Otherwise the request would wait for memory that it may not use.
+    // Check this first, so that an oversized request does not wait for memory that it may not use.
     if (bytes > maxReadBytes) throw tooManyBytes();
     admit?.(bytes);
     return keys.map(limited((key) => asValue(find(key))));

@@ -1,6 +1,6 @@
 /**
- * Limits the bytes that a node has on their way into the log. The leader refuses writes above 64 MiB of uncommitted entries, so a
- * burst of large values waits here instead. Writes start in the order of their arrival.
+ * Limits the size of a node's in-flight writes. The leader rejects writes above 64 MiB of uncommitted entries, so a
+ * burst of large values waits here instead. Writes start in arrival order.
  */
 export class WriteWindow<Write extends { readonly bytes: number }> {
   readonly #maxBytes: number;
@@ -21,16 +21,16 @@ export class WriteWindow<Write extends { readonly bytes: number }> {
     else this.#begin(write);
   }
 
-  /** Call it once for each write that has started. */
+  /** Releases a write's share of the window. Call this exactly once for each started write. */
   end({ bytes }: Write): void {
     this.#startedBytes -= bytes;
-    // A write can end while it starts.
+    // Guard against reentry, because starting a write can complete it synchronously.
     if (this.#isStarting || this.#waiting.length === 0) return;
     this.#isStarting = true;
     try {
       while (this.#next < this.#waiting.length && this.#fits(this.#waiting[this.#next]!)) {
         const write = this.#waiting[this.#next]!;
-        // The array must not keep its value.
+        // Clear the slot, so that the write's value can be garbage collected.
         this.#waiting[this.#next++] = undefined;
         this.#begin(write);
       }

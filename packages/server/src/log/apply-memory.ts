@@ -5,8 +5,8 @@ import type { Store } from '@dcache/store';
 const maxSortedElements = hostLimits().request.sortedElements;
 
 /**
- * Refuses a write whose application would exhaust the heap, at once and after each restart. Only `SORT … STORE` keeps
- * all elements in the heap; other operations work in the memory of the store. Throws a `DcacheError`.
+ * Throws a `DcacheError` if applying a write would exhaust the heap, which would recur on every restart. Only `SORT …
+ * STORE` holds all elements on the heap; other operations work in the store's memory.
  */
 export function checkApplyMemory(command: Command, store: Pick<Store, 'borrow'>): void {
   if (command.type === CommandType.transaction) for (const write of command.writes) checkApplyMemory(write, store);

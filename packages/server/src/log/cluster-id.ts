@@ -10,7 +10,10 @@ export function newRaftId(): number {
   return randomInt(0, 2 ** 26) * 2 ** 26 + randomInt(1, 2 ** 26);
 }
 
-/** The seed of the key hash. All nodes of a cluster use it, so that each can continue the scan of another. (docs/design/store.md#key-order) */
+/**
+ * The seed of the key hash. All nodes of a cluster use it, so that each can continue the scan of another.
+ * (docs/design/store.md#key-order)
+ */
 export function keySeedOf(cluster: string): number {
   return createHash('sha256').update(`key seed ${cluster}`).digest().readUIntBE(0, 6);
 }

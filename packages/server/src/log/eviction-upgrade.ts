@@ -10,7 +10,10 @@ import {
 import type { CacheStateMachine } from '@dcache/state';
 import type { EvictionPolicy } from '@dcache/store';
 
-/** After a start from a backup, the deployment may still be rolled back to an instance that is no member, but reads that backup. */
+/**
+ * Delay of the upgrade after restoring a backup. During this time, the deployment may be rolled back to an older
+ * instance, which is not a member but must be able to read the backup.
+ */
 const rollbackMs = 600_000;
 
 const s3FifoLevels = [evictionLevel, missesLevel, adaptiveEvictionLevel, recencyEvictionLevel];
@@ -34,8 +37,8 @@ interface UpgradeContext {
 }
 
 /**
- * Returns the periodic task that switches a cluster to the current eviction algorithms. Earlier versions cannot read the log
- * afterwards, so the leader waits until the cache has evicted a key (docs/design/store.md#eviction).
+ * Returns the periodic task that switches a cluster to the current eviction algorithms. Earlier versions cannot read
+ * the log afterwards, so the leader waits until the cache has evicted a key (docs/design/store.md#eviction).
  */
 export function evictionUpgrade({ stateMachine, isLeader, append, isFromBackup, clock }: UpgradeContext): () => void {
   const earliestMs = clock.monotonicMs() + (isFromBackup ? rollbackMs : 0);

@@ -8,8 +8,8 @@ import type { RaftReplicatedLog } from './replicated-log.js';
 const intervalMs = 100;
 
 /**
- * Lets entries expire if there are no writes. The leader then proposes log entries that contain only the time. It
- * proposes one after the other, because each of them removes only a limited number. Returns a function that ends this.
+ * Expires keys while there are no writes, by having the leader propose log entries that contain only a timestamp. Each
+ * entry removes a limited number of keys, so this repeats until none are due. Returns a function that stops it.
  */
 export function expireInTime(
   log: RaftReplicatedLog,
@@ -30,7 +30,7 @@ export function expireInTime(
         await groupCommit.appendTime();
       }
     } catch {
-      // If it was refused or the leadership was lost, the next check proposes it again.
+      // The proposal was rejected or leadership was lost. The next check retries.
     } finally {
       isProposing = false;
     }

@@ -1,10 +1,10 @@
 import { type Command, DcacheError, latestLevel, levelOf } from '@dcache/protocol/commands';
 import type { ConfState } from '@dcache/raft';
 
-/** The feature level of version 0.8.0, from which a cluster can be upgraded node by node. Earlier versions are refused. */
+/** The feature level of version 0.8.0, the oldest version that supports a rolling upgrade. Older nodes are rejected. */
 export const oldestLevel = 11;
 
-/** What the members of the cluster can read. */
+/** Reports the feature levels that the cluster's members support. */
 export interface MemberFeatures {
   /** The highest level among the commands that the log has applied. */
   readonly appliedLevel: () => number;
@@ -16,8 +16,8 @@ export interface MemberFeatures {
 }
 
 /**
- * Keeps commands that some member cannot read out of the log, because that member would have to stop. During an upgrade, they are
- * refused until every member runs this version. A level that the log has used once stays allowed.
+ * Keeps commands that some member cannot read out of the log, because that member would have to stop. During an
+ * upgrade, they are refused until every member runs this version. A level that the log has used once stays allowed.
  */
 export class FeatureGate {
   readonly #members: MemberFeatures;
@@ -29,7 +29,10 @@ export class FeatureGate {
     this.#members = members;
   }
 
-  /** Throws a `DcacheError` unless all members can read the command. Call it on the leader, before it appends the command. */
+  /**
+   * Throws a `DcacheError` unless all members can read the command. Call it on the leader, before it appends the
+   * command.
+   */
   checkMembers(command: Command): void {
     if (this.#newLevelOf(command) === undefined) return;
     const { voters, learners, votersOutgoing, learnersNext } = this.#members.confState();
@@ -39,7 +42,7 @@ export class FeatureGate {
     }
   }
 
-  /** The error for a command that this member is not known to read. A follower asks this for its leader. */
+  /** Returns an error unless the member is known to support the command. Followers use this to check the leader. */
   refusalOf(id: number, command: Command): DcacheError | undefined {
     const level = this.#newLevelOf(command);
     if (level === undefined || (this.#members.levelOf(id) ?? 0) >= level) return undefined;

@@ -12,16 +12,19 @@ export interface TextFile {
   replace(text: string): Promise<void>;
 }
 
-/** Keeps a list of Raft ids in the data directory. The file has one line: the cluster id and the Raft ids, separated by spaces. */
+/**
+ * Keeps a list of Raft ids in the data directory. The file has one line: the cluster id and the Raft ids, separated by
+ * spaces.
+ */
 export class IdFile {
-  /** Those of the last process. */
+  /** The IDs that the previous process saved. */
   ids: readonly number[] = [];
   /** Resolves when no write is in progress. Never rejects. */
   saved: Promise<void> = Promise.resolve();
   readonly #name: string;
   readonly #log: () => Owner;
   #file: TextFile | undefined;
-  /** The ids of the last write. Undefined if it has failed. */
+  /** The most recently written IDs. Undefined if the write failed. */
   #written: string | undefined = '';
 
   /** `file` is for simulations. */
@@ -50,7 +53,7 @@ export class IdFile {
     const line = ids.join(' ');
     if (!file || line === this.#written) return;
     this.#written = line;
-    // A node must also run on a full disk. The next call tries again.
+    // Tolerate failures, because a node must keep running on a full disk. The next call retries.
     const onFailure = (): void => {
       this.#written = undefined;
     };

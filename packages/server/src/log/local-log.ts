@@ -31,7 +31,7 @@ export interface LocalLogOptions {
   readonly inMemory: boolean;
   /** Directory of the log. Only used for a log on disk. */
   readonly dataDir: string;
-  /** `no` is only for a folder that is never opened after a crash of the machine. Default `always`. */
+  /** Use `no` only if the directory is never reopened after a machine crash. Default `always`. */
   readonly fsync?: FsyncPolicy | 'no';
   /** The name of this node. */
   readonly name: string;
@@ -44,8 +44,8 @@ export interface LocalLogOptions {
 const nameFormat = 1;
 
 /**
- * Opens the log of this node, which determines its Raft id. With a log in memory, each start gets a new id: a node that
- * has lost its vote must never return under the old one. With a log on disk, the directory contains the id.
+ * This node's log storage, which determines its Raft ID. An in-memory log gets a new ID on every start, because a node
+ * that has forgotten its vote must never rejoin under the old ID. A durable log stores the ID in its directory.
  */
 export class LocalLog implements RespDisk {
   readonly storage: LogStorage;
@@ -58,7 +58,7 @@ export class LocalLog implements RespDisk {
   readonly #hasSyncs: boolean;
   #cluster: string | undefined;
 
-  /** Without `dataDir`, the node keeps no files beside its log. */
+  /** Without `dataDir`, the node stores no files other than its log. */
   constructor(storage: LogStorage, raftId: number, disk?: DiskStorage, dataDir = '', hasSyncs = false) {
     this.#hasSyncs = hasSyncs;
     this.dataDir = dataDir;
@@ -110,7 +110,7 @@ export class LocalLog implements RespDisk {
     }
   }
 
-  /** The cluster of this node. Undefined before it has joined or founded one. */
+  /** This node's cluster ID. Undefined until it has joined or bootstrapped a cluster. */
   get cluster(): string | undefined {
     return this.#cluster;
   }
@@ -136,8 +136,8 @@ export class LocalLog implements RespDisk {
   }
 
   /**
-   * Whether the log contains entries. Then this node must not found a cluster. The id of a cluster alone is not
-   * sufficient: a founder may have stopped after it stored the id and before its first entry.
+   * Whether the log contains entries, in which case this node must not bootstrap a cluster. A stored cluster ID is not
+   * enough to tell: the node may have stopped between storing the ID and writing its first entry.
    */
   get hasHistory(): boolean {
     return this.storage.lastIndex() > 0;
@@ -150,7 +150,7 @@ export class LocalLog implements RespDisk {
   }
 }
 
-/** The log allocates a file at the start, and another one before the first is full. */
+/** Explains how much space the log needs. It allocates one file at startup, and a second before the first is full. */
 async function describeFullDisk(directory: string, neededBytes: number): Promise<string> {
   const inMiB = (bytes: number): string => `${Math.round(bytes / 1_048_576)} MiB`;
   const availableBytes = await availableBytesOf(directory)();
@@ -159,8 +159,8 @@ async function describeFullDisk(directory: string, neededBytes: number): Promise
 }
 
 /**
- * Stores the name of the node in the directory, or refuses a directory of another node, whose log and votes this node
- * must not use. After a power failure, the file may be empty because it was not synced. Then it is written again.
+ * Records the node's name in the data directory. Rejects a directory that belongs to another node, whose log and votes
+ * must not be reused. Rewrites the file if a power failure left it empty before it was synced.
  */
 async function claimForName(fileSystem: FileSystem, dataDir: string, name: string, logger: Logger): Promise<void> {
   const path = join(dataDir, nameFile);

@@ -5,20 +5,22 @@ const slewFaster = 1;
 const slewSlower = 0.5;
 /** If a stamp is at most this old according to the voters' clocks, its leader is still running. */
 const freshMs = 1_000;
-/** A time from another node may have been this long on its way. A wall clock that is at most this far ahead of it counts as right. */
+/** Maximum assumed transit time for a peer's timestamp. A wall clock at most this far ahead of it counts as correct. */
 const maxTravelMs = 5_000;
 
 /**
- * The time in the stamps of log entries. It is the last stamp plus the elapsed monotonic time. It approaches the
- * leader's wall clock with at most twice, and at least half, the speed of real time. So log time never decreases or
- * jumps when a clock is set, and it waits for a clock that was wrongly in the future.
+ * The clock that timestamps log entries.
  *
- * Every node follows the applied stamps, so that a new leader continues where the old one ended. A stamp may arrive late, so it only
- * moves log time forward. Otherwise the node would be behind, and as the leader it would catch up at double speed, which ends TTLs
- * early. Only a round trip to the leader can set it back (`TimeProbe`).
+ * Log time is the last timestamp plus the elapsed monotonic time. It slews toward the leader's wall clock by running at
+ * between half and twice the real speed. It therefore never decreases or jumps when a clock is set, and it slows down
+ * to compensate for a clock that was wrongly ahead.
  *
- * A process that has just started does not know the age of the last stamp. It gets log time from a running peer. If there is none, log
- * time jumps to the time on which a majority of the voters' clocks agree (`VoterClocks`).
+ * Every node tracks the applied timestamps, so that a new leader continues where its predecessor stopped. A timestamp
+ * may arrive late, so it can only move log time forward. Otherwise, the node would fall behind and, as leader, catch up
+ * at double speed, which expires keys early. Only a round trip to the leader can set it back (`TimeProbe`).
+ *
+ * A new process does not know the age of the last timestamp, so it gets log time from a running peer. Without such a
+ * peer, log time jumps to the time on which a majority of the voters' clocks agree (`VoterClocks`).
  */
 export class LogTime {
   readonly #clock: TimeSource;
@@ -26,7 +28,7 @@ export class LogTime {
   /** Log time at `#atMonotonicMs`. 0 before the first stamp of the cluster. */
   #lastMs = 0;
   #atMonotonicMs = 0;
-  /** The latest stamp that this node has applied or given. Invariant: at most `#lastMs`. */
+  /** The latest timestamp that this node has applied or issued. Invariant: at most `#lastMs`. */
   #stampMs = 0;
   /** Whether this process knows the current log time, and not only that of the last entry. */
   #isKnown = false;
@@ -58,7 +60,7 @@ export class LogTime {
     this.#set(this.#isKnown ? this.#arrived(stampMs) : stampMs);
   }
 
-  /** The leader's log time was `logMs` at some moment within the last `roundTripMs`. */
+  /** Corrects the estimate, given that the leader's log time was `logMs` at some point in the last `roundTripMs`. */
   correct(logMs: number, roundTripMs: number): void {
     // The leader has rounded its time down.
     this.#set(Math.min(Math.max(logMs, this.#estimate(this.#clock.monotonicMs())), logMs + 1 + roundTripMs));
@@ -85,19 +87,21 @@ export class LogTime {
     this.#atMonotonicMs = this.#clock.monotonicMs();
   }
 
-  /** The present time, given one that another node has sent. */
+  /** Estimates the current time from a timestamp that another node sent. */
   #arrived(sentMs: number): number {
     const wallMs = this.#clock.wallMs();
     return wallMs > sentMs && wallMs <= sentMs + maxTravelMs ? wallMs : sentMs;
   }
 
-  /** Checks this node's clock first, because that is faster, and reading a log again passes a million old stamps. */
+  /**
+   * Whether a timestamp is recent. Checks the cheaper local clock first, because a replay sees a million timestamps.
+   */
   #isFresh(stampMs: number): boolean {
     const sinceMs = stampMs + freshMs;
     return sinceMs >= this.#clock.wallMs() && sinceMs >= (this.#agreedMs() ?? Number.POSITIVE_INFINITY);
   }
 
-  /** Log time if it has run no faster than real time, because this node's wall clock may be ahead. */
+  /** Estimates log time without running faster than real time, because this node's wall clock may be ahead. */
   #passed(monotonicMs: number): number {
     return Math.min(this.#lastMs + monotonicMs - this.#atMonotonicMs, this.#drawn(monotonicMs));
   }

@@ -22,19 +22,23 @@ export interface ReplicatedLog {
    * `NotAppendedError` if the entry is certainly not in the log, otherwise with a `DcacheError`.
    */
   append(data: Uint8Array): Promise<readonly Reply[]>;
-  /** Resolves when the state machine of this node has all writes that were acknowledged before the call. Read synchronously then. */
+  /**
+   * Resolves when this node has applied all writes acknowledged before the call. The caller must then read
+   * synchronously.
+   */
   readBarrier(): Promise<void>;
   /**
-   * A leader must know the outcome of all earlier entries before it appends more. It does not if they are from earlier leaders, or if
-   * `append` has given up on one of them. Then this returns a promise that resolves when they are applied, and rejects like `append`.
+   * Returns a promise if the leader must wait for earlier entries before appending more. This applies to entries with
+   * an unknown outcome: those from previous leaders, and those on which `append` has given up. The promise resolves
+   * when they are applied, and rejects like `append`.
    */
   settled(): Promise<void> | undefined;
   status(): RaftStatus;
   /** Rejects with a `DcacheError`. */
   changeMember(change: MembershipChange): Promise<ConfState>;
   /**
-   * Transfers the leadership to `to`, or to the most suitable voter. Refuses a node with a full disk. With `mayBeFull`,
-   * it accepts one if there is no other; use this when the node stops.
+   * Transfers leadership to `to`, or to the most suitable voter. A node with a full disk is not eligible, unless
+   * `mayBeFull` is set and there is no alternative. Use that option during shutdown.
    */
   transferLeadership(to?: number, options?: { readonly mayBeFull?: boolean }): Promise<void>;
   /** Calls `listener` at each change of the known leader. Returns a function that stops this. */
@@ -42,8 +46,7 @@ export interface ReplicatedLog {
 }
 
 /**
- * The default implementation: Raft in this process. It exists before its `RaftNode`, and refuses all requests until
- * that runs.
+ * Implements the log with in-process Raft. It is created before its `RaftNode`, and rejects requests until that runs.
  */
 export class RaftReplicatedLog implements ReplicatedLog {
   readonly #nameOf: (id: number) => string | undefined;
@@ -58,7 +61,10 @@ export class RaftReplicatedLog implements ReplicatedLog {
   #barrier: Promise<number> | undefined;
   #readable: Promise<void> = Promise.resolve();
 
-  /** `nameOf` returns the name of a member, for error messages. `onStall` is called when this leader cannot commit an entry in time. */
+  /**
+   * `nameOf` returns the name of a member, for error messages. `onStall` is called when this leader cannot commit an
+   * entry in time.
+   */
   constructor(nameOf: (id: number) => string | undefined, onStall: () => void = nothing) {
     this.#nameOf = nameOf;
     this.#onStall = onStall;
@@ -123,7 +129,7 @@ export class RaftReplicatedLog implements ReplicatedLog {
   append(data: Uint8Array, freesSpace = false): Promise<readonly Reply[]> {
     const term = this.#leaderTerm;
     return this.node.propose(data, { freesSpace }).catch((error: unknown) => {
-      // An error with a cause has ended this node, and is no fault of the other voters.
+      // An error with a cause is a fatal local failure, so it does not indicate slow voters.
       const isLate = error instanceof RaftError && error.code === 'unknown-outcome' && error.cause === undefined;
       if (isLate && term === this.#leaderTerm) this.#stalled();
       if (error instanceof RaftError && error.code === 'disk-full')
@@ -132,7 +138,7 @@ export class RaftReplicatedLog implements ReplicatedLog {
     });
   }
 
-  /** As `RaftNode.beforeTurn`. */
+  /** See `RaftNode.beforeTurn`. */
   beforeTurn(run: () => void): void {
     if (this.#node) this.#node.beforeTurn(run);
     else setImmediate(run);
@@ -173,7 +179,7 @@ export class RaftReplicatedLog implements ReplicatedLog {
     return this.#readable;
   }
 
-  /** As `RaftNode.renewLease`. */
+  /** See `RaftNode.renewLease`. */
   renewLease(): void {
     this.#node?.renewLease();
   }
@@ -187,17 +193,17 @@ export class RaftReplicatedLog implements ReplicatedLog {
     return this.node.status();
   }
 
-  /** As `RaftNode.forsakeVoters`. */
+  /** See `RaftNode.forsakeVoters`. */
   forsakeVoters(ids: readonly number[], opening?: Uint8Array, minTerm = 0): void {
     this.node.forsakeVoters(ids, opening, minTerm);
   }
 
-  /** As `RaftNode.pendingMembers`. */
+  /** See `RaftNode.pendingMembers`. */
   pendingMembers(): readonly ConfState[] {
     return this.node.pendingMembers();
   }
 
-  /** As `RaftNode.retire`. */
+  /** See `RaftNode.retire`. */
   retire(): void {
     this.node.retire();
   }
@@ -228,7 +234,7 @@ export class RaftReplicatedLog implements ReplicatedLog {
     return () => void this.node.off('leader-change', call);
   }
 
-  /** The entry is still in the log, and can be applied at any time. */
+  /** Marks the log as unsettled after a proposal timed out. The entry is still in the log and may be applied later. */
   #stalled(): void {
     if (!this.#isSettled || this.node.status().role !== 'leader') return;
     this.#isSettled = false;

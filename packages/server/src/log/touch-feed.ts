@@ -6,13 +6,17 @@ import type { Store } from '@dcache/store';
 export const touchIntervalMs = 100;
 /** Maximum number of keys in one batch while nothing is evicted. */
 export const touchBatchKeys = 256;
-/** Each eviction since the last batch allows this many more, because a read must reach the log before its key is evicted. */
+/**
+ * Extra keys allowed per eviction since the last batch, because a read must reach the log before its key is evicted.
+ */
 const keysPerEviction = 4;
 /** A batch ends when its keys reach this size. The last key may exceed it. */
 export const touchBatchBytes = 65_536;
-/** Misses alone cause at most one batch in this many intervals, because a log entry costs as much as hundreds of misses. */
+/**
+ * Misses alone cause at most one batch in this many intervals, because a log entry costs as much as hundreds of misses.
+ */
 const missIntervals = 10;
-/** A sum above this share of the memory limit is sent without that delay, which would make the queue overshoot. */
+/** Missed bytes above this fraction of the memory limit are sent without delay, or the small queue would overshoot. */
 const urgentMissShare = 0.02;
 
 /**
@@ -44,7 +48,7 @@ export class TouchFeed {
   readonly #cancel: () => void;
   #isUnderWay = false;
   #evictions = 0;
-  /** The sum that is not sent yet, and the intervals since the last one was sent. */
+  /** The missed bytes that have not been reported yet, and the number of intervals since the last report. */
   #missedBytes = 0;
   #intervals = missIntervals;
 

@@ -1,8 +1,9 @@
 import type { DiskFile, FileSystem } from '@dcache/raft';
 
 /**
- * Returns `files` without any sync. A crash of the process loses nothing, because the operating system has the data. After a crash of
- * the machine, the files can lack any part, also a vote. So the caller must never open them again then (docs/design/log.md#durability).
+ * Wraps `files` to skip all syncs. A process crash loses nothing, because the operating system has the data. A machine
+ * crash can lose anything, including a vote, so the caller must never reopen the files after such a crash
+ * (docs/design/log.md#durability).
  */
 export function withoutSyncs(files: FileSystem): FileSystem {
   return {

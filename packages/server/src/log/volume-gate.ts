@@ -7,7 +7,9 @@ const slackBytes = 1_048_576;
 /** With less space than this, ordinary writes fail. */
 const minRoomBytes = 1_024;
 
-/** Refuses growth on the leader while the next snapshot still fits, so that deleting always works. */
+/**
+ * Rejects writes that add data, early enough that the next snapshot fits and deletes always work. Runs on the leader.
+ */
 export class VolumeGate {
   /** The largest state for which a majority of the voters has disk space. */
   maxBytes: number = Number.POSITIVE_INFINITY;
@@ -15,7 +17,7 @@ export class VolumeGate {
   /** Whether a client has tried to add data since the last `update`. */
   hasDemand = false;
   readonly #state: Pick<CacheStateMachine, 'store' | 'sizeBytes' | 'revision'>;
-  /** The growth that has passed since the last applied write, as that of one batch. */
+  /** The growth admitted since the last applied write, for example within the current batch. */
   #passedBytes = 0;
   #revision = 0;
   /** The growth of the last rejected write, until there is space for it. */
@@ -30,7 +32,7 @@ export class VolumeGate {
     return this.maxBytes - this.#state.sizeBytes < Math.max(minRoomBytes, Math.min(this.#wantedBytes, slackBytes));
   }
 
-  /** Call it periodically. */
+  /** Sets the current limit. Call this periodically. */
   update(maxBytes: number): void {
     this.maxBytes = maxBytes;
     if (!this.isFull) this.#wantedBytes = 0;
@@ -38,7 +40,7 @@ export class VolumeGate {
     this.#passedBytes = 0;
   }
 
-  /** Throws a `DcacheError` with the code `disk-full`. */
+  /** Throws a `DcacheError` with the code `disk-full` if the command would grow the state beyond the limit. */
   check(command: Command): void {
     const { sizeBytes, revision } = this.#state;
     if (revision !== this.#revision) this.#passedBytes = 0;
@@ -67,7 +69,7 @@ export class VolumeGate {
     return commands.some(({ type }) => type !== CommandType.touch) && commands.every((one) => this.#growthOf(one) <= 0);
   }
 
-  /** An estimate. Replacing a value counts as growth, as in a full Redis. */
+  /** Estimates the bytes that a command adds. Replacing a value counts as growth, as it does when Redis is full. */
   #growthOf(command: Command): number {
     if (command.type === CommandType.transaction)
       return command.writes.reduce((sum, write) => sum + this.#growthOf(write), 0);
@@ -76,7 +78,7 @@ export class VolumeGate {
   }
 }
 
-/** The stored settings must be able to lower the memory limit. */
+/** Whether a command writes the stored settings. These are exempt, so that the memory limit can still be lowered. */
 function isStoredSetting(command: Command): boolean {
   if (command.type !== CommandType.transaction || !command.atomic?.mayExceed) return false;
   return command.writes.every((write) => write.type === CommandType.set && equalBytes(write.key, librariesKey));

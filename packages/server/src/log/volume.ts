@@ -1,4 +1,4 @@
-/** Measures the volume of a data directory. `capacity/volume-plan.ts` divides it. */
+/** Measures the disk space available to a data directory. `capacity/volume-plan.ts` allocates that space. */
 
 import { statfs } from 'node:fs/promises';
 import { hostLimits } from '@dcache/base';
@@ -9,11 +9,11 @@ const mib = 1_048_576;
 export interface VolumeSpace {
   /** The space for the next snapshot: what is free, and what the storage can reclaim. */
   readonly freeBytes: number;
-  /** The size of the volume for this node: what other files leave. */
+  /** The space that this node can use: the volume's size minus unrelated files. */
   readonly usableBytes: number;
 }
 
-/** Resolves with the unused bytes of a file system, or with undefined if it does not tell. */
+/** Resolves to a file system's free bytes, or to undefined if it does not report them. */
 type ReadAvailable = () => Promise<number | undefined>;
 type Storage = Pick<DiskStorage, 'fileBytes' | 'reclaimableBytes'>;
 
@@ -32,7 +32,10 @@ export class Volume {
     this.#readAvailable = readAvailable;
   }
 
-  /** Files grow and vanish during a measurement, and some file systems free space late. So a shortage counts only if it is seen twice. */
+  /**
+   * Updates `space` with the larger of the last two measurements. A single low reading is unreliable, because files
+   * change during a measurement and some file systems free space late.
+   */
   async measure(): Promise<void> {
     const { fileBytes, reclaimableBytes } = this.#storage;
     const availableBytes = await this.#readAvailable();

@@ -2,13 +2,13 @@ import type { Clock } from '@dcache/base';
 
 export type TimeSource = Pick<Clock, 'monotonicMs' | 'wallMs'>;
 
-/** Smaller differences between two clocks are errors of their readings, in milliseconds. */
+/** Clock differences below this are treated as measurement noise, in milliseconds. */
 const noiseMs = 50;
 
 /**
- * A clock whose monotonic time includes the time in which the machine was suspended. On Linux, the monotonic clock stops then, and
- * the wall clock seems to jump ahead. The uptime of the machine tells this from a wall clock that was set. It is slow to read, so it
- * is read only after such a jump.
+ * Returns a clock whose monotonic time keeps counting while the machine is suspended. On Linux, the monotonic clock
+ * stops during a suspension, so the wall clock appears to jump ahead. The machine's uptime distinguishes this from a
+ * clock change. Reading the uptime is slow, so it is read only after such a jump.
  */
 export function wakingClock(clock: TimeSource, uptimeMs: () => number): TimeSource {
   /** How far the wall clock and the uptime were ahead of the monotonic clock at the last jump. */

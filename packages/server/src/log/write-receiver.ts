@@ -1,6 +1,6 @@
 import type { Command, Reply, SessionStamp, WriteReceiver } from '@dcache/protocol/commands';
 
-/** A write that waits for the log of this node, or for that of the leader. */
+/** A write that is waiting to be appended locally or forwarded to the leader. */
 export interface WaitingWrite extends WriteReceiver {
   readonly command: Command;
   readonly bytes: number;
@@ -8,7 +8,7 @@ export interface WaitingWrite extends WriteReceiver {
   readonly session?: SessionStamp | undefined;
 }
 
-/** The same write with another form of its command. */
+/** Returns a copy of the write with a different command and the same receiver. */
 export function withCommand(write: WaitingWrite, command: Command): WaitingWrite {
   const { bytes, session } = write;
   return { command, bytes, session, resolve: (reply) => write.resolve(reply), reject: (error) => write.reject(error) };
@@ -22,7 +22,9 @@ export function report(written: Promise<Reply>, receiver: WriteReceiver): void {
   );
 }
 
-/** Starts a write, and returns a promise for its result. Frequent writes use a receiver, because a promise costs more. */
+/**
+ * Starts a write, and returns a promise for its result. Frequent writes use a receiver, because a promise costs more.
+ */
 export function replyOf(start: (receiver: WriteReceiver) => void): Promise<Reply> {
   return new Promise((resolve, reject) => start({ resolve, reject }));
 }

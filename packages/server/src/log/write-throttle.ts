@@ -1,10 +1,12 @@
 import { type Clock, pause } from '@dcache/base';
 
 const pollIntervalMs = 5;
-/** A batch waits at most this long, and as long again for each MiB. A fixed limit would let files pass at nearly their full rate. */
+/** Maximum delay per batch, plus the same again per MiB. A fixed delay would barely slow down large values. */
 const delayStepMs = 1_000;
 
-/** Resolves when the waiting batch of writes may enter a throttled log. That is well before the request timeout, so that they do not fail. */
+/**
+ * Resolves when a batch may enter a throttled log. The delay stays well below the request timeout to avoid failures.
+ */
 export async function awaitThrottle(
   isThrottled: () => boolean,
   batchBytes: () => number,

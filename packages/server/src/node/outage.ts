@@ -3,9 +3,9 @@ import type { RespOutage } from '@dcache/redis';
 import type { Group } from '../group/group.js';
 import type { ResolvedOptions } from '../settings/options.js';
 
-/** The time that the restore of a backup may take, in milliseconds. */
+/** Time allowed for restoring a backup, in milliseconds. */
 const restoreMs = 40_000;
-/** A longer time between two updates was a pause of this process, in which pending commands time out. In milliseconds. */
+/** A longer gap between updates means that the process was paused, which causes pending commands to time out. */
 const pauseMs = 3_000;
 
 /** How long the clients of an embedded node wait for it before they get errors, in milliseconds. */
@@ -13,7 +13,10 @@ export function maxOutageMs({ backupTakeoverMs }: Pick<ResolvedOptions, 'backupT
   return 2 * backupTakeoverMs + restoreMs;
 }
 
-/** Tells a passing outage of an embedded node from a lasting one, and from errors that a repetition would meet again. */
+/**
+ * Detects whether an embedded node is in a transient outage, as opposed to a lasting outage or an error that a retry
+ * would not fix.
+ */
 export class Outage implements RespOutage {
   readonly #group: Group;
   readonly #settings: ResolvedOptions;
@@ -22,7 +25,7 @@ export class Outage implements RespOutage {
   #lastLeader = 0;
   #isDown = true;
   #updatedMs = 0;
-  /** When the outage began or ended, or the leader changed without one. */
+  /** When the last outage began or ended, or when the leader changed without an outage. */
   #changedMs = Number.NEGATIVE_INFINITY;
 
   constructor(group: Group, settings: ResolvedOptions, clock: Pick<Clock, 'monotonicMs'>, isAvailable: () => boolean) {
@@ -34,7 +37,7 @@ export class Outage implements RespOutage {
 
   get isPassing(): boolean {
     this.update();
-    // A command that was sent to the former leader fails at its own time limit.
+    // Allow extra time after the outage: a command sent to the previous leader fails only when it times out.
     const limitMs = this.#isDown ? maxOutageMs(this.#settings) : 2 * this.#settings.requestTimeoutMs;
     return this.#clock.monotonicMs() - this.#changedMs < limitMs;
   }

@@ -13,7 +13,7 @@ import { LocalLog } from '../log/local-log.js';
 import { makeGossip } from '../members/gossip.js';
 import type { LocalNode, LocalPlatform } from '../members/local-node.js';
 
-/** The sockets, files and process of a node. The simulation replaces these, and runs all other code as users do. */
+/** A node's access to sockets, files and the process. The simulator replaces this and runs all other code unchanged. */
 export interface Platform extends LocalPlatform {
   connect(group: Group, localNode: LocalNode, context: NodeContext): Links;
   readonly setLogAside: typeof setLogAside;
@@ -26,7 +26,7 @@ export interface Platform extends LocalPlatform {
   readonly makePort?: ApiServerOptions['makePort'];
   /** Default: the object store at the URL of the backup. */
   readonly storage?: ObjectStorage | undefined;
-  /** Replaces the sizes and the scheduling of the replica. */
+  /** Overrides the replica's size limits and scheduling. */
   readonly tuning?: Pick<GroupOptions<Group>, 'raft' | 'uptimeMs' | 'deferWork' | 'watchSegmentBytes'>;
   /** Returns a subclass that observes the state machine. */
   readonly extendMachine?: ((Machine: typeof CacheStateMachine) => typeof CacheStateMachine) | undefined;

@@ -28,7 +28,7 @@ import { ClusterNode } from './cluster-node.js';
 import type { Platform } from './platform.js';
 import { takeDown } from './shutdown.js';
 
-/** What a node needs of its `Supervisor`. */
+/** The services that a `Supervisor` provides to its node. */
 export interface NodeOwner {
   readonly platform: Platform;
   /** Undefined for the first node of a server. */
@@ -39,8 +39,9 @@ export interface NodeOwner {
 }
 
 /**
- * A `ClusterNode` with its ports and protocols: the composition root. The constructor creates the components in the order of their
- * dependencies. `lifecycle` starts them, beginning with the log and the port, and ends them in reverse order.
+ * The composition root, which adds ports and client protocols to a `ClusterNode`. The constructor creates the
+ * components in dependency order. `lifecycle` starts them, beginning with the log and the port, and stops them in
+ * reverse order.
  */
 export class ServerNode {
   readonly member: ClusterNode;
@@ -56,11 +57,11 @@ export class ServerNode {
   readonly #isCaughtUp: () => boolean;
   readonly #onFatal: (error: Error) => void;
   #serfRpc: AgentRpc | undefined;
-  /** The part of the start that waits for other nodes. Never rejects. */
+  /** The background phase of startup, which waits for other nodes. Never rejects. */
   #meeting: Promise<void> | undefined;
-  /** A superseded node tells the others what it has seen. Gossip runs until then. Never rejects. */
+  /** Resolves when a superseded node has shared its member list. Gossip must run until then. Never rejects. */
   #sharingMembers: Promise<void> | undefined;
-  /** An empty node follows this one under the same name. */
+  /** Whether the supervisor is replacing this node with an empty node of the same name. */
   #isReplaced = false;
 
   constructor(nodeContext: NodeContext, context: ServerContext, owner: NodeOwner) {
@@ -86,7 +87,7 @@ export class ServerNode {
       yieldsToOlderCluster: context.yieldsToOlderCluster,
       takePeer: hasThreads ? (socket: Socket) => this.apiServer.takePeer(socket) : undefined,
       sharing: hasThreads || application ? sharing : undefined,
-      // Raft handles its exceptions itself, and stops the node.
+      // Raft gets the unguarded clock, because it handles its own exceptions by stopping the node.
       raft: { clock: rawClock, electionTicks: 10 * timeoutScale },
       uptimeMs: context.clock ? undefined : () => 1_000 * uptime(),
       connect: (to, from) => platform.connect(to, from, nodeContext),
@@ -115,14 +116,14 @@ export class ServerNode {
     const { localNode, group, backup, capacity } = member;
     if (context.onDataLost && !backup) onRenewal(group, context.onDataLost);
 
-    // An embedded node announces each change of its leadership, too.
+    // This also covers leader changes, which embedded nodes announce through gossip.
     localNode.onGossip(() => localNode.membersOf(localNode.log?.cluster).length > 0 && metrics.slow.expectDelays());
     const isCaughtUp = readinessOf(group, () => this.lifecycle.isServing && !member.isStandby, clock);
     const whyStuck = (): string | undefined => group.health.node.whyStuck;
     // Whether clients should use this node. All probes and PING share this rule.
     const canServe = (): boolean => group.hasLeader && member.isAvailable && whyStuck() === undefined;
     this.#isCaughtUp = isCaughtUp;
-    // Clients that wait for a failover are served when this is true, so all conditions of readiness belong here.
+    // Clients held during a failover are released when this returns true, so it must check every readiness condition.
     const isReady = (): boolean => {
       if (!capacity.hasTried) capacity.poll();
       return isCaughtUp() && (capacity.hasTried || !settings.followsOptions);
@@ -137,7 +138,7 @@ export class ServerNode {
       apiServer: () => this.apiServer,
     });
     this.diagnostics = diagnostics;
-    // The backup logs itself why the node restores or is a standby.
+    // The backup already logs why the node is restoring or on standby.
     const needsNoReport = (): boolean =>
       diagnostics.isReady || (backup?.failover.view().state ?? 'active') !== 'active';
     this.#readiness = new ReadinessReporter({ ...nodeContext, localNode, group, isReady: needsNoReport });
@@ -221,13 +222,16 @@ export class ServerNode {
         this.#readiness.stop();
         if (this.#sharingMembers) await this.#sharingMembers;
         await takeDown({ localNode, group, apiServer: this.apiServer, security, serfRpc: this.#serfRpc, logger });
-        // A connection that moves to the next node refers to its port, and so to this node.
+        // Free the data explicitly: connections handed to the replacement still reference this node through their port.
         if (this.#isReplaced && member.outage) group.stateMachine.store.clear();
       },
     });
   }
 
-  /** The settings for a node that replaces this one: with the ports that the system has chosen, and the way to the present pool. */
+  /**
+   * Returns the settings for this node's replacement. They keep the ports that the operating system assigned, and add
+   * the addresses needed to rejoin the current gossip pool.
+   */
   keptSettings(given: ResolvedOptions): ResolvedOptions {
     const { serf, rpcAddr, discovery } = this.member.localNode;
     const known = discovery ? [] : serf.members().filter(({ name, status }) => name !== given.id && status !== 'left');
@@ -278,12 +282,14 @@ export class ServerNode {
       this.#onFatal(inMemory ? this.#platform.withRescue(error, this.member.group.stateMachine.store, dataDir) : error);
   }
 
-  /** Takes no more requests, and saves the result of the earlier ones. */
+  /**
+   * Gives way to another cluster: rejects new requests, drains pending ones, and saves in-memory data before failing.
+   */
   async #yield(error: SupersededError | AbandonedError): Promise<void> {
     const { settings, clock } = this.#nodeContext;
     const { requests, stateMachine } = this.member.group;
     requests.close();
-    // This node may be the only one that knows both clusters. If it took that knowledge with it, both would keep serving.
+    // This may be the only node that knows both clusters. Unless it tells the others, both would keep serving.
     this.#sharingMembers = this.member.localNode.shareMembers();
     if (error instanceof AbandonedError) await this.member.markAbandoned();
     await requests.drain(clock);
@@ -305,14 +311,17 @@ export class ServerNode {
       this.#serfRpc = await startAgentRpc(serf, { bind, ...(authKey === undefined ? {} : { authKey }) });
     }
     this.apiServer.announce();
-    // Gossip has chosen one of the addresses of this machine, and may correct it at its first contact.
+    // Gossip picks one of this machine's addresses, and may correct it after first contacting another node.
     const rpcAddr = (): string => this.apiServer.addressOf(port, serf.localMember().address);
     serf.on('member-update', () => this.member.localNode.changeAddress(rpcAddr()));
     return rpcAddr();
   }
 }
 
-/** Calls `listener` when the cluster has begun again, which raises the revision to the next multiple of `renewedBy`. (docs/design/membership.md#a-lost-majority) */
+/**
+ * Calls `listener` when the cluster restarts empty after losing its majority. Such a restart raises the revision to the
+ * next multiple of `renewedBy` (docs/design/membership.md#a-lost-majority).
+ */
 function onRenewal({ changes }: Group, listener: () => void): void {
   let renewals = 0;
   changes.listen(({ kind, revision }) => {

@@ -17,8 +17,8 @@ const stillNeeded =
 const noCluster = 'stops; it did not belong to a cluster';
 
 /**
- * Leaves the other nodes in order. A node in memory, or one that a client asked to leave, leaves the cluster. A node
- * with a log on disk hands over leadership and stays a member. The last voter only stops.
+ * Withdraws from the cluster gracefully. A node leaves the cluster if it runs in memory or was asked to leave.
+ * Otherwise, it transfers leadership and remains a member. The last voter simply stops.
  */
 export async function depart(
   { group, localNode, backup }: Pick<Started, 'group' | 'localNode'> & { readonly backup: NodeBackup | undefined },
@@ -28,7 +28,7 @@ export async function depart(
   const { name, log, serf } = localNode;
   const hasCluster = log?.cluster !== undefined;
   if (group.status() === undefined || backup?.failover.isStandby) {
-    // Without a status, it has still waited for the nodes of `--bootstrap-expect`.
+    // A node without a Raft status was still waiting for the `--bootstrap-expect` nodes.
     logger.info({ id: name }, noCluster);
     await Promise.all([attempt('leave', () => serf.leave(), logger), backup?.finish()]);
   } else if (log?.isDurable && !leavesForGood) {
@@ -41,7 +41,7 @@ export async function depart(
     const result = await group.leave();
     if (hasCluster && result === 'unheard' && log.isDurable) logger.warn({ id: name }, stillNeeded);
     else logger.info({ id: name }, hasCluster ? departureMessage[result] : noCluster);
-    // Also the last voter: a member that was silent continues with its farewell.
+    // Even the last voter sends a leave notice, because a member that was unresponsive needs it to continue.
     const isNeeded = result !== 'left' && !log?.isDurable;
     // The last upload does not wait for gossip, because the host may kill the process soon.
     await Promise.all([
@@ -52,7 +52,7 @@ export async function depart(
   }
 }
 
-/** Everything that a start opens. */
+/** The components that are opened during startup. */
 export interface Started {
   readonly localNode: LocalNode;
   readonly group: Group;
@@ -63,7 +63,7 @@ export interface Started {
   readonly logger: Logger;
 }
 
-/** Closes everything that a start opened, in reverse order. If one step fails, the others still run. */
+/** Closes the components in reverse startup order. If one step fails, the others still run. */
 export async function takeDown({ localNode, group, apiServer, security, serfRpc, logger }: Started): Promise<void> {
   group.stopTasks();
   localNode.stop();

@@ -8,14 +8,17 @@ import { maxOutageMs } from './outage.js';
 import type { Platform } from './platform.js';
 import { ServerNode } from './server-node.js';
 
-/** For a log that was set aside, although the backup may lack a part of it. */
+/** Logged when the old log is moved aside and may contain writes that are missing from the backup. */
 const recoveryAdvice =
   'It may have acknowledged writes that the present cluster lacks. To get them back, start a separate server on a copy of that ' +
   'directory, and copy the keys that you need (docs/runbooks/replaced-data.md)';
 
-/** Interval of the check whether a former standby is ready, in milliseconds. */
+/** Interval for polling whether a former standby is ready, in milliseconds. */
 const readyMs = 20;
-/** Longer than hosts wait between SIGTERM and SIGKILL, in milliseconds. It ends, because an application may go on after a signal. */
+/**
+ * Duration of `hurryBackup` and `expectKill`. It exceeds the time that hosts allow between SIGTERM and SIGKILL, but is
+ * finite because an application may keep running after a signal.
+ */
 const hurryMs = 600_000;
 
 /**
@@ -28,12 +31,12 @@ export class Supervisor {
   readonly #platform: Platform;
   readonly #waitingClients: WaitingClients;
   #node: ServerNode;
-  /** Gives addresses and diagnostics. It is the replaced node until the new one has started, which has none before. */
+  /** The node that reports addresses and diagnostics. This remains the old node until its replacement has started. */
   #reportingNode: ServerNode;
-  /** Resolves when the present node has started or failed. Undefined from then on. */
+  /** Resolves when the current node has started or failed to start. Undefined afterwards. */
   #starting: Promise<unknown> | undefined;
   #hurriedUntilMs = Number.NEGATIVE_INFINITY;
-  /** Set while the node declines its vote. */
+  /** Cancels the timer of `expectKill`. Set while the node declines to be a voter. */
   #cancelDecline: (() => void) | undefined;
   #isStopping = false;
   #stopped: Promise<void> | undefined;
@@ -110,7 +113,7 @@ export class Supervisor {
   #newNode(nodeContext: NodeContext, restart: Restart | undefined): ServerNode {
     const { onFatal = throwFatal } = this.#context;
     const onRestart = (next: Restart): void => {
-      // No port is open between two nodes, and nothing else may keep the process alive.
+      // No port is open during the replacement, so the process might otherwise exit.
       const release = this.#platform.keepAlive();
       this.#track(this.#replaceNode(next))
         .finally(release)
@@ -149,11 +152,11 @@ export class Supervisor {
 
   async #reportResumed({ diagnostics, lifecycle, member }: ServerNode, restart: Restart): Promise<void> {
     const { clock, logger } = this.#nodeContext;
-    // The store of the replaced node is outside the heap, so V8 sees no reason to free it before the next one grows.
+    // The old store is off-heap, so V8 would not collect it before the new store grows.
     this.#platform.freeUnused();
     while (!diagnostics.isReady && !lifecycle.isLeaving) await pause(clock, readyMs);
     if (lifecycle.isLeaving) return;
-    // Again, because requests and timers of the replaced node may have referred to it.
+    // Collect again, because the old node's requests and timers may have kept its store alive.
     this.#platform.freeUnused();
     if (restart.isNewProcess) return;
     logger.warn({}, `this node serves again, in cluster ${member.localNode.openLog.cluster}`);
