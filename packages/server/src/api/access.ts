@@ -24,7 +24,7 @@ export function changesNothing(path: string): boolean {
   return openCalls.test(path) || readingCalls.test(path);
 }
 
-/** Refuses gRPC calls without a token that allows them, before their handler is called. */
+/** Returns a check that rejects unauthorized gRPC calls before their handler runs. */
 export function checkTokens(authorize: Authorize): (path: string, metadata: CallMetadata) => StatusError | undefined {
   return (path, metadata) => {
     if (openCalls.test(path)) return undefined;

@@ -6,7 +6,7 @@ import type { Authorize, HoldToken } from './access.js';
 import type { ClientResources } from './client-resources.js';
 import type { KeyScan } from './key-pages.js';
 
-/** What the APIs of all protocols need. */
+/** The options common to all protocol servers. */
 export interface ApiOptions {
   readonly handler: CommandHandler;
   readonly pages: KeyScan;

@@ -6,12 +6,12 @@ import type { Group } from '../group/group.js';
 import { type ApplicationReport, Shared, type ToApplication, type ToNode } from '../lease/application-messages.js';
 import { SharedNumbers } from '../lease/shared-numbers.js';
 
-/** Time from a read of the application to the request for its report, in milliseconds. */
+/** Delay between an application's read and the node's request for its statistics, in milliseconds. */
 const reportMs = 50;
 /** The ports whose application has asked for the store. It asks only once. */
 const opened = new WeakSet<MessagePort>();
 
-/** The newest link of each port. The port keeps its one listener, because in Deno it has no `removeAllListeners`. */
+/** The latest link for each port. A port keeps a single listener, because Deno's ports have no `removeAllListeners`. */
 const links = new WeakMap<MessagePort, ApplicationLink>();
 
 export interface ApplicationLinkContext extends Pick<NodeContext, 'metrics' | 'clock'> {
@@ -22,8 +22,8 @@ export interface ApplicationLinkContext extends Pick<NodeContext, 'metrics' | 'c
 }
 
 /**
- * Lets the application of an embedded node read the store in its own thread (docs/design/reads.md#accelerated-clients). The node does all that needs a timer, because
- * the tests of an application may have replaced its timers.
+ * Lets an embedded node's application read the store from its own thread (docs/design/reads.md#accelerated-clients).
+ * All timers run on the node's side, because the application's tests may use fake timers.
  */
 export class ApplicationLink {
   readonly #context: ApplicationLinkContext;
@@ -36,7 +36,8 @@ export class ApplicationLink {
     context.resp.onAttention = (isOn) => {
       this.#numbers.store(Shared.needsAll, Number(isOn));
     };
-    // A promoted standby is a new node with a new store. The lease of the old one has ended for good.
+    // A promoted standby is a new node with a new store, so it takes over the port. The old lease has ended
+    // permanently.
     const { port } = context;
     if (!links.has(port)) ApplicationLink.#listen(port);
     links.set(port, this);
@@ -52,7 +53,7 @@ export class ApplicationLink {
   #take(message: ToNode): void {
     const { clock, group } = this.#context;
     const numbers = this.#numbers;
-    // The message was on its way for some time, so the clocks differ by less than this.
+    // Each sample includes the message's transit time, so it is an upper bound on the clock offset.
     numbers.store(Shared.clockAhead, Math.min(numbers.load(Shared.clockAhead), clock.monotonicMs() - message.atMs));
     numbers.store(Shared.logAhead, group.time.nowMs() - clock.monotonicMs());
     numbers.store(Shared.logAheadOfWall, group.time.nowMs() - clock.wallMs());
@@ -78,7 +79,7 @@ export class ApplicationLink {
   #count({ calls, sent, hits, misses, reads, missedKeys }: ApplicationReport): void {
     const { metrics, resp, group } = this.#context;
     for (const [name, count] of calls) {
-      // Measuring such a read would take a good part of its time, which is far below the first bound.
+      // Record zero latency. These reads are far below the first bucket, and timing them would slow them noticeably.
       metrics.of('resp', name).observe(0, count);
       metrics.accelerated.application += count;
       resp.add(count, []);

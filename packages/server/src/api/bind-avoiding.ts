@@ -2,8 +2,8 @@ import { once } from 'node:events';
 import { createServer, type Server } from 'node:net';
 
 /**
- * Calls `bind`, which binds `port`. If that is 0, the system could choose one of the `fixedPorts` that the node binds
- * later, so they are occupied in the meantime.
+ * Calls `bind`, which binds `port`. If `port` is 0, temporarily reserves the `fixedPorts` that the node will bind
+ * later, so that the operating system cannot assign one of them.
  */
 export async function bindAvoiding<Result>(
   host: string,
@@ -16,7 +16,7 @@ export async function bindAvoiding<Result>(
     for (const fixed of port === 0 ? fixedPorts.filter(Boolean) : []) {
       const server = createServer((socket) => socket.destroy());
       placeholders.push(server);
-      // The system does not choose an unavailable port either, and the real attempt to bind it reports the error.
+      // Ignore errors. An unavailable port cannot be assigned either, and the real bind will report the problem.
       await once(server.listen({ host, port: fixed, exclusive: true }), 'listening').catch(() => {});
     }
     return await bind();

@@ -10,7 +10,7 @@ import type { GrpcApi, GrpcApiOptions } from './grpc/grpc.js';
 import type { HttpApi, HttpApiOptions } from './http/http.js';
 import type { ClientProtocols } from './port.js';
 
-/** What the protocols of a node share. */
+/** The dependencies that a node's protocol servers share. */
 export interface SharedContext extends ApiOptions {
   readonly metrics: RequestMetrics;
   readonly resources: ClientResources;
@@ -20,17 +20,18 @@ export interface SharedContext extends ApiOptions {
 
 type Own<Options> = Omit<Options, keyof SharedContext | 'version' | 'rest'>;
 
-/** What each protocol needs besides. A protocol without its part is not served. */
+/** The protocol-specific options. A protocol is disabled if its options are undefined. */
 export interface ProtocolContext {
-  /** A server for tests gives its Redis commands a clock of their own. */
+  /** The test server gives its Redis commands a separate clock. */
   readonly resp?: (Own<RespApiOptions> & { readonly clock?: Clock }) | undefined;
   readonly http?: Own<HttpApiOptions> | undefined;
   readonly grpc?: Pick<GrpcApiOptions, 'admin' | 'near' | 'hidesAddresses'> | undefined;
 }
 
 /**
- * The protocols that a node serves to its clients. Every kind of node assembles them here, so that they answer alike. I/O threads
- * only have fast paths in front of them. Each protocol is loaded when it is needed, because loading takes much of the time of a start.
+ * A node's protocol servers. Every kind of node assembles them here, so that all kinds behave the same; I/O threads
+ * only add fast paths in front. Each protocol is imported only if needed, because loading is a large part of startup
+ * time.
  */
 export class ClientApis {
   readonly resources: ClientResources;
@@ -55,7 +56,7 @@ export class ClientApis {
     return new ClientApis(shared, resp, http, grpc);
   }
 
-  /** The functions that accept connections, for a port. */
+  /** The connection handlers to pass to a port. */
   get protocols(): ClientProtocols {
     const { resp, http, grpc } = this;
     return {
@@ -66,7 +67,7 @@ export class ClientApis {
     };
   }
 
-  /** As `protocols`, but HTTP and gRPC are loaded by their first client if `open` has not loaded them. */
+  /** Like `protocols`, but loads HTTP and gRPC on their first connection if `open` has not loaded them. */
   protocolsOnDemand(http: Own<HttpApiOptions>, grpc: NonNullable<ProtocolContext['grpc']>): ClientProtocols {
     return {
       ...this.protocols,
@@ -93,7 +94,10 @@ export class ClientApis {
     return (this.resp?.connections ?? 0) + (this.http?.connections ?? 0) + (this.grpc?.connections ?? 0);
   }
 
-  /** Asks clients to reconnect elsewhere: gRPC clients by GOAWAY, HTTP clients by `Connection: close` in the next response. */
+  /**
+   * Asks clients to reconnect elsewhere: gRPC clients by GOAWAY, HTTP clients by `Connection: close` in the next
+   * response.
+   */
   leave(): void {
     this.#isLeaving = true;
     this.#shared.watches.leave();
@@ -131,7 +135,7 @@ async function openGrpc(shared: SharedContext, own: NonNullable<ProtocolContext[
   return new GrpcApi({ ...shared, ...own });
 }
 
-/** With `resp`, HTTP also takes Redis commands. */
+/** Loads the HTTP server. With `resp`, it also accepts Redis commands. */
 async function openHttp(shared: SharedContext, own: Own<HttpApiOptions>, resp: RespApi | undefined): Promise<HttpApi> {
   const { HttpApi } = await import('./http/http.js');
   const accept = (socket: Socket): void => resp!.acceptHttpRequest(shared.guard.socket(socket));

@@ -5,14 +5,14 @@ import { ResponseReservation } from './response-reservation.js';
 import { TimeSlices } from './time-slices.js';
 
 export interface ClientResourcesOptions {
-  /** Memory for incomplete requests, and the same for unread answers, in bytes. Default 256 MiB. */
+  /** Size of each of the two budgets, for incomplete requests and for unread responses, in bytes. Default 256 MiB. */
   readonly maxBytes?: number;
   readonly clock?: Clock;
 }
 
 type MemorySettings = Pick<ResolvedOptions, 'clientMemory' | 'ioThreads'>;
 
-/** `maxBytes` of one I/O thread. All of them together have half of the memory. */
+/** Returns `maxBytes` for one I/O thread. Together, the I/O threads get half of the client memory. */
 export function threadBytes({ clientMemory, ioThreads }: MemorySettings): number {
   return Math.floor(clientMemory / 4 / ioThreads);
 }
@@ -25,7 +25,9 @@ export function mainBytes(settings: MemorySettings): number {
 
 const latestShares = new WeakMap<Socket, Share>();
 
-/** A connection can move to the next node of its process. Its new share then replaces the old one. */
+/**
+ * Closes `share` with the socket. If the connection moves to a replacement node, its new share replaces the old one.
+ */
 function closeWith(socket: Socket, share: Share): void {
   const previous = latestShares.get(socket);
   latestShares.set(socket, share);
@@ -40,7 +42,7 @@ function closeWith(socket: Socket, share: Share): void {
 export class ClientResources {
   /** Memory for requests that are not complete. */
   readonly requests: SharedBudget;
-  /** Memory for answers that clients have not read. */
+  /** Memory for responses that clients have not read yet. */
   readonly answers: SharedBudget;
   readonly slices: TimeSlices = new TimeSlices();
   readonly #answersOf = new WeakMap<Socket, Share>();
@@ -50,14 +52,13 @@ export class ClientResources {
     this.answers = new SharedBudget({ maxBytes, clock });
   }
 
-  /** The memory for one answer of a client. */
+  /** Creates the memory reservation for one response. */
   roomIn(share: Share): ResponseReservation {
     return new ResponseReservation(share, this.slices);
   }
 
   /**
-   * Returns the share of a connection in the memory for answers. A client that reads nothing while others wait is
-   * disconnected.
+   * Returns a connection's share of the response budget. A client that reads nothing while others wait is disconnected.
    */
   answersOf(socket: Socket): Share {
     const known = this.#answersOf.get(socket);

@@ -8,7 +8,9 @@ import { isFromThisMachine, refusePlain } from './plain-clients.js';
 
 const handshakeTimeoutMs = 10_000;
 
-/** Accepts TLS beside plain connections on the client ports of an embedded node, with a certificate from its secret. */
+/**
+ * Accepts both TLS and plaintext on an embedded node's client ports. The certificate is derived from the node's secret.
+ */
 export class ClientTls {
   /** Whether plain connections from other machines are refused. */
   isRequired = false;
@@ -32,7 +34,9 @@ export class ClientTls {
     this.#serve = serve;
   }
 
-  /** The certificate needs the names in advance, because ioredis and node-redis do not send the one that they dial. */
+  /**
+   * Adds host names to the certificate. They must be known in advance, because ioredis and node-redis do not send SNI.
+   */
   addNames(names: readonly string[]): void {
     for (const name of names) this.#names.add(name);
     this.#server = undefined;
@@ -60,7 +64,7 @@ export class ClientTls {
       },
       (secure) => this.#opened(secure),
     ).on('tlsClientError', (_, secure) => this.#failed(secure));
-    // A client that rejects the certificate may only end its side. The handshake must fail then, and not wait.
+    // A client that rejects the certificate may only half-close. The handshake must then fail instead of waiting.
     socket.allowHalfOpen = false;
     this.#server.emit('connection', socket);
   }

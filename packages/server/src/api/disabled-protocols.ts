@@ -36,7 +36,7 @@ export function refuseHttp(socket: Socket): void {
 export function refuseGrpc(socket: Socket, logger: Logger): void {
   closeSoon(socket);
   const advice = settingAdvice('grpc', (name) => `; start it with ${name}`);
-  // A node without gRPC does not load it at its start.
+  // Import on demand, so that a node without gRPC does not load it at startup.
   import('./grpc/no-grpc.js')
     .then(({ failAllCalls }) => {
       if (!socket.destroyed) failAllCalls(socket, `this node does not serve gRPC${advice}`);

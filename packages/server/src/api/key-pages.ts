@@ -4,7 +4,7 @@ import { hasExpired, type Store } from '@dcache/store';
 
 /** The parts of the cache that a scan needs. */
 export interface ScannedCache {
-  /** As `Reader.readStore`. */
+  /** See `ReplicaReader.readStore`. */
   readStore<Result>(options: ReadOptions, read: () => Result): Promise<Result>;
   readonly store: Pick<Store, 'scanFrom' | 'scanOrder'>;
   /** Log time. */
@@ -23,12 +23,12 @@ const maxLooked = 10_000;
 /** A page ends when its keys have this many bytes. */
 const maxKeyBytes = 262_144;
 
-/** The interface of the protocols to list keys. */
+/** The interface through which protocol servers list keys. */
 export type KeyScan = Pick<KeyPages, 'page'>;
 
 /**
- * Lists keys by prefix in pages, with bounded work for each. A cursor is a position in the order of the key hashes, so it stays valid
- * after writes and on all nodes. It names that order, because in another cluster it would skip keys.
+ * Lists keys by prefix, with bounded work per page. A cursor is a position in key hash order, so it remains valid after
+ * writes and on every node. It also identifies the hash order, because it would skip keys in another cluster.
  */
 export class KeyPages {
   readonly #cache: ScannedCache;

@@ -3,7 +3,7 @@ import { endWith, settingName } from '@dcache/base';
 import { http1 } from '@dcache/mux';
 import { refusal } from './http/responses.js';
 
-/** Whether a client has connected to the loopback. A port for IPv6 shows that of IPv4 as `::ffff:127.0.0.1`. */
+/** Whether a client connected to a loopback address. An IPv6 socket reports IPv4 loopback as `::ffff:127.0.0.1`. */
 export function isFromThisMachine({ localAddress = '' }: Socket): boolean {
   return ['127.0.0.1', '::ffff:127.0.0.1', '::1'].includes(localAddress);
 }

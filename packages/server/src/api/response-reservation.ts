@@ -2,7 +2,7 @@ import type { Share } from '@dcache/base';
 import { DcacheError, smallBytes } from '@dcache/protocol/commands';
 import type { TimeSlices } from './time-slices.js';
 
-/** Ends a read that must be repeated later, because there is no memory for its answer or no time in this turn. */
+/** Aborts a read that must be retried, because there is no memory for its response or no time left in this turn. */
 class Postponed extends Error {
   readonly bytes: number;
 
@@ -12,7 +12,7 @@ class Postponed extends Error {
   }
 }
 
-/** The share of one answer in the memory for the answers of all clients. */
+/** Reserves memory for one response from the budget that all clients share. */
 export class ResponseReservation {
   readonly #share: Share;
   readonly #slices: TimeSlices;
@@ -25,7 +25,7 @@ export class ResponseReservation {
     this.#slices = slices;
   }
 
-  /** Reserves memory for an answer. Returns false if there is too little. */
+  /** Tries to grow the reservation to `bytes`. Returns false if there is not enough memory. */
   fits(bytes: number): boolean {
     const more = bytes - this.#bytes;
     if (bytes <= smallBytes || more <= 0) return true;
@@ -34,7 +34,7 @@ export class ResponseReservation {
     return true;
   }
 
-  /** Reserves memory for an answer that exists already. */
+  /** Grows the reservation unconditionally, for a response that already exists. */
   hold(bytes: number): void {
     const more = bytes - this.#bytes;
     if (bytes <= smallBytes || more <= 0) return;
@@ -43,9 +43,9 @@ export class ResponseReservation {
   }
 
   /**
-   * Runs `read`, which must call `admit` with the size of the answer, if possible before it creates the answer. If
-   * there is too little memory, the read ends, and is repeated when there is enough. So answers that wait need no
-   * memory, and contain current data. Rejects if the client has disconnected.
+   * Runs `read`, which must call `admit` with the response size, ideally before building the response. If memory is
+   * short, the read is aborted and retried when there is enough. A waiting read therefore uses no memory, and returns
+   * current data. Rejects if the client has disconnected.
    */
   async read<Result>(read: (admit: (bytes: number) => void) => Promise<Result>): Promise<Result> {
     for (;;) {
@@ -55,7 +55,7 @@ export class ResponseReservation {
         return await read(this.#admit);
       } catch (error) {
         if (!(error instanceof Postponed)) throw error;
-        // A read that grows learns its size piece by piece. Doubling limits how often it starts again.
+        // Some reads discover their size incrementally. Doubling the reservation limits the number of restarts.
         await this.#wait(error.bytes > reservedBytes ? Math.max(error.bytes, 2 * reservedBytes) : error.bytes);
       }
     }
@@ -74,17 +74,17 @@ export class ResponseReservation {
   async nextTurn(bytes?: number): Promise<void> {
     await this.#slices.next(bytes);
     if (this.#share.isClosed) throw gone();
-    // The client is not to blame for the memory of an answer that is not complete.
+    // Count this as progress: the client cannot read an unfinished response, so it must not appear stalled.
     if (this.#share.bytes === this.#bytes) this.#share.moved();
   }
 
-  /** Must be called when the client has accepted the answer. */
+  /** Releases the memory. Call this when the client has received the response. */
   release(): void {
     this.#share.give(this.#bytes);
     this.#bytes = 0;
   }
 
-  /** The client has accepted a part of the answer. */
+  /** Records that the client has received part of the response. */
   moved(): void {
     this.#share.moved();
   }
@@ -98,7 +98,7 @@ export class ResponseReservation {
 
   async #wait(bytes: number): Promise<void> {
     if (bytes > this.#bytes) {
-      // Reads that hold memory while they wait for more could wait for each other.
+      // Release first, because reads that hold memory while waiting for more could deadlock.
       this.release();
       if (!this.fits(bytes)) {
         if (!(await this.#share.wait(bytes))) throw gone();

@@ -5,7 +5,10 @@ import { type RedisRole, redisPorts } from '../settings/redis-ports.js';
 import { bindAvoiding } from './bind-avoiding.js';
 import { listenOnAll, makePort, noClients, type PortOptions } from './port.js';
 
-/** The ports that answer as one kind of Redis. They have the TLS and the limits of the main port, and the main thread serves them. */
+/**
+ * The dedicated ports that act as standalone Redis, Sentinel or Redis Cluster. They share the main port's TLS settings
+ * and limits, and run on the main thread.
+ */
 export class RolePorts {
   readonly bound: Partial<Record<RedisRole, number>> = {};
   readonly muxes: Mux[] = [];

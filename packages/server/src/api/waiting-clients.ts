@@ -1,32 +1,32 @@
 import type { Socket } from 'node:net';
 import type { Clock } from '@dcache/base';
 
-/** Further connections get errors instead. */
+/** Maximum number of held connections. Further connections are served, and their commands fail. */
 const maxWaiting = 1_024;
 
 /**
- * New Redis connections during a failover. Nothing is read from them, so their clients stay in the handshake and queue
- * their commands, as when Redis is unreachable. It outlives a node that is replaced, and keeps that node's
- * connections for the next one.
+ * Holds new Redis connections during a failover. Nothing is read from them, so clients stay in their handshake and
+ * queue commands, as if Redis were unreachable. This object outlives a replaced node, and passes that node's
+ * connections to its replacement.
  */
 export class WaitingClients {
   readonly #clock: Pick<Clock, 'after'>;
   readonly #limitMs: number;
-  /** Each with its listener for errors and for its end. */
+  /** The held sockets, each with its `error` and `close` listener. */
   readonly #sockets = new Map<Socket, () => void>();
-  /** Undefined between two nodes. */
+  /** Undefined while the node is being replaced. */
   #serve: ((socket: Socket) => void) | undefined;
   #state: 'open' | 'holding' | 'timed-out' = 'open';
   #isClosed = false;
   #cancelLimit: (() => void) | undefined;
 
-  /** After `limitMs` of one failover, the connections are served, and their commands fail. */
+  /** If a failover takes longer than `limitMs`, the connections are released and their commands fail. */
   constructor(clock: Pick<Clock, 'after'>, limitMs: number) {
     this.#clock = clock;
     this.#limitMs = limitMs;
   }
 
-  /** Sets the function by which the present node takes a connection, or undefined when that node is replaced. */
+  /** Sets the current node's connection handler. Pass undefined when that node is being replaced. */
   serveWith(serve: ((socket: Socket) => void) | undefined): void {
     this.#serve = serve;
     if (this.#state === 'timed-out') this.#flush();
@@ -45,7 +45,10 @@ export class WaitingClients {
     else this.keep(socket);
   };
 
-  /** Holds a connection until a node serves. A slow connection may leave its node when the next one already does. */
+  /**
+   * Holds a connection until a node can serve it. A slow connection may arrive after the replacement is already
+   * serving.
+   */
   readonly keep = (socket: Socket): void => {
     const drop = (): void => void this.#sockets.delete(socket.destroy());
     this.#sockets.set(socket.pause().on('error', drop).on('close', drop), drop);

@@ -21,17 +21,17 @@ import type { Diagnostics } from '../http/internal.js';
 import { toServiceError, unary } from './answer.js';
 import { held } from './held.js';
 
-/** The operations for operators. Errors are `DcacheError`s. */
+/** The administrative operations. Errors are `DcacheError`s. */
 export interface AdminHandler {
   readonly diagnostics: Pick<Diagnostics, 'status' | 'identity' | 'isReady' | 'backupState'>;
   /** Transfers leadership to the named voter, or to the best one. Resolves with the name of the new leader. */
   transferLeadership(to: string | undefined): Promise<string>;
   /**
-   * If `id` is the name of this node, it leaves the cluster and stops. Otherwise the leader removes this dead member.
-   * If it resolves with a function, call it after the answer.
+   * If `id` is this node's name, the node leaves the cluster and stops. Otherwise, the leader removes that dead member.
+   * If this resolves to a function, call it after sending the response.
    */
   leave(id: string | undefined): Promise<(() => void) | undefined>;
-  /** At the level `local`, saves what this node has applied, without a majority. */
+  /** Starts saving a snapshot. At the `local` level, this needs no quorum and saves whatever this node has applied. */
   saveSnapshot(level: ReadLevel): Promise<SavedSnapshot>;
   restoreSnapshot(): RestoreIntake;
 }
@@ -58,8 +58,8 @@ type Admin = typeof adminService;
 type Request<Method> = Method extends { requestSerialize: (message: infer Message) => Buffer } ? Message : never;
 
 /**
- * A call fails if its client sends or reads nothing for this time, in milliseconds. The time is long, because a client
- * with a slow disk and large HTTP/2 windows makes rare progress.
+ * A call fails if its client sends or reads nothing for this long. The timeout is generous, because progress is rarely
+ * visible for a client with a slow disk and large HTTP/2 windows.
  */
 const stallMs = 300_000;
 
@@ -108,7 +108,7 @@ async function save(call: StreamCall, admin: AdminHandler, clock: Clock): Promis
       const hasRoom = call.write(grpcSnapshotChunk(chunk, moment));
       moment = undefined;
       if (!hasRoom) await drained(call, clock);
-      // Other clients are served between two chunks.
+      // Yield to other clients between chunks.
       else await new Promise((resolve) => setImmediate(resolve));
     }
   } finally {

@@ -32,7 +32,7 @@ export type UnaryCalls<Methods> = {
     : never;
 };
 
-/** What all calls of a method have in common. */
+/** The state shared by all calls of a method. */
 interface Unary {
   readonly logger: Logger;
   readonly metrics: RequestMetrics | undefined;
@@ -78,12 +78,12 @@ class RunningCall implements RequestDetails, WriteReceiver {
     } catch (thrown) {
       return this.reject(thrown);
     }
-    // False if there is no memory for a large answer. The read will be repeated, and counts once.
+    // False means that there is no memory for the response. The read will be retried, so do not count it yet.
     if (this.#answer(null, response) !== false) this.#done();
   }
 
   reject(thrown: unknown): void {
-    // The read will be repeated, and counts once.
+    // The read will be retried, so do not count it yet.
     if (thrown instanceof ResponsePostponed) return void this.#answer(thrown);
     this.#answer(toServiceError(thrown, this.#unary.logger));
     if (this.#unary.metrics) this.error = toDcacheError(thrown);
@@ -96,7 +96,7 @@ class RunningCall implements RequestDetails, WriteReceiver {
   }
 }
 
-/** Returns a handler that answers a call with the result or the error of `run`. */
+/** Returns a handler that responds to a call with the result or error of `run`. */
 export function unary<Request, Response>(
   run: Run<Request, Response> | WriteCall<Request, Response>,
   logger: Logger,
@@ -134,8 +134,8 @@ export function unaryCalls<Methods>(
 }
 
 /**
- * A handler stops waiting for a leader this long before the deadline of its call, in milliseconds. So the client learns
- * that nothing was done. At the deadline, the server only knows that a handler is running.
+ * A handler stops waiting for a leader this long before the call's deadline, so that it can report that the call had no
+ * effect. At the deadline itself, the gRPC server knows only that a handler is still running.
  */
 const aheadMs = 10;
 
@@ -143,7 +143,7 @@ export function ofGrpc(call: UnaryCall): CallOf {
   return { metadata: call.metadata, deadlineMs: call.deadlineMs - aheadMs, admit: (bytes) => call.admit(bytes) };
 }
 
-/** Rejects if `run` throws. */
+/** Calls `run`, and turns a synchronous exception into a rejection. */
 function started<Request, Response>(
   run: (request: Request, call: CallOf) => Promise<Response>,
   call: UnaryCall & { readonly request: Request },
@@ -162,7 +162,7 @@ export function toServiceError(
 ): StatusError & { readonly metadata: CallMetadata } & Error {
   const error = toDcacheError(thrown);
   if (error.code === 'internal') logger.error({ err: thrown }, 'a call failed');
-  // While its client is connected, a handler gives up only the wait for a leader. The gRPC server ends all other waits.
+  // While its client is connected, a handler times out only waiting for a leader. The gRPC server ends other waits.
   const metadata = new CallMetadata(Object.entries(errorTrailers(error.code, 'no-leader')).flat());
   return Object.assign(new Error(error.message), { code: error.grpcStatus, details: error.message, metadata });
 }

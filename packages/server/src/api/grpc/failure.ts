@@ -10,7 +10,7 @@ import {
 } from '@dcache/protocol';
 import { changesNothing } from '../access.js';
 
-/** The error code for each fault that the gRPC server itself finds. */
+/** Maps failures detected by the gRPC server itself to error codes. */
 const codes: Readonly<Record<Exclude<Fault, 'unfinished'>, ErrorCode>> = {
   'no-method': 'method-not-allowed',
   'bad-request': 'bad-argument',
@@ -23,7 +23,7 @@ const codes: Readonly<Record<Exclude<Fault, 'unfinished'>, ErrorCode>> = {
 
 /** Adds the exact error code to the trailers of a failed call, unless a handler has done so. */
 export function nameFailure(error: StatusError, path = ''): StatusError {
-  // Our handlers and the check of tokens have added their code.
+  // Errors from our handlers and the token check already have a code.
   if (error.fault === undefined && error.metadata) return error;
   const code = codeOf(error, path);
   const trailers = {
@@ -34,7 +34,7 @@ export function nameFailure(error: StatusError, path = ''): StatusError {
   return { ...error, ...(details !== undefined && { details }), metadata: { getMap: () => trailers } };
 }
 
-/** The trailers that name an error. `ofTimeout` is the reason if the code is `timeout`. */
+/** Returns the trailers that identify an error. `ofTimeout` is the reason to report if the code is `timeout`. */
 export function errorTrailers(code: ErrorCode, ofTimeout: FailureReason): Record<string, string> {
   const trailers: Record<string, string> = { [errorMetadata]: code };
   if (code === 'timeout') trailers[reasonMetadata] = ofTimeout;
@@ -53,7 +53,7 @@ function codeOf({ fault, code }: StatusError, path: string): ErrorCode {
   }
 }
 
-/** For the handlers of health and reflection, which only set a status: the first error code with this status. */
+/** Maps each gRPC status to its first error code, for the health and reflection handlers, which set only a status. */
 const ofStatus: ReadonlyMap<number, ErrorCode> = new Map(
   (Object.keys(errorTable) as ErrorCode[]).reverse().map((code) => [errorTable[code].grpc, code] as const),
 );

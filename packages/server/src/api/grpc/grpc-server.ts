@@ -15,7 +15,7 @@ export function grpcServer(
 ): GrpcServer {
   keepByteOrderMarks();
   return new GrpcServer({
-    // Room for the key and the framing around the largest value, so that a slightly larger one gets the error of this server.
+    // Leave room for the key and framing, so that a slightly oversized value gets dcache's own error.
     maxMessageBytes: limits.maxValueBytes + limits.maxKeyBytes + 65_536,
     maxCalls,
     ...(resources ? { requests: resources.requests, answers: resources.answers } : {}),

@@ -21,7 +21,7 @@ export class GrpcHealth {
   readonly #services: readonly string[];
   readonly #isReady: () => boolean;
   readonly #clock: Clock;
-  /** Stops the checks. Undefined without calls of `Watch`, because other calls check the health themselves. */
+  /** Stops polling. Polling starts with the first `Watch` call, because other calls check readiness themselves. */
   #stop: (() => void) | undefined;
   /** The open calls of `Watch`. */
   readonly #watches = new Set<StreamCall>();
@@ -67,7 +67,7 @@ export class GrpcHealth {
     for (const name of this.#services) this.#health.setStatus(name, isReady ? 'SERVING' : 'NOT_SERVING');
   }
 
-  /** Sets the status to NOT_SERVING, and ends the calls of `Watch`, which have no end of their own. */
+  /** Publishes the NOT_SERVING status and ends all `Watch` calls, which would otherwise stay open forever. */
   leave(): void {
     this.poll();
     for (const call of this.#watches) call.end();
@@ -101,7 +101,9 @@ function asLibraryServer(server: GrpcServer): Server {
   return { addService } as unknown as Server;
 }
 
-/** A message of the size of a value can have millions of fields, and decoding them would block the node. */
+/**
+ * Limits a service's request size. A value-sized message can have millions of fields, whose decoding blocks the node.
+ */
 function withShortRequests(service: Service): Service {
   const limited = Object.entries(service).map(([name, method]) => {
     const requestDeserialize = (bytes: Buffer): unknown => {

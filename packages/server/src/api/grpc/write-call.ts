@@ -6,8 +6,8 @@ import { report } from '../../log/write-receiver.js';
 type Submit = (command: Command, receiver: WriteReceiver, options: RequestOptions) => void;
 
 /**
- * A method that applies one command. It is not a function with promises, because these would take more time and memory
- * than the rest of a small write.
+ * A gRPC method that applies one command. It avoids promises, which would cost more time and memory than the rest of a
+ * small write.
  */
 export class WriteCall<Request, Response> {
   readonly toResponse: (reply: Reply) => Response;
@@ -32,7 +32,7 @@ export class WriteCall<Request, Response> {
   }
 }
 
-/** Returns how to write with this handler: without a promise if it can. */
+/** Returns a function that submits writes to the handler, without a promise if the handler supports that. */
 export function submitTo(handler: CommandHandler & { readonly submit?: Submit }): Submit {
   if (handler.submit) return (command, receiver, options) => handler.submit!(command, receiver, options);
   return (command, receiver, options) => report(handler.write(command, options), receiver);

@@ -21,7 +21,7 @@ const longTarget = (maxTargetBytes: number): string =>
     `the request target is longer than ${maxTargetBytes} characters, which is more than any key needs`,
   );
 
-/** Answers a request that cannot be parsed, and ends the connection. */
+/** Responds to a malformed request and closes the connection. */
 export function refuseBrokenRequest(
   error: ParseError,
   socket: Duplex,
@@ -31,7 +31,7 @@ export function refuseBrokenRequest(
   endWith(socket, answerTo(error, maxTargetBytes, isInTarget));
 }
 
-/** Answers a connection whose request line is too long. */
+/** Responds with 414 to a request line that is too long, and closes the connection. */
 export function refuseLongTarget(socket: Duplex, maxTargetBytes: number): void {
   endWith(socket, longTarget(maxTargetBytes));
 }
@@ -62,8 +62,7 @@ function isRequestLine({ rawPacket, bytesParsed = 0 }: ParseError): boolean {
 }
 
 /**
- * Whether the target is what makes the head too large. `isInTarget`: the bytes before this packet ended within the
- * target.
+ * Whether the request target caused the header overflow. `isInTarget` is true if the previous packet ended inside it.
  */
 function isTargetLong({ rawPacket }: ParseError, maxTargetBytes: number, isInTarget: boolean): boolean {
   const end = rawPacket?.indexOf('\n') ?? -1;

@@ -10,7 +10,7 @@ import { readBody } from './body.js';
 import { absoluteTarget } from './head.js';
 import { answerEarly } from './linger.js';
 
-/** An answer's headers; names in lower case. */
+/** Response headers, with lowercase names. */
 export type ResponseHeaders = Readonly<Record<string, string | number>>;
 
 /** A large body. Each part is created when the client has accepted the one before it. */
@@ -35,7 +35,7 @@ export function whenClosed(socket: Socket, listener: () => void, isEndEnough: bo
   return () => void socket.off('close', listener).off('end', listener);
 }
 
-/** One request and its answer, independent of the parser. */
+/** One request and its response, independent of the parser. */
 export interface HttpExchange {
   readonly method: string;
   /** The target as in the request line. */
@@ -43,30 +43,30 @@ export interface HttpExchange {
   readonly headers: HttpHeaders;
   readonly client: HttpClient;
   /**
-   * Calls `listener` if the client disconnects, and with `isEndEnough` if it ends its side. Returns a function that stops this; call
-   * it when the answer is sent.
+   * Calls `listener` when the client disconnects or, with `isEndEnough`, half-closes the connection. Returns a function
+   * that removes the listener; call it once the response is sent.
    */
   onClose(listener: () => void, isEndEnough: boolean): () => void;
   /** The whole request has arrived. */
   readonly isComplete: boolean;
-  /** The memory that a large answer needs until the client has accepted it. */
+  /** Reserves memory for a large response until the client has received it. */
   readonly room: ResponseReservation;
   /** The body. Throws or rejects with a `DcacheError` if it is longer than `maxBytes`. */
   readBody(maxBytes: number): Uint8Array | Promise<Uint8Array>;
   /** Ignores the body. */
   dropBody(): void;
-  /** Sends the answer. May be called once. The headers must include `content-length`. */
+  /** Sends the response. Call this at most once. The headers must include `content-length`. */
   answer(status: number, headers: ResponseHeaders, body?: ResponseBody): void;
-  /** Begins an answer of unknown length. The connection closes after it. */
+  /** Starts a response of unknown length. The connection closes afterwards. */
   stream(status: number, headers: ResponseHeaders): Writable;
   /**
-   * The answer has begun. If it fails after that, abort the connection, so that the client sees that it is incomplete.
+   * Whether the response has started. On a later failure, call `abort`, so that the client sees that it is incomplete.
    */
   readonly hasAnswered: boolean;
   abort(): void;
 }
 
-/** Up to this size, a copy is cheaper than a second buffer in the system call. In bytes. */
+/** A body up to this size is joined with its headers, which is cheaper than a second buffer in the system call. */
 export const joinedBytes = 4_096;
 
 /** A larger body is sent in parts of this size, so that the progress of a slow client is visible. In bytes. */
@@ -79,7 +79,7 @@ export function partsOf(body: ResponseBody | undefined): Iterator<Uint8Array, vo
   return body.length > partBytes ? inParts(body, partBytes) : undefined;
 }
 
-/** An exchange of `node:http`. */
+/** Implements `HttpExchange` on top of `node:http`. */
 export class NodeExchange implements HttpExchange {
   readonly #request: IncomingMessage;
   readonly #response: ServerResponse;
@@ -89,8 +89,7 @@ export class NodeExchange implements HttpExchange {
   #room: ResponseReservation | undefined;
 
   /**
-   * `isLast` receives whether the answer contains `Connection: close`, and returns whether the connection closes after
-   * this answer.
+   * `isLast` is told whether the response has `Connection: close`, and returns whether the connection closes after it.
    */
   constructor(
     request: IncomingMessage,
@@ -124,7 +123,7 @@ export class NodeExchange implements HttpExchange {
   }
 
   onClose(listener: () => void, isEndEnough: boolean): () => void {
-    // A response that waits behind others reports no end of its connection.
+    // Listen on the socket, because a response that is queued behind others does not report a closed connection.
     return whenClosed(this.#request.socket, listener, isEndEnough);
   }
 

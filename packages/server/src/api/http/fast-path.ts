@@ -18,7 +18,8 @@ const waitMs = 1_000;
 /**
  * Serves the most common requests of HTTP/1.1: those with a short head and a body of known length. Any other request
  * moves its connection to `node:http` permanently, so that the two parsers never read the same bytes differently. A
- * request costs about three fifths of what it costs in `node:http`, and a pipelined read a tenth (docs/design/protocols.md#http-and-grpc).
+ * request costs about three fifths of what it costs in `node:http`, and a pipelined read a tenth
+ * (docs/design/protocols.md#http-and-grpc).
  */
 export class HttpFastPath implements FastPathHost {
   readonly options: HttpFastPathOptions;
@@ -28,7 +29,7 @@ export class HttpFastPath implements FastPathHost {
   readonly staying: string;
   readonly idleChecks: number;
   readonly #connections = new Set<FastPathConnection>();
-  /** Stop the timers. Empty without connections. */
+  /** Functions that stop the timers. Empty while there are no connections. */
   #timers: readonly (() => void)[] = [];
 
   constructor(options: HttpFastPathOptions) {
@@ -51,7 +52,7 @@ export class HttpFastPath implements FastPathHost {
     ];
   }
 
-  /** From now on, each answer is the last on its connection. */
+  /** From now on, closes each connection after its response. */
   leave(): void {
     this.isLeaving = true;
   }

@@ -17,22 +17,22 @@ export type ValueViews = (level: ReadLevel | undefined) => FindView | Promise<Fi
 
 export interface HttpGetOptions extends Pick<HttpServiceOptions, 'authorize' | 'checkHost' | 'metrics' | 'nowMs'> {
   readonly views: ValueViews;
-  /** The end of the head of each answer. See `stayingText`. */
+  /** The final header lines of each response. See `stayingText`. */
   readonly ending: string;
   readonly maxKeyBytes: number;
 }
 
-/** A store that may be read until the event loop continues, by requests with this query. */
+/** A view of the store for requests with this query string. Valid only until control returns to the event loop. */
 export interface OpenView {
   readonly find: FindView;
   readonly query: string;
 }
 
-/** The connection that asked. It may wait until the store may be read. */
+/** A connection whose GET may have to wait for the read barrier. */
 export interface GetClient {
   /**
-   * Receives the whole answer, or undefined if the request must take the general path. `view` may also be read for
-   * requests that had arrived before this one was asked.
+   * Receives the complete response, or undefined if the request must take the general path. `view` is also valid for
+   * requests that had already arrived when this read started.
    */
   settle(answer: string | undefined, view: OpenView | undefined): void;
 }
@@ -62,7 +62,7 @@ const keyStart = 'GET /'.length;
 /** Buffers for short keys, by length. */
 const shortKeys = Array.from({ length: 65 }, (_, length) => new Uint8Array(length));
 
-/** Returns a key that is valid until the next call. To copy a short one costs less than a new view. */
+/** Returns a key that is valid until the next call. Copying a short key is cheaper than creating a view. */
 function passingKey(bytes: Buffer, at: number, length: number): Uint8Array {
   const key = shortKeys[length];
   if (key === undefined) return bytes.subarray(at, at + length);
@@ -70,12 +70,12 @@ function passingKey(bytes: Buffer, at: number, length: number): Uint8Array {
   return key;
 }
 
-/** Headers that change the answer to a GET. */
+/** Headers that affect the response to a GET. */
 const special = ['if-match', 'if-none-match', 'origin'] as const;
 
 /**
- * Answers most GETs directly with a text. It takes requests for small values whose headers have no influence on the answer. The
- * general path handles all others.
+ * Serves most GETs by building the response as a single string. It handles requests for small values whose headers do
+ * not affect the response. The general path handles all others.
  */
 export class HttpGetFastPath {
   readonly #options: HttpGetOptions;
@@ -89,8 +89,8 @@ export class HttpGetFastPath {
   }
 
   /**
-   * Returns the answer to a request in `bytes`, `later` if `client` will receive it, or undefined if the general path
-   * must handle the request. `view` is read without waiting if it has the right level.
+   * Returns the response to a request in `bytes`, `later` if `client` will receive it, or undefined if the request
+   * needs the general path. If `view` has the right consistency level, it is read without waiting.
    */
   answer(
     { target, lines, start }: PlainRequest,
@@ -121,7 +121,7 @@ export class HttpGetFastPath {
     if (special.some((name) => headers[name] !== undefined)) return false;
     const { checkHost } = this.#options;
     if (checkHost === undefined) return true;
-    // A browser gets additional headers, and may send the request for a foreign page.
+    // Browsers need additional response headers, and their requests may be cross-origin.
     if (isBrowser(headers) || headers['sec-fetch-site'] !== undefined) return false;
     return passes(() => checkHost(headers['host'] as string));
   }

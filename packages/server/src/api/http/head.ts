@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { ErrorCode } from '@dcache/protocol';
 
-/** The reason to refuse a request because of its head. */
+/** The reason for rejecting a request line or its headers. */
 export interface HeadFault {
   readonly status: number;
   readonly code: ErrorCode;
@@ -37,10 +37,7 @@ export function absoluteTarget(target: string): { readonly host: string; readonl
   return { host, path: path.startsWith('/') ? path : `/${path}` };
 }
 
-/**
- * Finds faults that `node:http` accepts or silently corrects, but that a server must refuse. Undefined for a valid
- * head.
- */
+/** Finds errors that `node:http` accepts or silently corrects, but that a server must reject. */
 export function headFault({ rawHeaders, httpVersion, url = '' }: IncomingMessage): HeadFault | undefined {
   const lines = rawHeaders.length / 2;
   if (lines > maxHeaderLines)
@@ -70,7 +67,7 @@ export function headFault({ rawHeaders, httpVersion, url = '' }: IncomingMessage
   return codingFault(codings, httpVersion);
 }
 
-/** Refuses unknown codings. Otherwise the encoded body would be stored as the value. (RFC 9112 §6.1) */
+/** Rejects unknown transfer codings, so that an encoded body is not stored as the value. (RFC 9112 §6.1) */
 function codingFault(codings: readonly string[], httpVersion: string): HeadFault | undefined {
   if (codings.length === 0) return undefined;
   if (httpVersion !== '1.1') return broken(`HTTP/${httpVersion} does not support Transfer-Encoding`);

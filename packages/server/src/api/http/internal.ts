@@ -25,7 +25,7 @@ export interface Diagnostics {
   identity(): Pick<ServerStatus, 'id' | 'cluster'>;
   servers(): readonly ServerInfo[];
   overview(): Overview;
-  /** A follower reads the object store for it. */
+  /** Returns the backup's state. On a follower, this reads the object store. */
   backupState?(): Promise<ServerStatus['backup']>;
   /** Undefined if the node does not hold the data itself. */
   keyGroups?(): Promise<KeyGroups | undefined>;
@@ -41,7 +41,7 @@ export function isOpenPath(path: string): boolean {
 /** Probes of load balancers, which use GET, HEAD or OPTIONS. */
 const probes: ReadonlySet<string> = new Set(['/-/live', '/-/ready']);
 
-/** Redis commands are below this path, and take these methods. */
+/** The path prefix and the allowed methods for Redis commands over HTTP. */
 export const restPath = '/-/redis';
 export const restMethods = 'GET, POST, PUT';
 
@@ -57,7 +57,7 @@ export function allowedInternally(path: string): string {
   return probes.has(path) ? 'GET, HEAD, OPTIONS' : 'GET, HEAD';
 }
 
-/** Answers the server's own paths, `/-/…`. Returns undefined if there is no such page. */
+/** Serves the internal paths under `/-/`. Returns undefined if there is no such page. */
 export async function answerInternal(
   path: string,
   diagnostics: Diagnostics,

@@ -1,7 +1,9 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { lingerMs, maxDroppedBytes } from '@dcache/base';
 
-/** Answers a request before its body has arrived. The response and the connection end when the body is complete: see `endWith`. */
+/**
+ * Responds before the request body has arrived. The response and connection end once it is complete (see `endWith`).
+ */
 export function answerEarly(
   request: IncomingMessage,
   response: ServerResponse,
@@ -15,7 +17,7 @@ export function answerEarly(
     if (droppedBytes > maxDroppedBytes) request.destroy();
   });
   const finish = (): void => void response.end();
-  // A client that has ended its side sends no more, whatever its Content-Length.
+  // After a half-close, no more data will arrive, regardless of Content-Length.
   if (request.socket.readableEnded) return finish();
   request.once('end', finish);
   request.socket.once('end', finish);

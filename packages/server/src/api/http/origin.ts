@@ -5,11 +5,10 @@ import type { ClientSecurity } from '../../security/client-security.js';
 import type { ResolvedOptions } from '../../settings/options.js';
 
 /**
- * Returns a check of `Host`, for a server that requires no token and only listens on this machine. It prevents DNS
- * rebinding: a web page whose name points to 127.0.0.1 could read every key, because plain GETs have no Origin.
- *
- * Allowed are localhost and names below it, addresses, and the `advertised` names. A request without a Host is not from
- * a browser.
+ * Returns a `Host` header check for a server that listens on loopback and requires no token. It prevents DNS rebinding:
+ * a web page whose name resolves to 127.0.0.1 could read every key, because plain GETs have no Origin. The check allows
+ * localhost and its subdomains, IP addresses and the `advertised` names. It also allows requests without a Host, which
+ * never come from a browser.
  */
 export function hostCheck(advertised: readonly string[]): (host: string | undefined) => void {
   const names = new Set(advertised.map((name) => name.toLowerCase()));
@@ -48,10 +47,10 @@ function nameOf(host: string): string {
 }
 
 /**
- * Refuses requests without an Origin that a foreign web page causes, for example with `<script src>` or `<img src>`.
- * The page could run a value as a script, or learn from the events of the element whether a key exists. All browsers
- * since 2023 send the origin of a request in `Sec-Fetch-Site` (Fetch Metadata Request Headers, W3C). A link that a
- * person follows is allowed, because the foreign page does not see the answer.
+ * Rejects cross-origin requests that have no Origin header, such as those from `<script src>` or `<img src>`. A page
+ * could otherwise run a value as a script, or infer from the element's events whether a key exists. All browsers since
+ * 2023 identify such requests with `Sec-Fetch-Site` (Fetch Metadata Request Headers, W3C). Following a link is allowed,
+ * because the linking page cannot see the response.
  */
 export function checkFetchSite(headers: HttpHeaders): void {
   const { 'sec-fetch-site': site, 'sec-fetch-mode': mode, 'sec-fetch-dest': target } = headers;
@@ -64,8 +63,8 @@ export function checkFetchSite(headers: HttpHeaders): void {
 }
 
 /**
- * Headers for browsers that do not send `Sec-Fetch-Site`. They hide the answer from pages of other origins, and prevent
- * that it runs as a script unless its type is that of a script.
+ * Response headers for browsers that do not send `Sec-Fetch-Site`. They hide the response from other origins, and
+ * prevent it from running as a script unless it has a script content type.
  */
 export const ownPagesOnly: Readonly<Record<string, string>> = {
   'cross-origin-resource-policy': 'same-origin',
@@ -79,8 +78,9 @@ export function isBrowser(headers: HttpHeaders): boolean {
 }
 
 /**
- * Refuses requests with the Origin of a foreign web page. A page can send a POST to any server without permission, and
- * a name that points to 127.0.0.1 counts as the same origin. Only browsers send an Origin.
+ * Rejects requests whose Origin is another site, because any page can POST to any server without a preflight. The host
+ * must also be localhost or an IP address, because a name rebound to 127.0.0.1 counts as the same origin. Only browsers
+ * send an Origin.
  */
 export function checkOrigin(origin: string | undefined, host: string | undefined): void {
   if (origin === undefined) return;
@@ -100,8 +100,9 @@ export function checkOrigin(origin: string | undefined, host: string | undefined
 }
 
 /**
- * The checks for Redis commands, where a GET can write too. Browsers send no Origin with the GET of a link or an image, so without
- * tokens they must use POST. With tokens, the server's own page may have any name: a name that points here gives no page a token.
+ * Checks the origin of Redis commands, where even a GET can write. Browsers send no Origin for links and images, so
+ * without tokens they must use POST. With tokens, the web UI may use any host name, because DNS rebinding does not give
+ * a page a token.
  */
 export function checkCommandOrigin(method: string, headers: HttpHeaders, hasTokens: boolean): void {
   const [origin, host] = [headers['origin']?.toString(), headers['host']?.toString()];

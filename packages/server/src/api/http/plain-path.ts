@@ -13,7 +13,7 @@ export interface PlainPathOptions
   readonly views?: ValueViews | undefined;
 }
 
-/** Puts the fast path together, for the main thread and for I/O threads. */
+/** Assembles the HTTP fast path, for the main thread or an I/O thread. */
 export function plainPath(service: HttpService, options: PlainPathOptions): HttpFastPath {
   const { views, idleMs } = options;
   const { maxKeyBytes, maxValueBytes } = options.limits;

@@ -54,7 +54,7 @@ export class PlainRequest {
   }
 }
 
-/** A longer head without its end is left to the complete parser. */
+/** A longer head is left to the full parser. */
 const maxHeadBytes = 16_384;
 const maxHeaders = 64;
 
@@ -85,7 +85,7 @@ const notPlain = new Set([
 /** The end of the request line. */
 const version = ' HTTP/1.1';
 
-/** Longer input is not compared as a whole, because it probably contains more than one request. In bytes. */
+/** `readRepeated` skips longer input, which probably contains more than one request. */
 const maxRepeatBytes = 2_048;
 
 /** Maximum number of digits of a Content-Length. */

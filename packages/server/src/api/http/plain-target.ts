@@ -21,11 +21,11 @@ export function readTarget(target: string, maxKeyBytes: number): PlainTarget | u
   return { keyBytes: key.length, query: question === -1 ? '' : target.slice(end) };
 }
 
-/** Finds out once for each object of header lines whether a fast path can take requests with them. */
+/** Caches, for each `HeaderLines` object, whether a fast path can handle requests with those headers. */
 export class PlainLines {
   readonly #check: (headers: HttpHeaders) => boolean;
   readonly #isPlain = new WeakMap<HeaderLines, boolean>();
-  /** The last lines for which this was true. */
+  /** The most recent lines that passed the check. */
   #last: HeaderLines | undefined;
 
   constructor(check: (headers: HttpHeaders) => boolean) {

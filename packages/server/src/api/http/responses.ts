@@ -10,21 +10,21 @@ import {
 import type { StoredValue } from '@dcache/store';
 import type { ResponseHeaders } from './exchange.js';
 
-// Not imported, for the reason in `http.ts`.
+// An `import` of `node:http` would also load the WebSocket client, which takes 3 MiB.
 const { STATUS_CODES } = process.getBuiltinModule('node:http');
 
-/** The end of the head if the connection stays open. The connection closes when it has been idle for `idleMs`. */
+/** Returns the final header lines of a keep-alive response. The connection closes after `idleMs` without a request. */
 export function stayingText(idleMs: number): string {
   return `connection: keep-alive\r\nkeep-alive: timeout=${Math.floor(idleMs / 1_000)}\r\n\r\n`;
 }
 
-/** The end of the head if the connection closes after the answer. */
+/** The final header lines of a response after which the connection closes. */
 export const closing = 'connection: close\r\n\r\n';
 
 /** RFC 9110 §5.5. A line break could end the value and begin another header. */
 const fieldText = /^[\t\x20-\x7e\x80-\xff]*$/;
 
-/** The head of an answer. `ending` is `closing` or the result of `stayingText`. */
+/** Formats a response's status line and headers. `ending` is `closing` or the result of `stayingText`. */
 export function answerHead(status: number, headers: ResponseHeaders, ending: string): string {
   return headLines(status, headers) + dateHeader() + ending;
 }
@@ -49,19 +49,19 @@ export function errorHeaders(code: ErrorCode, body: string): Record<string, stri
   };
 }
 
-/** A complete error for invalid bytes. The connection closes after it. */
+/** Formats a complete error response with `Connection: close`. */
 export function refusal(status: number, code: ErrorCode, text: string, headers: ResponseHeaders = {}): string {
   const body = `${text}\n`;
   return answerHead(status, { ...errorHeaders(code, body), ...headers }, closing) + body;
 }
 
-/** The complete answer to a write. */
+/** Formats the complete response to a write. */
 export function writtenAnswer(revision: number, ending: string): string {
   const head = `HTTP/1.1 200 OK\r\netag: ${formatEtag(revision)}\r\ncontent-length: 0\r\n`;
   return head + dateHeader() + ending;
 }
 
-/** The complete answer to a read of a small value. See `httpFoundHeaders`. */
+/** Formats the complete response to a read of a small value. See `httpFoundHeaders`. */
 export function foundAnswer(found: StoredValue, nowMs: number, ending: string): string {
   const { bytes, at, length, flags, revision, expiresAtMs } = found;
   const own = hasTypePrefix(flags) ? splitTyped(bytes.subarray(at, at + length)) : undefined;
@@ -72,7 +72,7 @@ export function foundAnswer(found: StoredValue, nowMs: number, ending: string): 
   return head + ttl + safety + dateHeader() + ending + storedText(bytes, at + length - valueBytes, valueBytes);
 }
 
-/** The memory of the store, as buffers. A new one for each value would cost more than the copy of a small value. */
+/** Cached `Buffer` views of the store's memory. Creating a view per read would cost more than copying a small value. */
 const buffers = new WeakMap<Uint8Array, Buffer>();
 
 /** Returns a stored value as a string with one character for each byte. */
@@ -87,7 +87,7 @@ function storedText(bytes: Uint8Array, at: number, length: number): string {
 
 const typed = 'x-content-type-options: nosniff\r\ncontent-security-policy: sandbox\r\n';
 
-/** The complete answer to a read of a key that does not exist. */
+/** Formats the complete response to a read of a missing key. */
 export function noSuchKeyAnswer(ending: string): string {
   return noSuchKeyHead + dateHeader() + ending + noSuchKeyText;
 }
@@ -97,7 +97,7 @@ const noSuchKeyHead = headLines(404, errorHeaders(noSuchKey.code, noSuchKeyText)
 
 let dateText = '';
 
-/** RFC 9110 §6.6.1. A timer ends the second, because reading the clock for each answer would cost more. */
+/** Returns the Date header (RFC 9110 §6.6.1). A timer expires the cached text, to avoid a clock read per response. */
 function dateHeader(): string {
   if (dateText === '') {
     const now = new Date();

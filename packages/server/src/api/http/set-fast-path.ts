@@ -16,7 +16,7 @@ import { logUnitWarning } from './unit-warning.js';
 
 export interface HttpSetOptions
   extends Pick<HttpServiceOptions, 'handler' | 'limits' | 'authorize' | 'checkHost' | 'metrics' | 'logger'> {
-  /** Answers the writes that fail. */
+  /** Sends the responses to failed writes. */
   readonly service: HttpService;
 }
 
@@ -30,8 +30,8 @@ export interface SetClient {
 /** Headers that change the effect of a write. */
 const special = ['if-match', 'if-none-match', 'idempotency-key', 'content-range', 'origin'] as const;
 /**
- * Writes a value directly. It takes requests whose headers have no influence on the write, except for the content type. The general
- * path handles all others.
+ * Writes a value without going through `HttpService`. It handles requests whose headers, apart from the content type,
+ * do not affect the write. The general path handles all others.
  */
 export class HttpSetFastPath {
   readonly #options: HttpSetOptions;
@@ -44,7 +44,7 @@ export class HttpSetFastPath {
     this.#series = options.metrics?.of('http', 'set');
   }
 
-  /** Returns whether it handles a request in `bytes`. Then `client` receives the result. */
+  /** Starts the write in `bytes` if it qualifies, and returns whether it did. If so, `client` receives the result. */
   take({ method, target, lines, start, bodyStart, end }: PlainRequest, bytes: Buffer, client: SetClient): boolean {
     const { metrics, authorize, limits, handler } = this.#options;
     if (metrics?.tellsEach || (method !== 'POST' && method !== 'PUT') || !this.#plain.has(lines)) return false;
@@ -92,8 +92,8 @@ export class HttpSetFastPath {
   }
 
   /**
-   * The time to live in a query without other parameters. Undefined for any other query. Most queries equal that of the
-   * last write.
+   * Parses a query that contains only a TTL, and returns undefined for any other. Caches the last, as most queries
+   * repeat.
    */
   #ttlOf(query: string): number | undefined {
     if (this.#lastQuery.text !== query) {

@@ -1,9 +1,9 @@
 import type { Logger } from '@dcache/base';
 
-/** The names of the parameters about which each log has a warning. */
+/** The parameters that each logger has already warned about. */
 const warned = new WeakMap<Logger, Set<string>>();
 
-/** Logs the warning of a request about a duration without a unit, but only the first one for each parameter. */
+/** Logs a warning about a duration without a unit, once per parameter. */
 export function logUnitWarning(logger: Logger, warning: string | undefined): void {
   if (warning === undefined) return;
   const names = warned.get(logger) ?? new Set();

@@ -8,7 +8,7 @@ import type { HttpExchange, ResponseHeaders } from './exchange.js';
 const headers: ResponseHeaders = {
   'content-type': 'text/event-stream; charset=utf-8',
   'cache-control': 'no-store',
-  // Prevents that proxies buffer the events.
+  // Prevents proxies from buffering the events.
   'x-accel-buffering': 'no',
   'x-content-type-options': 'nosniff',
 };

@@ -4,14 +4,14 @@ import type { Share } from '@dcache/base';
 import type { ClientResources } from '../client-resources.js';
 import type { HttpClient } from '../http/exchange.js';
 
-/** Like a real socket, this one passes so many bytes at once. Other clients are served before the next ones. */
+/** Input is delivered in chunks of this size, as on a real socket, so that other clients can run in between. */
 const chunkBytes = 65_536;
-/** The JSON of a reply takes long to create, and has up to six times its size. So `onReplies` gets at most this many bytes at once. */
+/** Maximum chunk size for `onReplies`. Converting a reply to JSON is slow, and can make it six times larger. */
 const partBytes = 1_048_576;
 
 /**
- * The socket of the Redis connection that serves one HTTP request. `send` gives it commands, and `onReplies` gets what it writes.
- * While the promise of `onReplies` is pending, the connection sees a client that does not read.
+ * An in-process socket for the Redis connection that serves one HTTP request. `send` supplies the commands, and
+ * `onReplies` receives the output. Returning a promise from `onReplies` applies backpressure until it resolves.
  */
 export class InnerSocket extends Duplex {
   readonly remoteAddress: string | undefined;
@@ -20,7 +20,7 @@ export class InnerSocket extends Duplex {
   bytesWritten = 0;
   onReplies: (chunk: Buffer) => Promise<unknown> | undefined = () => undefined;
   readonly #resources: ClientResources;
-  /** The memory of `#unsent`, if that is large. */
+  /** Accounts for the memory of `#unsent` when it is large. */
   #share: Share | undefined;
   #unsent: Buffer = Buffer.alloc(0);
 
@@ -32,7 +32,7 @@ export class InnerSocket extends Duplex {
     this.on('error', () => {});
   }
 
-  /** `text` has one character for each byte. All earlier commands must have their replies. */
+  /** Sends commands encoded as Latin-1. All earlier commands must have received their replies. */
   send(text: string): void {
     this.#unsent = Buffer.from(text, 'latin1');
     if (text.length > chunkBytes) {
@@ -42,7 +42,7 @@ export class InnerSocket extends Duplex {
     this.#pass();
   }
 
-  /** The HTTP connection has the timeouts. */
+  /** Does nothing, because the HTTP connection enforces the timeouts. */
   setTimeout(): this {
     return this;
   }
@@ -77,7 +77,7 @@ export class InnerSocket extends Duplex {
       this.bytesWritten += part.length;
       this.#share?.moved();
       if (this.bytesWritten >= chunkBytes && !slices.hasTime) {
-        // The wait for time is not the fault of the client, so it must not be disconnected as one that does not read.
+        // The server causes this delay, so the client must not be disconnected as a stalled reader.
         answers.isPaused = true;
         await slices.next();
         answers.isPaused = false;

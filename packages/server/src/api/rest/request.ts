@@ -2,12 +2,12 @@ import { DcacheError, decodeKey, type HttpHeaders } from '@dcache/protocol/comma
 import type { Words } from '@dcache/redis';
 import { restMethods, restPath } from '../http/internal.js';
 
-/** What the line and the headers of a request under `/-/redis` ask for. */
+/** The parsed request line and headers of a request under `/-/redis`. */
 export interface RestRequest {
   /** `json` has one command in its body, `path` has it in the path, and `events` subscribes. */
   readonly kind: 'json' | 'path' | 'pipeline' | 'multi-exec' | 'events';
   readonly database: string | undefined;
-  /** The words in the path. A body follows them, and then `options`. */
+  /** The command and arguments from the path. The body is appended as the next argument, followed by `options`. */
   readonly words: Words;
   readonly options: Words;
   readonly authorization: string | undefined;

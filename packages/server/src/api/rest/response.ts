@@ -5,8 +5,9 @@ import { EventFormat, type Format } from '@dcache/redis';
 import type { HttpExchange, ResponseHeaders } from '../http/exchange.js';
 
 /**
- * A longer body is sent while it is created, and its connection closes after it. In characters. A shorter beginning is not counted
- * in the memory of all clients: requests that hold some while their next reply waits for more would wait for each other.
+ * A body longer than this many characters is streamed, and its connection closes afterwards. Up to this length, the
+ * buffered text does not count toward the shared budget, because requests that hold memory while their next reply waits
+ * for more could deadlock.
  */
 const maxHeldLength = 262_144;
 /** Interval of the comments that keep a subscription open in proxies, in milliseconds. */
@@ -18,7 +19,7 @@ function headersOf(contentType: string): ResponseHeaders {
   return { 'content-type': contentType, 'cache-control': 'no-store', 'x-content-type-options': 'nosniff' };
 }
 
-/** Answers with an error of Redis. */
+/** Responds with a Redis error. */
 export function answerError(exchange: HttpExchange, error: string): void {
   const code = error.split(' ', 1)[0]!;
   const body = Buffer.from(`${JSON.stringify({ error })}\n`);
@@ -26,7 +27,7 @@ export function answerError(exchange: HttpExchange, error: string): void {
   exchange.answer(Object.hasOwn(statuses, code) ? statuses[code]! : 400, headers, body);
 }
 
-/** Sends what a format creates: at once if it is small, otherwise as fast as the client reads. */
+/** Sends the output of a `Format`: in one piece if it is small, and otherwise as fast as the client reads. */
 export class RestResponse {
   readonly #exchange: HttpExchange;
   readonly #format: Format;
@@ -60,7 +61,7 @@ export class RestResponse {
     return once(this.#stream, 'drain').then(() => this.#exchange.room.release());
   }
 
-  /** Counts what the client has not read in the memory of all clients. */
+  /** Charges the unread bytes to the shared response budget. */
   #hold(bytes: number): void {
     this.#exchange.room.hold(bytes);
     this.#exchange.room.moved();

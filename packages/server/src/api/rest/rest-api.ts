@@ -32,12 +32,13 @@ export interface RestApiOptions {
 }
 
 /**
- * Redis commands over HTTP, in the REST protocol of Upstash. Each request becomes a Redis connection within this process, so that
- * rights, limits, order and metrics are those of every Redis client (docs/design/protocols.md#redis-commands-over-http).
+ * Serves Redis commands over HTTP, using Upstash's REST protocol. Each request becomes an in-process Redis connection,
+ * so it gets the same permissions, limits, ordering and metrics as any Redis client
+ * (docs/design/protocols.md#redis-commands-over-http).
  */
 export class RestApi {
   readonly #options: RestApiOptions;
-  /** Leaves room for the escapes of the largest value, and for other commands. */
+  /** The body size limit. It leaves room for escaping the largest value, and for other commands. */
   readonly maxBodyBytes: number;
 
   constructor(options: RestApiOptions) {
@@ -45,13 +46,13 @@ export class RestApi {
     this.maxBodyBytes = 2 * options.limits.maxValueBytes + 8 * 1_048_576;
   }
 
-  /** Rejects with a `DcacheError` if the request is refused as a whole. Errors of commands are part of the answer. */
+  /** Serves a request. Rejects with a `DcacheError` if it fails as a whole; command errors are part of the response. */
   async serve(exchange: HttpExchange): Promise<void> {
     const { method, target, headers } = exchange;
     const { authorize } = this.#options;
     checkCommandOrigin(method, headers, authorize !== undefined);
     const request = parseRestRequest(method, target, headers);
-    // A stranger must not make the node read a body. The connection checks the right to each command.
+    // Authenticate before reading the body. The Redis connection checks the permission for each command.
     authorize?.(request.authorization, 'read');
     const body = await this.#readBody(exchange);
     const { kind, words, options, format } = request;
@@ -90,7 +91,7 @@ export class RestApi {
     if (format.isDone) return void answer.end();
     const socket = new InnerSocket(exchange.client, this.#options.resources);
     this.#options.accept(socket as unknown as Socket);
-    // A subscriber that goes only ends its side. Other clients may do so and still read their answer.
+    // A half-close means that a subscriber has left. Other clients may half-close and still read their response.
     const stopWatching = exchange.onClose(() => socket.destroy(), request.kind === 'events');
     try {
       // If one of these fails, the commands must not run: they would use another database, or no transaction.
@@ -120,13 +121,15 @@ export class RestApi {
   }
 }
 
-/** The body as an argument. An empty one counts only for `SET key`, which would otherwise lack its value. */
+/** Returns the body as an argument. An empty body is omitted, except for `SET key`, which needs a value. */
 function valueIn(body: Buffer, method: string, words: Words): Words {
   const needsValue = method !== 'GET' && words.length === 2 && words[0]!.toLowerCase() === 'set';
   return body.length > 0 || needsValue ? [body.toString('latin1')] : [];
 }
 
-/** Sends commands, and gives their replies to `format`. Resolves when that is done, or when the connection has ended. */
+/**
+ * Sends commands, and gives their replies to `format`. Resolves when that is done, or when the connection has ended.
+ */
 function converse(
   socket: InnerSocket,
   commands: string,
