@@ -13,7 +13,7 @@ import type { Gossip } from '../members/gossip.js';
 import { SnapshotFileReader } from './snapshot-file.js';
 import { SnapshotRestore } from './snapshot-restore.js';
 
-/** Adds to the error how a snapshot can be saved without a majority. */
+/** Rethrows an error, adding advice on saving a snapshot without a majority if there is no leader. */
 function withoutMajority(error: unknown): never {
   if (!(error instanceof DcacheError && error.code === 'no-leader')) throw error;
   const instead = 'without a majority this node can only give what it has applied itself: ask at consistency local';
@@ -74,7 +74,7 @@ export class Admin implements AdminHandler {
     return (await this.#leaderName(log, router)) ?? to ?? '';
   }
 
-  /** The new leader becomes known shortly after the transfer. */
+  /** Waits for the new leader, which becomes known shortly after the transfer, and returns its name. */
   async #leaderName(log: ReplicatedLog, router: Router): Promise<string | undefined> {
     if (log.leader() === 0)
       await new LeaderWait(log, this.#context.clock).next(this.#context.clock.monotonicMs() + leaderWaitMs);
@@ -105,14 +105,16 @@ export class Admin implements AdminHandler {
     return this.#stop;
   }
 
-  /** One at a time, because a snapshot holds the memory of all entries that are replaced meanwhile. */
+  /**
+   * Starts saving a snapshot. Only one may be open, because it retains all entries that are replaced in the meantime.
+   */
   async saveSnapshot(level: ReadLevel): Promise<SavedSnapshot> {
     const { log, router } = await this.#running();
     if (this.#isSaving)
       throw new DcacheError('busy', 'this node saves a snapshot for another client; ask another node');
     this.#isSaving = true;
     try {
-      // At the level linearizable, the store then has every acknowledged write, also on a follower.
+      // After a linearizable read, the store has every acknowledged write, even on a follower.
       await router.readMany([], { level }).catch(withoutMajority);
       if (level === ReadLevel.local) await this.#caughtUp(log);
       // The rest runs in one turn of the event loop, so that the position in the log matches the entries.
@@ -204,8 +206,8 @@ export class Admin implements AdminHandler {
   }
 
   /**
-   * Removes a dead member. A live one would join again at once; it can leave by itself. Gossip then reports the node as left,
-   * so no status shows it as lost. That also works after the leader has removed it.
+   * Removes a dead member. A live member would rejoin immediately, and must leave by itself. This also marks the node
+   * as left in gossip, so that it is not reported as lost, even if the leader has already removed it.
    */
   async #removeDead(name: string): Promise<void> {
     const { log, membership, lostNodes } = await this.#running();

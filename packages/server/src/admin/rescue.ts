@@ -5,8 +5,8 @@ import { writeSnapshotFile } from '@dcache/state';
 import type { Store } from '@dcache/store';
 
 /**
- * For a node in memory that must stop. If it could not apply an entry of the log, the other nodes probably stop at the same entry, and
- * all data would be lost. So it saves a backup in a new folder of `dataDir`. Returns the error, with the name of the file.
+ * Saves an in-memory node's data to a new directory in `dataDir` if a log entry failed to apply. The other nodes will
+ * probably stop at the same entry, which would lose all data. Returns the error with the file's path added.
  */
 export function withRescue(error: Error, store: Store, dataDir: string): Error {
   if (!(error instanceof RaftError && error.code === 'state-machine')) return error;
@@ -15,7 +15,7 @@ export function withRescue(error: Error, store: Store, dataDir: string): Error {
   });
 }
 
-/** For a node in memory whose cluster has met an older one. Its clients may have written what that one lacks. */
+/** Saves the data of an in-memory node that yields to another cluster, which may be missing its clients' writes. */
 export function withSavedData(error: Error, store: Store, dataDir: string): Error {
   error.message += `. This node has no log on disk; ${rescue(store, dataDir)}`;
   return error;
@@ -29,7 +29,7 @@ function rescue(store: Store, dataDir: string): string {
   }
 }
 
-/** Synchronous, because the process ends next. Only the owner can read the folder. */
+/** Writes a snapshot file that only the owner can read. This is synchronous, because the process is about to exit. */
 function save(store: Store, dataDir: string): string {
   mkdirSync(dataDir, { recursive: true, mode: 0o700 });
   const folder = mkdtempSync(join(dataDir, 'rescue-'));

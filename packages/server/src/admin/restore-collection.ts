@@ -18,10 +18,10 @@ import {
   UpdateType,
 } from '@dcache/protocol/commands';
 
-/** Bytes and number of the items in one command. */
+/** Limits for the size and number of the items in one command. */
 const batchBytes = 512 * 1024;
 const batchItems = 1_024;
-/** If a restore does not end, its incomplete collections expire after this time, in milliseconds. */
+/** If a restore is interrupted, its incomplete collections expire after this time. */
 const incompleteMs = 3_600_000;
 
 export interface SavedCollection {
@@ -34,9 +34,9 @@ export interface SavedCollection {
 }
 
 /**
- * Writes a collection of a snapshot into the cluster if its key is missing. A large one is written in several commands to a temporary
- * key, and then moved. So no client sees a part of it. `disturbed` means that the temporary key was changed, deleted or evicted meanwhile,
- * or that the key itself exists now.
+ * Restores a collection from a snapshot, unless its key exists. A large collection is built under a temporary key and
+ * then renamed, so that clients never see it incomplete. `disturbed` means that the temporary key was changed, deleted
+ * or evicted in the meantime, or that the target key now exists.
  */
 export async function restoreCollection(
   saved: SavedCollection,
@@ -71,7 +71,7 @@ export async function restoreCollection(
       return wasWritten(reply) ? 'restored' : 'skipped';
     }
     if (isFirst) writes.push(expire(temporary, ExpiryType.after, incompleteMs));
-    // A full cache can refuse the items, or evict the earlier ones. The rest alone would be a wrong value.
+    // A full cache may reject these items or evict the earlier items. Either would leave an incomplete collection.
     const started = [{ key: temporary, condition }];
     const reply = await write({ type: CommandType.transaction, checks: started, writes, atomic: atomically });
     if (!wasWritten(reply)) return giveUp(reply);

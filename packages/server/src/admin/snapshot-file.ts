@@ -15,12 +15,15 @@ export class SnapshotFileReader {
   #head: Uint8Array | undefined = new Uint8Array();
   #bytes = 0;
 
-  /** For a store with `storeBytes`. The file may be larger than that, because of its frames. */
+  /** Creates a reader for a store limited to `storeBytes`, with a margin for the file's framing. */
   static forStore(storeBytes: number, onWarning: (message: string) => void): SnapshotFileReader {
     return new SnapshotFileReader(storeBytes * 1.25 + 1_048_576, onWarning);
   }
 
-  /** `maxBytes` limits the size of the file, and so the memory that it needs. `onWarning` is called for each damaged entry. */
+  /**
+   * `maxBytes` limits the size of the file, and so the memory that it needs. `onWarning` is called for each damaged
+   * entry.
+   */
   constructor(maxBytes: number, onWarning: (message: string) => void = () => {}) {
     this.#onDamage = (damage) => onWarning(`the snapshot is damaged: ${damageMessage(damage)}`);
     this.#maxBytes = maxBytes;

@@ -33,7 +33,9 @@ export interface RestoreTarget {
   readonly clock: Clock;
   /** Log time. */
   readonly nowMs: () => number;
-  /** True for an engine, whose clock may differ. It gets the remaining time of each entry, instead of its expiry time. */
+  /**
+   * True for an engine, whose clock may differ. It gets the remaining time of each entry, instead of its expiry time.
+   */
   readonly hasOwnClock?: boolean;
   /** Longer values are skipped, because no server accepts them. */
   readonly maxValueBytes: number;
@@ -43,13 +45,13 @@ export interface RestoreTarget {
 
 type SavedValue = Pick<EntryWrite, 'key' | 'value' | 'flags'> & Pick<ScanEntry, 'expiresAtMs'>;
 
-/** Bytes of one command. It is smaller than a batch, so that writes of clients fit beside it. */
+/** Maximum size of one command. It is less than a log batch, which leaves room for client writes. */
 const batchBytes = 512 * 1024;
 const batchEntries = 1_024;
 /** How long a batch is retried while there is no leader, in milliseconds. */
 const retryTimeoutMs = 60_000;
 const retryMs = 100;
-/** How often a collection is begun whose temporary key clients change. */
+/** Maximum number of attempts to restore a collection whose temporary key clients keep changing. */
 const maxAttempts = 3;
 const sessionTtlMs = 300_000;
 
@@ -136,7 +138,7 @@ export class SnapshotRestore {
     return loaded + results.filter(({ type }) => type === ReplyType.ok).length;
   }
 
-  /** Returns false if the collection is left out for a reason that the result names: it exists, or does not fit. */
+  /** Restores a collection with retries. Returns false if it is skipped because it exists or does not fit. */
   async #restoreCollection(saved: SavedCollection): Promise<boolean> {
     const { maxValueBytes, settled } = this.#target;
     for (let attempt = 1, evictions = 0; attempt <= maxAttempts; attempt++) {
@@ -154,7 +156,7 @@ export class SnapshotRestore {
     );
   }
 
-  /** Takes the libraries of functions out of the snapshot, because they are no key. Returns how many are left out. */
+  /** Restores the function libraries and removes their hidden key from `saved`. Returns how many were skipped. */
   async #restoreLibraries(saved: Store, replace: boolean): Promise<number> {
     const value = saved.get(librariesKey)?.value;
     saved.delete(librariesKey);
@@ -184,7 +186,8 @@ export class SnapshotRestore {
     try {
       await this.#write(command);
     } catch (error) {
-      // The keys that will be replaced take the room. After any other refusal, they must still be there.
+      // Clear early only if the keys to be replaced are using the space. After any other error, they must remain
+      // intact.
       if (!replace || !(error instanceof DcacheError) || error.code !== 'full') throw error;
       await this.#write({ type: CommandType.clear });
       await this.#write(command);
@@ -226,8 +229,7 @@ export class SnapshotRestore {
   }
 
   /**
-   * Sends a command, and retries it. Opening or closing a session twice is harmless, and all other commands have a
-   * session.
+   * Sends a command with retries. This is safe: sessions may be opened or closed twice, and they deduplicate the rest.
    */
   async #send(command: Command): Promise<Reply> {
     const { write, clock } = this.#target;

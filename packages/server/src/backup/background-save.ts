@@ -4,7 +4,10 @@ import type { UploadSchedule } from './upload-schedule.js';
 
 type Context = Pick<BackupContext, 'node' | 'uploader' | 'tasks'>;
 
-/** `BGSAVE`: uploads all acknowledged writes and a snapshot. Its result is kept apart from the errors of the periodic tasks. */
+/**
+ * `BGSAVE`: uploads all acknowledged writes and a snapshot. Its result is kept apart from the errors of the periodic
+ * tasks.
+ */
 export class BackgroundSave {
   /** Whether the last snapshot of this node has failed. */
   hasFailed = false;
@@ -34,7 +37,7 @@ export class BackgroundSave {
       });
   }
 
-  /** Call it when the upload of any snapshot has ended. Only a leader tries again. */
+  /** Records the result of any snapshot upload. Only a leader retries after a failure. */
   snapshotEnded(error: Error | undefined): void {
     const { node, tasks } = this.#context;
     this.hasFailed = error !== undefined;

@@ -12,7 +12,7 @@ import type { Changes } from './upload/changes.js';
 import type { KeyChange } from './upload/key-change.js';
 import type { Uploader, UploadingNode } from './upload/uploader.js';
 
-/** What the components of one `NodeBackup` share. Each picks the part that it needs. */
+/** The state shared by the components of a `NodeBackup`. Each component picks the fields that it needs. */
 export interface BackupContext extends BaseContext {
   readonly timing: Timing;
   readonly hooks: BackupHooks;

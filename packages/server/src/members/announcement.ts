@@ -6,58 +6,58 @@ import { encodeTags as encodeMeta, maxMetaBytes } from '@dcache/serf';
 export type StoreAccessState = 'failing' | 'confirming' | 'expired' | 'reachable';
 
 /**
- * What a node tells the others in its Serf tags. Only this file knows the names and the texts of the tags. Any program
- * may be in the gossip pool, so a missing or malformed tag gives undefined or false.
+ * The information that a node publishes in its Serf tags. Only this file knows how the tags are encoded. Any program
+ * can join the gossip pool, so a missing or malformed tag decodes to undefined or false.
  */
 export interface Announcement {
   /** `host:port` for clients and other nodes. */
   readonly rpcAddr: string | undefined;
-  /** Undefined if the member is no dcache node. */
+  /** Undefined if the member is not a dcache node. */
   readonly raftId: number | undefined;
   /** The value of `--voters`. */
   readonly voterLimit: number | undefined;
-  /** The options of the stored settings, in the order of `settingNames`. An option that is not given is empty. */
+  /** This node's options for the stored settings, in the order of `settingNames`. An unset option is empty. */
   readonly options: readonly string[] | undefined;
   /** The default memory limit that fits a small host. */
   readonly defaultMib: number | undefined;
-  /** The data for which a small volume has space. */
+  /** How much data fits on the node's volume, if that volume is small. */
   readonly diskMib: number | undefined;
   readonly redisPort: number | undefined;
   readonly redisClusterPort: number | undefined;
   readonly sentinelPort: number | undefined;
-  /** Only with a backup, on a node whose log outlasts its process. */
+  /** Where the log is stored. Set only if the node has a backup and its log survives a restart. */
   readonly disk: DiskKind | undefined;
-  /** With `--voter=false`, or after SIGTERM. */
+  /** Set by `--voter=false`, or after SIGTERM. */
   readonly declinesVote: boolean;
-  /** After SIGTERM, on a node that will leave its cluster. If it is killed first, it does not count as lost. */
+  /** Set after SIGTERM on a node that will leave its cluster. If it is killed first, it does not count as lost. */
   readonly isTerminating: boolean;
   readonly isStandalone: boolean;
   readonly usesDiscovery: boolean;
-  /** Whether the node has a backup, which can vote for one of two voters. */
+  /** Whether the node has a backup, which can break a tie between two voters. */
   readonly hasWitness: boolean;
   /** The `BackupKeys.labels` of a node that has a key. */
   readonly backupKeys: readonly string[] | undefined;
   readonly zone: string | undefined;
   readonly acceptsPeersOnGossipPort: boolean;
   readonly cluster: string | undefined;
-  /** This and the next two exist until a node with `--bootstrap-expect` has a cluster: see `bootstrap-vote.ts`. */
+  /** `expect`, `claim` and `backs` are set until a `--bootstrap-expect` node has a cluster (`bootstrap-vote.ts`). */
   readonly expect: number | undefined;
   readonly claim: string | undefined;
   readonly backs: string | undefined;
-  /** Only in the run in which a node bootstraps: it searches for another cluster, has found none, or has finished. */
+  /** This process's bootstrap progress: searching for an existing cluster, bootstrapping a new cluster, or done. */
   readonly founder: 'asks' | 'founds' | 'founded' | undefined;
   readonly storeAccess: StoreAccessState | undefined;
-  /** On a leader: any task of its backup fails. Unlike `storeAccess`, this only informs the status. */
+  /** Set on a leader while any backup task is failing. Unlike `storeAccess`, this is used only for status reports. */
   readonly isBackupFailing: boolean;
   /** The names of the lost nodes that this node has seen fail: see `lost-nodes.ts`. */
   readonly lostNodes: readonly string[] | undefined;
   /** The Raft ids of members that may be failing over: see `backup/lease/possible-successors.ts`. */
   readonly missing: readonly number[] | undefined;
-  /** On a remaining member of a cluster whose majority has restarted without its data. */
+  /** Set on a surviving member when a majority of its cluster has restarted without data. */
   readonly hasLostQuorum: boolean;
-  /** Undefined on a server without a backup. */
+  /** Whether the node is the leader. Undefined on a server without a backup. */
   readonly leads: boolean | undefined;
-  /** During `--stop-wait`. */
+  /** Set while `--stop-wait` delays the shutdown. */
   readonly isStopping: boolean;
   /** The value of `--max-bytes` on a node with `--apply-max-bytes`. */
   readonly forcedMaxBytes: number | undefined;
@@ -105,7 +105,7 @@ function flag(name: string, value: string): Codec<boolean> {
 
 const store = choice('store', 'failing', 'expired', 'reachable');
 
-// These names and texts are the protocol.
+// These tag names and values are part of the wire protocol.
 const codecs: { readonly [Field in keyof Announcement]: Codec<Announcement[Field]> } = {
   rpcAddr: text('rpc_addr'),
   raftId: positiveInteger('raft_id'),
@@ -151,7 +151,7 @@ const codecs: { readonly [Field in keyof Announcement]: Codec<Announcement[Field
     (value) => value === 'yes',
     (leads) => (leads ? 'yes' : 'no'),
   ),
-  // They share a tag to save space. Only a node that stays a member waits before it stops.
+  // These two share a tag to save space. They are exclusive: only a node that remains a member delays its shutdown.
   isTerminating: flag('stops', 'end'),
   isStopping: flag('stops', 'yes'),
   forcedMaxBytes: number('max_bytes'),
@@ -168,14 +168,17 @@ export function encodeTags(announcement: Partial<Announcement>): Record<string, 
   return tags;
 }
 
-/** Without these, the cluster keeps its backup key and its settings, and places voters without regard to the zone. */
+/** Tags that may be dropped. The cluster then keeps its backup key and settings, and ignores this node's zone. */
 const dispensable = ['backupKeys', 'options', 'defaultMib', 'forcedMaxBytes', 'zone'] as const;
 
-/** Serf refuses tags above its limit. A fault adds tags that must arrive, so others give way. `omitted` has their names. */
+/**
+ * Encodes the tags within Serf's size limit. A failure adds essential tags, so less important tags are dropped to make
+ * room. `omitted` lists the dropped tags that deserve a warning.
+ */
 export function fittedTags(announcement: Partial<Announcement>): { fitted: Record<string, string>; omitted: string[] } {
   const rest = { ...announcement };
   const fits = (): boolean => encodeMeta(new Map(Object.entries(encodeTags(rest)))).length <= maxMetaBytes;
-  // These only inform the status, so they give way first, and without a warning.
+  // These affect only status reports, so they are dropped first and without a warning.
   while (rest.lostNodes && !fits()) rest.lostNodes = rest.lostNodes.length > 1 ? rest.lostNodes.slice(1) : undefined;
   if (!fits()) rest.isBackupFailing = false;
   if (!fits()) rest.isTerminating = false;
@@ -190,7 +193,7 @@ export function fittedTags(announcement: Partial<Announcement>): { fitted: Recor
   return { fitted, omitted: wanted.filter((name) => !(name in fitted)) };
 }
 
-/** Serf replaces the map of a member when a tag changes. */
+/** Caches decoded tags by map identity. This is safe because Serf replaces a member's map when a tag changes. */
 const decoded = new WeakMap<Tags, Announcement>();
 
 export function announcementOf({ tags }: { readonly tags: Tags }): Announcement {

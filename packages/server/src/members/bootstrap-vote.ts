@@ -1,18 +1,18 @@
 import { settingName } from '@dcache/base';
 import { type Announcement, announcementOf, type PoolMember } from './announcement.js';
 
-/** A node asks the others for permission to bootstrap the cluster. `id` is new for each attempt. */
+/** A node's request for permission to bootstrap the cluster. Each attempt has a new `id`. */
 interface Claim {
   readonly name: string;
   readonly id: string;
 }
 
 /**
- * Decides which of several equal nodes founds the cluster, by tags in gossip. (docs/design/membership.md#bootstrap-by-vote)
+ * Elects the node that bootstraps the cluster, using gossip tags (docs/design/membership.md#bootstrap-by-vote).
  *
- * The node with the lowest name makes a claim once enough nodes have met. Each node backs one claim at a time, and keeps to it
- * until the claimant has withdrawn it. A claimant founds the cluster when all nodes that it knows back its claim. So two
- * founders have no backer in common, however late gossip is.
+ * Once enough nodes have discovered each other, the node with the lowest name makes a claim. Each node backs one claim
+ * at a time, until the claimant withdraws it. A claimant bootstraps when all the nodes it knows back its claim. Two
+ * bootstrapping nodes can therefore never share a backer, however delayed gossip is.
  */
 export class BootstrapVote {
   readonly #name: string;
@@ -33,17 +33,17 @@ export class BootstrapVote {
     return { expect: this.#expect, ...(name === this.#name ? { claim: id } : { backs: id }) };
   }
 
-  /** What the last step has waited for. */
+  /** Explains what the last step was waiting for. */
   get obstacle(): string {
     return this.#obstacle;
   }
 
   /**
-   * Returns whether this node founds the cluster now. `others` is the pool without this node. `listed` is the number of nodes
-   * according to the `join` addresses.
+   * Advances the vote, and returns whether this node should bootstrap now. `others` is the gossip pool without this
+   * node. `listed` is the number of nodes that the `join` addresses resolve to.
    */
   step(others: readonly PoolMember[], listed: number): boolean {
-    // Also a member that has failed, because it may serve behind a partition.
+    // Include failed members, which may still be serving on the other side of a partition.
     const founder = others.find(
       (member) => member.status !== 'left' && (announcementOf(member).cluster || announcementOf(member).founder),
     );
@@ -83,7 +83,7 @@ export class BootstrapVote {
   }
 }
 
-/** Whether the claimant may still found a cluster, or has done so. One that has failed may only be cut off. */
+/** Whether the claimant has bootstrapped or still may. A failed claimant counts, because it may only be partitioned. */
 function isUpheld({ name, id }: Claim, others: readonly PoolMember[]): boolean {
   const claimant = others.find((member) => member.name === name);
   if (claimant === undefined || claimant.status === 'left') return false;

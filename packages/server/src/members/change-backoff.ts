@@ -4,7 +4,7 @@ import { intervalMs } from './member-health.js';
 /** The state of the log. When it changes, the reason for a failed change may be gone. */
 type Place = Pick<RaftStatus, 'term' | 'appliedIndex'>;
 
-/** In intervals of the membership loop. The longest pause is five seconds. */
+/** Backoff bounds, in intervals of the membership loop. The maximum is five seconds. */
 const firstPause = 1;
 const longestPause = 5_000 / intervalMs;
 
@@ -25,7 +25,7 @@ export class ChangeBackoff {
     this.#place = { term, appliedIndex };
   }
 
-  /** Whether the log has not changed for more than a second, in which changes have failed. */
+  /** Whether changes have kept failing for more than a second without any progress in the log. */
   get isLong(): boolean {
     return this.#length * intervalMs > 1_000;
   }

@@ -19,15 +19,15 @@ export interface ClusterView {
   /** The live members of the gossip pool, without this node. */
   readonly others: readonly PoolMember[];
   readonly isStandalone: boolean;
-  /** Whether the node has no operator, and so yields to an older cluster. */
+  /** Whether the node stops when it discovers an older cluster, because it has no operator to resolve the conflict. */
   readonly yields: boolean;
   /** Undefined without a backup. */
   readonly backup: BackupView | undefined;
 }
 
-/** `backup/policy/failover-policy.ts` derives it from measurements. */
+/** The backup's state as input to `decideAction`. `backup/policy/failover-policy.ts` derives it from observations. */
 export interface BackupView {
-  /** `reading` lasts until the object store has answered or failed once. `claiming` restores the backup. */
+  /** `reading` lasts until the object store has responded or failed once. `claiming` restores the backup. */
   readonly state: 'reading' | 'claiming' | 'active' | 'standby';
   /** Undefined if the backup is empty, or could not be read yet. */
   readonly last: LastRecord | undefined;
@@ -43,12 +43,12 @@ export interface BackupView {
   readonly hasWritten: boolean;
   /** Whether the last record has the id of this cluster, but a diverged timeline: a disk was copied or truncated. */
   readonly hasDiverged: boolean;
-  /** Whether a leader of this cluster may write to another backup location, so that its silence here proves nothing. */
+  /** Whether this cluster's leader may use another backup location, in which case its silence here proves nothing. */
   readonly isSeparate?: boolean;
   readonly leads: boolean;
   /** Whether the node has no leader, and no longer expects an election. */
   readonly hasLostLeader: boolean;
-  /** False if the lost voters may return with acknowledged writes, until an operator gives them up. */
+  /** False while the lost voters may return with acknowledged writes, unless an operator has declared them gone. */
   readonly mayFailOver: boolean;
 }
 
@@ -80,7 +80,7 @@ export type ClusterAction =
 
 export function decideAction(view: ClusterView): ClusterAction {
   const { cluster, backup } = view;
-  // A founder that joined the old cluster now would take the backup from its own cluster.
+  // Do not join while claiming: a node that joined the old cluster now would take the backup away from that cluster.
   if (backup?.state === 'reading' || backup?.state === 'claiming') return { kind: 'continue' };
   if (backup?.state === 'standby') return ofStandby(view, backup);
   if (cluster === undefined) return ofNewNode(view, backup?.last);
@@ -90,7 +90,7 @@ export function decideAction(view: ClusterView): ClusterAction {
   return senior === undefined ? { kind: 'continue' } : { kind: 'superseded', cluster: senior };
 }
 
-/** Whether the cluster of a member has given the backup up. It may not know that yet. */
+/** Whether a member's cluster has released or lost the backup. The member may not know that yet. */
 export function isRetired(member: PoolMember, last: LastRecord | undefined): boolean {
   const cluster = clusterOf(member);
   if (cluster === undefined || last === undefined) return false;
@@ -109,7 +109,7 @@ function ofStandby({ others, isStandalone }: ClusterView, backup: BackupView): C
   if (backup.isDiscovering && !last) return { kind: 'promote' };
   if (backup.hasNewerFormat) return { kind: 'probe' };
   if (backup.isUnresponsive || isVacant(backup)) return { kind: 'promote' };
-  // Before joining, because gossip may work although the port for replication is blocked.
+  // Check this before joining, because gossip may work even if the replication port is blocked.
   if (backup.isDiscovering && backup.isUnreachable) return { kind: 'request-handover' };
   // Only a leader can add this node.
   const leads = (member: PoolMember): boolean =>
@@ -133,7 +133,7 @@ function ofMember(cluster: string, backup: BackupView): ClusterAction {
   return { kind: mayFailOver || backup.isDiscovering ? 'probe' : 'continue' };
 }
 
-/** Whether any node may claim the backup at once. A release after a request is meant for the requester. */
+/** Whether any node may claim the backup immediately. A requested release is reserved for the requester. */
 export function isVacant({ last, isRequested }: Pick<BackupView, 'last' | 'isRequested'>): boolean {
   return last?.isReleased === true && !isRequested;
 }

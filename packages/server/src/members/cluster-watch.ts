@@ -29,23 +29,23 @@ export interface ClusterWatchOptions {
 
 /** How long a restarted node may see only nodes of other clusters before it stops, in milliseconds. */
 const strangersMs = 3_000;
-/** A member that gossip wrongly reports as failed contradicts within this time, in milliseconds. */
+/** A member that gossip wrongly reports as failed refutes the report within this time. */
 const refutationMs = 3_000;
 /** A leader that was paused finds its successor in the backup within this time, in milliseconds. */
 const successorMs = 10_000;
-/** How often a lasting problem of the pool is logged, in milliseconds. */
+/** Interval at which a persistent problem in the gossip pool is logged again. */
 export const logAgainMs = 300_000;
 
 /**
- * Collects the view for `decideAction`, and carries out the actions that need no backup. It also reports wrong settings. (docs/design/membership.md#bootstrap)
+ * Watches the gossip pool for clusters. It builds the view for `decideAction`, performs the actions that need no
+ * backup, and reports misconfiguration (docs/design/membership.md#bootstrap).
  *
- * Nodes of another cluster are never added, and a pool with two
- * clusters is logged repeatedly. A node that is alone with its cluster among the nodes of another one stops, but only
- * if no data is lost and it is certainly the one in the wrong place. That is the case if it founded the smaller cluster
- * and has no writes of clients, or if it was told to join the others with the data directory of another cluster. Gossip
- * is not authenticated, so it must never cause a loss of data.
+ * Nodes of another cluster are never added, and a pool with two clusters is logged repeatedly. A node that is its
+ * cluster's only member in another cluster's pool stops, but only if it is clearly misplaced and no data is lost.
+ * Either it bootstrapped the smaller cluster and has no client writes, or it was told to join with another cluster's
+ * data directory. Gossip is not authenticated, so it must never cause data loss.
  *
- * A standalone node adds no member, so no node adopts its cluster. Other nodes never make it stop.
+ * A standalone node adds no members, so no node adopts its cluster. Other nodes never cause it to stop.
  */
 export class ClusterWatch {
   readonly #options: ClusterWatchOptions;
@@ -54,10 +54,12 @@ export class ClusterWatch {
   #cancelAgain: (() => void) | undefined;
   #cancelPoll: (() => void) | undefined;
   #isStopped = false;
-  /** Stays set: a node adopts one cluster in its life. */
+  /** Never reset, because a node adopts at most one cluster. */
   #isAdopting = false;
   #hasSeenOwn = false;
-  /** Set once a new node has had several clusters to choose from: the only remaining one, if any, and since when. */
+  /**
+   * Set once a new node has seen several clusters. Holds the only remaining candidate, if any, and when that changed.
+   */
   #choice: { readonly cluster: string | undefined; readonly sinceMs: number } | undefined;
   #aloneSinceMs: number | undefined;
   /** The other cluster that a leader with a backup sees, and since when. */
@@ -71,7 +73,7 @@ export class ClusterWatch {
     this.#options = options;
   }
 
-  /** Whether this node has founded its cluster since it started. */
+  /** Whether this node has bootstrapped its cluster since it started. */
   get hasFounded(): boolean {
     return this.#hasFounded;
   }
@@ -81,15 +83,15 @@ export class ClusterWatch {
     return this.#isAdopting;
   }
 
-  /** Whether this node has no cluster yet, or is the only member of a cluster that it has founded since it started. */
+  /** Whether this node has no cluster yet, or has just bootstrapped a cluster and is its only member. */
   get isAlone(): boolean {
     return this.#options.log.cluster === undefined || (this.#hasFounded && !this.#hasSeenOwn);
   }
 
   /**
-   * Whether this node keeps its name although another live node has the same one, without a vote of the pool. It does
-   * if it is standalone or has data to lose, and the other node belongs to another cluster. This is logged at once, and
-   * every five minutes while both are in the pool.
+   * Whether this node wins a name conflict without a vote of the gossip pool. It does if the other node belongs to a
+   * different cluster, and this node is standalone or has data to lose. The conflict is logged immediately, and then
+   * every five minutes.
    */
   keepsName(conflict: Pick<ConflictReport, 'name' | 'other' | 'tags'>): boolean {
     const { log, isStandalone, isWrittenTo, clock, logger } = this.#options;
@@ -148,11 +150,15 @@ export class ClusterWatch {
   /** Checks the pool. Returns whether another node belongs to a cluster. */
   async seesCluster(): Promise<boolean> {
     await this.poll();
-    // With a backup, a node whose adopted cluster has vanished fails over. As a founder, it would give that id a second history.
+    // With a backup, a node whose adopted cluster has vanished must fail over. Bootstrapping would fork that cluster's
+    // history.
     return this.#rivals().size > 0 || (this.#isAdopting && this.#options.backup?.() !== undefined);
   }
 
-  /** An adoption is final, so one false failure report must not choose between two clusters. A backup chooses itself. */
+  /**
+   * Whether to wait before adopting one of several clusters. Adoption is final, so a single false failure report must
+   * not decide it. No delay is needed with a backup, which determines the cluster.
+   */
   #delaysChoice(action: ClusterAction): boolean {
     const { clock, backup } = this.#options;
     const cluster = action.kind === 'join' ? action.cluster : undefined;
@@ -191,7 +197,7 @@ export class ClusterWatch {
     if (!foreign || (own === undefined && pool.size < 2)) return;
     const { log, clock, joins, isStandalone, isWrittenTo, yields } = this.#options;
     const backup = this.#options.backup?.();
-    // With a backup, the other cluster may be about to stand by. If this node stopped, none would serve.
+    // With a backup, the other cluster may be about to enter standby. If this node stopped too, neither would serve.
     if (backup) return this.#reportRival(foreign[0], backup);
     if (yields && own !== undefined && isOlder(own, foreign[0]) && this.#isLed(own)) {
       this.#logYounger(foreign[0]);
@@ -203,8 +209,8 @@ export class ClusterWatch {
     const [cluster, count] = foreign;
     const nodes = count === 1 ? 'one node' : `${count} nodes`;
     if (this.#hasFounded) {
-      // If both clusters were just founded, only one node may stop. A node with the data directory of another cluster
-      // always stops.
+      // If both clusters were just bootstrapped, only one node may stop. A node that joins with another cluster's data
+      // directory always stops.
       if (keeps || (count === 1 && (own < cluster || !this.#isFresh(cluster)))) return;
       this.#end(
         new StartError(
@@ -229,7 +235,9 @@ export class ClusterWatch {
     }
   }
 
-  /** Only a leader polls the backup often enough to tell a stranger from a successor. */
+  /**
+   * Logs a rival cluster. Only the leader does so, because only it polls the backup often enough to spot a successor.
+   */
   #reportRival(seen: string, { leads }: BackupView): void {
     const { log, clock, logger } = this.#options;
     if (!leads || this.action().kind === 'enter-standby') return;
@@ -245,7 +253,7 @@ export class ClusterWatch {
       );
   }
 
-  /** Whether a member of the cluster has founded it since it started, and would add this node. */
+  /** Whether a member has bootstrapped `cluster` in its current run, and would add this node. */
   #isFresh(cluster: string): boolean {
     return this.#others()
       .map(announcementOf)

@@ -3,39 +3,44 @@ import type { ReplicatedLog } from '../log/replicated-log.js';
 import { ForwardFrame, type FrameSender } from '../peers/forwarder.js';
 import type { Membership } from './membership.js';
 
-/** How long a node that stops waits for its removal, or for another change of the members or the leader. In milliseconds. */
+/**
+ * How long a node that stops waits for its removal, or for another change of the members or the leader. In
+ * milliseconds.
+ */
 const leaveTimeoutMs = 3_000;
 /**
- * Maximum time for the whole departure. The leader removes one node after the other, which can take seconds if many leave on a
- * busy machine. If voters stop before, the others can only continue with their farewells (`leave-notices.ts`).
+ * Timeout for the whole departure. The leader removes nodes one at a time, which can take seconds if many leave on a
+ * busy machine. If voters stop before their removal, the rest depend on their leave notices (`leave-notices.ts`).
  */
 const maxLeaveMs = 9_000;
 /** Interval between requests, because the leader may change. */
 const askEveryMs = 250;
 
 /**
- * A leader that leaves waits this long for the requests of other leaving voters, in milliseconds. It removes them first, so that
- * none of them becomes its successor.
+ * A leader that leaves waits this long for the requests of other leaving voters, in milliseconds. It removes them
+ * first, so that none of them becomes its successor.
  */
 const othersFirstMs = 300;
-/** Interval of its check whether they are removed, in milliseconds. */
+/** Interval at which a departing leader checks whether those voters have been removed. */
 const pollIntervalMs = 20;
-/** How long the last voter waits for a learner to respond, in milliseconds. After a quorum check, none has yet. */
+/** How long the last voter waits for a learner to respond. Right after a quorum check, no learner counts as active. */
 const heirMs = 1_000;
 
 /**
- * The result: the node has `left` the configuration, stayed as the `last` voter, or is `unheard`: no leader has
- * removed it in time. A leader does not if the others need its vote.
+ * The outcome of a departure. The node has `left` the configuration, remains as the `last` voter, or is `unheard`,
+ * meaning that no leader removed it in time. A leader does not remove a node whose vote is still needed.
  */
 export type DepartureResult = 'left' | 'last' | 'unheard';
 
 /**
- * Removes a stopping node that will not return under its id. It transfers its leadership, then asks the leader to
- * remove it from the configuration, so that the remaining nodes keep a quorum. The last voter first makes another member a
- * voter, and stays if there is none. Several nodes may leave at the same time. If two of them transferred the leadership to
- * each other until both are gone, a third one would have no quorum.
+ * Removes a stopping node that will not return under its Raft ID. The node transfers leadership and then asks the
+ * leader to remove it, so that the remaining nodes keep a quorum. The last voter first promotes another member, and
+ * stays if there is none.
  *
- * The request is an empty frame, so a node can only remove itself. The response is one byte, 1 for success.
+ * Several nodes may leave concurrently. Two of them must not pass leadership back and forth until both have exited,
+ * because that would leave a third node without a quorum.
+ *
+ * The request is an empty frame, so a node can remove only itself. The response is one byte, with 1 for success.
  */
 export class Departure {
   readonly #log: ReplicatedLog;
@@ -100,9 +105,9 @@ export class Departure {
     if (this.#log.leader() === this.#log.id && !this.#isLastVoter()) await this.#transfer(leaveTimeoutMs);
   }
 
-  /** Makes this member the leader, and a voter first if it is none. Returns whether it has succeeded. */
+  /** Transfers leadership to a member, promoting it first if it is a learner. Returns whether that succeeded. */
   async transferTo(id: number): Promise<boolean> {
-    // Right after a quorum check, no learner counts as active.
+    // Promotion may need retries, because no learner counts as active right after a quorum check.
     const isLearner = (): boolean => this.#log.status().confState.learners.includes(id);
     for (let attempt = 0; attempt < 3 && isLearner(); attempt++) await this.#promote(id);
     return this.#log.transferLeadership(id).then(
@@ -137,7 +142,7 @@ export class Departure {
   }
 
   async #promote(id: number): Promise<void> {
-    // It may lack too many entries, or another change may be in progress. The caller tries again.
+    // Promotion fails if the learner is too far behind or another change is in progress. The caller retries.
     await this.#log.changeMember({ type: 'promote', id }).catch(() => pause(this.#clock, askEveryMs));
   }
 

@@ -8,8 +8,9 @@ const maxAddresses = 8;
 const retries = { tryMs: 2_000, firstWaitMs: 250, lastWaitMs: 1_000 };
 
 /**
- * Discovery through the backup: each record has gossip addresses of its writer, and a node without a leader contacts
- * them. They are only hints. The secret decides whom a node talks to, and `decideAction` which cluster it joins.
+ * Discovers peers through the backup. Each backup record lists gossip addresses of the writing cluster, which a node
+ * without a leader contacts. They are only hints: the secret authenticates peers, and `decideAction` chooses the
+ * cluster to join.
  */
 export class Discovery {
   /** The latest error of the present search. */
@@ -26,7 +27,7 @@ export class Discovery {
     return formatAddress(address, port);
   }
 
-  /** For the case that `ownAddress` is a wrong guess. Empty once another node has reached this one. */
+  /** Alternative addresses in case `ownAddress` was guessed wrongly. Empty once another node has reached this node. */
   get otherAddresses(): readonly string[] {
     return this.#serf.otherAddresses?.slice(0, maxAddresses) ?? [];
   }

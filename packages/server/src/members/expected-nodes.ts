@@ -9,9 +9,9 @@ export interface ExpectingNode {
   readonly name: string;
   readonly join: readonly Address[];
   readonly vote: BootstrapVote;
-  /** Whether a member can stand in the way of a new cluster. */
+  /** Whether a member is relevant to the vote, and so can prevent the bootstrap. */
   readonly counts: (member: PoolMember) => boolean;
-  /** Whether this node has adopted a cluster, or stops. */
+  /** Whether this node has adopted a cluster or is stopping. */
   readonly isSettled: () => boolean;
   /** Announces the tags of the vote. */
   readonly announce: () => void;
@@ -24,13 +24,16 @@ const stepMs = 50;
 /** Interval at which the `join` addresses are resolved again, and the time limit for that, in milliseconds. */
 const resolveMs = 1_000;
 const tryMs = 5_000;
-/** How long the chosen node waits for listed nodes that do not respond, because they may have a cluster. In milliseconds. */
+/**
+ * How long the chosen node waits for listed nodes that do not respond, because they may have a cluster. In
+ * milliseconds.
+ */
 const maxSilentMs = 30_000;
 /** When the node first logs what it waits for, and how often it does again, in milliseconds. */
 const firstSayMs = 5_000;
 const logAgainMs = 60_000;
 
-/** Waits until a cluster exists, or until the expected nodes have chosen this one to found it. Returns true in the second case. */
+/** Waits for the vote. Resolves to true if this node is elected to bootstrap, or to false if a cluster exists. */
 export async function isElectedToBootstrap(node: ExpectingNode): Promise<boolean> {
   const { serf, name, vote, clock, logger } = node;
   const hasEnded = new AbortController();
@@ -71,7 +74,7 @@ export async function isElectedToBootstrap(node: ExpectingNode): Promise<boolean
   }
 }
 
-/** The number of nodes at these endpoints, with this one. A node can have an address of each family. */
+/** Counts the nodes at these endpoints, including this node. A node can have both an IPv4 and an IPv6 address. */
 export function countNodes(endpoints: readonly string[], own: string): number {
   const all = [...new Set([...endpoints, own])];
   const v6 = all.filter((endpoint) => endpoint.startsWith('[')).length;
@@ -83,7 +86,7 @@ function ownEndpoint({ serf, name }: ExpectingNode): string {
   return formatAddress(address, port);
 }
 
-/** A name that cannot be resolved counts as one node. */
+/** Resolves the `join` addresses to endpoints. A name that does not resolve counts as one node. */
 async function resolveAll({ join, clock }: ExpectingNode): Promise<string[]> {
   const resolve = ({ host, port }: Address): Promise<string[]> =>
     inTime(clock, tryMs, lookUp(host), () => new Error('no answer')).then(
@@ -99,7 +102,10 @@ function unmet({ serf }: ExpectingNode, endpoints: readonly string[]): string[] 
   return endpoints.filter((endpoint) => !known.has(endpoint));
 }
 
-/** The `Joiner` is content once a name has led to some nodes, but the name may get more addresses later. It also logs the errors. */
+/**
+ * Contacts the endpoints that are not in gossip yet. The `Joiner` stops once a name has led to some nodes, but the name
+ * may gain addresses later. Errors are ignored here, because the `Joiner` logs them.
+ */
 function contact(node: ExpectingNode, endpoints: readonly string[], responsive: Set<string>): void {
   for (const endpoint of unmet(node, endpoints)) {
     const signal = AbortSignal.timeout(resolveMs);

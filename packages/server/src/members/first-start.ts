@@ -6,8 +6,8 @@ import type { ResolvedOptions } from '../settings/options.js';
 import { mayHaveNeighbours } from './neighbours.js';
 
 /**
- * Deletes the file of `--first-start-file`, and returns whether it existed. The file states that there is no cluster yet. This is
- * true for one start only, so a restart must not find it, also after a power failure.
+ * Deletes the file of `--first-start-file`, and returns whether it existed. The file states that there is no cluster
+ * yet. This is true for one start only, so a restart must not find it, also after a power failure.
  */
 export async function takeFirstStart(path: string | undefined): Promise<boolean> {
   if (path === undefined) return false;
@@ -22,8 +22,8 @@ export async function takeFirstStart(path: string | undefined): Promise<boolean>
 }
 
 /**
- * Why no member of an earlier cluster will contact this node, so that it need not wait for one. Undefined if one may. `gossipPort`
- * is the port that it has bound. (docs/design/membership.md#bootstrap)
+ * Returns why this node need not wait for members of a previous cluster to contact it, or undefined if it must wait.
+ * `gossipPort` is its bound gossip port (docs/design/membership.md#bootstrap).
  */
 export async function reasonToSkipWait(
   { standalone, serfAddress, rpcPort }: Pick<ResolvedOptions, 'standalone' | 'serfAddress' | 'rpcPort'>,

@@ -12,14 +12,15 @@ export interface ForcedQuorumOptions {
   readonly clock: Clock;
 }
 
-/** How long the members have to answer, and then to elect a leader, and the interval of the requests. In milliseconds. */
+/** How long the members have to respond, how long they then have to elect a leader, and the polling interval. */
 const surveyMs = 3_000;
 const electMs = 15_000;
 const againMs = 250;
 
 /**
- * Lets the nodes that answer continue with their data, because an operator knows that the others are gone for good. The one with the
- * newest log leads. Resolves when it has removed the lost voters. Rejects with a `DcacheError`. (docs/design/membership.md#a-lost-majority)
+ * Lets the reachable nodes continue with their data, after an operator has declared the others permanently lost. The
+ * node with the newest log becomes leader. Resolves when it has removed the lost voters, or rejects with a
+ * `DcacheError` (docs/design/membership.md#a-lost-majority).
  */
 export async function forceQuorum({ log, recovery, members, clock }: ForcedQuorumOptions): Promise<void> {
   const refuse = (why: string): Error => new DcacheError('precondition-failed', `${why}; nothing was done`);

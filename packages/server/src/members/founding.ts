@@ -2,14 +2,16 @@ import { type Clock, type Logger, pause, timeoutScale } from '@dcache/base';
 import type { Serf } from '@dcache/serf';
 import { announcementOf } from './announcement.js';
 
-/** A node that may found the cluster, and what it can learn from the gossip pool. */
+/** A node that may bootstrap the cluster, and its view of the gossip pool. */
 export interface FoundingNode {
   readonly serf: Pick<Serf, 'members'>;
   /** This node's name. */
   readonly name: string;
   /** Whether a node answers at the `join` addresses within this time. */
   readonly ask: (withinMs: number) => Promise<boolean>;
-  /** Whether all `join` addresses have failed, and no node can run there. A founder that starts later sees this one. */
+  /**
+   * Whether all `join` addresses have failed and no node can be running there. A later node will discover this node.
+   */
   readonly areSeedsDown: () => boolean;
   /** Checks the pool for a cluster and adopts it. Returns whether this node belongs to one now. */
   readonly hasCluster: () => Promise<boolean>;
@@ -34,9 +36,9 @@ export const meetMs: number = 1_500 * timeoutScale;
 const meetAgainMs = 50;
 
 /**
- * Whether members of a cluster contact this node before it founds one. A founder in memory that restarts with the same
- * flags has forgotten its cluster and has no address to ask. Without this wait it would accept writes in a new cluster
- * until it meets the others.
+ * Waits briefly before bootstrapping, and returns whether an existing cluster has contacted this node. A restarted
+ * in-memory bootstrap node has forgotten its cluster and has no address to join. Without this wait, it would accept
+ * writes in a new cluster until it discovered the others.
  */
 export async function findsEarlierCluster({
   hasCluster,
@@ -52,9 +54,9 @@ export async function findsEarlierCluster({
 }
 
 /**
- * Whether a node with `--bootstrap` and `--join` must bootstrap the cluster. It does not if a cluster exists. If several
- * nodes start at the same time, only the first by name does: each announces that it is searching, so that of any two
- * connected nodes the later one sees the earlier one.
+ * Whether a node with `--bootstrap` and `--join` must bootstrap the cluster. It does not if a cluster exists. If
+ * several nodes start at the same time, only the first by name does: each announces that it is searching, so that of
+ * any two connected nodes the later one sees the earlier one.
  */
 export async function shouldBootstrap(node: FoundingNode): Promise<boolean> {
   const { clock, logger, name } = node;
@@ -92,8 +94,7 @@ async function findsOthers(node: FoundingNode): Promise<boolean> {
 }
 
 /**
- * The name of a node that founds the cluster instead: one that already does, or one that is searching and has a lower
- * name.
+ * Returns the node that should bootstrap instead: one that has already begun, or a searching node with a lower name.
  */
 function founderBefore(node: FoundingNode): string | undefined {
   const founders = others(node);

@@ -2,12 +2,12 @@ import { type Address, type Clock, formatAddress, type Logger, settingName } fro
 import type { Seeker } from '@dcache/serf';
 import type { Gossip } from './gossip.js';
 
-/** Pause before the second attempt, which doubles up to the second value. A founder relies on it (`meetMs`). */
+/** Initial and maximum retry delays. The wait before bootstrapping (`meetMs`) depends on the maximum. */
 const firstWaitMs = 500;
 const lastWaitMs = 1_000;
 /**
- * How often an address is tried again that does not stand for a known member, in milliseconds. The name of a Kubernetes
- * Service can lead to another node each time, also to this one.
+ * Retry interval for an address that does not correspond to a known member. A Kubernetes Service name can lead to a
+ * different node each time, including this node.
  */
 const repeatMs = 30_000;
 /** Time limit for one attempt, because a missing machine or a paused process sends no error. */
@@ -16,10 +16,11 @@ const tryMs = 5_000;
 const maxFaults = 8;
 
 /**
- * Joins the gossip pool, and continues while no member answers, because other nodes may start later. Each address is tried
- * until it answers. Otherwise, nodes that found only each other could wait forever for a cluster, if its founder starts
- * last and has no addresses. Also searches again for nodes that failed or left: a founder that left and returned alone
- * may have founded another cluster, and no other part would notice.
+ * Joins the gossip pool, retrying in the background because other nodes may start later.
+ *
+ * Every address is retried until it responds. Otherwise, nodes that found only each other could wait forever if the
+ * bootstrap node starts last and has no join addresses. Failed and departed nodes are also retried: a bootstrap node
+ * that returns alone may have created a second cluster, which nothing else would detect.
  */
 export class Joiner {
   readonly #serf: Pick<Gossip, 'seek'>;

@@ -13,35 +13,36 @@ export interface LeaveNoticesOptions {
   readonly clock: Clock;
 }
 
-/** The number of farewells that a node keeps. Older ones concern nodes that were removed long ago. */
+/** Number of leave notices to keep. Older notices concern nodes that were removed long ago. */
 const maxLeaveNotices = 256;
-/** How long a node tries to reach a member with its farewell, and the pause between attempts, in milliseconds. */
+/** How long a node tries to deliver its leave notice, and the retry interval. */
 const deliverMs = 2_500;
 const againMs = 100;
 
 /**
- * A node in memory that stops tells all members that it will never vote or acknowledge again, and where its log ends. If too
- * many voters stop before a leader has replaced them, this is the proof with which the others continue (`recovery-plan.ts`).
- * Gossip is no proof: it is not authenticated, and any member can declare that another one has left.
+ * Exchanges leave notices. A stopping in-memory node tells all members where its log ends, and that it will never vote
+ * or acknowledge again. If too many voters stop before they are replaced, the notices prove that the others may
+ * continue (`recovery-plan.ts`). Gossip cannot prove this, because it is unauthenticated and any member can claim that
+ * another has left.
  *
  *     farewell  { id:u64 | lastTerm:u64 | lastIndex:u64 | hasRecovered:u8 }*
  */
 export class LeaveNotices {
   readonly #options: LeaveNoticesOptions;
   readonly #known = new Map<number, LeaveNotice>();
-  /** Whether the own farewell was sent to a member. */
+  /** Whether this node's own notice has been sent to a member. */
   #isSent = false;
 
   constructor(options: LeaveNoticesOptions) {
     this.#options = options;
   }
 
-  /** By Raft id. */
+  /** The known leave notices, keyed by Raft ID. */
   get known(): ReadonlyMap<number, LeaveNotice> {
     return this.#known;
   }
 
-  /** Ends the part of this node in Raft for good, and tells the others. */
+  /** Permanently retires this node from Raft, and sends its leave notice. */
   say(hasRecovered: boolean): void {
     const { log } = this.#options;
     log.retire();
@@ -51,7 +52,7 @@ export class LeaveNotices {
     this.#tellAll();
   }
 
-  /** Call it after `say`. Resolves when the farewell was sent to a member, if there is one, or after a time limit. */
+  /** Resolves once the notice is sent to a member, no member is left, or the timeout expires. Call this after `say`. */
   async deliver(): Promise<void> {
     const { clock } = this.#options;
     const endMs = clock.monotonicMs() + deliverMs;
@@ -61,7 +62,9 @@ export class LeaveNotices {
     }
   }
 
-  /** Passes on the farewells of voters, which may not have reached every member. Call it repeatedly without a leader. */
+  /**
+   * Forwards the voters' notices, which may not have reached everyone. Call this repeatedly while there is no leader.
+   */
   spread(): void {
     if (this.#options.log.status().confState.voters.some((id) => this.#known.has(id))) this.#tellAll();
   }
@@ -71,7 +74,9 @@ export class LeaveNotices {
     if (this.#known.size > 0 && this.#known.has(this.#options.log.id)) this.#tell(id);
   }
 
-  /** Throws a `BytesError` if the frame cannot be read. Only a member may speak for others. */
+  /**
+   * Records the notices in a frame. Only members may forward other nodes' notices. Throws a `BytesError` if malformed.
+   */
   receive(from: number, payload: Uint8Array): void {
     const { log } = this.#options;
     const { voters, learners } = log.status().confState;
@@ -89,7 +94,7 @@ export class LeaveNotices {
     if (this.#known.size > maxLeaveNotices) this.#known.delete(this.#known.keys().next().value!);
   }
 
-  /** The members that may continue. One that gossip reports as failed may only be slow. */
+  /** Returns the members that need the notices. This includes those reported as failed, which may only be slow. */
   #listeners(): readonly GossipMember[] {
     const { log, members } = this.#options;
     return members().filter(({ raftId, status }) => status !== 'left' && raftId !== log.id && !this.#known.has(raftId));

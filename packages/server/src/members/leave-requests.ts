@@ -4,13 +4,13 @@ interface Request {
   readonly reject: (error: unknown) => void;
 }
 
-/** The members that have asked this leader to remove them, and the answers that they wait for. */
+/** Tracks the members that have asked this leader to remove them, and their pending responses. */
 export class LeaveRequests {
   /** When each request expires, unless it is repeated. */
   readonly #untilMs = new Map<number, number>();
   readonly #unanswered = new Map<number, Request>();
 
-  /** In the order of their first requests. A member whose removal has failed is still among them. */
+  /** The requesting members, in the order of their first request. Includes members whose removal has failed. */
   get ids(): ReadonlySet<number> {
     return new Set(this.#untilMs.keys());
   }
@@ -19,7 +19,7 @@ export class LeaveRequests {
     return this.#unanswered.has(id);
   }
 
-  /** Resolves when the member was removed. A repeated request gets the same answer. */
+  /** Records a request, and resolves when the member is removed. A repeated request gets the same promise. */
   add(id: number, untilMs: number): Promise<void> {
     this.#untilMs.set(id, untilMs);
     const known = this.#unanswered.get(id);
@@ -52,7 +52,7 @@ export class LeaveRequests {
     }
   }
 
-  /** Refuses all requests. The members repeat them to the next leader. */
+  /** Rejects all requests. The members resend them to the next leader. */
   refuseAll(error: () => Error): void {
     this.refuseExpired(Number.POSITIVE_INFINITY, error);
   }

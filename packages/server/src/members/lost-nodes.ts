@@ -40,12 +40,14 @@ export interface LostNodesOptions {
 }
 
 /**
- * The nodes that have died, and that the cluster has removed without a replacement. Gossip keeps a failed node until it
- * returns under its name, is declared as left, or is forgotten after a day. A node that has left, or announced its shutdown, never
- * counts. This class adds replacements under new names: each such member stands for one node that died before it joined.
+ * Tracks nodes that have died and been removed from the cluster without a replacement.
  *
- * Gossip tells a node nothing of failures before its start, so the voters announce them. No node repeats what it has only
- * been told, because a forgotten name could then circulate forever.
+ * Gossip lists a failed node until it returns under the same name, is declared to have left, or is forgotten after a
+ * day. A node that left or announced its shutdown never counts as lost. This class also recognizes replacements with
+ * new names: each new member offsets one node that died before it joined.
+ *
+ * Gossip does not tell a node about failures before its start, so the voters announce them. They announce only what
+ * they observed themselves, because a relayed name could circulate forever.
  */
 export class LostNodes {
   readonly #options: LostNodesOptions;

@@ -3,14 +3,14 @@ import type { MemberProgress } from '@dcache/raft';
 /** Interval of the membership loop, in milliseconds. */
 export const intervalMs = 200;
 /**
- * After this time without a response, a member is silent. After a single interval, the leader may only have reset its
- * activity data, or this process may have been paused.
+ * A member counts as silent after this many intervals without a response. One interval is not enough, because the
+ * leader may just have reset its activity flags, or this process may have been paused.
  */
 const silentIntervals = 2_000 / intervalMs;
 /**
- * After this time, another member votes in place of one that is silent or has a full disk. A process restarts in less time,
- * and then keeps its vote. Waiting longer would only leave fewer votes for the next failure: the failed node stays a member
- * and keeps its data.
+ * After this many intervals, a voter that is silent or has a full disk is replaced. A restart takes less time, so it
+ * does not cost a node its vote. Waiting longer would only reduce fault tolerance, because a demoted node remains a
+ * member and keeps its data.
  */
 const unfitIntervals = 10_000 / intervalMs;
 
@@ -24,8 +24,8 @@ export class MemberHealth {
   #unchanged = 0;
 
   /**
-   * Call it once for each interval, or on a quiet node for several of them. `progress` is empty if this node does not
-   * lead. `members` is a text that changes with the members and their status.
+   * Records the members' progress. Call this once per interval, or less often with `intervals` on an idle node.
+   * `progress` is empty on a follower. `members` is a fingerprint of the members and their status.
    */
   listen(progress: readonly MemberProgress[], members: string, intervals = 1): void {
     const ids = new Set(progress.map(({ id }) => id));
@@ -47,7 +47,7 @@ export class MemberHealth {
     return (this.#unfit.get(id) ?? 0) >= unfitIntervals;
   }
 
-  /** Whether each member has responded in the last interval, and has room. */
+  /** Whether every member responded in the last interval and has disk space. */
   get isGood(): boolean {
     for (const count of this.#unfit.values()) if (count > 0) return false;
     return true;

@@ -16,11 +16,11 @@ export interface NearbyLogOptions {
 
 /** Interval of the check whether this node needs a source, in milliseconds. */
 const pollIntervalMs = 250;
-/** The same for a node that votes, which only has to notice when this ends. */
+/** The polling interval on a voter, which only needs to notice a demotion. */
 const votingMs = 1_000;
-/** Pause between an answer and the next request, in milliseconds, if no client reads on this node. */
+/** Delay between a response and the next request while no client reads from this node. */
 const paceMs = 10;
-/** A source without new entries answers after two seconds. Later, it has failed. */
+/** Response timeout. A healthy source responds within two seconds even if it has no new entries. */
 const answerMs = 3_000;
 /** How long a source that has failed is avoided, in milliseconds. */
 const avoidMs = 10_000;
@@ -36,9 +36,9 @@ const Answer = {
 } as const;
 
 /**
- * A node without a vote gets the log from a voter that does not lead, if possible in its own zone. The leader then sends it
- * only heartbeats, so that its work does not grow with each node. If the source fails or lags, the leader sends the entries
- * itself until there is another one. (`core/source.ts` of `@dcache/raft`)
+ * Lets a learner fetch the log from a follower that votes, preferably in its own zone. The leader then sends the
+ * learner only heartbeats, so the leader's load does not grow with each node. If the source fails or lags, the leader
+ * sends the entries until another source is found (`core/source.ts` in `@dcache/raft`).
  *
  *     logRequest   term:u64 | index:u64 | logTerm:u64       (the end of the learner's log)
  *     logResponse  answer:u8 | a batch of Raft messages, with `entries`
@@ -46,7 +46,7 @@ const Answer = {
 export class NearbyLog {
   readonly #options: NearbyLogOptions;
   #source: number | undefined;
-  /** When the request without an answer was sent. */
+  /** When the pending request was sent. */
   #askedMs: number | undefined;
   #readRounds = 0;
   readonly #avoidUntilMs = new Map<number, number>();
@@ -79,7 +79,7 @@ export class NearbyLog {
     this.#cancelAsk?.();
   }
 
-  /** Answers the request of a learner, perhaps later. Throws a `BytesError` if it cannot be read. */
+  /** Responds to a learner's request, possibly after a delay. Throws a `BytesError` if the request is malformed. */
   answer(from: number, payload: Uint8Array, reply: Reply): void {
     const reader = new ByteReader(payload);
     const position = { term: reader.u64(), index: reader.u64(), logTerm: reader.u64() };
@@ -91,12 +91,12 @@ export class NearbyLog {
         else if (entries === 'none') say(Answer.none);
         else say(Answer.entries, encodeMessages([entries]));
       },
-      // The node stops.
+      // This node is shutting down.
       () => say(Answer.unknown),
     );
   }
 
-  /** Receives an answer. Throws a `BytesError` or `RaftError` if it cannot be read. */
+  /** Handles a source's response. Throws a `BytesError` or `RaftError` if it is malformed. */
   receive(from: number, payload: Uint8Array): void {
     if (from !== this.#source || this.#askedMs === undefined) return;
     this.#askedMs = undefined;
@@ -130,7 +130,9 @@ export class NearbyLog {
     this.#avoidUntilMs.set(source, this.#options.clock.monotonicMs() + avoidMs);
   }
 
-  /** Reads at the level linearizable wait for the newest entries, so a node with readers does not pause. */
+  /**
+   * Schedules the next request. A node with readers asks immediately, because linearizable reads wait for new entries.
+   */
   #askSoon(): void {
     const { log, clock } = this.#options;
     const { readRounds } = log.node.stats();
@@ -150,7 +152,7 @@ export class NearbyLog {
     if (links.sendFrame(this.#source, ForwardFrame.logRequest, request) === 'sent') this.#askedMs = clock.monotonicMs();
   }
 
-  /** Returns undefined if this node votes, has no leader, or if no voter can help. */
+  /** Chooses a source. Returns undefined if this node is a voter or has no leader, or if no voter is suitable. */
   #choose(): number | undefined {
     const { log, links, membership, zone, clock } = this.#options;
     const { confState } = log.node.status();

@@ -1,19 +1,19 @@
 import { readFile } from 'node:fs/promises';
 import { isLoopback } from '@dcache/base';
 
-/** A socket in the tables of Linux: its local port, and whether other programs of this machine can reach it by the loopback. */
+/** A socket listed in `/proc/net`: its local port, and whether it is reachable through the loopback interface. */
 interface Socket {
   readonly port: number;
   readonly isLocal: boolean;
 }
 
 const listening = '0A';
-/** Ports below belong to services of the system. */
+/** Lower ports belong to system services. */
 const firstPort = 1_024;
 
 /**
- * Whether another program on this machine may be a gossip node, because it uses one port for both TCP and UDP. A node on the
- * loopback can only have been the member of a cluster if others run on this machine. Also true if this is unknown.
+ * Whether another local process may be a gossip node, judging by a port that is open for both TCP and UDP. A node bound
+ * to loopback can have peers only on the same machine. Returns true if this cannot be determined.
  */
 export async function mayHaveNeighbours(host: string, ownPort: number): Promise<boolean> {
   if (!isLoopback(host)) return true;
@@ -47,7 +47,7 @@ export function parseSockets(table: string, isTcp: boolean): readonly Socket[] {
     .filter((columns) => columns.length > 3 && (!isTcp || columns[3] === listening))
     .map((columns) => {
       const [address = '', port = ''] = columns[1]!.split(':');
-      // The bytes of an address are in the order of the machine, so 127.0.0.1 ends with 7F.
+      // Addresses are in host byte order, so 127.0.0.1 ends with 7F.
       const isLocal = /^0+$/.test(address) || address.endsWith('7F') || address.endsWith('01000000');
       return { port: Number.parseInt(port, 16), isLocal };
     });

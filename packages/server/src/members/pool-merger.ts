@@ -9,12 +9,15 @@ const againMs = 5_000;
 const maxMet = 16;
 
 /**
- * Joins the gossip pool of a node that answers at the address of a missing member, but belongs to another cluster or to
- * none. For example, this is a founder that was restarted alone. If its old instance was declared dead, no member
- * probes it any more. Without this class, neither side would notice the other until gossip searches for lost members,
- * after half a minute or more. After the join, the node learns about this cluster, and gives up or logs the conflict
- * (docs/design/membership.md#bootstrap). Only a node with the name of the missing member is contacted: another program may use the address now, and
- * two unrelated gossip pools must not be merged.
+ * Joins the gossip pool of a node that responds at a missing member's address, but belongs to another cluster or to
+ * none. This happens, for example, when a bootstrap node is restarted alone.
+ *
+ * Once its previous instance is declared dead, no member probes it. Neither side would then notice the other until
+ * gossip retries lost members, after 30 seconds or more. Joining tells the node about this cluster, so that it stops or
+ * logs the conflict (docs/design/membership.md#bootstrap).
+ *
+ * The node must have the missing member's name. Another program may be using the address now, and unrelated gossip
+ * pools must not be merged.
  */
 export class PoolMerger {
   readonly #serf: Pick<Serf, 'join' | 'member'>;

@@ -8,7 +8,7 @@ export interface QuorumView {
   readonly confState: Pick<ConfState, 'voters' | 'votersOutgoing'>;
   readonly identityOf: (id: number) => Identity | undefined;
   readonly gossip: readonly Pick<GossipMember, 'name' | 'status' | 'raftId'>[];
-  /** Whether the node has said farewell. */
+  /** Whether the node has sent a leave notice. */
   readonly hasStopped: (id: number) => boolean;
 }
 
@@ -21,9 +21,9 @@ export interface LostVoters {
 const noneLost: LostVoters = { lost: [], voters: 0 };
 
 /**
- * Returns the voters that restarted without their data or have stopped for good, if the remaining ones are no majority. A restarted
- * node is a new member: it has lost its vote, so it cannot return under its old id. Failed voters do not count, because they may
- * return. (The Raft thesis, §3.8: votes must survive.)
+ * Returns the voters that restarted without their data or stopped permanently, if the rest are not a majority. A node
+ * that has forgotten its vote cannot return under its old ID (Raft thesis §3.8). Voters that have merely failed do not
+ * count, because they may return.
  */
 export function lostVoters({ confState, identityOf, gossip, hasStopped }: QuorumView): LostVoters {
   const nameOfLost = (id: number): string | undefined => {
@@ -47,8 +47,8 @@ export interface QuorumWatchOptions {
   readonly hasLeader: () => boolean;
   readonly cluster: () => string | undefined;
   /**
-   * Tries to elect a leader without the lost voters. Returns what prevents it, or undefined if it was started. Called at
-   * each check.
+   * Tries to elect a leader without the lost voters. Returns what prevents it, or undefined if it was started. Called
+   * at each check.
    */
   readonly recover: () => string | undefined;
   /** Announces to the gossip pool whether this node has data of a cluster that cannot elect a leader. */
@@ -67,7 +67,7 @@ export const settleMs = 3_000;
 /** How often it is logged again, in milliseconds. */
 export const logAgainMs = 300_000;
 
-/** Detects on a surviving node that the cluster has lost its majority for good, so that waiting does not help. */
+/** Detects on a surviving node that the cluster has permanently lost its majority, and attempts a recovery. */
 export class QuorumWatch {
   readonly #options: QuorumWatchOptions;
   #stopTimer: (() => void) | undefined;

@@ -23,14 +23,14 @@ export interface LogEnd {
   readonly lastIndex: number;
 }
 
-/** What a node says about its own data. */
+/** A node's report on the state of its log. */
 export interface DataReport extends LogEnd {
   readonly isInMemory: boolean;
   readonly hasLeader: boolean;
   readonly commitIndex: number;
 }
 
-/** What a node has said when it stopped for good. */
+/** The final state that a node reports when it stops permanently. */
 export interface LeaveNotice extends LogEnd {
   /** Whether it has ever excluded voters. It may then have acknowledged writes that no majority has. */
   readonly hasRecovered: boolean;
@@ -43,7 +43,7 @@ export interface RecoveryView {
   readonly own: LogEnd & Pick<DataReport, 'commitIndex'>;
   /** As of `own.commitIndex`. */
   readonly confState: Voters & Pick<ConfState, 'learners'>;
-  /** The voters after each later change in the own log. A leader may have committed it, and may have used these voters. */
+  /** The voters after each later change in this node's log. A leader may have committed and used any of them. */
   readonly pending: readonly Voters[];
   readonly identityOf: (id: NodeId) => Identity | undefined;
   /** The members of this cluster. */
@@ -51,9 +51,11 @@ export interface RecoveryView {
   /** The current reports of the nodes that have proved their names. */
   readonly reports: ReadonlyMap<NodeId, DataReport>;
   readonly leaveNotices: ReadonlyMap<NodeId, LeaveNotice>;
-  /** Whether an operator has declared that all nodes outside `gossip` are gone for good. The data stays then, even if it is stale. */
+  /**
+   * Whether an operator has declared all nodes outside `gossip` permanently lost. The data is then kept even if stale.
+   */
   readonly isForced?: boolean;
-  /** Whether a backup votes for one of two voters. */
+  /** Whether a backup can break a tie between two voters. */
   readonly hasWitness?: boolean | undefined;
 }
 
@@ -91,7 +93,7 @@ export function planRecovery(view: RecoveryView): RecoveryPlan {
   if (obstacle !== undefined) return { obstacle };
   if (view.isForced) return { lost, keepsData: true };
 
-  // A farewell counts like a vote for each log that is as new. This needs that no lost member has led without a majority.
+  // A leave notice counts as a vote for any log that is at least as new, unless a lost member led without a majority.
   const isCovered = (id: NodeId): boolean => runs(id) || compare(leaveNotices.get(id) ?? endless, view.own) <= 0;
   // With the vote of the backup, a lost partner may have continued alone. Only the backup knows that.
   if (view.hasWitness && configurations.some((one) => one.voters.length === 2 && !one.voters.every(isCovered)))
@@ -101,7 +103,7 @@ export function planRecovery(view: RecoveryView): RecoveryPlan {
 }
 
 /**
- * What the log of this node is worth among the members that answer.
+ * How this node's log compares with the logs of the responding members.
  *
  *   complete  it has every acknowledged write, and no majority is left to elect a leader
  *   behind    another voter has a newer log
@@ -130,7 +132,7 @@ function isRestarted({ identityOf, gossip }: RecoveryView, id: NodeId): boolean 
   return isReplaced && !gossip.some((seen) => seen.raftId === id);
 }
 
-/** Why another node may know better, or has precedence. */
+/** Returns why this node must not recover: another node may have newer information, or takes precedence. */
 function findObstacle(view: RecoveryView, competes: (id: NodeId) => boolean): string | undefined {
   const { selfId, own, confState, gossip, reports, leaveNotices } = view;
   const { voters, learners } = confState;
@@ -144,7 +146,7 @@ function findObstacle(view: RecoveryView, competes: (id: NodeId) => boolean): st
     // With the same log, a node that knows more of it to be committed can have other voters.
     const order = compare(report, own) || report.commitIndex - own.commitIndex;
     if (order > 0) return `${name} has a newer log, and decides itself`;
-    // Only one learner may lead, because it may need no vote.
+    // Break ties so that only one learner tries to lead, because it may not need any votes.
     const isBefore = voters.includes(raftId) || (learners.includes(raftId) && raftId < selfId);
     if (order === 0 && isBefore && !voters.includes(selfId)) return `${name} has the same log, and decides itself`;
   }
@@ -153,7 +155,7 @@ function findObstacle(view: RecoveryView, competes: (id: NodeId) => boolean): st
 
 const silent = (name: string | NodeId): string => `${name} does not answer, and may have newer data`;
 
-/** The log of a node that has not told its end. */
+/** The assumed log end of a node that has not reported one. It is newer than any real log. */
 const endless: LogEnd = { lastTerm: Number.POSITIVE_INFINITY, lastIndex: 0 };
 
 /** Positive if `log` is newer, as in an election. (Raft §5.4.1) */

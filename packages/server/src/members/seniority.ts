@@ -9,20 +9,21 @@ import { announcementOf, type PoolMember } from './announcement.js';
  */
 const mark = 'dca0';
 
-/** Replaces the beginning of a random id. */
+/** Embeds the creation time at the start of a random cluster ID. */
 export function datedClusterId(randomId: string, wallMs: number): string {
   const seconds = (Math.floor(wallMs / 1_000) >>> 0).toString(16).padStart(8, '0');
   return `${mark}${seconds}${randomId.slice(-4)}`;
 }
 
-/** A cluster without a time is older than all that have one. Of two without a time, neither is older. */
+/** Compares cluster IDs by age. An undated ID is older than any dated ID, and two undated IDs are unordered. */
 export function isOlder(cluster: string, than: string): boolean {
   return than.startsWith(mark) && (!cluster.startsWith(mark) || cluster < than);
 }
 
 /**
- * An older cluster that serves, among these live members. The remains of one that has lost its majority must not stop its successor.
- * Servers without a backup do not tell whether they lead, so two of them count as a cluster that serves.
+ * Returns an older cluster among these live members, if it is serving. The remnants of a cluster that has lost its
+ * majority must not stop its successor. Servers without a backup do not announce leadership, so two such members count
+ * as a serving cluster.
  */
 export function seniorOf(own: string, alive: readonly PoolMember[]): string | undefined {
   const older = alive.map(announcementOf).filter(({ cluster = own }) => isOlder(cluster, own));
@@ -35,7 +36,7 @@ export function seniorOf(own: string, alive: readonly PoolMember[]): string | un
   return older.map(({ cluster }) => cluster).find(serves);
 }
 
-/** The node has stopped, because its cluster has met an older one. */
+/** The node stopped because its cluster discovered an older cluster. */
 export class SupersededError extends Error {
   readonly code = 'superseded';
 

@@ -2,7 +2,7 @@ import type { ConfState } from '@dcache/raft';
 import type { GossipMember } from './membership-view.js';
 import { canSurviveMore } from './voters.js';
 
-/** What any member, not only the leader, sees of the voters. */
+/** The view of the voters that is available on every member, including followers. */
 export interface Standing {
   readonly selfId: number;
   readonly leader: number;
@@ -12,7 +12,7 @@ export interface Standing {
   readonly isConnected: (member: GossipMember) => boolean;
 }
 
-/** Whether the leader has yet to take the vote from a dead member, so that the cluster survives what the running ones allow. */
+/** Whether the leader still needs to demote a dead voter to reach the fault tolerance that the running nodes allow. */
 export function hasDeadVoter(standing: Standing): boolean {
   const { selfId, leader, confState, gossip } = standing;
   const of = (id: number): GossipMember | undefined => gossip.find(({ raftId }) => raftId === id);
@@ -22,8 +22,8 @@ export function hasDeadVoter(standing: Standing): boolean {
 }
 
 /**
- * Whether this node must not stop yet: another voter is down or about to be, and the rest is no majority. Of several voters that stop,
- * those with the lower ids go first. If all of them stop, none waits.
+ * Whether this node must delay its shutdown, because another voter is down or stopping and the rest would not be a
+ * majority. If several voters are stopping, lower IDs go first. If all are stopping, none waits.
  */
 export function isVoteNeeded(standing: Standing): boolean {
   const { selfId, confState, gossip } = standing;

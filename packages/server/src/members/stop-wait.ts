@@ -8,9 +8,9 @@ import { isVoteNeeded } from './standing.js';
 const pollIntervalMs = 250;
 
 /**
- * Keeps a node with a disk running for `--stop-wait` at most, while the cluster would lose its majority without it. A rolling update
- * of Kubernetes does not wait for a pod with a lower number that is down. A node in memory need not wait, because it leaves the
- * cluster. (docs/design/membership.md#updates-of-the-helm-chart)
+ * Keeps a durable node running for up to `--stop-wait` while the cluster would lose its majority without it. This is
+ * needed because a Kubernetes rolling update does not wait for an unavailable pod with a lower ordinal. An in-memory
+ * node leaves the cluster, so it need not wait (docs/design/membership.md#updates-of-the-helm-chart).
  */
 export async function waitUntilSpared(
   { settings, clock, logger }: BaseContext,

@@ -8,10 +8,13 @@ import type { LogEnd } from './recovery-plan.js';
  * lower terms, so no abandoned node can depose their leader. (docs/design/membership.md#a-takeover-is-final)
  */
 
-/** One election a second would need 30 years to reach it. */
+/** Number of terms between takeovers. At one election per second, it would take 30 years to use them up. */
 const termsPerEpoch = 1_000_000_000;
 
-/** No operator runs this many takeovers while a node is away. A term that is further ahead is corrupt, and must not stop the node. */
+/**
+ * No operator runs this many takeovers while a node is away. A term that is further ahead is corrupt, and must not stop
+ * the node.
+ */
 const maxMissedTakeovers = 1_000;
 
 /** The `IdFile` that keeps an abandoned node from starting. It contains the Raft id of that node. */

@@ -19,12 +19,13 @@ interface BusyLink {
 const maxFrameBytes = 1_024;
 
 /**
- * Connections that carry only the announcements of long work (docs/design/scripts.md#time-limits), beside encrypted peer connections.
+ * Side connections that carry only busy announcements (docs/design/scripts.md#time-limits), in addition to the
+ * encrypted peer connections.
  *
- * A node announces from within a script, while its event loop is blocked. A TLS socket holds every write until the event
- * loop has confirmed the previous one, so the announcements would arrive after the script, and the node would lose its
- * leadership. These connections are therefore plain TCP. An announcement has only Raft ids and a term. A proof of the
- * shared key covers its position on the connection, so it cannot be forged or replayed:
+ * A node sends these announcements from inside a script, while its event loop is blocked. A TLS socket holds each write
+ * until the event loop has confirmed the previous write, so they would arrive too late and the node would lose its
+ * leadership. These connections therefore use plain TCP. An announcement contains only Raft IDs and a term. An HMAC
+ * with the shared key also covers its sequence number, so it cannot be forged or replayed:
  *
  *   frame   proof:32 bytes | Raft message
  */

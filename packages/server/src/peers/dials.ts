@@ -19,17 +19,17 @@ export interface DialsOptions {
   readonly logger: Logger;
 }
 
-/** A connection that was dialled, and how. */
+/** An established outgoing connection and the route that it takes. */
 export interface OpenDial extends Dialled {
   readonly address: Address;
-  /** Whether an I/O thread of the other side passes all bytes on. */
+  /** Whether the connection is relayed through one of the peer's I/O threads. */
   readonly isRelayed: boolean;
 }
 
 /**
- * Pauses before a peer is dialled again, in milliseconds: the first one, which doubles up to the last one. The last one
- * is shorter than the shortest election timeout. So a node without a leader, which sends messages only at the start of
- * its elections, dials at each of them, and a founder that restarts is met in time (`meetMs`).
+ * Initial and maximum delays of the exponential redial backoff. The maximum is below the shortest election timeout. A
+ * leaderless node sends only when it starts an election, so this lets it dial every time, and reach a restarted
+ * bootstrap node within `meetMs`.
  */
 const firstRetryMs = 50;
 const lastRetryMs = 400;
@@ -52,7 +52,7 @@ interface Dial {
   lastFailure: string;
 }
 
-/** Dials the other nodes, each one once at a time and with growing pauses. */
+/** Dials peers with exponential backoff, and at most one attempt per peer at a time. */
 export class Dials {
   readonly #options: DialsOptions;
   readonly #dials = new Map<NodeId, Dial>();
@@ -109,7 +109,7 @@ export class Dials {
     this.#stopping.abort();
   }
 
-  /** Undefined if the peer must not be dialled now. */
+  /** Returns a peer's dial state, or undefined if it must not be dialed now. */
   #next(id: NodeId): Dial | undefined {
     const { clock, addressOf } = this.#options;
     if (this.#dials.size > maxDials) this.#forgetDials();

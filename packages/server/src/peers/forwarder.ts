@@ -28,15 +28,15 @@ export const ForwardFrame = {
   /** Asks for the state of the node's data: see `Recovery`. */
   dataRequest: 69,
   dataResponse: 70,
-  /** A node gives tasks to the leader: see `job-codec.ts`. */
+  /** Sends tasks to the leader: see `job-codec.ts`. */
   taskRequest: 74,
   taskResults: 75,
   /** A learner asks a voter for entries: see `NearbyLog`. */
   logRequest: 76,
   logResponse: 77,
-  /** Nodes have stopped for good: see `LeaveNotices`. */
+  /** Reports nodes that have stopped permanently: see `LeaveNotices`. */
   farewell: 78,
-  /** A piece of large results of tasks: see `TaskLink`. */
+  /** A chunk of a large task result: see `TaskLink`. */
   taskPiece: 79,
   /** A follower asks for the log time of the leader: see `TimeProbe`. */
   timeRequest: 80,
@@ -65,7 +65,7 @@ interface Batch {
   readonly cancelTimer: () => void;
 }
 
-/** A batch gets the timeout once for each part of this size, or with this many items. */
+/** A batch's timeout scales with its size: one request timeout per this many bytes or items. */
 const bytesOfTimeout = 4_194_304;
 const itemsOfTimeout = 50_000;
 
@@ -123,10 +123,7 @@ export class Forwarder {
       if (batch.to === id) this.#giveUp(number, batch, `the connection to the leader (${id}) broke`);
   }
 
-  /**
-   * Called when `leader` is the new leader. The old one may never answer, so the new one should be asked about its
-   * batches.
-   */
+  /** Fails the batches sent to previous leaders, which may never respond, so that they can be retried on `leader`. */
   setLeader(leader: number): void {
     for (const [number, batch] of this.#batches)
       if (batch.to !== leader) this.#giveUp(number, batch, `another node leads now, and ${batch.to} has not answered`);
@@ -178,8 +175,8 @@ export class Forwarder {
   }
 
   /**
-   * Removes a batch, and returns its writes. The batch must not refer to them any more: V8 replaces the table of a `Map`
-   * after a few changes, and an old table keeps its entries in memory until the next full garbage collection.
+   * Removes a batch, and returns its writes. The batch must not refer to them any more: V8 replaces the table of a
+   * `Map` after a few changes, and an old table keeps its entries in memory until the next full garbage collection.
    */
   #end(number: number, batch: Batch): readonly WaitingWrite[] {
     batch.cancelTimer();

@@ -14,15 +14,18 @@ const sessionTtlMs = 300_000;
  * The session in which a node sends its clients' writes to the leader. If the response to a write is lost, it can be
  * sent to the next leader and is applied once. Without a session, the client would get an unknown outcome.
  *
- * A session has room for 4,000 unanswered writes, so a busy node uses several. It reuses them, because abandoned sessions
- * would displace those of clients. The router's limit for pending writes bounds their number.
+ * A session has room for 4,000 unanswered writes, so a busy node uses several. It reuses them, because abandoned
+ * sessions would displace those of clients. The router's limit for pending writes bounds their number.
  */
 export class NodeSession {
   #opening: Promise<void> | undefined;
   /** By session id, oldest first. */
   readonly #sessions = new Map<number, WriteSequence>();
 
-  /** Returns the stamp for a new write. Undefined if `begin` must open a session first, or if the session of `after` is full or has expired. */
+  /**
+   * Returns the stamp for a new write. Undefined if `begin` must open a session first, or if the session of `after` is
+   * full or has expired.
+   */
   next(after?: SessionStamp): SessionStamp | undefined {
     if (after) return this.#sessions.get(after.session)?.next(after.sequence);
     // A write must not overtake those that wait for a new session.
@@ -43,7 +46,7 @@ export class NodeSession {
     }
   }
 
-  /** The write was answered or cancelled, and will not be sent again. */
+  /** Marks a write as completed or canceled. It must not be sent again. */
   end(stamp: SessionStamp): void {
     this.#sessions.get(stamp.session)?.end(stamp);
   }

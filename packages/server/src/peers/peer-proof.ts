@@ -15,7 +15,7 @@ export interface Nonces {
   readonly answerNonce: Uint8Array;
 }
 
-/** Each direction has its own label, so that a proof cannot be sent back. */
+/** Each direction has its own label, which prevents reflection attacks. */
 type Direction = 'answer' | 'dial' | 'answer-busy' | 'dial-busy';
 const words: Readonly<Record<Direction, Uint8Array>> = {
   answer: utf8('dcache peer answer 1'),

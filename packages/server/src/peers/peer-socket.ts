@@ -31,16 +31,16 @@ import { demandToken, proveToken } from './token-proof.js';
 export interface PeerIdentity {
   readonly id: number;
   readonly name: string;
-  /** The cluster id; undefined before this node has joined or founded a cluster. */
+  /** The cluster ID. Undefined until this node has joined or bootstrapped a cluster. */
   readonly cluster: string | undefined;
   /**
-   * The gossip port, which is sent to nodes of another cluster when they are refused. They know the host. 0 or missing
-   * if they must not contact this node.
+   * The gossip port to disclose when rejecting a node of another cluster, which already knows the host. 0 or undefined
+   * if such nodes must not contact this node.
    */
   readonly gossipPort?: number;
   /** The highest level of the commands that its log contains. Nodes that cannot read them are refused. */
   readonly level?: number | undefined;
-  /** The time of its clocks. */
+  /** This node's clock readings. */
   readonly time?: PeerTime | undefined;
 }
 
@@ -49,14 +49,12 @@ const handshakeTimeoutMs = 5_000;
 
 class ClosedEarlyError extends Error {}
 
-/** How peers prove that they are peers. Without any of these, only the cluster id is checked. */
+/** The ways in which peers authenticate. Without any of these, only the cluster ID is checked. */
 export interface PeerSecurity {
   /** Keys that all nodes share. The first one is used for proofs. */
   readonly keys?: (() => PeerKeys | undefined) | undefined;
   readonly tls?: Pick<Tls, 'dial' | 'peerFault' | 'provesNames'> | undefined;
-  /**
-   * Keys that were derived from the tokens of this node. Undefined if it has none, or if `keys` or `tls` prove more.
-   */
+  /** Keys derived from this node's tokens. Undefined if it has none, or if `keys` or `tls` provide authentication. */
   readonly tokenKeys?: (() => PeerKeys | undefined) | undefined;
   /**
    * Why a peer without a proof of a token is refused; undefined if it is accepted. Default: it is accepted. `name` is
@@ -110,7 +108,7 @@ interface Protocols {
   readonly max: number;
 }
 
-/** Dials a peer and introduces this node. Rejects with the reason, which may be `signal`. */
+/** Dials a peer and performs the handshake. Rejects on failure or when `signal` aborts. */
 export async function dialPeer(
   address: Address,
   to: number,
@@ -228,8 +226,8 @@ export interface Accepted extends Opened {
 }
 
 /**
- * Answers a peer that dialled. If it is refused, it receives the reason, and the socket is closed. Rejects if the
- * handshake does not end, or if the other side does not prove itself.
+ * Performs the handshake on an incoming connection. A rejected peer is told the reason and disconnected. The promise
+ * rejects if the handshake does not complete or the peer fails to authenticate.
  */
 export async function acceptPeer(socket: Socket, self: PeerIdentity, security: PeerSecurity = {}): Promise<Accepted> {
   // A peer may go away at any moment, also between its refusal and the end of this socket.
@@ -247,7 +245,7 @@ export async function acceptPeer(socket: Socket, self: PeerIdentity, security: P
       return { ...opened, hello, refusal: undefined, isProven: true };
     }
     const { isProven, refusal } = await answerWithoutKeys(socket, said, hello, { answer, self, security });
-    // This node reads nothing more from the socket, so it would not see that the other side ends it.
+    // Close explicitly, because this node reads nothing more and would not notice the peer closing.
     if (refusal !== undefined) socket.destroySoon();
     return { socket, hello, refusal, isProven };
   } catch (error) {
@@ -256,7 +254,7 @@ export async function acceptPeer(socket: Socket, self: PeerIdentity, security: P
   }
 }
 
-/** Answers a peer that is refused, or that proves itself with a token or not at all. */
+/** Completes a handshake without Serf keys: the peer is rejected, authenticates with a token, or needs no proof. */
 async function answerWithoutKeys(
   socket: Socket,
   said: Uint8Array,
@@ -286,7 +284,7 @@ async function answerWithoutKeys(
   );
 }
 
-/** Proves this side, and rejects unless the other proves itself. */
+/** Sends this node's proof of the Serf key, and rejects unless the peer sends a valid proof too. */
 async function demandProof(
   socket: Socket,
   said: Uint8Array,

@@ -62,7 +62,7 @@ const maxFeatures = 256;
 /** Interval at which a missing connection of `BusyLinks` is dialled again, in milliseconds. */
 const busyRetryMs = 2_000;
 
-/** What the handshake tells about the other side. */
+/** The information that the handshake provides about a peer. */
 interface Introduced {
   /** Undefined if it was dialled and did not have to prove its name. */
   readonly name: string | undefined;
@@ -70,7 +70,9 @@ interface Introduced {
   readonly feature: number;
   /** Whether it has proved that it has a key or token of this node. */
   readonly isProven: boolean;
-  /** Whether an I/O thread of either side passes all bytes on. Such a connection is slower, and used only if there is no other. */
+  /**
+   * Whether either side relays the connection through an I/O thread. That is slower, so it is used only as a fallback.
+   */
   readonly isRelayed: boolean;
 }
 
@@ -89,7 +91,7 @@ export class Peers implements Transport, FrameSender {
   readonly #options: PeersOptions;
   /** Open connections by Raft id, the newest last. */
   readonly #links = new Map<NodeId, Link[]>();
-  /** What each peer has told at its last connection, the newest last. */
+  /** Each peer's information from its latest handshake, most recent last. */
   readonly #last = new Map<NodeId, Introduced>();
   readonly #dials: Dials;
   readonly #busyLinks: BusyLinks;
@@ -189,7 +191,7 @@ export class Peers implements Transport, FrameSender {
       if (open.every((link) => link.isRelayed)) this.#dials.dialDirect(id);
       return true;
     }
-    // With an open connection, dial only if this address is used: each attempt would open one more connection.
+    // If a connection is open, dial only if that would reach `rpcAddr`. Otherwise, each call would add a connection.
     if (open.length === 0) this.#dials.dial(id);
     else if (place !== undefined && placeOf(this.#options.addressOf(id)) === place) this.#dials.dialRpc(id);
     return false;
@@ -301,7 +303,7 @@ export class Peers implements Transport, FrameSender {
       this.#links.delete(id);
       this.#busyLinks.close(id);
     }
-    // Frames that cannot be decoded. The guard has logged the errors of handlers.
+    // Report undecodable frames. The guard has already logged errors from handlers.
     if (error instanceof RaftError && error.code === 'corrupt') this.#guard.report('peer frame', error);
     this.#options.logger.debug({ peer: id, err: error }, 'a peer connection ended');
     this.#options.onLinkDown(id);

@@ -7,11 +7,11 @@ import { ForwardFrame } from './forwarder.js';
 /** How long messages wait for a connection, in milliseconds, and how many bytes may wait for each node. */
 const maxWaitMs = 5_000;
 const maxWaitingBytes = 4_194_304;
-/** Bytes of a frame. A larger message gets its own frame. */
+/** Maximum frame size. A larger message gets its own frame. */
 const maxFrameBytes = 1_048_576;
 /** How long `ask` waits for the answers of all nodes, in milliseconds. */
 const maxAnswerMs = 1_000;
-/** The same for a question to one node. */
+/** How long a question to a single node waits for its answer. */
 const maxSingleAnswerMs = 250;
 
 /** The other members, and how to reach them. */
@@ -21,7 +21,7 @@ export interface RelayPeers {
   /** The other members. */
   readonly others: () => readonly number[];
   readonly clock: Clock;
-  /** Handles exceptions of messages. By default they reach the caller, so that simulations end. */
+  /** Catches exceptions from message handlers. By default, they propagate, so that a simulation fails. */
   readonly guard?: InputGuard | undefined;
 }
 
@@ -40,8 +40,8 @@ interface Waiting {
 }
 
 /**
- * Sends messages to all other nodes without using the log: at most once, and in order. All messages of one turn of the event loop are sent in one frame. Messages for a node without a connection wait for a
- * short time.
+ * Sends messages to all other nodes without using the log: at most once, and in order. All messages of one turn of the
+ * event loop are sent in one frame. Messages for a node without a connection wait for a short time.
  */
 export class Relay {
   readonly #peers: RelayPeers;
@@ -132,7 +132,7 @@ export class Relay {
   }
 
   linkUp(id: number): void {
-    // First, so that a waiting question also covers what the listener sends.
+    // Notify the listener first, so that its messages arrive before any queued question.
     this.links.onChange(id, true);
     const waiting = this.#waiting.get(id);
     if (!waiting) return;

@@ -21,8 +21,9 @@ export interface TimeProbeContext {
 }
 
 /**
- * Finds out why a stamp is behind the log time of this follower. Either the entry was applied late, or one of the two clocks is
- * wrong. A round trip to the leader tells them apart (docs/design/log.md#log-time). Nodes with right clocks and short delays send nothing.
+ * Determines why an entry's timestamp is behind this follower's log time: either the entry was applied late, or a clock
+ * is wrong. A round trip to the leader distinguishes the two (docs/design/log.md#log-time). With accurate clocks and
+ * short delays, no probes are sent.
  */
 export class TimeProbe {
   readonly #context: TimeProbeContext;

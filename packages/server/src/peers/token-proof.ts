@@ -21,7 +21,9 @@ export interface Exchange {
 /** Reads the next part of the handshake. */
 type Read = (socket: Socket) => Promise<Uint8Array>;
 
-/** Returns whether the answerer has proved itself. Rejects if it refuses this node. */
+/**
+ * Runs the dialing side of the exchange. Returns whether the peer authenticated, or rejects if it rejects this node.
+ */
 export async function proveToken(socket: Socket, keys: PeerKeys, exchange: Exchange, read: Read): Promise<boolean> {
   const { dialNonce, answerNonce, said } = exchange;
   const proofs = concatBytes(keys.map((key) => prove(key, 'dial', dialNonce, answerNonce, said)));
@@ -34,8 +36,8 @@ export async function proveToken(socket: Socket, keys: PeerKeys, exchange: Excha
 }
 
 /**
- * Demands a proof from the dialler. `refusalOf` returns why it is refused if it has none. Returns whether the dialler
- * has proved itself, and its refusal.
+ * Runs the accepting side of the exchange. `refusalOf` returns the reason, if any, to reject a peer without a valid
+ * proof. Returns whether the peer authenticated, and that reason.
  */
 export async function demandToken(
   socket: Socket,

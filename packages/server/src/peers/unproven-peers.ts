@@ -6,7 +6,7 @@ export interface UnprovenPeersOptions {
   readonly otherMembers: () => readonly number[] | undefined;
   /** Whether a node proved itself when it connected last. */
   readonly hasProved: (id: number) => boolean;
-  /** Whether this node founded its cluster in this run, or another member requires proofs already. */
+  /** Whether this process bootstrapped the cluster, or another member already requires proofs. */
   readonly isRequiredElsewhere: () => boolean;
   /** Called once, when proofs are required from now on. */
   readonly onRequired: () => void;
@@ -18,9 +18,9 @@ export interface UnprovenPeersOptions {
 const pollIntervalMs = 30_000;
 
 /**
- * Decides whether a node without a proof may be a peer, if the nodes have tokens but no Serf key. Such nodes are
- * accepted only while tokens are given to a running cluster, node by node. As soon as all members have proved
- * themselves, proofs are required until this process ends. A new cluster requires them from the start. (docs/design/protocols.md#peers-prove-a-token)
+ * Decides whether to accept an unauthenticated peer when nodes have tokens but no Serf key. Such peers are accepted
+ * only while tokens are being rolled out to a running cluster. Once all members have authenticated, proofs are required
+ * until this process exits. A new cluster requires them from the start (docs/design/protocols.md#peers-prove-a-token).
  */
 export class UnprovenPeers {
   readonly #options: UnprovenPeersOptions;
@@ -39,15 +39,15 @@ export class UnprovenPeers {
     return this.#isRequired;
   }
 
-  /** Call it when a node has proved itself: it may have been the last one. */
+  /** Starts requiring proofs if all members have authenticated. Call this whenever a peer authenticates. */
   poll(): void {
     const { otherMembers, hasProved } = this.#options;
     if (!this.isRequired && otherMembers()?.every(hasProved)) this.#require();
   }
 
   /**
-   * Returns why the node is refused; undefined if it is accepted. `name` is undefined for a node that neither the log nor
-   * gossip knows.
+   * Returns why the node is refused; undefined if it is accepted. `name` is undefined for a node that neither the log
+   * nor gossip knows.
    */
   refusal(name: string | undefined): string | undefined {
     const step = `give ${name ?? 'it'} the same --auth-token-file as the others, with a token that may write, or start all nodes with --encrypt`;

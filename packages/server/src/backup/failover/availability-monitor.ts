@@ -4,12 +4,12 @@ import type { LeaseState } from '../lease/writer-lease.js';
 import { reasons } from '../policy/failover-policy.js';
 import type { StoreAccess } from './store-access.js';
 
-/** Interval of the check while clients wait, in milliseconds. No event tells that a node has become ready. */
+/** Polling interval while clients wait. Polling is needed because no event signals that a node has become ready. */
 const waitingMs = 50;
 
 type Context = Pick<BackupContext, 'group' | 'lease' | 'tasks' | 'changes' | 'clock' | 'timing'>;
 
-/** Keeps the result of `availabilityOf` current, and applies it to the gate that the requests of all protocols pass. */
+/** Keeps the result of `availabilityOf` up to date, and applies it to the request gate that all protocols share. */
 export class AvailabilityMonitor {
   current: Availability = { kind: 'normal' };
   readonly #context: Context;
@@ -36,7 +36,7 @@ export class AvailabilityMonitor {
     this.#update();
   }
 
-  /** Call it when Raft runs. */
+  /** Starts checking the writer's lease periodically. Call this once Raft is running. */
   watchLease(): void {
     const { lease, tasks, timing, clock } = this.#context;
     if (tasks.signal.aborted) return;
@@ -47,7 +47,7 @@ export class AvailabilityMonitor {
     tasks.signal.addEventListener('abort', stop);
   }
 
-  /** Call it before each request. After a pause, the event loop may read sockets before it runs timers. */
+  /** Detects an expired lease. Call this before each request: after a pause, sockets may be read before timers run. */
   checkLease(): void {
     if (this.#lease === 'valid' && this.#context.lease.hasExpired) this.#update();
   }
@@ -64,7 +64,8 @@ export class AvailabilityMonitor {
     const next = this.#compute(leaseState);
     if (next.kind === 'electing' || next.kind === 'failing-over')
       this.#cancelTimer = clock.after(waitingMs, () => this.#update());
-    // Other threads read on while this thread is paused. The clocks come first, so that a pause here shortens the time.
+    // Publish a deadline, because other threads keep reading while this thread is paused. Read the clocks first, so
+    // that a pause here can only make the deadline earlier.
     const now = { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
     const remainingMs = Math.min(lease.remainingMs, leaseState === 'valid' ? Number.POSITIVE_INFINITY : 0);
     group.leaseTable.limit({ monotonicMs: now.monotonicMs + remainingMs, wallMs: now.wallMs + remainingMs });

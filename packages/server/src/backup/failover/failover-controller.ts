@@ -33,7 +33,7 @@ import { LivenessProbe } from './liveness-probe.js';
 import type { LocationCheck } from './location-check.js';
 import { stopCluster } from './retirement.js';
 
-/** The other addresses of a writer are tried after this time, because its announced one is usually better. In milliseconds. */
+/** Delay before trying a writer's alternative addresses, because its advertised address is usually the right one. */
 const announcedFirstMs = 1_500;
 
 export interface FailoverOptions {
@@ -115,7 +115,7 @@ export class FailoverController {
     };
   }
 
-  /** Call it after the first read of the chain. Polls the chain from then on. */
+  /** Starts polling the chain. Call this after its first read. */
   open(): void {
     const { localNode, node, chain, hosts, tasks } = this.#context;
     if (chain.head && chain.head.cluster === node.cluster()) hosts.isNetworkProven ||= hasNetwork(chain.head);
@@ -124,7 +124,9 @@ export class FailoverController {
     void tasks.repeat('handover', intervalMs, () => this.#poll());
   }
 
-  /** For an empty standby: resolves with true when it is to claim the backup, and with false when it joins or stops. */
+  /**
+   * Waits on an empty standby. Resolves to true when it should claim the backup, or to false when it joins or stops.
+   */
   async awaitPromotion(): Promise<boolean> {
     const { node, localNode, tasks, changes } = this.#context;
     const isOver = (): boolean => tasks.signal.aborted || node.cluster() !== undefined;
@@ -136,7 +138,9 @@ export class FailoverController {
     return this.#state.name === 'claiming';
   }
 
-  /** See `startFromBackup`. A standby that fails is replaced, because it may have restored a part of the backup. */
+  /**
+   * Claims the backup (see `startFromBackup`). On failure, a standby is replaced, because it may be partly restored.
+   */
   async claim(cluster: string): Promise<boolean> {
     const { group, tasks, timing, clock } = this.#context;
     if (this.#state.name !== 'claiming') this.#state = beginClaim(this.#state, undefined);
@@ -157,20 +161,23 @@ export class FailoverController {
     }
   }
 
-  /** Call it when Raft runs. */
+  /** Enters the `member` state. Call this once Raft is running. */
   start(): void {
     this.#enter(becomeMember(this.#state));
     this.#context.group.log.onLeaderChange(() => this.#onLeaderChange());
     this.#onLeaderChange();
   }
 
-  /** Call it when the members change. A short command can join and leave between two polls. */
+  /** Call this on every membership change, because a short-lived process can join and leave between two polls. */
   checkMembers(): void {
     this.#context.hosts.checkNetwork();
     this.#context.tasks.wake('location');
   }
 
-  /** Needs no response of the object store, so any task that has read a record may call it. Returns `isStandby`. */
+  /**
+   * Enters standby if another cluster has taken over, and returns `isStandby`. This does not access the object store,
+   * so any task may call it after reading a record.
+   */
   enterStandbyIfReplaced(): boolean {
     const { localNode, group } = this.#context;
     if (this.#state.name === 'member' && localNode.action().kind === 'enter-standby')
@@ -178,7 +185,7 @@ export class FailoverController {
     return this.isStandby;
   }
 
-  /** An operator gives the lost voters up. Resolves when the node has failed over. Rejects with a `DcacheError`. */
+  /** Lets an operator declare the lost voters gone. Resolves after the failover, or rejects with a `DcacheError`. */
   async permitFailover(): Promise<void> {
     const { group, chain, tasks, changes, timing } = this.#context;
     const refuse = (why: string): Error => new DcacheError('precondition-failed', `${why}; nothing was done`);
@@ -192,7 +199,7 @@ export class FailoverController {
     throw refuse(tasks.errors.get('handover')?.message ?? `a leader still writes to ${chain.archive.url}`);
   }
 
-  /** A node that is about to shut down must not claim the backup. Never rejects. */
+  /** Stops probing, and prevents a node that is shutting down from claiming the backup. Never rejects. */
   stop(): Promise<void> {
     this.#isStopping = true;
     return this.#probe.end();
@@ -220,14 +227,14 @@ export class FailoverController {
     localNode.discover(this.#hasFoundCluster() ? [] : [...this.#probe.otherProbers, ...recorded]);
   }
 
-  /** Raft can reconnect before gossip does. The node then still needs the addresses of the latest record. */
+  /** Whether discovery can stop. A leader is not enough, because Raft can reconnect before gossip does. */
   #hasFoundCluster(): boolean {
     const { group, localNode, node } = this.#context;
     if (!isLed(this.#state)) return false;
     return !localNode.discovery || group.log.isLeader || localNode.membersOf(node.cluster()).length > 0;
   }
 
-  /** Shorter just before the failover timeout ends, because clients wait. */
+  /** Returns the delay until the next poll, shortened to end with the failover timeout because clients are waiting. */
   #pollIntervalMs(): number {
     const { pollMs } = this.#context.timing;
     const leftMs = untilUnresponsiveMs(this.facts());
@@ -253,12 +260,12 @@ export class FailoverController {
     } catch (error) {
       this.#probe.reset();
       const isReplaced = this.enterStandbyIfReplaced() && error instanceof ForeignBackupError;
-      // The start reports its own errors.
+      // During startup, errors are reported by the startup code.
       if (!isReplaced && (this.#state.name === 'member' || this.isStandby)) throw error;
     }
   }
 
-  /** An upload also compares a record of another node with the timeline of this node. */
+  /** Whether to trigger an upload. That also checks a record written by another node against this node's timeline. */
   #needsRecord(): boolean {
     const { chain, uploader, node } = this.#context;
     const { head } = chain;
