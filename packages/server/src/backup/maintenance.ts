@@ -6,15 +6,15 @@ type Context = Pick<
   'node' | 'chain' | 'uploader' | 'tasks' | 'settings' | 'timing' | 'clock' | 'logger'
 >;
 
-/** The most time between two searches for old objects, in milliseconds. */
+/** Maximum interval between pruning runs. */
 const pruneMs = 3_600_000;
-/** An audit runs after this many intervals of the uploads, and at least once a minute. It costs three lists. */
+/** An audit runs after this many upload intervals, and at least once a minute. It costs three list requests. */
 const auditIntervals = 12;
 const auditMs = 60_000;
-/** A list of S3 needs a request for this many names, so a longer chain is audited less often. */
+/** S3 lists this many names per request, so a longer chain is audited less often. */
 const pageNames = 1_000;
 
-/** The leader's care for the objects: it deletes old ones, and checks that the needed ones exist. */
+/** Maintains the backup on the leader: deletes old objects, and verifies that the required objects exist. */
 export class Maintenance {
   readonly #context: Context;
   readonly #startedMs: number;
@@ -50,7 +50,7 @@ export class Maintenance {
     const { chain, uploader, node, tasks, settings, clock, logger } = this.#context;
     const { head } = uploader;
     const retentionMs = settings.backupRetentionMs;
-    // Uploads may fail for want of room.
+    // Prune more often after errors, because uploads may be failing for lack of space.
     const everyMs = Math.min(tasks.errors.size > 0 ? auditMs : pruneMs, retentionMs / 4);
     if (!head || node.leaderTerm() === undefined || clock.monotonicMs() - this.#prunedMs < everyMs) return;
     this.#prunedMs = clock.monotonicMs();

@@ -1,18 +1,20 @@
 import type { ResolvedOptions } from '../settings/options.js';
 
-/** The times of a backup that depend on each other, in milliseconds. */
+/** The backup's interdependent intervals and timeouts, in milliseconds. */
 export interface Timing {
-  /** Between two uploads. At most half of `--backup-max-age`, so that a working storage never causes a refusal. */
+  /**
+   * Upload interval. At most half of `--backup-max-age`, so that a healthy object store never causes rejected writes.
+   */
   readonly uploadMs: number;
-  /** Between two reads of the request. A deployment waits for it. */
+  /** Polling interval for handover requests, which delays each deployment. */
   readonly pollMs: number;
-  /** Between two reads of all else, while nothing has happened. Each read costs money. */
+  /** Polling interval for everything else while idle. It is longer because each read costs money. */
   readonly idlePollMs: number;
-  /** Between two probes, and between two heartbeats. One of them may fail without an effect. */
+  /** Interval between probes and between heartbeats. Losing one of them is harmless. */
   readonly signalMs: number;
-  /** Ends before a standby reaches the failover timeout, also if the speeds of their clocks differ by a tenth. */
+  /** Lease duration. It ends before a standby's failover timeout, even if their clock rates differ by 10%. */
   readonly leaseMs: number;
-  /** Between two checks whether the process and its followers run. */
+  /** Interval between checks that this process and its followers are running. */
   readonly tickMs: number;
   /** Requests wait this long for the object store to renew a lease that has expired. */
   readonly confirmMs: number;
@@ -20,7 +22,7 @@ export interface Timing {
   readonly probeDueMs: number;
   /** A request to the object store is sent again after this time. */
   readonly stalledMs: number;
-  /** A leader without the object store looks for a successor after this time, well before its lease expires. */
+  /** A leader that cannot reach the object store tries to step down after this time, well before its lease expires. */
   readonly stepDownMs: number;
   /** The failover timeout. */
   readonly takeoverMs: number;

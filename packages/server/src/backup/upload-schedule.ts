@@ -12,9 +12,9 @@ type Context = Pick<
 
 /** With this many waiting bytes, the leader uploads before the interval is over. */
 const earlyBytes = maxBufferBytes / 8;
-/** A follower keeps the entries of three intervals and this time, in case it becomes the leader. In milliseconds. */
+/** A follower buffers entries for three upload intervals plus this time, in case it becomes leader. */
 const keptMs = 10_000;
-/** Interval of the uploads during a stop, in milliseconds. A host may kill the process at any moment then. */
+/** Upload interval during shutdown, when the host may kill the process at any moment. */
 const stoppingMs = 50;
 
 /** Decides when the leader uploads, and knows the backup lag. */
@@ -37,11 +37,11 @@ export class UploadSchedule {
     this.#handover = handover;
   }
 
-  /** Only valid on the leader. */
+  /** The backup lag. Valid only on the leader. */
   get ageMs(): number {
     const { uploader, clock } = this.#context;
     const nowMs = clock.monotonicMs();
-    // A handover and `BGSAVE` upload, too.
+    // Recheck here, because handovers and `BGSAVE` upload outside this schedule.
     this.#waitingSinceMs = uploader.isComplete ? undefined : (this.#waitingSinceMs ?? nowMs);
     return Math.ceil(nowMs - (this.#waitingSinceMs ?? nowMs));
   }
@@ -67,10 +67,10 @@ export class UploadSchedule {
     });
     machine.onEntry = () => {
       this.#waitingSinceMs ??= clock.monotonicMs();
-      // Some hosts give a process no processor time between requests, so the first write after a quiet time must not
-      // wait for a timer.
+      // Upload the first write after an idle period immediately, because some hosts freeze the process between
+      // requests.
       const isEarly = (this.#isQuiet && machine.revision !== this.#revision) || machine.buffer.bytes >= earlyBytes;
-      // A failing storage is not asked more often.
+      // Do not send extra requests to a failing object store.
       if (isEarly && group.log.isLeader && !tasks.errors.has('upload')) tasks.wake('upload');
     };
     const intervalMs = (): number => (this.isHurried ? stoppingMs : timing.uploadMs);
@@ -101,7 +101,7 @@ export class UploadSchedule {
       if (group.hasLeader) machine.buffer.dropBefore(node.nowMs() - 3 * timing.uploadMs - keptMs);
       return;
     }
-    // This upload would take the release back.
+    // A regular upload would revoke the release.
     if (this.#handover.isSealed) return;
     if (chain.missing) this.report();
     const startMs = clock.monotonicMs();

@@ -5,11 +5,13 @@ import { formatMib } from './fill-warning.js';
 
 type Options = Pick<ResolvedOptions, 'backup' | 'dataDir'>;
 
-/** A backup grows with each write, even if the data does not. This warns while one on the node's own volume still has room. */
+/**
+ * Warns before a backup on the node's own volume fills it. A backup grows with every write, even if the data does not.
+ */
 export class BackupWarning {
   readonly #options: Options;
   readonly #logger: Logger;
-  /** The most space since the last warning. */
+  /** The largest usable space since the last warning. */
   #mostBytes = 0;
   #wasScarce = false;
 

@@ -3,7 +3,7 @@ import type { Group } from '../group/group.js';
 import type { LocalNode } from '../members/local-node.js';
 import type { ResolvedOptions } from '../settings/options.js';
 
-/** What the files of this directory use of their node. */
+/** The node's components that capacity management uses. */
 export interface CapacityContext {
   readonly settings: ResolvedOptions;
   readonly clock: Clock;

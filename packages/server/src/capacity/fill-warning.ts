@@ -3,7 +3,7 @@ import type { Clock, Logger } from '@dcache/base';
 const warningShare = 0.8;
 /** Below this share, the shortage is over. */
 const reliefShare = 0.7;
-/** A message is repeated after this time if the shortage has ended meanwhile, and else after `reminderMs`. */
+/** Minimum time before a warning repeats after a shortage has ended. During a shortage, `reminderMs` applies. */
 const pauseMs = 600_000;
 const reminderMs = 6 * 3_600_000;
 

@@ -4,15 +4,17 @@ import type { Store } from '@dcache/store';
 
 const sampledKeys = 2_000;
 const namedPrefixes = 3;
-/** A second part that fewer sampled keys share may be an id, such as the name of a user. */
+/**
+ * A prefix's second segment is shown only if this many sampled keys share it. Otherwise, it may be an ID or user name.
+ */
 const minSharing = 20;
 /** A short word, which may be a hash tag or end with one digit. Numbers, tokens and addresses do not match. */
 const word = '\\{?[A-Za-z_](?:[a-z_-]|[A-Z](?=[a-z]{2})){0,23}\\d?\\}?[:/]';
 const prefixPattern = new RegExp(`^(${word})(${word})?`);
 
 /**
- * Names the key prefixes that use most memory, such as `bull:mail:* (93%)`. The result is for logs, so it has no ids.
- * A scan is in the order of hashes, which makes its first page a random sample.
+ * Describes the key prefixes that use the most memory, such as `bull:mail:* (93%)`. IDs are omitted, because the result
+ * is logged. Scans run in hash order, so the first page is a random sample.
  */
 export function largestPrefixes(store: Pick<Store, 'scanFrom' | 'sizeOf' | 'stats'>): string {
   const keys = store.scanFrom(0, sampledKeys).entries.filter(({ key }) => !isLibrariesKey(key));

@@ -5,7 +5,10 @@ import type { ResolvedOptions } from '../settings/options.js';
 type Options = Pick<ResolvedOptions, 'id' | 'asked'> &
   Partial<Pick<ResolvedOptions, 'applyMaxBytes' | 'followsOptions'>>;
 
-/** Warns if the limits of the cluster do not fit the host or the flags of this node. All nodes must evict the same entries. */
+/**
+ * Warns if the cluster's limits do not match this node's host or flags. The cluster's limits still apply, because all
+ * nodes must evict the same entries.
+ */
 export class LimitWarnings {
   readonly #options: Options;
   readonly #logger: Logger;
@@ -17,7 +20,10 @@ export class LimitWarnings {
     this.#logger = logger;
   }
 
-  /** Warns once for each limit that this node has no memory for. The limit may come from a larger machine, or from a backup. */
+  /**
+   * Warns once for each limit that this node has no memory for. The limit may come from a larger machine, or from a
+   * backup.
+   */
   checkHost(maxBytes: number, host: Host = currentHost()): void {
     if (maxBytes === this.#checkedBytes) return;
     this.#checkedBytes = maxBytes;
@@ -32,10 +38,7 @@ export class LimitWarnings {
     );
   }
 
-  /**
-   * Called with the limits from the log or a snapshot. Logs a warning if this node was given others, once for the same
-   * limits.
-   */
+  /** Warns if the limits from the log or a snapshot differ from this node's flags, once per set of limits. */
   checkFlags({ maxBytes, eviction }: Bounds): void {
     const { id, asked, applyMaxBytes } = this.#options;
     if (this.#options.followsOptions) return;

@@ -16,7 +16,7 @@ import { version } from '../version.js';
 import { tuneGarbageCollector } from './garbage-collector.js';
 import { firstSteps, startMessage } from './start-message.js';
 
-/** Time limit for a stop, in milliseconds. Then the process ends anyway. */
+/** Shutdown timeout, after which the process exits regardless. */
 const stopTimeoutMs = 15_000;
 
 /**
@@ -97,7 +97,7 @@ export async function main(args: readonly string[], context: ServerContext = {})
   return undefined;
 }
 
-/** Loads the server that these options need. The help and the completion of the shell load none. */
+/** Imports the server class for these options. Help and shell completion do not need to load either class. */
 async function nodeFor({ engine }: ServerOptions): Promise<typeof Server | typeof EngineServer> {
   return engine
     ? (await import('../engine/engine-server.js')).EngineServer
@@ -105,9 +105,9 @@ async function nodeFor({ engine }: ServerOptions): Promise<typeof Server | typeo
 }
 
 /**
- * Ends the process by a signal, also while the node is still starting. SIGTERM comes from a service manager and lets
- * the node drain first. SIGINT comes from a person and stops it at once, and so does a later SIGTERM. No signal
- * interrupts the stop itself, which includes the last upload of a backup.
+ * Installs the signal handlers, which also work during startup. SIGTERM, typically from a service manager, drains the
+ * node first. SIGINT or a later SIGTERM stops it immediately. No signal interrupts the shutdown itself, which includes
+ * the final backup upload.
  */
 function endBySignal(server: Server | EngineServer, logger: PinoLogger): void {
   let drainsSinceMs: number | undefined;
@@ -133,8 +133,8 @@ function endBySignal(server: Server | EngineServer, logger: PinoLogger): void {
 }
 
 /**
- * An exception that no handler caught ends the node, because its state is unknown then. A rejected promise is the
- * result of one operation, so it is only logged.
+ * Exits on an uncaught exception, because the node's state is then unknown. An unhandled rejection affects only one
+ * operation, so it is just logged.
  */
 function endByFault(logger: PinoLogger): void {
   process.on('uncaughtException', (error) => end(logger, error));
@@ -142,8 +142,7 @@ function endByFault(logger: PinoLogger): void {
 }
 
 function end(logger: PinoLogger, error: unknown): never {
-  // The log is written here without another turn of the event loop, because a write that is acknowledged now could be
-  // lost.
+  // Log and exit synchronously. Another event loop turn could acknowledge a write that would then be lost.
   logFatal(error, logger, process.stderr);
   process.exit(1);
 }

@@ -5,7 +5,7 @@ import type { ServerOptions } from '../settings/options.js';
 import { type RedisPorts, redisPorts } from '../settings/redis-ports.js';
 import { defaultAddr } from '../settings/table.js';
 
-/** For `dcache` without any setting. */
+/** Printed when `dcache` is run without any settings. */
 export const firstSteps = `dcache: nothing to start: no options were given. To get started:
 
   dcache --bootstrap       start a cache for HTTP, gRPC and Redis on port 9200

@@ -5,7 +5,7 @@ import type { InputGuard } from '../security/input-guard.js';
 import type { Security } from '../security/security.js';
 import type { BaseContext } from '../settings/base-context.js';
 
-/** What every node has, wherever its data is. */
+/** The components common to every kind of node. */
 export interface NodeContext extends BaseContext {
   readonly limits: Limits;
   readonly guard: InputGuard;

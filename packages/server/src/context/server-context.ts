@@ -79,7 +79,7 @@ export interface ServerContext {
 /** @deprecated Use `ServerContext`. */
 export type ServerParts = ServerContext;
 
-/** Throws outside of any call, so that the process ends: a node that cannot continue would look alive. */
+/** Throws an uncaught exception to end the process. Otherwise, a node that cannot continue would appear alive. */
 export function throwFatal(error: Error): void {
   setImmediate(() => {
     throw error;

@@ -1,4 +1,4 @@
-/** What the application's thread uses. It must stay small, because every application loads it. */
+/** The entry point for the application's thread. It must stay small, because every application loads it. */
 
 export type { BackupStatus } from '../backup/hooks.js';
 export { freeUnused, MemoryReturn } from '../group/memory-return.js';

@@ -1,4 +1,4 @@
-/** What the worker thread of an embedded node uses: the whole server. */
+/** The entry point for an embedded node's worker thread. It loads the whole server. */
 
 export { announcedAddress } from '@dcache/serf';
 export { bindAvoiding } from '../api/bind-avoiding.js';

@@ -2,8 +2,7 @@ import { type Found, hasTypePrefix, splitTyped } from '@dcache/protocol/commands
 import { revisionOf } from './names.js';
 
 /**
- * The media type of a value. It counts only for the value that it was written with: other clients write values without
- * it.
+ * Parses a stored media type. It is ignored unless its revision matches, because other clients update only the value.
  */
 export function typeBeside(
   beside: Uint8Array | null | undefined,
@@ -15,7 +14,7 @@ export function typeBeside(
   return { flags: Number(flags), ...(contentType ? { contentType } : {}) };
 }
 
-/** Divides a value from its media type, which has a key of its own. The type is empty if the value has none. */
+/** Splits a value from its media type, which is stored under a separate key. The type is empty if there is none. */
 export function besideValue(
   stored: Uint8Array,
   flags: number,

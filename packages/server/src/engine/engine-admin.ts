@@ -19,7 +19,7 @@ export interface EngineNode extends NodeContext {
   readonly stop: () => void;
 }
 
-/** The administrative calls of a node whose data an engine holds. */
+/** Implements the administrative calls in engine mode. */
 export class EngineAdmin implements AdminHandler {
   readonly diagnostics: Diagnostics;
   readonly #node: EngineNode;

@@ -19,13 +19,14 @@ import { isBeside, nameBeside, revisionOf } from './names.js';
 import { EngineError, type EngineReply } from './wire/reply.js';
 import { fieldsOf, textOf } from './wire/topology.js';
 
-/** Keys that are read at once. */
+/** Number of keys to read per page. */
 const pageKeys = 250;
 const { maxKeyBytes } = defaultLimits;
 
 /**
- * Copies all keys of all databases of an engine, and its functions, into a store. Each key is read at one moment, but the
- * engine has no common snapshot. What a store cannot hold fails the whole copy, so a backup is never incomplete.
+ * Copies an engine's functions and the keys of all its databases into a store. Each key is read atomically, but the
+ * copy is not a point-in-time snapshot. Anything that the store cannot hold fails the whole copy, so that a backup is
+ * never incomplete.
  */
 export class EngineBackup {
   readonly #link: EngineLink;
@@ -135,14 +136,14 @@ export class EngineBackup {
     return this.#store.stats().liveBytes <= this.#maxBytes;
   }
 
-  /** All shards of a cluster have the same functions. */
+  /** Copies the function libraries from one shard, because all shards have the same functions. */
   async #copyLibraries(): Promise<void> {
     let listed: EngineReply;
     try {
       listed = await this.#link.read(undefined, ['FUNCTION', 'LIST', 'WITHCODE']);
     } catch (error) {
       const { cause } = error as Error;
-      // Then the clients of this node have no functions.
+      // If the engine forbids or lacks this command, this node's clients cannot have functions.
       if (!(cause instanceof EngineError) || !/^(NOPERM|ERR unknown command)/.test(cause.message)) throw error;
       this.#logger.info({ reason: cause.message }, 'the snapshot has no functions, because the engine lists none');
       return;

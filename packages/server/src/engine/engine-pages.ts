@@ -71,10 +71,7 @@ async function read(
   return [Buffer.from(next).toString(), keys.filter((key) => !own.equals(key.subarray(0, own.length)))];
 }
 
-/**
- * The position of a page. If the engine returns more keys at a position than a page has, `told` marks those of earlier
- * pages.
- */
+/** A scan position. If the engine returns more keys there than fit in a page, `told` marks those already returned. */
 interface Place {
   readonly place: string;
   readonly node: EnginePrimary;

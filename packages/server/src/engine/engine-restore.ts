@@ -32,20 +32,25 @@ export interface RestoreContext {
   readonly write: (command: Command) => Promise<Reply>;
 }
 
-/** Writes all keys and functions of a snapshot into an engine. Each key appears at once, and only if it is missing. */
+/**
+ * Restores a snapshot's keys and functions into an engine. Each key is written atomically, and only if it is missing.
+ */
 export class EngineRestore {
   readonly #context: RestoreContext;
   readonly #saved: Store;
   readonly #slices = new TimeSlices();
   readonly #counts = { restored: 0, expired: 0, skipped: 0 };
 
-  /** `saved` is changed. */
+  /** The restore modifies `saved`. */
   constructor(context: RestoreContext, saved: Store) {
     this.#context = context;
     this.#saved = saved;
   }
 
-  /** `replace` deletes the keys of all databases first. Rejects with a `DcacheError`; keys written before the error stay. */
+  /**
+   * `replace` deletes the keys of all databases first. Rejects with a `DcacheError`; keys written before the error
+   * stay.
+   */
   async run(replace: boolean): Promise<RestoreResult & { readonly replaced: number }> {
     const { link, clock, maxValueBytes, write } = this.#context;
     const used = (await usedDatabases(link)).filter(({ database }) => database < databaseCount);
@@ -55,7 +60,7 @@ export class EngineRestore {
         'precondition-failed',
         `the engine holds ${replaced} keys; restore into an empty one, or ask for them to be replaced`,
       );
-    // Before anything is deleted.
+    // Validate before deleting anything.
     await this.#checkDatabases();
     await this.#restoreLibraries(replace);
     for (const { primary, database } of used) await primary.write(['FLUSHDB'], bulkLane(database));
@@ -100,7 +105,7 @@ export class EngineRestore {
     });
   }
 
-  /** As in a cluster, the functions stay if the snapshot has none. */
+  /** Restores the function libraries. As in a cluster, existing functions are kept if the snapshot has none. */
   async #restoreLibraries(replace: boolean): Promise<void> {
     const libraries = FunctionLibraries.decode(this.#saved.get(librariesKey)?.value);
     this.#saved.delete(librariesKey);

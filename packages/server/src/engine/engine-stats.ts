@@ -53,8 +53,8 @@ export class EngineStats {
     this.#isAsking = true;
     try {
       const primaries = this.#link.primaries();
-      // An engine without a cluster does not redirect reads after a failover that leaves its connections open. Every user
-      // may call HELLO.
+      // Check the role, because a standalone engine keeps serving reads on open connections after it becomes a replica.
+      // HELLO needs no permissions.
       const greetings = await Promise.all(primaries.map(({ read }) => read(['HELLO', '2'])));
       if (greetings.some((fields) => /^(replica|slave)$/.test(greetingOf(fields, 'role'))))
         void this.#link.client.search();
@@ -90,7 +90,7 @@ export class EngineStats {
       if (this.#isGone) this.#logger.info({}, 'the engine can be reached again');
       this.#isGone = false;
     } catch (error) {
-      // The engine answers, but its user has no right to call INFO. Then there are no figures.
+      // The engine is reachable, but this user may not call INFO, so there are no statistics.
       if ((error as DcacheError).cause instanceof EngineError) return;
       if (!this.#isGone) this.#logger.warn({ err: error }, 'the engine cannot be reached; requests fail until it can');
       this.#isGone = true;

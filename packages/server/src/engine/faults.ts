@@ -10,7 +10,7 @@ export interface Fault {
   readonly error: DcacheError;
 }
 
-/** Replies of an engine that starts, fails over, moves keys, or has lost its replicas. */
+/** Transient errors from an engine that is starting, failing over, moving keys or missing its replicas. */
 const passing = /^(LOADING|CLUSTERDOWN|MASTERDOWN|READONLY|TRYAGAIN|NOREPLICAS|MOVED|ASK)\b/;
 
 /** Translates an error reply of the engine, or a failure of its connection. */

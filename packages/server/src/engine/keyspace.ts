@@ -21,7 +21,7 @@ export function bulkLane(database: number): LaneKind {
   return { database, version: 2, isBulk: true };
 }
 
-/** A key in a message. */
+/** Describes a key for an error message. */
 export function placeOf(database: number, key: Uint8Array): string {
   return `the key ${JSON.stringify(Buffer.from(key.subarray(0, 100)).toString())} of database ${database}`;
 }

@@ -11,14 +11,14 @@ const textOf = (bytes: Uint8Array | undefined, maxBytes?: number): string =>
 const sha1Of = (bytes: Uint8Array): string => createHash('sha1').update(bytes).digest('hex');
 
 /**
- * Scripts for Upstash have the flag `allow-key-locking`, which only allows an optimisation. Redis and Valkey refuse it, so the engine
- * gets such a script without it. Clients keep using the digest of their own text.
+ * Strips Upstash's `allow-key-locking` flag from scripts. It only enables an optimization, and Redis and Valkey reject
+ * it. Clients keep using the digest of their original script.
  */
 export class LockingFlag {
-  /** The engine's digest for that of the client. */
+  /** Maps the client's digest to the digest of the modified script. */
   readonly #digests = new Map<string, Uint8Array>();
 
-  /** The arguments of a command for the engine. */
+  /** Rewrites a command's script or digest for the engine. */
   remove(name: string, args: Arguments): Arguments {
     if (name === 'eval' || name === 'eval_ro') return args.map((one, at) => (at === 1 ? this.#script(one) : one));
     if (isLoad(name, args)) return args.map((one, at) => (at === 2 ? this.#script(one) : one));
@@ -27,7 +27,7 @@ export class LockingFlag {
     return args.map((one, at) => (at === 1 || name === 'script' ? digestOf(one) : one));
   }
 
-  /** The reply for the client. `args` are the client's. */
+  /** Rewrites the engine's reply to use the client's digest. `args` are the client's original arguments. */
   reply(name: string, args: Arguments, reply: RespReply): RespReply {
     return isLoad(name, args) && reply instanceof Uint8Array ? Buffer.from(sha1Of(args[2]!)) : reply;
   }

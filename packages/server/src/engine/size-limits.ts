@@ -31,7 +31,7 @@ export function withinLimits(command: RespCommand, args: Arguments, limits: Limi
       : name === 'setbit'
         ? Math.floor(Number(word(args[2])) / 8) + 1
         : 0;
-  // The engine has an error for an offset that it does not support.
+  // Beyond the engine's own maximum offset, let the engine report its error.
   if (endBytes > maxValueBytes && endBytes < 2 ** 29) throw new RespError(tooLong);
   if (name !== 'append') return args;
   return [utf8('EVAL'), utf8(append), utf8('1'), args[1]!, args[2]!, utf8(`${maxValueBytes}`)];

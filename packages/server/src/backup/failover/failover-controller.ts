@@ -277,7 +277,7 @@ export class FailoverController {
     const { kind } = action;
     if (kind === 'enter-standby') return void this.enterStandbyIfReplaced();
     if (kind === 'hand-over') return leads ? this.#handover.release() : undefined;
-    // A cluster that waits for its majority can still be replaced by a new instance.
+    // Upload even without a leader, because a new instance may replace a cluster that is waiting for its majority.
     if (kind === 'continue' && this.view().hasLostLeader) await this.#uploadCommitted();
     if (kind === 'continue' || kind === 'refuse') return this.#keepServing(leads);
     if (this.#isStopping) return;
@@ -303,7 +303,8 @@ export class FailoverController {
         `${chain.archive.url} is empty, so this standby cannot be promoted; ` +
           'restore its objects, or restart the node to begin without data',
       );
-    // Another survivor may fail over first, with less of the log. A record restarts the timeout, so it comes first.
+    // Upload in case another survivor fails over first with less of the log. Do it early, as a record resets the
+    // timeout.
     if (this.#probe.result.unansweredMs === 0) await this.#uploadCommitted();
     await this.#probe.repeat();
     this.#reportObstacle();

@@ -6,7 +6,7 @@ import { isExpectedToFailOver } from '../policy/failover-rule.js';
 
 type Context = Pick<BackupContext, 'group' | 'localNode'>;
 
-/** The other members, as the `WriterLease` of their leader sees them. Includes those that have left. */
+/** Describes the other members for the leader's `WriterLease`, including members that have left. */
 export function followersOf({ group, localNode }: Context): Follower[] {
   const { id: selfId, progress, confState } = group.log.status();
   const gossip = new Map(localNode.serf.members().map((member) => [announcementOf(member).raftId, member]));
@@ -26,7 +26,7 @@ export function followersOf({ group, localNode }: Context): Follower[] {
   });
 }
 
-/** What this follower learns from gossip about the lease of its leader. Undefined unless it reaches one. */
+/** Returns what gossip tells this follower about the leader's lease, or undefined if no leader is reachable. */
 export function leaderReportOf({ group, localNode }: Context): LeaderReport | undefined {
   const alive = localNode.membersOf(localNode.openLog.cluster).map(announcementOf);
   const leader = alive.find(({ raftId }) => raftId === group.log.leader());

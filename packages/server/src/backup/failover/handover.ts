@@ -7,20 +7,17 @@ type Context = Pick<
   'group' | 'node' | 'chain' | 'uploader' | 'lease' | 'changes' | 'timing' | 'clock' | 'logger'
 >;
 
-/**
- * A cluster that has released the backup takes writes again if its successor has not come after this many times
- * `takeoverMs`.
- */
+/** After a release, the cluster accepts writes again if no successor appears within this many failover timeouts. */
 const abandonedAfter = 3;
 
 /**
- * The steps of the old writer in a handover (docs/design/failover.md#handover). The seal is an entry of the log, so that a new leader takes no
- * writes either.
+ * Runs the old writer's side of a handover (docs/design/failover.md#handover). The seal that stops writes is a log
+ * entry, so it also binds a new leader. The states are:
  *
- *   open      takes writes. `release` leads to
- *   sealing   this leader has proposed the seal, and refuses writes. Earlier ones are still acknowledged
- *   sealed    the seal is applied, so the state has all acknowledged writes. The upload of the rest leads to
- *   released  a successor may claim the backup at any moment. `reopen` leads back to open, unless one has
+ * 1. Open: the cluster accepts writes, until `release` is called.
+ * 2. Sealing: this leader has proposed the seal and rejects writes. Earlier writes are still acknowledged.
+ * 3. Sealed: the seal is applied, so the state has all acknowledged writes. The remainder is being uploaded.
+ * 4. Released: a successor may claim the backup at any time. Unless one has, `reopen` returns to the first state.
  */
 export class Handover {
   readonly #context: Context;
@@ -43,15 +40,15 @@ export class Handover {
     this.#releasedMs = undefined;
   }
 
-  /** Call it on the leader at each poll that finds a request. */
+  /** Seals the log and releases the backup. Call this on the leader whenever a poll finds a handover request. */
   async release(): Promise<void> {
     const { chain, uploader, lease, timing, clock, logger } = this.#context;
     const { requester } = chain;
     if (!this.isSealed)
       logger.warn({ requester }, `cluster ${requester} requests a handover, so this cluster stops taking writes`);
-    // Otherwise this cluster would serve stale reads for ever if it lost the object store now.
+    // Make the lease depend on the object store. Otherwise, losing access now would allow stale reads forever.
     lease.expectProbe();
-    // The next poll finds no request, unless its instance still runs and asks again.
+    // Withdraw an abandoned request. If the requester is still running, it will ask again.
     if (this.#releasedMs !== undefined && clock.monotonicMs() - this.#releasedMs > abandonedAfter * timing.takeoverMs)
       return chain.archive.withdrawRequest();
     const upload = (): Promise<boolean> => {
@@ -66,12 +63,15 @@ export class Handover {
   async seal(): Promise<void> {
     if (this.#hasSeal) return;
     this.#sealingTerm = this.#context.node.leaderTerm();
-    // Ends the wait of a write for the lease, which would delay the seal.
+    // Wake any write that is waiting for the lease, because it would delay the seal.
     this.#context.changes.notify();
     await this.#append(true);
   }
 
-  /** The record comes first: if it gets in, no successor has come, and a later one must ask again. */
+  /**
+   * Accepts writes again. It first adds a record, which proves that no successor has come and makes a later one ask
+   * again.
+   */
   async reopen(): Promise<void> {
     const { uploader, logger } = this.#context;
     if (!(await uploader.upload({ isForced: true }))) return;
@@ -83,7 +83,7 @@ export class Handover {
 
   async #append(isSealed: boolean): Promise<void> {
     const { log, groupCommit } = this.#context.group;
-    // Unlike a client, a failover must not wait for the outcome after the end of this leadership.
+    // Give up when leadership changes. Unlike a client, a failover must not keep waiting for the outcome.
     let stopWatching = (): void => {};
     const termEnded = new Promise((_, reject) => {
       stopWatching = log.onLeaderChange(() =>

@@ -32,12 +32,12 @@ export class LivenessProbe {
   get result(): ProbeResult {
     const { head } = this.#context.chain;
     const last = this.#last;
-    // The missing answers of a dead writer must not count against its successor.
+    // Probes that a dead writer left unanswered must not count against its successor.
     if (!last || last.writer !== head?.cluster) return noResult;
     return last.hash === head?.hash ? last : { ...last, unansweredMs: 0 };
   }
 
-  /** Call it after each poll of the chain. */
+  /** Renews the probe and checks for a heartbeat. Call this after each poll of the chain. */
   async repeat(): Promise<void> {
     const { chain, timing, clock } = this.#context;
     const { archive, head } = chain;
@@ -48,14 +48,15 @@ export class LivenessProbe {
       this.#renewedMs = nowMs;
     }
     const heartbeat = await archive.signal('heartbeat');
-    // From the response, not from the request: the lease may have begun between the two.
+    // Take the time after the response, because the writer's lease may have been renewed while the request was in
+    // flight.
     const seen = { writer: head?.cluster, hash: head?.hash, heartbeat, atMs: clock.monotonicMs() };
     const last = this.#last;
     if (!last || last.writer !== seen.writer) {
       this.#last = { ...noResult, ...seen };
       return;
     }
-    // A stall counts little, because the same object store may have stalled the writer.
+    // Cap the time counted for a stall, because the same object store may have stalled the writer.
     const passedMs = Math.min(nowMs - last.atMs, 2 * timing.pollMs);
     const probedMs = last.probedMs + passedMs;
     const hasHeartbeat = heartbeat !== last.heartbeat;
@@ -65,12 +66,16 @@ export class LivenessProbe {
         : { ...last, probedMs, unansweredMs: last.unansweredMs + passedMs, atMs: nowMs };
   }
 
-  /** Call it if the object store has failed. After an outage, the writer must have its full time to answer. */
+  /**
+   * Restarts the timeout. Call this when the object store fails, so that the writer gets its full time after an outage.
+   */
   reset(): void {
     this.#last = undefined;
   }
 
-  /** Frees the writer from its lease. Never rejects: the writer deletes a probe that is not renewed. */
+  /**
+   * Deletes the probe, so that the writer can stop its heartbeats. Never rejects: the writer also deletes stale probes.
+   */
   async end(): Promise<void> {
     this.reset();
     this.otherProbers = [];
@@ -79,7 +84,9 @@ export class LivenessProbe {
     await this.#context.chain.archive.storage.delete('standby').catch(() => {});
   }
 
-  /** Reads the last probe before this node overwrites it. Returns the address for its own, once gossip runs. */
+  /**
+   * Notes who sent the last probe before overwriting it. Returns the address for this node's probe, once gossip runs.
+   */
   async #meetProbers(): Promise<string | undefined> {
     const { chain, localNode, timing } = this.#context;
     if (!localNode.discovery || localNode.rpcAddr === '') return undefined;
@@ -87,7 +94,7 @@ export class LivenessProbe {
     const sender = await chain.archive.senderOf('standby');
     if (sender !== undefined && !own.includes(sender) && !this.otherProbers.includes(sender))
       this.otherProbers = [sender, ...this.otherProbers].slice(0, maxProbers);
-    // A host with several addresses offers each for two probes.
+    // A host with several addresses rotates through them, using each for two probes.
     return own[Math.floor(this.result.probedMs / (2 * timing.signalMs)) % own.length];
   }
 }

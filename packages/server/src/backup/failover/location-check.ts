@@ -6,9 +6,12 @@ import { healthLevel } from '../../peers/forwarder.js';
 import type { BackupContext } from '../backup-context.js';
 import { type LookupResult, ObjectLookup } from './object-lookup.js';
 
-/** A following voter reads the object store at this interval, and any node repeats a failed check. In milliseconds. */
+/** Interval at which a voting follower tests read access, and at which any node retries a failed check. */
 const readMs = 5_000;
-/** Intervals of the comparison, whose write costs as much as twelve reads: for the follower of two voters, and for all other nodes. */
+/**
+ * Intervals between location comparisons, for the follower in a two-voter cluster and for all other nodes. They are
+ * long because each comparison writes an object, which costs as much as twelve reads.
+ */
 const pairCompareMs = 15_000;
 const compareMs = 120_000;
 /** A check that has not ended after this time counts as failed, in milliseconds. */
@@ -17,9 +20,9 @@ const overdueMs = 8_000;
 type Context = Pick<BackupContext, 'group' | 'localNode' | 'chain' | 'node' | 'tasks' | 'timing' | 'clock' | 'logger'>;
 
 /**
- * Checks that this node can use its backup location, and that the other members have the same one. It writes an object with a new
- * name, and asks them to read it. Neither equal URLs nor equal records would prove that: a path can be local to each machine, and a
- * backup can be copied. (docs/design/failover.md#one-backup-for-all-members)
+ * Checks that this node can use its backup location, and that the other members have the same one. It writes an object
+ * with a new name, and asks them to read it. Neither equal URLs nor equal records would prove that: a path can be local
+ * to each machine, and a backup can be copied. (docs/design/failover.md#one-backup-for-all-members)
  */
 export class LocationCheck {
   readonly lookup: ObjectLookup;
@@ -31,7 +34,7 @@ export class LocationCheck {
   readonly #separate = new Set<number>();
   /** The members that have shown the same location since they last connected. */
   readonly #shared = new Set<number>();
-  /** The members whose object this node has not found. Its own test decides, because theirs may have been deleted. */
+  /** Members whose test object this node did not find. It may have been deleted, so this node's own test decides. */
   readonly #suspects = new Set<number>();
   /** When each member was last asked since it connected. */
   readonly #askedMs = new Map<number, number>();
@@ -59,7 +62,7 @@ export class LocationCheck {
     void tasks.repeat('location', intervalMs, () => this.#run());
   }
 
-  /** A process keeps its location, but a member with a disk keeps its id across a restart. */
+  /** Rechecks a member that has connected. A durable member may have restarted with the same ID but a new location. */
   onConnect(id: number): void {
     this.#shared.delete(id);
     this.#askedMs.delete(id);
@@ -79,7 +82,9 @@ export class LocationCheck {
     return this.isShared && log.status().confState.voters.every(isConfirmed);
   }
 
-  /** Why this follower cannot use the object store. A leader uses it all the time, and knows better. */
+  /**
+   * Why this follower cannot access the object store. Undefined on the leader, whose regular requests reveal errors.
+   */
   get accessError(): string | undefined {
     const { chain, group, clock } = this.#context;
     if (group.log.isLeader) return undefined;
@@ -87,7 +92,7 @@ export class LocationCheck {
     return this.#error?.message ?? (isOverdue ? `${chain.archive.url} does not respond` : undefined);
   }
 
-  /** Undefined while `isShared`. */
+  /** Describes which members use a different location. Undefined while `isShared` is true. */
   get mismatch(): string | undefined {
     if (this.isShared) return undefined;
     const { chain, group } = this.#context;
@@ -112,13 +117,13 @@ export class LocationCheck {
       return nowMs - (this.#askedMs.get(id) ?? Number.NEGATIVE_INFINITY) >= (isKnown ? usualMs : readMs);
     };
     const isReadDue = nowMs - this.#checkedMs >= readMs;
-    // After an error, only a write shows that all is well again.
+    // After an error, only a successful write proves that access is restored.
     if (peers.some(isDue) || (isReadDue && this.#error)) await this.#check(() => this.#compare(peers));
     else if (isReadDue && isFollowingVoter) await this.#check(() => chain.archive.signal('standby'));
     this.#report();
   }
 
-  /** Applies what gossip and the configuration tell. Returns the members to ask. */
+  /** Updates the member sets from gossip and the Raft configuration. Returns the members to check. */
   #updatePeers(): number[] {
     const { group, localNode, node } = this.#context;
     const { voters, learners } = group.log.status().confState;
@@ -193,7 +198,7 @@ export class LocationCheck {
     this.file.update([...this.#separate]);
     const problem = this.mismatch ?? this.accessError;
     const atMs = clock.monotonicMs();
-    // The errors of the object store differ in the name of the test object.
+    // Deduplicate access errors under one key, because each message contains a different test object name.
     const text = this.mismatch ?? 'access';
     if (!problem || (this.#warned?.text === text && atMs - this.#warned.atMs < logAgainMs)) return;
     this.#warned = { text, atMs };

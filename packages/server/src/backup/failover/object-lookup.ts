@@ -31,7 +31,7 @@ export class ObjectLookup {
     this.#onLookup = onLookup;
   }
 
-  /** Call it once at a time for each member. Never rejects. */
+  /** Asks a member to look up an object. Only one request per member may be pending. Never rejects. */
   ask(id: number, name: string): Promise<LookupResult> {
     return new Promise((resolve) => {
       const end = (result: LookupResult): void => {

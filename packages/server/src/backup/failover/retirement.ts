@@ -11,8 +11,8 @@ type Context = Pick<
 >;
 
 /**
- * Stops Raft for good, and returns whether the backup has all writes of this node. The process and its ports stay: if
- * the process exited, its supervisor would restart it, and it would request the backup as a new instance.
+ * Stops Raft permanently, and returns whether the backup has all of this node's writes. The process keeps running with
+ * its ports open. If it exited, its supervisor would restart it, and it would request a handover as a new instance.
  */
 export async function stopCluster(
   context: Context,
@@ -32,7 +32,7 @@ export async function stopCluster(
 
 async function stopReplaced(context: Context, handover: Handover, isNewProcess: boolean): Promise<boolean> {
   const { group, chain, node, hooks, logger } = context;
-  // Followers poll the object store only after a seal. It also binds a later leader that cannot reach the store.
+  // The seal makes followers poll the object store. It also stops a later leader that cannot reach the store.
   if (group.log.isLeader) await handover.seal().catch(() => {});
   const isSaved = hasSavedAll(context, handover.isSealed);
   const { message } = chain.newerFormat ?? new ForeignBackupError(chain.archive.url, chain.head!, node.cluster()!);
@@ -50,8 +50,8 @@ async function stopReplaced(context: Context, handover: Handover, isNewProcess: 
 }
 
 /**
- * The node applies the tail of its log, as a new leader would: the old leader may have acknowledged entries whose
- * commit this node has not heard of. So the survivor of two voters has every acknowledged write.
+ * Stops Raft and applies the uncommitted tail of the log, as a new leader would. The old leader may have acknowledged
+ * those entries, so this gives the survivor of two voters every acknowledged write.
  */
 async function stopForFailover({ group, localNode, machine, chain, node, logger }: Context): Promise<boolean> {
   const { storage, hasHistory } = localNode.openLog;
@@ -69,7 +69,7 @@ async function stopForFailover({ group, localNode, machine, chain, node, logger 
   return !hasHistory || (head?.isReleased === true && head.position.revision >= machine.revision);
 }
 
-/** If in doubt, false: a needless event is better than a silent loss. */
+/** Whether the backup has all writes. False if in doubt, because a false alarm is better than silent data loss. */
 function hasSavedAll({ group, machine, chain, uploader, node }: Context, isSealed: boolean): boolean {
   if (!chain.head) return false;
   const { cluster, predecessors, revisions, sequence } = chain.head;

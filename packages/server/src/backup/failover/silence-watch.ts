@@ -1,16 +1,17 @@
 import type { BackupContext } from '../backup-context.js';
 
-/** While a poll is overdue, this many timers in a row make up the interval between two checks. */
+/** While a poll is overdue, the interval between checks is split into this many consecutive timers. */
 const timersPerInterval = 5;
 const warningMs = 10_000;
 
 type Context = Pick<BackupContext, 'chain' | 'node' | 'tasks' | 'timing' | 'clock' | 'logger'>;
 
 /**
- * Detects an object store that drops packets. Its requests fail only after long retries, and an idle cluster has no lag.
+ * Detects an object store that drops packets. Nothing else shows this promptly: requests fail only after long retries,
+ * and an idle cluster has no backup lag.
  *
- * A poll needs several turns of the event loop, and a long script can fill each of them. So the silence is the sum of the
- * delays of short timers, and the time by which they are late does not count.
+ * A poll takes several event loop turns, and a long script can block each of them. To exclude that time, silence is
+ * measured by adding up the nominal delays of short timers.
  */
 export class SilenceWatch {
   /** For how long this leader has run without a successful poll. */
@@ -60,7 +61,7 @@ export class SilenceWatch {
       logger.warn({}, `the backup fails: ${this.message}; check the network and the object store`);
   }
 
-  /** No poll runs on a follower, or during the last upload of a handover. */
+  /** Whether an expected poll is missing. None is expected on a follower or during a handover's final upload. */
   #isSilent(): boolean {
     const { chain, node } = this.#context;
     return chain.polls === this.#polls && node.leaderTerm() !== undefined && !this.#isSealed();

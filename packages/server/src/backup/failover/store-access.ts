@@ -10,14 +10,15 @@ type Context = Omit<BackupContext, 'settings' | 'hooks' | 'machine'>;
 const maxConfirmingMs = 20_000;
 
 /**
- * Moves the leadership away from a node that alone has lost the object store. The members tell each other by gossip:
+ * Transfers leadership away from a node that has lost access to the object store while others have not. Members
+ * announce these states through gossip:
  *
- *   failing     the leader cannot use the object store
- *   confirming  its lease has just ended, so the requests of its followers wait, as its own do
- *   expired     the lease was not renewed in time, so its followers must refuse requests, too
- *   reachable   a follower has seen one of these, and has tested its own access
+ * - `failing`: the leader cannot use the object store.
+ * - `confirming`: the leader's lease has just expired, so requests wait on all members.
+ * - `expired`: the lease was not renewed in time, so followers must reject requests too.
+ * - `reachable`: a follower has seen one of the states above, and has successfully tested its own access.
  *
- * Without that test, an outage of the object store would pass the leadership round, and reset the backup lag each time.
+ * Without that test, an object store outage would rotate the leadership endlessly, resetting the backup lag each time.
  */
 export class StoreAccess {
   readonly #context: Context;
@@ -27,7 +28,7 @@ export class StoreAccess {
   #checkedMs: number;
   /** For how long this leader has had a failed task. */
   #failedForMs = 0;
-  /** Since when this follower has seen that its leader confirms the lease. */
+  /** When this follower first saw the leader in the `confirming` state. */
   #confirmingSinceMs: number | undefined;
 
   constructor(context: Context, silence: SilenceWatch, isSealed: () => boolean) {
@@ -43,7 +44,7 @@ export class StoreAccess {
     void tasks.repeat('access', intervalMs, () => (node.leaderTerm() === undefined ? this.#follow() : this.#lead()));
   }
 
-  /** The lease of the leader. Unless it is valid, a standby may have replaced this cluster without its knowledge. */
+  /** The state of the leader's lease. Unless it is valid, a standby may have replaced this cluster unnoticed. */
   get leaseState(): LeaseState {
     const { node, lease, clock } = this.#context;
     const tag = node.leaderTerm() === undefined ? this.#leader?.storeAccess : undefined;
@@ -53,7 +54,7 @@ export class StoreAccess {
     return nowMs - this.#confirmingSinceMs < maxConfirmingMs ? 'confirming' : 'expired';
   }
 
-  /** Followers send no requests to the object store, so they learn of an outage only from their leader. */
+  /** Whether the leader's backup is failing. Followers learn this from the leader's gossip tags. */
   get isLeaderFailing(): boolean {
     const { node, tasks } = this.#context;
     if (node.leaderTerm() === undefined) return this.#leader?.isBackupFailing || this.#hasLeaderLostAccess;
@@ -76,7 +77,7 @@ export class StoreAccess {
     // A pause of the process does not count.
     const elapsedMs = Math.min(nowMs - this.#checkedMs, timing.pollMs);
     this.#checkedMs = nowMs;
-    // A full bucket is full for all members.
+    // Ignore a full bucket, because another leader would not help.
     const errors = [tasks.errors.get('upload'), tasks.errors.get('handover')];
     this.#failedForMs = errors.some((error) => error && !isFull(error)) ? this.#failedForMs + elapsedMs : 0;
     const isFailing = this.#failedForMs >= timing.stepDownMs || this.#silence.isOutage;
@@ -106,11 +107,11 @@ export class StoreAccess {
     this.#failedForMs = 0;
   }
 
-  /** Also uploads what the leader cannot. */
+  /** Tests this follower's access to the object store, and uploads the entries that the leader cannot. */
   async #testAccess(): Promise<boolean> {
     const { chain, uploader, node } = this.#context;
     await chain.read();
-    // As the leader, this node will put its replaced cluster into standby.
+    // Skip the upload if the cluster was replaced. Once this node leads, it will put the cluster into standby.
     if (chain.head?.cluster === node.cluster() && !this.#isSealed()) await uploader.upload();
     await chain.archive.testWrite();
     return true;

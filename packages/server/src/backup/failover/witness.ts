@@ -4,18 +4,18 @@ import type { BackupContext } from '../backup-context.js';
 
 /** Interval of the check while one of two voters has no leader, or the partner lags, in milliseconds. */
 const checkMs = 50;
-/** A partner that runs answers a pre-vote within the first time, and ends an election within the second. */
+/** The times within which a healthy partner responds to a pre-vote, and completes an election. */
 const preVoteMs = 100;
 const electionMs = 1_000;
-/** A partner that runs has asked for its own vote within this time. */
+/** How long a recently paused node waits, so that a healthy partner can request the backup's vote first. */
 const yieldMs = 2_000;
 /** A partner that answers heartbeats, but stores nothing for this long, has a stuck disk. */
 const stuckMs = 1_500;
 
 /**
- * Lets the backup vote for one of two voters. A record with the candidate's term counts as the vote of its lost partner,
- * and the conditional creation of that record lets only one of them win. So the backup does not vote if that condition is
- * not atomic. (docs/design/failover.md#two-instances)
+ * Uses the backup as a tiebreaker between two voters (docs/design/failover.md#two-instances). A record with the
+ * candidate's term stands in for the lost partner's vote, and a conditional write ensures that only one voter can
+ * create it. The backup therefore does not vote unless the object store's conditional writes are atomic.
  */
 export class Witness {
   readonly #context: BackupContext;
@@ -24,11 +24,11 @@ export class Witness {
   /** The last term in which this node has led, or has asked for the vote as the last leader. */
   #ownTerm: number | undefined;
   #leaderChangedMs: number;
-  /** A process that has just been paused may be about to die, so it lets its partner ask first. */
+  /** Whether this process was recently paused. It may be about to die, so it lets its partner ask first. */
   #wasPaused = false;
-  /** Undefined until the object store is tested. */
+  /** Whether conditional writes are atomic. Undefined until the object store has been tested. */
   #isAtomic: boolean | undefined;
-  /** The end of the partner's log, and since when it has been behind there. */
+  /** The index at which the partner's log is stuck, and since when. */
   #lag: { readonly index: number; readonly sinceMs: number } | undefined;
 
   /** `isShared` as in `LocationCheck`. */
@@ -65,7 +65,7 @@ export class Witness {
     return this.#isAtomic === true && this.#context.tasks.errors.size === 0;
   }
 
-  /** Call it when a connection ends. */
+  /** Checks immediately whether a vote is needed. Call this when a connection closes. */
   check(): void {
     this.#context.tasks.wake('vote');
   }
@@ -78,10 +78,10 @@ export class Witness {
     if (!this.#hasLostPartner() || !this.#wouldWin()) return;
     const { node } = group.log;
     const askedMs = clock.monotonicMs();
-    // Like a pre-vote: a node without the object store does not raise its term.
+    // This read acts as a pre-vote: a node that cannot reach the object store does not raise its term.
     await chain.read();
     if (!this.#hasLostPartner()) return;
-    // After a longer time, the number of the record may have been pruned, or a standby may have claimed the backup.
+    // The read is valid for one lease. Later, the next record may have been pruned, or a standby may have taken over.
     const isInTime = (): boolean => clock.monotonicMs() - askedMs < timing.leaseMs;
     const { leaderTerm } = group.log;
     while (isInTime() && this.#wouldWin() && (!group.hasLeader || group.log.leaderTerm === leaderTerm)) {
@@ -118,12 +118,14 @@ export class Witness {
     return !tasks.signal.aborted && this.#isMember() && group.log.status().confState.voters.length === 2;
   }
 
-  /** At most one of two voters is, because the election of one raises the term of the other. */
+  /**
+   * Whether this node was the latest leader. At most one of two voters is, as each election raises the other's term.
+   */
   #isLastLeader(): boolean {
     return this.#context.group.log.status().term === this.#ownTerm;
   }
 
-  /** Raft's rule for a vote, with the last record as the log of the voter. */
+  /** Applies Raft's voting rule, treating the last backup record as the voter's log. */
   #wouldWin(): boolean {
     const { group, chain, uploader, node } = this.#context;
     const { head } = chain;
@@ -136,7 +138,7 @@ export class Witness {
     return lastTerm >= head.term || head.leader === uploader.id;
   }
 
-  /** Only decides when to ask. A wrong suspicion costs one record and a promotion. */
+  /** Whether the partner appears lost. This only triggers the vote; a false positive costs a record and a promotion. */
   #hasLostPartner(): boolean {
     const { group, clock } = this.#context;
     const { id, role, leader, term, lastTerm, progress } = group.log.status();

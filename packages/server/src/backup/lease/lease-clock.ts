@@ -1,9 +1,9 @@
 import type { Clock } from '@dcache/base';
 
-/** A smaller difference between the two clocks is drift, or an error of their readings. In milliseconds. */
+/** Smaller differences between the two clocks are treated as drift or measurement noise. */
 const noiseMs = 50;
 
-/** The time of the writer's lease, and the part of it in which the process has run steadily. */
+/** The clock for the writer's lease. It also tracks how far the process has run without being paused. */
 export class LeaseClock {
   /**
    * Follows `nowMs` while ticks come on time. It stands still during a pause, and also under CPU throttling, which is

@@ -1,7 +1,7 @@
-/** In place of a Raft id: a node that is not known, so that only the object store can rule it out. */
+/** A placeholder Raft ID for an unidentified successor, which only the object store can rule out. */
 export const unknownSuccessor = 0;
 
-/** A member is reported as missing after this time, in milliseconds. It is well below its wait before a first probe. */
+/** A member is reported as missing after this time, which is well before it would send its first probe. */
 const missingMs = 2_000;
 /** The gossip tags have space for this many ids. */
 const maxReported = 3;
@@ -25,7 +25,9 @@ export interface LeaderReport {
   readonly alive: readonly number[];
 }
 
-/** A member had a leader at `earliestMs`, and has had no known contact since `latestMs`. */
+/**
+ * Bounds on the last contact: the member had a leader at `earliestMs`, and has not been heard from since `latestMs`.
+ */
 interface Contact {
   readonly earliestMs: number;
   readonly latestMs: number;
@@ -33,11 +35,11 @@ interface Contact {
 }
 
 /**
- * The members that could replace this cluster through the backup, and the last contact with each. A silent member stays
- * here, also after its removal, until it returns or the object store shows that it does not probe.
+ * Tracks the members that could replace this cluster through the backup, and the last contact with each. A silent
+ * member remains listed, even after its removal, until it returns or the object store shows that it is not probing.
  *
- * This knowledge must outlive terms and processes, or each would begin a new lease beside the successor. So followers
- * copy it from their leader, and a node with a disk stores the ids.
+ * The list must survive elections and restarts, or each would start a new lease while a successor is serving. Followers
+ * therefore copy it from the leader, and durable nodes store the IDs on disk.
  */
 export class PossibleSuccessors {
   readonly #contacts = new Map<number, Contact>();
@@ -46,18 +48,18 @@ export class PossibleSuccessors {
     return [...this.#contacts.keys()];
   }
 
-  /** Until this time, all of them had a leader. Infinite if there is none. */
+  /** The latest time at which all listed members are known to have had a leader. Infinite if the list is empty. */
   get contactMs(): number {
     return Math.min(...[...this.#contacts.values()].map(({ earliestMs }) => earliestMs));
   }
 
-  /** The ids for the gossip tag. */
+  /** Returns the IDs to publish in the `missing` gossip tag. */
   missingAt(nowMs: number): number[] {
     const ids = [...this.#contacts].filter(([, { earliestMs }]) => nowMs - earliestMs >= missingMs).map(([id]) => id);
     return ids.length > maxReported ? [unknownSuccessor] : ids;
   }
 
-  /** These members may have been without a leader for any time, unless this node knows better. */
+  /** Marks members as silent. Without a recorded contact, they may have been leaderless for arbitrarily long. */
   suspect(ids: readonly number[], nowMs: number): void {
     for (const id of ids) {
       const contact = this.#contacts.get(id) ?? { earliestMs: Number.NEGATIVE_INFINITY, latestMs: nowMs };
@@ -65,17 +67,17 @@ export class PossibleSuccessors {
     }
   }
 
-  /** On a follower. */
+  /** Updates the list on a follower from the leader's report. */
   follow({ missing, alive }: LeaderReport, nowMs: number): void {
     for (const id of this.ids) if (!missing.includes(id)) this.#contacts.delete(id);
     for (const id of alive) if (!missing.includes(id)) this.#meet(id, nowMs);
     this.suspect(missing, nowMs);
   }
 
-  /** On the leader. A member whose last contact is before `crashedMs` would have probed by now if it were running. */
+  /** Updates the list on the leader. A member silent since `crashedMs` is dropped: if running, it would have probed. */
   lead(followers: readonly Follower[], nowMs: number, crashedMs: number): void {
     for (const [id, contact] of this.#contacts) {
-      // A member that was removed while it answered has left.
+      // A member that was removed while still responsive has left gracefully.
       const hasLeft = !contact.isSilent && !followers.some((follower) => follower.id === id);
       if (hasLeft || contact.latestMs <= crashedMs) this.#contacts.delete(id);
       contact.isSilent = true;

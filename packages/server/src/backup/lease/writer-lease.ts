@@ -4,7 +4,9 @@ import type { Timing } from '../timing.js';
 import { LeaseClock } from './lease-clock.js';
 import { type Follower, type LeaderReport, PossibleSuccessors, unknownSuccessor } from './possible-successors.js';
 
-/** While a lease that has just expired is `confirming`, requests wait for the object store. Then they are refused. */
+/**
+ * A lease that has just expired is `confirming`, and requests wait for its renewal. Once `expired`, they are rejected.
+ */
 export type LeaseState = 'valid' | 'confirming' | 'expired';
 
 export interface LeaseHolder {
@@ -13,7 +15,7 @@ export interface LeaseHolder {
   followers(): readonly Follower[];
   /** Undefined unless this node follows a leader. */
   leaderReport(): LeaderReport | undefined;
-  /** Called at each tick. The next process needs the ids in `possible`, and the other members those in `missing`. */
+  /** Called on each tick to persist `possible` for the next process, and to announce `missing` to the other members. */
   publish(possible: readonly number[], missing: readonly number[]): void;
 }
 
@@ -21,25 +23,25 @@ export interface LeaseHolder {
 const maxProbers = 16;
 
 /**
- * The time for which a leader cannot have been replaced. A successor first probes for the whole failover timeout, so
- * the lease lasts `leaseMs` from the latest of these times:
+ * Tracks how long a leader can be sure that it has not been replaced. A successor must first probe for the whole
+ * failover timeout, so the lease lasts `leaseMs` from the later of two times:
  *
- *   proven   the object store had no probe, or has taken a heartbeat or a record of this node. On a follower, its
- *            leader reported no missing member
- *   assumed  nothing suggested a successor: the process ran steadily, it knew of no probe, and no member that could fail
- *            over was silent. So an outage of the object store alone stops nothing
+ * - Proven: the object store had no probe, or accepted a heartbeat or record from this node. On a follower, the leader
+ *   reported no missing member.
+ * - Assumed: nothing suggested a successor. The process was not paused, it knew of no probe, and no member that could
+ *   fail over was silent. An object store outage alone therefore does not stop the cluster.
  *
  * Neither an election nor a restart advances these times.
  *
- * Example: the only voter loses its network at 0 s. Its learner is silent from then on, and the object store does not
- * answer. The lease ends at 9 s, and the learner claims the backup after 15 s.
+ * For example, the only voter loses its network at 0 s. From then on, neither its learner nor the object store
+ * responds. The lease expires at 9 s, and the learner claims the backup after 15 s.
  */
 export class WriterLease {
   readonly #archive: Archive;
   readonly #timing: Timing;
   readonly #clock: Clock;
   readonly #holder: LeaseHolder;
-  /** All times below are those of this clock. */
+  /** The clock for all times below. */
   readonly #time: LeaseClock;
   #term: number | undefined;
   #provenMs = Number.NEGATIVE_INFINITY;
@@ -51,7 +53,7 @@ export class WriterLease {
   readonly #successors = new PossibleSuccessors();
   /** The content of the last probe, and when it counts as abandoned. */
   #probe: { readonly mark: string | undefined; readonly untilMs: number } | undefined;
-  /** The senders of the present probes, unless they follow this leader by now. Empty text stands for an unknown sender. */
+  /** The senders of current probes that do not follow this leader yet. An empty string stands for an unknown sender. */
   readonly #probers = new Set<string>();
   #sentMs = Number.NEGATIVE_INFINITY;
 
@@ -87,7 +89,8 @@ export class WriterLease {
   get state(): LeaseState {
     this.#expiredMs = this.hasExpired ? (this.#expiredMs ?? this.#time.steadyMs) : undefined;
     if (this.#expiredMs === undefined) return 'valid';
-    // In steady time, so that a throttled process gets its chance, too. That time runs twice as fast after a pause.
+    // Measure in steady time, so that a throttled process also has time to renew. It runs at double speed after a
+    // pause.
     return this.#time.steadyMs - this.#expiredMs < this.#timing.confirmMs ? 'confirming' : 'expired';
   }
 
@@ -98,12 +101,12 @@ export class WriterLease {
     const leads = Number.isFinite(this.remainingMs);
     this.#wasPaused ||= leads && time.nowMs() - time.steadyMs >= leaseMs;
     time.tick();
-    // A follower that is elected soon after a pause needs a record, because all members may have been paused.
+    // Keep some lag: all members may have been paused, so a follower elected soon afterwards must write a record.
     if (!leads) time.steadyMs = Math.max(time.steadyMs, time.nowMs() - 2 * leaseMs);
     this.observe();
   }
 
-  /** A part of `tick`. Call it before the node stops, because members may have left since the last tick. */
+  /** Updates and publishes the possible successors. Also call this before stopping, as members may have just left. */
   observe(): void {
     if (Number.isFinite(this.remainingMs)) this.#lead();
     else this.#follow();
@@ -118,7 +121,7 @@ export class WriterLease {
     this.#probers.add('');
   }
 
-  /** Reads the probe, and answers it. */
+  /** Checks the object store for a probe, and responds with a heartbeat. */
   async poll(): Promise<void> {
     const { takeoverMs, signalMs } = this.#timing;
     const askedMs = this.#time.nowMs();
@@ -128,7 +131,7 @@ export class WriterLease {
       this.#probers.add((this.#probers.size < maxProbers && senderIn(mark)) || '');
       this.#assumedMs = Number.NEGATIVE_INFINITY;
     }
-    // A standby also ends its probe when it is promoted, so an expired lease stays until `regain`.
+    // A promoted standby also deletes its probe, so only `regain` can renew an expired lease.
     if (this.#leftMs <= 0) return this.#sendHeartbeat();
     if (mark === undefined) this.#prove(askedMs);
     if (this.#probe && (mark !== this.#probe.mark || askedMs >= this.#probe.untilMs)) {
@@ -139,8 +142,9 @@ export class WriterLease {
   }
 
   /**
-   * After the end of the lease, a standby may already restore the backup, and reads no more heartbeats. Only a record
-   * stops it, because that takes the number which its claim needs. `append` adds one, and returns whether it has.
+   * Renews an expired lease by adding a record. Heartbeats no longer help, because a standby may already be restoring
+   * the backup. A record stops it by taking the sequence number that its claim needs. `append` returns whether it added
+   * the record.
    */
   async regain(append: () => Promise<boolean>): Promise<boolean> {
     const sentMs = this.#time.nowMs();
@@ -149,11 +153,11 @@ export class WriterLease {
     return isAdded;
   }
 
-  /** Sends heartbeats during long work, so that no other instance takes this one for dead. */
+  /** Sends heartbeats during long-running work, so that other instances do not consider this node dead. */
   withHeartbeats<Result>(work: Promise<Result>): Promise<Result> {
     let beating: Promise<unknown> | undefined;
     const stop = this.#clock.every(this.#timing.pollMs, () => {
-      // The work meets the same fault, and reports it.
+      // Ignore errors, because the work itself will hit and report the same failure.
       beating ??= Promise.allSettled([this.#sendHeartbeat()]).then(() => (beating = undefined));
     });
     return work.finally(stop);
@@ -217,7 +221,7 @@ export class WriterLease {
     const sentMs = this.#time.nowMs();
     await this.#archive.renew('heartbeat');
     this.#sentMs = sentMs;
-    // From the sending, because a standby may have read the heartbeat long before its confirmation arrives here.
+    // Count from the send time, because a standby may have read the heartbeat long before the response arrived here.
     if (this.#leftMs > 0) this.#prove(sentMs);
   }
 }

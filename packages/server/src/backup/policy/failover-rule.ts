@@ -20,13 +20,16 @@ export interface FollowerFacts {
   readonly logRank: LogRank;
 }
 
-/** Three or more voters with disks promise to lose no acknowledged write, so they wait until a log has all of them. */
+/**
+ * Whether a follower may fail over without an operator. Three or more durable voters guarantee that no acknowledged
+ * write is lost, so they wait until one log is known to be complete.
+ */
 export function failsOverAutomatically(facts: FollowerFacts): boolean {
   const { isVolatile, isUnadmitted, usesDiscovery, voters, role, logRank } = facts;
   return isVolatile || isUnadmitted || (usesDiscovery && (voters < 3 || role === 'none' || logRank === 'complete'));
 }
 
-/** The prediction for a member, at its last contact with its leader. */
+/** The leader's prediction of `failsOverAutomatically` for a member, as of their last contact. */
 export function isExpectedToFailOver(
   member: Pick<Announcement, 'disk' | 'hasWitness' | 'usesDiscovery' | 'storeAccess'>,
   leader: Pick<Announcement, 'storeAccess'>,
@@ -35,7 +38,7 @@ export function isExpectedToFailOver(
   // A member without a backup cannot claim it, and does not announce its disk.
   if (!member.hasWitness) return false;
   if (voters < 3) return member.disk === undefined || member.usesDiscovery;
-  // A member that shares an outage of the object store is unlikely to claim it, so its crash does not stop a majority.
+  // A member that cannot reach the object store either is unlikely to claim it, so its crash need not stop a majority.
   const sharesOutage = member.storeAccess ? member.storeAccess === 'failing' : leader.storeAccess !== undefined;
   return member.disk === undefined && !sharesOutage;
 }

@@ -15,14 +15,14 @@ export type FailoverState =
   | { readonly name: 'standby'; readonly verdict: Verdict | undefined }
   /** Restores the backup and becomes its writer. Without a verdict, it asks whoever writes for a handover. */
   | { readonly name: 'claiming'; readonly verdict: Verdict | undefined }
-  /** Raft runs. The time is undefined while the node knows a leader. */
+  /** Raft is running. `leaderlessSinceMs` is undefined while a leader is known. */
   | { readonly name: 'member'; readonly leaderlessSinceMs: number | undefined }
   /** A standby that still has the data of its old cluster. `isSaved` resolves when Raft has stopped. */
   | { readonly name: 'retired'; readonly cause: RetirementCause; readonly isSaved: Promise<boolean> };
 
 /** Why a standby may claim the backup. It lapses when the backup no longer matches it. */
 export type Verdict =
-  /** Nobody writes after the record with this hash. Undefined stands for an empty backup. */
+  /** No cluster is writing after the record with this hash. Undefined means that the backup is empty. */
   | { readonly kind: 'vacant'; readonly after: string | undefined }
   /** This cluster writes, and cannot be joined. */
   | { readonly kind: 'unreachable'; readonly writer: string };
@@ -61,7 +61,8 @@ export function joinWriter(state: FailoverState): FailoverState {
 }
 
 export function beginClaim(state: FailoverState, verdict: Verdict | undefined): FailoverState {
-  // A standby that asked every writer would take turns with its successor for ever.
+  // A standby needs a verdict. If it requested a handover unconditionally, it would alternate with its successor
+  // forever.
   expectState(state, verdict ? 'standby' : 'starting');
   return { name: 'claiming', verdict };
 }

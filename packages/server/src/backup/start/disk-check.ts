@@ -26,7 +26,9 @@ export class DiskCheck {
     this.#context = context;
   }
 
-  /** The first read of the backup. Rejects only for a missing key, or if a node with data can never use it. */
+  /**
+   * Reads the backup at startup. Rejects only if the key is unknown, or if a node with data could never use the backup.
+   */
   async readBackup(): Promise<void> {
     const { chain, localNode, clock, logger } = this.#context;
     const { hasHistory, dataDir } = localNode.openLog;
@@ -34,19 +36,19 @@ export class DiskCheck {
     const late = (): Error => new BackupError('storage', `${chain.archive.url} does not answer`);
     try {
       await inTime(clock, checkMs, chain.poll(false), late);
-      // It has a limit of its own: it writes one key three times, and R2 takes one such write a second.
+      // The probe gets a longer timeout, because it writes one key three times and R2 allows one such write per second.
       if (hasHistory) await inTime(clock, 2 * checkMs, chain.archive.probe(), late);
     } catch (error) {
       const { code, message } = error as BackupError;
       if (code === 'unknown-key') throw error;
-      // An empty node gets its data from a leader, or meets the fault again when it restores.
+      // An empty node either gets its data from a leader, or hits the same error again when it restores.
       if (!hasHistory) return;
       if (code === 'unsupported') throw error;
       logger.warn({}, `starts with the data of its disk, but the backup fails: ${message}`);
     }
   }
 
-  /** Resolves when the first upload of the only voter has compared the two, or after `checkMs`. */
+  /** On a sole voter, waits up to `checkMs` for the first upload, which compares the disk with the backup. */
   async awaitComparison(isStandby: () => boolean): Promise<void> {
     const { group, localNode, chain, uploader, tasks, changes } = this.#context;
     const { dataDir } = localNode.openLog;
@@ -54,18 +56,21 @@ export class DiskCheck {
     const isPending = (): boolean =>
       chain.head !== undefined && uploader.head?.term !== group.log.leaderTerm && tasks.errors.size === 0;
     await changes.until(() => isStandby() || !isAlone() || !isPending() || tasks.signal.aborted, checkMs);
-    // If the object store answers, the leader of several voters compares for them all.
+    // If the object store is reachable, the leader of several voters does the comparison for all of them.
     if (dataDir === '' || isStandby() || uploader.head || (chain.head && !isAlone())) return;
-    // A node must also start on a full disk.
+    // Ignore errors, because a node must be able to start on a full disk.
     this.#marked ??= replaceFile(nodeFileSystem, dataDir, markerName, new Uint8Array()).catch(() => {});
     await this.#marked;
   }
 
-  /** The disk replaces an `unproven` record, because it has usually just outrun an outage of the object store. */
+  /**
+   * Removes the marker after a comparison. The disk wins over an `unproven` record, because it has usually just
+   * advanced during an object store outage.
+   */
   compared(unproven: Head | undefined): void {
     const { localNode, hooks, logger } = this.#context;
     if (!this.#marked) return;
-    // A marker that stays causes a needless event at most.
+    // Ignore errors. A leftover marker causes at most a false alarm.
     this.#marked.then(() => rm(join(localNode.openLog.dataDir, markerName))).catch(() => {});
     this.#marked = undefined;
     if (!unproven) return;

@@ -11,8 +11,9 @@ const fileName = 'backup-origin';
 type Context = Pick<BackupContext, 'chain' | 'localNode' | 'node'>;
 
 /**
- * Remembers in the data directory which backup its cluster has written. A record names only the last 16 writers, so an
- * older directory would look unrelated. If the file is missing or damaged, such a directory is refused.
+ * Records in the data directory which backup its cluster has written. A backup record lists only the last 16 writers,
+ * so an older directory would otherwise look unrelated. Such a directory is rejected if this file is missing or
+ * corrupt.
  */
 export class OriginFile {
   /** Resolves when no write is in progress. Never rejects. */
@@ -43,7 +44,7 @@ export class OriginFile {
     if (written?.cluster === cluster && written.origin === origin) return;
     chain.written = { cluster, origin, sequence };
     const content = utf8(`${cluster} ${origin} ${sequence}\n`);
-    // A node must also run on a full disk.
+    // Ignore errors, because a node must keep running on a full disk.
     this.saved = this.saved.then(() => replaceFile(nodeFileSystem, dataDir, fileName, content)).catch(() => {});
   }
 }

@@ -3,14 +3,14 @@ import { join } from 'node:path';
 import { inheritOwnership } from '@dcache/base/data-directory';
 import { nodeFileSystem } from '@dcache/raft';
 
-/** Each has a full copy of the data. */
+/** Number of logs to keep that are not fully backed up. Each contains a full copy of the data. */
 const maxUnsavedLogs = 3;
 const unsavedName = /^replaced-\d{4}-\d\d-\d\dT\d{6}\.\d{3}Z$/;
 
 /**
- * Moves the log of a replaced cluster into a subfolder, which is a data folder itself, and returns its path. A log that
- * the backup has completely (`isSaved`) takes the place of the last such log. Otherwise an hourly one-off command would
- * fill the disk. Of the other logs, the latest `maxUnsavedLogs` stay.
+ * Moves a replaced cluster's log to a subdirectory, which is itself a valid data directory, and returns its path. A
+ * fully backed-up log (`isSaved`) overwrites the previous such log, so that an hourly one-off command cannot fill the
+ * disk. Of the other logs, the latest `maxUnsavedLogs` are kept.
  */
 export async function setLogAside(dataDir: string, isSaved: boolean, wallMs: number): Promise<string> {
   const folder = join(dataDir, isSaved ? 'replaced' : `replaced-${new Date(wallMs).toISOString().replaceAll(':', '')}`);

@@ -24,18 +24,15 @@ type Context = Pick<
   'machine' | 'hosts' | 'keyChange' | 'node' | 'chain' | 'lease' | 'hooks' | 'settings' | 'timing' | 'clock' | 'logger'
 >;
 
-/** Interval of the progress in the log, in milliseconds. */
+/** Interval between progress messages. */
 const progressMs = 2_000;
-/**
- * Log time may be this far ahead of a founder's clock, in milliseconds. It runs at half speed then, so they meet in
- * twice that time.
- */
+/** How far log time may be ahead of the bootstrapping node's clock. At half speed, it converges in twice this time. */
 const maxAheadMs = 60_000;
 
 /**
- * For the node that bootstraps `cluster`: restores the latest state of the backup, and makes the cluster the writer.
- * Returns false if the backup was empty. Rejects if it cannot tell, so that a cluster never begins empty by mistake. A
- * standby gives its verdict, and gets the code `foreign` if another instance was first.
+ * Restores the backup's latest state on the node that bootstraps `cluster`, and makes that cluster the writer. Returns
+ * false if the backup was empty. Rejects if that cannot be determined, so that a cluster never starts empty by mistake.
+ * A standby passes its verdict, and gets the error code `foreign` if another instance won.
  */
 export async function startFromBackup(context: Context, cluster: string, verdict?: Verdict): Promise<boolean> {
   const { chain, machine, lease, hooks, timing, clock, logger } = context;
@@ -51,7 +48,7 @@ export async function startFromBackup(context: Context, cluster: string, verdict
     clock,
     takeoverMs: timing.takeoverMs,
     follow: async () => {
-      // The state is no longer that of a record, so no further record fits it.
+      // Start over after the time was set back, because the state no longer matches any record.
       if (setsTimeBack) replay = replayOf(context);
       await replay.run();
       // The new writer may be reachable, or another instance has joined the old writer during the download.
@@ -86,7 +83,7 @@ export async function startFromBackup(context: Context, cluster: string, verdict
     throw new BackupError(error.code, `cannot start from the backup: ${error.message}`, { cause: error });
   });
   if (!own) throw overtaken();
-  // Instances that have asked at the same time will join this one, so their requests must not seal it.
+  // Overwrite any concurrent handover request. Those instances will join this cluster, and must not seal it.
   if (verdict?.kind === 'unreachable') await archive.request(cluster).catch(() => {});
   chain.head = own;
   chain.missing = undefined;
@@ -151,14 +148,13 @@ async function firstRecord(
 }
 
 /**
- * Log time never decreases in a cluster, so one instance with a clock in the future would pass its time on to all
- * successors. A new cluster begins at its own clock instead. This does not bring back the keys that have expired early.
- * (docs/design/backup.md)
+ * Resets log time to this node's clock (docs/design/backup.md). Log time never decreases within a cluster, so one
+ * instance with a fast clock would otherwise pass its time to all successors. Keys that expired early are not restored.
  */
 async function setTimeBack({ chain, machine, clock, logger }: Context, head: Head): Promise<void> {
   const nowMs = Math.floor(clock.wallMs());
-  // A clock that precedes the whole backup is probably the wrong one. Expiry times stay then, or the next instance
-  // would expire all keys.
+  // If this clock predates the whole backup, it is probably wrong. In that case, keep the expiry times unchanged, or
+  // the next instance would expire all keys.
   const isPlausible = (await chain.archive.checkpoints()).some(({ timeMs }) => timeMs <= nowMs);
   machine.setTimeBack(Math.min(nowMs, machine.stampMs), isPlausible);
   logger.warn(
@@ -168,7 +164,7 @@ async function setTimeBack({ chain, machine, clock, logger }: Context, head: Hea
   );
 }
 
-/** A claim needs room, and no leader may be left to prune a full volume. */
+/** Runs a claim, and prunes and retries if the backup's volume is full. There may be no leader left to prune it. */
 async function withRoom<Result>({ chain, settings, clock }: Context, run: () => Promise<Result>): Promise<Result> {
   try {
     return await run();

@@ -4,7 +4,7 @@ import type { Discovery } from '../../members/discovery.js';
 
 /* What a new process logs when it cannot simply join or follow the writer. */
 
-/** What a handover costs, and how to avoid it. */
+/** Returns the warning that explains the cost of a handover and how to avoid it. */
 export function handoverWarning(url: string, head: Head, usesDiscovery: boolean): string {
   const cost =
     `requests a handover of ${url} from cluster ${head.cluster}. If that cluster still runs, ` +

@@ -11,7 +11,7 @@ export class BufferingMachine extends CacheStateMachine {
   readonly buffer: EntryBuffer = new EntryBuffer(maxBufferBytes);
   /** Called after each entry. */
   onEntry: () => void = () => {};
-  /** False after an entry has failed. The state may have a part of it then, and must not get into the backup. */
+  /** False after an entry has failed. It may be partly applied, so the state must not be backed up. */
   isIntact = true;
 
   /** An entry without an index comes from the backup. */

@@ -10,11 +10,9 @@ export interface WrittenRecord {
 /** What a node knows of the chain of records. All its tasks share it, so that they agree on the writer. */
 export class Chain {
   readonly archive: Archive;
-  /**
-   * The last record. It stays if its object is deleted, so that an earlier writer does not seem to be the present one.
-   */
+  /** The last record. It is kept even if its object is deleted, so that an earlier writer does not appear current. */
   head: Head | undefined;
-  /** An object that a start would need, and that is gone or damaged. The next upload is a snapshot then. */
+  /** Describes an object that a restore needs but that is missing or corrupt. If set, the next upload is a snapshot. */
   missing: string | undefined;
   /** The content of the object `handover`. */
   requester: string | undefined;
@@ -30,7 +28,7 @@ export class Chain {
     this.archive = archive;
   }
 
-  /** For the cluster of this node. The result is remembered, because a record names only the last 16 writers. */
+  /** Whether this node's cluster has ever been the writer. Cached, because a record lists only the last 16 writers. */
   wasWrittenBy(cluster: string | undefined): boolean {
     if (cluster === undefined) return false;
     if (this.head?.cluster === cluster || this.head?.predecessors.includes(cluster)) this.#knownWriter = cluster;
@@ -42,7 +40,10 @@ export class Chain {
     return this.polls > 0 && this.head === undefined && this.written?.cluster !== cluster;
   }
 
-  /** A copy of the backup from before that record has the same origin, but has not come far enough. */
+  /**
+   * Whether the chain has grown so far that the record's writer is no longer listed. Checking the origin is not enough,
+   * because an earlier copy of the backup has the same origin.
+   */
   #hasOutgrown({ origin, sequence }: WrittenRecord): boolean {
     const { head } = this;
     return head !== undefined && originOf(head) === origin && head.sequence > sequence + head.predecessors.length;
@@ -53,9 +54,9 @@ export class Chain {
   }
 
   /**
-   * Reads the request and, with `asksNext`, whether a record has followed. Lists cost ten times as much, so it only
-   * reads the head after a change. Each new writer changes the request. So a node that has slept until its next record
-   * was pruned notices it, too.
+   * Reads the handover request and, with `asksNext`, checks for a new record. The head is reread only after a change,
+   * because listing costs ten times as much. Every new writer changes the request, so a node notices it even if it was
+   * paused until the next record had been pruned.
    */
   async poll(asksNext: boolean): Promise<void> {
     const { archive, head } = this;
@@ -82,7 +83,7 @@ export class Chain {
     } else if (found) this.advance(found);
   }
 
-  /** Answers can overtake each other, so an earlier record is ignored. */
+  /** Updates `head`. Ignores older records, because responses can arrive out of order. */
   advance(head: Head): void {
     if (head.sequence > (this.head?.sequence ?? 0)) this.head = head;
   }

@@ -15,8 +15,8 @@ interface Context {
 }
 
 /**
- * Decides when a leader begins to write with its first key. An instance that cannot read the last record stops serving, so each
- * member and each standby must be known to have the key. (docs/design/backup.md#encryption)
+ * Decides when the leader switches to its first configured encryption key. An instance that cannot read the last record
+ * stops serving, so every member and standby must be known to have that key (docs/design/backup.md#encryption).
  */
 export class KeyChange {
   readonly #context: Context;
@@ -33,7 +33,9 @@ export class KeyChange {
     this.#expectedUntilMs = this.#context.clock.monotonicMs() + this.#context.timing.takeoverMs;
   }
 
-  /** Whether the record after `head` gets another key. Never rejects, because uploads go on with the present key. */
+  /**
+   * Whether the next record should use the new key. Never rejects, because uploads can continue with the current key.
+   */
   async isDue({ keyId }: Head): Promise<boolean> {
     const { archive, clock, logger } = this.#context;
     if (keyId === archive.keys.writing?.id) return false;
@@ -52,7 +54,9 @@ export class KeyChange {
     return !lacking && clock.monotonicMs() >= this.#expectedUntilMs;
   }
 
-  /** A failed member may return, and a node in gossip may be about to join. */
+  /**
+   * Finds a node without the key. This includes failed members, which may return, and nodes that may be about to join.
+   */
   #memberWithout(label: string): string | undefined {
     const { group, localNode } = this.#context;
     const announced = localNode.announcements();

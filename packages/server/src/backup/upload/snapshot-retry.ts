@@ -1,10 +1,10 @@
-/** In intervals of the uploads. */
+/** Initial and maximum retry delays, in upload intervals. */
 const firstDelay = 6;
 const maxDelay = 3_072;
 
 /**
- * A failed snapshot is repeated with the next record, so a leader without writes must add one. The delay doubles, because
- * each attempt may upload the whole state, and leave it in the object store.
+ * Schedules retries of a failed snapshot. A retry happens with the next record, so an idle leader must force one. The
+ * delay doubles, because each attempt may upload the whole state and leave it in the object store.
  */
 export class SnapshotRetry {
   #delay = firstDelay;

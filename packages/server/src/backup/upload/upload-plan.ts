@@ -1,6 +1,6 @@
 import type { Head, Position } from '@dcache/backup';
 
-/** A snapshot is due when the records since the last one weigh this much, and twice as much as the state. In bytes. */
+/** A snapshot is due when the records since the last snapshot reach both this size and twice the size of the state. */
 const minCheckpointWeight = 16 * 1_048_576;
 
 export interface Upload {
@@ -18,7 +18,7 @@ export interface Upload {
 
 export type UploaderRole =
   | { readonly kind: 'follower' }
-  /** The fields are those of its next record, where `id` is called `leader`. */
+  /** These fields go into the leader's next record, where `id` is called `leader`. */
   | {
       readonly kind: 'leader';
       readonly term: number;
@@ -72,7 +72,10 @@ function precedesBuffer({ position }: LastRecord, { bufferStart }: UploadView): 
   return position.index < bufferStart.index && position.stampMs <= bufferStart.stampMs;
 }
 
-/** Raft has one leader in a term. So another leader in this or a later term leads a copy of the cluster. */
+/**
+ * Whether a copy of this cluster wrote the record. Raft has one leader per term, so another leader in this or a later
+ * term must belong to a copy.
+ */
 function isOfRival({ term, leader }: LastRecord, own: Extract<UploaderRole, { kind: 'leader' }>): boolean {
   return term > own.term || (term === own.term && leader !== undefined && leader !== own.id);
 }
@@ -80,9 +83,9 @@ function isOfRival({ term, leader }: LastRecord, own: Extract<UploaderRole, { ki
 function needsRecord(head: LastRecord, view: UploadView, { isReleased = false, isForced }: Upload): boolean {
   const { role } = view;
   if (isForced) return true;
-  // Each leader adds a record, so that an idle copy finds its rival. Only a leader takes a release back.
+  // Every new leader adds a record, so that even an idle copy detects its rival. Only a leader may revoke a release.
   if (role.kind === 'leader' && (head.term < role.term || isReleased !== head.isReleased)) return true;
-  // After the release, keys still expire. The successor does that itself.
+  // Keys keep expiring after a release. That needs no record, because the successor expires them itself.
   if (head.isReleased) return head.position.revision !== view.revision;
   return view.entries === 'some' || (role.kind === 'leader' && hasMoved(role, head));
 }

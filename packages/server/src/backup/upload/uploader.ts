@@ -43,18 +43,18 @@ export class ForeignBackupError extends BackupError {
 }
 
 /**
- * Brings the backup to the state of this node. Committed entries are the same on all nodes, so any node may add those
- * that follow the last record, and a new leader continues where the old one has ended. If it lacks some of them, the
- * leader uploads a snapshot instead.
+ * Brings the backup up to date with this node. Committed entries are identical on all nodes, so any node may append
+ * those after the last record, and a new leader continues where its predecessor stopped. A leader that no longer has
+ * those entries uploads a snapshot instead.
  *
- * Adding a record does not show whether the earlier objects still exist. The audit does, and sets `Chain.missing`.
+ * Appending does not verify that earlier objects still exist. The audit does that, and sets `Chain.missing`.
  */
 export class Uploader {
   /** The last record that this node has written, or has accepted as one of its own cluster. */
   head: Head | undefined;
   /** As in `BackupView`. */
   hasDiverged = false;
-  /** The snapshot that is being uploaded beside the records. Never rejects. */
+  /** The snapshot upload that is running in the background. Never rejects. */
   checkpoint: Promise<void> | undefined;
   readonly #chain: Chain;
   readonly #machine: BufferingMachine;
@@ -84,12 +84,12 @@ export class Uploader {
   /** Uploads run one after the other. Resolves with whether it has added a record. */
   upload(upload: Upload = {}): Promise<boolean> {
     const run = this.#queue.then(() => this.#upload(upload));
-    // The record may have got in although its request has failed.
+    // Reread the head after an error, because the record may have been stored even though the request failed.
     this.#queue = run.catch(() => (this.#headTerm = undefined));
     return run;
   }
 
-  /** Adds the first record of `term` before its election: see `Witness`. Returns false if another record was first. */
+  /** Writes the first record of `term` as the backup's vote (see `Witness`). Returns false if another record won. */
   async vote(head: Head, term: number): Promise<boolean> {
     const { cluster, position, timeMs } = head;
     assert(cluster === this.#node.cluster() && !head.isReleased, 'only a member of the writer may ask for a vote');
@@ -115,7 +115,7 @@ export class Uploader {
     }
   }
 
-  /** A conflict is a record of another node, or a change of the leader. */
+  /** Makes one upload attempt. `conflict` means that another node added a record or that leadership changed. */
   async #attempt(upload: Upload): Promise<'added' | 'skipped' | 'conflict'> {
     const node = this.#node;
     const term = node.leaderTerm();
@@ -169,7 +169,7 @@ export class Uploader {
     if (role.kind === 'follower' || role.term !== this.#headTerm || chain.missing) await chain.read();
     const { head } = chain;
     if (head && head.cluster !== this.#node.cluster()) throw this.#foreign(head);
-    // After the read, so that every record of this timeline is in the log of this node.
+    // Catch up after the read, so that this node's log covers every record on its timeline.
     const mayLag = role.kind === 'follower' ? isCheckpoint : head?.hash !== this.head?.hash || head?.term !== role.term;
     if (mayLag) await this.#node.catchUp(role.kind === 'leader' ? role.term : undefined);
     return head;
@@ -228,7 +228,7 @@ export class Uploader {
     const { archive, missing } = this.#chain;
     const after = this.head && `this node no longer has the entries that follow ${formatTime(this.head.timeMs)}`;
     const why = missing ? `the backup has lost ${missing}` : (after ?? 'the backup location was empty');
-    // Each open snapshot holds memory.
+    // Wait for any previous snapshot, because each open snapshot holds memory.
     await this.checkpoint;
     await archive.probe();
     if (!this.#machine.isIntact) return false;
