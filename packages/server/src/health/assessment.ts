@@ -9,7 +9,7 @@ export interface MemberFacts {
   readonly isAlive: boolean;
   readonly isConnected: boolean;
   readonly hasRoom: boolean;
-  /** Whether its log stands still, although the leader has further entries. */
+  /** Whether its log has stopped growing although the leader has more entries. */
   readonly isStalled: boolean;
   /** See `NodeHealth`. */
   readonly isStuck: boolean;
@@ -32,10 +32,12 @@ export interface ClusterFacts
   readonly rejection: string | undefined;
 }
 
-/** In a large cluster, one fault can cause a warning for each member. */
+/** Caps the warnings, because in a large cluster a single fault can cause one for each member. */
 const maxWarnings = 10;
 
-/** Decides whether the cluster needs an operator. `dcache-client status`, the web UI and the metrics show the result. */
+/**
+ * Decides whether the cluster needs an operator. `dcache-client status`, the web UI and the metrics show the result.
+ */
 export function assess(facts: ClusterFacts): Assessment {
   const { leader, confState, members, isStalled, isOutOfSpace } = facts;
   const byId = new Map(members.map((member) => [member.id, member]));

@@ -42,14 +42,14 @@ export interface ClusterHealthOptions {
 interface Received {
   readonly report: HealthReport;
   readonly bytes: Uint8Array;
-  /** In intervals. */
+  /** The report's age, in intervals. */
   age: number;
 }
 
 /**
- * Exchanges health reports among the voters, and between the leader and each learner. They use the connections of Raft, so their
- * arrival shows that an election could use those, too. The leader assesses the cluster, and its reports carry the result.
- * (docs/design/membership.md#fault-tolerance)
+ * Exchanges health reports among the voters, and between the leader and each learner. Reports use Raft's connections,
+ * so their arrival shows that an election would work. The leader assesses the cluster and includes the result in its
+ * reports (docs/design/membership.md#fault-tolerance).
  */
 export class ClusterHealth {
   readonly node: NodeHealth;
@@ -160,13 +160,16 @@ export class ClusterHealth {
       if (last && equalBytes(last, bytes)) continue;
       this.#sent.set(id, bytes);
       const member = alive.get(id);
-      // Only an open connection tells the version of a node, and an earlier version closes it at an unknown frame.
+      // Connect first to learn the peer's version, because older versions close the connection on an unknown frame.
       if (this.#received.has(id) || (member && links.ensureConnected(id, member.name)))
         links.sendFrame(id, ForwardFrame.health, bytes);
     }
   }
 
-  /** A member of version 0.9.0 sends no reports, so it is assumed to be as well as this node. Its followers assess the cluster themselves. */
+  /**
+   * Assesses the cluster. A 0.9.0 member sends no reports, so it is assumed to be as healthy as this node. If such a
+   * member leads, its followers do the assessment themselves.
+   */
   #assess(status: RaftStatus): Assessment {
     const { log, links, nameOf } = this.#options;
     const { health = noBackup, rejection } = this.#options.backup() ?? {};
@@ -212,7 +215,7 @@ export class ClusterHealth {
     });
   }
 
-  /** A leader that has lost its connections steps down only after an election timeout. */
+  /** Whether the leader is connected to a majority. Raft itself notices the loss only after an election timeout. */
   #hasQuorum({ id: self, confState, forsaken }: RaftStatus): boolean {
     const { links, nameOf } = this.#options;
     const voters = confState.voters.filter((id) => !forsaken.has(id));

@@ -10,8 +10,8 @@ export interface VoterFacts {
   /** Whether the backup would vote for this voter if it lost its only partner. */
   readonly backupVotesFor: (id: number) => boolean;
   /**
-   * Whether the voter would fail over through the backup if it were cut off. After its failure, the others keep their writer's lease
-   * only if one of them reaches the object store.
+   * Whether the voter would fail over through the backup if it were cut off. After its failure, the others keep their
+   * writer's lease only if one of them reaches the object store.
    */
   readonly mayFailOver: (id: number) => boolean;
   readonly reachesStore: (id: number) => boolean;
@@ -30,8 +30,8 @@ export function toleratedFailures(facts: VoterFacts): number {
 }
 
 /**
- * Drops the voter with the most broken links until all that remain hear each other and the leader. A voter that reaches a majority is
- * not enough, because it cannot be elected if its log is behind.
+ * Drops the voter with the most broken links until all that remain hear each other and the leader. A voter that reaches
+ * a majority is not enough, because it cannot be elected if its log is behind.
  */
 function fullyLinked(voters: readonly number[], facts: VoterFacts): readonly number[] {
   const broken = voters.map((id) =>

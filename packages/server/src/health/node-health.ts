@@ -8,8 +8,8 @@ type Progress = Pick<
 >;
 
 /**
- * Decides whether this node is stuck: it has a leader, but cannot serve reads. It compares the node with its leader, so
- * a fault that only stops the cluster's writes makes no node stuck. (docs/design/membership.md#readiness)
+ * Detects whether this node is stuck, meaning that it has a leader but cannot serve reads. It compares the node with
+ * the leader, so a fault that only stops the cluster's writes does not count (docs/design/membership.md#readiness).
  */
 export class NodeHealth {
   readonly #status: () => Progress;

@@ -1,4 +1,6 @@
-/** Detects log indexes that stand still. It counts observations and not time, so that a pause of this process is no stall. */
+/**
+ * Detects log indexes that stop advancing. It counts observations instead of time, to ignore pauses of this process.
+ */
 export class StallWatch {
   readonly #limit: number;
   #lagging = new Map<number, { readonly index: number; readonly count: number }>();

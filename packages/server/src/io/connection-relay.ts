@@ -4,9 +4,9 @@ import { certificateOf } from '../security/tls.js';
 import type { MainLink, RelayTarget } from './main-link.js';
 import type { RelayedProtocol } from './messages.js';
 
-/** Bytes of a client that the main thread may hold before the client has to wait. */
+/** Flow control window: how many client bytes the main thread may hold before the client is paused. */
 const windowBytes = 65_536;
-/** Answers that the client has accepted are reported together from this size on, in bytes. */
+/** Bytes written to the client are acknowledged to the main thread in batches of at least this size. */
 const acceptedBytes = 8_192;
 
 export interface RelayOptions extends RelayEvents {
@@ -77,7 +77,7 @@ export class ConnectionRelay implements RelayTarget, MainConnection {
   }
 
   receiveClose(): void {
-    // After an end, the last answers may still be on their way.
+    // After a graceful end, flush the last responses before closing.
     if (this.#hasEnded) this.#socket.destroySoon();
     else this.#socket.destroy();
   }

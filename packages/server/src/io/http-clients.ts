@@ -13,8 +13,8 @@ export interface HttpClientsOptions extends ThreadContext {
 }
 
 /**
- * Serves HTTP/1.1 in an I/O thread, with the parser and the service of a node without threads. Connections with a request that only
- * `node:http` understands, or that is not about single keys, go to the main thread.
+ * Serves HTTP/1.1 in an I/O thread, using the same parser and service as the main thread. A connection moves to the
+ * main thread if a request needs `node:http` or does not address a single key.
  */
 export function httpClients(options: HttpClientsOptions): HttpFastPath {
   const { cache, state } = options;

@@ -13,11 +13,11 @@ import type { RelayedSocket } from './relayed-socket.js';
 import { Count, SharedState, sharedMs } from './shared-state.js';
 import { ThreadHandle } from './thread-handle.js';
 
-/** Interval at which the threads learn the time, in milliseconds. */
+/** Interval at which the main thread publishes log time to the I/O threads. */
 const tellMs = 50;
 /** Pause before a thread that has failed is replaced, in milliseconds. */
 const restartMs = 500;
-/** As on the RPC port, in milliseconds. */
+/** The TCP keepalive delay, which matches the RPC port. */
 const keepAliveMs = 15_000;
 
 export interface IoThreadsOptions
@@ -28,12 +28,15 @@ export interface IoThreadsOptions
   readonly port: PortOptions;
 }
 
-/** The I/O threads of a node, with their counters. Each binds the port itself, and the system divides the connections between them. */
+/**
+ * The I/O threads of a node, with their counters. Each binds the port itself, and the system divides the connections
+ * between them.
+ */
 export class IoThreads implements ClientPort {
   readonly #options: IoThreadsOptions;
-  /** Has a place for each I/O thread, then one for the clients of the main thread, and one for the gossip port. */
+  /** Has a slot for each I/O thread, then one for the main thread's clients and one for the gossip port. */
   readonly #state: SharedState;
-  /** The threads that run, by their places. */
+  /** The running threads, keyed by slot. */
   readonly #threads: Map<number, ThreadHandle> = new Map();
   /** Serves the connections of other nodes that have arrived on the gossip port. */
   readonly #peers: Mux;
@@ -63,8 +66,8 @@ export class IoThreads implements ClientPort {
   }
 
   /**
-   * Binds the address in each thread. For a port that several sockets share, the system does not report that another process
-   * uses it. So this method first binds the port alone, which fails in that case.
+   * Binds the address in each thread. Binding a shared port succeeds even if another process uses it, so this first
+   * binds the port exclusively to detect that conflict.
    */
   async listen(host: string, port: number): Promise<{ readonly port: number }> {
     const probe = new Mux({ routes: [] });
@@ -165,7 +168,7 @@ export class IoThreads implements ClientPort {
         place,
         state: this.#state.buffer,
         lease: group.leaseTable.memory,
-        // A delay between the two clocks makes leases seem shorter to the I/O thread, never longer.
+        // Any delay between the two clock readings makes leases appear shorter to the I/O thread, never longer.
         originMs: Math.max(...[0, 1, 2].map(() => sharedMs() - clock.monotonicMs())),
         frequencies: metrics.frequencies.buffer,
         maxConnections: port.maxConnections,
@@ -207,7 +210,7 @@ export class IoThreads implements ClientPort {
     if (report.missedKeys) group.stateMachine.store.noteMisses(report.missedKeys);
   }
 
-  /** Gives the threads what they need to know without asking. */
+  /** Publishes the state that the I/O threads read from shared memory. */
   #tell(): void {
     const { group, metrics } = this.#options;
     this.#state.nowMs = group.time.nowMs();
@@ -219,7 +222,7 @@ export class IoThreads implements ClientPort {
     group.requests.readStore({ level: 'local' }, hasData).catch(() => {});
   }
 
-  /** The clients of the thread connect again, to other threads. */
+  /** Replaces a failed thread after a delay. Its clients reconnect to the other threads. */
   #failed(place: number, error: Error): void {
     const fields = { err: error, thread: place + 1 };
     this.#options.logger.error(fields, 'an I/O thread has failed, and its clients were disconnected');

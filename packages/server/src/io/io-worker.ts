@@ -3,11 +3,11 @@ import { claimHeap } from '@dcache/base';
 import type { ThreadStart, ToThread } from './messages.js';
 import { ThreadServer } from './thread-server.js';
 
-// The entry of an I/O thread.
+// The entry point of an I/O thread.
 claimHeap();
 const port = parentPort!;
 const server = new ThreadServer(workerData as ThreadStart, (messages) => port.postMessage(messages));
-// The thread ends, because the main thread counts on each message.
+// Crash the thread, because the main thread relies on every message being handled.
 port.on('messageerror', (error) => {
   throw error;
 });

@@ -22,7 +22,7 @@ import type {
 import { compact, Outbox } from './outbox.js';
 import { decodeOutcomes, writeNumbered } from './write-codec.js';
 
-/** The I/O thread's end of something that the main thread serves. */
+/** The I/O thread's end of a connection or call that the main thread serves. */
 export interface RelayTarget extends RelayEnd {
   /** A call has ended. */
   finished?(status: CallStatus | undefined): void;
@@ -51,11 +51,11 @@ export class LargeValues extends Error {
 export class MainLink {
   readonly #outbox: Outbox<ToMain>;
   readonly #targets = new Map<number, RelayTarget>();
-  /** The writes, reads and barriers without an answer, by their numbers. */
+  /** Pending writes, reads and barriers, keyed by request number. */
   readonly #waiting = new Map<number, Waiting>();
   /** The writes of this turn. */
   #writer: ByteWriter | undefined;
-  /** The barrier that the reads of this turn wait for, its number, and how many they are. */
+  /** The barrier shared by this turn's reads, its request number, and the number of those reads. */
   #barrier: Promise<void> | undefined;
   #barrierNumber = 0;
   #barrierReads = 0;

@@ -13,7 +13,10 @@ import type { ResolvedOptions } from '../settings/options.js';
  * connection that the main thread serves has a number, by which both sides call it.
  */
 
-/** The protocol by which the main thread serves the connection. `long` is for a first line that is too long for a request. */
+/**
+ * The protocol by which the main thread serves the connection. `long` is for a first line that is too long for a
+ * request.
+ */
 export type RelayedProtocol = 'peer' | 'grpc' | 'http' | 'resp' | 'long';
 
 /** One end of a connection, or of a call, that an I/O thread has accepted and the main thread serves. */
@@ -27,7 +30,7 @@ export interface RelayEnd {
   receiveClose(): void;
 }
 
-/** A function for each type of message, which receives the rest of it. */
+/** A handler for each message type, which receives the message's remaining fields. */
 export type Handlers<Message extends readonly [string, ...unknown[]]> = {
   readonly [One in Message as One[0]]: One extends readonly [string, ...infer Rest] ? (...rest: Rest) => void : never;
 };
@@ -49,10 +52,10 @@ export interface RelayedClient {
   readonly certificate: PeerCertificate | undefined;
 }
 
-/** A gRPC call that the main thread runs. Then `data` has one message, without its prefix. */
+/** Starts a gRPC call on the main thread. Each later `data` message holds one gRPC message without its prefix. */
 export interface CallStart {
   readonly path: string;
-  /** Names and values in turn. */
+  /** Alternating names and values. */
   readonly headers: readonly string[];
   readonly peer: string;
   /** The number of the client's connection in its thread. */
@@ -101,7 +104,7 @@ export type ToMain =
   | readonly [type: 'writes', bytes: Uint8Array]
   /** See `RaftNode.renewLease`. */
   | readonly [type: 'renew']
-  /** `reads` wait for the barrier. */
+  /** `reads` is the number of reads that wait for the barrier. */
   | readonly [type: 'barrier', number: number, reads: number]
   | readonly [
       type: 'read',
@@ -124,7 +127,7 @@ export type ToThread =
   | readonly [type: 'finished', id: number, status: CallStatus | undefined]
   /** A peer has proved its identity. */
   | readonly [type: 'proven', id: number]
-  /** All `receivedBytes` of the client are answered. */
+  /** The main thread has replied to everything in the client's first `receivedBytes`. */
   | readonly [type: 'plain', id: number, receivedBytes: number, state: PlainState]
   /** See `write-codec.ts`. */
   | readonly [type: 'outcomes', bytes: Uint8Array]
@@ -145,10 +148,12 @@ export type Control = 'listen' | Order;
 /** What an I/O thread is started with. */
 export interface ThreadStart {
   readonly settings: ResolvedOptions;
-  /** The place of the thread's counters in `state`. */
+  /** The slot of the thread's counters in `state`. */
   readonly place: number;
   readonly state: SharedArrayBuffer;
-  /** The memory of the `LeaseTable`, and the time of `sharedMs` at which the monotonic clock of the main thread was 0. */
+  /**
+   * The memory of the `LeaseTable`, and the time of `sharedMs` at which the monotonic clock of the main thread was 0.
+   */
   readonly lease: SharedArrayBuffer;
   readonly originMs: number;
   /** The memory of `KeyFrequencies`. */

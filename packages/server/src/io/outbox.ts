@@ -5,7 +5,7 @@ export class Outbox<Message> {
   #messages: Message[] = [];
   #isScheduled = false;
 
-  /** `complete` is called before each sending, and can add messages. */
+  /** `complete` is called just before each batch is sent, and may add messages. */
   constructor(post: (messages: readonly Message[]) => void, complete: () => void = () => {}) {
     this.#post = post;
     this.#complete = complete;
@@ -30,7 +30,7 @@ export class Outbox<Message> {
   }
 }
 
-/** A message copies the whole memory that an array belongs to, so a small part of a large one is copied before. */
+/** Copies a small view of a large buffer, because posting it to another thread would clone the whole buffer. */
 export function compact(bytes: Uint8Array): Uint8Array {
   return bytes.buffer.byteLength <= bytes.byteLength + 1_024 ? bytes : new Uint8Array(bytes);
 }

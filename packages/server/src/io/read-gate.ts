@@ -6,8 +6,8 @@ import type { Requests } from '../group/requests.js';
 const maxWaitMs = 1;
 
 /**
- * Lets the linearizable reads of all I/O threads wait for the read barrier together. The threads send theirs at different times, and
- * each barrier is a round of messages between the nodes.
+ * Batches the linearizable reads of all I/O threads behind one read barrier. The threads submit their reads at
+ * different times, and each barrier costs a round trip between the nodes.
  */
 export class ReadGate {
   readonly #requests: Pick<Requests, 'barrier'>;
@@ -22,7 +22,7 @@ export class ReadGate {
     this.#clock = clock;
   }
 
-  /** Calls `done` when the store has all that was written before. `hasPassed` is false if the main thread has to read. */
+  /** Calls `done` once the store has all earlier writes. If `hasPassed` is false, the main thread must do the read. */
   pass(reads: number, done: (hasPassed: boolean) => void): void {
     this.#waiting.push(done);
     this.#reads += reads;

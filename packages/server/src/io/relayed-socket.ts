@@ -4,35 +4,35 @@ import type { PeerCertificate } from '../security/tls.js';
 import type { RelayEnd, RelayedClient, ToThread } from './messages.js';
 import { compact } from './outbox.js';
 
-/** Bytes of answers that the I/O thread may hold before this side waits. Less than what a client may leave unread for free. */
+/** How many response bytes the I/O thread may hold before writes block. Less than a client's free unread allowance. */
 const freeBytes = 16_384;
-/** Bytes of the client that this side accepts together. Less than what the I/O thread sends without an answer. */
+/** Client input is acknowledged in batches of this size, which must be smaller than the I/O thread's window. */
 const roomBytes = 32_768;
 
 /**
- * The main thread's end of a connection that an I/O thread has accepted. It takes the place of a `Socket`: the protocols use
- * nothing else of one.
+ * The main thread's end of a connection that an I/O thread has accepted. It implements the subset of `Socket` that the
+ * protocol servers use.
  */
 export class RelayedSocket extends Duplex implements RelayEnd {
   readonly remoteAddress: string | undefined;
   readonly remotePort: number | undefined;
   readonly peerCertificate: PeerCertificate | undefined;
-  /** As for a TLS socket, a chunk counts as waiting until all of it has left. */
+  /** Makes callers treat this like a TLS socket, where a chunk counts as pending until all of it is sent. */
   readonly encrypted = true;
-  /** Bytes of the client so far. */
+  /** Total bytes received from the client. */
   receivedBytes = 0;
   /** Set for a RESP connection. */
   respConnection: Pick<RespConnection, 'isPlainAndIdle' | 'failPipeline' | 'client'> | undefined;
   readonly id: number;
   readonly #send: (message: ToThread) => void;
-  /** Bytes that the consumer has not taken, and for which the I/O thread gets no room yet. */
+  /** Received bytes that have not been acknowledged to the I/O thread yet. */
   #heldBytes = 0;
   #unacceptedBytes = 0;
   #written: (() => void) | undefined;
   #timeoutMs = 0;
   #timer: NodeJS.Timeout | undefined;
   #isClosed = false;
-  /** The last bytes are with the I/O thread. A shutdown would end that thread if the stream finished before them. */
+  /** Whether `finish` is delayed until the I/O thread has sent the last bytes. A shutdown would otherwise lose them. */
   #isFlushing = false;
 
   constructor(id: number, { address, port, certificate }: RelayedClient, send: (message: ToThread) => void) {
@@ -44,7 +44,7 @@ export class RelayedSocket extends Duplex implements RelayEnd {
     this.peerCertificate = certificate;
   }
 
-  /** Bytes of the client have arrived. */
+  /** Handles bytes from the client. */
   receive(bytes: Uint8Array): void {
     this.#refreshTimeout();
     this.receivedBytes += bytes.length;
@@ -52,18 +52,18 @@ export class RelayedSocket extends Duplex implements RelayEnd {
     if (this.push(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length))) this.#giveRoom();
   }
 
-  /** The client sends nothing more. */
+  /** Handles a half-close by the client. */
   receiveEnd(): void {
     this.push(null);
   }
 
-  /** The connection has ended, or its thread. */
+  /** Handles the end of the connection or of its I/O thread. */
   receiveClose(): void {
     this.#isClosed = true;
     this.destroy();
   }
 
-  /** The client, or the system, has accepted bytes. */
+  /** Handles an acknowledgment that bytes were written to the client's socket. */
   accepted(bytes: number): void {
     this.#refreshTimeout();
     this.#unacceptedBytes -= bytes;
@@ -92,7 +92,7 @@ export class RelayedSocket extends Duplex implements RelayEnd {
     else this.once('finish', () => this.destroy());
   }
 
-  // The I/O thread has set these on the real socket.
+  // The following methods do nothing, because the I/O thread configures the real socket.
   setNoDelay(): this {
     return this;
   }

@@ -14,7 +14,7 @@ const Flag = { hasData: 0, holdsCommands: 1 } as const;
 const logOffset = 2;
 const slowFloor = 3;
 
-/** Connections of a thread: all, and those of known clients. */
+/** The counters of each thread: all open connections, and those identified as clients. */
 export const Count = { open: 0, clients: 1 } as const;
 export type Count = (typeof Count)[keyof typeof Count];
 
@@ -34,7 +34,7 @@ export class SharedState {
     return new SharedState(new SharedArrayBuffer(headBytes + threads * cellBytes));
   }
 
-  /** Whether this node has data that reads of the level local may see. */
+  /** Whether this node has data that `local` reads may see. */
   get hasData(): boolean {
     return Atomics.load(this.#words, Flag.hasData) === 1;
   }
@@ -52,7 +52,7 @@ export class SharedState {
     Atomics.store(this.#words, Flag.holdsCommands, Number(holds));
   }
 
-  /** Log time, as far as the main thread has told it. */
+  /** Log time, extrapolated from the main thread's last update. */
   get nowMs(): number {
     return Math.floor(sharedMs() + this.#numbers.load(logOffset));
   }
@@ -80,7 +80,7 @@ export class SharedState {
     return Atomics.load(this.#words, (headBytes + place * cellBytes) / 4 + count);
   }
 
-  /** Counts the connections of all threads. The one at `place` changes its own number. */
+  /** Returns a counter that totals all threads, and applies changes to the slot `place`. */
   countOf(place: number, count: Count): SharedCount {
     const words = this.#words;
     return {
@@ -98,7 +98,7 @@ export class SharedState {
     return { all: this.countOf(place, Count.open), clients: this.countOf(place, Count.clients) };
   }
 
-  /** A thread has ended, and its connections with it. */
+  /** Resets the counters of a thread that has ended. */
   clear(place: number): void {
     for (const count of Object.values(Count))
       Atomics.store(this.#words, (headBytes + place * cellBytes) / 4 + count, 0);

@@ -17,7 +17,7 @@ import { type LeaseView, logTimeMarginMs } from '../lease/lease-view.js';
 import { LargeValues, type MainLink } from './main-link.js';
 import type { SharedState } from './shared-state.js';
 
-/** Values that one request reads here, in bytes. The main thread limits the memory for larger answers. */
+/** Maximum value bytes that a request may read in this thread. Larger reads use the main thread's memory limits. */
 const maxLookedBytes = 262_144;
 
 export interface ThreadCacheOptions {
@@ -31,7 +31,7 @@ export interface ThreadCacheOptions {
   readonly clock: Clock;
 }
 
-/** The cache as an I/O thread has it: it reads the shared store itself, and sends writes to the main thread. */
+/** An I/O thread's access to the cache. It reads the shared store directly, and sends writes to the main thread. */
 export class ThreadCache implements CommandHandler {
   readonly #options: ThreadCacheOptions;
   readonly #viewLeased: FindView;
@@ -43,7 +43,7 @@ export class ThreadCache implements CommandHandler {
     this.#viewLeased = options.lease.guard((key) => options.reader.view(key), this.#soonMs);
   }
 
-  /** As `Reader.views`. Undefined if the main thread has to read. */
+  /** Like `ReplicaReader.views`. Returns undefined if the main thread must do the read. */
   views(level: ReadLevel = this.#options.readConsistency): FindView | Promise<FindView> | undefined {
     if (level === ReadLevel.local) return this.#options.state.hasData ? this.#view : undefined;
     if (level === ReadLevel.lease && this.#options.lease.isOpen()) return this.#viewLeased;
@@ -110,8 +110,8 @@ export class ThreadCache implements CommandHandler {
   }
 
   /**
-   * Lets the main thread read. It sends large values only after `admit` has reserved memory for them here. In the
-   * meantime they can grow, so it is asked again until they fit.
+   * Reads through the main thread, which sends large values only after `admit` has reserved memory for them here. The
+   * values can grow in the meantime, so this retries until they fit.
    */
   async #readThere(keys: readonly Uint8Array[], options: ReadOptions): Promise<readonly (Found | undefined)[]> {
     const { link } = this.#options;
@@ -126,7 +126,7 @@ export class ThreadCache implements CommandHandler {
       }
   }
 
-  /** Only the main thread is asked for these. */
+  /** Returns nothing, because the main thread serves these requests. */
   servers(): readonly ServerInfo[] {
     return [];
   }
@@ -145,7 +145,7 @@ export class ThreadCache implements CommandHandler {
     }
   }
 
-  /** Later than log time can be. This thread learns log time with a delay. */
+  /** Returns an upper bound on log time, which this thread learns with a delay. */
   readonly #soonMs = (): number => this.#options.state.nowMs + logTimeMarginMs;
 
   readonly #view: FindView = (key) => {

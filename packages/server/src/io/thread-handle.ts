@@ -69,7 +69,7 @@ export class ThreadHandle {
     this.#worker = new Worker(new URL('./io-worker.js', import.meta.url), {
       workerData,
       transferList: [port2],
-      // Files of --import and --require are for the process: they would bind their ports in each thread.
+      // Do not inherit --import and --require, whose modules would bind their ports again in each thread.
       execArgv: [],
       env: { ...process.env, NODE_OPTIONS: '' },
       resourceLimits: { maxYoungGenerationSizeMb: hostLimits().youngHeapBytes / 1_048_576 },
@@ -117,7 +117,7 @@ export class ThreadHandle {
     report: (report, isAnswer) => {
       this.#options.onReport(report);
       this.#noteActive(report);
-      // An earlier report may have been on its way when the main thread asked.
+      // Ignore periodic reports here, because they may have been sent before the main thread asked.
       if (isAnswer) this.#reported.shift()?.();
     },
     log: (level, fields, message) => this.#options.logger[level](fields, message),
@@ -176,7 +176,7 @@ export class ThreadHandle {
     this.#options.accept(client, socket, () => this.send(['proven', id]));
   }
 
-  /** Changes the end of a connection or call, which may make the connection idle. */
+  /** Applies `change` to a connection or call, and schedules a check for whether the connection has become idle. */
   #change(id: number, change: (target: RelayEnd) => void): void {
     const target = this.#targets.get(id);
     if (!target) return;
@@ -187,7 +187,7 @@ export class ThreadHandle {
   }
 
   #receive(target: RelayEnd, bytes: Uint8Array): void {
-    // A message of this client must follow the writes that the thread has sent for it.
+    // A message that this client publishes must be ordered after the writes that the I/O thread submitted for it.
     const client = respConnectionOf(target)?.client;
     if (client) client.revision = Math.max(client.revision, this.#revision);
     target.receive(bytes);
@@ -219,7 +219,7 @@ export class ThreadHandle {
     this.#outbox.schedule();
   }
 
-  /** Adds what is known only at the end of a turn. */
+  /** Sends the write outcomes and idle notifications at the end of a turn. */
   #complete(): void {
     if (this.#outcomes.length > 0) this.send(['outcomes', compact(encodeOutcomes(this.#outcomes))]);
     this.#outcomes = [];
@@ -227,7 +227,7 @@ export class ThreadHandle {
       const { id, receivedBytes, respConnection: connection } = socket;
       if (!connection?.isPlainAndIdle) continue;
       const { access, hasPublished, writer } = connection.client;
-      // Only this thread can make a write wait for the messages of its client.
+      // Only the main thread can order a write after its client's published messages.
       const canWrite = access === 'write' && !hasPublished;
       this.send(['plain', id, receivedBytes, { version: writer.version, canWrite }]);
     }

@@ -36,7 +36,7 @@ import { ThreadSlowLog } from './thread-slow-log.js';
 
 /** Interval of reports, in milliseconds. */
 const reportMs = 250;
-/** Time after which the rest of a command is late, in milliseconds. */
+/** Interval at which incomplete commands are forwarded to the main thread. */
 const halfMs = 1_000;
 
 /** One I/O thread: it serves connections of clients, or relays them to the main thread. */
@@ -180,7 +180,9 @@ function loggerTo(link: MainLink): Logger {
   return { debug: () => {}, info: at('info'), warn: at('warn'), error: at('error') };
 }
 
-/** A field of a log line that can be sent to another thread. Properties of errors could be objects that cannot. */
+/**
+ * Makes a log field safe to post to another thread. An error's properties may include objects that cannot be cloned.
+ */
 function sendable([name, value]: [string, unknown]): [string, unknown] {
   if (value instanceof Error)
     return [name, Object.assign(new Error(value.message), { name: value.name, stack: value.stack })];

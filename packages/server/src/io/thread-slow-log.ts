@@ -1,7 +1,7 @@
 import { type Clock, silentLogger } from '@dcache/base';
 import { printableKey, SlowLog, type SlowRequest } from '../observe/slow-log.js';
 
-/** Slow requests between two reports. The main thread remembers fewer. */
+/** Maximum number of slow requests per report. The main thread keeps fewer. */
 const maxNoted = 100;
 
 /** Collects the slow requests of an I/O thread for the main thread, which logs and remembers them. */

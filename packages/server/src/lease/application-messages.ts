@@ -3,7 +3,7 @@ import type { SharedMisses, SharingStart } from '@dcache/store';
 
 /* What the thread of an application and that of its embedded node exchange, so that the application can read the store itself. */
 
-/** The places of the numbers that the node writes, in milliseconds. */
+/** Indexes of the shared numbers that the node writes. Times are in milliseconds. */
 export const Shared = {
   /** The monotonic clock of the node is at most this far ahead of the application's. */
   clockAhead: 0,
@@ -16,7 +16,7 @@ export const Shared = {
 
 /** What the application has read since its last report. */
 export interface ApplicationReport {
-  /** The commands that it has answered itself, by their names. */
+  /** Counts of the commands served in the application's thread, keyed by name. */
   readonly calls: ReadonlyMap<string, number>;
   /** The number of such commands that it has sent to the node instead. */
   readonly sent: number;
@@ -28,7 +28,10 @@ export interface ApplicationReport {
   readonly reads: Uint32Array | undefined;
 }
 
-/** `open` begins the exchange. `active` follows the first read after a report. `atMs` is the monotonic time of the application. */
+/**
+ * `open` begins the exchange. `active` follows the first read after a report. `atMs` is the monotonic time of the
+ * application.
+ */
 export type ToNode =
   | { readonly kind: 'open' | 'renew' | 'active'; readonly atMs: number }
   | { readonly kind: 'report'; readonly atMs: number; readonly report: ApplicationReport };

@@ -2,7 +2,7 @@
 
 import { SharedNumbers } from './shared-numbers.js';
 
-/** The places of the times. */
+/** Indexes of the shared times. */
 export const Time = {
   /** The end of the lease, by the monotonic and by the wall clock. */
   until: 0,
@@ -16,9 +16,9 @@ export const Time = {
 /** Keys are counted in groups, by their hash. */
 const groups = 16_384;
 
-/** The places of the numbers of unapplied entries. The groups of keys come before them. */
+/** Indexes of the counters of unapplied entries. They follow the counters for the key groups. */
 export const Count: { readonly barring: number; readonly all: number } = {
-  /** Entries that can change any key. One more while there is no lease. */
+  /** Counts entries that can change any key, plus one while there is no lease. */
   barring: groups,
   all: groups + 1,
 };
@@ -37,7 +37,7 @@ export function countsIn(memory: SharedArrayBuffer): Int32Array {
   return new Int32Array(memory, timesBytes);
 }
 
-/** The group of a key, by FNV-1a. Keys of one group only send each other's reads to the leader, so the hash needs no seed. */
+/** Hashes a key to its group with FNV-1a. No seed is needed, because a collision only sends a read to the leader. */
 export function groupOf(key: Uint8Array): number {
   let hash = 0x811c9dc5;
   for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ key[i]!, 0x01000193);

@@ -3,15 +3,15 @@ import type { Entry, LeaseMoment, LeaseReader } from '@dcache/raft';
 import { changedKeysOf } from '@dcache/state';
 import { Count, countsIn, groupOf, newLeaseMemory, Time, timesIn } from './lease-layout.js';
 
-/** A larger entry counts for all keys, because decoding it a second time would take too long. In bytes. */
+/** A larger entry is treated as changing all keys, because decoding it a second time would take too long. */
 const maxDecodedBytes = 262_144;
 
 /**
- * The read lease of this node, and the keys that the unapplied entries of its log can change (docs/design/reads.md#leases-of-followers). Raft writes it, and each thread
- * reads it with a `LeaseView`.
+ * The read lease of this node, and the keys that the unapplied entries of its log can change
+ * (docs/design/reads.md#leases-of-followers). Raft writes it, and each thread reads it with a `LeaseView`.
  *
- * An eviction does not count as a change. So a node can still find a key that another node has just evicted, with the value of its last
- * write. Otherwise, any write to a full cache would stop all reads under the lease.
+ * An eviction does not count as a change. So a node can still find a key that another node has just evicted, with the
+ * value of its last write. Otherwise, any write to a full cache would stop all reads under the lease.
  */
 export class LeaseTable implements LeaseReader {
   readonly memory: SharedArrayBuffer = newLeaseMemory();
@@ -53,19 +53,19 @@ export class LeaseTable implements LeaseReader {
     this.#times.store(Time.renew, 0);
   }
 
-  /** Ends every read lease at this time, at which the node's lease on its backup ends. */
+  /** Caps all read leases at `until`, which is when the backup's writer lease expires. */
   limit(until: LeaseMoment): void {
     this.#limit = until;
     if (this.#state === 'open') this.#storeEnd();
   }
 
-  /** Bars all reads, whatever lease Raft grants meanwhile. */
+  /** Blocks or unblocks all leased reads, regardless of any lease that Raft grants. */
   suspend(isSuspended: boolean): void {
     Atomics.add(this.#counts, Count.barring, Number(isSuspended) - Number(this.#isSuspended));
     this.#isSuspended = isSuspended;
   }
 
-  /** The node takes no more requests. */
+  /** Closes the lease permanently, because the node no longer accepts requests. */
   end(): void {
     this.close();
     this.#state = 'ended';

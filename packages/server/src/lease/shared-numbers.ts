@@ -2,9 +2,9 @@ const number = new Float64Array(1);
 const bits = new BigInt64Array(number.buffer);
 
 /**
- * Numbers that one thread writes and others read. A shared `Float64Array` does not suffice: the language allows its reads to be torn, and
- * to be reordered with other reads, which processors such as ARM do. `Atomics` have one order for all threads, but only take integers.
- * So this class stores the bits of each number.
+ * Floating-point numbers that one thread writes and others read. A shared `Float64Array` is not enough: its reads may
+ * be torn or reordered, as happens on ARM. `Atomics` are sequentially consistent but support only integers, so this
+ * class stores each number's bits.
  */
 export class SharedNumbers {
   readonly #cells: BigInt64Array;

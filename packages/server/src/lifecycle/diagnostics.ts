@@ -10,7 +10,7 @@ import { type Overview, overview } from '../observe/overview.js';
 import type { ServerStatus } from '../observe/status.js';
 import { version } from '../version.js';
 
-/** How to ask a node for its state. Its kinds differ in this. */
+/** The source of diagnostics, which each kind of node implements. */
 export interface ReportingNode {
   isReady(): boolean;
   servers(): readonly ServerInfo[];
@@ -19,7 +19,7 @@ export interface ReportingNode {
   report(): NodeReport;
   backupState?(): Promise<ServerStatus['backup']> | undefined;
   store?(): GroupedStore;
-  /** Undefined until the node has made it, because the API server itself uses the diagnostics. */
+  /** A function, because the API server depends on the diagnostics and is created after them. */
   apiServer(): Pick<ApiServer, 'stats' | 'collect'>;
 }
 
@@ -58,7 +58,7 @@ export class NodeDiagnostics implements Diagnostics {
     return this.#node.backupState?.();
   }
 
-  /** Concurrent requests share one pass. */
+  /** Groups the keys by prefix for the web UI. Concurrent requests share one scan. */
   async keyGroups(): Promise<KeyGroups | undefined> {
     const { store } = this.#node;
     this.#grouping ??=

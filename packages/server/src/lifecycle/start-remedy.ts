@@ -1,7 +1,7 @@
 import { RaftError } from '@dcache/raft';
 import { SerfError } from '@dcache/serf';
 
-/** Adds the remedy to the errors of a start for which Raft and Serf only know the cause. Keeps their class and code. */
+/** Adds advice to startup errors from Raft and Serf, which report only the cause. Preserves their class and code. */
 export function withRemedy(error: unknown): unknown {
   if (error instanceof RaftError && error.code === 'corrupt') {
     const remedy = 'restore the complete directory, or move it away to start from other nodes or from a backup';

@@ -1,16 +1,18 @@
 /** A place in the message stream. As in a Raft log, equal term and number imply an equal history. (Raft §5.3) */
 export interface Position {
-  /** The term of the leader that gave the number. 0 on a node that has not received anything. */
+  /** The term of the leader that assigned the number. 0 on a node that has not received anything. */
   readonly term: number;
   readonly number: number;
   /** The stream up to here has the messages of all scripts and transactions up to this log index. */
   readonly coveredIndex: number;
 }
 
-/** Messages that were numbered together. The stream does not read them. */
+/** Messages that share one sequence number. Their content is opaque to the stream. */
 export interface Batch {
   readonly position: Position;
-  /** The random id of the process that has asked for this batch, and its request number. 0 if the leader has added it. */
+  /**
+   * The random id of the process that has asked for this batch, and its request number. 0 if the leader has added it.
+   */
   readonly origin: number;
   readonly request: number;
   /** The leader's subscriber counts, for the replies to the publishers. */
@@ -42,7 +44,7 @@ export function backlogBytesOf(clientMemory: number = Number.POSITIVE_INFINITY):
   return Math.min(16 * 1_048_576, clientMemory / 16);
 }
 
-/** The end of the stream, in memory: what another node may still need. Invariant: start <= delivered <= last. */
+/** The in-memory tail of the stream, which other nodes may still need. Invariant: start <= delivered <= last. */
 export class Backlog {
   readonly #maxBytes: number;
   /** By number, from `#start` (exclusive) to `last`. */
@@ -63,12 +65,12 @@ export class Backlog {
     this.last = batch.position;
   }
 
-  /** Whether the stream passes this position, and all later batches are still here. */
+  /** Whether this position is part of the stream, and all later batches are still in the backlog. */
   continues(position: Position): boolean {
     return isSame(position, this.#batches.get(position.number)?.position ?? this.#start);
   }
 
-  /** What a node at `after` needs next. The last batch can exceed `maxBytes`. */
+  /** Returns the batches that a node at `after` needs next. The last batch may exceed `maxBytes`. */
   slice(after: Position, maxBytes: number = Number.POSITIVE_INFINITY): Slice {
     const start = this.continues(after) ? after : this.#start;
     const batches: Batch[] = [];

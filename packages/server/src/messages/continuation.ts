@@ -6,7 +6,9 @@ export interface Collected {
   readonly term: number;
   /** The number of voters and learners, including the leader. */
   readonly members: number;
-  /** Whether the leader is the only voter. Of two members, it has then continued without its partner. */
+  /**
+   * Whether the leader is the only voter. In a two-member cluster, this means that it continued without its partner.
+   */
   readonly isOnlyVoter?: boolean;
   /** The index of the last log entry of an earlier term whose script or transaction has published. */
   readonly publishingIndex: number;
@@ -15,12 +17,12 @@ export interface Collected {
 }
 
 /**
- * The batches with which a new leader continues the stream. Undefined unless the reports prove that these include every
- * message that a client has received or was told is published.
+ * Returns the batches with which a new leader continues the stream. Returns undefined unless the reports prove that
+ * they include every message that was delivered or acknowledged to a client.
  *
- * A batch is delivered only when two nodes have it, so the reports of all members but one are such a proof. So is the
- * report of the previous leader. The messages of a script are numbered after its entry is committed, so a leader that
- * fails in between takes them with it; the log shows that.
+ * A batch is delivered only once two nodes have it, so reports from all members but one are sufficient. So is the
+ * previous leader's report. A script's messages are numbered only after its entry commits, so they are lost if the
+ * leader fails in between. `publishingIndex` detects that case.
  */
 export function continuationOf({ term, members, isOnlyVoter, publishingIndex, reports }: Collected): Slice | undefined {
   const complete = reports.filter(({ standing }) => standing !== Standing.incomplete);

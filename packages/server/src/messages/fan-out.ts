@@ -1,7 +1,7 @@
 import { type Backlog, endOf, isSame, type Position, sizeOf } from './backlog.js';
 import { type Ack, type Append, FrameType } from './stream-codec.js';
 
-/** A frame takes no further batch at this size, in bytes. */
+/** No more batches are added to a frame once it reaches this size. */
 const frameBytes = 1_048_576;
 
 /** What the leader knows of one follower. */
@@ -15,7 +15,7 @@ interface Progress {
   ackedToken: number;
   rewoundToken: number;
   toldFloor: number;
-  /** Its connection has refused a frame. It gets only probes until it answers one. */
+  /** Whether a send has failed. The follower then gets only probes until it acknowledges one. */
   isBlocked: boolean;
 }
 
@@ -43,7 +43,7 @@ export class FanOut {
     return floor;
   }
 
-  /** A new follower is assumed to be up to date, until it rejects a frame. */
+  /** Updates the set of followers. A new follower is assumed to be up to date until it rejects a frame. */
   setFollowers(ids: readonly number[]): void {
     for (const id of this.#followers.keys()) if (!ids.includes(id)) this.#followers.delete(id);
     const sent = this.#options.backlog.last;
@@ -60,7 +60,10 @@ export class FanOut {
         });
   }
 
-  /** Sends new batches to all followers together, so that they precede the later writes of their publishers on each connection. */
+  /**
+   * Sends new batches to all followers together, so that they precede the later writes of their publishers on each
+   * connection.
+   */
   flush(): void {
     for (const [id, progress] of this.#followers) this.#continue(id, progress);
   }
@@ -74,14 +77,14 @@ export class FanOut {
     return behind.length > 0;
   }
 
-  /** Returns the number of the last batch that this follower is known to have. */
+  /** Handles an acknowledgment. Returns the number of the last batch that the follower is known to have. */
   acknowledge(from: number, { token, isRejected, position }: Ack): number {
     const progress = this.#followers.get(from);
     if (!progress) return 0;
     progress.isBlocked = false;
     progress.ackedToken = Math.max(progress.ackedToken, token);
     if (!isRejected) progress.matchNumber = Math.max(progress.matchNumber, position.number);
-    // All frames behind a lost one are rejected, but only the first rejection needs an answer.
+    // Every frame after a lost frame is rejected, but only the first rejection requires a rewind.
     else if (token > progress.rewoundToken) {
       progress.sent = position;
       progress.matchNumber = 0;
@@ -91,7 +94,7 @@ export class FanOut {
     return progress.matchNumber;
   }
 
-  /** The node may have restarted, and lost its backlog. */
+  /** Resets a follower's progress, because it may have restarted and lost its backlog. */
   reconnected(id: number): void {
     const progress = this.#followers.get(id);
     if (progress) progress.matchNumber = 0;

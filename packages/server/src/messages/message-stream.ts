@@ -42,7 +42,9 @@ interface Pending {
   readonly untilMs: number;
   /** Whether a leader may have received it. */
   wasSent: boolean;
-  /** The position with which an open connection has accepted it. Such a connection loses nothing, however slow it is. */
+  /**
+   * The stream position at which the request was sent. An open connection may be slow, but it never loses a request.
+   */
   sentAt: Position | undefined;
 }
 
@@ -72,11 +74,11 @@ export class MessageStream implements RespStream {
   readonly #backlog: Backlog;
   readonly #origin = randomInt(1, 2 ** 48 - 1);
   #members: StreamMembers = { followers: [], hasOtherVoter: true };
-  /** From the election of this node until a later leader continues the stream. */
+  /** Set from this node's election until a later leader continues the stream. */
   #sequencer: Sequencer | undefined;
   /** The highest term of a leader whose frame this node has answered, or in which it has led. */
   #term = 0;
-  /** The leader of `#term`, as soon as this node has caught up with its stream. Until then 0. */
+  /** The leader of `#term` once this node has caught up with its stream, and 0 until then. */
   #source = 0;
   /** The last term in which this node was elected without the voters that had lost their logs. */
   #recoveryTerm = 0;
@@ -133,7 +135,8 @@ export class MessageStream implements RespStream {
   applied(receipt: Uint8Array, index: number): void {
     if (!equalBytes(receipt, this.receipt)) return;
     const { isSettled, leaderTerm } = this.#options.log;
-    // A busy log can refuse the barrier of `onLeaderChange`, and accept that of a script before `onLeaderChange` tries again.
+    // Start leading here if needed: a busy log can reject the barrier in `onLeaderChange` and run a script before the
+    // retry.
     if (isSettled && leaderTerm > this.#term) this.#lead(leaderTerm);
     if (leaderTerm === this.#sequencer?.term) this.#sequencer.checkCovered();
     this.#publishingIndex = index;
@@ -305,13 +308,13 @@ export class MessageStream implements RespStream {
     const position = this.#backlog.delivered;
     const frame = { type: FrameType.request, term: this.#term, position, origin: this.#origin, request, body } as const;
     if (this.#sequencer) this.#sequencer.takeRequest(this.#source, frame);
-    // On the connection of the subscriber counts, so that the leader has those first.
+    // Use the connection that carries the subscriber counts, so that the leader receives those first.
     else if (links.sendInOrder(this.#source, ForwardFrame.messages, encodeStreamFrame(frame)) !== 'sent') return;
     pending.wasSent = true;
     pending.sentAt = position;
   }
 
-  /** Ends the pending request. One that may be in the stream has an unknown outcome, unless it is empty. */
+  /** Fails the pending request. If it was sent and is not empty, its outcome is unknown. */
   #giveUp(outcome: 'retry' | 'unsent'): void {
     const pending = this.#pending;
     this.#pending = undefined;

@@ -3,9 +3,11 @@ import { continuationOf } from './continuation.js';
 import { FanOut } from './fan-out.js';
 import { type Ack, FrameType, type Report, type Request, Standing, type StreamFrame } from './stream-codec.js';
 
-/** A new leader waits this many ticks for the backlogs. Then it begins a new stream, which disconnects all subscribers. */
+/**
+ * A new leader waits this many ticks for the backlogs. Then it begins a new stream, which disconnects all subscribers.
+ */
 const maxCollectingTicks = 20;
-/** The only voter has usually just given its partner up. */
+/** A sole voter waits less, because it has usually just given up on its partner. */
 const maxSoleVoterTicks = 5;
 const noBytes = new Uint8Array();
 
@@ -15,11 +17,11 @@ export interface StreamMembers {
   readonly hasOtherVoter: boolean;
 }
 
-/** What the sequencer needs of its node. */
+/** The services that the node provides to its sequencer. */
 export interface SequencerHost {
   readonly backlog: Backlog;
   readonly backlogBytes: number;
-  /** The lost voters may have had a leader and messages of their own, of which no report tells. */
+  /** Whether voters were lost. They may have had their own leader and messages, which no report would show. */
   readonly hasLostVoters: boolean;
   readonly members: () => StreamMembers;
   /** The index of the last applied log entry whose script or transaction has published. */
@@ -55,7 +57,7 @@ export class Sequencer {
   readonly term: number;
   readonly #host: SequencerHost;
   #state: Collecting | Open;
-  /** A later leader collects the backlogs. This one then only adds the messages of its last scripts, for its report. */
+  /** Whether a later leader has taken over. This sequencer then only adds its last scripts' messages for its report. */
   #isRetired = false;
   #isFlushDue = false;
 
@@ -94,7 +96,7 @@ export class Sequencer {
     return true;
   }
 
-  /** `connected` is a node to which a connection has just opened. */
+  /** Updates the followers. `connected` is a node that has just connected. */
   membersChanged(connected?: number): void {
     const state = this.#state;
     const { members, send } = this.#host;
@@ -130,7 +132,7 @@ export class Sequencer {
     const last = state.lastRequests.get(from);
     const isRepeated = (one: Pick<Batch, 'origin' | 'request'>): boolean =>
       one.origin === origin && one.request >= request;
-    // If the backlog cannot tell, the sender has a gap, at which it gives the request up.
+    // If the backlog is too short to tell, ignore the request. The sender will detect a gap and abandon it.
     const isNew =
       last?.origin === origin
         ? !isRepeated(last)
@@ -145,14 +147,16 @@ export class Sequencer {
     if (state.kind === 'open' && !this.#isRetired) this.#deliverUpTo(state, state.fanOut.acknowledge(from, ack));
   }
 
-  /** Numbers a batch of the leader. With it, the stream has the messages of the log entries up to `coveredIndex`. */
+  /** Appends one of the leader's own batches, which completes the messages of the log entries up to `coveredIndex`. */
   add(body: Uint8Array, coveredIndex: number): void {
     const state = this.#state;
     if (state.kind === 'collecting') state.waiting.push({ body, coveredIndex });
     else this.#append(state, { position: this.#next(coveredIndex), origin: 0, request: 0, counts: noBytes, body });
   }
 
-  /** If an entry was committed after this leader had given up on it, its messages are lost. Subscribers must learn that. */
+  /**
+   * Signals a gap to subscribers if an entry committed after this leader gave up on it, because its messages are lost.
+   */
   checkCovered(): void {
     const { backlog, publishingIndex, adopt } = this.#host;
     if (!this.hasOpened || this.#isRetired || backlog.last.coveredIndex >= publishingIndex()) return;
@@ -187,7 +191,7 @@ export class Sequencer {
     onOpen();
   }
 
-  /** Starts at a position that no node has, so each one finds a gap. */
+  /** Starts a new stream at a position that no node has, so that every node detects a gap. */
   #newStream(coveredIndex: number): Slice {
     return { after: this.#host.backlog.delivered, start: this.#next(coveredIndex), batches: [] };
   }

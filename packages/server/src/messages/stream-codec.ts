@@ -41,7 +41,7 @@ export interface Request extends Pick<Batch, 'origin' | 'request' | 'body'> {
 export interface Append {
   readonly type: typeof FrameType.append;
   readonly term: number;
-  /** Grows with the bytes that this follower was sent. The acknowledgement repeats it. */
+  /** A flow control counter that grows with the bytes sent to this follower. The acknowledgment echoes it. */
   readonly token: number;
   /** The number of the leader's last batch. */
   readonly lastNumber: number;

@@ -17,7 +17,7 @@ export function logFatal(
 ): void {
   const { message, name, stack } = error instanceof Error ? error : new Error(String(error));
   if (stderr.isTTY || !logger.isLevelEnabled('fatal')) stderr.write(`dcache: ${message}\n`);
-  // Such a message has the cause and the remedy, and a stack would suggest a bug.
+  // A `StartError` explains the cause and the fix, and a stack trace would suggest a bug.
   else if (error instanceof StartError) logger.fatal({ code: error.code }, message);
   else logger.fatal({ err: { type: name, stack: callsOf(stack) } }, message);
 }

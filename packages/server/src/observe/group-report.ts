@@ -8,16 +8,16 @@ import type { NodeReport } from './node-report.js';
 import { isReady, type ServerStatus } from './status.js';
 
 /**
- * How long a new member waits until a dead voter has lost its vote, in milliseconds. A leader needs ten seconds at most, but it may
- * reach a voter that this node does not.
+ * How long a new member delays readiness while a dead voter awaits demotion. The leader needs at most ten seconds, but
+ * a limit is needed because it may be able to reach a voter that this node cannot.
  */
 const deadVoterMs = 15_000;
 /** A follower that needs longer for a read has not caught up, in milliseconds. */
 const maxReadMs = 2_000 * timeoutScale;
 
 /**
- * Returns a function that tells whether the node is ready. It remembers whether the node was ready before. A replacement becomes
- * ready when the cluster survives the next failure, because a deployment goes on then. (docs/design/membership.md#shutdown-and-deployments)
+ * Returns a stateful readiness check. A replacement node first becomes ready when the cluster can survive the next
+ * failure, because a rolling deployment continues at that point (docs/design/membership.md#shutdown-and-deployments).
  */
 export function readinessOf(group: Group, isServing: () => boolean, clock: Clock): () => boolean {
   let wasReady = false;
@@ -33,8 +33,8 @@ export function readinessOf(group: Group, isServing: () => boolean, clock: Clock
 }
 
 /**
- * Returns a function that starts a linearizable read, and tells whether one has succeeded in time. A follower learns the
- * commit index only as far as its own log reaches, so its status cannot show how far it lags.
+ * Returns a function that starts a linearizable read, and tells whether one has succeeded in time. A follower learns
+ * the commit index only as far as its own log reaches, so its status cannot show how far it lags.
  */
 function readProbeOf({ log }: Group, clock: Clock): () => boolean {
   let state: 'idle' | 'reading' | 'passed' = 'idle';

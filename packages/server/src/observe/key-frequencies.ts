@@ -1,27 +1,28 @@
 import type { Clock } from '@dcache/base';
 
-/** There are 2 to this power counters, in 2 MiB. */
+/** Log2 of the number of counters, which take 2 MiB in total. */
 const placeBits = 19;
 const counters = 2 ** placeBits;
 const countersOfKey = 4;
-/** The word behind the counters is 1 while uses are counted. */
+/** Index of the flag after the counters, which is 1 while counting is enabled. */
 const isOnAt = counters;
 /** Interval at which all counts are halved, in milliseconds. */
 const halfLifeMs = 60_000;
 
 /**
- * Estimates how often the clients of this node use each key, for OBJECT FREQ. It is a count-min sketch with conservative update: a key
- * has four of the counters, and its count is the smallest one. So other keys can raise a count, but not lower it. (Cormode,
- * Muthukrishnan: An improved data stream summary, 2005.)
+ * Estimates how often the clients of this node use each key, for OBJECT FREQ. It is a count-min sketch with
+ * conservative update: a key has four of the counters, and its count is the smallest one. So other keys can raise a
+ * count, but not lower it. (Cormode, Muthukrishnan: An improved data stream summary, 2005.)
  *
- * All threads share the counters without locks. Two of them that count the same key at the same moment may count it once.
+ * All threads share the counters without locks. Two of them that count the same key at the same moment may count it
+ * once.
  */
 export class KeyFrequencies {
   #words: Uint32Array<SharedArrayBuffer> | undefined;
   readonly #places = new Uint32Array(countersOfKey);
   #stopHalving: (() => void) | undefined;
 
-  /** `buffer` is that of the instance of the main thread. */
+  /** Other threads pass the `buffer` of the main thread's instance. */
   constructor(buffer?: SharedArrayBuffer) {
     this.#words = buffer && new Uint32Array(buffer);
   }
@@ -50,7 +51,7 @@ export class KeyFrequencies {
     this.#allocated()[isOnAt] = 0;
   }
 
-  /** Counts one use of a key in the form of the store. Call it only while `isOn`. */
+  /** Counts one use of a key, given in its stored form. Call this only while `isOn` is true. */
   add(key: Uint8Array): void {
     const count = this.countOf(key) + 1;
     const words = this.#words!;
@@ -60,10 +61,10 @@ export class KeyFrequencies {
     }
   }
 
-  /** Also sets `#places`. */
+  /** Returns a key's estimated count. Also leaves the indexes of its counters in `#places`. */
   countOf(key: Uint8Array): number {
     const words = this.#allocated();
-    // Two hashes, because among millions of keys, some would have the same 32 bits as a busy one.
+    // Use two hashes, because among millions of keys, some would share a single 32-bit hash with a hot key.
     let first = key.length;
     let second = 1;
     for (let at = 0; at < key.length; at++) {
@@ -79,7 +80,7 @@ export class KeyFrequencies {
     return count;
   }
 
-  /** The system provides the memory only when it is written. */
+  /** Allocates the counters lazily. The operating system commits the memory only when it is written. */
   #allocated(): Uint32Array<SharedArrayBuffer> {
     this.#words ??= new Uint32Array(new SharedArrayBuffer(4 * (counters + 1)));
     return this.#words;

@@ -24,7 +24,7 @@ export interface KeyGroup {
   bytes: number;
 }
 
-/** What fills the memory. Each key counts in one group: that of its longest listed prefix. */
+/** Memory usage by key prefix. Each key counts only toward its longest listed prefix. */
 export interface KeyGroups {
   /** The largest groups first. For a sample, the numbers are estimates for all keys. */
   readonly groups: readonly KeyGroup[];
@@ -43,11 +43,14 @@ interface Tally extends KeyGroup {
   largeBytes: number;
 }
 
-/** A scan is in the order of hashes, which makes its beginning a random sample. A snapshot can replace the store. */
+/**
+ * Estimates memory usage by key prefix. Scans run in hash order, so the first keys are a random sample. `storeNow` is a
+ * function because a snapshot can replace the store.
+ */
 export async function groupKeys(storeNow: () => GroupedStore, maxKeys: number = maxSampledKeys): Promise<KeyGroups> {
   const { entries, liveBytes } = storeNow().stats();
   const tallies = new Map<string, Tally>();
-  // Extrapolated, one such key would stand for a hundredth of the memory.
+  // Extrapolating a single key above this size would account for more than 1% of the memory.
   const largeBytes = (liveBytes * Math.min(1, maxKeys / entries)) / 100;
   let sampledKeys = 0;
   let foundBytes = 0;
@@ -110,7 +113,7 @@ function add(tallies: Map<string, Tally>, key: Uint8Array, bytes: number, isLarg
   }
 }
 
-/** In `tallies`, each prefix precedes its longer ones. */
+/** Selects the groups to report. In `tallies`, each prefix must precede its extensions. */
 function largestGroups(tallies: readonly Tally[], scale: number, allKeys: number, allBytes: number): KeyGroup[] {
   const keysOf = ({ keys, largeKeys }: Tally): number => Math.round((keys - largeKeys) * scale + largeKeys);
   const bytesOf = ({ bytes, largeBytes }: Tally): number => Math.round((bytes - largeBytes) * scale + largeBytes);

@@ -1,4 +1,7 @@
-/** The health check of the image. It runs every few seconds, so it imports nothing as long as the node is where it seems to be. */
+/**
+ * The container image's health check. It runs every few seconds, so it loads the configuration code only if the node is
+ * not at its expected port.
+ */
 
 const { readFileSync } = process.getBuiltinModule('node:fs');
 const { connect } = process.getBuiltinModule('node:net');
@@ -7,9 +10,10 @@ const { connect } = process.getBuiltinModule('node:net');
 const timeoutMs = 2_500;
 
 /**
- * Whether the node that was started with these arguments and this environment serves its port. The check opens a connection and ends
- * its side without a byte. The system accepts connections also for a stuck process, but only the node closes them. This is the same
- * with all protocols, TLS and tokens, and it appears in no log.
+ * Whether the node started with these arguments and this environment is serving its port.
+ *
+ * The check connects and half-closes without sending data. The kernel accepts connections even for a stuck process, but
+ * only a live node closes them. This works with every protocol, TLS and tokens, and logs nothing.
  */
 export async function isLive(args: readonly string[], environment: NodeJS.ProcessEnv): Promise<boolean> {
   const given = (name: string): string | undefined => plainSetting(name, args, environment);
@@ -22,7 +26,7 @@ export async function isLive(args: readonly string[], environment: NodeJS.Proces
 
   const { loadConfiguration } = await import('../settings/config.js');
   const { parseAddress } = await import('@dcache/base');
-  // The first process can be a script with other arguments.
+  // Retry without the arguments, because the container's first process may be a script with its own arguments.
   const { effective } = await loadConfiguration(args, environment, '').catch(() =>
     loadConfiguration([], environment, ''),
   );
@@ -36,7 +40,7 @@ export async function isLive(args: readonly string[], environment: NodeJS.Proces
   );
 }
 
-/** The same for `dcache run`, whose node has a port in its data directory. False if these arguments do not lead to it. */
+/** Like `isLive`, for `dcache run`, whose node records a port in its data directory. False if that cannot be found. */
 export async function isOwnerLive(args: readonly string[], environment: NodeJS.ProcessEnv): Promise<boolean> {
   try {
     const { port, key } = JSON.parse(textOf(`${plainSetting('data-dir', args, environment)}/dcache.owner`)).questions;

@@ -58,7 +58,7 @@ export class LogOutput {
     return this.#dropped;
   }
 
-  /** Takes one line with its line end. */
+  /** Queues one line, including its newline. */
   write(line: string): void {
     const bytes = Buffer.from(this.#options.format(line));
     if (this.#waitingBytes + bytes.length > this.#options.maxBytes && this.lastLevel < fatalLevel) {
@@ -74,7 +74,9 @@ export class LogOutput {
     setImmediate(() => this.#writeNext());
   }
 
-  /** Writes the waiting lines before this process ends. Gives up after a second, because then no process reads them. */
+  /**
+   * Writes the queued lines before the process exits. Gives up after a second, assuming that nothing is reading them.
+   */
   flushSync(): void {
     const untilMs = this.#options.clock.monotonicMs() + (this.#hasGivenUp ? 0 : lastMs);
     if (this.#inThread > 0) {

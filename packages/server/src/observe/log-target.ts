@@ -13,7 +13,7 @@ export interface LogTarget {
  * file can block, so it runs in another thread.
  */
 export function standardError(): LogTarget {
-  // Without `bigint`, Node.js 20 no longer follows symbolic links of packages once this is a pipe, and loads modules twice.
+  // Use `bigint`. Otherwise, if stderr is a pipe, Node.js 20 stops resolving package symlinks and loads modules twice.
   const found = fstatSync(2, { bigint: true });
   if (found.isFIFO() || found.isSocket()) {
     // Node sets it to non-blocking mode when this property is first read.
@@ -27,7 +27,7 @@ export function standardError(): LogTarget {
       const fd = openSync('/proc/self/fd/2', constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY);
       return { writeSync: (bytes) => writeNow(fd, bytes) };
     } catch {
-      // Another operating system, or a terminal of another user.
+      // This fails on other operating systems, or if the terminal belongs to another user.
     }
   }
   return {
@@ -44,7 +44,7 @@ function writeNow(fd: number, bytes: Uint8Array): number {
   }
 }
 
-/** If the reader has closed, drop the data. If a disk is full, try again later. */
+/** Returns how many bytes to discard after an error: all if the reader is gone, or none to retry, as on a full disk. */
 function lost({ code }: NodeJS.ErrnoException, bytes: Uint8Array): number {
   return code === 'EPIPE' || code === 'ECONNRESET' || code === 'EBADF' ? bytes.length : 0;
 }

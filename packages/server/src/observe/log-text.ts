@@ -32,7 +32,7 @@ export function fieldsAsText(fields: object): string {
   return given.map(([key, value]) => `${key}=${printable(value)}`).join(' ');
 }
 
-/** If the message of the error is that of the line, it has only a type and a stack. */
+/** A logged error. Its message is omitted if it is already the log line's message. */
 interface Fault {
   readonly message?: unknown;
   readonly stack?: unknown;
@@ -43,7 +43,7 @@ function faultOf(err: unknown): string {
   return `: ${printable((err as Fault).message ?? err)}`;
 }
 
-/** The calls of the stack, one per line. */
+/** Formats the stack frames, one per line. */
 function callsOf(err: unknown): string {
   if (!isStackAlone(err)) return '';
   const calls = err.stack.split('\n').filter((call) => call.trim() !== '');
@@ -55,7 +55,7 @@ function isStackAlone(err: unknown): err is { readonly stack: string } {
   return message === undefined && typeof stack === 'string';
 }
 
-/** In the local time zone, without the date. */
+/** Formats the time in the local time zone, without the date. */
 function timeOfDay(time: unknown): string {
   const date = new Date(String(time));
   return Number.isNaN(date.getTime()) ? '' : date.toTimeString().slice(0, 8);

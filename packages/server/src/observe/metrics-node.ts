@@ -69,7 +69,9 @@ function nodeFamilies(node: NodeStats): Family[] {
   ];
 }
 
-/** Each series exists from the start, because Prometheus does not see the first increase of a new one. */
+/**
+ * Returns the write failure metrics. All series always exist, because Prometheus misses a new series' first increase.
+ */
 function writeFamilies(requests: RequestMetrics, { backup }: NodeStats): Family[] {
   const errors = [...requests.errors()];
   const countOf = (code: string): number =>

@@ -49,7 +49,10 @@ export interface RequestDetails {
   readonly id?: number | undefined;
   readonly key?: Uint8Array | undefined;
   readonly error?: DcacheError | undefined;
-  /** When its turn came, if it has waited behind others of its connection. The slow log counts from then on. */
+  /**
+   * When the request started running, if it was queued behind others on its connection. The slow log measures from
+   * here.
+   */
   readonly turnMs?: number;
   /** Its headers or metadata, for the client's trace. */
   readonly headers?: TraceHeaders | undefined;
@@ -69,15 +72,19 @@ export class RequestMetrics {
   /** Set if every request is logged. */
   readonly #debug: Logger | undefined;
   readonly #redisEffects = new Map<string, 'read' | 'write'>();
-  /** Set until a value was refused. */
+  /** Cleared after the first warning about a large value, so that it is logged only once. */
   #logger: Logger | undefined;
   #lastId = 0;
-  /** The keys of Redis commands are counted by `Accounting`, because they can be many and belong to a database. */
+  /**
+   * Key access counts. `Accounting` adds the keys of Redis commands, which can be numerous and belong to a database.
+   */
   readonly frequencies: KeyFrequencies;
   hits: number = 0;
   misses: number = 0;
   readonly disconnectedSubscribers: Record<'gap' | 'slow', number> = { gap: 0, slow: 0 };
-  /** How often acknowledged writes may have been lost, and when last. It outlives the replacement of a standby's node. */
+  /**
+   * How often acknowledged writes may have been lost, and the latest time. Survives the replacement of a standby node.
+   */
   writeLosses: { readonly count: number; readonly lastAtMs: number } = { count: 0, lastAtMs: 0 };
   /** The reads of accelerated clients, by the thread that has answered them. */
   readonly accelerated: Record<'application' | 'node', number> = { application: 0, node: 0 };
@@ -108,7 +115,7 @@ export class RequestMetrics {
     return this.#series;
   }
 
-  /** Tells `effectOf` the Redis commands, which only some nodes load. */
+  /** Registers the Redis commands for `effectOf`. Only some nodes load them. */
   addRedisCommands(commands: readonly { readonly name: string; readonly kind: string }[]): void {
     for (const { name, kind } of commands)
       if (kind === 'read' || name.endsWith('_ro')) this.#redisEffects.set(name, 'read');
@@ -167,7 +174,7 @@ export class RequestMetrics {
     }
   }
 
-  /** Whether single requests are logged or traced. */
+  /** Whether individual requests are logged or traced. */
   get tellsEach(): boolean {
     return this.#debug !== undefined || this.#tracing?.isOn === true;
   }
@@ -180,7 +187,7 @@ export class RequestMetrics {
     if (ms >= this.slow.floorMs) this.slow.note(series, ms, key, undefined);
   }
 
-  /** The codes are a fixed set, so the map stays small. */
+  /** Counts an error. The codes are a fixed set, so the map stays small. */
   failed(protocol: string, code: ErrorCode | 'unknown-command'): void {
     const name = `${protocol} ${code}`;
     this.#errors.set(name, (this.#errors.get(name) ?? 0) + 1);

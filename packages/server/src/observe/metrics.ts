@@ -16,7 +16,7 @@ export interface Family {
   readonly values: readonly Sample[];
 }
 
-/** A histogram of the packages: cumulative counts for each bound, without the total. */
+/** A histogram as the other packages report it. `counts` is cumulative and has no `+Inf` bucket. */
 export interface CumulativeHistogram {
   readonly boundsSeconds: readonly number[];
   readonly counts: readonly number[];
@@ -109,7 +109,8 @@ export async function metricsText(families: readonly Family[]): Promise<string> 
   }
   const registry = new Registry();
   for (const family of families) {
-    // The metric classes of the library would need a map of labels for each observation. The values already exist here.
+    // Register a plain object. The library's metric classes would need a label map per observation, and we have the
+    // values.
     const metric = { ...family, aggregator: 'sum', get: async () => family, reset: () => {} };
     registry.registerMetric(metric as unknown as Metric);
   }

@@ -5,7 +5,7 @@ import type { ServerStatus } from './status.js';
 export interface NodeReport
   extends Omit<NodeStats, 'serf' | 'isReady' | 'mux' | 'droppedLogLines' | 'version'>,
     Pick<ServerStatus, 'raftId' | 'rpcAddr' | 'cluster' | 'role' | 'leader' | 'entries' | 'stateHash' | 'servers'> {
-  /** Undefined on a node without gossip. As `gossip`, only called while the node runs. */
+  /** Returns undefined on a node without gossip. Like `gossip`, it is called only while the node is running. */
   readonly serf: () => NodeStats['serf'];
   /** Undefined on a node without members. */
   readonly faultTolerance?: () => ServerStatus['faultTolerance'];

@@ -24,7 +24,7 @@ export interface ReadinessReporterOptions {
   readonly logger: Logger;
 }
 
-/** For how long a node has not been ready when it logs this first, and how often it logs it again, in milliseconds. */
+/** How long a node must be unready before the first warning, and the interval between later warnings. */
 export const firstMs = 30_000;
 export const againMs = 300_000;
 /** Interval of the check whether the node is ready, in milliseconds. */
@@ -33,8 +33,8 @@ const pollIntervalMs = 1_000;
 const maxNamed = 10;
 
 /**
- * Logs why a node is not ready: at once if its settings cannot make it ready, and later what it has and has not seen.
- * The time counts from the start, or from the moment at which the node was ready last.
+ * Logs why a node is not ready. If its settings cannot make it ready, it warns immediately. Otherwise, it reports what
+ * the node has discovered, some time after startup or after the node was last ready.
  */
 export class ReadinessReporter {
   readonly #options: ReadinessReporterOptions;
@@ -115,7 +115,7 @@ export class ReadinessReporter {
     return `no leader has taken it into cluster ${own}; ${this.#seen()}. The logs here and there say why: often one cannot reach the other, or its certificate or key is another`;
   }
 
-  /** The address is part of the advice, because an embedded node has a random port. */
+  /** Returns advice on forcing a takeover. It includes the address, because an embedded node has a random port. */
   #lastResort(): string {
     const { settings, localNode } = this.#options;
     const address = settings.resp ? parseAddress(localNode.rpcAddr ?? '') : undefined;

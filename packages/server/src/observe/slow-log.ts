@@ -20,8 +20,9 @@ const rememberedMs = 10 * 60_000;
 const linesPerSecond = 10;
 
 /**
- * Records slow requests. Those above the threshold (`--slow-request`) are logged, at most ten different ones per second. The slowest
- * ones of the last ten minutes are shown on the overview page. A fast request costs only a comparison with `floorMs`.
+ * Records slow requests. Those above the threshold (`--slow-request`) are logged, at most ten different ones per
+ * second. The slowest ones of the last ten minutes are shown on the overview page. A fast request costs only a
+ * comparison with `floorMs`.
  */
 export class SlowLog {
   readonly maxLength: number = maxSlow;
@@ -33,7 +34,7 @@ export class SlowLog {
   /** Slowest first. Invariant: at most `maxSlow` requests. */
   #slowest: SlowRequest[] = [];
   #second = -1;
-  /** The requests that were logged in this second. Those of a pipeline end together, and would give equal lines. */
+  /** The requests logged in this second. Pipelined requests finish together, and would produce duplicate lines. */
   readonly #said = new Set<string>();
   #excusedUntilMs = Number.NEGATIVE_INFINITY;
   #suppressed = 0;
@@ -83,7 +84,9 @@ export class SlowLog {
     this.#setFloor();
   }
 
-  /** Call it when the leader or the members change. Requests wait then, which is no reason for a warning in a deployment. */
+  /**
+   * Briefly logs slow requests at `info` level. Call this on leader or membership changes, when delays are expected.
+   */
   expectDelays(): void {
     this.#excusedUntilMs = this.#clock.monotonicMs() + settlingMs;
   }
@@ -136,7 +139,7 @@ export class SlowLog {
   }
 }
 
-/** After a change of the cluster, new nodes catch up and compile their code for this time, in milliseconds. */
+/** Time that new nodes need after a cluster change to catch up and warm up. */
 const settlingMs = 5_000;
 const maxShownBytes = 64;
 

@@ -7,7 +7,9 @@ const contentPolicy =
 const modules =
   'page dom format history chart errors key-groups value keys plain-keys redis redis-keys clients console'.split(' ');
 
-/** The files of the page by their paths. They are in the folder `page` beside `src`, because they need no build. */
+/**
+ * The web UI's files, keyed by URL path. They live in the `page` directory next to `src`, because they need no build.
+ */
 const files: Readonly<Record<string, readonly [file: string, type: string]>> = {
   '/-': ['index.html', 'text/html; charset=utf-8'],
   '/-/': ['index.html', 'text/html; charset=utf-8'],

@@ -47,7 +47,9 @@ const oid = {
 /** The order of the group of P-256. (NIST SP 800-186, 3.2.1.3) */
 const curveOrder = 0xffffffff00000000ffffffffffffffffbce6faada7179e84f3b9cac2fc632551n;
 
-/** The root certificate in PEM. With `permittedNames`, it vouches only for these host names and IP addresses. */
+/**
+ * Derives the root certificate in PEM. With `permittedNames`, it is valid only for those host names and IP addresses.
+ */
 export function deriveRoot(
   secret: Uint8Array | string,
   purpose: CertificatePurpose,
@@ -64,8 +66,9 @@ export function deriveRoot(
 }
 
 /**
- * A permitted host name includes its subdomains (RFC 5280, 4.2.1.10), so `app` would cover the whole domain `.app`. An
- * excluded name with a leading dot removes them. An exclusion always wins, so a name above another listed name has none.
+ * Encodes the name constraints. A permitted host name includes its subdomains (RFC 5280, 4.2.1.10), so `app` would
+ * cover all of `.app`. Excluding the name with a leading dot removes them. Exclusions always win, so none is added for
+ * a parent of another listed name.
  */
 function nameConstraints(names: readonly string[]): Buffer {
   const hosts = names.filter((name) => isIP(name) === 0).map((name) => name.toLowerCase());
@@ -122,7 +125,7 @@ function issue(holder: Identity, issuer: Identity, extensions: readonly Buffer[]
   );
   const version3 = der.constructed(0, der.integer(2));
   const serialNumber = der.integer(1, ...createHash('sha256').update(allExtensions).digest().subarray(0, 15));
-  // A wrong clock must not separate the nodes. The second time means "no expiration". (RFC 5280, 4.1.2.5)
+  // Always valid, so that a wrong clock cannot split the cluster. The end means "no expiration" (RFC 5280, 4.1.2.5).
   const validity = der.sequence(der.utcTime('700101000000Z'), der.generalizedTime('99991231235959Z'));
   const signed = der.sequence(
     version3,

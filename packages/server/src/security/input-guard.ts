@@ -7,10 +7,10 @@ import { RepeatFilter } from './repeat-filter.js';
 export type InputSource = 'client' | 'peer frame' | 'peer message' | 'gossip event' | 'watch' | 'timer';
 
 /**
- * Prevents that an exception in a handler of external input stops the process. The request fails, and at most its
+ * Prevents exceptions in handlers of external input from crashing the process. The request fails, and at worst its
  * connection closes. Each cause is logged once a minute.
  *
- * The node stops itself only for the reasons in `docs/troubleshooting.md`. These do not pass through here.
+ * The node stops itself only for the reasons in `docs/troubleshooting.md`, which bypass this guard.
  */
 export class InputGuard {
   readonly #logger: Logger;

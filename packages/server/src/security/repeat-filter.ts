@@ -8,7 +8,7 @@ export const repeatAfterMs = 60_000;
  */
 const maxLines = 64;
 
-/** Prevents that repeated errors fill the log: each line is logged once a minute. */
+/** Keeps repeated errors from flooding the log by allowing each line once a minute. */
 export class RepeatFilter {
   readonly #clock: Clock;
   /** When each line was logged, the oldest first. */

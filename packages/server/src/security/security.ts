@@ -107,7 +107,7 @@ function keyring(options: ResolvedOptions): Keyring | undefined {
   }
 }
 
-/** The keys of a file, with the one for sending first. Undefined if the file does not exist. */
+/** Reads the keys from a keyring file, primary key first. Returns undefined if the file does not exist. */
 function readKeyring(file: string): string[] | undefined {
   let text: string;
   try {
@@ -120,7 +120,7 @@ function readKeyring(file: string): string[] | undefined {
     const parsed: unknown = JSON.parse(text);
     if (Array.isArray(parsed) && parsed.length > 0 && parsed.every((key) => typeof key === 'string')) return parsed;
   } catch {
-    // Reported below, like JSON with another content.
+    // Invalid JSON gets the same error below as JSON of the wrong shape.
   }
   throw new TypeError(
     `--keyring-file ${file} is broken; it takes a JSON array of base64 keys, such as ["KEY"], in UTF-8 without a byte-order mark`,

@@ -3,7 +3,7 @@ import type { Lane } from './lane.js';
 /** Limit for the idle connections of a pool. */
 const maxIdle = 16;
 
-/** Connections for work that must have a connection to itself. An idle one is used again. */
+/** A pool of connections for work that needs exclusive use of a connection. */
 export class LanePool {
   readonly #openLane: () => Lane;
   readonly #idle: Lane[] = [];

@@ -11,7 +11,7 @@ type SubscribeCommand = 'subscribe' | 'psubscribe' | 'ssubscribe';
 
 interface Subscription {
   readonly command: SubscribeCommand;
-  /** One character for each byte. */
+  /** The channel or pattern, encoded as Latin-1. */
   readonly name: string;
   readonly onMessage: OnMessage;
 }
@@ -25,9 +25,7 @@ interface Subscriber {
 const retryMs = 50;
 /** How often a new subscription follows a slot that moves. */
 const maxMoves = 20;
-/**
- * Messages of the engine to subscribers: the kind, the name of the subscription, and the channel if it is a pattern.
- */
+/** Maps each pub/sub message type to the command that subscribes to it. */
 const kindOf: Readonly<Record<string, SubscribeCommand>> = {
   message: 'subscribe',
   pmessage: 'psubscribe',
@@ -35,8 +33,8 @@ const kindOf: Readonly<Record<string, SubscribeCommand>> = {
 };
 
 /**
- * Subscriptions at the engine. They return after a failure of the connection, and follow a slot that moves. A server
- * sends its own keyspace notifications only, so a subscription to these goes to all primaries.
+ * Maintains subscriptions on the engine, restoring them after a connection failure or slot migration. Each server sends
+ * only its own keyspace notifications, so those subscriptions go to all primaries.
  */
 export class EngineListener {
   readonly #client: EngineClient;
@@ -45,11 +43,11 @@ export class EngineListener {
   readonly #subscriptions = new Map<string, Subscription>();
   readonly #opening = new Map<EngineNode, Promise<Subscriber>>();
   readonly #open = new Set<Subscriber>();
-  /** Receives all channels and patterns that are the same on each server. */
+  /** The server used for channels and patterns whose messages every server delivers. */
   #home: EngineNode | undefined;
   #repairing: Promise<void> | undefined;
 
-  /** `guard` handles exceptions of messages, which other clients of the engine can send too. */
+  /** `guard` catches exceptions from message handlers, because any client of the engine can send messages. */
   constructor(client: EngineClient, clock: Clock, guard: InputGuard) {
     this.#guard = guard;
     this.#client = client;
@@ -127,7 +125,7 @@ export class EngineListener {
   #nodesFor(command: SubscribeCommand, name: Buffer): readonly EngineNode[] {
     if (command === 'ssubscribe') return [this.#client.nodeOf(name)];
     if (name.indexOf('__key') === 0) return this.#client.primaries.map(({ node }) => node);
-    // It stays while its connection is open: a second server would send every message again.
+    // Keep the same server while its connection is open, because a second server would duplicate every message.
     if (!this.#home || !this.#opening.has(this.#home)) this.#home = this.#client.nodeOf(undefined);
     return [this.#home];
   }
@@ -164,7 +162,7 @@ export class EngineListener {
       );
       return true;
     }
-    // The engine ends a subscription to a slot that moves, without a request.
+    // The engine sends an unsolicited `sunsubscribe` when a slot moves.
     const isMoved = requested.delete(`ssubscribe ${name}`);
     if (isMoved) void this.#client.search().then(() => this.repair());
     return isMoved;

@@ -10,7 +10,7 @@ interface Lanes {
   readonly data: Lane;
   /** For writes that wait for replicas. */
   readonly writes: ReplicatedLane;
-  /** For commands that wait for data. */
+  /** For blocking commands. */
   readonly waits: LanePool;
   /** For transactions with watched keys. */
   readonly watched: LanePool;
@@ -27,7 +27,7 @@ export class EngineNode {
   readonly #makeLanes: (kind: LaneKind) => Lanes;
   /** Identifies this run of the server: its cursors are not valid in another one. Empty if it is unknown. */
   runId = '';
-  /** It has started, and reads its data from its disk. */
+  /** Whether the server is still loading its data from disk. */
   isLoading = false;
 
   /** `onLost` is called when a connection fails. */
@@ -40,7 +40,7 @@ export class EngineNode {
       return {
         data: new Lane(address, options, kind, onLost),
         writes: new ReplicatedLane(new Lane(address, options, kind, onLost), replicas, options.clock),
-        // The time limit of requests does not apply to a command that waits. A lost server is noticed by TCP.
+        // The request timeout does not apply to blocking commands. TCP keepalive detects a lost server instead.
         waits: pool(true),
         watched: pool(false),
       };

@@ -9,7 +9,7 @@ export interface Topology {
   readonly isCluster: boolean;
   /** In the order of their first slots, so that all nodes of dcache have the same order. */
   readonly primaries: readonly Primary[];
-  /** The primary of each slot. Empty if the engine is no cluster. */
+  /** The primary of each slot. Empty if the engine is not a cluster. */
   readonly owners: readonly (EngineNode | undefined)[];
   /** Other servers that can become a primary. */
   readonly replicas: readonly Address[];
@@ -19,13 +19,13 @@ export interface Topology {
 
 export interface Primary {
   readonly node: EngineNode;
-  /** 0 if the engine is no cluster. */
+  /** 0 if the engine is not a cluster. */
   readonly firstSlot: number;
 }
 
 type NodeAt = (address: Address) => EngineNode;
 
-/** Asks one server. Rejects if it cannot be asked. */
+/** Returns one server's view of the topology. Rejects if the server cannot be queried. */
 export async function topologyFrom(node: EngineNode, nodeAt: NodeAt): Promise<Topology> {
   // Users without the right to call INFO or ROLE may call HELLO.
   const hello = await ask(node, 'HELLO', '2');
@@ -34,7 +34,7 @@ export async function topologyFrom(node: EngineNode, nodeAt: NodeAt): Promise<To
   if (mode === 'sentinel') return sentinelFrom(node);
   const [, ...role] = (await ask(node, 'ROLE').catch(() => [])) as readonly EngineReply[];
   if (greetingOf(hello, 'role') !== 'master') {
-    // `--engine` need not contain the primary of this replica.
+    // Add this replica's primary as a candidate, because `--engine` may not list it.
     const replicas = role.length > 0 ? [{ host: textOf(role[0]), port: Number(role[1]) }] : [];
     return { isCluster: false, primaries: [], owners: [], replicas, rank: -1 };
   }
@@ -47,7 +47,7 @@ export async function topologyFrom(node: EngineNode, nodeAt: NodeAt): Promise<To
   return { isCluster: false, primaries: [{ node, firstSlot: 0 }], owners: [], replicas, rank };
 }
 
-/** A map of RESP2 is a list of names and values. */
+/** Parses a RESP2 map, which is a flat list of names and values. */
 export function fieldsOf(reply: EngineReply): ReadonlyMap<string, EngineReply> {
   const list = reply as readonly EngineReply[];
   return new Map(list.flatMap((name, at) => (at % 2 === 0 ? [[textOf(name), list[at + 1]!] as const] : [])));
@@ -59,8 +59,8 @@ export function greetingOf(hello: EngineReply, name: string): string {
 }
 
 /**
- * A Sentinel knows the primary, which is asked next. Its view counts more than that of a replica, and less than that of
- * a primary, which has the rank 0 if the user may not call ROLE.
+ * Gets the primary's address from a Sentinel, to query it next. This view ranks above a replica's and below a
+ * primary's, whose rank is 0 if the user may not call ROLE.
  */
 async function sentinelFrom(node: EngineNode): Promise<Topology> {
   const masters = (await ask(node, 'SENTINEL', 'MASTERS')) as readonly EngineReply[];

@@ -3,7 +3,7 @@ import type { Lane } from './lane.js';
 import type { LanePool } from './lane-pool.js';
 import { type EngineArguments, EngineError, type EngineReply } from './reply.js';
 
-/** Controls a command that waits for data at the engine. */
+/** Controls a command that is blocked in the engine. */
 export interface EngineWait {
   /** The engine may not have the command yet, so a later one on another connection could be served first. */
   isStarting: boolean;
@@ -14,9 +14,9 @@ export interface EngineWait {
 }
 
 /**
- * Runs commands of which the last waits for data, such as BLPOP, and then `confirm`. The engine runs nothing else on their
- * connection, so each wait takes its own from the pool. `control` runs CLIENT UNBLOCK.
- * `onWait` receives the control before the command can wait.
+ * Runs commands that end with a blocking command, such as BLPOP, and then calls `confirm`. Each call takes a dedicated
+ * connection from the pool, because the engine runs nothing else on a blocked connection. CLIENT UNBLOCK is sent on
+ * `control`. `onWait` receives the handle before the command can block.
  */
 export async function runWaiting(
   pool: LanePool,
@@ -55,20 +55,20 @@ export async function runWaiting(
       return replies;
     });
   } catch (error) {
-    // The command must not run again.
+    // If the client has left, throw an error that is not retried.
     throw hasLeft ? gone() : error;
   }
 }
 
-/** Resolves when the engine has the commands. `id` is its id for the connection. */
+/** Sends the commands, and resolves when the engine has received them. `id` is the connection's CLIENT ID. */
 async function send(
   lane: Lane,
   commands: readonly EngineArguments[],
 ): Promise<{ readonly id: string; readonly replies: Promise<readonly EngineReply[]> }> {
   const connection = await lane.open();
-  // A client that leaves right after its command closes the connection during this round trip, so no item is taken for it.
+  // A client that disconnects right after its command does so during this round trip, so no item is popped for it.
   const [id] = await connection.send([['CLIENT', 'ID']]);
-  // These leave in one packet, and the engine runs all commands that it has read before it replies.
+  // The PONG confirms receipt: both leave in one packet, and the engine runs all that it has read before replying.
   const [pong, replies] = [connection.send([['PING']]), connection.send(commands)];
   await Promise.race([pong, replies]);
   return { id: String(id), replies };

@@ -14,11 +14,14 @@ export interface EngineWatch {
 }
 
 /**
- * Runs a transaction if no watched key has changed since its client looked. The WATCH of a client sends nothing to the
- * engine, because each client would then need a connection of its own. Instead, this function sends it just before the
- * transaction, on a connection that nothing else uses meanwhile. It compares the revisions, and the engine notices later
- * changes. `commands` begin with MULTI and end with EXEC. The last reply is null if a key has changed. Throws an
- * `EngineError` if the engine refuses a key.
+ * Runs a transaction if no watched key has changed since the client's WATCH.
+ *
+ * That WATCH is not forwarded, because every client would then need its own engine connection. Instead, this function
+ * sends WATCH just before the transaction, on an exclusive connection. It compares revisions to detect earlier changes,
+ * and the engine detects later changes.
+ *
+ * `commands` must begin with MULTI and end with EXEC. The last reply is null if a key has changed. Throws an
+ * `EngineError` if the engine rejects a key.
  */
 export async function transactIfUnchanged(
   lane: Lane,
@@ -53,8 +56,8 @@ function isRevision(digest: string, revision: number): boolean {
 }
 
 /**
- * The commands of each item, with SELECT wherever the database changes. Clients share the connection, so it ends in its `own`
- * database. `places` has the position of the last command of each item.
+ * The commands of each item, with SELECT wherever the database changes. Clients share the connection, so it ends in its
+ * `own` database. `places` has the position of the last command of each item.
  */
 export function inDatabases<Item extends { readonly database: number }>(
   own: number,
