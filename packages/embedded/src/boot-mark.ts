@@ -6,22 +6,22 @@ import { nodeFileSystem, readSmallFile, replaceFile } from '@dcache/raft';
 const markFile = 'boot';
 
 /**
- * Makes sure that the data in a temporary folder is used only until the machine stops, so that it needs no sync. The name of the
- * folder is not sufficient: a primary process often gets the same id after a restart. Call it with the lock of the folder.
+ * Discards a temporary directory's data after a reboot, so that it never needs syncing. The directory's name cannot
+ * detect this, because a primary process often gets the same PID again. The caller must hold the directory's lock.
  *
- * Returns false on a system without an id for each boot. Its uptime is no substitute: a step of the clock would delete live data.
+ * Returns false if the system has no boot ID. Uptime is not a substitute, because a clock step would delete live data.
  */
 export async function limitToThisBoot(folder: string): Promise<boolean> {
   const boot = await readFile('/proc/sys/kernel/random/boot_id', 'utf8').catch(() => '');
   if (boot === '') return false;
   const mark = await readSmallFile(nodeFileSystem, folder, markFile);
   if (mark !== undefined && fromUtf8(mark) === boot) return true;
-  // Without a mark, the folder is new, or a worker of version 0.4.0 has synced its data.
+  // Without a mark, the directory is new, or its data was synced by a 0.4.0 worker.
   if (mark !== undefined) {
     for (const name of await readdir(folder))
       if (name !== markFile && !name.startsWith('lock')) await rm(join(folder, name), { recursive: true, force: true });
   }
-  // Last, so that a process that is killed during the removal leaves the old mark. Durably, so that unsynced data never lacks a mark.
+  // Write the mark last, so that an interrupted removal is repeated. Sync it, so that unsynced data always has a mark.
   await replaceFile(nodeFileSystem, folder, markFile, utf8(boot));
   return true;
 }

@@ -7,7 +7,10 @@ export interface CallSite {
   readonly version: string;
   /** The lines and columns of the calls within the file. */
   readonly position: string;
-  /** Whether a development server has loaded the file. It also runs an unchanged file again, if one of its imports changes. */
+  /**
+   * Whether a development server has loaded the file. It also runs an unchanged file again, if one of its imports
+   * changes.
+   */
   readonly isHot: boolean;
 }
 
@@ -45,7 +48,7 @@ function pathOf(name: string): string {
 
 function framesAbove(callee: (...args: never[]) => unknown): readonly Frame[] {
   const { prepareStackTrace, stackTraceLimit } = Error;
-  // With `Reflect`, because an application may have frozen `Error`.
+  // Use `Reflect.set`, which does not throw if the application has frozen `Error`.
   Reflect.set(Error, 'prepareStackTrace', (_: Error, frames: Frame[]) => frames);
   Reflect.set(Error, 'stackTraceLimit', 10);
   try {

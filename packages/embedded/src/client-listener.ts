@@ -7,23 +7,26 @@ import type { TlsOptions } from './tls-options.js';
 
 /** Limit for connections that wait for a node. */
 const maxWaiting = 1_024;
-/** With this many connections, those of other machines are refused: a worker that leaks them must not use up the files of this process. */
+/**
+ * At this limit, remote connections are rejected, so that a leaking worker cannot exhaust this process's descriptors.
+ */
 const maxConnections = 10_000;
 const pollIntervalMs = 10;
-/** How long a fixed port may be in use, in milliseconds. A process that restarts can overlap with the one before. */
+/** How long to retry a fixed port that is in use, because a restarted process can overlap with its predecessor. */
 const takenMs = 2_000;
-/** After this silence, the system checks whether the machine of a client still exists. In milliseconds. */
+/** Idle time before TCP keepalive probes start. */
 const keepAliveMs = 30_000;
 const loopback = '127.0.0.1';
 /** These addresses include the loopback. */
 const wildcards = ['0.0.0.0', '::'];
 
 /**
- * The ports for clients. The free port of a process stays the same when another process takes the node over. Fixed ports are open only
- * in the process that runs the node, also those of the other processes with its folder.
+ * Listens on the client ports. A process keeps its automatically assigned port when another process takes over the
+ * node. The process that hosts the node opens all fixed ports, including those of other processes that share its data
+ * directory.
  */
 export class ClientListener {
-  /** By the address that was asked for, whose port can be 0. */
+  /** Keyed by the requested address, whose port may be 0. */
   readonly #servers = new Map<string, Server>();
   readonly #sockets = new Set<Socket>();
   readonly #waiting = new Set<Socket>();
@@ -46,7 +49,7 @@ export class ClientListener {
     return this.#tls?.isRequired ?? false;
   }
 
-  /** Applies to all ports. The options of processes that share a data directory add up. */
+  /** Enables TLS on all ports. The options of all processes that share a data directory are merged. */
   acceptTls({ tlsNames, tlsOnly }: TlsOptions): void {
     if (tlsNames.length === 0 || this.#secret === undefined) return;
     this.#tls ??= new ClientTls(this.#secret, this.#logger, (socket) => this.#admit(socket));
@@ -55,8 +58,8 @@ export class ClientListener {
   }
 
   /**
-   * Listens on the loopback, and on `host`. Returns the port, also if it is open already. With 0, the system chooses it. The first
-   * call must be for the port of this process.
+   * Listens on the loopback, and on `host`. Returns the port, also if it is open already. With 0, the system chooses
+   * it. The first call must be for the port of this process.
    */
   async open(port: number, host: string = loopback): Promise<number> {
     const { signal } = this.#closing;
@@ -67,7 +70,8 @@ export class ClientListener {
       );
     });
     if (wildcards.includes(address)) this.#closePort(formatAddress(loopback, port));
-    // Also after a failure, because the clients of other processes may have used the address that was just closed.
+    // Listen on loopback even after a failure, because other processes' clients may use the address that was just
+    // closed.
     const opened = await this.#listen(address, port, signal).finally(() => this.#listen(loopback, port, signal, 0));
     this.#ownPort ??= opened;
     return opened;
@@ -129,13 +133,13 @@ export class ClientListener {
     else socket.destroy();
   }
 
-  /** Its connections stay open. */
+  /** Stops listening on an address. Existing connections stay open. */
   #closePort(address: string): void {
     this.#servers.get(address)?.close();
     this.#servers.delete(address);
   }
 
-  /** Gives the waiting and all new connections to `serve`. Without it, new connections wait. */
+  /** Passes waiting and new connections to `serve`. With undefined, new connections wait. */
   leadTo(serve: ((socket: Socket) => void) | undefined): void {
     this.#serve = serve;
     if (!serve) return;
@@ -143,7 +147,10 @@ export class ClientListener {
     this.#waiting.clear();
   }
 
-  /** Resolves when no client of this process is connected, or after this time. Other clients have no reason to disconnect. */
+  /**
+   * Resolves when no client of this process is connected, or after this time. Other clients have no reason to
+   * disconnect.
+   */
   async drain(withinMs: number): Promise<void> {
     const untilMs = systemClock.monotonicMs() + withinMs;
     const isOwn = (one: Socket): boolean => one.localPort === this.#ownPort && isFromThisMachine(one);

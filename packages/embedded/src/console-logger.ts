@@ -6,7 +6,7 @@ const patienceMs = 10_000;
 
 /** Prints each warning and error as one line, with its fields and the time. */
 export class ConsoleLogger implements Logger {
-  /** Undefined after the start, or when it takes long. */
+  /** The warnings being held back. Undefined once startup has finished or has taken too long. */
   #held: string[] | undefined = [];
   readonly #timer = setTimeout(() => this.release(), patienceMs).unref();
 
@@ -23,13 +23,13 @@ export class ConsoleLogger implements Logger {
     console.error(lineOf(fields, message));
   }
 
-  /** Prints why the node has waited. */
+  /** Prints the held warnings, which explain why the node is waiting. */
   release(): void {
     for (const line of this.#held ?? []) console.warn(line);
     this.forget();
   }
 
-  /** The node serves, so its wait needs no warning. */
+  /** Discards the held warnings and stops holding new ones. Call this once the node is serving. */
   forget(): void {
     clearTimeout(this.#timer);
     this.#held = undefined;

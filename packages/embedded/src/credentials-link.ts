@@ -5,7 +5,9 @@ import type { FromWorker, ToWorker } from './resolved-options.js';
 
 type Answer = Extract<ToWorker, { readonly kind: 'credentials' }>;
 
-/** The side of the application. It copies only the known fields, because others may not pass to a thread. */
+/**
+ * Calls the provider in the application's thread. Copies only the known fields, because others may not be cloneable.
+ */
 export async function answerCredentials(provide: CredentialsProvider | undefined): Promise<Answer> {
   try {
     const { accessKeyId, secretAccessKey, sessionToken, expiration } = (await provide?.()) ?? {};
@@ -16,7 +18,7 @@ export async function answerCredentials(provide: CredentialsProvider | undefined
   }
 }
 
-/** The side of the thread. Any answer serves the latest question. */
+/** Requests credentials from within the worker thread. Any response settles the most recent request. */
 export class CredentialsLink {
   readonly #report: (report: FromWorker) => void;
   #take: ((answer: Answer) => void) | undefined;

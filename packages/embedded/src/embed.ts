@@ -35,7 +35,10 @@ const emptySecretWarning =
   'secret is empty, so the node has no password and every user of this machine can read and change the data; ' +
   'check its environment variable, or omit the option';
 
-/** The side of the application. It only exchanges messages with the thread, so a blocked event loop does not affect the node. */
+/**
+ * The application's handle to the node. It only exchanges messages with the worker thread, so blocking the
+ * application's event loop does not affect the node.
+ */
 class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
   readonly host = '127.0.0.1';
   declare readonly password: string | undefined;
@@ -45,9 +48,9 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
   readonly #started: Promise<void>;
   /** Resolves when the thread has ended, with its error if there is one. */
   readonly #ended: Promise<Error | undefined>;
-  /** The functions that wait for answers of the thread, by the ids of their questions. */
+  /** Callbacks for pending requests to the worker thread, keyed by request ID. */
   readonly #asked = new Map<number, (text: string | undefined) => void>();
-  /** Leads to the node, for the `Accelerator`. */
+  /** The `Accelerator`'s port to the node. */
   readonly #toNode: MessagePort;
   readonly #acceleratorClass: typeof Accelerator | undefined;
   #accelerator: Accelerator | undefined;
@@ -61,19 +64,19 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
     super();
     this.#acceleratorClass = acceleratorClass;
     this.#config = config;
-    // Clients copy the enumerable properties of their options, and `console.log` does not call a getter.
+    // Use an enumerable getter, so that clients can copy the password but `console.log` does not print it.
     const { secret } = config;
     Object.defineProperty(this, 'password', { get: () => secret, enumerable: true });
     const { port1, port2: application } = new MessageChannel();
     this.#toNode = port1;
-    // Unlike the port of the thread itself, this one can be read while the event loop stands still.
+    // Unlike the worker's own port, this channel can be read while the event loop is blocked.
     const { port1: fromNode, port2: reports } = new MessageChannel();
     const nextReport = (): FromWorker | undefined => receiveMessageOnPort(fromNode)?.message;
     const given = { workerData: { config, application, reports }, transferList: [application, reports] };
     // The thread does not need the flags of the process, and some would break it.
     const thread = startThread({ name: 'dcache', ...given, execArgv: [], env: threadEnvironment(), resourceLimits });
     this.#thread = thread;
-    // A node without `listen` has no other members, and one without a backup nothing to upload.
+    // An exit hook is needed only if there is a cluster to leave or a backup to upload.
     if (config.listen !== undefined || config.backup !== undefined) {
       const expectEnd = (): void => thread.postMessage({ kind: 'expect-end' } satisfies ToWorker);
       const hook = leaving(config, {
@@ -106,7 +109,7 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
         }
       };
       fromNode.on('message', take);
-      // The end of the thread can overtake its last reports, which tell why it has ended.
+      // The `exit` event can overtake the thread's last reports, which explain why it exited.
       thread.prependOnceListener('exit', () => {
         for (let report = nextReport(); report; report = nextReport()) take(report);
       });
@@ -133,7 +136,10 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
     return this.#ended;
   }
 
-  /** Gives the node to a caller of `embedRedis`, in place of the one before a reload. Rejects if the thread ends before it serves. */
+  /**
+   * Attaches the node to a caller of `embedRedis`, replacing the caller from before a reload. Rejects if the thread
+   * exits before it is ready.
+   */
   adopt(logger: Logger, credentials: EmbeddedOptions['backupCredentials']): Promise<void> {
     this.removeAllListeners();
     this.#logger = logger;
@@ -183,14 +189,14 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
     return new Routes(path, this.#config, this.port).forFetch;
   }
 
-  /** Undefined if no node answers in time. */
+  /** Sends a request to the worker thread. Resolves to undefined if no node responds in time. */
   async #ask(question: Question): Promise<string | undefined> {
     if (this.#thread.threadId === -1) return undefined;
     const id = ++this.#lastId;
     let timer: NodeJS.Timeout | undefined;
     const text = await new Promise<string | undefined>((resolve) => {
       this.#asked.set(id, resolve);
-      // If the application has blocked, the answer waits behind the timer.
+      // Wait one more turn, because after the application has blocked, the timer fires before the response is read.
       timer = setTimeout(() => setImmediate(resolve, undefined), answerMs);
       this.#thread.postMessage({ kind: 'ask', id, question } satisfies ToWorker);
     });

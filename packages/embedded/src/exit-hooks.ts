@@ -10,7 +10,10 @@ import { repeatedSignalMs } from 'dcache/embedding/application';
  * own listener is the last one; if they counted ours, nobody would end it. They send the signal again, and then it arrives here.
  */
 
-/** Orchestrators send SIGTERM, terminals and PM2 SIGINT or SIGHUP, and nodemon SIGUSR2. Windows cannot send the others again. */
+/**
+ * Orchestrators send SIGTERM, terminals and PM2 send SIGINT or SIGHUP, and nodemon sends SIGUSR2. Windows can re-raise
+ * only SIGINT.
+ */
 const signals: readonly NodeJS.Signals[] =
   process.platform === 'win32' ? ['SIGINT'] : ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGUSR2'];
 
@@ -19,25 +22,30 @@ const limitMs = 20_000;
 const pollMs = 100;
 
 export interface ExitHook {
-  /** The application handles a request to end. It may go on until its host kills it, and then nothing else is called. */
+  /**
+   * Called when the application handles a termination signal itself. If it is then killed, no other method is called.
+   */
   prepare(): void;
   /** Starts the work in another thread. */
   begin(): void;
   /** Blocks until the work is done, or for this time. Returns whether it is done. */
   wait(ms: number): boolean;
-  /** The process ends although the work is not done after this time. */
+  /** Called when the process exits although the work is still unfinished after `ms`. */
   giveUp(ms: number): void;
 }
 
 const hooks = new Set<ExitHook>();
 const emitter: NodeJS.EventEmitter = process;
-/** Marks the listeners of all copies of this module, which would otherwise compete for the first place without end. */
+/** Marks the listeners of every copy of this module, which would otherwise compete endlessly for first place. */
 const mark = Symbol.for('dcache.embedded.signals');
 Object.assign(onSignal, { [mark]: true });
 
-/** Runs `hook` at `process.exit`, after an uncaught exception, and at a signal that ends the process. The result cancels it. */
+/**
+ * Runs `hook` at `process.exit`, after an uncaught exception, and at a signal that ends the process. The result cancels
+ * it.
+ */
 export function addExitHook(hook: ExitHook): () => void {
-  // `onRemoved` runs before the listener of Node.js, which would let a signal kill the process until ours is back.
+  // Prepend `onRemoved`, or Node.js's own listener would restore the default signal action before ours is re-added.
   if (hooks.add(hook).size === 1)
     emitter.on('exit', fulfil).on('newListener', onAdded).prependListener('removeListener', onRemoved);
   for (const signal of signals) listenFirst(signal);
@@ -51,7 +59,7 @@ function stopListening(): void {
   for (const signal of signals) emitter.off(signal, onSignal);
 }
 
-/** The event comes before the listener is added. */
+/** Moves our listener back to the front. This is deferred, because `newListener` fires before the listener is added. */
 function onAdded(event: string | symbol, listener: object): void {
   if (!(mark in listener)) queueMicrotask(() => listenFirst(event));
 }
@@ -65,7 +73,10 @@ function listenFirst(event: string | symbol): void {
   if (emitter.listeners(event)[0] !== onSignal) emitter.off(event, onSignal).prependListener(event, onSignal);
 }
 
-/** The listeners stay meanwhile, so that a repeated signal does not cost the last upload. Only a later Ctrl-C ends the wait. */
+/**
+ * Runs all hooks and blocks until they finish. The signal listeners stay installed, so that a repeated signal cannot
+ * abort the final upload. Only a later Ctrl-C ends the wait.
+ */
 function fulfil(): void {
   const all = [...hooks];
   hooks.clear();
@@ -88,12 +99,15 @@ function onSignal(signal: NodeJS.Signals): void {
   }
   resetTerminal();
   fulfil();
-  // The first process of a container ignores a signal for which it has no handler. It would run on without its node.
+  // PID 1 ignores signals for which it has no handler, so it would keep running without its node.
   if (process.pid === 1) process.exit(128 + constants.signals[signal]);
   process.kill(process.pid, signal);
 }
 
-/** Node.js does this in its default handler, which any listener replaces for good. A terminal that has closed gives an error. */
+/**
+ * Leaves raw mode, as Node.js's default signal handler would if no listener had replaced it. Ignores the error from a
+ * closed terminal.
+ */
 function resetTerminal(): void {
   if (isatty(0) && process.stdin.isRaw) process.stdin.once('error', () => {}).setRawMode(false);
 }

@@ -16,16 +16,15 @@ import type { ResolvedOptions } from './resolved-options.js';
 const idleMs = 5_000;
 
 /**
- * The node of this process, as other processes and `dcache-client` reach it. (docs/design/embedded.md#local-access)
+ * Makes this process's node available to other processes and to `dcache-client` (docs/design/embedded.md#local-access).
  *
- * One loopback port takes their clients. Another one reads a line `KEY QUESTION` from each connection:
- *
- * - `status`, `metrics`: answered with their text
- * - `open PORT HOST`: opens the fixed port of another process; the answer is an error or empty
- * - `tls ONLY NAME...`: adds the `tlsOnly` and `tlsNames` of another process
- * - `http`: the client ports serve HTTP from now on
- * - `ui`: answered with a loopback address that serves HTTP
- * - `events SINCE`: stays open, see `EventFeed`
+ * One loopback port accepts their clients. A second port reads a line `KEY QUESTION` from each connection:
+ * - `status`, `metrics`: returns that text.
+ * - `open PORT HOST`: opens another process's fixed port, and returns an error message or an empty string.
+ * - `tls ONLY NAME...`: adds another process's `tlsOnly` and `tlsNames`.
+ * - `http`: enables HTTP on the client ports.
+ * - `ui`: returns a loopback address that serves HTTP.
+ * - `events SINCE`: streams events (see `EventFeed`).
  */
 export class HostedNode {
   readonly #server: Server;

@@ -5,7 +5,7 @@ import { unpackError, withError } from './packed-error.js';
 import type { FromWorker, LogLevel, ResolvedOptions } from './resolved-options.js';
 
 export interface LeavingNode {
-  /** Lets the node upload its writes at once from now on. */
+  /** Makes the node upload its writes immediately from now on. */
   expectEnd(): void;
   /** Lets the node stop without waiting for clients. */
   abandon(): void;
@@ -14,12 +14,13 @@ export interface LeavingNode {
 }
 
 /**
- * Lets the node leave its cluster and upload the rest while its process ends. The application is blocked meanwhile, so that none of its
- * code runs after the signal, except for its logger. The event loop never runs again, so the log is fetched with `nextReport`.
+ * Returns an exit hook that lets the node leave its cluster and finish uploading. The application is blocked in the
+ * meantime, so that none of its code except its logger runs after the signal. The event loop never runs again, so log
+ * lines are fetched with `nextReport`.
  */
 export function leaving(config: ResolvedOptions, { expectEnd, abandon, nextReport, logger }: LeavingNode): ExitHook {
   const log = (level: LogLevel, fields: object, message: string): void => {
-    // A logger that writes in the background would lose the line that tells of lost writes.
+    // Also print errors to the console, because an asynchronous logger would drop the report of lost writes.
     if (level === 'error' && !(logger() instanceof ConsoleLogger)) new ConsoleLogger().error(fields, message);
     try {
       logger()[level](fields, message);

@@ -11,7 +11,7 @@ export interface LocalPort {
   destroy(): void;
 }
 
-/** `accept` gets paused sockets. */
+/** Listens on a free loopback port. `accept` receives paused sockets. */
 export async function openLocalPort(accept: (socket: Socket) => void): Promise<LocalPort> {
   const sockets = new Set<Socket>();
   const server = createServer({ noDelay: true, allowHalfOpen: true, pauseOnConnect: true }, (socket) => {

@@ -13,7 +13,7 @@ const notCompared = new Set(
 /** The defaults that differ from those of a server. */
 const ownDefaults: Readonly<Record<string, string>> = { eviction: 'none', expect: '1', streamPort: '0' };
 
-/** The options that only the hosting process decides, by their ids. Equal values have the same text. */
+/** Returns the options that the hosting process determines, keyed by setting ID and normalized for comparison. */
 export function nodeOptionsOf(config: ResolvedOptions): Record<string, string> {
   const names = Object.keys(known).filter((name) => !notCompared.has(name));
   return Object.fromEntries(
@@ -22,7 +22,7 @@ export function nodeOptionsOf(config: ResolvedOptions): Record<string, string> {
       const setting = settingNamed(id);
       const given: unknown = Reflect.get(config, name) ?? ownDefaults[name] ?? setting?.byDefault ?? '';
       const value = setting && typeof given === 'string' && given !== '' ? parseSetting(setting, given) : given;
-      // The result is written to the data directory. The order of keys matters.
+      // Hash secrets, because the result is written to the data directory. Do not sort, because the key order matters.
       if (setting?.isSecret)
         return [
           id,

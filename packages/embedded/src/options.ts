@@ -18,8 +18,8 @@ export interface EmbeddedOptions {
    */
   readonly backup?: string | undefined;
   /**
-   * Backup encryption keys, each 32 random bytes in base64. The first key encrypts, and all listed keys decrypt. The value
-   * `'none'` means unencrypted. By default, the backup is not encrypted.
+   * Backup encryption keys, each 32 random bytes in base64. The first key encrypts, and all listed keys decrypt. The
+   * value `'none'` means unencrypted. By default, the backup is not encrypted.
    */
   readonly backupKey?: string | readonly (string | undefined)[] | undefined;
   /** Interval between backup uploads, in milliseconds. A crash loses about one interval of writes. Default 5,000. */

@@ -5,7 +5,7 @@ import { differingOptions } from './node-options.js';
 import { askOwner } from './questions.js';
 import type { ResolvedOptions } from './resolved-options.js';
 
-/** The way to the node that another process of this host runs. */
+/** A link to the node that another process on this machine hosts. */
 export interface OwnerLink {
   /** Resolves when that node stops or its process dies. */
   readonly closed: Promise<void>;
@@ -17,7 +17,7 @@ export interface OwnerLink {
 /** Time limit for the first answer, in milliseconds. */
 const answerMs = 5_000;
 
-/** Undefined if the node does not answer. Rejects if it has another secret. */
+/** Connects to the owner's node. Resolves to undefined if it does not respond, and rejects if its secret differs. */
 export async function linkTo(owner: Owner, secret: string | undefined): Promise<OwnerLink | undefined> {
   const dial = (allowHalfOpen: boolean): Socket => connect({ ...localAddressOf(owner), noDelay: true, allowHalfOpen });
   const watch = dial(false).on('error', () => {});
@@ -39,7 +39,10 @@ export async function linkTo(owner: Owner, secret: string | undefined): Promise<
   return undefined;
 }
 
-/** An owner before 0.6.0 is only contacted in order to refuse it. Its address may lead to another machine. */
+/**
+ * Returns the owner's local address. Before 0.6.0, its advertised address may lead to another machine. Such an owner is
+ * contacted only to reject it.
+ */
 function localAddressOf({ address, listen = '', options }: Owner): Address {
   const { port } = parseAddress(address)!;
   const bound = options ? undefined : parseAddress(listen)?.host;
@@ -47,8 +50,8 @@ function localAddressOf({ address, listen = '', options }: Owner): Address {
 }
 
 /**
- * Checks that the node of `owner` can serve this process, and lets it open the fixed port of this one. Returns false if the owner has
- * gone meanwhile. Throws if their options exclude each other.
+ * Checks that the node of `owner` can serve this process, and lets it open the fixed port of this one. Returns false if
+ * the owner has gone meanwhile. Throws if their options exclude each other.
  */
 export async function agreeWith(owner: Owner, config: ResolvedOptions, path: string, logger: Logger): Promise<boolean> {
   const { listen, port, host } = config;

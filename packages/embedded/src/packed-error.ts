@@ -21,7 +21,7 @@ const sharedClasses: readonly (new (message: string, options?: ErrorOptions) => 
   ReferenceError,
   Error,
 ];
-/** A chain of causes can be a cycle. */
+/** Limits the depth, because a chain of causes can be cyclic. */
 const maxCauses = 8;
 
 export function packError(thrown: unknown, depth = 0): PackedError {

@@ -5,7 +5,9 @@ import type { Question } from './resolved-options.js';
 /** Returns the text of an answer. */
 export type Answerer = (question: Question) => Promise<string>;
 
-/** The metrics lack those of the process, because the application may have the same names in its own. */
+/**
+ * Serves a server's status and metrics. Process metrics are omitted, because the application may export the same names.
+ */
 export function answersOf(server: Server): Answerer {
   return async (question) => {
     if (question === 'status') return JSON.stringify(server.status());

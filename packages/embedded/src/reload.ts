@@ -2,7 +2,7 @@ import { resolve } from 'node:path';
 import type { CallSite } from './call-site.js';
 import type { ResolvedOptions } from './resolved-options.js';
 
-/** What a reload needs of a node. Another copy of this module may have started it. */
+/** The part of a node that reloading uses. Another copy of this module may have started the node. */
 export interface Reloadable {
   readonly isStopping: boolean;
   /** Resolves when its thread has ended. */
@@ -14,7 +14,7 @@ export interface Reloadable {
 interface Started<Node> {
   readonly node: Node;
   readonly options: string;
-  /** The folder and the addresses, which two different nodes cannot share. */
+  /** The directory, addresses and backup location that the node needs exclusively. */
   readonly needs: readonly string[];
   site: CallSite;
 }
@@ -23,8 +23,8 @@ interface Started<Node> {
 const registry = Symbol.for('dcache.embedded.nodes');
 
 /**
- * Returns the node that an earlier run of the calling module has started with the same options, or else starts one. The nodes of
- * earlier runs that are in its way are stopped first. (docs/design/embedded.md#reloads)
+ * Reuses the node that a previous run of the calling module started with the same options, or else starts a new node.
+ * Conflicting nodes from previous runs are stopped first (docs/design/embedded.md#reloads).
  */
 export async function keepOrStart<Node extends Reloadable>(
   site: CallSite | undefined,

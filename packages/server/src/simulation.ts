@@ -1,6 +1,6 @@
 /** Parts of a node without sockets, for the simulation in this repository. They can change in any version. */
 
-// A node imports this and the tracing library on demand, and virtual time would run on while their files are read.
+// Preload this and the tracing library. Nodes import them on demand, and virtual time would advance during the load.
 import '@dcache/redis/thread';
 import { Tracing } from './observe/tracing.js';
 

@@ -13,11 +13,11 @@ export interface Acceleration {
   readonly address: string;
   readonly clock: Pick<Clock, 'monotonicMs'>;
   accelerate(client: object): void;
-  /** Tells the application once why a client gains nothing. */
+  /** Warns the application, once per reason, that a client cannot be accelerated. */
   refuse(why: string): void;
 }
 
-/** The parts that depend on the library of a client. */
+/** The adapter for a specific client library. */
 export interface Library {
   /** Its name in `CLIENT INFO`, and the newest major version whose replies are tested. */
   readonly name: string;
@@ -36,22 +36,27 @@ export interface Connection extends Pick<ReplyShape, 'nestsPairs' | 'mapPrototyp
 /** After these commands, the node is asked for the state of the connection again. */
 const changingState = /^(select|client|hello|auth|reset|monitor|[ps]?(un)?subscribe|quit)$/i;
 const endingTransaction = /^(exec|discard|reset)$/i;
-/** The question can fail for a passing reason, such as a timeout of the client. It is repeated after this many reads. */
+/** A state query can fail transiently, for example on a client timeout. It is retried after this many reads. */
 const readsUntilRetry = 100;
 
 /**
- * What the accelerated clients of all libraries have in common. The node is the authority on the state of a connection. The first
- * read asks it with `HELLO` and `CLIENT INFO`, which also prove that the client has logged in. The same happens after a command that
- * can change this state, and on a new connection.
+ * The library-independent logic of an accelerated client.
  *
- * A read is either answered during its call, or passed to the library during its call. So the timeouts, queues, tracing and async
- * context of the library apply to every read that waits.
+ * The node is the authority on a connection's state. The first read queries it with `HELLO` and `CLIENT INFO`, which
+ * also proves that the client has authenticated. The query is repeated after a reconnect, or after any command that can
+ * change the state.
+ *
+ * Each read is either served or passed to the library synchronously. The library's timeouts, queues, tracing and async
+ * context therefore apply to every read that has to wait.
  */
 export class AcceleratedClient {
   readonly replies: LocalReplies;
   readonly #shared: Acceleration;
   readonly #library: Library;
-  /** `unfit` if only the node can answer on this connection, `failed` if it has not told. A promise while the node is asked. */
+  /**
+   * The connection's state, or a promise during the query. `unfit` means that all reads must go to the node, and
+   * `failed` that the query failed.
+   */
   #state: Connection | Promise<unknown> | 'unknown' | 'unfit' | 'failed' = 'unknown';
   #readsSinceAsked = 0;
   #isInTransaction = false;
@@ -63,8 +68,8 @@ export class AcceleratedClient {
   }
 
   /**
-   * Returns the reply as the library would decode it, or `unknown` if the command must go to the node. The client must be ready to send.
-   * The arguments are in `given` from the position `from` on.
+   * Returns the reply as the library would decode it, or `unknown` if the command must go to the node. The client must
+   * be ready to send. The arguments are in `given` from the position `from` on.
    */
   answer(
     name: string,
@@ -93,7 +98,7 @@ export class AcceleratedClient {
     return unknown;
   }
 
-  /** Call it before a command goes to the node. */
+  /** Tracks a command's effect on the connection. Call this before the command is sent to the node. */
   passes(name: string): void {
     this.replies.flush();
     if (changingState.test(name)) this.forgetState();
@@ -101,12 +106,12 @@ export class AcceleratedClient {
     else this.#isInTransaction = name.length === 5 && name.toLowerCase() === 'multi';
   }
 
-  /** Reads go to the node until it has described the connection again. It has then run all earlier commands. */
+  /** Sends reads to the node until the next state query completes, by which time all earlier commands have run. */
   forgetState(): void {
     this.#state = 'unknown';
   }
 
-  /** The connection has ended, and its transaction with it. */
+  /** Forgets the state and any open transaction, because the connection has closed. */
   reset(): void {
     this.forgetState();
     this.#isInTransaction = false;
@@ -114,7 +119,7 @@ export class AcceleratedClient {
 
   #ask(): void {
     const library = this.#library;
-    // The questions follow the commands of the caller, so that they do not take their places in a queue with a limit.
+    // Send the query after the caller's commands, so that it does not displace them from a bounded queue.
     const asking: Promise<void> = Promise.resolve()
       .then(async () => {
         if (this.#state !== asking || this.#isInTransaction) return 'unknown' as const;

@@ -8,7 +8,10 @@ import { accelerateIoredis, isIoredis } from './ioredis.js';
 import { accelerateNodeRedis, isNodeRedis } from './node-redis.js';
 import { realClock } from './real-clock.js';
 
-/** Lets Redis clients answer the reads of a cache in the thread of the application, from the store of its node (docs/design/reads.md#accelerated-clients). */
+/**
+ * Lets Redis clients serve cache reads in the application's thread, directly from the embedded node's store
+ * (docs/design/reads.md#accelerated-clients).
+ */
 export class Accelerator implements Acceleration {
   readonly reads: ReadonlyMap<string, ApplicationRead> = applicationReads();
   readonly address: string;
@@ -19,7 +22,9 @@ export class Accelerator implements Acceleration {
   readonly #clients = new WeakSet<object>();
   readonly #said = new Set<string>();
 
-  /** `node` leads to the `ApplicationLink`. If another process runs the node, there is none until this process takes the node over. */
+  /**
+   * `node` connects to the `ApplicationLink`. If another process hosts the node, the link exists only after a takeover.
+   */
   constructor(node: MessagePort, address: string, warn: (message: string) => void) {
     this.#node = node;
     this.address = address;

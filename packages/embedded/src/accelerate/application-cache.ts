@@ -16,15 +16,15 @@ import {
   SharedNumbers,
 } from 'dcache/embedding/application';
 
-/** Values that one command reads here, in bytes. The node limits the memory for larger replies. */
+/** Maximum value bytes that a command may read in this thread. Larger replies use the node's memory limits. */
 const maxBytes = 1_048_576;
-/** A garbage collection stops the application, so it waits until the store has dropped this many times the usual memory. */
+/** Multiplier for the usual garbage collection threshold, because a collection here pauses the application. */
 const rarerCollections = 4;
 
-/** The node has to answer. */
+/** Returned when a command must be sent to the node. */
 export const unknown: unique symbol = Symbol('the node has to answer');
 
-/** The cache as the thread of the application has it: the shared store, under the lease of the node. */
+/** The application thread's view of the cache. It reads the shared store under the node's lease. */
 export class ApplicationCache {
   readonly #reader: SharedReader;
   readonly #storePort: MessagePort;
@@ -36,7 +36,7 @@ export class ApplicationCache {
   readonly #tell: (kind: 'renew' | 'active') => void;
   /** A message of the store that the port has delivered as an event. */
   #arrived: SharingMessage | undefined;
-  /** The keys that the present command has read. It is complete unless the node has to read one of them. */
+  /** The keys that the current command has read. `isComplete` is false if the node must read any of them. */
   #access = { keys: [] as Uint8Array[], hits: 0, bytes: 0, isComplete: true };
   /** Undefined if nothing was read since the last report. */
   #counts: { calls: Map<string, number>; sent: number; hits: number; misses: number } | undefined;
@@ -60,7 +60,8 @@ export class ApplicationCache {
       return message;
     });
     const memory = new MemoryReturn();
-    // Also without reads, because the memory that the store has dropped stays until this thread drops it, too.
+    // Process updates even without reads, because the store's dropped memory is freed only when this thread drops it
+    // too.
     this.#onMessage = (message) => {
       this.#arrived = message;
       this.#reader.update();
@@ -88,12 +89,12 @@ export class ApplicationCache {
       const looked = read.hasOneKey ? ({ result: run() } as const) : this.#reader.together<RespReply>(run);
       return looked && access.isComplete ? looked.result : unknown;
     } catch {
-      // The node finds the same fault and reports it.
+      // The node will hit the same error and report it.
       return unknown;
     }
   }
 
-  /** The application has got the reply of the last call of `read`. */
+  /** Counts the last `read` as served in this thread. */
   countAnswered({ name, isInspection }: ApplicationRead): void {
     const counts = this.#counts ?? this.#beginCounts();
     const { keys, hits } = this.#access;
@@ -103,7 +104,7 @@ export class ApplicationCache {
     if (this.#frequencies.isOn && !isInspection) for (const key of keys) this.#frequencies.add(key);
   }
 
-  /** A read goes to the node. */
+  /** Counts a read that was sent to the node. */
   countSent(): void {
     (this.#counts ?? this.#beginCounts()).sent++;
   }
@@ -134,7 +135,9 @@ export class ApplicationCache {
     return foundOf(entry);
   };
 
-  /** Log time includes the time in which the machine was suspended, and the monotonic clock may not. */
+  /**
+   * Returns an upper bound on log time. It uses both clocks, because the monotonic clock may stop during a suspension.
+   */
   readonly #soonMs = (): number => {
     const numbers = this.#numbers;
     const byMonotonic = this.#clock.monotonicMs() + numbers.load(Shared.logAhead);

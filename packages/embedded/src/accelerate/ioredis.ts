@@ -35,7 +35,7 @@ interface Ioredis extends EventEmitter {
 export function isIoredis(client: object): client is Ioredis {
   const { sendCommand, call, duplicate, commandQueue, options } = client as Partial<Ioredis>;
   const hasMethods = [sendCommand, call, duplicate].every((one) => typeof one === 'function');
-  // Version 4 does not tell the node its version. It is the last one with this option.
+  // Detect version 4 by this option, which later versions removed. It does not report its version to the node.
   const isOld = options?.dropBufferSupport !== undefined;
   return hasMethods && typeof commandQueue?.length === 'number' && options !== undefined && !isOld;
 }

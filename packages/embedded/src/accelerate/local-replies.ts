@@ -1,12 +1,12 @@
 import { scheduler } from 'node:timers/promises';
 
-/** The time for which replies are given at once in one turn of the event loop, in milliseconds. A turn costs about a hundredth of it. */
+/** How long replies are delivered immediately within one event loop turn. Yielding costs about 1% of this time. */
 const sliceMs = 1;
 
 /**
- * Gives a client the replies that were read in this thread, in their order. A loop that awaits such replies needs no I/O, and would
- * starve timers and sockets. So after a slice of time, replies wait for the next turn. Only the finished reply waits, never the read:
- * nothing that the caller does meanwhile can change it.
+ * Delivers locally served replies to a client in order. A loop that awaits such replies does no I/O, and would starve
+ * timers and sockets. After each time slice, replies therefore wait for the next turn. Only the delivery is delayed,
+ * never the read, so nothing that the caller does in the meantime can change a reply.
  */
 export class LocalReplies {
   readonly #nowMs: () => number;
@@ -29,7 +29,7 @@ export class LocalReplies {
     else this.#waiting.push(give);
   }
 
-  /** Call it before a command goes to the node. Its reply could otherwise overtake those that wait. */
+  /** Delivers all waiting replies. Call this before sending a command to the node, whose reply could overtake them. */
   flush(): void {
     if (this.#waiting.length === 0) return;
     const waiting = this.#waiting;

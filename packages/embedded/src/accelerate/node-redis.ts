@@ -4,7 +4,7 @@ import { unknown } from './application-cache.js';
 import type { ReplyShape } from './reply-shape.js';
 
 interface CommandOptions {
-  /** By the first byte of each type of reply. */
+  /** Keyed by the RESP type byte. */
   readonly typeMapping?: Readonly<Record<string, unknown>>;
   readonly abortSignal?: AbortSignal;
   /** These three tie a command to others. */
@@ -125,7 +125,7 @@ export function accelerateNodeRedis(base: NodeRedis, shared: Acceleration): void
       return run.apply(this, args);
     };
   }
-  // A MULTI among the commands that have waited for the connection is still open.
+  // Keep the transaction flag if commands were queued while disconnected, because they may include an open MULTI.
   base.on('ready', () => (pending === 0 ? accelerated.reset() : accelerated.forgetState()));
   base.duplicate = function (...args) {
     const twin = duplicate.apply(this, args);
@@ -134,7 +134,7 @@ export function accelerateNodeRedis(base: NodeRedis, shared: Acceleration): void
   };
 }
 
-/** Whether a command with these options gets bulk strings as buffers. Undefined if only the client can follow the options. */
+/** Whether a command with these options returns bulk strings as buffers. Undefined if they rule out acceleration. */
 function buffersOf(
   own: CommandOptions | undefined,
   defaults: readonly (CommandOptions | undefined)[],

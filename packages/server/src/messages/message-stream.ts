@@ -52,19 +52,20 @@ interface Pending {
 const noListener: StreamListener = { count: () => new Uint8Array(), deliver: () => {}, fail: () => {}, gap: () => {} };
 
 /**
- * Gives the pub/sub messages of all nodes one order, in memory and beside the log (docs/design/messages.md#the-message-stream).
+ * Puts the pub/sub messages of all nodes in a total order, in memory and outside the Raft log
+ * (docs/design/messages.md#the-message-stream).
  *
- * A node sends its messages to the leader, one request at a time. The leader's `Sequencer` numbers each request as a batch
- * and sends it to all nodes. The sender learns the outcome by finding the batch in its own stream.
+ * A node sends its messages to the leader, one request at a time. The leader's `Sequencer` numbers each request as a
+ * batch and sends it to all nodes. The sender learns the outcome by finding the batch in its own stream.
  *
  * Invariants:
- * - A node delivers the batches in the order of their numbers, or it reports a gap.
- * - A batch is delivered only when two nodes have it: by a follower on arrival, by the leader after the first
- *   acknowledgement. So the stream survives the loss of any one node, and the slowest follower delays no other node.
- * - A node that has reported its backlog to a new leader accepts nothing of an earlier term.
+ * - A node delivers the batches in order, or reports a gap.
+ * - A batch is delivered only when two nodes have it: by a follower on arrival, and by the leader after the first
+ *   acknowledgment. The stream therefore survives the loss of any one node, and a slow follower delays no other node.
+ * - A node that has reported its backlog to a new leader accepts nothing from an earlier term.
  *
- * Example: A leads, and dies after it has sent batch 8 only to B. C is elected, collects the backlog of B, and continues
- * with batch 9. B repeats its open request, and C numbers it unless batch 8 was that request.
+ * For example, leader A dies after sending batch 8 only to B. C is elected, collects B's backlog, and continues with
+ * batch 9. B resends its pending request, and C numbers it unless batch 8 was that request.
  */
 export class MessageStream implements RespStream {
   readonly receipt: Uint8Array = Uint8Array.of(0x6d);

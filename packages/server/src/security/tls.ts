@@ -24,7 +24,7 @@ export interface TlsFiles {
   /** Certificate and key for connections to other nodes. */
   readonly peerCert?: string | undefined;
   readonly peerKey?: string | undefined;
-  /** The CA of the peers. They need a certificate of it for incoming and outgoing connections. */
+  /** The CA that must have signed the peers' certificates, for both incoming and outgoing connections. */
   readonly peerCa?: string | undefined;
 }
 
@@ -79,11 +79,10 @@ export class Tls {
   }
 
   /**
-   * Creates the server side. Pass accepted sockets to `accept`, which must contain their first bytes again. `onSecure`
-   * receives each connection after its handshake, paused. If a handshake fails, the connection is closed.
+   * Creates the TLS server. Pass sockets to `accept` after pushing back any bytes that were already read. `onSecure`
+   * receives each connection, paused, after its handshake. A failed handshake closes the connection.
    *
-   * A client that offers HTTP/1.1 gets it, if `http` is set: many tools offer both versions, but gRPC clients offer
-   * only HTTP/2.
+   * With `http`, ALPN prefers HTTP/1.1, because many tools offer both versions whereas gRPC clients offer only HTTP/2.
    */
   serve(
     http: boolean,
@@ -97,7 +96,7 @@ export class Tls {
         if (http && protocols.includes('http/1.1')) return 'http/1.1';
         return protocols.includes('h2') ? 'h2' : undefined;
       },
-      // The certificate of a peer is requested here and checked after its hello. That of a client is required in the
+      // A peer's certificate is requested here but verified after its hello. A client's is verified during the
       // handshake.
       requestCert: this.#files.serverCa !== undefined || this.#files.peerCa !== undefined,
       rejectUnauthorized: this.#files.serverCa !== undefined,
@@ -147,9 +146,7 @@ export class Tls {
   }
 }
 
-/**
- * Undefined if the connection has no TLS. An I/O thread has looked at the certificate of a connection that it accepted.
- */
+/** Returns the remote certificate, or undefined without TLS. For a relayed socket, the I/O thread has extracted it. */
 export function certificateOf(
   socket: Socket & { readonly peerCertificate?: PeerCertificate | undefined },
 ): PeerCertificate | undefined {
@@ -202,7 +199,7 @@ function contextOptions(
 ): SecureContextOptions {
   const cert = readOptional(`${side}-tls-cert-file`, certFile, nowMs);
   const key = keyFile === undefined ? undefined : read(`${side}-tls-key-file`, keyFile);
-  // Node takes an empty key for none, and every handshake would fail.
+  // Node.js treats an empty key as no key, and every handshake would fail.
   if (key === '') throw new TypeError(`--${side}-tls-key-file ${keyFile} is empty; it takes a private key in PEM`);
   try {
     const options: SecureContextOptions = {

@@ -16,7 +16,7 @@ const minTokenLength = 16;
 /** What HTTP, gRPC and Redis clients can all send: visible ASCII. */
 const visible = /^[!-~]+$/;
 
-/** `read`, with something else than a space before the rest. */
+/** Matches likely typos of `read TOKEN`, such as `read:TOKEN` or `readonly=TOKEN`. */
 const readOnlyPrefix = /^read(?![-_]?write)(?:er|[-_]?only)?[^a-z0-9]/i;
 
 /**

@@ -8,7 +8,7 @@ export type { Access };
 /** Limit for the keys that nodes prove to each other: their proofs must fit into one part of the handshake. */
 const maxPeerKeys = 8;
 
-/** Something that was opened with a token, and stays open. */
+/** A long-lived call or connection that a token has authorized. */
 interface Holder {
   readonly digest: string;
   readonly access: Access;
@@ -16,7 +16,7 @@ interface Holder {
 }
 
 interface Content {
-  /** By the digest of each token, so that the time of a lookup tells nothing about the tokens. */
+  /** Keyed by token digest, so that lookup timing reveals nothing about the tokens. */
   readonly accesses: ReadonlyMap<string, Access>;
   readonly peerKeys: readonly Uint8Array[];
 }
@@ -62,8 +62,8 @@ export class Tokens {
   }
 
   /**
-   * Reads the file again, and closes what was opened with a token that allows less now. Throws as the constructor does,
-   * and then keeps the old tokens.
+   * Reloads the file, and closes calls and connections whose token no longer allows them. If the file is invalid,
+   * throws like the constructor and keeps the old tokens.
    */
   reload(): void {
     this.#content = this.#read();
@@ -86,8 +86,8 @@ export class Tokens {
   }
 
   /**
-   * Calls `revoked` when the token no longer allows the access. Call it after `check`, for everything that stays open.
-   * The returned function ends this.
+   * Calls `revoked` when the token no longer allows the access. Use this after `check` for any long-lived call or
+   * connection. Returns a function that removes the callback.
    */
   hold(authorization: string | undefined, access: Access, revoked: () => void): () => void {
     const holder: Holder = { digest: digestOf(tokenOf(authorization) ?? ''), access, revoked };
@@ -101,8 +101,8 @@ function tokenOf(authorization: string | undefined): string | undefined {
 }
 
 /**
- * The password of Basic credentials, with any user name (RFC 7617). Build tools send them unasked. No reply may ask for them,
- * because a browser would store them, and add them to the requests of foreign pages.
+ * Extracts the password from Basic credentials, ignoring the user name (RFC 7617). Build tools send these preemptively.
+ * Never send a Basic challenge: a browser would cache the credentials and attach them to cross-site requests.
  */
 export function basicPasswordOf(authorization: string | undefined): string | undefined {
   const encoded = /^Basic +([A-Za-z0-9+/]+=*) *$/i.exec(authorization ?? '')?.[1];

@@ -40,7 +40,7 @@ Commands:
 See dcache run --help and dcache dev --help for the options of those commands.
 Use dcache-client to read and write keys and to check the cluster status.`;
 
-/** Its lines fit into 80 columns. */
+/** The text after the list of flags. Keep its lines within 80 columns. */
 const epilogue = `
 <bytes> is a number followed by kb, mb, gb or tb (1kb = 1024 bytes). <time> is a
 number followed by ms, s, m, h, d or w. The default units are bytes and
@@ -108,7 +108,7 @@ export function parseCommandLine(args: readonly string[], version: string): Comm
   };
 }
 
-/** For a word that the user has probably meant as a value of the flag before it. */
+/** Returns advice for an argument that was probably meant as the value of the preceding flag. */
 function strayValueAdvice(args: readonly string[], word: string): string | undefined {
   const flag = args.slice(0, args.lastIndexOf(word)).findLast((arg) => arg.startsWith('--'));
   const setting = settings.find(({ name }) => flag?.split('=')[0] === `--${name}`);
@@ -137,7 +137,10 @@ export function newProgram(name: string, afterHelp: string): Command {
   return program;
 }
 
-/** Throws a `CommanderError` after it has printed the help or an error. `commands` are the words that may stand beside `--help`. */
+/**
+ * Parses the arguments. Throws a `CommanderError` after printing the help or an error. `commands` are the words that
+ * may accompany `--help`.
+ */
 export function parseArguments(program: Command, args: readonly string[], commands?: readonly string[]): void {
   const mistake = helpMistake(args, program, commands);
   if (mistake) program.error(mistake);
@@ -189,13 +192,13 @@ function completed(): CompletedCommand {
   };
 }
 
-/** The default in the form of the help. */
+/** Formats a setting's default for the help. */
 export function shownDefault({ kind, byDefault, byDefaultOnDisk, otherwise }: Setting): string {
   if (kind === 'boolean' && otherwise) return otherwise;
   return byDefaultOnDisk ? `${byDefault} in memory, ${byDefaultOnDisk} on disk` : byDefault || otherwise || 'none';
 }
 
-/** Refuses two values for one option, because one of them would be silently ignored. Files do the same. */
+/** Rejects a flag that is given twice, because one value would be silently ignored. Files have the same rule. */
 function refuseTwice(program: Command, name: string, hasOpposite = false): void {
   let isGiven = false;
   const given = (): void => {

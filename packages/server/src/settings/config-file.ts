@@ -8,7 +8,7 @@ import { settingNamed, settings } from './settings.js';
 import type { Setting } from './table.js';
 import type { Written } from './values.js';
 
-/** The marks of `numbersAsTyped` begin here, far from the usual values of settings. */
+/** The first marker value for `numbersAsTyped`, chosen to be far from realistic settings. */
 const firstMark = 7_000_000_000_000;
 
 type Parser = (text: string, path: string) => unknown | Promise<unknown>;
@@ -38,7 +38,7 @@ function quoteNumbers(text: string): string {
   return text.replace(/"(?:[^"\\]|\\.)*"?|-?\d[\d.eE+-]*/g, (part) => (part.startsWith('"') ? part : `"${part}"`));
 }
 
-/** The same for YAML, where `id: 01` is also a number. */
+/** Parses YAML, keeping numbers as they were written. Otherwise, `id: 01` would lose its zero. */
 async function parseYaml(text: string): Promise<unknown> {
   const { default: yaml } = await import('yaml');
   const document = yaml.parseDocument(text);
@@ -73,8 +73,8 @@ function formatOf(path: string): string {
 
 /**
  * Reads a configuration file. Its extension determines the format. The keys are flags without their dashes, written
- * with `-` or `_`. In dotenv files, they can be in upper case and begin with `DCACHE_`. A file that other programs read, too, has
- * them in a section `dcache`, or with this prefix.
+ * with `-` or `_`. In dotenv files, they can be in upper case and begin with `DCACHE_`. A file that other programs
+ * read, too, has them in a section `dcache`, or with this prefix.
  *
  * Throws a `TypeError` that contains the file, the line if it is known, and what is allowed.
  */
@@ -92,7 +92,7 @@ export async function readConfigFile(path: string): Promise<FileValues> {
   try {
     return await valuesOf(text, format, path);
   } catch (error) {
-    // Such a character causes all kinds of errors, and the file looks right in an editor.
+    // Point out invisible characters, which cause confusing errors in a file that looks correct in an editor.
     const cause = invisibleCharacterIn(text);
     throw cause
       ? new TypeError(`--conf ${path}: ${cause}. It may cause this error: ${(error as Error).message}`)
@@ -137,8 +137,8 @@ async function valuesOf(text: string, format: string, path: string): Promise<Fil
     if (value === null && kind === 'list') continue;
     if (values.has(name)) throw new TypeError(`--conf ${path} has ${name} twice, spelled in different ways`);
     values.set(name, written(value, key, path));
-    // Such a character becomes a part of the value beside it. Only a free text, such as a name, may have it.
-    // In `data-dir`, it would put the log beside the volume that is meant for it.
+    // An adjacent invisible character becomes part of the value, so allow it only in free text such as a name. In
+    // `data-dir`, it would put the log outside the intended volume.
     if ((kind !== 'text' || choices || name === 'data-dir') && [value].flat().some(hasInvisibleEdge))
       throw new TypeError(`--conf ${path} has ${key} with an invisible character beside its value`);
     if (isNumber(value)) checkAsTyped(typed?.get(key), key, value, path);
@@ -165,7 +165,9 @@ function hasPrefix(key: string): boolean {
   return /^DCACHE_/i.test(key);
 }
 
-/** Whether a dotenv file has variables of other programs. Among settings without a prefix, an unknown name is a mistake instead. */
+/**
+ * Whether a dotenv file is shared with other programs. If all its settings lack the prefix, an unknown name is a typo.
+ */
 function isShared(keys: readonly string[]): boolean {
   return keys.some((key) => !settingOf(key)) && (keys.some(hasPrefix) || !keys.some(settingOf));
 }
@@ -197,8 +199,8 @@ function written(value: unknown, key: string, path: string): Written {
 }
 
 /**
- * The text of each setting that is a number. The parsers report no positions. So this replaces each number in the file by a mark,
- * which is a number too, and parses the file again. Marks in comments, in texts and in other sections have no effect.
+ * Returns the source text of each numeric setting. The parsers report no positions, so this replaces every number with
+ * a unique numeric marker and parses the file again. Markers in comments, strings and other sections are harmless.
  */
 async function numbersAsTyped(text: string, format: string, path: string): Promise<Map<string, string | undefined>> {
   const texts = new Map<unknown, string>();
@@ -214,14 +216,16 @@ async function numbersAsTyped(text: string, format: string, path: string): Promi
   return new Map(Object.entries(sectionOf(parsed) ?? parsed).map(([key, mark]) => [key, texts.get(mark)]));
 }
 
-/** Refuses a number whose text differs from its value, because the value may be a name. */
+/** Rejects a number that parsing has changed, such as `1.10`, because it may have been meant as a name. */
 function checkAsTyped(typed: string | undefined, key: string, value: number | bigint, path: string): void {
   if (typed === undefined || typed === String(value)) return;
   const what = settingOf(key)?.isSecret ? 'as a number' : `= ${typed}, which is read as ${value}`;
   throw new TypeError(`--conf ${path} has ${key} ${what}; put it in quotes`);
 }
 
-/** The INI parser accepts any line as a key. A line without `=` is a mistake, except in the sections of other programs. */
+/**
+ * The INI parser accepts any line as a key. A line without `=` is a mistake, except in the sections of other programs.
+ */
 function checkedIni(text: string, parsed: Record<string, unknown>): Record<string, unknown> {
   const hasOwn = Object.hasOwn(parsed, 'dcache');
   let isOwn = !hasOwn;
@@ -251,8 +255,8 @@ function checkedDotenv({ variables: parsed, lines }: Dotenv): Record<string, str
 }
 
 /**
- * Throws for a line that does not match `allowed` and for a setting that occurs twice. `allowed` captures the key. The error does not
- * quote the line, because it can contain a secret.
+ * Throws for a line that does not match `allowed` and for a setting that occurs twice. `allowed` captures the key. The
+ * error does not quote the line, because it can contain a secret.
  */
 function checkLines(lines: readonly string[], allowed: RegExp, form: string): void {
   const keys = new Set<string>();
@@ -283,7 +287,7 @@ function checkedProperties(text: string, library: typeof import('properties-file
   return properties.toObject();
 }
 
-/** Replaces comments by spaces, so that positions stay. A continued line is not a comment. */
+/** Replaces comments with spaces, which preserves positions. A continuation line is not a comment. */
 function withoutComments(text: string): string {
   let isContinued = false;
   return text.replace(/[^\r\n]*(?:\r\n|\r|\n|$)/g, (line) => {

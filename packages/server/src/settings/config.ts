@@ -59,7 +59,7 @@ function unusedTokenWarning(effective: readonly Effective[], variables: NodeJS.P
   return 'DCACHE_TOKEN is a setting of dcache-client, so this server requires no token; to require one, use --auth-token-file';
 }
 
-/** A template leaves the value empty if its secret is missing. */
+/** Warns about an empty backup key, which a template produces when its secret is missing. */
 function emptyKeyWarning(effective: readonly Effective[]): string | undefined {
   const [backup, key] = ['backup', 'backup-key'].map((name) => effective.find(({ setting }) => setting.name === name));
   if (!backup?.written || !key || key.source === 'default' || /[^\s,]/.test(String(key.written ?? '')))

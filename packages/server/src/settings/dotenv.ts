@@ -15,7 +15,10 @@ export interface Dotenv {
   readonly lines: readonly DotenvLine[];
   /** The variables whose values are in single quotes. */
   readonly quoted: ReadonlySet<string>;
-  /** For each setting that has no effect, or that Docker Compose would read differently. They quote no value, because it can be a secret. */
+  /**
+   * Warnings about settings that have no effect, or that Docker Compose would read differently. They never quote a
+   * value, because it may be a secret.
+   */
   readonly warnings: readonly string[];
 }
 
@@ -24,9 +27,11 @@ const hasPrefix = (text: string): boolean => /^[^\w#]*(?:export\s+)?DCACHE_/i.te
 /** The beginning of an assignment, up to its value. */
 const assignment = /^\s*(?:export\s+)?([\w.-]+)(?:\s*=|:\s)\s*/;
 
-/** In lower case, a name alone may be a secret on a line of its own. */
+/** Matches a mention of a setting. A bare lowercase name is excluded, because it may be a secret on its own line. */
 const mention = /(?<![\w${])(?:DCACHE_\w+|[Dd]cache_\w+(?=\s*[=:]|\s+\S))/;
-/** Within a value, a name alone may be ordinary text, and `dcache_1:9000` is an address. */
+/**
+ * Matches a setting inside another value. It is stricter: a bare name may be text, and `dcache_1:9000` is an address.
+ */
 const mentionInValue = /(?<![\w${])DCACHE_\w+(?=\s*[=:])/;
 
 interface Statement {
@@ -36,15 +41,15 @@ interface Statement {
   readonly texts: readonly [string, ...string[]];
   /** Undefined unless it is an assignment. */
   readonly name: string | undefined;
-  /** As it is written, with its quotes and its comment. */
+  /** The raw value, including its quotes and comment. */
   readonly value: string;
   /** A line such as `Cache:`, for which the library would take the next assignment as the value. */
   readonly isHeading: boolean;
 }
 
 /**
- * The library skips invalid lines and reports no positions, so this adds the lines for checks and messages. The warnings concern the
- * variables for which `isSetting` is true, and those that their placeholders name.
+ * Parses a dotenv file. The library skips invalid lines and reports no positions, so this also returns the lines for
+ * validation. Warnings cover the variables that match `isSetting`, and any variables that they reference.
  */
 export function parseDotenv(content: string, file: string, isSetting: (name: string) => boolean = hasPrefix): Dotenv {
   const statements = statementsOf(content.replace(/\r\n?/g, '\n'));
@@ -128,7 +133,9 @@ function forwardReference({ line, value }: Statement, written: ReadonlyMap<strin
   return `a placeholder takes its value from line ${later}, but Compose uses only earlier lines; move that line up`;
 }
 
-/** `value` is the text after the `=`. The rules are those observed with Docker Compose 5.5. */
+/**
+ * Describes how Docker Compose would read the text after `=` differently, if at all. Based on observing Compose 5.5.
+ */
 function differenceFromCompose(value: string): string | undefined {
   const [quote] = value;
   if (quote === '`') return 'backticks are quotes here, but Compose keeps them in the value; use single quotes';

@@ -1,16 +1,17 @@
 /**
- * The interpolation of Docker Compose: `$NAME`, `${NAME}`, `$$`, and the operators `-`, `?` and `+`, each with an optional colon
- * and a nested argument. Unlike in Compose, an unset variable stays in the text, so that the caller can refuse it.
+ * Implements Docker Compose's interpolation: `$NAME`, `${NAME}`, `$$`, and the operators `-`, `?` and `+`, each with an
+ * optional colon and a nested argument. Unlike in Compose, an unset variable stays in the text, so that the caller can
+ * reject it.
  */
 
-/** These limits end cycles, and variables that multiply each other. */
+/** These limits stop cycles and exponential expansion. */
 const maxSteps = 1_000;
 const maxLength = 65_536;
 
 export interface Variables {
-  /** Its values are final, and have priority. */
+  /** Environment variables. They take precedence, and are not expanded further. */
   readonly environment: Readonly<Record<string, string | undefined>>;
-  /** The variables of dotenv files, which can name others. */
+  /** Variables from dotenv files, which may reference other variables. */
   readonly file?: Readonly<Record<string, string>> | undefined;
   /** The names in `file` whose values are in single quotes. */
   readonly quoted?: ReadonlySet<string> | undefined;
@@ -81,7 +82,7 @@ function endOfBraces(text: string, from: number): number | undefined {
   return undefined;
 }
 
-/** What version 0.7.0 made of a template. Data and clients can depend on it. */
+/** Expands a template as version 0.7.0 did, because existing data and clients may depend on that result. */
 export function formerInterpolation(template: string, { environment, file }: Variables, isSecret: boolean): string {
   const known = new Map(Object.entries({ ...file, ...environment }));
   const placeholder = /\$\{(\w{1,200})(?::-([^${}]{0,1000}))?\}/g;

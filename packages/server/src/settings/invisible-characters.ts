@@ -1,4 +1,4 @@
-/** Spaces other than the usual one, and characters without a shape. Text from a web page or a word processor has them. */
+/** Matches unusual spaces and zero-width characters, which often come from web pages and word processors. */
 const invisible = /(?! )[\p{Z}\p{Cf}]/u;
 
 /** Names the first invisible character outside of comments, and its place. Undefined if there is none. */
@@ -14,8 +14,8 @@ export function invisibleCharacterIn(text: string): string | undefined {
 }
 
 /**
- * Whether a value begins or ends with such a character, or has taken in a comment behind one. Spaces at the ends do not count, because
- * settings are trimmed.
+ * Whether a value starts or ends with an invisible character, or has absorbed a comment that follows one. Surrounding
+ * whitespace does not count, because settings are trimmed.
  */
 export function hasInvisibleEdge(value: unknown): boolean {
   return typeof value === 'string' && /^\p{Cf}|\p{Cf}$|(?! )\p{Z}#/u.test(value.trim());

@@ -2,9 +2,9 @@ import { readFileSync } from 'node:fs';
 
 /** The default of `--max-connections`. */
 const usual = 10_000;
-/** Files for everything else: the log, connections to other nodes, gossip and certificates. */
+/** File descriptors reserved for the log, peer connections, gossip and certificates. */
 const ownFiles = 128;
-/** Files for each I/O thread: its event loop, its messages, and a socket for each address of the port. */
+/** File descriptors per I/O thread, for its event loop, its message channel and a socket for each listen address. */
 const threadFiles = 8;
 
 /** The number of files that this process may open. Undefined if the system does not provide it. */

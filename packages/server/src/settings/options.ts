@@ -110,8 +110,8 @@ export interface ServerOptions {
    */
   readonly backup?: string;
   /**
-   * Backup encryption keys, each 32 random bytes in base64. The first key encrypts, and all listed keys decrypt. The value
-   * `'none'` means unencrypted. By default, the backup is not encrypted.
+   * Backup encryption keys, each 32 random bytes in base64. The first key encrypts, and all listed keys decrypt. The
+   * value `'none'` means unencrypted. By default, the backup is not encrypted.
    */
   readonly backupKey?: readonly string[];
   /**
@@ -229,7 +229,7 @@ export interface ResolvedOptions extends Omit<FilledOptions, 'addr' | 'join'> {
   readonly otherTokens?: readonly string[];
   readonly otherKeys?: readonly string[];
   readonly isForOneBoot?: boolean;
-  /** The limits that were given, without defaults. They are needed to report that an existing cluster has others. */
+  /** The limits that were set explicitly. They are needed to warn if an existing cluster has different limits. */
   readonly asked: { readonly [Bound in 'maxBytes' | 'eviction']: ServerOptions[Bound] | undefined } & Pick<
     ServerOptions,
     'slowRequestMs'
@@ -366,7 +366,7 @@ export function ownPorts(settings: PortSettings): OwnPort[] {
   ];
 }
 
-/** Refuses equal ports. Otherwise the error would say that another process uses the port. */
+/** Rejects duplicate ports. Otherwise, binding would fail with a misleading error about another process. */
 function checkPorts(ports: readonly OwnPort[]): void {
   for (const [i, { flag, host, port }] of ports.entries())
     for (const other of ports.slice(i + 1)) {
@@ -383,7 +383,7 @@ function checkRpcKey(key: string, serfRpc: Address | undefined): void {
   if (key.length < 16) throw new TypeError(`--serf-rpc-auth has ${key.length} characters; it takes 16 or more`);
 }
 
-/** With an engine, there is no cluster, and this node has no data on disk. */
+/** Validates the engine options. In engine mode, there is no cluster and no local data. */
 function checkEngine(options: ServerOptions): void {
   const { engine, engineReplicas, engineTlsCaFile, engineTlsCertFile, engineTlsKeyFile } = options;
   const tlsFile = engineTlsCaFile || engineTlsCertFile || engineTlsKeyFile;

@@ -6,18 +6,21 @@ import { variableName } from './environment.js';
 import { formerInterpolation, interpolate, type Variables } from './interpolation.js';
 import { readNameFile } from './stored-name.js';
 
-/** These take any text of `minPasswordLength`, so a placeholder can have worked as their value. */
+/**
+ * These settings accept any text of at least `minPasswordLength`, so a literal placeholder may be in use as their
+ * value.
+ */
 const passwords = ['DCACHE_SECRET', 'DCACHE_METRICS_TOKEN', 'DCACHE_SERF_RPC_AUTH'];
 const minPasswordLength = 16;
-/** A random secret can contain `${`, but hardly one of these forms. */
+/** Matches a real placeholder. A random secret may contain `${`, but is very unlikely to match these forms. */
 const placeholderInSecret = /^\$\{|\$\{(\w+(\}|:?[-?+])|[A-Z_]{3})/;
 
-/** What may depend on a value as earlier versions have read it. */
+/** Evidence that an existing deployment may depend on how earlier versions interpreted a value. */
 interface Deployment {
   /** `earlier`: version 0.7.0 or before has created its data directory. `unknown`: it has a backup or other members. */
   readonly age: 'new' | 'earlier' | 'unknown';
   readonly nodeName?: unknown;
-  /** Only its peers have the data, so a rolling update to another secret would lose it. */
+  /** Whether only the peers have the data, so that a rolling update to a different secret would lose it. */
   readonly dependsOnPeers?: boolean;
 }
 
@@ -33,10 +36,9 @@ interface Expansion {
 }
 
 /**
- * Replaces the placeholders in the values of a file, and `~/` at the beginning of any path. No shell does this there. A path, a
- * node name or a password that is in use keeps its earlier meaning, with a warning.
- *
- * Throws a `TypeError` if a placeholder would become a new path or secret, or if a forgotten variable would turn a setting off.
+ * Expands placeholders in values from files, and a leading `~/` in any path, because no shell has done so. A path, node
+ * name or password that is already in use keeps its previous meaning, with a warning. Throws a `TypeError` if an
+ * unexpanded placeholder would become a new path or secret, or if an unset variable would disable a setting.
  */
 export function withoutPlaceholders(
   effective: readonly Effective[],
@@ -116,7 +118,9 @@ function expandText(written: string, expansion: Expansion): string {
   return fault ? written : result;
 }
 
-/** No message contains a part of the secret. A random secret can contain `$`, so a variable within a secret needs braces. */
+/**
+ * Expands a secret without quoting it in any message. Variables need braces, because a random secret may contain `$`.
+ */
 function expandSecret(written: string, expansion: Expansion): string {
   const { value, variable, variables, deployment, warn, refusal } = expansion;
   const { text, former, missing } = readings(written, expansion, true);
@@ -154,7 +158,7 @@ const withoutValue = `is a variable without a value; set the variable, or write 
 /** A value as this version reads it, and as 0.7.0 did. */
 function readings(written: string, { value, variable, variables, refusal }: Expansion, needsBraces: boolean) {
   if (value.source !== 'file') return { text: written, former: written, missing: [] };
-  // A whole value of this form is no random secret.
+  // A value that consists only of `$NAME` is not a random secret, so treat it as a required variable.
   const template = variables.quoted?.has(variable) ? written : written.replace(/^\$([A-Z_][A-Z\d_]*)$/, '$${$1?}');
   const { [variable]: _, ...file } = variables.file ?? {};
   const { text, missing } = interpolate(needsBraces ? template : written, { ...variables, file }, needsBraces);

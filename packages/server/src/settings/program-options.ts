@@ -16,7 +16,7 @@ export type WrittenOptions = {
     | (NonNullable<ServerOptions[Name]> extends number | readonly string[] ? string : never);
 };
 
-/** Converts what a program has written to options. Throws a `TypeError` that names the flag. */
+/** Parses the options that an application passed to the server. Throws a `TypeError` that names the flag. */
 export function fromProgram(written: WrittenOptions): ServerOptions {
   const parsed: Record<string, unknown> = { ...written };
   for (const setting of settings) {
@@ -36,8 +36,8 @@ export function fromProgram(written: WrittenOptions): ServerOptions {
 }
 
 /**
- * Whether the host name is likely to be the id of another node, because this one joins others from an address that is not the
- * usual one of its machine. A folder and a certificate belong to an id, so those nodes keep theirs.
+ * Whether another node on this machine is likely to use the host name as its ID, because this node joins from a
+ * non-default address. Nodes with a data directory or certificate are excluded, because both are tied to an ID.
  */
 function mayShareHost({ addr = defaultAddr, join, inMemory = true, serverTlsCertFile }: ServerOptions): boolean {
   const address = parseAddress(addr);
@@ -51,13 +51,16 @@ export function idAt(addr: string): string {
   return `${hostname().slice(0, 64)}-${suffix.slice(-63)}`;
 }
 
-/** The warning for a folder that is not used. */
+/** Returns a warning if `dataDir` is set but the log is in memory by default. */
 export function unusedDataDir({ dataDir, inMemory }: ServerOptions): string | undefined {
   if (dataDir === undefined || inMemory !== undefined) return undefined;
   return `dataDir ${dataDir} has no effect: the log is kept in memory, and all data is lost when all nodes stop; give inMemory: false to keep it on disk, or inMemory: true to confirm this`;
 }
 
-/** For the errors of `new Server`, which shares its thread with other code and so cannot call `useSettingNames`. */
+/**
+ * Replaces flags in a message with option names. `new Server` needs this, because it shares its thread with other code
+ * and cannot call `useSettingNames`.
+ */
 export function inOptionNames(message: string): string {
   return message.replace(/(?<![\w/-])--([a-z][a-z-]*)(=(?=true|false))?/g, (flag, name: string, equals?: string) => {
     const setting = settingNamed(name);

@@ -13,7 +13,7 @@ export const settings: readonly Setting[] = Object.entries(table).flatMap(([grou
   })),
 );
 
-/** The settings that are options of `Server`. The others concern the log of the program. */
+/** The settings that are `Server` options. The others configure the command's logging. */
 export const serverSettings: readonly Setting[] = settings.filter(({ name }) => !name.startsWith('log-'));
 
 /** The default of a setting in its written form, if it has one. */
@@ -27,7 +27,7 @@ export function optionName(setting: Setting): string {
   return setting.kind === 'duration' ? `${camel}Ms` : camel;
 }
 
-/** The placeholder of a setting that names none. */
+/** Returns the help placeholder for a setting that does not specify one. */
 function placeholderOf({ name, kind }: Row): string | undefined {
   if (name.endsWith('-file')) return 'file';
   return kind === 'duration' ? 'time' : kind === 'bytes' || kind === 'count' ? kind : undefined;
@@ -38,7 +38,7 @@ export function settingNamed(name: string): Setting | undefined {
   return settings.find((setting) => setting.name === name || setting.alias === name);
 }
 
-/** Names each setting as the command line does, and otherwise by its documented flag. */
+/** Returns a function that names each setting as the user spelled it in `args`, or else by its documented flag. */
 export function flagNames(args: readonly string[]): SettingNames {
   const given = args.filter((arg) => arg.startsWith('-')).map((arg) => arg.replace(/^-+|=.*/g, ''));
   return (id) => `--${synonymsOf(id).find((name) => given.includes(name)) ?? settingNamed(id)?.name ?? id}`;

@@ -1,5 +1,5 @@
 /**
- * A signal that is repeated within this time is the same request, in milliseconds. A terminal, systemd or Heroku signals all processes,
- * and npm passes its signal on a few milliseconds later. A person who loses patience takes longer.
+ * A signal repeated within this time counts as the same request. Terminals, systemd and Heroku signal every process,
+ * and npm forwards its own signal a few milliseconds later. An impatient user takes longer.
  */
 export const repeatedSignalMs = 1_000;

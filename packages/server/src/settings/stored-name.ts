@@ -7,7 +7,7 @@ export const nameFile = 'dcache.json';
 export interface NameFile {
   readonly format?: unknown;
   readonly name?: unknown;
-  /** Missing if version 0.7.0 or before has created the directory, whose passwords may contain placeholders as text. */
+  /** Missing if version 0.7.0 or earlier created the directory. Its passwords may then contain literal placeholders. */
   readonly placeholders?: unknown;
 }
 
@@ -26,7 +26,7 @@ export function readNameFile(dataDir: string): NameFile {
   }
 }
 
-/** The content of the file, whatever it is. Empty if it cannot be parsed. */
+/** Parses the file without validating its fields. Returns an empty object if it is not valid JSON. */
 export function parseNameFile(text: string): NameFile {
   try {
     return Object(JSON.parse(text.trim())) as NameFile;

@@ -1,10 +1,16 @@
 import type { Logger } from '@dcache/base';
 import type { ResolvedOptions } from './options.js';
 
-/** A write in an I/O thread also wakes the main thread. With fewer cores than this, that costs more than the thread saves (docs/design/protocols.md#io-threads). */
+/**
+ * A write in an I/O thread also wakes the main thread. With fewer cores than this, that costs more than the thread
+ * saves (docs/design/protocols.md#io-threads).
+ */
 const minCores = 4;
 
-/** The number of I/O threads that a node starts on a machine with this number of cores. Warns if that is fewer than were asked for. */
+/**
+ * The number of I/O threads that a node starts on a machine with this number of cores. Warns if that is fewer than were
+ * asked for.
+ */
 export function threadCount(
   { ioThreads: threads, ioThreadsMode }: Pick<ResolvedOptions, 'ioThreads' | 'ioThreadsMode'>,
   cores: number,

@@ -5,7 +5,7 @@ import type { Setting } from './table.js';
 /** A value as it was written. A list may have been written several times. */
 export type Written = string | readonly string[];
 
-/** Spaces around a value come from files, quotes and lists, and are ignored. */
+/** Parses a setting's value. Ignores surrounding spaces, which come from files, quoting and lists. */
 export function parseSetting(setting: Setting, written: Written): unknown {
   const { name, kind } = setting;
   if (kind === 'list')
@@ -35,7 +35,7 @@ export function parseSetting(setting: Setting, written: Written): unknown {
 
 function parseChoice(text: string, name: string, choices: readonly string[]): string {
   const written = text.toLowerCase();
-  // The name in Redis.
+  // Accept Redis's name for this eviction policy.
   const choice = written === 'noeviction' ? 'none' : written;
   if (choices.includes(choice)) return choice;
   throw new TypeError(`${settingName(name)} is ${JSON.stringify(text)}; it takes ${choices.join(', ')}`);

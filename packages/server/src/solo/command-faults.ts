@@ -24,7 +24,7 @@ const texts: Readonly<Record<string, string>> = {
   CLUSTERDOWN: 'CLUSTERDOWN The cluster is down',
 };
 
-/** Faults that a test has ordered for the next commands. Each command gets the first one that fits. */
+/** The faults that a test has injected for upcoming commands. Each command gets the first fault that matches. */
 export class CommandFaults {
   readonly #clock: Clock;
   #planned: Planned[] = [];

@@ -9,7 +9,10 @@ import type { SoloCache } from './solo-cache.js';
 /** Interval at which changes are saved, in milliseconds. */
 const saveMs = 1_000;
 
-/** Keeps the data of a server in a file of the format that `dcache-client snapshot-restore` reads. Only its owner can read it. */
+/**
+ * Keeps the data of a server in a file of the format that `dcache-client snapshot-restore` reads. Only its owner can
+ * read it.
+ */
 export class DataFile {
   readonly #path: string;
   readonly #cache: SoloCache;
@@ -46,7 +49,9 @@ export class DataFile {
     await this.#save();
   }
 
-  /** One at a time. A complete file replaces the old one, so that an interrupted process leaves no partial one. */
+  /**
+   * Saves the data after any save in progress. It renames a complete file, so an interruption leaves no partial file.
+   */
   #save(): Promise<void> {
     this.#saving = this.#saving
       .catch(() => {})

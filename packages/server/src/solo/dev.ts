@@ -5,7 +5,7 @@ import { startRedis } from './redis.js';
 /** The port that Redis clients use by default. */
 const redisPort = 6379;
 
-/** Runs `dcache dev` with the arguments after `dev`. Returns the exit code if it ends at once. */
+/** Runs `dcache dev` with the arguments after `dev`. Returns an exit code, or undefined if the server is running. */
 export async function dev(args: readonly string[]): Promise<number | undefined> {
   const command = newProgram('dcache dev', '')
     .description('Starts a single-node Redis server for development. Use `dcache` for a cluster.')

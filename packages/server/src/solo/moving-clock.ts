@@ -10,12 +10,12 @@ interface Timer {
 /** Real timers are at most this far away, in milliseconds. Longer delays overflow in Node.js. */
 const longestMs = 2 ** 30;
 
-/** The clock of the machine, which a test can also move ahead. Timers that are due then run at once, in order. */
+/** A real-time clock that tests can also advance. Timers that become due then run immediately, in order. */
 export class MovingClock implements Clock {
   readonly #clock: Clock;
   readonly #timers = new Set<Timer>();
   #aheadMs = 0;
-  /** The part of `#aheadMs` that the wall clock has given back. */
+  /** The part of `#aheadMs` that `rewind` has removed from the wall clock. */
   #rewoundMs = 0;
   #cancelNext: (() => void) | undefined;
 
@@ -73,7 +73,10 @@ export class MovingClock implements Clock {
     return first;
   }
 
-  /** A repeated timer that is due several times until `endMs` runs once at the end. An hour has 36,000 tenths of a second. */
+  /**
+   * Runs a timer. A periodic timer then skips to its last run before `endMs`, or advancing an hour could run it 36,000
+   * times.
+   */
   #fire(timer: Timer, endMs: number): void {
     const { everyMs } = timer;
     if (everyMs === undefined) this.#timers.delete(timer);

@@ -29,7 +29,9 @@ const singleNode = (): never => {
   throw new DcacheError('unsupported', 'a server for tests has no cluster to administer');
 };
 
-/** The protocols of one node of a server for tests. Timeouts of HTTP and gRPC use the clock of the machine, so that `advance` ends no requests. */
+/**
+ * Opens the protocol servers for a test node. HTTP and gRPC use the system clock, so `advance` does not time them out.
+ */
 export function openSoloApis({ asked, cache, status, authorize, clock, resp }: SoloApisOptions): Promise<ClientApis> {
   const limits = { ...defaultLimits, maxValueBytes: maxLimits.maxValueBytes };
   const metrics = new RequestMetrics(new SlowLog(1_000, clock, silentLogger), {});

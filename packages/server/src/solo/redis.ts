@@ -78,7 +78,7 @@ class SoloRedis implements TestRedis {
   async reset(): Promise<void> {
     const { faults, apis, clock, cache } = this.#context;
     await this.#settle();
-    // Commands that wait must end before the data is deleted, and so must those behind them.
+    // Blocked commands, and those queued behind them, must finish before the data is deleted.
     faults.clear();
     for (const api of apis) api.resp!.reset();
     await this.#settle();
@@ -137,7 +137,7 @@ async function acceptOf({ protocols }: ClientApis): Promise<Accept> {
   return (await import('../api/port.js')).ownClients(protocols, defaultLimits.maxKeyBytes);
 }
 
-/** A port with the state of its clients. */
+/** A listening port and its client connections. */
 class SoloNode implements RedisNode {
   readonly host: string;
   readonly #password: string | undefined;
@@ -300,7 +300,7 @@ export async function startRedis(options: RedisOptions = {}): Promise<TestRedis>
   return new SoloRedis({ nodes, apis, cache, clock, faults, file });
 }
 
-/** A number is in milliseconds, as for all timers. A text without a unit may have been meant in seconds. */
+/** Parses a duration. A number means milliseconds. A string without a unit gets a warning, as it may mean seconds. */
 function timeMs(time: string | number): number {
   const warning = typeof time === 'string' && missingUnitWarning('time', time, 10_000);
   if (warning) process.emitWarning(warning);

@@ -4,8 +4,8 @@ const quietTurns = 5;
 const maxTurns = 500;
 
 /**
- * Resolves when `activity` has not changed for some turns of the event loop. The loopback delivers at once, so the server has then
- * run what the clients of this process have sent.
+ * Resolves when `activity` has not changed for several event loop turns. Loopback delivery is immediate, so by then the
+ * server has run everything that this process's clients have sent.
  */
 export async function settle(activity: () => number): Promise<void> {
   let seen = activity();

@@ -26,8 +26,8 @@ const expiryMs = 100;
 const watchBytes = 1_048_576;
 
 /**
- * The replicated state without replicas: a write is applied at once. It gives the same replies as a cluster, because all of
- * them come from the state machine.
+ * Runs the state machine without replication, applying each write immediately. Its replies match a cluster's, because
+ * both come from the same state machine.
  */
 export class SoloCache implements RespCache, RequestTarget {
   readonly isWriting = false;
@@ -38,7 +38,7 @@ export class SoloCache implements RespCache, RequestTarget {
   readonly values: ValueReader = new ValueReader((options, read) => this.readStore(options, read), this);
   #machine: CacheStateMachine;
   #index = 0;
-  /** Work that reads before it writes. It runs at the end of this turn, or before the next write. */
+  /** Pending read-modify-write tasks. They run at the end of this turn, or before the next write. */
   readonly #computed: (() => void)[] = [];
 
   constructor(bounds: Bounds, clock: Clock, servers: () => readonly ServerInfo[]) {
@@ -53,7 +53,9 @@ export class SoloCache implements RespCache, RequestTarget {
     clock.every(expiryMs, () => this.#expire());
   }
 
-  /** Begins with a new state, because the time of a state never goes back. Revisions continue, so that `WATCH` sees the change. */
+  /**
+   * Replaces the state machine, whose time cannot go back. Revisions keep increasing, so that `WATCH` sees the change.
+   */
   reset(): void {
     this.#apply({ type: CommandType.clear });
     const { revision } = this;
@@ -133,7 +135,7 @@ export class SoloCache implements RespCache, RequestTarget {
   }
 
   submit(command: Command, receiver: WriteReceiver): void {
-    // The caller may not expect its answer before this returns.
+    // Report asynchronously, because the caller may not expect a result before `submit` returns.
     report(this.#write(command, receiver.observe), receiver);
   }
 

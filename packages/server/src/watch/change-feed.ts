@@ -12,7 +12,7 @@ export interface ChangeFeedOptions {
   readonly segmentBytes?: number | undefined;
   /** Index of the last entry that the state machine has applied. */
   readonly appliedIndex: () => number;
-  /** Handles exceptions of listeners and watches. By default they reach the caller, so that simulations end. */
+  /** Catches exceptions from listeners and watches. By default, they propagate, so that a simulation fails. */
   readonly guard?: InputGuard | undefined;
 }
 
@@ -60,7 +60,9 @@ export class ChangeFeed {
     this.#tell({ index: 0, place: 0, kind: 'replaced', key: new Uint8Array(), revision: 0 });
   };
 
-  /** The entry is applied on every node, whatever a listener of this node does. */
+  /**
+   * Notifies the listeners. Their exceptions are contained, because every node must apply the entry in the same way.
+   */
   #tell(change: Change): void {
     for (const listener of this.#listeners)
       try {

@@ -1,12 +1,12 @@
 import { DcacheError } from '@dcache/protocol/commands';
 
-/** A position between two changes, the same on every node: behind the `count`-th change of entry `index` of the log. */
+/** A position in the change stream, valid on every node: after the `count`-th change of log entry `index`. */
 export interface Position {
   readonly index: number;
   readonly count: number;
 }
 
-/** The `count` behind all changes of an entry, whatever their number. */
+/** The `count` that means after all changes of an entry. */
 export const wholeEntry = 0xffffffff;
 
 /** Whether `a` is before `b`. */
@@ -14,7 +14,7 @@ export function isBefore(a: Position, b: Position): boolean {
   return a.index < b.index || (a.index === b.index && a.count < b.count);
 }
 
-/** `CLUSTER-INDEX` behind a whole entry, `CLUSTER-INDEX-COUNT` within one. */
+/** Formats a position as `CLUSTER-INDEX` after a whole entry, or as `CLUSTER-INDEX-COUNT` within an entry. */
 export function formatPosition(cluster: string, { index, count }: Position): string {
   return count === wholeEntry ? `${cluster}-${index}` : `${cluster}-${index}-${count}`;
 }

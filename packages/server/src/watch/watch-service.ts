@@ -20,7 +20,7 @@ export interface WatchedReplica {
    * before the call. Rejects with a `DcacheError`.
    */
   readonly caughtUp: (level: 'local' | 'linearizable') => Promise<void>;
-  /** Index of the last applied entry, including the entries that only the log needs. */
+  /** Index of the last applied entry, including Raft's internal entries. */
   readonly appliedIndex: () => number;
   readonly hasLeader: () => boolean;
   /** Called once when this node has lost its leader for longer than an election takes. */
@@ -117,7 +117,7 @@ export class WatchService {
 
   #tick(): void {
     this.#leaderlessTicks = this.#replica.hasLeader() ? 0 : this.#leaderlessTicks + 1;
-    // An election takes less time. A node that is cut off receives no changes, but other nodes may.
+    // Two ticks outlast an election. A partitioned node receives no changes, so its clients should try another node.
     const isCutOff = this.#leaderlessTicks >= 2;
     if (this.#leaderlessTicks === 2) this.#replica.onCutOff();
     for (const watch of this.#open)
@@ -160,14 +160,14 @@ export class OpenWatch {
       const taken = this.#watch.take();
       this.#isReady = false;
       ({ isMore } = taken);
-      // Reports the position after it has skipped many changes of other keys.
+      // While skipping changes to other keys, send nothing. Report the position once that is done.
       if (!isMore || taken.changes.length > 0) await this.#sent(send(this.#newsOf(taken)));
       // Lets other tasks run, even if this client is fast.
       else await new Promise((resolve) => setImmediate(resolve));
     }
   }
 
-  /** There may be changes, or it is time to report the position. */
+  /** Wakes `run`, because there may be changes or it is time to report the position. */
   wake(): void {
     this.#isReady = true;
     this.#wake?.();
@@ -189,7 +189,7 @@ export class OpenWatch {
     this.#release?.();
   }
 
-  /** Waits for the client, as long as there is something to send. */
+  /** Waits until the client accepts the message, or until the watch fails or closes. */
   #sent(sending: Promise<void>): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#release = resolve;
