@@ -2,15 +2,15 @@ import { type Archive, type Head, padded, partName, recordName } from './archive
 import { isDamage, UnknownKeyError } from './errors.js';
 
 export interface Audit {
-  /** An object that a start would need. Undefined if all exist. */
+  /** A missing object that a restore would need. Undefined if all exist. */
   readonly missing: string | undefined;
   /** The number of records since the last snapshot, which determines the cost of the audit. */
   readonly records: number;
 }
 
 /**
- * Checks that the objects for the state of `head` exist. A person, a lifecycle rule or a lost mount can remove them, and adding a record
- * succeeds all the same. It only lists names: `verifyObjects` finds changed content.
+ * Checks that the objects needed to restore `head` exist. A user, a lifecycle rule or a lost mount can remove them
+ * without causing uploads to fail. This only lists names; `verifyObjects` detects corrupt content.
  */
 export async function audit(archive: Archive, head: Head): Promise<Audit> {
   const checkpoint = (await archive.checkpoints()).findLast(({ sequence }) => sequence <= head.sequence);
@@ -19,7 +19,7 @@ export async function audit(archive: Archive, head: Head): Promise<Audit> {
   const records = head.sequence - sequence;
   try {
     const { snapshot, cluster } = (await archive.read<Head>(name)).header;
-    // Another cluster may have begun a chain in the emptied place.
+    // Another cluster may have started a new chain after the location was emptied.
     if (!snapshot || ![head.cluster, ...head.predecessors].includes(cluster)) return { missing: 'a snapshot', records };
     const parts = snapshot.parts.map((_, part) => partName(id, part));
     const log = Array.from({ length: records + 1 }, (_, at) => recordName(sequence + at));
@@ -29,7 +29,7 @@ export async function audit(archive: Archive, head: Head): Promise<Audit> {
     ]);
     return { missing: part ?? record, records };
   } catch (error) {
-    // The uploader replaces a snapshot with a removed key.
+    // The snapshot's key has been removed. The uploader replaces such a snapshot itself.
     if (error instanceof UnknownKeyError) return { missing: undefined, records };
     if (!isDamage(error)) throw error;
     return { missing: name, records };

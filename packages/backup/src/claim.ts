@@ -5,15 +5,15 @@ import type { Addition, Archive, Head } from './archive.js';
 export const defaultTakeoverMs = 10_000;
 /** Interval at which a new writer polls for the answer, in milliseconds. */
 const pollMs = 100;
-/** One poll counts as this much silence at most, in milliseconds. A storage that stalls this node may stall the writer, too. */
+/** Maximum silence counted per poll, because an object store that stalls this node may also stall the writer. */
 const maxStepMs = 1_000;
-/** A writer that goes on without giving way gets this many times `takeoverMs`. */
+/** A writer that stays active without releasing the backup is replaced after this many failover timeouts. */
 const maxWaits = 30;
 
 export interface Claim {
   readonly cluster: string;
   readonly takeoverMs: number;
-  /** Reads what is new in the backup. Returns its last record, or undefined for an empty place. */
+  /** Reads any new records. Returns the last record, or undefined if the backup is empty. */
   readonly follow: () => Promise<Head | undefined>;
   /** Returns the first record of the new writer. Called again if another writer was first. */
   readonly begin: (head: Head | undefined) => Promise<Addition>;
@@ -21,7 +21,7 @@ export interface Claim {
   readonly onWait?: (cluster: string) => void;
   /** Whether a writer that has not released the backup in time may be replaced. Default: yes. */
   readonly mayReplace?: (head: Head) => boolean;
-  /** Default: that of the machine, with timers that keep the process alive. */
+  /** Default: the system clock, with timers that keep the process alive. */
   readonly clock?: Pick<Clock, 'after' | 'monotonicMs'>;
 }
 
@@ -34,10 +34,12 @@ const processClock: NonNullable<Claim['clock']> = {
 };
 
 /**
- * Makes a cluster the writer of a backup (docs/design/failover.md#handover). It asks the present writer to give way, and waits for a released record, or until it has
- * seen no sign of life for `takeoverMs`. Then it creates the next record. The old writer can only add that same object, so it is shut out.
+ * Makes a cluster the writer of a backup (docs/design/failover.md#handover). It requests a handover, and waits until
+ * the current writer releases the backup or has been silent for `takeoverMs`. It then creates the next record. This
+ * fences the old writer, whose next record would have the same name.
  *
- * It reads the backup before it asks. So the old writer serves meanwhile, and is not disturbed by a new one that cannot start.
+ * The backup is read before the request is made. The old writer therefore keeps serving during the download, and is not
+ * disturbed by a new writer that cannot start.
  */
 export async function claim(archive: Archive, options: Claim): Promise<Head> {
   const { cluster, takeoverMs, follow, begin, onWait, clock = processClock } = options;
@@ -62,7 +64,7 @@ export async function claim(archive: Archive, options: Claim): Promise<Head> {
       await pause(clock, isLate ? maxStepMs : pollMs);
       const reads = [archive.requester(), archive.signal('heartbeat'), archive.has(head.sequence + 1)] as const;
       const [requester, heard, hasNext] = await Promise.all(reads);
-      // The writer deletes a request that it takes for abandoned, and a standby that has resumed overwrites one.
+      // Renew the request if the writer has deleted it as abandoned, or a resumed standby has overwritten it.
       if (!isRequest(requester, head)) await archive.request(cluster);
       silentMs = heard === heartbeat ? silentMs + Math.min(maxStepMs, clock.monotonicMs() - nowMs) : 0;
       heartbeat = heard;
@@ -74,8 +76,9 @@ export async function claim(archive: Archive, options: Claim): Promise<Head> {
 }
 
 /**
- * The claim of a standby, which has already found that the writer of the record with this hash is gone. It asks nobody: otherwise two
- * instances would take the backup from each other for ever. Returns undefined if another record has followed meanwhile.
+ * Claims the backup for a standby that has determined that the writer of the record with this hash is gone. It requests
+ * no handover, or two instances could take the backup from each other forever. Returns undefined if another record has
+ * been added in the meantime.
  */
 export async function claimAfter(
   archive: Archive,
@@ -84,7 +87,7 @@ export async function claimAfter(
 ): Promise<Head | undefined> {
   const head = await options.follow();
   const own = head?.hash === hash ? await appendFirst(archive, head, await options.begin(head)) : undefined;
-  // Replaces the request of an instance that has died. If that stays, it costs one pause of the writes, and no data.
+  // Overwrite any request from a dead instance. If this fails, writes pause once, but no data is lost.
   if (own) await archive.request(options.cluster).catch(() => {});
   return own;
 }
@@ -105,7 +108,10 @@ export async function abandonClaim(archive: Archive, cluster: string): Promise<v
   await archive.append(head, { ...head, snapshot: undefined, isReleased: true });
 }
 
-/** Whether the object `handover` asks the writer to give way. It stays after a claim, so it can name a past or the present writer. */
+/**
+ * Whether the `handover` object is a pending request. It remains after a claim, so it may name a past or current
+ * writer.
+ */
 export function isRequest(requester: string | undefined, head: Head): boolean {
   return requester !== undefined && requester !== head.cluster && !head.predecessors.includes(requester);
 }

@@ -5,12 +5,13 @@ export type Environment = Readonly<Record<string, string | undefined>>;
 
 /** Credentials are renewed this long before they expire, or after this time if they do not. In milliseconds. */
 const renewMs = 300_000;
-/** Time limit for the function of the application, and the least time between two renewals. In milliseconds. */
+/** Timeout for the credentials provider, and the minimum interval between renewals. */
 const askMs = 10_000;
 
 /**
- * The backup's own keys, or else those that it shares with the application. The two sets are never mixed. Throws a
- * `TypeError` for half a pair of its own keys, which would otherwise select the application's account.
+ * Reads the `DCACHE_BACKUP_*` credentials, or else the `AWS_*` credentials shared with the application. The two sets
+ * are never mixed. Throws a `TypeError` if the backup's key pair is incomplete, to avoid silently using the
+ * application's account.
  */
 export function credentialsIn(env: Environment): Credentials | undefined {
   // Files with secrets often end with a line break, which gets into the variable.
@@ -27,10 +28,12 @@ export function credentialsIn(env: Environment): Credentials | undefined {
   );
 }
 
-/** Returns valid credentials. `refused` are those that the storage has just called outdated. */
+/** Returns valid credentials. Pass `refused` if the object store has just rejected those credentials as expired. */
 export type CredentialsCache = (refused?: Credentials) => Promise<Credentials>;
 
-/** Renews credentials in the background while the old ones are valid, because an application that ends cannot answer. */
+/**
+ * Caches credentials, and renews them in the background before they expire, as an exiting application cannot respond.
+ */
 export function cachedCredentials(provide: CredentialsProvider, clock: Clock = systemClock): CredentialsCache {
   let known: Credentials | undefined;
   let renewAtMs = 0;

@@ -2,7 +2,10 @@ import { ByteWriter } from '@dcache/base';
 import { stampOfEntry } from '@dcache/protocol/commands';
 import { entriesIn, frameBytes, type Position } from './record.js';
 
-/** The buffer has this many blocks, and keeps some empty ones: a new block costs much more than the copy into it. */
+/**
+ * The number of blocks in a full buffer, and of spare blocks to keep. Allocating a block costs far more than filling
+ * it.
+ */
 const blockCount = 32;
 const maxSpare = 6;
 
@@ -14,17 +17,18 @@ interface Block {
   readonly writer: ByteWriter;
   /** The bytes that can still be added. */
   room: number;
-  /** False for the block of one large entry. */
+  /** Whether the block has the standard size. An oversized entry gets its own block. */
   readonly isUsual: boolean;
-  /** An upload may still read it. */
+  /** Whether an upload may still be reading the block, so that it must not be reused. */
   isLent: boolean;
   lastIndex: number;
   lastStampMs: number;
 }
 
 /**
- * Copies of the latest applied entries, until they are in the backup. Above `maxBytes` it drops the oldest ones, so that a slow storage
- * costs a snapshot and never delays a write. The Raft log cannot serve for this: under load it keeps less than a second.
+ * Holds copies of recently applied entries until they are uploaded. Above `maxBytes`, it drops the oldest entries, so a
+ * slow object store costs a snapshot but never delays a write. The Raft log cannot be used instead, because under load
+ * it retains less than a second of entries.
  */
 export class EntryBuffer {
   readonly #maxBytes: number;
@@ -73,7 +77,7 @@ export class EntryBuffer {
     while (this.#bytes > this.#maxBytes) this.#dropFirst();
   }
 
-  /** A snapshot has replaced the state. */
+  /** Empties the buffer after a snapshot has replaced the state. */
   restart(position: Place): void {
     this.#blocks = [];
     this.#bytes = 0;
@@ -81,8 +85,9 @@ export class EntryBuffer {
   }
 
   /**
-   * The entries that follow a position of this cluster, as views that stay valid until `dropThrough`. Undefined if some are dropped, or if the position is not
-   * in the history of this node. A snapshot can have a higher index than its last entry, because Raft has entries of its own.
+   * Returns the entries after a position, as views that remain valid until `dropThrough`. Returns undefined if any were
+   * dropped, or if the position is not in this node's history. A snapshot's index can be higher than its last entry's,
+   * because Raft adds internal entries.
    */
   after(position: Position): Uint8Array[] | undefined {
     const start = this.#start;
@@ -108,7 +113,7 @@ export class EntryBuffer {
     return stampMs === position.stampMs ? chunks : undefined;
   }
 
-  /** Call it when the entries up to this index are in the backup, and no upload runs. Some of them may stay. */
+  /** Drops the whole blocks up to `index` once they are uploaded. No upload may be running. */
   dropThrough(index: number): void {
     for (const block of this.#blocks) block.isLent = false;
     while (this.#blocks[0] && this.#blocks[0].lastIndex <= index) this.#dropFirst();

@@ -1,10 +1,10 @@
 /**
- * - `storage`: the storage cannot be reached, or refuses a request
- * - `unsupported`: the storage ignores conditions, or a newer version wrote the backup
- * - `unknown-key`: an object is intact, but its key was not given
- * - `damaged`: an object is cut, changed or missing
- * - `not-found`: there is no backup, or none of this time
- * - `foreign`: the place has the backup of another cluster
+ * - `storage`: the object store is unreachable or rejects a request
+ * - `unsupported`: the object store ignores conditional writes, or a newer version wrote the backup
+ * - `unknown-key`: an object is intact, but its key is not configured
+ * - `damaged`: an object is truncated, modified or missing
+ * - `not-found`: there is no backup, or no state for the requested time
+ * - `foreign`: the location contains another cluster's backup
  */
 export type BackupErrorCode = 'storage' | 'unsupported' | 'unknown-key' | 'damaged' | 'not-found' | 'foreign';
 
@@ -24,7 +24,7 @@ export function isDamage(error: unknown): error is BackupError {
   return error instanceof BackupError && error.code === 'damaged';
 }
 
-/** Whether a volume or a bucket has refused an object for want of room. */
+/** Whether a volume or bucket rejected an object because it is full. */
 export function isFull(error: unknown): boolean {
   return error instanceof BackupError && error.isFull;
 }
@@ -36,7 +36,9 @@ export class NewerFormatError extends BackupError {
   }
 }
 
-/** No given key reads an intact object. As with a newer format, a writer must take such a record for a successor's. */
+/**
+ * No configured key decrypts an intact object. As with a newer format, a writer must assume that a successor wrote it.
+ */
 export class UnknownKeyError extends NewerFormatError {
   override readonly code: BackupErrorCode = 'unknown-key';
 }

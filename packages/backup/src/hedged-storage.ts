@@ -4,11 +4,13 @@ import { isTestObject } from './test-objects.js';
 
 /** An upload gets additional time for its bytes, at 4 MB/s. */
 const bytesPerMs = 4_000;
-/** Copies of a larger transfer would compete with it for a slow link. */
+/** Transfers of at least this size are hedged only when urgent, because duplicates would compete for a slow link. */
 const bulkBytes = 262_144;
 const maxCopies = 6;
 const backoff = 1.3;
-/** A test writes one key several times. Under a rate limit, a copy would compete with the retry that follows after a second. */
+/**
+ * Extra delay for test objects. They rewrite one key, so a duplicate would compete with the retry after a rate limit.
+ */
 const testDelayMs = 1_000;
 
 export interface Hedging {
@@ -22,8 +24,9 @@ export interface Hedging {
 }
 
 /**
- * Sends copies of a stalled request, and takes the first response. The S3 client retries only after 15 idle seconds.
- * By then, a new instance has taken this one for dead. All requests may be repeated: see `ObjectStorage.create`.
+ * Hedges requests: sends duplicates of a stalled request, and uses the first response. The S3 client retries only after
+ * 15 idle seconds, by which time a new instance would consider this one dead. All requests are safe to repeat (see
+ * `ObjectStorage.create`).
  */
 export function hedged(storage: ObjectStorage, { clock, stalledMs, isUrgent, isRestoring }: Hedging): ObjectStorage {
   const hedge = <Result>(send: () => Promise<Result>, bytes = 0, delayMs = 0): Promise<Result> => {
@@ -34,7 +37,7 @@ export function hedged(storage: ObjectStorage, { clock, stalledMs, isUrgent, isR
         if (copies >= (isBulk ? 1 : maxCopies)) return;
         cancel = clock.after(stalledMs * backoff ** copies + bytes / bytesPerMs + delayMs, () => {
           if (isBulk && !isUrgent()) return wait(copies);
-          // The first request may still succeed, so only its error counts.
+          // Ignore a duplicate's error, because the original request may still succeed.
           send().then(resolve, () => {});
           wait(copies + 1);
         });
@@ -51,7 +54,7 @@ export function hedged(storage: ObjectStorage, { clock, stalledMs, isUrgent, isR
     put: (name, content) => hedge(() => storage.put(name, content), sizeOf(content.chunks)),
     create: (name, content) => hedge(() => storage.create(name, content), sizeOf(content.chunks), delayOf(name)),
     delete: (name) => hedge(() => storage.delete(name), 0, delayOf(name)),
-    // Only the first page, which is nearly always the only one.
+    // Hedge only the first page, which is nearly always the only page.
     async *list(folder, after) {
       const { files, first } = await hedge(async () => {
         const opened = storage.list(folder, after)[Symbol.asyncIterator]();

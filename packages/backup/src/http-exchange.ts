@@ -23,17 +23,17 @@ const maxBodyBytes = 256 * 1_048_576;
 const moduleOf = ({ protocol }: URL) =>
   protocol === 'https:' ? process.getBuiltinModule('node:https') : process.getBuiltinModule('node:http');
 
-/** The variables for proxies, if Node.js has been told to use them, and is new enough. */
+/** Returns the proxy variables, if this Node.js version supports them and they are enabled. */
 function proxyEnvOf(url: URL): object | undefined {
   return (moduleOf(url).globalAgent as { readonly options?: { readonly proxyEnv?: object } }).options?.proxyEnv;
 }
 
-/** Keeps its connections, and uses a proxy exactly when the default agent of Node.js does. */
+/** Creates a keep-alive agent that uses a proxy exactly when Node.js's default agent does. */
 export function agentFor(url: URL): Agent {
   return new (moduleOf(url).Agent)({ keepAlive: true, timeout: idleMs, proxyEnv: proxyEnvOf(url) } as AgentOptions);
 }
 
-/** The end of an error about a failed connection. It leaves out the address of the proxy, which can have a password. */
+/** Returns proxy advice to append to a connection error. It omits the proxy's URL, which may contain a password. */
 export function proxyAdvice(url: URL): string {
   const name = `${url.protocol.slice(0, -1)}_proxy`;
   const variable = [name, name.toUpperCase()].find((one) => process.env[one]);
@@ -43,7 +43,10 @@ export function proxyAdvice(url: URL): string {
     : `; the proxy of ${variable} is used only with NODE_USE_ENV_PROXY=1, on Node.js 22.21, 24.5 or later`;
 }
 
-/** Sends one request, and follows no redirect. It uses `node:http` instead of `fetch`, which would copy each body and load a second parser. */
+/**
+ * Sends one request, and follows no redirect. It uses `node:http` instead of `fetch`, which would copy each body and
+ * load a second parser.
+ */
 export function exchange(url: URL, { chunks = [], ...options }: HttpRequest): Promise<HttpResponse> {
   return new Promise((resolve, reject) => {
     const sent = moduleOf(url).request(url, { agent: false, ...options, timeout: idleMs });

@@ -10,9 +10,9 @@ export interface SavedState {
   readonly cluster: string;
   /** Undefined if it is not encrypted. */
   readonly keyId?: string | undefined;
-  /** Of a snapshot. */
+  /** The size, for a snapshot. */
   readonly bytes?: number | undefined;
-  /** Of the latest state: whether its writer has stopped in order or given way. */
+  /** For the latest state: whether its writer shut down cleanly or handed over. */
   readonly isReleased?: boolean;
 }
 
@@ -67,7 +67,10 @@ export async function listBackup(archive: Archive, onUnreadable: (error: BackupE
   return states;
 }
 
-/** Reads every object that some state needs, and calls `onUnreadable` for each that is damaged or has an unknown key. Returns their number. */
+/**
+ * Reads every object needed by any state, and returns how many were checked. Calls `onUnreadable` for each object that
+ * is damaged or has an unknown key.
+ */
 export async function verifyObjects(
   archive: Archive,
   onUnreadable: (error: BackupError) => void,

@@ -3,19 +3,22 @@ import { ArgumentError } from '@dcache/base';
 
 export const keyIdBytes = 8;
 
-/** Gossip has little room, so it names a few keys by the beginning of their ids. */
+/** Gossip tags are small, so they list only this many keys, each by a prefix of its ID. */
 const maxLabels = 5;
 const labelOf = (key: BackupKey | undefined): string => key?.id.slice(0, 6) ?? 'none';
 
 export interface BackupKey {
-  /** Public, and in hexadecimal. Each object names its key by it. */
+  /** The key's public ID in hexadecimal, which is stored in each encrypted object. */
   readonly id: string;
   readonly bytes: Uint8Array;
 }
 
-/** The keys of a backup: all of them read, and the first one writes once all instances have it. The word `none` stands for plain objects. */
+/**
+ * A backup's encryption keys. All keys decrypt, and the first key encrypts once every instance has it. The word `none`
+ * stands for unencrypted objects.
+ */
 export class BackupKeys {
-  /** Undefined if new objects are plain. */
+  /** The key for new objects. Undefined if they are not encrypted. */
   readonly writing: BackupKey | undefined;
   readonly readsPlain: boolean;
   readonly #keys: readonly (BackupKey | undefined)[];

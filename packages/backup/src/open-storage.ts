@@ -9,9 +9,9 @@ import { S3Storage } from './s3-storage.js';
 import type { CredentialsProvider, ObjectStorage } from './storage.js';
 
 export interface StorageOptions {
-  /** What the user calls the URL, for errors. Default `the backup`. */
+  /** The setting's name in error messages. Default `the backup`. */
   readonly name?: string;
-  /** Default: those of the process. */
+  /** Default: `process.env`. */
   readonly env?: Environment;
   /** Default: from the variables `AWS_*`. */
   readonly credentials?: CredentialsProvider | undefined;
@@ -21,7 +21,10 @@ export interface StorageOptions {
 
 const forms = 's3://bucket/prefix or file:///absolute/directory';
 
-/** Contacts nothing. Throws a `TypeError` that tells what is wrong, without the URL: it may contain a secret by mistake. */
+/**
+ * Opens a backup location without contacting it. Throws a `TypeError` if the URL is invalid. The error omits the URL,
+ * which may contain a secret by mistake.
+ */
 export function openStorage(text: string, options: StorageOptions = {}): ObjectStorage {
   const { name = 'the backup', env = process.env, credentials, signal } = options;
   const wrong = (what: string, takes: string): TypeError => new ArgumentError(`${name} ${what}; it takes ${takes}`);
@@ -69,7 +72,10 @@ export function openStorage(text: string, options: StorageOptions = {}): ObjectS
   return new S3Storage(client, place, folders.map((part) => `${part}/`).join(''));
 }
 
-/** With a slash at its end. Amazon wants the bucket in the host name, but its certificate covers no name with dots. */
+/**
+ * Returns the bucket's URL with a trailing slash. AWS prefers the bucket in the host name, but its certificate does not
+ * cover bucket names with dots.
+ */
 function bucketUrl(
   bucket: string,
   region: string,

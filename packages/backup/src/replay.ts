@@ -15,14 +15,15 @@ export interface ReplayOptions {
 /** Records are read ahead up to this size and number. */
 const aheadBytes = 16 * 1_048_576;
 const aheadRecords = 32;
-/** Other tasks get a turn after this much. */
+/** Yield to the event loop after applying this many bytes. */
 const sliceBytes = 262_144;
 
 export const formatTime = (timeMs: number): string => new Date(timeMs).toISOString();
 
 /**
- * Brings a state machine to a state of a backup: it restores a snapshot and applies the later entries, as a Raft node does. Each record
- * must name the hash of the one before and lead to the state that it names. So the result is a state that the cluster has had.
+ * Restores a state machine from a backup by loading a snapshot and applying the later entries, as a Raft node does.
+ * Each record must reference the previous record's hash and produce the state hash that it declares. The result is
+ * therefore a state that the cluster really had.
  */
 export class Replay {
   /** The last record that was applied completely. */
@@ -43,8 +44,8 @@ export class Replay {
   }
 
   /**
-   * Applies what the backup has, or has got since the last call. `head` stays undefined for an empty place. Rejects with a `BackupError`;
-   * for damage, its message names the last time that can be restored.
+   * Applies the backup, or the records added since the last call. `head` stays undefined if the backup is empty.
+   * Rejects with a `BackupError`. If the backup is damaged, the message gives the latest time that can be restored.
    */
   async run(): Promise<void> {
     const last = await this.#archive.lastSequence();
@@ -54,7 +55,7 @@ export class Replay {
       await this.#applyThrough(last);
     } catch (error) {
       if (!isDamage(error)) throw error;
-      // The writer may have pruned what this replay needs, or repaired the backup. Both change its snapshots.
+      // Start over if the snapshots have changed, because the writer may have pruned or repaired the backup.
       if (namesOf(await this.#archive.checkpoints()) !== this.#began) {
         this.head = undefined;
         return this.run();
@@ -72,7 +73,7 @@ export class Replay {
     const all = await this.#archive.checkpoints();
     this.#began = namesOf(all);
     const usable = all.filter(({ timeMs }) => timeMs <= this.#untilMs);
-    // After a wrong clock, the order of the times is not that of the records.
+    // Sort by time, which can differ from the record order if a clock was wrong.
     if (Number.isFinite(this.#untilMs)) usable.sort((a, b) => a.timeMs - b.timeMs);
     let damage: BackupError | undefined;
     for (const checkpoint of usable.reverse())
@@ -96,7 +97,7 @@ export class Replay {
   async #beginAt({ name, sequence }: Checkpoint): Promise<void> {
     const { header } = await this.#archive.read<Head>(name);
     if (header.sequence !== sequence || !header.snapshot) throw this.#foreign(name);
-    // An object from another backup must not pass, also if no record follows it.
+    // Reject a snapshot from another backup, even if no later record would reveal it.
     const record = await this.#archive.record(sequence).catch(undefinedIfDamaged);
     if (record && record.hash !== header.hash) throw this.#foreign(name);
     await this.#restore(header.snapshot);
@@ -108,7 +109,8 @@ export class Replay {
     const ahead: Promise<Decoded<RecordHeader>>[] = [];
     let count = 2;
     for (let sequence = first; sequence <= last && !this.#hasEnded; sequence++) {
-      // The state of exactly this time must not need the next record: it is the way around a damaged one.
+      // Restoring to exactly this record's time must not require the next record, so that users can avoid a damaged
+      // record.
       const mayEnd = this.head!.timeMs >= this.#untilMs;
       while (ahead.length < count && sequence + ahead.length <= last)
         ahead.push(handledLater(this.#archive.record(sequence + ahead.length)));
@@ -155,7 +157,7 @@ export class Replay {
     return this.#machine.restore(this.#chunksOf(snapshot));
   }
 
-  /** Reads the next part while the state machine takes one. */
+  /** Streams a snapshot, prefetching the next part while the state machine consumes the current part. */
   async *#chunksOf(snapshot: Snapshot): AsyncGenerator<Uint8Array> {
     const inMiB = (bytes: number): number => Math.ceil(bytes / 1_048_576);
     let next = this.#archive.part(snapshot, 0);
@@ -185,7 +187,7 @@ function undefinedIfDamaged(error: unknown): undefined {
   return undefined;
 }
 
-/** For a promise that is awaited later, or never. */
+/** Suppresses the unhandled rejection of a promise that is awaited later or never. */
 function handledLater<Value>(promise: Promise<Value>): Promise<Value> {
   promise.catch(() => {});
   return promise;

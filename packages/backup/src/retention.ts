@@ -3,7 +3,7 @@ import { type BackupError, isDamage, UnknownKeyError } from './errors.js';
 
 const concurrentDeletes = 8;
 const dayMs = 86_400_000;
-/** One run reads at most so many records for their times. */
+/** Maximum number of records that one run downloads to sample their times. */
 const maxSamples = 12;
 
 /** The time at which a record was written. */
@@ -12,9 +12,11 @@ type Moment = Pick<Checkpoint, 'sequence' | 'timeMs'>;
 export interface Retention {
   readonly retentionMs: number;
   readonly nowMs: number;
-  /** How long the caller has run, by a monotonic clock. So much time has passed for certain. */
+  /** How long the caller has been running by a monotonic clock, which is time that has definitely passed. */
   readonly ranMs: number;
-  /** The clock is trusted then: room for new writes is worth more than old states. */
+  /**
+   * Whether the backup is full. The clock is then trusted, because space for new writes matters more than old states.
+   */
   readonly isFull?: boolean;
   /** The ids of the snapshots that were found damaged. `prune` adds to them, and does not read them again. */
   readonly damaged?: Set<string>;
@@ -23,8 +25,9 @@ export interface Retention {
 }
 
 /**
- * Deletes what no state within the retention needs: everything before the last readable snapshot that is older. So the latest state
- * stays, however old it is. `head` is the last record that the caller knows. Returns the number of deleted objects.
+ * Deletes everything before the newest readable snapshot that is older than the retention period. The latest state is
+ * therefore always kept, however old it is. `head` is the last record that the caller knows. Returns the number of
+ * deleted objects.
  */
 export async function prune(archive: Archive, head: Head, retention: Retention): Promise<number> {
   const checkpoints = await archive.checkpoints();
@@ -34,11 +37,11 @@ export async function prune(archive: Archive, head: Head, retention: Retention):
     if (checkpoint.sequence > head.sequence || retention.damaged?.has(checkpoint.id)) continue;
     if (ageOf(checkpoint, moments, retention).provenMs < retention.retentionMs) continue;
     try {
-      // No snapshot precedes the first one, so only leftovers go.
+      // The first snapshot needs no check, because only leftovers precede it.
       if (at > 0) await checkSnapshot(archive, checkpoints, at);
       return await deleteBefore(archive, checkpoints, at);
     } catch (error) {
-      // Its key was removed. It is deleted when a later snapshot has reached the age.
+      // This snapshot's key was removed. It is deleted once a later snapshot is old enough.
       if (error instanceof UnknownKeyError) continue;
       if (!isDamage(error)) throw error;
       retention.damaged?.add(checkpoint.id);
@@ -49,8 +52,9 @@ export async function prune(archive: Archive, head: Head, retention: Retention):
 }
 
 /**
- * The proven age omits the longest gap between two moments that the caller has not seen pass. An instance whose clock is a month
- * ahead looks like a month of downtime. If that gap counted, the instance would delete the whole history at its start.
+ * Computes a snapshot's proven age, which excludes the longest gap in the timeline that the caller has not observed
+ * itself. A clock that is a month ahead looks like a month of downtime. If that gap counted, such an instance would
+ * delete the whole history at startup.
  */
 function ageOf({ sequence }: Moment, moments: readonly Moment[], { nowMs, ranMs, isFull }: Retention) {
   let laterMs = nowMs;
@@ -66,7 +70,10 @@ function ageOf({ sequence }: Moment, moments: readonly Moment[], { nowMs, ranMs,
   return { provenMs: isFull ? sumMs : sumMs - longest.gapMs, gapAfter: longest.after };
 }
 
-/** Snapshots can be weeks apart. While a gap delays a deletion, the records in it show that earlier processes have seen it pass. */
+/**
+ * Collects the timestamps for `ageOf`. Snapshots can be weeks apart, so if a gap delays a deletion, this samples
+ * records inside the gap to prove that the time really passed.
+ */
 async function momentsOf(
   archive: Archive,
   checkpoints: readonly Checkpoint[],
@@ -89,7 +96,10 @@ async function momentsOf(
   return moments;
 }
 
-/** It downloads a snapshot that will be the only one, and one of each day. Of any other, the parts must exist. */
+/**
+ * Verifies a snapshot before its predecessors are deleted. It is downloaded if it will be the only snapshot, and once
+ * per day of history. Otherwise, its parts only need to exist.
+ */
 async function checkSnapshot(archive: Archive, checkpoints: readonly Checkpoint[], at: number): Promise<void> {
   const snapshot = (await archive.read<Head>(checkpoints[at]!.name)).header.snapshot!;
   const dayOf = (index: number): number => Math.floor(checkpoints[index]!.timeMs / dayMs);
@@ -107,7 +117,8 @@ async function deleteBefore(archive: Archive, checkpoints: readonly Checkpoint[]
   const first = padded(checkpoints[at]!.sequence);
   const ids = (isKept: boolean): string[] =>
     checkpoints.filter(({ sequence }) => padded(sequence) >= first === isKept).map(({ id }) => id);
-  // An id begins with the time of its upload. Parts that no snapshot names may belong to a running upload, unless they precede all kept ones.
+  // IDs start with the upload time. Unreferenced parts may belong to a running upload, unless they predate all kept
+  // snapshots.
   const [oldest, dropped] = [ids(true).sort()[0]!, new Set(ids(false))];
   const isUnused = (file: string): boolean => file < oldest || dropped.has(file.slice(0, file.lastIndexOf('-')));
   // In this order, an interruption leaves no snapshot that lacks its parts or its records.
@@ -118,7 +129,7 @@ async function deleteBefore(archive: Archive, checkpoints: readonly Checkpoint[]
   );
 }
 
-/** Deletes the matching objects whose names precede `end`. Leaves the files of others. */
+/** Deletes the matching objects whose names sort before `end`. Ignores files that are not part of the backup. */
 async function deleteIn(
   { storage }: Archive,
   folder: string,

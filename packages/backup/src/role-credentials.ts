@@ -1,6 +1,7 @@
 /**
- * The temporary credentials of a role on ECS or EKS. Only a variable of the host turns a source on, so no address is ever probed. The
- * providers of the AWS SDK would add its whole client to the bundle of each application, for these two requests.
+ * Fetches temporary role credentials on ECS or EKS. A source is used only if its environment variable is set, so no
+ * address is ever probed. Using the AWS SDK for these two requests would add its whole client to every application's
+ * bundle.
  */
 import { readFile } from 'node:fs/promises';
 import { ArgumentError, isLoopback } from '@dcache/base';
@@ -42,7 +43,9 @@ function checkedUrl(text: string, variable: string): URL {
   );
 }
 
-/** A task role of ECS, or Pod Identity of EKS. The file of a token is read each time, because the host replaces it. */
+/**
+ * Fetches credentials for an ECS task role or EKS Pod Identity. Rereads the token file, because the host rotates it.
+ */
 async function ofContainer(url: URL, env: Environment, signal: AbortSignal | undefined): Promise<Credentials> {
   const file = env['AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE'];
   const token = (file ? await readFile(file, 'utf8') : env['AWS_CONTAINER_AUTHORIZATION_TOKEN'])?.trim();
@@ -52,7 +55,7 @@ async function ofContainer(url: URL, env: Environment, signal: AbortSignal | und
   });
 }
 
-/** A role for a service account of Kubernetes. The request needs no signature. */
+/** Fetches credentials for a Kubernetes service account's role. The request needs no signature. */
 async function ofWebIdentity(url: URL, env: Environment, signal: AbortSignal | undefined): Promise<Credentials> {
   const form = new URLSearchParams({
     Action: 'AssumeRoleWithWebIdentity',
@@ -79,7 +82,7 @@ async function ask(
     if (status === 200 && accessKeyId && secretAccessKey)
       return { accessKeyId, secretAccessKey, sessionToken, expiration: expiry ? new Date(expiry) : undefined };
   } catch {
-    // The error of the parser would quote the answer, which may have a secret.
+    // Discard the parser's error, which would quote a response that may contain a secret.
   }
   const told = [status, ...elementsOf(String(body), 'Code')].join(' ').slice(0, 80);
   throw new Error(`${url.origin} answers ${told} without credentials; check the role and its trust policy`);

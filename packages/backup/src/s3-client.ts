@@ -9,7 +9,7 @@ import { hashOf } from './record.js';
 import { type Content, type Credentials, sizeOf } from './storage.js';
 
 export interface S3ClientOptions {
-  /** For messages. */
+  /** The backup location, for error messages. */
   readonly place: string;
   /** The URL of the bucket. */
   readonly base: URL;
@@ -24,16 +24,16 @@ export interface S3Request {
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly content?: Content;
-  /** Whether an answer other than 2xx is a result. `code` is that of its XML. */
+  /** Whether a non-2xx response is a valid result. `code` is the error code in its XML body. */
   readonly accepts?: (status: number, code: string | undefined) => boolean;
 }
 
-/** The longest pauses before the retries, in milliseconds. */
+/** The maximum delay before each retry. */
 const retryMs = [100, 400, 1_200, 2_400];
-/** The least pause after 429, in milliseconds. R2 allows one write a second for a key, so an earlier retry is in vain. */
+/** Minimum delay after a 429. R2 allows one write per key per second, so an earlier retry would fail. */
 const throttledMs = 1_000;
 
-/** Signs, sends and repeats requests to one bucket. */
+/** Signs, sends and retries requests to one bucket. */
 export class S3Client {
   readonly #options: S3ClientOptions;
   readonly #signingKeys = new Map<string, ArrayBuffer>();
@@ -43,7 +43,7 @@ export class S3Client {
     this.#options = options;
   }
 
-  /** `what` completes "cannot" in the message of the `BackupError`. */
+  /** Sends a request with retries. On failure, the `BackupError` says "cannot" followed by `what`. */
   async send(what: string, request: S3Request): Promise<HttpResponse> {
     const { place, base, signal, credentials } = this.#options;
     const headers = { ...request.headers, ...(request.content && (await checksumOf(request.content))) };
@@ -90,7 +90,7 @@ export class S3Client {
     const { base, region, signal } = this.#options;
     const { accessKeyId, secretAccessKey, sessionToken } = credentials;
     signal?.throwIfAborted();
-    // Each day and each secret has its own key.
+    // Bound the cache, which gains a signing key for each day and each secret.
     if (this.#signingKeys.size > 8) this.#signingKeys.clear();
     const url = `${base.href}${path}`;
     const signed = await new AwsV4Signer({
@@ -111,7 +111,9 @@ export class S3Client {
   }
 }
 
-/** 409 is a conflict of two conditional writes, of which neither may have won. 429 and 503 ask for a lower rate. */
+/**
+ * Whether to retry. 409 means that two conditional writes conflicted and neither may have won; 429 and 503 throttle.
+ */
 function isTransient(status: number, code: string | undefined): boolean {
   return [408, 409, 429].includes(status) || (status >= 500 && status !== 501) || code === 'RequestTimeout';
 }
@@ -120,7 +122,7 @@ function isOutdated(code: string | undefined): boolean {
   return ['ExpiredToken', 'TokenRefreshRequired', 'InvalidToken', 'InvalidAccessKeyId'].includes(code ?? '');
 }
 
-/** `region` is that of the bucket, if the answer names it. */
+/** Returns advice for an error response. `region` is the bucket's region, if the response includes it. */
 function adviceOf(
   { status, code, region = '' }: { status: number; code: string | undefined; region: string | undefined },
   { method, path }: S3Request,
@@ -147,7 +149,10 @@ function adviceOf(
   return `check the credentials: the backup needs to ${rights}${style}`;
 }
 
-/** A bucket with Object Lock demands a checksum. Every storage knows MD5, while some refuse the newer headers. FIPS mode lacks MD5. */
+/**
+ * Returns the checksum header, which buckets with Object Lock require. Every object store supports MD5, whereas some
+ * reject the newer headers. SHA-256 is used only in FIPS mode, which has no MD5.
+ */
 async function checksumOf({ chunks }: Content): Promise<Record<string, string>> {
   const [header, algorithm] = getFips() ? ['x-amz-checksum-sha256', 'sha256'] : ['content-md5', 'md5'];
   return { [header]: (await hashOf(chunks, algorithm)).digest('base64') };
@@ -155,7 +160,7 @@ async function checksumOf({ chunks }: Content): Promise<Record<string, string>> 
 
 const entities: Readonly<Record<string, string>> = { amp: '&', lt: '<', gt: '>', quot: '"', apos: "'" };
 
-/** The texts of all elements with this name. The answers of S3 need no more of XML. */
+/** Returns the text of all elements with this name. S3's responses need no further XML parsing. */
 export function elementsOf(xml: string, name: string): string[] {
   return [...xml.matchAll(new RegExp(`<${name}>([^<]*)</${name}>`, 'g'))].map(([, text]) =>
     text!.replace(/&(#x[\da-f]+|#\d+|\w+);/gi, (whole, entity: string) =>

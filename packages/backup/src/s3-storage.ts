@@ -2,10 +2,10 @@ import { BackupError } from './errors.js';
 import { elementsOf, type S3Client } from './s3-client.js';
 import type { Content, ObjectStorage } from './storage.js';
 
-/** A missing bucket has the same status, and must not look like an empty backup. */
+/** Whether the object is missing. A missing bucket is also a 404, but must not look like an empty backup. */
 const isMissing = (status: number, code: string | undefined): boolean => status === 404 && code === 'NoSuchKey';
 
-/** How object stores reject simultaneous writes of one key. */
+/** The statuses with which object stores reject concurrent writes to one key. */
 const throttling = [409, 429, 503];
 
 /** Objects under a prefix of a bucket. It uses only GetObject, PutObject, DeleteObject and ListObjectsV2. */
@@ -46,7 +46,7 @@ export class S3Storage implements ObjectStorage {
     await this.#client.send(`delete ${name}`, { method: 'DELETE', path: this.#prefix + name, accepts: isMissing });
   }
 
-  /** A page can have any number of keys, also none. Only `IsTruncated` tells whether it is the last. */
+  /** Lists all pages. A page may be empty, so only `IsTruncated` shows whether it is the last. */
   async *list(folder: string, after = ''): AsyncGenerator<string> {
     const prefix = `${this.#prefix}${folder}/`;
     const wrong = (what: string): BackupError =>
@@ -59,7 +59,7 @@ export class S3Storage implements ObjectStorage {
       const xml = (await this.#client.send(`list ${folder}`, { method: 'GET', path })).body.toString();
       if (!xml.includes('</ListBucketResult>')) throw wrong('is no list of S3');
       for (const key of elementsOf(xml, 'Key')) {
-        // Consoles create an empty object for a folder.
+        // Skip the empty object that web consoles create to represent a directory.
         if (key === prefix) continue;
         if (key <= last || !key.startsWith(prefix)) throw wrong('is not sorted');
         last = key;

@@ -1,29 +1,31 @@
 /** The content of an object. */
 export interface Content {
   readonly chunks: readonly Uint8Array[];
-  /** The SHA-256 of all chunks in hexadecimal. A storage that can check it refuses what was changed on the way. */
+  /** The SHA-256 of all chunks in hexadecimal. Object stores that verify it reject content corrupted in transit. */
   readonly sha256?: string;
   /** With true, `create` returns false instead of retrying if the object store throttles the write. */
   readonly mayBeThrottled?: boolean;
 }
 
 /**
- * A place with named objects. A name has the form `folder/file` or `file`. A written object is complete, durable and visible at once.
- * All methods reject with a `BackupError`.
- *
- * Every implementation passes the tests in `storage.medium.test.ts`.
+ * An object store. Names have the form `directory/file` or `file`. Once written, an object is complete, durable and
+ * immediately visible. All methods reject with a `BackupError`. Every implementation must pass
+ * `storage.medium.test.ts`.
  */
 export interface ObjectStorage {
-  /** The place, for messages. It contains no secret. */
+  /** The location, for messages. It contains no secret. */
   readonly url: string;
   /** Undefined if the object does not exist. */
   get(name: string): Promise<Uint8Array | undefined>;
   put(name: string, content: Content): Promise<void>;
-  /** Writes an object only if it does not exist. Of concurrent calls, one returns true. After a retry, false can mean the own object. */
+  /**
+   * Writes an object only if it does not exist. Among concurrent calls, one returns true. After a retry, false may mean
+   * that the caller's own first attempt created the object.
+   */
   create(name: string, content: Content): Promise<boolean>;
-  /** A missing object is no error. */
+  /** Deletes an object. Succeeds if it does not exist. */
   delete(name: string): Promise<void>;
-  /** The files of a folder in ascending order, without the name of the folder. */
+  /** Lists a directory's file names in ascending order, without the directory prefix. */
   list(folder: string, after?: string): AsyncIterable<string>;
 }
 

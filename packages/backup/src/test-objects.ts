@@ -13,8 +13,8 @@ export function isTestObject(name: string): boolean {
 }
 
 /**
- * Deletes the test objects of processes that have ended during a test. `earlier` is the result of the previous call, so that an
- * object is deleted only when it is seen for the second time. Returns the remaining objects.
+ * Deletes the test objects of processes that have ended during a test. `earlier` is the result of the previous call, so
+ * that an object is deleted only when it is seen for the second time. Returns the remaining objects.
  */
 export async function sweepTestObjects(storage: ObjectStorage, earlier: ReadonlySet<string>): Promise<Set<string>> {
   const remaining = new Set<string>();
@@ -27,8 +27,8 @@ export async function sweepTestObjects(storage: ObjectStorage, earlier: Readonly
 }
 
 /**
- * Tracks the test objects of a process. A repeated write can arrive after the deletion of its object, which is then deleted again.
- * `endTests` deletes all that remain, for a shutdown. It never rejects.
+ * Wraps an object store to track this process's test objects. If a duplicate write recreates a deleted object, it is
+ * deleted again. Call `endTests` at shutdown to delete the rest; it never rejects.
  */
 export function withTestCleanup(storage: ObjectStorage): ObjectStorage & { endTests(): Promise<void> } {
   const existing = new Set<string>();

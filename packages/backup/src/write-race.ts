@@ -8,8 +8,9 @@ const rounds = 3;
 const writers = 4;
 
 /**
- * Whether only one of several simultaneous conditional writes succeeds. Some object stores test the condition and then
- * write, without a lock in between. True is no proof, because a race can be missed. Rejects if the object store fails.
+ * Tests whether only one of several concurrent conditional writes succeeds. Some object stores check the condition and
+ * then write without holding a lock. A true result is not proof, because the test can miss a race. Rejects if the
+ * object store fails.
  */
 export async function hasAtomicCondition(storage: ObjectStorage): Promise<boolean> {
   let hasWinner = false;
@@ -22,10 +23,10 @@ export async function hasAtomicCondition(storage: ObjectStorage): Promise<boolea
     const replies = (await Promise.allSettled(writes)).filter((result) => result.status === 'fulfilled');
     const winners = replies.filter(({ value }) => value).length;
     hasWinner ||= winners > 0;
-    // The deletion takes a second on an object store that limits the writes of one key. The leader sweeps up after a failure.
+    // Do not wait: with per-key rate limits, the deletion takes a second. If it fails, the leader cleans up later.
     storage.delete(name).catch(() => {});
     if (winners > 1) return false;
-    // A single reply shows nothing, so the error of another write counts.
+    // A single reply proves nothing, so throw the error of one of the failed writes.
     if (replies.length < 2) await Promise.all(writes);
   }
   if (hasWinner) return true;

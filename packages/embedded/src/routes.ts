@@ -61,12 +61,12 @@ export class Routes {
     return new Response(null, { status, headers });
   };
 
-  /** Undefined for a path of the application. Never rejects. */
+  /** Handles a request, or returns undefined if its path is outside this route. Never rejects. */
   #answer(asked: Asked): Promise<Answer> | undefined {
     const url = parse(asked.url);
     if (!url || !`${url.pathname}/`.startsWith(`${this.#base}/`)) return undefined;
     const path = url.pathname.slice(this.#base.length);
-    // The web UI has relative links. Some frameworks remove a final slash, so its address has a name.
+    // Redirect to `ui`, because the web UI uses relative links and some frameworks strip a trailing slash.
     if (path === '' || path === '/') {
       const location = path === '' ? `./${this.#base.split('/').at(-1)}/ui` : 'ui';
       return Promise.resolve({ status: 302, headers: { location }, body: Readable.from([]) });
@@ -76,7 +76,7 @@ export class Routes {
     );
   }
 
-  /** Each request has its own connection, because `stop` would wait for an idle one. */
+  /** Proxies a request to the node on a new connection. An idle pooled connection would delay `stop`. */
   #forward(asked: Asked, path: string): Promise<Answer> {
     const { method } = asked;
     const given = passedHeaders.flatMap((name) => (asked.header(name) ? [[name, asked.header(name)!] as const] : []));
@@ -98,7 +98,7 @@ export class Routes {
         })
         .on('error', reject);
       if (method !== 'POST' && method !== 'PUT') return void request.end();
-      // Not `pipeline`: it would close the connection of the visitor if the node refuses the request before its end.
+      // Avoid `pipeline`, which would close the visitor's connection if the node rejects the request early.
       asked
         .body()
         .on('error', (error) => request.destroy(error))
@@ -113,7 +113,7 @@ function parse(url: string): URL | undefined {
   return URL.canParse(whole) ? new URL(whole) : undefined;
 }
 
-/** Express removes the path of the route from `url`, and its parsers may have read the body. */
+/** Adapts a Node.js request. Express strips the mount path from `url`, and its parsers may have consumed the body. */
 function askedOf(request: IncomingMessage & { readonly originalUrl?: string; readonly body?: unknown }): Asked {
   const { method = 'GET', originalUrl, url = '', headers, body = '' } = request;
   const parsed = (): string | Buffer =>

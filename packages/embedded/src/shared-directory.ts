@@ -26,12 +26,12 @@ const portFile = 'dcache.port';
 /** A node writes these only after `dcache.json`. Without that file, they belong to the user. */
 const reservedNames = ['bootstrapping', 'superseded', 'replaced', 'serf.snapshot'];
 
-/** The names that a node creates in its folder. */
+/** The file names that a node creates in its directory. */
 const ownNames = /^(raft|lost\+found|bootstrapping|superseded|\.DS_Store|(lock|owner|dcache|serf\.snapshot)(\..*)?)$/;
 
 /**
- * The folder of a node, which all processes of a host may use. The one that has its lock runs the node, and writes its address into
- * the file `owner`. (docs/design/embedded.md#one-node-for-each-host)
+ * A data directory that all processes on a host can share. The process that holds its lock runs the node, and publishes
+ * its address in the owner file (docs/design/embedded.md#one-node-for-each-host).
  */
 export class SharedDirectory {
   readonly path: string;
@@ -45,7 +45,10 @@ export class SharedDirectory {
     this.isTemporary = isTemporary;
   }
 
-  /** Undefined if the data is in memory. Workers without a `dataDir` get a temporary one, so that a reload keeps their data. */
+  /**
+   * Opens the directory, or returns undefined for in-memory data. Cluster workers without a `dataDir` get a temporary
+   * directory, so that their data survives a reload.
+   */
   static async of({ dataDir, hasSiblings, listen }: ResolvedOptions): Promise<SharedDirectory | undefined> {
     if (dataDir === undefined && !hasSiblings) return undefined;
     const path = dataDir === undefined ? await workerDirectory(listen) : resolve(dataDir);
@@ -72,12 +75,12 @@ export class SharedDirectory {
     }
   }
 
-  /** The id of the node. It belongs to the folder, because host names and addresses of containers change. */
+  /** Returns the node's ID. It is tied to the directory, because containers' host names and addresses change. */
   id(prefix: string): string {
     return storedName(this.path) ?? `${prefix}-${randomBytes(4).toString('hex')}`;
   }
 
-  /** Call it with the lock, which has removed the files of earlier owners. */
+  /** Writes the owner file. The caller must hold the lock; acquiring it has removed the files of previous owners. */
   async announce(owner: Owner): Promise<void> {
     this.#stopSharing = await shareWithContainers(this.path, owner);
     const files = ownerFiles.slice(1).map((name) => join(this.path, name));
@@ -87,7 +90,7 @@ export class SharedDirectory {
     await nodeFileSystem.rename(join(this.path, draft), files.find((file) => !existsSync(file)) ?? files.at(-1)!);
   }
 
-  /** Leaves files of the user that have the same names. */
+  /** Removes the owner files, but not user files that happen to have the same names. */
   async withdraw(): Promise<void> {
     this.#stopSharing?.();
     this.#stopSharing = undefined;
@@ -105,7 +108,10 @@ export class SharedDirectory {
     return Number.isInteger(port) && port > 0 && port <= 65_535 ? port : 0;
   }
 
-  /** The first port stays, also if it is in use today. The node does not need the file, so errors are ignored. */
+  /**
+   * Stores the port, unless one is already stored, even if that is currently in use. The file is optional, so errors
+   * are ignored.
+   */
   async rememberPort(port: number): Promise<void> {
     if ((await this.rememberedPort()) !== 0) return;
     await rm(join(this.path, portFile), { force: true })
@@ -119,7 +125,7 @@ export class SharedDirectory {
   }
 
   async #checkNames(): Promise<void> {
-    // An empty lock would count as stale, and be removed. Any other foreign lock is refused.
+    // A user's empty `lock` file would be removed as stale, so catch it here. Locking rejects any other foreign file.
     const hasEmptyLock = (await lstat(join(this.path, 'lock')).catch(() => undefined))?.size === 0;
     const taken = hasEmptyLock ? 'lock' : (await readdir(this.path)).find((name) => reservedNames.includes(name));
     if (taken !== undefined && !this.isTemporary && !existsSync(join(this.path, 'dcache.json')))
@@ -129,7 +135,9 @@ export class SharedDirectory {
       );
   }
 
-  /** Not in a folder that also has files of the user, or a `.gitignore`. The node does not need the file, so errors are ignored. */
+  /**
+   * Adds a `.gitignore` if the directory contains only the node's files. The file is optional, so errors are ignored.
+   */
   async #hideFromGit(): Promise<void> {
     const names = await readdir(this.path).catch(() => undefined);
     if (names?.every((name) => ownNames.test(name))) await this.#create('.gitignore', '*\n').catch(() => {});

@@ -3,13 +3,16 @@ import { StartError, settingName, utf8 } from '@dcache/base';
 import { nodeFileSystem, readSmallFile, replaceFile } from '@dcache/raft';
 import type { SupersededError } from 'dcache/embedding/worker';
 
-/** Without this file, the restarted nodes of a younger cluster would take writes until they meet the older one again. (docs/design/membership.md#two-clusters-meet) */
+/**
+ * A marker file that keeps a superseded cluster from restarting. Its nodes would otherwise accept writes until they
+ * rediscover the older cluster (docs/design/membership.md#two-clusters-meet).
+ */
 const name = 'superseded';
 
 const advice = (folder: string): string =>
   `To join the older cluster, move ${folder} away. To continue with this data instead, stop the older cluster and delete ${join(folder, name)}`;
 
-/** Also adds the advice to the error. Never rejects. */
+/** Writes the marker file, and adds advice to the error. Never rejects. */
 export async function markSuperseded(folder: string, error: SupersededError): Promise<void> {
   await replaceFile(nodeFileSystem, folder, name, utf8(`${error.message}\n`)).catch(() => {});
   error.message += `. ${advice(folder)}`;

@@ -1,9 +1,10 @@
-/** The flags of Node.js that concern the connections of one thread. */
+/** The Node.js flags that affect a thread's network connections. */
 const ofNetwork = /--dns-result-order[= ]+\w+|--no-network-family-autoselection|--tls-m(in|ax)-v[\d.]+/g;
 
 /**
- * The variables for the thread of the node. Node.js applies `NODE_OPTIONS` to each thread, so a monitoring agent in `--require` or
- * `--import` would run again, open its port twice, and trace each request to the storage.
+ * Returns the worker thread's environment, with most of `NODE_OPTIONS` removed. Node.js applies those options to every
+ * thread, so a monitoring agent in `--require` or `--import` would run again, bind its port twice and trace every
+ * object store request.
  */
 export function threadEnvironment(): NodeJS.ProcessEnv {
   const flags = [process.env['NODE_OPTIONS'], ...process.execArgv].join(' ');

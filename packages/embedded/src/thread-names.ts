@@ -1,4 +1,4 @@
-/** The first import of the worker thread, because other modules create messages while they load. */
+/** This must be the worker thread's first import, because other modules build messages while they load. */
 import { workerData } from 'node:worker_threads';
 import { useSettingNames } from '@dcache/base';
 import type { ResolvedOptions } from './resolved-options.js';

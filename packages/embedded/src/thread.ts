@@ -22,7 +22,7 @@ const log = (level: LogLevel) => (given: { readonly err?: unknown }, message: st
   try {
     report({ kind: 'log', level, fields, message, error });
   } catch {
-    // A field cannot be copied to another thread.
+    // Some field could not be cloned, so send objects as text.
     const texts = Object.entries(fields).map(([name, value]) => [
       name,
       Object(value) === value ? inspect(value) : value,
@@ -30,7 +30,7 @@ const log = (level: LogLevel) => (given: { readonly err?: unknown }, message: st
     report({ kind: 'log', level, fields: Object.fromEntries(texts), message, error });
   }
 };
-// The debug log would fill the queue of a blocked application.
+// Debug lines are dropped, because they would pile up while the application is blocked.
 const logger: Logger = {
   debug: () => {},
   info: config.logsDetails ? log('info') : () => {},
@@ -53,7 +53,7 @@ process.on('exit', () => {
   Atomics.store(config.hasEnded, 0, 1);
   Atomics.notify(config.hasEnded, 0);
 });
-// As in `main.ts`: a rejected promise is the result of one operation.
+// As in the server's `main.ts`, an unhandled rejection affects only one operation, so it is just logged.
 process.on('unhandledRejection', (err) => logger.error({ err }, 'an operation failed'));
 instance
   .run()

@@ -6,9 +6,12 @@ import { StartError, settingName } from '@dcache/base';
 import { isRunning } from '@dcache/base/local-nodes';
 import { nodeFileSystem } from '@dcache/raft';
 
-/** Names the PID namespace of the primary. Containers can share a temporary directory without seeing each other's processes. */
+/**
+ * Names the PID namespace of the primary. Containers can share a temporary directory without seeing each other's
+ * processes.
+ */
 const namespaceFile = 'dcache.namespace';
-/** No node has the lock during a reload. So a directory of another or unknown namespace stays for this time after its last change. */
+/** How long to keep an unchanged directory from another or unknown namespace. Its lock is also free during a reload. */
 const abandonedMs = 3_600_000;
 
 /** A directory for the workers of one primary process and application. Removes those whose primary has ended. */

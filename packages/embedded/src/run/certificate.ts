@@ -55,7 +55,7 @@ function rootsFor(args: readonly string[]): string {
   addFlags(program, flags, () => 'Options:');
   parseArguments(program, args);
   const given = flagValues(program, flags);
-  // The node may run elsewhere, so a secret of the environment is taken as it is.
+  // The node may run elsewhere, so use a secret from the environment without checking it for placeholders.
   const hasFiles = ['dotenv', 'env-file'].some((flag) => given.has(flag) || process.env[variableName(flag)]);
   const environment = { ...process.env, ...(hasFiles && expandSettings(given, process.env, say).loaded) };
   const secretFile = given.get('secret-file')?.toString() ?? environment['DCACHE_SECRET_FILE'];

@@ -15,7 +15,7 @@ const passedOn: readonly NodeJS.Signals[] =
     ? ['SIGINT', 'SIGBREAK', 'SIGHUP']
     : ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2', 'SIGALRM', 'SIGWINCH'];
 
-/** A command whose node has failed is killed after this time, in milliseconds. It may wait for its Redis without end. */
+/** After the node fails, the command is killed if it outlasts this time. It might otherwise wait for Redis forever. */
 const graceMs = 10_000;
 
 /** The command cannot be started. `status` is the exit code of a shell for this case. */
@@ -30,9 +30,12 @@ export class CommandError extends Error {
   }
 }
 
-/** Throws a `CommandError`. Call it before the node starts, so that a mistyped command does not take the data from a running instance. */
+/**
+ * Throws a `CommandError` if the command cannot be run. Call this before starting the node, so that a mistyped command
+ * does not take the data away from a running instance.
+ */
 export function checkCommand(file: string, path: string | undefined): void {
-  // There the system has further rules, so only the start can tell.
+  // In these cases, the system has additional lookup rules, so only spawning the command can tell.
   if (process.platform === 'win32' || path === undefined) return;
   const places = file.includes('/') ? [file] : path.split(delimiter).map((folder) => join(folder, file));
   if (!places.some(isExecutable)) throw new CommandError(file, !places.some(existsSync));
@@ -48,8 +51,8 @@ function isExecutable(path: string): boolean {
 }
 
 /**
- * Runs the command with the input, output and signals of this process. Resolves when it needs its Redis no longer.
- * `stop` ends it. Rejects with a `CommandError`.
+ * Runs the command with this process's standard streams and signals. Resolves when the command no longer needs Redis.
+ * Aborting `stop` terminates it. Rejects with a `CommandError` if it cannot be started.
  */
 export async function runChild(
   [file, ...args]: RunLine['command'],
@@ -90,7 +93,7 @@ export async function runChild(
     );
   watcher?.stop();
   watcher = undefined;
-  // A person can still cut a long shutdown short.
+  // Let the user interrupt a long shutdown with Ctrl-C.
   setTimeout(() => process.off('SIGINT', passOn), repeatedSignalMs).unref();
   return ending;
 }

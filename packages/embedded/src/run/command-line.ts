@@ -145,7 +145,7 @@ function environmentWarnings(environment: NodeJS.ProcessEnv, given: ReadonlyMap<
   return warnings;
 }
 
-/** White space separates several secrets while one replaces another. */
+/** Reads the secrets from the file or variable. During a rotation, there are several, separated by whitespace. */
 export function secretsOf(
   variable: string | undefined,
   file: string | undefined,

@@ -23,17 +23,22 @@ interface Assignment {
   readonly isQuoted: boolean;
 }
 
-/** Earlier versions replaced no placeholder of `--env-file`. For these variables, a deployment can depend on that. */
+/** Variables for which a deployment may depend on earlier versions not expanding placeholders in `--env-file`. */
 const identifying = ['DCACHE_SECRET', 'DCACHE_DATA_DIR', 'DCACHE_BACKUP'];
 
 export interface Expanded {
-  /** The variables of the files that the environment lacks, or has empty: all of `--env-file`, and the `DCACHE_` variables of `--dotenv`. */
+  /**
+   * Variables loaded from files because they are unset or empty in the environment: all variables from `--env-file`,
+   * and the `DCACHE_` variables from `--dotenv`.
+   */
   readonly loaded: Record<string, string>;
   /** The settings of flags and of the environment. */
   readonly direct: ReadonlyMap<string, string | readonly string[]>;
 }
 
-/** Loads the files, of which later ones win, and checks the placeholders of all sources together. Throws a `TypeError`. */
+/**
+ * Loads the files, of which later ones win, and checks the placeholders of all sources together. Throws a `TypeError`.
+ */
 export function expandSettings(
   given: ReadonlyMap<string, string | readonly string[]>,
   environment: NodeJS.ProcessEnv,
@@ -85,7 +90,7 @@ function assignmentsIn(file: string, flag: FileFlag, warn: Warn): [name: string,
   const { variables, lines, quoted, warnings } = parseDotenv(readTextFile(file, `--${flag} ${file}`), file);
   const places = new Map<string | undefined, string>();
   const rejectedLines: string[] = [];
-  // `--env-file` has always accepted such files.
+  // Only warn for `--env-file`, which must keep accepting such files.
   const refuse = (message: string): void => {
     if (flag === 'dotenv') throw new TypeError(message);
     warn(message);
@@ -108,18 +113,18 @@ function assignmentsIn(file: string, flag: FileFlag, warn: Warn): [name: string,
   ]);
 }
 
-/** The variables without a flag are the secret and the keys of the object store. */
+/** Returns a variable's setting. Variables without a flag are secrets: the node's secret and the object store keys. */
 function settingOf(name: string): Setting {
   const row = flags.find((one) => variableName(one.name) === name);
   return { ...(row ?? { kind: 'text', description: '', group: 'security', isSecret: true }), name };
 }
 
-/** Each of several secrets is a value of its own. */
+/** Converts an assignment to setting values. Multiple secrets become separate values. */
 function valuesOf(name: string, { text, place, flag }: Assignment): Effective[] {
   const setting = settingOf(name);
   if (name !== 'DCACHE_SECRET') return [{ setting, written: text, source: 'file', place }];
   return (text.match(/(?:\$\{\w+:?\?[^${}]*\}|\S)+/g) ?? []).map((written) => {
-    // `--env-file` has never replaced a placeholder that is only a part of the secret.
+    // For compatibility, `--env-file` does not expand a placeholder that is only part of a secret.
     const isLiteral = flag === 'env-file' && written.includes('${') && !/^(\$\{([^{}]|\{[^{}]*\})*\})+$/.test(written);
     return isLiteral
       ? {

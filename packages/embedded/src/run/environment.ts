@@ -11,13 +11,13 @@ export const usualVariables: Variables = {
   REDIS_PORT: '{port}',
   REDIS_PASSWORD: '{password}',
 };
-/** Left from another Redis, these would send the application there, or make its login fail. */
+/** Leftovers from another Redis, which would redirect the application or break its authentication. */
 const conflicting = ['REDIS_USERNAME', 'REDIS_USER', 'REDIS_TLS_URL', 'REDIS_TLS', 'REDIS_SSL'];
 const placeholders = /\{(url|host|port|password)\}/g;
 
 /**
- * Parses `NAME=text,NAME=text`. Connection strings contain commas too, as in `Cache={host},password={password}`. So
- * after a name with capitals, a plain word such as `password` continues the text.
+ * Parses `NAME=text,NAME=text`. Connection strings also contain commas, as in `Cache={host},password={password}`. After
+ * a name with capital letters, a plain word such as `password` therefore continues the previous value.
  */
 export function parseVariables(list: string): [name: string, text: string][] {
   const variables: [name: string, text: string][] = [];
@@ -37,7 +37,7 @@ export function overriddenVariables(environment: NodeJS.ProcessEnv): string[] {
   return [...Object.keys(usualVariables), ...conflicting].filter((name) => environment[name]);
 }
 
-/** Without a secret, the password is empty, so that the command does not inherit that of another Redis. */
+/** Builds the command's environment. Without a secret, the password is set empty to override any inherited value. */
 export function commandEnvironment(
   variables: Variables,
   options: EmbeddedOptions,
@@ -53,11 +53,11 @@ export function commandEnvironment(
   ]);
 }
 
-/** Throws if this node would take the backup over from a `dcache run` above it. */
+/** Throws if this node would take over the backup of an enclosing `dcache run`. */
 export function checkNotNested(options: EmbeddedOptions, environment: NodeJS.ProcessEnv): void {
   const [outerBackup, outerDirectory, outerDiscovery] = environment['DCACHE_RUN_BACKUP']?.split(' ') ?? [];
   const [backup, directory] = backupMark(options);
-  // It joins the outer node.
+  // With discovery on both, this node joins the outer node instead.
   if (options.discovery && outerDiscovery) return;
   if (backup !== outerBackup || (options.dataDir && directory === outerDirectory)) return;
   throw new TypeError(

@@ -4,13 +4,13 @@ import type { EmbeddedOptions } from '../options.js';
 import { known } from '../resolved-options.js';
 import { settingIdOf } from '../setting-names.js';
 
-/** These take functions or objects. The secret must appear in no argument list, so it comes from a variable or a file. */
+/** Options without a flag. Most take functions or objects, and the secret must never appear in an argument list. */
 const withoutFlag = ['logger', 'signal', 'backupCredentials', 'secret'] as const;
 type Name = Exclude<keyof EmbeddedOptions, (typeof withoutFlag)[number]>;
 
 /**
- * What differs from the server's flag for the same option. The type demands a row for each option that the server lacks, so that
- * `dcache run` cannot lack an option of `embedRedis`.
+ * Overrides for the server's flag definitions. The type requires a row for every option that the server does not have,
+ * so that `dcache run` always covers all `embedRedis` options.
  */
 const own: Record<Exclude<Name, keyof ServerOptions>, Pick<Setting, 'kind' | 'description'>> &
   Partial<Record<Name, Partial<Setting>>> = {

@@ -4,15 +4,19 @@ import { isatty } from 'node:tty';
 import { inTime, pause, systemClock } from '@dcache/base';
 import { hasOwnProc } from './process-table.js';
 
-/** systemd and Heroku signal one process after the other, and npm repeats a signal. All that happens within this time, in milliseconds. */
+/**
+ * Signals within this time belong together: systemd and Heroku signal processes one by one, and npm repeats signals.
+ */
 const spreadMs = 100;
 /** Time limit for an answer of the shell, in milliseconds. */
 const answerMs = 1_000;
 
 /**
- * Prints the name of each signal, and answers each empty line with an empty line. Any other line says that the command
- * has ended. The input ends only if the wrapper was killed; a signal can also make `read` fail, which `got` tells
- * apart. It then kills the command, and the marked processes of its group, such as an application behind npm.
+ * The watcher's shell script. It prints the name of each signal that it receives, and echoes empty lines. Any other
+ * line means that the command has exited.
+ *
+ * End of input means that the wrapper was killed; `got` distinguishes this from a `read` interrupted by a signal. The
+ * script then kills the command and the marked processes in its group, such as an application started through npm.
  */
 const script = `pid=$1 mark=$2; shift 2
 for name; do trap "got=1; echo SIG$name" $name; done
@@ -26,18 +30,21 @@ for pid in $(grep -ls "$mark" /proc/[0-9]*/environ | cut -d/ -f3); do
 done`;
 
 /**
- * Tells whether the command has received a signal itself. It is in the process group of the wrapper, because it would otherwise lose the
- * terminal. So Ctrl-C reaches both, while `kill` or Docker reaches only the wrapper, and Node.js does not tell who sent a signal. An idle
- * shell in the same group shows the difference. It also passes on a SIGKILL, which the wrapper cannot. (docs/design/embedded.md#the-wrapper)
+ * Detects whether the command has already received a signal, so that the wrapper does not deliver it twice
+ * (docs/design/embedded.md#the-wrapper).
+ *
+ * The command shares the wrapper's process group, or it would lose the terminal. Ctrl-C therefore reaches both, whereas
+ * `kill` or Docker reaches only the wrapper, and Node.js does not report a signal's sender. An idle shell in the same
+ * group reveals the difference. It also propagates SIGKILL, which the wrapper cannot do.
  */
 export class GroupWatcher {
   /** When the shell last reported each signal. */
   readonly #seenMs = new Map<string, number>();
   readonly #waiting: (() => void)[] = [];
-  /** Undefined if the system has none, or it has ended. */
+  /** Undefined if the system has no shell, or if the shell has exited. */
   #shell: ChildProcessByStdio<Writable, Readable, null> | undefined;
 
-  /** `pid` is that of the command, and `mark` that of its `ProcessTree`. */
+  /** `pid` is the command's process ID, and `mark` identifies its `ProcessTree`. */
   constructor(pid: number, mark: string, signals: readonly NodeJS.Signals[]) {
     const args = [
       '-c',
@@ -64,7 +71,7 @@ export class GroupWatcher {
     });
   }
 
-  /** Call it when the wrapper receives the signal. */
+  /** Whether the signal was sent to the whole process group. Call this when the wrapper receives the signal. */
   async wasSentToGroup(signal: NodeJS.Signals): Promise<boolean> {
     const sinceMs = systemClock.monotonicMs() - spreadMs;
     await pause(systemClock, spreadMs);
@@ -79,7 +86,7 @@ export class GroupWatcher {
     return !shell && isLikelyOfTerminal(signal);
   }
 
-  /** Call it as soon as the command has ended, because another process can get its id. */
+  /** Stops tracking the command's PID. Call this as soon as the command exits, because the PID can be reused. */
   forgetCommand(): void {
     this.#shell?.stdin.write('ended\n');
   }
@@ -89,7 +96,7 @@ export class GroupWatcher {
   }
 }
 
-/** On Windows, signals come only from the console, which sends them to all of its processes. */
+/** Guesses whether a signal came from the terminal. On Windows, all do, and the console sends them to every process. */
 function isLikelyOfTerminal(signal: NodeJS.Signals): boolean {
   return process.platform === 'win32' || (['SIGINT', 'SIGQUIT', 'SIGWINCH'].includes(signal) && [0, 1, 2].some(isatty));
 }

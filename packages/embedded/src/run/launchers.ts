@@ -1,4 +1,7 @@
-/** Package managers and shells start an application, but do not reliably forward signals to it. (docs/design/embedded.md#the-wrapper) */
+/**
+ * Package managers and shells start an application, but do not reliably forward signals to it.
+ * (docs/design/embedded.md#the-wrapper)
+ */
 import { hasSignal, type ProcessInfo, processWithId } from './process-table.js';
 
 export function isPackageManager({ command }: ProcessInfo): boolean {
@@ -6,7 +9,7 @@ export function isPackageManager({ command }: ProcessInfo): boolean {
   return program.test(command) || /^\S*node --run\b/.test(command);
 }
 
-/** A script that traps the signal handles it itself. Where traps are unknown, only `sh -c` counts. */
+/** Whether a process is a shell that does not trap the signal. If its traps are unknown, only `sh -c` counts. */
 export function isPlainShell({ command, caught }: ProcessInfo, signal: NodeJS.Signals): boolean {
   if (!/^(\S*\/)?(ba|da|a|k|z)?sh( |$)/.test(command)) return false;
   if (caught === undefined) return / -c (?!.*\btrap )/.test(command);
@@ -15,7 +18,7 @@ export function isPlainShell({ command, caught }: ProcessInfo, signal: NodeJS.Si
   return !hasSignal(caught, 'SIGTERM') || hasSignal(caught, 'SIGXCPU');
 }
 
-/** The shells above a process that would run their next command if a signal ended that process. The outermost first. */
+/** Returns the ancestor shells, outermost first, that would run their next command if a signal ended this process. */
 export function scriptsAbove({ parent }: ProcessInfo, all: readonly ProcessInfo[]): ProcessInfo[] {
   const above = all.find(({ pid }) => pid === parent);
   if (!above) return [];
@@ -36,11 +39,11 @@ export function applicationsBelow(
 
 export interface OuterLauncher {
   readonly name: string;
-  /** Whether the parent of this process ends only if it is signalled. */
+  /** Whether the parent waits for this process, so that its early exit implies a signal. */
   readonly waitsForUs: boolean;
 }
 
-/** What has started this process, if that swallows the SIGTERM of a supervisor or a container runtime. */
+/** Returns this process's launcher, if it swallows the SIGTERM from a supervisor or container runtime. */
 export function outerLauncher(): OuterLauncher | undefined {
   const shell = processWithId(process.ppid);
   if (!shell || !isPlainShell(shell, 'SIGTERM') || hasSignal(shell.ignored ?? 0, 'SIGTERM')) return undefined;

@@ -2,7 +2,7 @@ import { resolve } from 'node:path';
 import { formatAddress, withoutSecrets } from '@dcache/base';
 import type { EmbeddedOptions, EmbeddedRedis } from '../options.js';
 
-/** Standard output belongs to the command. */
+/** Prints a message to standard error, because standard output belongs to the command. */
 export function say(text: string): void {
   console.error(`dcache: ${withoutSecrets(text)}`);
 }

@@ -1,4 +1,6 @@
-/** The processes of the machine. Libraries for this lack process groups, signal handlers and the environment. */
+/**
+ * Lists the machine's processes. Existing libraries do not report process groups, signal handlers or the environment.
+ */
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { constants } from 'node:os';
@@ -32,7 +34,7 @@ export function hasSignal(mask: number, signal: NodeJS.Signals): boolean {
   return (mask & (1 << (constants.signals[signal] - 1))) !== 0;
 }
 
-/** A `/proc` of another namespace has other process ids. */
+/** Whether `/proc` belongs to this PID namespace. Otherwise, its process IDs would not match ours. */
 export function hasOwnProc(): boolean {
   try {
     return readlinkSync('/proc/self') === String(process.pid);

@@ -59,8 +59,8 @@ export class ProcessTree {
   }
 
   /**
-   * Call it when the command has ended. During a shutdown, waits for the processes that it has left, because a
-   * launcher can end before its application. Otherwise resolves with those that stay in the background.
+   * Call this when the command has exited. During a shutdown, it waits for the remaining processes, because a launcher
+   * can exit before its application. Resolves to the processes that keep running in the background.
    */
   async settle(): Promise<ProcessInfo[]> {
     for (let waitedMs = 0; ; waitedMs += pollMs) {
@@ -72,7 +72,9 @@ export class ProcessTree {
     }
   }
 
-  /** The orphans that are shutting down. Signals those whose launcher has ended without doing so. */
+  /**
+   * Returns the orphans that are shutting down, and signals those whose launcher exited without forwarding the signal.
+   */
   #awaited(all: readonly ProcessInfo[]): ProcessInfo[] {
     if (!this.#shutdown) return [];
     const { signal, isForwarded } = this.#shutdown;
@@ -126,7 +128,7 @@ export class ProcessTree {
   }
 }
 
-/** Without their arguments, which can contain secrets. */
+/** Formats processes for a message. Arguments are omitted, because they can contain secrets. */
 export function namesOf(processes: readonly ProcessInfo[]): string {
   return processes
     .slice(0, 5)

@@ -1,5 +1,6 @@
 /**
- * `dcache run`: an embedded node for a program that cannot call `embedRedis` itself. (docs/design/embedded.md#the-wrapper)
+ * `dcache run`: an embedded node for a program that cannot call `embedRedis` itself.
+ * (docs/design/embedded.md#the-wrapper)
  *
  * Read next: `flags.ts`, `command-line.ts`, `child.ts`, `process-tree.ts`, `group-watcher.ts`.
  */
@@ -18,10 +19,12 @@ import { say, startupLine } from './output.js';
 const ownFault = 125;
 const parentCheckMs = 200;
 const endingSignals = ['SIGTERM', 'SIGINT', 'SIGHUP'] as const;
-/** The wrapper ends by these signals if its command did. Most others would write a core file over that of the command. */
+/**
+ * Signals that the wrapper re-raises if they killed the command. Most others would overwrite the command's core dump.
+ */
 const mirrored = new Set<string>([...endingSignals, 'SIGKILL', 'SIGUSR1', 'SIGUSR2', 'SIGALRM']);
 
-/** Runs `dcache run` with the arguments after `run`. Returns the exit code, unless it ends the process by the signal of the command. */
+/** Runs `dcache run` with the arguments after `run`. Returns the exit code, or re-raises the command's fatal signal. */
 export async function run(args: readonly string[]): Promise<number> {
   // A log collector that has closed its pipe must not end the node.
   process.stderr.on('error', () => {});
@@ -34,7 +37,8 @@ export async function run(args: readonly string[]): Promise<number> {
     checkLauncher(line);
     const ending = await runWithNode(line);
     if (typeof ending === 'number') return ending;
-    // A shell ends its script only if the signal itself has ended the program. Process 1 survives this, and uses the code.
+    // Re-raise the signal, because only that makes a calling shell abort its script. PID 1 survives and uses the exit
+    // code.
     if (mirrored.has(ending) && process.platform !== 'win32')
       process.removeAllListeners(ending).kill(process.pid, ending);
     return 128 + constants.signals[ending];
@@ -69,7 +73,7 @@ async function runWithNode(line: RunLine): Promise<Ending> {
     return signal.aborted ? (signal.reason as NodeJS.Signals) : ownFault;
   }
   const ended = runChild(command, commandEnvironment(line.variables, options, redis), failure.signal);
-  // Only now, so that no signal finds the process without a listener.
+  // Remove these only after `runChild` has added its own, so that the process always has a listener.
   for (const one of endingSignals) process.off(one, interrupt);
   const noteCrash = (ending: Ending): Ending => {
     if (ending !== 0 && !endingSignals.some((one) => one === ending)) redis.noteCrash();
@@ -80,7 +84,7 @@ async function runWithNode(line: RunLine): Promise<Ending> {
   return failure.signal.aborted || redis.hasLostWrites ? ownFault : ending;
 }
 
-/** Reports launchers in front of this process with which it cannot work properly. */
+/** Warns if this process was started by a launcher with which it cannot work properly. */
 function checkLauncher({ options }: RunLine): void {
   if (cluster.isWorker)
     say(
@@ -96,7 +100,7 @@ function checkLauncher({ options }: RunLine): void {
   if (launcher?.waitsForUs) stopWithParent();
 }
 
-/** The shell of npm dies from a SIGTERM that was meant for this process, which would otherwise run on. */
+/** Shuts down when the parent exits. npm's shell dies from a SIGTERM meant for this process without forwarding it. */
 function stopWithParent(): void {
   const parent = process.ppid;
   let missedChecks = 0;
@@ -110,7 +114,7 @@ function stopWithParent(): void {
 /** For the health check of the image: whether the node of a `dcache run` with these arguments answers. */
 export async function isLive(args: readonly string[], environment: NodeJS.ProcessEnv): Promise<boolean> {
   const { dataDir } = parseRunLine(args, environment).options;
-  // Such a node cannot be found, but `dcache run` ends when its node fails.
+  // Without a data directory, the node cannot be found. Assume that it is live, as `dcache run` exits if it fails.
   if (!dataDir) return true;
   const questions = (await ownerOf(dataDir))?.questions;
   return questions !== undefined && askAt(questions, 'status').then(Boolean, () => false);

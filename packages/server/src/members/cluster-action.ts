@@ -80,7 +80,7 @@ export type ClusterAction =
 
 export function decideAction(view: ClusterView): ClusterAction {
   const { cluster, backup } = view;
-  // Do not join while claiming: a node that joined the old cluster now would take the backup away from that cluster.
+  // A claiming node must not join the old cluster, because its claim would then take the backup from its own cluster.
   if (backup?.state === 'reading' || backup?.state === 'claiming') return { kind: 'continue' };
   if (backup?.state === 'standby') return ofStandby(view, backup);
   if (cluster === undefined) return ofNewNode(view, backup?.last);
