@@ -1,7 +1,7 @@
 import type { Credentials, CredentialsProvider } from '@dcache/backup';
 import type { FromWorker, ToWorker } from './resolved-options.js';
 
-/* The function for the credentials of the backup runs in the application, and the node that needs them in the worker thread. */
+/* Passes backup credentials from the provider in the application's thread to the node in the worker thread. */
 
 type Answer = Extract<ToWorker, { readonly kind: 'credentials' }>;
 

@@ -6,8 +6,9 @@ import { repeatedSignalMs } from 'dcache/embedding/application';
 /*
  * Runs functions before the process ends, without a change of how it ends. (docs/design/embedded.md#signals)
  *
- * Our listener of a signal is always the first one, and it is absent while the others run. Many libraries end the process only if their
- * own listener is the last one; if they counted ours, nobody would end it. They send the signal again, and then it arrives here.
+ * Our signal listener always runs first, and removes itself while the other listeners run. Many libraries exit only if
+ * their listener is the only one left, so if they saw ours, nothing would end the process. They exit by re-raising the
+ * signal, which then arrives here.
  */
 
 /**

@@ -5,8 +5,9 @@ import type { FetchHandler, NodeHandler } from './options.js';
 import type { ResolvedOptions } from './resolved-options.js';
 
 /*
- * The paths `/-/…` of the node, below a path of the application. The node checks the secret of each request. Cookies and the origin
- * are not passed on: a foreign web page cannot send the secret, and the node does not know the names of the application.
+ * Proxies the node's `/-/…` paths under a route of the application. The node checks the secret on every request.
+ * Cookies and the Origin header are not forwarded: another site cannot send the secret, and the node does not know the
+ * application's host names.
  */
 
 /** A request that the application has received. */

@@ -3,7 +3,7 @@ import { endWith, type Logger, settingAdvice, settingName } from '@dcache/base';
 import { preface, type Route } from '@dcache/mux';
 import { refusal } from './http/responses.js';
 
-/* A client of a protocol that is switched off learns that in its own protocol, together with the flag that it needs. */
+/* Tells the client of a disabled protocol, in that protocol, which flag enables it. */
 
 /** Redis clients send each command as an array. */
 export const respArray: Route['matcher'] = preface(Buffer.from('*'));

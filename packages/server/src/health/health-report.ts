@@ -5,8 +5,8 @@ import { ByteReader, ByteWriter } from '@dcache/base';
  *   assessment  toleratedFailures:varint | isStalled:u8 | outage:text | count:varint | { warning:text }*
  *   extension   appliedIndex:varint | diskOutage:text | count:varint | { member:u64 | problem:text }*
  *
- * The flags are 1 for `canVote`, 2 for `reachesStore`, 4 if an assessment follows, 8 if an extension follows, and 16 for
- * `isStuck`. An empty text stands for undefined. Later versions may append fields.
+ * The flags are 1 for `canVote`, 2 for `reachesStore`, 4 if an assessment follows, 8 if an extension follows, and 16
+ * for `isStuck`. An empty text stands for undefined. Later versions may append fields.
  *
  * Version 0.10.0 has no extension. Its nodes become unready at any `outage`, so full disks have their own field.
  */

@@ -9,8 +9,8 @@ import type { PeerCertificate } from '../security/tls.js';
 import type { ResolvedOptions } from '../settings/options.js';
 
 /*
- * The messages between the main thread and an I/O thread. Each side sends those of one turn of its event loop together. A
- * connection that the main thread serves has a number, by which both sides call it.
+ * The messages between the main thread and an I/O thread. Each side batches its messages per event loop turn. Both
+ * sides identify a relayed connection by its number.
  */
 
 /**

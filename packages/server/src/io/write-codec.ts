@@ -3,9 +3,9 @@ import { type Command, readCommand, writeCommand } from '@dcache/protocol/comman
 import { type Outcome, readOutcome, writeOutcome } from '../peers/forward-codec.js';
 
 /*
- * Writes that an I/O thread has received, and their results, in the encoding that followers use for writes that they forward.
- * Each has a number, because the results can come in any order. A timeout is one more than the milliseconds for which the client
- * waits, and 0 if it has not said.
+ * Encodes an I/O thread's writes and their results, in the format that followers use for forwarded writes. Each write
+ * has a number, because results can arrive in any order. `timeout` is the client's timeout in milliseconds plus one, or
+ * 0 if it has none.
  *
  *   writes     repeated: number:varint | timeout:varint | command
  *   outcomes   repeated: number:varint | outcome

@@ -1,7 +1,7 @@
 import type { MessagePort } from 'node:worker_threads';
 import type { SharedMisses, SharingStart } from '@dcache/store';
 
-/* What the thread of an application and that of its embedded node exchange, so that the application can read the store itself. */
+/* The messages between an application's thread and its embedded node, which let it read the store directly. */
 
 /** Indexes of the shared numbers that the node writes. Times are in milliseconds. */
 export const Shared = {

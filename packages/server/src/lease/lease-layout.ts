@@ -1,4 +1,4 @@
-/* The memory in which a node tells its threads about its read lease. Times are those of the node's clock, in milliseconds. */
+/* The layout of the shared memory that holds a node's read lease. Times are milliseconds on the node's clock. */
 
 import { SharedNumbers } from './shared-numbers.js';
 

@@ -5,8 +5,9 @@ import { nodeFileSystem, readSmallFile, replaceFile } from '@dcache/raft';
 import type { LocalLog } from '../log/local-log.js';
 
 /*
- * The chosen node stores the id of its cluster before the first entry. After a crash between the two, the others adopt this id and
- * do not vote again. So this file exists meanwhile, and tells the node to continue. (docs/design/membership.md#bootstrap-by-vote)
+ * A marker file that exists while the elected node bootstraps. The node stores the cluster ID before writing its first
+ * entry. If it crashes in between, the others adopt that ID and do not vote again, so the marker tells the restarted
+ * node to finish bootstrapping (docs/design/membership.md#bootstrap-by-vote).
  */
 const name = 'bootstrapping';
 

@@ -3,18 +3,20 @@ import type { Identity } from '@dcache/state';
 import type { GossipMember } from './membership-view.js';
 
 /*
- * A voter in memory that restarts has lost its log and its vote, and returns under another Raft id. One that stops with a
- * farewell does not return at all. If this happens to half of the voters or more at once, no leader can be elected any more.
- * Waiting does not help, so the others go on without these voters. This must never happen while a leader may exist, or while a
- * node that does not answer may have more of the log. So every node that can know better must answer.
+ * Plans the recovery from a lost majority. A restarted in-memory voter has lost its log and vote, and returns under a
+ * new Raft ID. A voter that has sent a leave notice never returns. If this happens to at least half of the voters at
+ * the same time, no leader can ever be elected, so the others continue without them. That must never happen while a
+ * leader may exist, or while an unresponsive node may have a newer log. Every node that could know more must therefore
+ * respond.
  *
- * Learners have the log, too, and one of them can have the newest part of it. It then leads with the votes of the remaining
- * voters, or alone if there are none, and becomes a voter.
+ * A learner may have the newest log. It then leads with the votes of the remaining voters, or alone if there are none,
+ * and becomes a voter.
  *
- * Example: the voters are A1, B1 and C1. B and C restart as B2 and C2. A1 sees B and C under other ids. Both confirm that
- * they are empty and know no leader. So A1 excludes B1 and C1 from majorities, is elected, and adds B2 and C2 as new
- * members. The acknowledged writes were on two of three voters, perhaps not on A1, so the new term begins empty. If B1 and C1
- * stop with farewells instead, A1 knows where their logs end. If its own log is as new, all data stays.
+ * For example, the voters are A1, B1 and C1, and B and C restart as B2 and C2. A1 sees their new IDs, and both confirm
+ * that they are empty and have no leader. A1 therefore excludes B1 and C1 from majorities, is elected, and adds B2 and
+ * C2 as new members. Acknowledged writes were on two of the three voters, but possibly not on A1, so the new term
+ * starts empty. If B1 and C1 send leave notices instead, A1 knows where their logs end, and keeps all data if its own
+ * log is at least as new.
  */
 
 /** Term and index of the last entry of a log. Both are 0 if it is empty. */

@@ -2,8 +2,8 @@ import { settingName } from '@dcache/base';
 import { announcementOf, type PoolMember } from './announcement.js';
 
 /*
- * Which of two embedded clusters goes on when they meet. The id of such a cluster contains the time of its start, so every member
- * knows it without a leader. (docs/design/membership.md#two-clusters-meet)
+ * Decides which of two embedded clusters continues when they discover each other. Such a cluster's ID contains its
+ * creation time, so every member knows its age even without a leader (docs/design/membership.md#two-clusters-meet).
  *
  *     id  dca0 | seconds since 1970: 8 hexadecimal digits | 4 random digits
  */

@@ -3,9 +3,10 @@ import type { RaftStatus } from '@dcache/raft';
 import type { LogEnd } from './recovery-plan.js';
 
 /*
- * A forced takeover forks the history of a cluster, so the nodes that it has abandoned must never replicate with the survivors again.
- * The survivors continue at the next multiple of `termsPerEpoch`. Raft stores the term, passes it on to new members and ignores
- * lower terms, so no abandoned node can depose their leader. (docs/design/membership.md#a-takeover-is-final)
+ * A forced takeover forks the history of a cluster, so the nodes that it has abandoned must never replicate with the
+ * survivors again. The survivors continue at the next multiple of `termsPerEpoch`. Raft stores the term, passes it on
+ * to new members and ignores lower terms, so no abandoned node can depose their leader.
+ * (docs/design/membership.md#a-takeover-is-final)
  */
 
 /** Number of terms between takeovers. At one election per second, it would take 30 years to use them up. */

@@ -3,10 +3,11 @@ import { isIP } from 'node:net';
 import * as der from './der.js';
 
 /*
- * X.509 certificates (RFC 5280) whose keys follow from a shared secret, so that TLS needs no files (docs/design/protocols.md#tls-from-the-secret). Every
- * holder of the secret derives the same root, which signs one leaf. They never expire: the secret is rotated instead.
+ * Derives X.509 certificates (RFC 5280) from a shared secret, so that TLS needs no files
+ * (docs/design/protocols.md#tls-from-the-secret). Every holder of the secret derives the same root, which signs one
+ * leaf. The certificates never expire; the secret is rotated instead.
  *
- * The labels, the derivation and the subjects are a protocol. Other versions and saved root certificates depend on them.
+ * The labels, derivation and subjects must not change. Other versions and saved root certificates depend on them.
  */
 
 /** Connections between nodes and connections of clients have unrelated keys. */

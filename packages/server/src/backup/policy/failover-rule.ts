@@ -3,8 +3,8 @@ import type { LogRank } from '../../members/recovery-plan.js';
 
 /*
  * Whether a follower fails over without an operator: its own decision, and the prediction of its leader. If the
- * prediction is too narrow, two clusters serve. If it is too wide, a cluster stops needlessly in an outage of the object
- * store. The test compares the two in all combinations.
+ * prediction is too narrow, two clusters serve. If it is too wide, a cluster stops needlessly in an outage of the
+ * object store. The test compares the two in all combinations.
  */
 
 export interface FollowerFacts {
