@@ -17,8 +17,7 @@ export interface FullDiskPolicyOptions {
   /** Starts a leadership transfer to this voter. The core cancels it after an election timeout. */
   readonly transfer: (to: NodeId) => void;
   /**
-   * The target of a transfer that `transfer` has delayed because other nodes rely on this leader. The core does not
-   * know it yet.
+   * Returns the target of a transfer that is waiting for lent leases to expire. The core does not know about it yet.
    */
   readonly successor: () => NodeId | undefined;
 }
@@ -48,11 +47,12 @@ function prospectsOf({ hasRoom, isSilent, matchIndex }: PeerStatus, { lastIndex 
  * Decides what a leader does when disks are full.
  *
  * - This node is full, but a quorum of the voters has space: it transfers the leadership to a voter with space. It
- *   tries each of them for one election timeout. If none takes over, it refuses writes, and tries again after a pause,
- *   which doubles each time. A voter that has become more suitable is tried again at once.
- * - No quorum has space: writes could not be committed, so it refuses them. It stays leader, because no other node
+ *   tries each of them for one election timeout. If none takes over, it rejects writes, and tries again after a pause,
+ *   which doubles each time. A voter that has become more suitable is tried again immediately.
+ * - No quorum has space: writes could not be committed, so it rejects them. It stays leader, because no other node
  *   could accept writes either.
- * - One of two voters is full, and there is a witness: the other one leads, and is about to continue alone.
+ * - One of two voters is full, and there is a witness: the voter with space takes or keeps the leadership, and
+ *   continues alone once the witness has voted.
  *
  * Leadership cannot alternate between full disks: it only moves to a node with space, and that node can write at least
  * one more segment.
@@ -81,8 +81,8 @@ export class FullDiskPolicy {
   }
 
   /**
-   * The reason for which the leader refuses writes now, or undefined. Fast while there is space, because it is called
-   * for each write.
+   * Returns the error to reject writes with, or undefined if the leader accepts them. This runs for every write, so it
+   * is cheap while the disk has space.
    */
   refusal(): RaftError | undefined {
     if (this.#isFull || this.#options.storage.isFull) this.poll();
@@ -126,7 +126,8 @@ export class FullDiskPolicy {
     this.#awaitsWitnessSinceMs = undefined;
     if (room === 'lost') return 'closed';
     if (!this.#isFull) return 'open';
-    // The next heartbeat responses will tell. After an election timeout, silent voters count as full.
+    // The next heartbeat responses will show which voters have space. After an election timeout, unresponsive voters
+    // count as full.
     if (room === 'pending') return 'moving';
     return this.#offerLeadership(core) ? 'moving' : 'closed';
   }
@@ -152,7 +153,7 @@ export class FullDiskPolicy {
     return { ...status, leadTransferee: this.#options.successor() ?? status.leadTransferee };
   }
 
-  /** Returns whether a transfer is in progress. */
+  /** Tries to transfer leadership to a voter with free space. Returns whether a transfer is in progress. */
   #offerLeadership(core: RawNode): boolean {
     const status = this.#status(core);
     if (status.leadTransferee !== noNode) return true;
@@ -175,7 +176,7 @@ export class FullDiskPolicy {
     return true;
   }
 
-  /** Logs each change once. */
+  /** Logs once when the leader starts rejecting writes, and once when it accepts them again. */
   #say(core: RawNode): void {
     const { logger } = this.#options;
     if (this.#writes === 'closed' && !this.#hasSaidClosed) {

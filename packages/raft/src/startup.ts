@@ -23,8 +23,8 @@ export async function restoreState(
 }
 
 /**
- * Creates a cluster with this node, if the log is empty. The first entry makes the node a voter and is already
- * committed. So every log of the cluster contains the founder and its `context`.
+ * Bootstraps a single-node cluster if the log is empty. The first entry makes this node a voter and is already
+ * committed, so every log in the cluster records this node and its `context`.
  */
 export async function foundCluster(storage: LogStorage, id: NodeId, context: Uint8Array = noBytes): Promise<void> {
   if (hasBegun(storage)) return;
@@ -34,8 +34,8 @@ export async function foundCluster(storage: LogStorage, id: NodeId, context: Uin
 }
 
 /**
- * Creates a cluster with this node and the present state of its state machine, if the log is empty. The log then begins with a snapshot
- * in place of the first entry. Returns its metadata.
+ * Bootstraps a single-node cluster from the state machine's current contents if the log is empty. The log starts with a
+ * snapshot instead of a first entry. Returns the snapshot's metadata.
  */
 export async function foundWithState(
   storage: LogStorage,

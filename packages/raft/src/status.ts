@@ -68,7 +68,10 @@ export interface RaftStats {
   readonly readRounds: number;
   readonly appliedEntries: number;
   readonly leaderChanges: number;
-  /** Elections that this node has won after a pre-vote. A transfer of the leadership has none. */
+  /**
+   * Number of elections that this node won after a pre-vote. This excludes leadership transfers, which skip the
+   * pre-vote.
+   */
   readonly timeoutElections: number;
   readonly messagesSent: number;
   readonly messagesReceived: number;
@@ -134,7 +137,7 @@ export function describeStatus(
   isReadable: boolean,
 ): RaftStatus {
   const hardState = core === undefined ? log.initialState().hardState : undefined;
-  // One literal: objects that are put together from others cost several times as much.
+  // Use a single object literal, because merging objects is several times slower.
   return {
     id,
     term: core?.term ?? hardState!.term,

@@ -69,7 +69,7 @@ export function leaveJoint(from: ConfState): ChangedConfiguration {
   return draft.finish(false);
 }
 
-/** The configuration as a snapshot or the storage gives it: sorted, checked. */
+/** Sorts and validates a configuration from a snapshot or from storage. */
 export function restoreConfiguration(state: ConfState): ConfState {
   const sorted: ConfState = {
     voters: sortedIds(state.voters),

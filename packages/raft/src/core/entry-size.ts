@@ -1,8 +1,8 @@
 import type { Entry } from './message.js';
 
 /**
- * Size of an entry for all limits in bytes. It is the size as protobuf, as in etcd, so that both cut at the same
- * entries. The real format differs by a few bytes.
+ * Returns the size of an entry for the purpose of byte limits. This is its protobuf size, so that batches end at the
+ * same entries as in etcd. The actual encoding differs by a few bytes.
  */
 export function entrySize(entry: Entry): number {
   const length = entry.data.length;

@@ -121,14 +121,15 @@ export function traceReceived(
 }
 
 /**
- * Excludes voters from majorities that have provably lost their log, so that the others can elect a leader. A majority
- * of the others must still vote, and votes only for a log that is at least as up-to-date as its own.
+ * Excludes voters that have provably lost their log from all quorums, so that the survivors can elect a leader. A
+ * candidate still needs a majority of the survivors, each of which votes only for a log at least as up-to-date as its
+ * own.
  *
- * The leader's first entry in the new term has the data `opening`. No read of this term is answered before that entry is
- * applied, so it can remove state that may lack acknowledged writes. Ignored while there is a leader.
+ * The leader's first entry in the new term has the data `opening`. No read of this term is answered before that entry
+ * is applied, so it can remove state that may lack acknowledged writes. Ignored while there is a leader.
  *
- * If this node is a learner, it may lead afterwards, because its log can be the newest one that is left. Without any other
- * voter, it needs no vote. So only one learner may call this then.
+ * If this node is a learner, it may lead afterwards, because its log can be the newest one that is left. Without any
+ * other voter, it needs no vote. In that case, only one learner may call this function.
  *
  * The node continues at `minTerm` if its own term is lower.
  */
@@ -145,7 +146,7 @@ export function forsake(
   state.opening = hasOpening ? { data: opening, afterTerm: state.log.lastTerm } : undefined;
 }
 
-/** The members after each change that is in the log and was not applied. */
+/** Returns the configuration that results from each unapplied membership change in the log. */
 export function pendingMembers(state: RaftState): readonly ConfState[] {
   const { log } = state;
   const all: ConfState[] = [];

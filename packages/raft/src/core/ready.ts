@@ -35,7 +35,7 @@ export interface Ready {
   readonly snapshot?: Snapshot | undefined;
   /** Entries to apply. Each is returned once, in order. Some may also be in `entries` of the same `Ready`. */
   readonly committedEntries: readonly Entry[];
-  /** Messages that may be sent at once. */
+  /** Messages that may be sent immediately. */
   readonly messages: readonly Message[];
   /** Messages that may be sent only after step 2. Empty with asynchronous storage, where they are in `responses`. */
   readonly messagesAfterAppend: readonly Message[];

@@ -30,8 +30,8 @@ export interface LogPosition {
 }
 
 /**
- * The committed entries after `position`, as a message of the leader to `to`. `none` if there are none yet, and undefined if
- * this node cannot tell, because its log or its term differs.
+ * The committed entries after `position`, as a message of the leader to `to`. `none` if there are none yet, and
+ * undefined if this node cannot tell, because its log or its term differs.
  */
 export function entriesAfter(
   { log, leader, term }: RaftState,
@@ -55,7 +55,7 @@ export function isUsable({ leader, term, role, tracker, id }: RaftState, message
   return isCurrent && role === Role.follower && tracker.get(id)?.isLearner === true;
 }
 
-/** On the leader: the member has acknowledged entries from its source. */
+/** Records on the leader that a learner has acknowledged entries from its source. */
 export function foundSource(state: RaftState, id: NodeId): void {
   const member = state.tracker.get(id);
   if (state.role !== Role.leader || !member?.isLearner || member.state !== ProgressState.replicate) return;
@@ -63,7 +63,7 @@ export function foundSource(state: RaftState, id: NodeId): void {
   member.hasSource = true;
 }
 
-/** Sends the entries again to learners whose source has failed or lags. Call it at each heartbeat. */
+/** Resumes direct replication to learners whose source has failed or is lagging. Call it at each heartbeat. */
 export function checkSources(state: RaftState): void {
   for (const member of state.tracker.members) {
     if (!member.hasSource) continue;

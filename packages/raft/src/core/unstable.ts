@@ -73,8 +73,8 @@ export class Unstable {
   }
 
   /**
-   * Entries up to (`index`, `term`) are on disk. Ignored if the entry at `index` now has another term: it was replaced
-   * during the write, and the replacement is still to be written.
+   * Records that the entries up to (`index`, `term`) are on disk. Ignored if the entry at `index` now has another term:
+   * it was replaced during the write, and the replacement is still to be written.
    */
   stableTo(index: number, term: number): void {
     const ownTerm = this.term(index);

@@ -13,7 +13,7 @@ const maxTerm = 2 ** 52;
  */
 export function isWellFormed(message: Message, id: NodeId): boolean {
   const { type, to, from, entries, snapshot } = message;
-  // A message to the previous node at this address. Its votes and entries do not belong to this node.
+  // Reject messages meant for a previous node at this address, whose votes and entries this node does not have.
   if (to !== id || from === noNode) return false;
   if (from === id && !mayBeOwn(type)) return false;
   if (message.term > maxTerm) return false;

@@ -20,13 +20,15 @@ export function markOf(directory: string): LockMark | undefined {
 }
 
 /**
- * Locks `directory` with a file `lock` that names its owner, until the returned function is called or the thread ends. (docs/design/log.md#the-directory-lock)
+ * Locks `directory` with a file `lock` that names its owner, until the returned function is called or the thread ends.
+ * (docs/design/log.md#the-directory-lock)
  *
- * Node.js has no `flock`. So the file is written under another name and then linked to `lock`, which fails if that exists. The lock
- * is stale if nobody listens on the socket of its owner. It is removed first, while holding a takeover file that only one process
- * can create.
+ * Node.js has no `flock`. So the file is written under another name and then linked to `lock`, which fails if that
+ * exists. The lock is stale if nobody listens on the socket of its owner. It is removed first, while holding a takeover
+ * file that only one process can create.
  *
- * A process on another machine cannot reach the socket, and takes the lock. Then `onLost` is called, and writes fail: see `LockMark`.
+ * A process on another machine cannot reach the socket, and takes the lock. Then `onLost` is called, and writes fail:
+ * see `LockMark`.
  */
 export async function lockDirectory(
   directory: string,

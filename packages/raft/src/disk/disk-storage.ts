@@ -39,8 +39,8 @@ export interface DiskStorageOptions {
    */
   readonly cacheBytes?: number;
   /**
-   * With `everysec`, the only member of a cluster acknowledges entries when the operating system has them. A crash of the machine then
-   * loses those of about two seconds at most. Default `always`.
+   * With `everysec`, the only member of a cluster acknowledges entries when the operating system has them. A crash of
+   * the machine then loses those of about two seconds at most. Default `always`.
    */
   readonly fsync?: FsyncPolicy | undefined;
   /** Default: the file system of the machine. */
@@ -57,8 +57,8 @@ export interface DiskStorageOptions {
  * or sync is final: the state on disk is unknown afterwards, and a later successful sync does not prove that the data
  * is durable. (Rebello et al., "Can Applications Recover from fsync Failures?", ATC 2020)
  *
- * Files in the directory: `identity.json`, `lock` and its socket, `log-….wal` (see `segment.ts`), `snapshot-….snap` (see
- * `snapshot-file.ts`), `newest-…` (see `newest-segment.ts`).
+ * Files in the directory: `identity.json`, `lock` and its socket, `log-….wal` (see `segment.ts`), `snapshot-….snap`
+ * (see `snapshot-file.ts`), `newest-…` (see `newest-segment.ts`).
  */
 export class DiskStorage implements LogStorage {
   readonly isDurable = true;
@@ -257,7 +257,8 @@ export class DiskStorage implements LogStorage {
   #append(entries: readonly Entry[], hardState: HardState | undefined, isAlone: boolean): Promise<void> | undefined {
     const { term, vote, commit } = this.#hardState;
     if (hardState !== undefined) this.#hardState = hardState;
-    // A node that forgot its term would write other entries under the same index and term, and a backup could not tell them apart.
+    // A node that forgot its term would write other entries under the same index and term, and a backup could not tell
+    // them apart.
     const keepsVote = hardState === undefined || (hardState.term === term && hardState.vote === vote);
     const isDeferred = isAlone && keepsVote && this.#fsync === 'everysec';
     // A node that forgot the commit of a removal would need the vote of the removed member to learn it again.

@@ -32,8 +32,9 @@ export interface FileSystem {
   syncDirectory(path: string): Promise<void>;
   /**
    * Locks the directory for this process, until the returned function is called or the process ends. Rejects with the
-   * `RaftError` `foreign` if another running process has the lock. If the directory is deleted, replaced or taken by a process of
-   * another machine, `onLost` is called within seconds. Durable writes and changes of names in it fail from that moment on.
+   * `RaftError` `foreign` if another running process has the lock. If the directory is deleted, replaced or taken by a
+   * process of another machine, `onLost` is called within seconds. Durable writes and changes of names in it fail from
+   * that moment on.
    */
   lock(path: string, onLost?: (error: RaftError) => void): Promise<() => Promise<void>>;
 }
@@ -48,9 +49,14 @@ export interface DiskFile {
    * mean that the write failed and can be repeated. For any other error, see `sync`.
    */
   writeDurably(bytes: Uint8Array, position: number): Promise<void>;
-  /** As `writeDurably`, without the sync. Unlike `write`, it never waits for other work of the process, and notices a lost lock. */
+  /**
+   * As `writeDurably`, without the sync. Unlike `write`, it never waits for other work of the process, and notices a
+   * lost lock.
+   */
   writeUnsynced(bytes: Uint8Array, position: number): Promise<void>;
-  /** As `writeUnsynced`, before it returns. Returns false if that could block or has failed; then call `writeUnsynced`. */
+  /**
+   * As `writeUnsynced`, before it returns. Returns false if that could block or has failed; then call `writeUnsynced`.
+   */
   tryWrite(bytes: Uint8Array, position: number): boolean;
   /**
    * Fills `into` with data from `position` on. Returns the number of bytes, which is smaller only at the end of the
@@ -72,7 +78,10 @@ const readFlags = isWindows ? 'r+' : 'r';
 /** In Deno, a file descriptor is only valid in the thread that has opened it. */
 const sharesDescriptors = process.versions['deno'] === undefined;
 
-/** The errors of file systems that cannot sync a directory, such as the shared folders of virtual machines. (docs/design/log.md#durability) */
+/**
+ * The errors of file systems that cannot sync a directory, such as the shared folders of virtual machines.
+ * (docs/design/log.md#durability)
+ */
 const noDirectorySync = new Set(['EINVAL', 'ENOTSUP', ...(isWindows ? ['EPERM', 'EACCES', 'EISDIR'] : [])]);
 
 /** The errors of Windows while another program, such as a virus scanner, has a file open. */
@@ -80,11 +89,14 @@ const inUse = new Set(isWindows ? ['EPERM', 'EACCES', 'EBUSY'] : []);
 const inUsePausesMs = [10, 20, 50, 100, 200, 500, 1_000, 2_000];
 
 /**
- * After a write that has found the lock in place, the file is trusted for this long, in milliseconds. Another process needs longer
- * between taking the lock and its first frame, because it reads, rewrites and syncs the log first.
+ * After a write that has found the lock in place, the file is trusted for this long, in milliseconds. Another process
+ * needs longer between taking the lock and its first frame, because it reads, rewrites and syncs the log first.
  */
 const trustMs = 10;
-/** The disk counts as responsive for this long after the start of a write that has ended. A caller that writes less often loses little. */
+/**
+ * The disk counts as responsive for this long after the start of a write that has ended. A caller that writes less
+ * often loses little.
+ */
 const responsiveMs = 20;
 /** A deferred sync waits this long for a thread of Node's pool, which leaves most of its second to the disk. */
 const poolWaitMs = 100;
@@ -131,7 +143,10 @@ async function whenUnused(change: () => Promise<void>): Promise<void> {
   return change();
 }
 
-/** Rejects if this thread has lost the lock of the file's directory, because its files may belong to another process now. */
+/**
+ * Rejects if this thread has lost the lock of the file's directory, because its files may belong to another process
+ * now.
+ */
 async function checkLock(path: string): Promise<void> {
   const mark = markOf(dirname(path));
   const loss = mark && (await lossOf(mark));
@@ -198,8 +213,9 @@ class NodeFile implements DiskFile {
   }
 
   tryWrite(bytes: Uint8Array, position: number): boolean {
-    // A write to the page cache takes a tenth of the time of a hand-over to the worker. But it can block while the file is being
-    // synced, or if the file system hangs. So this thread writes only if no sync is running and the disk has just answered.
+    // A write to the page cache takes a tenth of the time of a hand-over to the worker. But it can block while the file
+    // is being synced, or if the file system hangs. So this thread writes only if no sync is running and the disk has
+    // just answered.
     const startMs = performance.now();
     this.#defersSyncs = true;
     if (this.#isSyncing || startMs >= this.#responsiveUntilMs) return false;
@@ -260,7 +276,8 @@ class NodeFile implements DiskFile {
 
   async sync(): Promise<void> {
     this.#isSyncing = true;
-    // The pool is preferred, because further writes can then go on in the worker. But the application can occupy it for a long time.
+    // The pool is preferred, because further writes can then go on in the worker. But the application can occupy it for
+    // a long time.
     if (this.#defersSyncs && sharesDescriptors && !(await this.#isPoolFree()))
       await writeInWorker(this.#handle.fd, noBytes, 0, { syncs: true });
     else await this.#handle.datasync();

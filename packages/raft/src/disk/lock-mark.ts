@@ -1,7 +1,10 @@
 import { type BigIntStats, closeSync, fstatSync, openSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 
-/** The lock file that this process has created. Another file at its path means that the directory is no longer this process's. */
+/**
+ * The lock file that this process has created. Another file at its path means that the directory is no longer this
+ * process's.
+ */
 export interface LockMark {
   readonly path: string;
   /** Device and inode. The owner keeps the file open, so that no other file gets them. */
@@ -15,7 +18,10 @@ export function fileOf({ dev, ino }: BigIntStats): string {
   return `${dev}:${ino}`;
 }
 
-/** Why the lock is lost, or undefined. It opens the file, because only this gets past the cache of a network file system. */
+/**
+ * Why the lock is lost, or undefined. It opens the file, because only this gets past the cache of a network file
+ * system.
+ */
 export function lossNow(mark: LockMark): string | undefined {
   try {
     const fd = openSync(mark.path, 'r');

@@ -1,6 +1,7 @@
 /**
- * The sign of life of the owner of a lock: a listening socket in the locked directory. The operating system closes it when its process
- * or thread ends. All containers that have the directory can connect to it. On Windows, it is a named pipe.
+ * The sign of life of the owner of a lock: a listening socket in the locked directory. The operating system closes it
+ * when its process or thread ends. All containers that have the directory can connect to it. On Windows, it is a named
+ * pipe.
  */
 import { once } from 'node:events';
 import { closeSync, existsSync, openSync } from 'node:fs';
@@ -9,7 +10,9 @@ import { connect, createServer } from 'node:net';
 import { resolve } from 'node:path';
 import { inheritOwnership } from '@dcache/base/data-directory';
 
-/** The longest address of a socket on macOS, in bytes. Linux has four more. Node.js cuts a longer one without an error. */
+/**
+ * The longest address of a socket on macOS, in bytes. Linux has four more. Node.js cuts a longer one without an error.
+ */
 const maxAddressBytes = 103;
 /** With these errors, nobody listens. Others, such as a full backlog or missing rights, prove nothing. */
 const nobody = new Set(['ENOENT', 'ECONNREFUSED', 'ENOTSOCK']);

@@ -4,7 +4,8 @@ const pattern = /^newest-(\d+)$/;
 
 /**
  * An empty file whose name has the number of the newest segment, so that recovery notices if that segment is missing
- * (docs/design/log.md#durability). It follows only when the segment's name is durable. So it can lag, but is never ahead, and needs no sync.
+ * (docs/design/log.md#durability). It follows only when the segment's name is durable. So it can lag, but is never
+ * ahead, and needs no sync.
  */
 export class NewestSegment {
   readonly #fileSystem: FileSystem;

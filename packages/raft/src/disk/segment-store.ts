@@ -150,8 +150,8 @@ export class SegmentStore {
   }
 
   /**
-   * An obsolete segment remains if its removal has failed, or a power failure has undone it. `areObsolete` tells whether
-   * the snapshot reaches the recovered log. Otherwise a gap has lost entries, and this rejects with `corrupt`.
+   * An obsolete segment remains if its removal has failed, or a power failure has undone it. `areObsolete` tells
+   * whether the snapshot reaches the recovered log. Otherwise a gap has lost entries, and this rejects with `corrupt`.
    */
   async removeLeftovers(areObsolete: boolean): Promise<void> {
     const { fileSystem, directory, logger } = this.#options;
@@ -168,8 +168,9 @@ export class SegmentStore {
   }
 
   /**
-   * Writes a frame to the current segment. It is complete when it is durable. A deferred frame is complete when the operating system has
-   * it, often before this returns. It needs `sync` before the next synced frame or the next segment.
+   * Writes a frame to the current segment. It is complete when it is durable. A deferred frame is complete when the
+   * operating system has it, often before this returns. It needs `sync` before the next synced frame or the next
+   * segment.
    */
   write(payload: Uint8Array, maxIndex: number, isDeferred: boolean): PayloadPlace | Promise<PayloadPlace> {
     const segment = this.current;

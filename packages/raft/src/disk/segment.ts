@@ -19,15 +19,17 @@ import { RaftError, unknownFormat } from '../errors.js';
  *  | u32    | u32         | u32    | u32         | u32       | u32      | u32, zeros |         |      |             |
  * ```
  *
- * A *synced* frame is written when all earlier ones are durable, and is durable before the next one is written. `unsynced` and its
- * checksum are zero. A power failure can tear such a frame only if it is the last. A sector that was not written still contains
- * zeros. Therefore each frame stores how many of its sectors contain only zeros. If the checksum is wrong, there are more zero sectors
- * than that, and no frame follows, then the frame is torn. It was never acknowledged and is removed. Any other damage is corruption
- * and causes an error. (This assumes that a device writes each 512-byte sector completely or not at all.)
+ * A *synced* frame is written when all earlier ones are durable, and is durable before the next one is written.
+ * `unsynced` and its checksum are zero. A power failure can tear such a frame only if it is the last. A sector that was
+ * not written still contains zeros. Therefore each frame stores how many of its sectors contain only zeros. If the
+ * checksum is wrong, there are more zero sectors than that, and no frame follows, then the frame is torn. It was never
+ * acknowledged and is removed. Any other damage is corruption and causes an error. (This assumes that a device writes
+ * each 512-byte sector completely or not at all.)
  *
- * A *deferred* frame gets its sync later (docs/design/log.md#durability). `unsynced` counts the frames that are not durable when it is written, including
- * itself. A power failure can damage any of these in any way, because the device may read a page while the next frame is copied into
- * it. So the log ends before a damaged deferred frame, unless a later frame states that it was durable.
+ * A *deferred* frame gets its sync later (docs/design/log.md#durability). `unsynced` counts the frames that are not
+ * durable when it is written, including itself. A power failure can damage any of these in any way, because the device
+ * may read a page while the next frame is copied into it. So the log ends before a damaged deferred frame, unless a
+ * later frame states that it was durable.
  */
 export const segmentHeaderBytes = 512;
 export const frameOverheadBytes = 33;

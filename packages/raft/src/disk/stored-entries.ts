@@ -12,7 +12,10 @@ const maxReadBytes = 2 * 1024 * 1024;
 
 /** The entries that stay in memory for followers that are slightly behind. Slower followers are served from disk. */
 const followerBytes = 8 * 1_048_576;
-/** Without followers, entries are only read to be applied. If they stayed longer, only a full collection would free them. */
+/**
+ * Without followers, entries are only read to be applied. If they stayed longer, only a full collection would free
+ * them.
+ */
 const aloneBytes = 262_144;
 
 /**

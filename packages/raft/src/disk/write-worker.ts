@@ -270,8 +270,8 @@ export function checkOwned(fd: number, lock: LockMark | undefined): void {
 }
 
 /**
- * Avoids `fstat` on Linux. Since version 6.13, a file whose times were read gets a new time with its next write. The sync then
- * also writes the inode, and takes a quarter longer.
+ * Avoids `fstat` on Linux. Since version 6.13, a file whose times were read gets a new time with its next write. The
+ * sync then also writes the inode, and takes a quarter longer.
  */
 function mayBeDeleted(fd: number): boolean {
   try {

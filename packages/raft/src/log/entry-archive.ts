@@ -38,8 +38,9 @@ export class ArchivedEntry {
 }
 
 /**
- * The memory for older entries of a log, which are rarely read. It reuses its segments. If each entry kept its own buffer, only a
- * full garbage collection could free it, and a busy node would need one every second (docs/design/log.md#entries-in-memory).
+ * The memory for older entries of a log, which are rarely read. It reuses its segments. If each entry kept its own
+ * buffer, only a full garbage collection could free it, and a busy node would need one every second
+ * (docs/design/log.md#entries-in-memory).
  */
 export class EntryArchive {
   /** The oldest first. */
@@ -72,7 +73,8 @@ export class EntryArchive {
       segment.lastIndex = 0;
       this.#spare.push(segment);
     }
-    // A log is compacted when it exceeds its limit by a quarter. If it has shrunk by more, the memory returns to the system.
+    // A log is compacted when it exceeds its limit by a quarter. If it has shrunk by more, the memory returns to the
+    // system.
     this.#spare.length = Math.min(this.#spare.length, Math.ceil(this.#used.length / 3));
   }
 }

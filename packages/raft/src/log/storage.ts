@@ -31,14 +31,18 @@ export interface LogStorage extends LogReader {
    * Writes entries, and the hard state if there is one. Replaces all entries with the same or higher indexes. Resolves
    * when both are durable. Calls are atomic and ordered: after a crash, either all entries of a call exist or none, and
    * those of a later call never without those of an earlier one. A hard state with only a new commit index can become
-   * durable later, but not after the entries of a later call, and not if it commits a membership change. A rejection is final, and
-   * the storage cannot be used any more. Returns undefined if the call is complete, as always in memory, and the caller continues at once.
+   * durable later, but not after the entries of a later call, and not if it commits a membership change. A rejection is
+   * final, and the storage cannot be used any more. Returns undefined if the call is complete, as always in memory, and
+   * the caller continues at once.
    *
-   * With `isAlone`, no other node can get the entries before a call without it has resolved. The storage may then resolve before they
-   * are durable, if its user has chosen that.
+   * With `isAlone`, no other node can get the entries before a call without it has resolved. The storage may then
+   * resolve before they are durable, if its user has chosen that.
    */
   append(entries: readonly Entry[], hardState: HardState | undefined, isAlone?: boolean): Promise<void> | undefined;
-  /** Called while the cluster has other members. Only `isAlone` decides what is safe; this lets the storage tell its user. */
+  /**
+   * Called while the cluster has other members. Only `isAlone` decides what is safe; this lets the storage tell its
+   * user.
+   */
   noteOtherMembers?(): void;
   /** Called while this node leads without other members. */
   noteAlone?(): void;
@@ -155,7 +159,10 @@ export class MemoryStorage implements LogStorage {
   async close(): Promise<void> {}
 }
 
-/** Entries whose data nothing will read after they have left the log, so that its memory can be used again. Includes both ends. */
+/**
+ * Entries whose data nothing will read after they have left the log, so that its memory can be used again. Includes
+ * both ends.
+ */
 export interface IndexRange {
   readonly first: number;
   readonly last: number;

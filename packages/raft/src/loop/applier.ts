@@ -9,7 +9,10 @@ import { largeEntryBytes } from './busy.js';
 /** The time of entries from this size on is measured. They count as long from this time on, in milliseconds. */
 const notableEntryBytes = 65_536;
 const longEntryMs = 100;
-/** An entry of this size waits for the next turn of the event loop, because building or receiving it can have taken long, too. */
+/**
+ * An entry of this size waits for the next turn of the event loop, because building or receiving it can have taken
+ * long, too.
+ */
 export const ownTurnBytes = 524_288;
 
 export interface ApplierOptions<Reply> {

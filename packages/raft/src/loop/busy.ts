@@ -13,7 +13,10 @@
 import type { Clock } from '@dcache/base';
 import { type Message, MessageType } from '../core/message.js';
 
-/** An announcement without an end lasts for this many election timeouts. Peers close a connection that is silent for longer. */
+/**
+ * An announcement without an end lasts for this many election timeouts. Peers close a connection that is silent for
+ * longer.
+ */
 export const announcedTimeouts = 10;
 
 /** A node announces its work before it applies this many bytes of one entry. */

@@ -32,8 +32,8 @@ export interface OutboxOptions {
 /**
  * The messages of a turn, by receiver. Sends one batch to each node, and delays what can wait for the next one:
  *
- * - an append that only carries a commit index. Under load, the next entries for the same node follow earlier, so the node
- *   is woken once instead of twice;
+ * - an append that only carries a commit index. Under load, the next entries for the same node follow earlier, so the
+ *   node is woken once instead of twice;
  * - entries for a learner;
  * - an acknowledgement that contains nothing new for the leader, or for which nothing waits.
  */
@@ -41,8 +41,8 @@ export class Outbox {
   /** Number of messages that were sent. */
   sent = 0;
   /**
-   * Whether a membership change was committed in this turn. Then nothing waits: a removed node may stop before that time,
-   * and the other one of two nodes cannot commit the change alone.
+   * Whether a membership change was committed in this turn. Then nothing waits: a removed node may stop before that
+   * time, and the other one of two nodes cannot commit the change alone.
    */
   hasCommittedChange = false;
   readonly #options: OutboxOptions;
@@ -167,8 +167,8 @@ export class Outbox {
   }
 
   /**
-   * Whether these messages can wait for `learnerDelayMs`. Every other message, such as the answer to a read of the learner,
-   * is sent at once, together with the entries that it needs.
+   * Whether these messages can wait for `learnerDelayMs`. Every other message, such as the answer to a read of the
+   * learner, is sent at once, together with the entries that it needs.
    */
   #mayLearnLater(to: NodeId, messages: readonly Message[]): boolean {
     if (this.#areLearnersDue || this.hasCommittedChange || !this.#options.isFollowingLearner(to)) return false;

@@ -38,8 +38,8 @@ export class OwnWork {
   }
 
   /**
-   * Whether the leader may have missed the responses of its followers, or they may still work on a large entry. The wait
-   * for a commit is no excuse, because the follower may have failed.
+   * Whether the leader may have missed the responses of its followers, or they may still work on a large entry. The
+   * wait for a commit is no excuse, because the follower may have failed.
    */
   get excusesSilence(): boolean {
     return this.#leads && (this.#isBlockedInTime || this.#clock.monotonicMs() < this.#excusedUntilMs);
@@ -83,7 +83,10 @@ export class OwnWork {
     this.#excuseFor(Math.min(this.#timeoutMs + slowerFollowers * durationMs, announcedTimeouts * this.#timeoutMs));
   }
 
-  /** Call it at the end of each turn, with the index of the last applied entry. Ends the announcement if the work is done. */
+  /**
+   * Call it at the end of each turn, with the index of the last applied entry. Ends the announcement if the work is
+   * done.
+   */
   onTurnDone(appliedIndex: number): void {
     const work = this.#work;
     if (work === undefined) return;

@@ -12,7 +12,9 @@ export const quietAfterTicks = 20;
 /** Number of further calls after which it rests. */
 const restingAfter = 20;
 const quietPart = 0.4;
-/** Less than a timeout, within which a leader must hear a quorum. Followers wait for two while their connection is open. */
+/**
+ * Less than a timeout, within which a leader must hear a quorum. Followers wait for two while their connection is open.
+ */
 const restingPart = 0.8;
 const alonePart = 2;
 /** A follower that has not heard its leader for this time counts single ticks again. */
@@ -38,9 +40,10 @@ export function quietTicks({ electionTicks, quietCalls, isAlone, missesAnswer }:
 }
 
 /**
- * How many of the `ticks` that have passed count for the election timeout of a follower. Its connection to the leader is open, and
- * the leader has been silent for `silentTicks`. Such a leader is most likely busy, for example on an overloaded machine, and gets
- * one more timeout. The count stops in the middle of the first one, before any follower can campaign.
+ * How many of the `ticks` that have passed count for the election timeout of a follower. Its connection to the leader
+ * is open, and the leader has been silent for `silentTicks`. Such a leader is most likely busy, for example on an
+ * overloaded machine, and gets one more timeout. The count stops in the middle of the first one, before any follower
+ * can campaign.
  */
 export function countedTicks(ticks: number, silentTicks: number, electionTicks: number): number {
   const [from, until] = [patientFrom * electionTicks, patientUntil * electionTicks];

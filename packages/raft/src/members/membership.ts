@@ -6,9 +6,9 @@ import { RaftError } from '../errors.js';
 /** A change of one member. A node starts as a learner, and becomes a voter when it has caught up. (Thesis §4.2.1) */
 export interface MembershipChange {
   /**
-   * `add-learner`: the node receives the log, but does not vote. `promote`: a learner becomes a voter. `demote`: a voter
-   * becomes a learner. `remove`: the node is no longer a member. `update`: changes no member, only sends `context` to all
-   * nodes.
+   * `add-learner`: the node receives the log, but does not vote. `promote`: a learner becomes a voter. `demote`: a
+   * voter becomes a learner. `remove`: the node is no longer a member. `update`: changes no member, only sends
+   * `context` to all nodes.
    */
   readonly type: 'add-learner' | 'promote' | 'demote' | 'remove' | 'update';
   readonly id: NodeId;

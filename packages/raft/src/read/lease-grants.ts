@@ -33,7 +33,10 @@ interface Asker {
   currentMs: number;
   /** The entries that it must have next, and the time at which a quorum had them. */
   goal: { readonly index: number; readonly atMs: number };
-  /** `behind`: it lacks an entry that a quorum has. `lagging`: this has lasted too long, and counts as one lag until it catches up. */
+  /**
+   * `behind`: it lacks an entry that a quorum has. `lagging`: this has lasted too long, and counts as one lag until it
+   * catches up.
+   */
   state: 'current' | 'behind' | 'lagging';
   cancel: () => void;
 }
@@ -45,17 +48,20 @@ interface Lags {
 }
 
 /**
- * The read leases that a leader gives to its followers: see `ReadLease`. During a lease, the leader commits nothing that the holder
- * lacks, does not transfer its leadership, and does not vote if it steps down.
+ * The read leases that a leader gives to its followers: see `ReadLease`. During a lease, the leader commits nothing
+ * that the holder lacks, does not transfer its leadership, and does not vote if it steps down.
  *
- * A holder that fails delays writes until its lease ends. One that lags gets no further lease until it has caught up. A voter under a CPU
- * limit catches up between its pauses, each of which would stop all writes. So repeated lags also cause a backoff.
+ * A holder that fails delays writes until its lease ends. One that lags gets no further lease until it has caught up. A
+ * voter under a CPU limit catches up between its pauses, each of which would stop all writes. So repeated lags also
+ * cause a backoff.
  */
 export class LeaseGrants {
   readonly #options: LeaseGrantsOptions;
   readonly #askers = new Map<NodeId, Asker>();
   readonly #lags = new Map<NodeId, Lags>();
-  /** The term in which this node has begun a transfer of its leadership. The election of the successor ignores leases. */
+  /**
+   * The term in which this node has begun a transfer of its leadership. The election of the successor ignores leases.
+   */
   #renouncedTerm = 0;
 
   constructor(options: LeaseGrantsOptions) {

@@ -75,7 +75,8 @@ export class Lease {
  * the term. Any message of a later term resets that, even a delayed rejection of a vote. The follower could then vote
  * although it has just renewed a lease.
  *
- * A leader belongs to the quorum of its own lease. If it has lent a part of it, it keeps the promise after it has stepped down.
+ * A leader belongs to the quorum of its own lease. If it has lent a part of it, it keeps the promise after it has
+ * stepped down.
  */
 export class VotePromise {
   readonly #clock: Clock;

@@ -5,16 +5,20 @@ import type { RawNode } from '../core/raw-node.js';
 import type { LeaseMoment } from './lease.js';
 
 /**
- * The part of an application that reads its state machine under the lease of this node, possibly in other threads. While the lease is
- * open, every committed entry is applied on this node or counted. So a read is linearizable if no counted entry changes what it reads.
+ * The part of an application that reads its state machine under the lease of this node, possibly in other threads.
+ * While the lease is open, every committed entry is applied on this node or counted. So a read is linearizable if no
+ * counted entry changes what it reads.
  */
 export interface LeaseReader {
   /**
-   * Called before this node stores, acknowledges or sends an entry. The result is called when the entry is applied, or when another
-   * one has replaced it.
+   * Called before this node stores, acknowledges or sends an entry. The result is called when the entry is applied, or
+   * when another one has replaced it.
    */
   count(entry: Entry): () => void;
-  /** The lease lasts until either clock reaches `until`. Call `RaftNode.renewLease` for a read after `renewMs` of the monotonic one. */
+  /**
+   * The lease lasts until either clock reaches `until`. Call `RaftNode.renewLease` for a read after `renewMs` of the
+   * monotonic one.
+   */
   open(until: LeaseMoment, renewMs: number): void;
   close(): void;
 }
@@ -47,18 +51,21 @@ const retryMs = 10;
 const never: LeaseMoment = { monotonicMs: Number.NEGATIVE_INFINITY, wallMs: Number.NEGATIVE_INFINITY };
 
 /**
- * The lease with which a voter reads its state machine without a message (docs/design/reads.md#leases-of-followers). A confirmed round of ReadIndex becomes a lease for
- * the node that has asked. It counts from the time at which the request was sent.
+ * The lease with which a voter reads its state machine without a message (docs/design/reads.md#leases-of-followers). A
+ * confirmed round of ReadIndex becomes a lease for the node that has asked. It counts from the time at which the
+ * request was sent.
  *
  * Take a write that any client has seen before a read begins. It is committed.
  *
- * - If it was in the leader's log at the grant, it is applied, because the lease opens only then. The read index would not suffice: this
- *   node may have reported an uncommitted entry as counted, and then lost it in a crash.
- * - If this leader has appended it later, this process has reported or acknowledged it: see `LeaseGrants`. So it is applied or counted.
- * - No other leader has committed it. Every quorum contains a node that refuses to vote during the lease, or this node, which closes
- *   the lease before it votes.
+ * - If it was in the leader's log at the grant, it is applied, because the lease opens only then. The read index would
+ *   not suffice: this node may have reported an uncommitted entry as counted, and then lost it in a crash.
+ * - If this leader has appended it later, this process has reported or acknowledged it: see `LeaseGrants`. So it is
+ *   applied or counted.
+ * - No other leader has committed it. Every quorum contains a node that refuses to vote during the lease, or this node,
+ *   which closes the lease before it votes.
  *
- * The only member of a cluster needs neither a clock nor counts, because no one sees its writes before it has applied them.
+ * The only member of a cluster needs neither a clock nor counts, because no one sees its writes before it has applied
+ * them.
  */
 export class ReadLease {
   readonly #options: ReadLeaseOptions;
@@ -169,7 +176,10 @@ export class ReadLease {
     this.drop();
   }
 
-  /** Closes the lease, and forgets its requests. The counts stay, because another thread may have just seen the lease open. */
+  /**
+   * Closes the lease, and forgets its requests. The counts stay, because another thread may have just seen the lease
+   * open.
+   */
   drop(): void {
     this.#uncounted = this.#options.core().lastIndex;
     this.#requests.length = 0;

@@ -24,7 +24,10 @@ interface Follower {
 
 /** During a transfer, writers get the rate at which the rest of the budget would last for this long. */
 const horizonMs = 10_000;
-/** A follower that has installed this many snapshots within `repeatMs` is too slow for the cluster, and must not set its pace. */
+/**
+ * A follower that has installed this many snapshots within `repeatMs` is too slow for the cluster, and must not set its
+ * pace.
+ */
 const maxThrottledSnapshots = 3;
 const repeatMs = 600_000;
 /** The precision with which the backlog of a follower is known. */

@@ -16,8 +16,8 @@ export interface Transport {
    */
   send(to: NodeId, messages: readonly Message[]): void;
   /**
-   * Sends a message before this call returns, ahead of those that wait, if there is a connection. Without this method, long work
-   * cannot be announced: see `RaftNode.announceBusy`.
+   * Sends a message before this call returns, ahead of those that wait, if there is a connection. Without this method,
+   * long work cannot be announced: see `RaftNode.announceBusy`.
    */
   sendAtOnce?(message: Message): void;
   /**
