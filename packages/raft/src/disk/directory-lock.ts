@@ -11,7 +11,7 @@ import { listenIn, removeSocket } from './lock-socket.js';
 /** Interval of the check whether a lock is lost, in milliseconds. Each write is checked anyway. */
 const checkMs = 3_000;
 
-/** The locks that this thread has, by the absolute paths of their directories. */
+/** The locks that this thread holds, keyed by absolute directory path. */
 const marks = new Map<string, LockMark>();
 
 /** The lock that this thread has taken for the directory, if there is one. */
@@ -60,7 +60,7 @@ export async function lockDirectory(
   }
 }
 
-/** Undefined if there is no lock. Throws if its owner is alive. */
+/** Returns the dead owner of the lock, or undefined if there is no lock. Throws if the owner is alive. */
 async function staleOwner(directory: string, path: string): Promise<Owner | undefined> {
   const owner = await readOwner(path);
   if (!owner || !(await isAlive(directory, owner))) return owner;
@@ -72,7 +72,7 @@ async function staleOwner(directory: string, path: string): Promise<Owner | unde
   );
 }
 
-/** Watches the lock that this thread has just got. Returns the function that releases it. */
+/** Periodically checks that a newly acquired lock is still held. Returns a function that releases the lock. */
 function hold(
   directory: string,
   path: string,

@@ -39,8 +39,8 @@ export interface DiskStorageOptions {
    */
   readonly cacheBytes?: number;
   /**
-   * With `everysec`, the only member of a cluster acknowledges entries when the operating system has them. A crash of
-   * the machine then loses those of about two seconds at most. Default `always`.
+   * With `everysec`, a single-node cluster acknowledges entries once the operating system has them. If the machine
+   * crashes, up to about two seconds of entries are lost. Default `always`.
    */
   readonly fsync?: FsyncPolicy | undefined;
   /** Default: the file system of the machine. */
@@ -121,7 +121,7 @@ export class DiskStorage implements LogStorage {
     await fileSystem.makeDirectory(directory);
     let storage: DiskStorage | undefined;
     const unlock = await fileSystem.lock(directory, (error) => {
-      // Before that, the first write fails.
+      // If the lock is lost before the storage exists, the first write fails instead.
       if (storage) storage.#lockLoss = error;
     });
     const segments = new SegmentStore({ fileSystem, directory, segmentBytes, random, clock, logger });
@@ -208,7 +208,7 @@ export class DiskStorage implements LogStorage {
     return this.#segments.fileBytes + this.#snapshotBytes + this.#reclaimableBytes;
   }
 
-  /** The part of `fileBytes` that a second snapshot takes, from its first byte until the older one is removed. */
+  /** The part of `fileBytes` that a second snapshot temporarily occupies until the older snapshot is removed. */
   get reclaimableBytes(): number {
     return this.#reclaimableBytes;
   }
@@ -257,11 +257,12 @@ export class DiskStorage implements LogStorage {
   #append(entries: readonly Entry[], hardState: HardState | undefined, isAlone: boolean): Promise<void> | undefined {
     const { term, vote, commit } = this.#hardState;
     if (hardState !== undefined) this.#hardState = hardState;
-    // A node that forgot its term would write other entries under the same index and term, and a backup could not tell
-    // them apart.
+    // Always sync a new term or vote. A node that forgot its term could write different entries with the same index and
+    // term, which a backup could not distinguish.
     const keepsVote = hardState === undefined || (hardState.term === term && hardState.vote === vote);
     const isDeferred = isAlone && keepsVote && this.#fsync === 'everysec';
-    // A node that forgot the commit of a removal would need the vote of the removed member to learn it again.
+    // A new commit index can be written lazily, unless it commits a membership change. A node that forgot a committed
+    // removal would need the removed member's vote to learn about it again.
     if (entries.length === 0 && hardState !== undefined && keepsVote && commit >= this.#changeIndex)
       return this.#writer.writeLazily(hardState, isDeferred);
     for (const entry of entries) this.#noteChange(entry);

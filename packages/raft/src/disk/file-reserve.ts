@@ -8,8 +8,8 @@ import { devNull } from 'node:os';
 const reserveFiles = 8;
 
 /**
- * Open files that the log can close to open others. Clients may use up the limit for open files, but the log must still
- * be able to open its next segment. A temporary shortage must not look like a broken disk.
+ * Reserves file descriptors for the log. Clients may exhaust the open file limit, but the log must still be able to
+ * open its next segment. A temporary shortage must not look like a disk failure.
  */
 export class FileReserve {
   readonly #held: number[] = [];

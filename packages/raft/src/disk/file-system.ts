@@ -33,8 +33,8 @@ export interface FileSystem {
   /**
    * Locks the directory for this process, until the returned function is called or the process ends. Rejects with the
    * `RaftError` `foreign` if another running process has the lock. If the directory is deleted, replaced or taken by a
-   * process of another machine, `onLost` is called within seconds. Durable writes and changes of names in it fail from
-   * that moment on.
+   * process of another machine, `onLost` is called within seconds. From then on, durable writes, renames and removals
+   * in the directory fail.
    */
   lock(path: string, onLost?: (error: RaftError) => void): Promise<() => Promise<void>>;
 }
@@ -50,12 +50,13 @@ export interface DiskFile {
    */
   writeDurably(bytes: Uint8Array, position: number): Promise<void>;
   /**
-   * As `writeDurably`, without the sync. Unlike `write`, it never waits for other work of the process, and notices a
-   * lost lock.
+   * Like `writeDurably`, but without the sync. Unlike `write`, it never queues behind the process's other work, and it
+   * detects a lost lock.
    */
   writeUnsynced(bytes: Uint8Array, position: number): Promise<void>;
   /**
-   * As `writeUnsynced`, before it returns. Returns false if that could block or has failed; then call `writeUnsynced`.
+   * A synchronous `writeUnsynced`. Returns false if the write might block or has failed, in which case you must call
+   * `writeUnsynced`.
    */
   tryWrite(bytes: Uint8Array, position: number): boolean;
   /**
@@ -89,16 +90,18 @@ const inUse = new Set(isWindows ? ['EPERM', 'EACCES', 'EBUSY'] : []);
 const inUsePausesMs = [10, 20, 50, 100, 200, 500, 1_000, 2_000];
 
 /**
- * After a write that has found the lock in place, the file is trusted for this long, in milliseconds. Another process
- * needs longer between taking the lock and its first frame, because it reads, rewrites and syncs the log first.
+ * How long a successful lock check remains valid, in milliseconds. A process that takes over the lock needs longer than
+ * this to write its first frame, because it first reads, rewrites and syncs the log.
  */
 const trustMs = 10;
 /**
- * The disk counts as responsive for this long after the start of a write that has ended. A caller that writes less
- * often loses little.
+ * How long the disk counts as responsive after a successful write started. Less frequent writes go through the worker,
+ * where the extra cost hardly matters.
  */
 const responsiveMs = 20;
-/** A deferred sync waits this long for a thread of Node's pool, which leaves most of its second to the disk. */
+/**
+ * How long a deferred sync waits for Node's thread pool. This leaves most of the sync's one-second budget for the disk.
+ */
 const poolWaitMs = 100;
 
 /** The file system of the machine. */
@@ -183,7 +186,7 @@ class NodeFile implements DiskFile {
   #trustedUntilMs = 0;
   #responsiveUntilMs = 0;
   #isSyncing = false;
-  /** Whether it has writes that were acknowledged without a sync, so that its syncs must be on time. */
+  /** Whether writes to this file are acknowledged before they are synced, so that syncs must not be delayed. */
   #defersSyncs = false;
 
   constructor(handle: FileHandle, lock: LockMark | undefined) {
@@ -213,9 +216,8 @@ class NodeFile implements DiskFile {
   }
 
   tryWrite(bytes: Uint8Array, position: number): boolean {
-    // A write to the page cache takes a tenth of the time of a hand-over to the worker. But it can block while the file
-    // is being synced, or if the file system hangs. So this thread writes only if no sync is running and the disk has
-    // just answered.
+    // Writing to the page cache directly is ten times faster than using the worker. However, it can block during a sync
+    // or if the file system hangs, so only do it when no sync is running and a write has recently succeeded.
     const startMs = performance.now();
     this.#defersSyncs = true;
     if (this.#isSyncing || startMs >= this.#responsiveUntilMs) return false;
@@ -238,12 +240,12 @@ class NodeFile implements DiskFile {
     if (sharesDescriptors)
       await writeInWorker(this.#handle.fd, bytes, position, { lock: this.#lock, syncs, isTrusted });
     else await this.#writeInPool(bytes, position, syncs);
-    // Counted from the start, so that a slow write or a pause of the process earns no trust.
+    // Measure from the start of the write, so that a slow write or a process pause does not extend these periods.
     this.#responsiveUntilMs = startMs + responsiveMs;
     this.#trustedUntilMs = startMs + trustMs;
   }
 
-  /** As `writeInWorker`, without its thread. */
+  /** Like `writeInWorker`, but uses Node's thread pool. */
   async #writeInPool(bytes: Uint8Array, position: number, syncs: boolean): Promise<void> {
     checkOwned(this.#handle.fd, this.#lock);
     await this.write(bytes, position);
@@ -276,8 +278,8 @@ class NodeFile implements DiskFile {
 
   async sync(): Promise<void> {
     this.#isSyncing = true;
-    // The pool is preferred, because further writes can then go on in the worker. But the application can occupy it for
-    // a long time.
+    // Prefer the thread pool, which keeps the worker free for writes. Fall back to the worker if the application is
+    // saturating the pool.
     if (this.#defersSyncs && sharesDescriptors && !(await this.#isPoolFree()))
       await writeInWorker(this.#handle.fd, noBytes, 0, { syncs: true });
     else await this.#handle.datasync();

@@ -80,7 +80,7 @@ function parse(text: string, path: string): Identity {
   return identity;
 }
 
-/** A corrupted digit would change the identity of the node. */
+/** Protects the identity file, where a single corrupted digit would change the node's identity. */
 function checksum({ nodeId, clusterId }: Identity): number {
   return crc32(`${nodeId} ${clusterId ?? ''}`);
 }

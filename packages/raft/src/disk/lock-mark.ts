@@ -1,17 +1,16 @@
 import { type BigIntStats, closeSync, fstatSync, openSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 
-/**
- * The lock file that this process has created. Another file at its path means that the directory is no longer this
- * process's.
- */
+/** Identifies the lock file that this process created. If a different file appears at its path, the lock is lost. */
 export interface LockMark {
   readonly path: string;
   /** Device and inode. The owner keeps the file open, so that no other file gets them. */
   readonly file: string;
 }
 
-/** With other errors, such as too many open files, the lock may still be there. */
+/**
+ * Errors that prove that the lock file is gone. After other errors, such as too many open files, it may still exist.
+ */
 const gone = new Set(['ENOENT', 'ENOTDIR', 'ESTALE']);
 
 export function fileOf({ dev, ino }: BigIntStats): string {
@@ -19,8 +18,8 @@ export function fileOf({ dev, ino }: BigIntStats): string {
 }
 
 /**
- * Why the lock is lost, or undefined. It opens the file, because only this gets past the cache of a network file
- * system.
+ * Returns why the lock was lost, or undefined if it is still held. Opens the file, because only that bypasses a network
+ * file system's cache.
  */
 export function lossNow(mark: LockMark): string | undefined {
   try {

@@ -20,14 +20,20 @@ export interface Owner {
   readonly hasSocket?: boolean;
 }
 
-/** How long the folder of an owner without a socket in another container is watched for writes, in milliseconds. */
+/**
+ * How long to watch the directory for writes when the owner has no socket and runs in another container, in
+ * milliseconds.
+ */
 const watchMs = 3_000;
 
 export function ownerWith(token: string, hasSocket: boolean): Owner {
   return { pid: process.pid, started: startOf(process.pid), boot: bootId(), token, host: hostname(), hasSocket };
 }
 
-/** Undefined if the file does not exist. A file that a power failure has emptied has an owner that is dead. */
+/**
+ * Returns the lock's owner, or undefined if the file does not exist. A file emptied by a power failure yields a dead
+ * owner.
+ */
 export async function readOwner(path: string): Promise<Owner | undefined> {
   let text: string;
   try {
@@ -42,7 +48,7 @@ export async function readOwner(path: string): Promise<Owner | undefined> {
     // The token becomes a part of file names.
     if (Number.isSafeInteger(owner.pid) && /^[\w-]{1,64}$/.test(owner.token ?? '')) return owner;
   } catch {
-    // The content is invalid, as for an unknown lock.
+    // Treat invalid JSON like any other unrecognized lock file.
   }
   throw new RaftError('foreign', `${path} is not a lock of this program; remove it if no process uses the directory`);
 }
@@ -70,7 +76,9 @@ function isRunning({ pid, started }: Owner): boolean {
   return (started === '' || started === startOf(pid)) && !isZombie(pid);
 }
 
-/** Each container has its own process ids. No process of this one has started before its first process. */
+/**
+ * Whether the owner started before this container's first process. If so, its process ID belongs to another container.
+ */
 function isOfAnotherContainer({ started }: Owner): boolean {
   return started !== '' && Number(started) < Number(startOf(1));
 }

@@ -1,7 +1,7 @@
 /**
- * The sign of life of the owner of a lock: a listening socket in the locked directory. The operating system closes it
- * when its process or thread ends. All containers that have the directory can connect to it. On Windows, it is a named
- * pipe.
+ * A lock's owner proves that it is alive by listening on a socket in the locked directory (a named pipe on Windows).
+ * The operating system closes the socket when the process or thread exits. Any container that mounts the directory can
+ * connect to it.
  */
 import { once } from 'node:events';
 import { closeSync, existsSync, openSync } from 'node:fs';
@@ -11,10 +11,13 @@ import { resolve } from 'node:path';
 import { inheritOwnership } from '@dcache/base/data-directory';
 
 /**
- * The longest address of a socket on macOS, in bytes. Linux has four more. Node.js cuts a longer one without an error.
+ * Maximum length of a socket path on macOS, in bytes. Linux allows four more. Node.js silently truncates longer paths.
  */
 const maxAddressBytes = 103;
-/** With these errors, nobody listens. Others, such as a full backlog or missing rights, prove nothing. */
+/**
+ * Errors that prove that no process is listening. Others, such as a full backlog or a permission error, are
+ * inconclusive.
+ */
 const nobody = new Set(['ENOENT', 'ECONNREFUSED', 'ENOTSOCK']);
 
 const nameOf = (token: string): string => `lock.${token}.sock`;
@@ -31,7 +34,7 @@ export async function listenIn(directory: string, token: string): Promise<(() =>
   try {
     // Otherwise the primary process of `node:cluster` would listen for its worker.
     await once(server.listen({ path: address.path, exclusive: true }), 'listening');
-    // The lock must not end the process if a connection cannot be accepted.
+    // A failure to accept a connection must not crash the process.
     server.on('error', () => {});
     if (process.platform !== 'win32') await chmod(address.path, 0o600);
     await inheritOwnership(resolve(directory, nameOf(token)));
@@ -56,18 +59,18 @@ export async function isListening(directory: string, token: string): Promise<boo
   }
 }
 
-/** A killed process leaves the file of its socket behind. */
+/** Removes the socket file, which a killed process leaves behind. */
 export async function removeSocket(directory: string, token: string): Promise<void> {
   await rm(resolve(directory, nameOf(token)), { force: true }).catch(() => {});
 }
 
 interface Address {
   readonly path: string;
-  /** Frees what `path` needs. */
+  /** Releases the file descriptor or symbolic link that `path` depends on. */
   release(): Promise<void> | void;
 }
 
-/** A long path is reached through a short name for its directory. */
+/** Returns the socket's address. If the path is too long, the address uses a short alias for the directory. */
 async function addressOf(directory: string, token: string): Promise<Address> {
   const name = nameOf(token);
   const path = process.platform === 'win32' ? `\\\\.\\pipe\\dcache-${name}` : resolve(directory, name);
@@ -76,7 +79,7 @@ async function addressOf(directory: string, token: string): Promise<Address> {
     const fd = openSync(directory, 'r');
     return { path: `/proc/self/fd/${fd}/${name}`, release: () => closeSync(fd) };
   }
-  // The temporary folder of a user of macOS has a long path itself.
+  // Use /tmp, because the per-user temporary directory on macOS also has a long path.
   const folder = await mkdtemp('/tmp/dcache-');
   await symlink(resolve(directory), `${folder}/to`);
   return { path: `${folder}/to/${name}`, release: () => rm(folder, { recursive: true, force: true }) };

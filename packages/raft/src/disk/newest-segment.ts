@@ -3,9 +3,9 @@ import type { FileSystem } from './file-system.js';
 const pattern = /^newest-(\d+)$/;
 
 /**
- * An empty file whose name has the number of the newest segment, so that recovery notices if that segment is missing
- * (docs/design/log.md#durability). It follows only when the segment's name is durable. So it can lag, but is never
- * ahead, and needs no sync.
+ * An empty marker file named after the newest segment, which lets recovery detect that this segment is missing
+ * (docs/design/log.md#durability). The marker is updated only after the segment's name is durable. It may therefore lag
+ * but is never ahead, and needs no sync.
  */
 export class NewestSegment {
   readonly #fileSystem: FileSystem;
@@ -31,7 +31,7 @@ export class NewestSegment {
       else await this.#fileSystem.rename(`${this.#directory}/newest-${this.sequence}`, path);
       this.sequence = sequence;
     } catch (error) {
-      // Neither a full disk nor a deleted marker may end the log. The next segment tries again.
+      // A full disk or a deleted marker must not be fatal. The update is retried for the next segment.
       const { code } = error as { code?: string };
       if (code === 'ENOENT') this.sequence = 0;
       else if (code !== 'ENOSPC' && code !== 'EDQUOT') throw error;

@@ -150,8 +150,9 @@ export class SegmentStore {
   }
 
   /**
-   * An obsolete segment remains if its removal has failed, or a power failure has undone it. `areObsolete` tells
-   * whether the snapshot reaches the recovered log. Otherwise a gap has lost entries, and this rejects with `corrupt`.
+   * Removes the segments before a gap, which remain if their removal failed or was undone by a power failure. Pass
+   * `areObsolete` if the snapshot covers everything before the recovered log. Otherwise, the gap means that entries
+   * were lost, and this rejects with `corrupt`.
    */
   async removeLeftovers(areObsolete: boolean): Promise<void> {
     const { fileSystem, directory, logger } = this.#options;
@@ -194,7 +195,7 @@ export class SegmentStore {
     return { segment, position: position + frameOverheadBytes - 1 };
   }
 
-  /** Makes the frames durable whose writes have ended. Further deferred frames can be written meanwhile. */
+  /** Makes all completely written frames durable. More deferred frames can be written during the sync. */
   async sync(): Promise<void> {
     const covered = this.#unsynced;
     if (covered === 0) return;

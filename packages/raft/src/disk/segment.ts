@@ -232,8 +232,8 @@ function headerCrc(bytes: Uint8Array, at: number, salt: number): number {
 }
 
 /**
- * Number of sectors in the file for which the part in bytes [start, start + length) contains only zeros. `start` is at
- * `position` of the file.
+ * Counts the file sectors whose overlap with the range [start, start + length) of `bytes` is all zeros. `position` is
+ * the file offset that corresponds to `start`.
  */
 function countZeroSectors(bytes: Uint8Array, start: number, position: number, length: number): number {
   let count = 0;

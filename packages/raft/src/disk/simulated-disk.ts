@@ -319,7 +319,7 @@ class SimulatedFile implements DiskFile {
     this.#write(bytes, position);
   }
 
-  /** As on a real disk, not while a sync is running. */
+  /** Like the real implementation, this returns false while a sync is running. */
   tryWrite(bytes: Uint8Array, position: number): boolean {
     const isReady = this.#disk.heldSyncs === 0 && this.#generation === this.#disk.generation;
     if (isReady) this.#write(bytes, position);

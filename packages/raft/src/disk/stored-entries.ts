@@ -13,8 +13,8 @@ const maxReadBytes = 2 * 1024 * 1024;
 /** The entries that stay in memory for followers that are slightly behind. Slower followers are served from disk. */
 const followerBytes = 8 * 1_048_576;
 /**
- * Without followers, entries are only read to be applied. If they stayed longer, only a full collection would free
- * them.
+ * The cache size without followers, when entries are only read to be applied. Entries that stayed longer could only be
+ * freed by a full garbage collection.
  */
 const aloneBytes = 262_144;
 
@@ -29,7 +29,7 @@ export class StoredEntries {
   /** Whether the cluster has no other member. */
   isAlone = true;
   readonly #places = new EntryPlaces();
-  /** The newest entries. Invariant: contains all entries that are in no frame yet. */
+  /** The newest entries. Invariant: contains all entries that have not been written yet. */
   readonly #cache = new EntryLog();
 
   constructor(segments: SegmentStore, cacheBytes: number) {
@@ -69,8 +69,8 @@ export class StoredEntries {
   }
 
   /**
-   * The entries were written in a frame with its payload at `position`. Entries from `firstWaiting` on are in no frame
-   * yet.
+   * Records that entries were written in a frame whose payload starts at `position`. `firstWaiting` is the first
+   * unwritten index.
    */
   written(written: readonly WrittenEntry[], segment: Segment, position: number, firstWaiting: number): void {
     // Entries may have been replaced during the write.

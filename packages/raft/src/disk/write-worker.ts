@@ -39,7 +39,7 @@ const Field = {
   syncs: 6,
   /** The result, one of `Outcome`. */
   outcome: 7,
-  /** 0 if the file is under no lock, and `sameLock` if it is that of the request before. */
+  /** Length of `Mailbox.lock`. 0 if the file has no lock, or `sameLock` to reuse the previous request's lock. */
   lockLength: 8,
   isTrusted: 9,
 } as const;
@@ -87,7 +87,7 @@ interface QueuedWrite {
 interface Writer {
   readonly worker: Worker;
   readonly mailbox: Mailbox;
-  /** The lock that the worker has got last. */
+  /** The lock most recently sent to the worker. */
   lock: LockMark | undefined;
   /** Rejects the current request when the worker has ended. */
   fail: ((error: Error) => void) | undefined;
@@ -164,7 +164,7 @@ async function ask(
   const before = Atomics.load(fields, Field.done);
   Atomics.add(fields, Field.asked, 1);
   Atomics.notify(fields, Field.asked);
-  // A wake-up proves nothing: the worker may send that of the write before only now.
+  // Check again after each wake-up, which may be a late notification for the previous write.
   while (Atomics.load(fields, Field.done) === before) {
     const waiting = waitAsync(fields, Field.done, before);
     if (waiting.async)
@@ -237,12 +237,12 @@ function work({ fields, bytes }: Mailbox, mark: LockMark | undefined): number {
   const position = fields[Field.positionHigh]! * 2 ** 31 + fields[Field.positionLow]!;
   let failed: number = Outcome.writeFailed;
   try {
-    // Before the write, to keep the log of another owner whole.
+    // Check the lock before writing, to avoid corrupting a new owner's log.
     if (fields[Field.isTrusted] === 0) checkOwned(fd, mark);
     writeAll(fd, bytes.subarray(0, length), position);
     failed = Outcome.syncFailed;
     if (fields[Field.syncs] === 1) fdatasyncSync(fd);
-    // After it, because a new owner may have read the log meanwhile.
+    // Check again afterwards, because a new owner may have read the log during the write.
     failed = Outcome.writeFailed;
     checkOwned(fd, mark);
     return Outcome.ok;
@@ -270,8 +270,8 @@ export function checkOwned(fd: number, lock: LockMark | undefined): void {
 }
 
 /**
- * Avoids `fstat` on Linux. Since version 6.13, a file whose times were read gets a new time with its next write. The
- * sync then also writes the inode, and takes a quarter longer.
+ * A preliminary check that usually avoids `fstat` on Linux. Since Linux 6.13, reading a file's timestamps makes the
+ * next write update them. The sync must then also write the inode, which takes 25% longer.
  */
 function mayBeDeleted(fd: number): boolean {
   try {

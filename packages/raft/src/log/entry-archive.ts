@@ -8,11 +8,11 @@ const maxEntryBytes = segmentBytes / 4;
 interface Segment {
   readonly bytes: Uint8Array;
   usedBytes: number;
-  /** The highest index of an entry that it has held since it was empty. */
+  /** The highest entry index stored in this segment since it was last empty. */
   lastIndex: number;
 }
 
-/** An entry whose data is in a segment. It must not leave its log, because the segment is used again. */
+/** An entry whose data is stored in a segment. It must not escape from its log, because segments are reused. */
 export class ArchivedEntry {
   readonly index: number;
   readonly term: number;
@@ -63,7 +63,7 @@ export class EntryArchive {
     return new ArchivedEntry(entry, segment.bytes, at);
   }
 
-  /** The log has removed the entries up to `index`. */
+  /** Recycles segments after the log has removed the entries up to `index`. */
   release(index: number): void {
     const kept = this.#used.findIndex(({ lastIndex }) => lastIndex > index);
     if (kept === 0) return;

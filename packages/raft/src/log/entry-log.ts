@@ -12,13 +12,13 @@ export function entryWeight(entry: Entry): number {
   return entry.data.length + entryOverheadBytes;
 }
 
-/** The latest entries are still being sent and applied, so they are not archived. Limit for their weight. */
+/** Maximum total weight of the newest entries, which are not archived because they are still being sent and applied. */
 const recentBytes = 524_288;
 
 /** Consecutive entries of a log in memory. */
 export class EntryLog extends LogWindow<Entry | ArchivedEntry | undefined> {
   readonly #archive = new EntryArchive();
-  /** The entries up to this index have been given to the archive, and the weight of those after them. */
+  /** The last archived index, and the total weight of the entries after it. */
   #archivedIndex = 0;
   #recentBytes = 0;
 
@@ -71,7 +71,10 @@ export class EntryLog extends LogWindow<Entry | ArchivedEntry | undefined> {
     }
   }
 
-  /** Returns the lent buffers of the entries from `first` to `last`. They must be removed at once. */
+  /**
+   * Returns the buffers of entries `first` to `last` to the pool. The caller must then remove these entries
+   * immediately.
+   */
   returnBuffers(first: number, last: number): void {
     for (let index = Math.max(first, this.firstIndex); index <= Math.min(last, this.lastIndex); index++) {
       const item = this.items[this.position(index)]!;

@@ -4,8 +4,8 @@ import { EntryLog } from './entry-log.js';
 
 /**
  * The log of one node. The core reads it synchronously with the methods of `LogReader`. The driver writes it with the
- * other methods. It does not wait between calls, and they take effect in order. Appended entries can be read at once;
- * the promise of `append` resolves when they are durable.
+ * other methods. It does not wait between calls, and they take effect in order. Appended entries can be read
+ * immediately; the promise of `append` resolves when they are durable.
  *
  * The log does not contain the state of a snapshot. That is in the state machine. A durable storage also keeps it in a
  * file, which `writeSnapshot` creates and `openSnapshot` reads.
@@ -16,7 +16,7 @@ export interface LogStorage extends LogReader {
   /** Whether the log survives a restart. */
   readonly isDurable: boolean;
   /**
-   * Whether the disk is full. Proposals are refused meanwhile, and reads continue. Becomes false when there is space.
+   * Whether the disk is full. Proposals are rejected meanwhile, and reads continue. Becomes false when there is space.
    */
   readonly isFull: boolean;
   /** The space that the log has allocated and not used yet. It can be written even if the disk is full. */
@@ -25,23 +25,23 @@ export interface LogStorage extends LogReader {
   readonly failure?: Error | undefined;
   /** Size of the entries in the log. */
   readonly sizeBytes: number;
-  /** The lowest index from which on the entries take at most `maxBytes`. At most `lastIndex() + 1`. */
+  /** Returns the first index of the longest log suffix that fits in `maxBytes`. At most `lastIndex() + 1`. */
   firstIndexWithin(maxBytes: number): number;
   /**
    * Writes entries, and the hard state if there is one. Replaces all entries with the same or higher indexes. Resolves
    * when both are durable. Calls are atomic and ordered: after a crash, either all entries of a call exist or none, and
    * those of a later call never without those of an earlier one. A hard state with only a new commit index can become
    * durable later, but not after the entries of a later call, and not if it commits a membership change. A rejection is
-   * final, and the storage cannot be used any more. Returns undefined if the call is complete, as always in memory, and
-   * the caller continues at once.
+   * final, and the storage cannot be used any more. Returns undefined if the write completed synchronously, as it
+   * always does in memory.
    *
-   * With `isAlone`, no other node can get the entries before a call without it has resolved. The storage may then
-   * resolve before they are durable, if its user has chosen that.
+   * `isAlone` promises that no other node receives these entries until a later call without `isAlone` has resolved. If
+   * configured to do so, the storage may then resolve before the entries are durable.
    */
   append(entries: readonly Entry[], hardState: HardState | undefined, isAlone?: boolean): Promise<void> | undefined;
   /**
-   * Called while the cluster has other members. Only `isAlone` decides what is safe; this lets the storage tell its
-   * user.
+   * Called while the cluster has other members, so that the storage can inform the user. Safety must depend only on
+   * `append`'s `isAlone` argument.
    */
   noteOtherMembers?(): void;
   /** Called while this node leads without other members. */
@@ -160,8 +160,8 @@ export class MemoryStorage implements LogStorage {
 }
 
 /**
- * Entries whose data nothing will read after they have left the log, so that its memory can be used again. Includes
- * both ends.
+ * An inclusive range of entries whose memory can be reused after compaction, because nothing will read their data
+ * again.
  */
 export interface IndexRange {
   readonly first: number;

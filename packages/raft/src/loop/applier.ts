@@ -6,7 +6,9 @@ import { emptyConfState } from '../log/storage.js';
 import type { StateMachine } from '../state-machine.js';
 import { largeEntryBytes } from './busy.js';
 
-/** The time of entries from this size on is measured. They count as long from this time on, in milliseconds. */
+/**
+ * Entries of at least `notableEntryBytes` are timed. They count as long if applying them takes at least `longEntryMs`.
+ */
 const notableEntryBytes = 65_536;
 const longEntryMs = 100;
 /**
@@ -45,7 +47,7 @@ export class Applier<Reply> {
   readonly #queue: Message[] = [];
   /** Position in the first message of `#queue`. */
   #at = 0;
-  /** The large entry that has waited for its turn. */
+  /** Index of the last large entry that was postponed to the next event loop turn. */
   #waitedIndex = 0;
   #index = 0;
   #term = 0;

@@ -19,17 +19,20 @@ import { type Message, MessageType } from '../core/message.js';
  */
 export const announcedTimeouts = 10;
 
-/** A node announces its work before it applies this many bytes of one entry. */
+/** A node announces that it is busy before applying an entry of at least this size. */
 export const largeEntryBytes = 2_097_152;
 
 export type MonotonicClock = Pick<Clock, 'monotonicMs'>;
 
-/** A garbage collection often follows long work. It gets as much time as the work took, up to two election timeouts. */
+/**
+ * Returns a grace period for the garbage collection that often follows long work. It equals the work's duration, up to
+ * two election timeouts.
+ */
 export function aftermathMs(workMs: number, electionTimeoutMs: number): number {
   return Math.min(workMs, 2 * electionTimeoutMs);
 }
 
-/** What a follower knows of the long work of its leader. */
+/** Tracks the leader's announcements of long-running work on a follower. */
 export class LeaderWork {
   readonly #clock: MonotonicClock;
   readonly #timeoutMs: number;
@@ -44,7 +47,7 @@ export class LeaderWork {
     this.#timeoutMs = electionTimeoutMs;
   }
 
-  /** Whether the leader of this term has announced work that may still last. */
+  /** Whether the leader of this term has announced work that may still be running. */
   mayLast(term: number): boolean {
     return term === this.#term && this.#clock.monotonicMs() < this.#untilMs;
   }

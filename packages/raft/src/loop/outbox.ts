@@ -13,7 +13,7 @@ const commitDelayMs = 2;
  * several turns together. The work of the leader for a learner then hardly depends on the number of writes.
  */
 const learnerDelayMs = 10;
-/** Entries for a learner are sent at once if there are this many messages, or this many bytes in the last one. */
+/** Entries for a learner are sent immediately if there are this many messages, or this many bytes in the last one. */
 const learnerMessages = 32;
 const learnerBytes = 65_536;
 /** For this time after it has received entries from its source, a learner acknowledges only once a tick. */
@@ -41,8 +41,8 @@ export class Outbox {
   /** Number of messages that were sent. */
   sent = 0;
   /**
-   * Whether a membership change was committed in this turn. Then nothing waits: a removed node may stop before that
-   * time, and the other one of two nodes cannot commit the change alone.
+   * Whether a membership change was committed in this turn. If so, no message is delayed: a removed node might stop
+   * during the delay, and the survivor of a two-node cluster cannot commit the change alone.
    */
   hasCommittedChange = false;
   readonly #options: OutboxOptions;
@@ -50,9 +50,9 @@ export class Outbox {
   readonly #messages = new Map<NodeId, Message[]>();
   /** Whether a commit index waits, and a timer will send it. */
   #delaysCommit = false;
-  /** Whether this time has passed. */
+  /** Whether the commit index delay has elapsed. */
   #isCommitDue = false;
-  /** The same for the entries of learners. */
+  /** Like the two fields above, but for entries sent to learners. */
   #delaysLearners = false;
   #areLearnersDue = false;
   /** The highest acknowledgement of an append so far, with its receiver and term. */
@@ -167,8 +167,8 @@ export class Outbox {
   }
 
   /**
-   * Whether these messages can wait for `learnerDelayMs`. Every other message, such as the answer to a read of the
-   * learner, is sent at once, together with the entries that it needs.
+   * Whether these messages can wait for `learnerDelayMs`. Every other message, such as the response to a learner's
+   * read, is sent immediately, together with the entries that it needs.
    */
   #mayLearnLater(to: NodeId, messages: readonly Message[]): boolean {
     if (this.#areLearnersDue || this.hasCommittedChange || !this.#options.isFollowingLearner(to)) return false;

@@ -7,7 +7,7 @@ const slowerFollowers = 3;
 
 interface Work {
   readonly term: number;
-  /** Since when announced work blocks the event loop. Undefined once a turn has ended. */
+  /** When the announced work started blocking the event loop. Undefined once a turn has ended. */
   blockedSinceMs: number | undefined;
   /** The time of the last announcement. */
   readonly announcedMs: number;
@@ -15,7 +15,7 @@ interface Work {
   lastIndex: number;
 }
 
-/** The long work of this node while it leads. `busy.ts` describes the messages. */
+/** Announces this leader's long-running work to its followers. `busy.ts` describes the messages. */
 export class OwnWork {
   readonly #clock: MonotonicClock;
   readonly #timeoutMs: number;
@@ -23,13 +23,16 @@ export class OwnWork {
   readonly #send: (message: Message) => void;
   #number = 0;
   #work: Work | undefined;
-  /** The term of the last work, and until when its followers may be silent. */
+  /** The term of the latest work, and the time until which unresponsive followers are tolerated. */
   #term = 0;
   #excusedUntilMs = 0;
   /** The number of callers of `hold` whose work continues. */
   #holds = 0;
 
-  /** `send` must write at once. The messages carry no commit index and confirm no read, so they may overtake others. */
+  /**
+   * `send` must write synchronously. The messages carry no commit index and confirm no read, so they may overtake
+   * others.
+   */
   constructor(clock: MonotonicClock, electionTimeoutMs: number, core: RawNode, send: (message: Message) => void) {
     this.#clock = clock;
     this.#timeoutMs = electionTimeoutMs;
@@ -38,14 +41,17 @@ export class OwnWork {
   }
 
   /**
-   * Whether the leader may have missed the responses of its followers, or they may still work on a large entry. The
-   * wait for a commit is no excuse, because the follower may have failed.
+   * Whether to tolerate unresponsive followers, because the leader may not have read their responses yet, or they may
+   * still be applying a large entry. Merely waiting for a commit does not qualify, because a follower may have failed.
    */
   get excusesSilence(): boolean {
     return this.#leads && (this.#isBlockedInTime || this.#clock.monotonicMs() < this.#excusedUntilMs);
   }
 
-  /** After the expiry of the announcement, another leader may exist. */
+  /**
+   * Whether the event loop was blocked under an announcement that has not expired. After expiry, another leader may
+   * exist.
+   */
   get #isBlockedInTime(): boolean {
     const work = this.#work;
     if (work?.blockedSinceMs === undefined) return false;
@@ -78,7 +84,9 @@ export class OwnWork {
     };
   }
 
-  /** This leader has applied a long entry in `durationMs`. Its followers begin with it only now. */
+  /**
+   * Gives followers time to apply an entry that took this leader `durationMs`. They are only now starting to apply it.
+   */
   onLongEntry(durationMs: number): void {
     this.#excuseFor(Math.min(this.#timeoutMs + slowerFollowers * durationMs, announcedTimeouts * this.#timeoutMs));
   }
@@ -102,7 +110,10 @@ export class OwnWork {
     if (this.#leads) this.#broadcast(false);
   }
 
-  /** Renews an announcement that is held. Repeats the end of the last one, because a full send queue drops it. */
+  /**
+   * Renews a held announcement. Otherwise, resends the end of the last announcement, in case a full send queue dropped
+   * it.
+   */
   tick(): void {
     if (this.#holds > 0 && this.#core.role === Role.leader) this.announce();
     else if (this.#work === undefined && this.excusesSilence) this.#broadcast(false);

@@ -9,11 +9,11 @@
 
 /** Number of ticks without activity after which a node is quiet. */
 export const quietAfterTicks = 20;
-/** Number of further calls after which it rests. */
+/** Number of further idle wake-ups after which the node slows down to `restingPart`. */
 const restingAfter = 20;
 const quietPart = 0.4;
 /**
- * Less than a timeout, within which a leader must hear a quorum. Followers wait for two while their connection is open.
+ * Below one election timeout, within which a leader must hear from a quorum. Connected followers wait for two timeouts.
  */
 const restingPart = 0.8;
 const alonePart = 2;
@@ -40,10 +40,9 @@ export function quietTicks({ electionTicks, quietCalls, isAlone, missesAnswer }:
 }
 
 /**
- * How many of the `ticks` that have passed count for the election timeout of a follower. Its connection to the leader
- * is open, and the leader has been silent for `silentTicks`. Such a leader is most likely busy, for example on an
- * overloaded machine, and gets one more timeout. The count stops in the middle of the first one, before any follower
- * can campaign.
+ * Returns how many elapsed `ticks` count towards a follower's election timeout, when the leader is still connected but
+ * has been silent for `silentTicks`. Such a leader is probably busy, for example on an overloaded machine, so it gets
+ * one extra timeout. Counting pauses halfway through the first timeout, before any follower can campaign.
  */
 export function countedTicks(ticks: number, silentTicks: number, electionTicks: number): number {
   const [from, until] = [patientFrom * electionTicks, patientUntil * electionTicks];

@@ -13,10 +13,10 @@ interface Request {
   readonly deadlineMs: number;
 }
 
-/** How long a learner waits for the next entry, in milliseconds. Then the answer is `none`. */
+/** How long a learner's request waits for a new entry before it returns `none`, in milliseconds. */
 const waitMs = 2_000;
 
-/** Gives learners the committed entries of this log, see `core/source.ts`. Each waits until there are some. */
+/** Serves this log's committed entries to learners by long polling. See `core/source.ts`. */
 export class LearnerFeed {
   readonly #clock: Clock;
   readonly #maxBytes: number;

@@ -25,8 +25,9 @@ const changeTypes = {
 } as const;
 
 /**
- * Whether the change leads to two voters. The old quorum still commits some later entries, which one of the two may
- * lack. So with a witness, this change needs a joint configuration, whose end follows all those entries.
+ * Whether the change results in exactly two voters. The old quorum can still commit some later entries, which one of
+ * the two may be missing. With a witness, such a change therefore needs a joint configuration, which ends after all of
+ * those entries.
  */
 export function makesPair({ type, id }: MembershipChange, { voters }: ConfState): boolean {
   if (type === 'promote') return voters.length === 1;
@@ -59,7 +60,7 @@ export function isAlreadySo(change: MembershipChange, { voters, learners }: Conf
   }
 }
 
-/** Why the leader refuses the change now, or undefined. */
+/** Returns the error to reject the change with, or undefined if the leader can accept it now. */
 export function refusal(change: MembershipChange, status: Status, maxLag: number): RaftError | undefined {
   const { voters, learners } = status.confState;
   const { id } = change;

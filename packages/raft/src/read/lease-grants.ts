@@ -3,14 +3,14 @@ import { type Message, type NodeId, Role } from '../core/message.js';
 import type { RawNode } from '../core/raw-node.js';
 import type { VotePromise } from './lease.js';
 
-/** The leader counts a lease longer than its holder by this factor, because the rates of their clocks can differ. */
+/** The leader honors a lease for this many times its length, because the holder's clock may run at a different rate. */
 export const leaseMargin = 1.2;
 /** A voter gets no lease if it lacks an entry that a quorum has had for this time, in milliseconds. */
 const maxLagMs = 25;
 /** The backoff after the second lag of a voter, in milliseconds. It doubles with each further lag. */
 const minBackoffMs = 500;
 const maxBackoffMs = 5_000;
-/** The lags of a voter are forgotten after this time without another, in milliseconds. */
+/** A voter's lag count is reset after this long without a new lag, in milliseconds. */
 const lagMemoryMs = 2 * maxBackoffMs;
 
 export interface LeaseGrantsOptions {
@@ -25,17 +25,17 @@ export interface LeaseGrantsOptions {
 
 /** A voter that has asked for a lease recently. */
 interface Asker {
-  /** The end of the lease, or of the one that was refused. */
+  /** When the requested lease expires, whether or not it was granted. */
   untilMs: number;
   /** Commits wait for the voter until this time. */
   heldUntilMs: number;
   /** The voter has all entries that a quorum had at this time. */
   currentMs: number;
-  /** The entries that it must have next, and the time at which a quorum had them. */
+  /** The next index that the voter must reach, and the time at which a quorum had it. */
   goal: { readonly index: number; readonly atMs: number };
   /**
-   * `behind`: it lacks an entry that a quorum has. `lagging`: this has lasted too long, and counts as one lag until it
-   * catches up.
+   * `behind`: the voter is missing an entry that a quorum has. `lagging`: it has been behind for more than `maxLagMs`,
+   * which counts as a single lag until it catches up.
    */
   state: 'current' | 'behind' | 'lagging';
   cancel: () => void;
@@ -48,12 +48,12 @@ interface Lags {
 }
 
 /**
- * The read leases that a leader gives to its followers: see `ReadLease`. During a lease, the leader commits nothing
- * that the holder lacks, does not transfer its leadership, and does not vote if it steps down.
+ * Grants read leases to followers (see `ReadLease`). During a lease, the leader commits only entries that the holder
+ * has received, does not transfer leadership, and does not vote if it steps down.
  *
- * A holder that fails delays writes until its lease ends. One that lags gets no further lease until it has caught up. A
- * voter under a CPU limit catches up between its pauses, each of which would stop all writes. So repeated lags also
- * cause a backoff.
+ * A failed holder delays writes until its lease expires. A lagging voter gets no new lease until it catches up.
+ * Repeated lags also trigger a backoff, because a CPU-throttled voter catches up between pauses, and each pause would
+ * block all writes.
  */
 export class LeaseGrants {
   readonly #options: LeaseGrantsOptions;
@@ -68,7 +68,7 @@ export class LeaseGrants {
     this.#options = options;
   }
 
-  /** Decides on a request for a read index that asks for a lease. Returns the request for the core. */
+  /** Grants or denies the lease requested in a ReadIndex message. Returns the message to pass to the core. */
   decide(request: Message): Message {
     const { clock, core, promise, maxMs } = this.#options;
     const { from, logTerm: term, index: askedMs } = request;
@@ -146,7 +146,9 @@ export class LeaseGrants {
     return nowMs - lags.lastMs < Math.min(maxBackoffMs, minBackoffMs * 2 ** (lags.count - 2));
   }
 
-  /** Ends the hold when its time has passed, and later forgets the voter. */
+  /**
+   * Stops commits from waiting for a voter once its lease expires, and forgets the voter once its last request expires.
+   */
   #expire(id: NodeId, asker: Asker): void {
     const { clock, core, run } = this.#options;
     const nowMs = clock.monotonicMs();

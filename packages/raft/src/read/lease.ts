@@ -35,7 +35,7 @@ export class Lease {
     return { monotonicMs: this.#clock.monotonicMs(), wallMs: this.#clock.wallMs() };
   }
 
-  /** A quorum has answered, in `term`, the messages that were sent at `sent`. */
+  /** Extends the lease after a quorum has responded in `term` to the messages sent at `sent`. */
   extend(term: number, sent: LeaseMoment): void {
     if (term === this.#term && sent.monotonicMs <= this.#monotonicMs) return;
     this.#term = term;
@@ -43,7 +43,9 @@ export class Lease {
     this.#wallMs = sent.wallMs;
   }
 
-  /** Disables the lease for the rest of `term`. A request to campaign at once was sent, and can arrive at any time. */
+  /**
+   * Disables the lease for the rest of `term`. A request to campaign immediately was sent, and can arrive at any time.
+   */
   renounce(term: number): void {
     this.#renouncedTerm = term;
   }
@@ -75,8 +77,8 @@ export class Lease {
  * the term. Any message of a later term resets that, even a delayed rejection of a vote. The follower could then vote
  * although it has just renewed a lease.
  *
- * A leader belongs to the quorum of its own lease. If it has lent a part of it, it keeps the promise after it has
- * stepped down.
+ * A leader belongs to the quorum of its own lease. If it has lent that lease to others, it keeps the promise after it
+ * has stepped down.
  */
 export class VotePromise {
   readonly #clock: Clock;
@@ -97,7 +99,7 @@ export class VotePromise {
     this.#heardMs = this.#clock.monotonicMs();
   }
 
-  /** Others rely on this node being the only leader for `ms` from now. */
+  /** Records that others rely on this node being the only leader for `ms` from now. */
   lend(ms: number): void {
     this.#lentUntilMs = Math.max(this.#lentUntilMs, this.#clock.monotonicMs() + ms);
   }

@@ -5,19 +5,21 @@ import type { RawNode } from '../core/raw-node.js';
 import type { LeaseMoment } from './lease.js';
 
 /**
- * The part of an application that reads its state machine under the lease of this node, possibly in other threads.
- * While the lease is open, every committed entry is applied on this node or counted. So a read is linearizable if no
- * counted entry changes what it reads.
+ * Implemented by an application that reads its state machine under this node's lease, possibly from other threads.
+ *
+ * An entry is "counted" from the call to `count` until it is applied or replaced. While the lease is open, every
+ * committed entry is either applied on this node or counted. A read is therefore linearizable if no counted entry
+ * modifies the data that it reads.
  */
 export interface LeaseReader {
   /**
-   * Called before this node stores, acknowledges or sends an entry. The result is called when the entry is applied, or
-   * when another one has replaced it.
+   * Registers an entry before this node stores, acknowledges or sends it. The returned function is called when the
+   * entry is applied or replaced.
    */
   count(entry: Entry): () => void;
   /**
-   * The lease lasts until either clock reaches `until`. Call `RaftNode.renewLease` for a read after `renewMs` of the
-   * monotonic one.
+   * Opens the lease until either clock reaches `until`. Reads after the monotonic time `renewMs` should call
+   * `RaftNode.renewLease`.
    */
   open(until: LeaseMoment, renewMs: number): void;
   close(): void;
@@ -51,11 +53,11 @@ const retryMs = 10;
 const never: LeaseMoment = { monotonicMs: Number.NEGATIVE_INFINITY, wallMs: Number.NEGATIVE_INFINITY };
 
 /**
- * The lease with which a voter reads its state machine without a message (docs/design/reads.md#leases-of-followers). A
- * confirmed round of ReadIndex becomes a lease for the node that has asked. It counts from the time at which the
- * request was sent.
+ * Lets a voter read its state machine without contacting other nodes (docs/design/reads.md#leases-of-followers). A
+ * confirmed ReadIndex round becomes a lease for the requesting node, measured from when the request was sent.
  *
- * Take a write that any client has seen before a read begins. It is committed.
+ * To see why this is safe, consider a write that a client observed before the read began, and that is therefore
+ * committed:
  *
  * - If it was in the leader's log at the grant, it is applied, because the lease opens only then. The read index would
  *   not suffice: this node may have reported an uncommitted entry as counted, and then lost it in a crash.
@@ -73,7 +75,7 @@ export class ReadLease {
   #renewMs = Number.NEGATIVE_INFINITY;
   #isWanted = false;
   #askedMs = Number.NEGATIVE_INFINITY;
-  /** Oldest first. Invariant: all are of `#term`, and of the present members. */
+  /** Oldest first. Invariant: all requests were made in `#term`, under the current membership. */
   #requests: Request[] = [];
   #term = 0;
   /** The term in which this node has begun a transfer of its leadership. */
@@ -99,7 +101,7 @@ export class ReadLease {
     return this.#counted.length > 0;
   }
 
-  /** Asks for a lease, unless this node has one that is in its first half. */
+  /** Requests a lease, unless more than half of the current lease remains. */
   renew(): void {
     const { clock, core, members, startRound } = this.#options;
     const nowMs = clock.monotonicMs();
@@ -109,7 +111,7 @@ export class ReadLease {
     startRound();
   }
 
-  /** A round begins. Returns the length of the lease that it asks for, in milliseconds, or 0. */
+  /** Called when a ReadIndex round starts. Returns the lease length to request, in milliseconds, or 0 for no lease. */
   ask(context: number): number {
     if (!this.#isWanted) return 0;
     this.#isWanted = false;
@@ -126,7 +128,7 @@ export class ReadLease {
     return timedMs;
   }
 
-  /** A round is confirmed. A leader needs no grant. */
+  /** Handles a confirmed round. A follower also needs the leader's grant to get a lease. */
   onReadState({ context, index, leaseIndex }: ReadState): void {
     const request = this.#requests.find((one) => one.context === context);
     if (!request || (leaseIndex === undefined && this.#options.core().role !== Role.leader)) return;
@@ -145,14 +147,14 @@ export class ReadLease {
     for (const entry of entries) counted.push({ index: entry.index, end: leaseReader.count(entry) });
   }
 
-  /** The state machine has all entries up to `applied`. */
+  /** Stops counting entries up to `applied`, and opens a granted lease that was waiting for them. */
   onApplied(applied: number): void {
     const counted = this.#counted;
     let count = 0;
     while (count < counted.length && counted[count]!.index <= applied) counted[count++]!.end();
     if (count > 0) counted.splice(0, count);
     if (this.#requests.length === 0) return;
-    // The log can have become shorter.
+    // The log may have been truncated since `#uncounted` was set.
     if (applied < Math.min(this.#uncounted, this.#options.core().lastIndex)) return;
     const at = this.#requests.findLastIndex(({ index }) => index !== undefined && index <= applied);
     if (at < 0) return;
@@ -162,7 +164,10 @@ export class ReadLease {
     this.#options.leaseReader.open(until, renewMs);
   }
 
-  /** Call it before anything is sent. A node that has entered another term may vote there. */
+  /**
+   * Closes the lease if the term has changed, because the node may vote in the new term. Call it before sending any
+   * message.
+   */
   checkTerm(): void {
     const { term } = this.#options.core();
     if (term === this.#term) return;

@@ -6,7 +6,7 @@ export interface CatchUpOptions {
   readonly budgetBytes: () => number;
   /** Writers do not wait for a follower that was silent for this long, in milliseconds. */
   readonly silenceMs: number;
-  /** A follower that was silent for this long loses its entries, in milliseconds. */
+  /** Entries are no longer retained for a follower that has been silent for this long, in milliseconds. */
   readonly timeoutMs: number;
   readonly logger: Pick<Logger, 'warn'>;
 }
@@ -22,11 +22,11 @@ interface Follower {
   readonly slowsWriters: boolean;
 }
 
-/** During a transfer, writers get the rate at which the rest of the budget would last for this long. */
+/** During a transfer, writes are throttled to the rate at which the remaining budget would last this long. */
 const horizonMs = 10_000;
 /**
- * A follower that has installed this many snapshots within `repeatMs` is too slow for the cluster, and must not set its
- * pace.
+ * A follower that has installed this many snapshots within `repeatMs` is too slow for the cluster, so writes are no
+ * longer throttled for it.
  */
 const maxThrottledSnapshots = 3;
 const repeatMs = 600_000;
@@ -45,7 +45,9 @@ export class CatchUp {
   readonly #followers = new Map<NodeId, Follower>();
   /** The snapshots that followers have installed recently. */
   #installed: { readonly id: NodeId; readonly atMs: number }[] = [];
-  /** The size of the entries that were applied while there was a follower, and its value at some indexes. */
+  /**
+   * Running total of the bytes applied while any follower was catching up. `#marks` samples this total by log index.
+   */
   #totalBytes = 0;
   #marks: { readonly index: number; readonly bytes: number }[] = [];
   #pausedUntilMs = Number.NEGATIVE_INFINITY;
@@ -74,7 +76,7 @@ export class CatchUp {
     return false;
   }
 
-  /** A transfer of the state at the last applied entry begins. */
+  /** Starts retaining entries for a follower that is about to receive a snapshot at `index`, the last applied entry. */
   onTransfer(id: NodeId, index: number, nowMs: number): void {
     this.#installed = this.#installed.filter(({ atMs }) => nowMs - atMs <= repeatMs);
     const slowsWriters = this.#installed.filter((one) => one.id === id).length < maxThrottledSnapshots;

@@ -41,7 +41,7 @@ export interface SnapshotExchangeOptions {
   readonly onRestored: (from: NodeId, metadata: SnapshotMetadata) => void;
   /** Passes a snapshot from a leader of `term` to the core. */
   readonly step: (from: NodeId, term: number, metadata: SnapshotMetadata) => void;
-  /** The state is lost, and no node has sent another. */
+  /** Called when the state is lost and no node has sent a replacement in time. */
   readonly onUnrecoverable: (error: RaftError) => void;
 }
 

@@ -96,9 +96,9 @@ export class Proposals<Reply> {
   }
 
   /**
-   * Called when the leadership ends. Pending proposals may still be applied, so they fail after a short time only.
-   * After a transfer in the term `handedOverTerm`, this time is longer: the new leader has all their entries and only
-   * needs to commit them.
+   * Called when the leadership ends. Pending proposals may still be applied, so they get a short grace period before
+   * they fail. After a transfer in the term `handedOverTerm`, this time is longer: the new leader has all their entries
+   * and only needs to commit them.
    */
   leadershipEnded(handedOverTerm?: number): void {
     const { clock, outcomeTimeoutMs } = this.#options;

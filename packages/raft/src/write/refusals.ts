@@ -48,8 +48,8 @@ function noRoom(self: NodeId, full: readonly NodeId[], silent: readonly NodeId[]
 }
 
 /**
- * Why the core would refuse the change now. Ask before proposing it: the core appends an empty entry instead of a
- * refused change, so repeated attempts would make the log longer while nothing is committed.
+ * Returns an error if the core would reject the change now. Check this before proposing: the core replaces a rejected
+ * change with an empty entry, so retries would grow the log while nothing is committed.
  */
 export function changeRefusal(core: RawNode, change: ConfChange): RaftError | undefined {
   const refused = core.confChangeRefusal(change);
