@@ -44,7 +44,7 @@ export async function fastifyBcache(server: Instance, options: FastifyBcacheOpti
   const [unused] = given === undefined ? [] : (Object.entries(rest).find(([, value]) => value !== undefined) ?? []);
   if (unused !== undefined)
     throw new ArgumentError(`fastifyBcache has cache and ${unused}: these options are only for a new cache`);
-  // Checked before the cache is opened. Otherwise it would continue to listen.
+  // Check this before opening the cache, which would otherwise be left listening.
   if (server.hasDecorator(decorator))
     throw new ArgumentError(`the server has a '${decorator}' already; the option decorator takes another name`);
   const cache = given ?? (await createCache(rest));
@@ -52,7 +52,7 @@ export async function fastifyBcache(server: Instance, options: FastifyBcacheOpti
   server.decorate(decorator, cache);
 }
 
-/** Metadata for Fastify: the decoration is visible outside of the plugin, and the name of the plugin. */
+/** Fastify plugin metadata: names the plugin, and makes the decoration visible outside of it. */
 Object.assign(fastifyBcache, {
   [Symbol.for('skip-override')]: true,
   [Symbol.for('fastify.display-name')]: 'bcache',

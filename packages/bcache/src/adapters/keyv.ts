@@ -22,8 +22,8 @@ export class KeyvBcache extends EventEmitter {
   readonly #cache: Namespace<unknown>;
   #isVersion6 = false;
   /**
-   * Whether the store must add the namespace to keys. Keyv 6 requires this, and Keyv 5 only with `useKeyPrefix: false`. Its
-   * keys then have no prefix.
+   * Whether this store must prefix keys with the namespace. Keyv passes unprefixed keys in version 6, and in version 5
+   * with `useKeyPrefix: false`.
    */
   #prefixes = false;
 

@@ -28,7 +28,9 @@ export function isNextWorker(): boolean {
   return process.env['NEXT_PHASE'] === 'phase-production-build' || process.env['IS_NEXT_WORKER'] === 'true';
 }
 
-/** Returns the cache for a handler. Workers are short-lived and must not use the site's data, so their cache is local. */
+/**
+ * Returns the cache for a handler. Workers are short-lived and must not use the site's data, so their cache is local.
+ */
 export function openNextCache(source: NextCacheSource): Promise<NextCache> {
   const opening = opened.get(source) ?? open(source);
   // The callers of the handler receive this error.

@@ -75,7 +75,7 @@ export function nextIsrCacheHandler(source: NextCacheSource): new (context?: Nex
       (await stores).tags.revalidate(typeof tags === 'string' ? [tags] : tags, durations);
     }
 
-    /** There is no cache for a single request. */
+    /** Does nothing, because this handler has no per-request cache. */
     resetRequestCache(): void {}
   };
 }
@@ -94,15 +94,15 @@ function entryOf({ lastModified: wallMs, value, cacheControl }: Kept): NextIsrEn
 }
 
 /**
- * Returns the entry as a stale one: Next.js serves it and renders it again. It compares the age of an entry with its
- * lifetime.
+ * Backdates an entry so that its age exceeds its lifetime. Next.js then treats it as stale: it serves the entry and
+ * renders it again.
  */
 function aged(kept: Kept): NextIsrEntry {
   const entry = entryOf(kept);
-  // The lifetime of a fetch can be that of another route, or a hundred years.
+  // A fetch may use another route's lifetime, which can be as long as a hundred years.
   if (kept.value?.kind === 'FETCH') return { ...entry, lastModified: beforeAllMs };
   const { revalidate, expire } = kept.cacheControl ?? {};
-  // A static page has no lifetime. With this time, Next.js renders it again before it answers.
+  // A static page has no lifetime. A `lastModified` of -1 makes Next.js render it again before responding.
   if (typeof revalidate !== 'number' && !usesLifetimeOfEntry()) return { ...entry, lastModified: -1 };
   const seconds = revalidate || 1;
   const cacheControl = { revalidate: seconds, ...(expire === undefined ? {} : { expire: expire + seconds + 1 }) };
@@ -111,7 +111,9 @@ function aged(kept: Kept): NextIsrEntry {
 
 let usesLifetime: boolean | undefined;
 
-/** Whether Next.js uses the lifetime that a handler returns. Before version 16.4, it uses that of the build. */
+/**
+ * Whether Next.js uses the lifetime that a handler returns. Before version 16.4, it uses the lifetime from the build.
+ */
 function usesLifetimeOfEntry(): boolean {
   if (usesLifetime !== undefined) return usesLifetime;
   try {

@@ -66,7 +66,7 @@ export class NextTags {
   }
 
   /**
-   * Without durations, entries with these tags expire at once. With them, entries are stale from now on, and expire
+   * Without durations, entries with these tags expire immediately. With them, entries are stale from now on, and expire
    * after `expire` seconds.
    */
   revalidate(tags: readonly string[], durations: { expire?: number } | undefined, atMs: number = Date.now()): void {

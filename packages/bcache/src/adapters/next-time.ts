@@ -1,12 +1,12 @@
 /**
- * The time as Next.js reads it. It stands still while a machine is suspended, so it can be behind the wall clock by hours.
- * Servers share entries, and each has a time of its own. So entries have wall times, and each server converts them.
+ * Returns the current time on Next.js's clock, which stops while the machine is suspended and can therefore lag by
+ * hours. The lag differs between servers, so shared entries store wall-clock times and each server converts them.
  */
 function nextNowMs(): number {
   return performance.timeOrigin + performance.now();
 }
 
-/** A smaller difference is not from a suspended machine. Without a conversion, times stay exactly as they were. */
+/** Smaller clock differences are not caused by a suspension. They are ignored, so that timestamps stay exact. */
 const suspendedMs = 1_000;
 
 function behindMs(): number {

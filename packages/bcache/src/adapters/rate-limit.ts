@@ -21,7 +21,8 @@ interface Hits {
  * A store for express-rate-limit 7 and later. Request counts are shared across all nodes.
  *
  * ```ts
- * app.use(rateLimit({ store: new ExpressRateLimitStore(cache, 'api'), limit: 100, windowMs: 60_000, standardHeaders: 'draft-8' }));
+ * app.use(rateLimit({ store: new ExpressRateLimitStore(cache, 'api'), limit: 100, windowMs: 60_000, standardHeaders:
+ * 'draft-8' }));
  * ```
  */
 export class ExpressRateLimitStore {
@@ -41,7 +42,8 @@ export class ExpressRateLimitStore {
   /** Called by express-rate-limit. */
   init({ windowMs, limit, skipFailedRequests, skipSuccessfulRequests }: ExpressOptions): void {
     this.#windowMs = windowMs;
-    // The library subtracts the requests that it skips, even if they were refused. So refused requests must be counted.
+    // The library decrements the count for skipped requests, even rejected ones. In that case, rejected requests must
+    // be counted too.
     const givesBack = skipFailedRequests === true || skipSuccessfulRequests === true;
     if (typeof limit === 'number' && !givesBack) this.#limit = limit;
   }
@@ -144,8 +146,9 @@ export function fastifyRateLimitStore(
 }
 
 /**
- * Identifies a limiter on all nodes, so that it has its own counters. A route with its own limits is one limiter. Limiters
- * of `createRateLimit` are the same one if their options are equal; the option `nameSpace` separates them.
+ * Returns a name for a limiter's counters that is the same on all nodes. Each route with its own limits is a separate
+ * limiter. Limiters from `createRateLimit` share counters if their options are equal; the `nameSpace` option separates
+ * them.
  */
 function limiterOf({ routeInfo, max, timeWindow, keyGenerator, nameSpace }: FastifyOptions): string {
   const { method, url } = routeInfo ?? {};
@@ -183,7 +186,7 @@ export async function rateLimitHeaders(_request: unknown, reply: Reply): Promise
 
 type Total = Pick<Counted, 'total' | 'leftMs'>;
 
-/** Counts a request. If it is refused, the total is above `limit`, as the libraries expect. */
+/** Counts a request. If it is rejected, the total is above `limit`, as the libraries expect. */
 async function take(counters: RateCounters, key: string, windowMs: number, limit: number): Promise<Total> {
   const { total, leftMs, isCounted } = await counters.take(key, windowMs, limit);
   return { total: isCounted ? total : total + 1, leftMs };
@@ -194,7 +197,7 @@ function hits({ total, leftMs }: Total): Hits {
 }
 
 function answer(callback: Callback, ask: () => Promise<Total>): void {
-  // Not `then(callback, callback)`: what the callback throws is not an error of the store.
+  // Do not use `catch` here, because an exception from the callback is not a store error.
   void (async () => ask())().then(
     ({ total, leftMs }) => callback(null, { current: total, ttl: leftMs }),
     (error: Error) => callback(error),

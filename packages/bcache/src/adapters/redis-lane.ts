@@ -5,7 +5,10 @@ const partBytes = 256 * 1024;
 const windowBytes = 2 * 1024 * 1024;
 /** The approximate memory of a queued message in addition to its content. */
 const overheadBytes = 256;
-/** A state transfer sends eight chunks ahead, each with at least one value, and starts over if one is lost. */
+/**
+ * Number of large messages that are exempt from the queue limit. A state transfer sends eight chunks ahead, each with
+ * at least one value, and starts over if one is lost.
+ */
 const exemptMessages = 8;
 
 /**

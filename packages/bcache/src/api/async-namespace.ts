@@ -3,7 +3,7 @@ import type { MemoryNamespace } from './memory-namespace.js';
 import type { CounterOptions } from './namespace-options.js';
 
 /**
- * Takes keys back from the second tier into memory, unless the memory has all of their values. Returns the fresh values
+ * Loads keys from the second tier into memory, unless their values are already complete there. Returns the fresh values
  * that were read.
  */
 export type Recover<V> = (keys: readonly string[]) => Promise<ReadonlyMap<string, V>>;
@@ -70,7 +70,7 @@ export class AsyncNamespace<V> {
   }
 }
 
-/** Whether the memory has the whole value. After an eviction it can have only some parts of a counter. */
+/** Whether the in-memory value is known to be complete. A number may be a counter that lost parts in an eviction. */
 function isComplete(held: unknown): boolean {
   return held !== undefined && typeof held !== 'number';
 }

@@ -48,7 +48,7 @@ export function noKey(key: unknown): ArgumentError {
   return new ArgumentError(`a key is a string, got ${show(key)}`);
 }
 
-/** Refuses anything but an iterable. A string would be an iterable of its characters. */
+/** Throws unless `list` is an iterable. Strings are rejected, because they would be split into characters. */
 export function iterable<T>(method: string, of: string, list: Iterable<T>): Iterable<T> {
   if (typeof list === 'string' || typeof (list as Iterable<T> | undefined)?.[Symbol.iterator] !== 'function')
     throw new ArgumentError(`${method} takes an array or another iterable of ${of}, got ${show(list)}`);

@@ -3,7 +3,7 @@ import { maxSlots } from '../core/memory/slots.js';
 import { checkInteger } from './argument.js';
 import { toBytes } from './duration.js';
 
-/** Limits as a program gives them. */
+/** Limits as passed by the application, before validation. */
 export interface LimitOptions {
   readonly maxKeys?: number | undefined;
   readonly maxBytes?: number | string | undefined;

@@ -1,6 +1,6 @@
 import { ArgumentError, show } from '@dcache/base';
 
-/** Checks a version, and returns the text that marks a name with it. */
+/** Validates a version, and returns the suffix to append to a name. */
 export function versionMark(version: number | string | undefined): string {
   if (version === undefined) return '';
   if ((typeof version !== 'number' && typeof version !== 'string') || !/^[\w.-]{1,64}$/.test(String(version)))

@@ -6,13 +6,13 @@ export interface ContactsOptions {
   readonly clock: Clock;
   /** This node, as the others see it. */
   readonly own: () => BusMember;
-  /** Called once for each member that does not answer. */
+  /** Called once for each member that does not respond. */
   readonly onSilent: (error: CacheError) => void;
 }
 
 interface Contact {
   readonly member: BusMember;
-  /** Ends the timer. */
+  /** Cancels the timer that reports the member as unresponsive. */
   readonly cancel: () => void;
   /** This node has opened a stream to the member. */
   isReached: boolean;
@@ -20,14 +20,13 @@ interface Contact {
   fault: Error | undefined;
 }
 
-/** By this time, a new member has answered, or gossip has noticed that it has failed. */
+/** Within this time, a new member should have responded or been reported as failed by gossip. */
 const silentMs = 10_000;
 const maxSilent = 1_000;
 
 /**
- * Finds members that gossip reports and that never answer. Gossip needs only UDP and one direction, so such a member
- * looks healthy while its data, or that of this node, does not arrive. The usual causes are a wrong `advertise` and a
- * firewall.
+ * Detects members that appear in gossip but never respond on a stream. Gossip needs only UDP in one direction, so such
+ * a member looks healthy although replication fails. The usual causes are a wrong `advertise` address or a firewall.
  */
 export class Contacts {
   readonly #options: ContactsOptions;
@@ -59,12 +58,15 @@ export class Contacts {
     if (contact !== undefined) contact.fault = fault;
   }
 
-  /** The member has answered, or has left. A member that has failed may be one that this node cannot reach. */
+  /**
+   * Stops watching a member that has responded or left. Failed members are still watched, because they may only be
+   * unreachable from this node.
+   */
   settled(id: string): void {
     this.#forget(id);
   }
 
-  /** Why a member has not answered so far. */
+  /** An error that explains why the first unresponsive member has not responded, if there is such a member. */
   get fault(): CacheError | undefined {
     const [id] = this.#silent.keys();
     return id === undefined ? undefined : this.#faultOf(id);

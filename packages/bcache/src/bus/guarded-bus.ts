@@ -3,10 +3,11 @@ import { callForeign, toError } from '../events/foreign.js';
 import { type Bus, noStats } from './bus.js';
 
 /**
- * Guards a bus of the application. If one of its methods throws, the cache continues: messages may be lost, and the
- * replicator repairs this. `onFault` gets each error once, until another one occurs.
+ * Wraps an application-provided bus so that its exceptions cannot break the cache. Messages may be lost, which the
+ * replicator repairs. `onFault` receives the errors, without consecutive duplicates.
  *
- * An invalid message is reported and ignored. Its error does not reach the bus, where it could end the process.
+ * Invalid messages are reported and ignored. Their errors are not thrown to the bus, where they could crash the
+ * process.
  */
 export function guardBus(bus: Bus, onFault: (error: Error) => void): Bus {
   let reported = '';
@@ -16,7 +17,7 @@ export function guardBus(bus: Bus, onFault: (error: Error) => void): Bus {
     reported = error.message;
   };
   return {
-    // Rejects if the bus does, because the cache needs a started bus.
+    // Errors from `start` are propagated, because the cache needs a running bus.
     start: (handlers, settings) =>
       bus.start(
         {

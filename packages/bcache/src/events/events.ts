@@ -92,7 +92,7 @@ export class Events extends EventEmitter<CacheEvents> {
     own.on('removeListener', () => this.#updateWatchesReads());
   }
 
-  /** Ends the events about keys, because their listeners can no longer use the cache. */
+  /** Stops emitting key events, because their listeners can no longer use the cache. */
   close(): void {
     this.#isClosed = true;
     this.watchesReads = true;

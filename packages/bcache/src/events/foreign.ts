@@ -1,8 +1,7 @@
 import { type Logger, silentLogger } from '@dcache/base';
 
 /**
- * Calls a function of the application, such as a listener, a logger or a bus. Passes anything that it throws, or with
- * which its promise rejects, to `onFault`.
+ * Safely calls application code, such as a listener, logger or bus. Exceptions and promise rejections go to `onFault`.
  */
 export function callForeign<T>(call: () => T, onFault: (fault: unknown) => void): T | undefined {
   try {

@@ -19,10 +19,10 @@ export interface ReportFields {
   readonly event?: string;
 }
 
-/** Time after the start in which the application can add a listener, and in which another node can still appear. */
+/** How long startup errors are held back, so that the application can add a listener and other nodes can appear. */
 const patienceMs = 2_000;
 const maxEarly = 100;
-/** Errors that a change of the program prevents. */
+/** Errors that the application's developer can fix, and that therefore deserve a process warning. */
 const warnedCodes: ReadonlySet<unknown> = new Set<CacheErrorCode>([
   'join-failed',
   'duplicate-id',
@@ -32,15 +32,15 @@ const warnedCodes: ReadonlySet<unknown> = new Set<CacheErrorCode>([
   'unreadable',
 ]);
 /**
- * Reports errors that no call throws: to the logger at once, and to the listeners of `error`. Errors of the start are
- * kept until the application has had time to add a listener. Without a logger and a listener, errors that a change of the
- * program prevents become warnings of the process.
+ * Reports background errors, which no call can throw. Each error is logged immediately and emitted as an `error` event.
+ * Startup errors are emitted only after the application has had time to add a listener. If there is neither a logger
+ * nor a listener, the errors in `warnedCodes` become process warnings.
  */
 export class Reporter {
   readonly #options: ReporterOptions;
   readonly #warned = new Set<unknown>();
   #isStarted = false;
-  /** Errors of the start that no listener has got. */
+  /** Startup errors that have not been emitted yet. */
   #early: Error[] = [];
   /** Why no other node was found at the last search. */
   joinFault: Error | undefined;
@@ -58,7 +58,7 @@ export class Reporter {
     else if (this.#early.length < maxEarly) this.#early.push(error);
   }
 
-  /** Reports an error that does not end without a change of the program or the network. */
+  /** Reports an error that will persist until the application or network is fixed. */
   reportLasting(error: CacheError): void {
     this.report(error);
     if (!this.#isSeen) this.#warn(error);
@@ -82,7 +82,7 @@ export class Reporter {
     if (this.#warned.delete('join-failed')) warn('peer-found', `another node was found: '${id}' at ${address}`);
   }
 
-  /** A program stores the frozen object that it has read. It may have tried to change it. */
+  /** Warns once that the application stored the same frozen object that it read, possibly after trying to modify it. */
   unchanged(key: string): void {
     const code = 'unchanged-value';
     if (this.#warned.has(code)) return;
@@ -91,14 +91,16 @@ export class Reporter {
     advise(this.#options.logger, code, message);
   }
 
-  /** A call probably has another effect than intended. Warns once for each message, which must be a constant. */
+  /**
+   * Warns that a call probably does not do what was intended. Each message is reported once, so it must be a constant.
+   */
   mistakenCall(message: string): void {
     if (this.#warned.has(message)) return;
     this.#warned.add(message);
     advise(this.#options.logger, 'mistaken-call', message);
   }
 
-  /** Other machines can reach this node, and it has no key for its gossip. */
+  /** Warns that other machines can reach this node although it has no gossip key. */
   unprotected(address: string, hasTls: boolean): void {
     const risk = hasTls ? 'add and remove members' : 'read and change all values';
     advise(
@@ -131,7 +133,7 @@ export class Reporter {
       this.#warn(error, key === undefined ? '' : `. The key is ${show(redactKey(key))}`);
   }
 
-  /** Whether the application gets to know of errors. */
+  /** Whether the application sees errors, through a listener or a logger. */
   get #isSeen(): boolean {
     return this.#options.events.listenerCount('error') > 0 || this.#options.logger !== silentLogger;
   }
@@ -145,7 +147,7 @@ export class Reporter {
   }
 }
 
-/** Logs a warning. Without a logger, it is a warning of the process. */
+/** Logs a warning, or emits a process warning if there is no logger. */
 export function advise(logger: Logger, code: string, message: string): void {
   if (logger === silentLogger) warn(code, message);
   else logger.warn({ code }, message);

@@ -2,7 +2,7 @@ import type { Policy } from '../core/memory/policy.js';
 import type { Slots } from '../core/memory/slots.js';
 import { SlotList } from './list.js';
 
-/** Evicts the entry that was not used for the longest time. */
+/** Evicts the least recently used entry. */
 export class LruPolicy implements Policy {
   readonly #list: SlotList;
 

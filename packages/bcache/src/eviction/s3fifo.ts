@@ -9,13 +9,14 @@ const smallShare = 0.25;
 
 /**
  * S3-FIFO: new entries go into a small queue, and those that are read there into the main queue. The hashes of evicted
- * keys of the small queue are remembered. If such a key returns soon, it goes into the main queue at once.
+ * keys of the small queue are remembered. If such a key returns soon, it goes into the main queue directly.
  *
- * An entry has one mark for its reads, and keeps it when it is promoted. With the paper's three marks, and none after a
- * promotion, one write can pass over a main queue of abandoned entries, and evict those that were just promoted.
+ * Each entry has a single read bit, which survives promotion. The paper counts up to three reads and resets the count
+ * on promotion. With that scheme, one write can skip a whole main queue of abandoned entries and evict the newly
+ * promoted entries.
  *
- * (Yang, Zhang, Qiu, Yue, Rashmi: FIFO queues are all you need for cache eviction, SOSP 2023, §4. Its small queue of 10 % and its
- * two reads for a promotion lose sessions, so here they are 25 % and one read.)
+ * (Yang, Zhang, Qiu, Yue, Rashmi: FIFO queues are all you need for cache eviction, SOSP 2023, §4. Its small queue of 10
+ * % and its two reads for a promotion lose sessions, so here they are 25 % and one read.)
  */
 export class S3FifoPolicy implements Policy {
   readonly #slots: Slots;

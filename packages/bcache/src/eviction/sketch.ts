@@ -31,7 +31,7 @@ export class FrequencySketch {
     this.#sampleSize *= 2;
   }
 
-  /** 0 to 15. */
+  /** Returns the estimated frequency, from 0 to 15. */
   frequency(hash: number): number {
     const block = (hash & this.#blockMask) * 4;
     let min = 15;

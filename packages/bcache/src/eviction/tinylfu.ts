@@ -6,7 +6,7 @@ import { FrequencySketch } from './sketch.js';
 const regionMask = 3;
 const Region = { window: 0, probation: 1, protected: 2 } as const;
 
-/** Hill climbing: one step after this many uses for each entry. */
+/** Hill climbing takes one step after this many accesses per entry of capacity. */
 const sampleFactor = 10;
 const firstStepShare = 0.0625;
 const stepDecay = 0.98;
@@ -14,8 +14,8 @@ const restartThreshold = 0.05;
 const protectedShare = 0.8;
 const firstCapacity = 1024;
 /**
- * A new entry with this frequency is sometimes admitted regardless of the victim, so that an attacker cannot keep an
- * entry.
+ * A new entry with this frequency is sometimes admitted regardless of the victim, so that an attacker cannot pin an
+ * entry in the cache.
  */
 const warmFrequency = 6;
 

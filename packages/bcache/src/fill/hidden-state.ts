@@ -69,8 +69,9 @@ export function isNative(type: unknown): boolean {
 }
 
 /**
- * Of an object whose `toJSON` has returned `json`, with the text `text`. Fields that begin with `_` or `$` are internal by
- * convention. A string or number can stand for the fields in another form, as that of a decimal does, so only strings are checked there.
+ * Of an object whose `toJSON` has returned `json`, with the text `text`. Fields that begin with `_` or `$` are internal
+ * by convention. A string or number can stand for the fields in another form, as that of a decimal does, so only
+ * strings are checked there.
  */
 export function omittedField(value: object, json: unknown, text: string): string | undefined {
   const isRecord = typeof json === 'object' && json !== null;

@@ -27,8 +27,8 @@ export function identityOf(load: Loading, wrapped: Map<string, Loading>): string
 }
 
 /**
- * Converts arguments to a text that is different for different arguments, mostly as JSON. Undefined arguments at the end
- * and the order of properties make no difference. Throws an `ArgumentError` if an argument has no such text.
+ * Converts arguments to a text that is different for different arguments, mostly as JSON. Undefined arguments at the
+ * end and the order of properties make no difference. Throws an `ArgumentError` if an argument has no such text.
  */
 export function textOf(name: string, args: readonly unknown[], classes: Classes = new Map()): string {
   const given = args.slice(0, args.findLastIndex((arg) => arg !== undefined) + 1);

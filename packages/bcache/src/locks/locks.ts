@@ -45,8 +45,8 @@ export function patienceMs(leaseMs: number): number {
 }
 
 /**
- * The locks of the keys that this node coordinates, for fills or for updates. A key has one holder at a time. The others
- * wait in a queue.
+ * The locks of the keys that this node coordinates, for fills or for updates. A key has one holder at a time. The
+ * others wait in a queue.
  */
 export class Locks<C extends Claim> {
   readonly #options: LocksOptions<C>;

@@ -3,8 +3,8 @@ import { mix } from '../core/deletions/hashed-tombstones.js';
 import { fullKey } from '../core/memory/space.js';
 
 /**
- * The member that coordinates the fills and updates of a key: the one with the highest hash of its name and the key. All
- * nodes that know the same members choose the same one. If a member joins or leaves, only its own keys move.
+ * The member that coordinates the fills and updates of a key: the one with the highest hash of its name and the key.
+ * All nodes that know the same members choose the same one. If a member joins or leaves, only its own keys move.
  *
  * (Thaler, Ravishankar: A Name-Based Mapping Scheme for Rendezvous, 1996)
  */

@@ -30,8 +30,8 @@ const maxSeen = 10_000;
  * 2. a asks the coordinator of y, and sends a probe after this request. The coordinator passes the probe to b, which
  *    holds y.
  * 3. On b, the filler of y waits for x. So b passes the probe to the coordinator of x, and that to a.
- * 4. On a, the filler of x waits for the request at which the probe began: the chain is closed. One request of the chain
- *    gives up: a fill if there is one, because its node can run the filler itself.
+ * 4. On a, the filler of x waits for the request at which the probe began: the chain is closed. One request of the
+ *    chain gives up: a fill if there is one, because its node can run the filler itself.
  *
  * (Chandy, Misra, Haas: Distributed Deadlock Detection, ACM TOCS 1983)
  */

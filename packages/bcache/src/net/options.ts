@@ -105,8 +105,8 @@ export function resolveNetwork(options: NetworkOptions, hasBus: boolean): Resolv
 }
 
 /**
- * Checks `host:port`. The host is required: without one, other systems listen on all addresses, and no program should do
- * this by accident. Use `0.0.0.0` for that.
+ * Checks `host:port`. The host is required: without one, other systems listen on all addresses, and no program should
+ * do this by accident. Use `0.0.0.0` for that.
  */
 function checkListen(listen: unknown): string {
   const parsed = typeof listen === 'string' ? readHostPort(expandRange('listen', listen)[0]!) : undefined;

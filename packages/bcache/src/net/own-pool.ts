@@ -35,7 +35,9 @@ export class OwnPool implements PoolRule {
     return { [peersTag]: this.#tag };
   }
 
-  /** Announces where `peers` lead. Host names would prove nothing, because each environment resolves them differently. */
+  /**
+   * Announces where `peers` lead. Host names would prove nothing, because each environment resolves them differently.
+   */
   onResolved(endpoints: readonly string[]): void {
     if (endpoints.every((endpoint) => endpoint === this.#serf()?.address)) return;
     this.#announce(hashOf(endpoints));

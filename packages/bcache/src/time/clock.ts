@@ -18,8 +18,8 @@ export type ReadTime = (deadlineMs?: number) => number;
 
 /**
  * Monotonic time for reads. Reading the clock of the system costs as much as the rest of a hit, so its time is used for
- * a millisecond, or for a few reads if the event loop does not turn. The clock or the fake timers of a test are asked each time,
- * because their time can advance within a turn.
+ * a millisecond, or for a few reads if the event loop does not turn. The clock or the fake timers of a test are asked
+ * each time, because their time can advance within a turn.
  */
 export function readClock(clock: Clock): { now: ReadTime; set: (nowMs: number) => void } {
   if (!isSystemClock(clock)) return { now: () => clock.monotonicMs(), set: () => {} };

@@ -11,7 +11,9 @@ export function afterWait(clock: Clock, delayMs: number, run: () => void): () =>
   return () => clearTimeout(timer);
 }
 
-/** Settles like `promise`, or like `late` after `delayMs`. Keeps the process alive until then. Infinity for no limit. */
+/**
+ * Settles like `promise`, or like `late` after `delayMs`. Keeps the process alive until then. Infinity for no limit.
+ */
 export function within<T>(
   clock: Clock,
   delayMs: number,

@@ -51,11 +51,12 @@ const repeatMs = 1_000;
 const maxWritten = 10_000;
 
 /**
- * Lets one node at a time change a key. Each key has a coordinator that grants the lock and writes the new value itself.
- * A node that was paused can therefore not overwrite a newer value after it has lost the lock.
+ * Lets one node at a time change a key. Each key has a coordinator that grants the lock and writes the new value
+ * itself. A node that was paused can therefore not overwrite a newer value after it has lost the lock.
  *
- * Example: a and b both add an item to the list k, which c coordinates. a gets the lock with the present list, and sends
- * the longer one to c. c writes it, and gives b the lock with this list. So both items are in the list at the end.
+ * Example: a and b both add an item to the list k, which c coordinates. a gets the lock with the present list, and
+ * sends the longer one to c. c writes it, and gives b the lock with this list. So both items are in the list at the
+ * end.
  *
  * All nodes that know the same members choose the same coordinator, as for fills (`ownerOf`). A node refuses to
  * coordinate a key if it would choose another one. Two nodes coordinate a key only while they know different members.
@@ -150,8 +151,8 @@ export class Coordinator {
   }
 
   /**
-   * Changes a counter at its coordinator, so that no two callers get the same total. Without an answer in time, this node
-   * changes its own copy. Undefined if the key holds no number.
+   * Changes a counter at its coordinator, so that no two callers get the same total. Without an answer in time, this
+   * node changes its own copy. Undefined if the key holds no number.
    */
   async count(name: string, key: string, change: Count): Promise<Counted | undefined> {
     const { replica, peerId } = this.#host;
@@ -168,7 +169,10 @@ export class Coordinator {
     return this.#count(name, key, change);
   }
 
-  /** Processes a message. After `close`, requests are refused at once, so that no other node waits until this node has left. */
+  /**
+   * Processes a message. After `close`, requests are refused at once, so that no other node waits until this node has
+   * left.
+   */
   step(from: string, message: UpdateMessage): void {
     if (this.#isClosed) {
       const { type, id } = message;

@@ -36,7 +36,8 @@ const rowClass = 'RowDataPacket';
 
 /**
  * The name of the class that a copy of an object would lose. Undefined if nothing is lost. A class that adds no methods
- * is no loss for objects, arrays and dates: libraries make such classes for rows, lists of rows, and the dates of tests.
+ * is no loss for objects, arrays and dates: libraries make such classes for rows, lists of rows, and the dates of
+ * tests.
  */
 export function lostClass(value: object, type: keyof typeof builtInPrototypes): string | undefined {
   const classes = classesOf(value, builtInPrototypes[type]);

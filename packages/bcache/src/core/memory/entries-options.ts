@@ -6,11 +6,12 @@ import type { Space } from './space.js';
 
 /** What `Entries` needs from its store. */
 export interface EntriesOptions extends Limits {
-  /** `capacity` is the greatest number of entries that the policy sees. */
+  /** `capacity` is the maximum number of entries that the policy sees. */
   readonly createPolicy: (slots: Slots, capacity: number) => Policy;
   readonly codec: ValueCodec;
   /**
-   * Monotonic milliseconds. The time is exact if `deadlineMs` is near or over, and may be a millisecond old otherwise.
+   * Returns monotonic milliseconds. The result is exact if `deadlineMs` is near or has passed, and may otherwise be a
+   * millisecond old.
    */
   readonly now: (deadlineMs?: number) => number;
   readonly spaceOf: (id: number) => Space;
@@ -29,8 +30,8 @@ export interface Removal {
   readonly space: Space;
   readonly key: string;
   readonly reason: RemoveReason;
-  /** Of an eviction. */
+  /** Why the entry was evicted. Undefined for other removals. */
   readonly cause: EvictReason | undefined;
-  /** Nothing older than the entry may come back. */
+  /** Whether to remember the entry's version, so that older writes are rejected. */
   readonly keepsVersion: boolean;
 }

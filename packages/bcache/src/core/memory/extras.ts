@@ -1,5 +1,5 @@
-// The fields that only some entries have. They are in arrays like the others (`slots.ts`), because every value of a
-// filler has two of them, and an object for each entry would take more memory than the entry itself.
+// Stores the optional fields of entries in parallel arrays, like `slots.ts`. Every filled value has two of these
+// fields, and an object per entry would use more memory than the entry itself.
 //
 // Example: a fills k, and the filler takes 20 ms. The time of the filler and the dot are stored at the slot of k. As
 // long as no value has tags, the array of tags is empty.
@@ -47,7 +47,7 @@ export class Extras {
     return this.#begun[slot] ?? 0;
   }
 
-  /** When the entry of a counter came into the slot. */
+  /** Returns the monotonic time at which the counter in this slot was created. */
   createdAt(slot: number): number {
     return this.#created[slot] ?? 0;
   }

@@ -1,21 +1,21 @@
 // Finds the slot of a key, as a `Map` would, with less memory.
 //
-// Example: a and b hash the same key with different secret seeds. So a client cannot send keys that collide, and thereby
-// slow down a node.
+// Example: a and b hash the same key with different secret seeds. So a client cannot send keys that collide, and
+// thereby slow down a node.
 
 import type { Slots } from './slots.js';
 
 /**
  * Finds the slot of a key: open addressing with linear probing, at most half full (Knuth, TAOCP vol. 3, §6.4,
- * algorithms L and R). A place is one integer. Bits 0-23 are the slot + 1, or 0 for a free place. Bits 24-31 are bits
- * of the hash, so that nearly all other keys are recognized without reading them.
+ * algorithms L and R). A bucket is one integer. Bits 0-23 are the slot + 1, or 0 for a free bucket. Bits 24-31 are bits
+ * of the hash, so that nearly all other keys are ruled out without reading them.
  *
  * It replaces a `Map`: 8 to 16 bytes for each entry instead of 30, and one memory access instead of one for a bucket
  * and more for its chain. JavaScript cannot read the hash that V8 keeps with a string, so each call computes one. This
  * takes about a nanosecond for two characters, less than one cache miss.
  *
- * Users choose the keys. Therefore the seed is secret, and a key that would be further than `farthest` from its place
- * is stored in a `Map`.
+ * Users choose the keys. Therefore the seed is secret, and a key that would be further than `farthest` from its home
+ * bucket is stored in a `Map`.
  */
 export class KeyIndex {
   readonly #slots: Slots;
@@ -81,7 +81,7 @@ export class KeyIndex {
       }
       hole = (hole + 1) & mask;
     }
-    // An entry that was placed past the hole moves into it, so that no search stops too early.
+    // Shift later entries back into the hole, so that lookups do not stop early.
     for (let at = (hole + 1) & mask; table[at] !== 0; at = (at + 1) & mask) {
       const home = hashes[(table[at]! & slotBits) - 1]! & mask;
       if (((at - home) & mask) < ((at - hole) & mask)) continue;
@@ -135,7 +135,7 @@ export class KeyIndex {
 
 const slotBits = 0xff_ffff;
 const hashBits = 0xff00_0000;
-/** In a half-full table, one of 250,000 keys is further from its place than this. */
+/** Maximum probe distance. In a half-full table, one in 250,000 keys exceeds it. */
 const farthest = 64;
 
 /** A seeded 32-bit hash, two characters at a time: multiply, then fold the high half down. */

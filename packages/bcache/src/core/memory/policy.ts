@@ -1,17 +1,17 @@
-// The interface of an eviction policy. Example: a reads k often and b never does. The policy of b may evict k while
-// that of a keeps it. The next read of k on b is a miss, or comes from the second tier.
+// The interface of an eviction policy. Example: a reads k often and b never does. The policy of b may evict k while a's
+// policy keeps it. The next read of k on b is a miss, or comes from the second tier.
 
 /** Decides which entry is evicted when the cache is full. It sees slots, not values. */
 export interface Policy {
-  /** A new key came into `slot`. */
+  /** Called when a new key is stored in `slot`. */
   inserted(slot: number): void;
-  /** The entry was read, or written again. */
+  /** Called when the entry is read or overwritten. */
   touched(slot: number): void;
-  /** The entry leaves, for whatever reason. */
+  /** Called when the entry is removed for any reason. */
   removed(slot: number): void;
   /**
-   * The entry to evict next, until `removed` is called. `written` was just written and stays: there is at least one
-   * other.
+   * Returns the entry to evict next, which stays tracked until `removed` is called. Must not return `written`, the
+   * entry that was just written. At least one other entry exists.
    */
   victim(written: number): number;
 }

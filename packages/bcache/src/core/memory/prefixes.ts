@@ -1,11 +1,11 @@
 // A deletion by prefix also applies to values that arrive after it, so a node must find the deleted prefixes of a key.
 //
-// Example: a deletes `user:`. An older value of `user:7` reaches b later. b looks up the beginnings of this key that
-// are as long as a deleted prefix, finds `user:`, and ignores the value.
+// Example: a deletes `user:`. An older value of `user:7` reaches b later. b looks up the key's prefix for each length
+// that a deleted prefix has, finds `user:`, and ignores the value.
 
 import type { Tombstone } from '../record/version.js';
 
-/** Number of old deletions of prefixes that are kept. */
+/** Maximum number of old prefix deletions to keep. */
 const maxRetired = 1_024;
 
 /** Deleted prefixes. A key finds its prefixes with one lookup for each length that occurs. */
@@ -26,7 +26,7 @@ export class Prefixes {
     this.retired.delete(prefix);
   }
 
-  /** The deletion of the prefix is old. It is dropped when there are many others. */
+  /** Marks a prefix deletion as old. Beyond `maxRetired`, the oldest is dropped. */
   retire(prefix: string, tombstone: Tombstone): void {
     this.retired.set(prefix, tombstone);
     if (this.retired.size > maxRetired) this.delete(this.retired.keys().next().value!);

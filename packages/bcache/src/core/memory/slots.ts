@@ -1,5 +1,5 @@
-// An entry is not an object. It has a number, its slot, and each field has an array with one place for each slot. This
-// needs less memory, and a read touches less of it.
+// Entries are stored as a struct of arrays: each field has its own array, indexed by the entry's slot number. This uses
+// less memory than one object per entry, and reads touch less of it.
 //
 // Example: k has slot 5 on a and slot 9 on b. Slots mean nothing to other nodes; records name the key.
 
@@ -108,7 +108,7 @@ export function copyInto<T extends Float64Array | Int32Array | Uint32Array | Uin
   return target;
 }
 
-/** Greatest number of slots: an index has 24 bits for one, and V8 keeps arrays of twice this length fast. */
+/** Maximum number of slots. `KeyIndex` stores a slot in 24 bits, and V8 keeps arrays of twice this length fast. */
 export const maxSlots: number = 2 ** 24 - 1;
 
 /**

@@ -32,9 +32,9 @@ export class Space implements SpaceCounters {
   expirations = 0;
   /** Size of its keys, tags and encoded values. */
   bytes = 0;
-  /** Whether a program uses it. If not, it is freed when it is empty. */
+  /** Whether the application is using this namespace. If not, it is freed once it is empty. */
   isOpen = false;
-  /** It is no longer in use: `Spaces.present` returns the one that replaces it. */
+  /** Whether this object has been freed. `Spaces.present` returns its replacement. */
   isFreed = false;
   mode: SpaceMode = 'replicate';
   /** The limits for its entries. Undefined before the first one, unless it has limits of its own. */
@@ -43,9 +43,9 @@ export class Space implements SpaceCounters {
   readonly tombstones: Map<string, Tombstone> = new Map();
   /** The last `clear`. It is kept permanently, because there is only one for each namespace. */
   cleared: Tombstone | undefined;
-  /** Older writes are refused: this is the last deletion from before the namespace was freed. */
+  /** The latest deletion from before the namespace was last freed. Older writes are rejected. */
   floor: Floor = { stamp: 0, rank: 0 };
-  /** By tag. A deleted prefix is a tag too. */
+  /** Tombstones by tag. Deleted prefixes are represented as tags too. */
   readonly invalidated: Map<string, Tombstone> = new Map();
   /** The prefixes among `invalidated`. */
   readonly prefixes: Prefixes = new Prefixes();
@@ -62,7 +62,7 @@ export function fullKey(space: string, key: string): string {
   return `${space}\0${key}`;
 }
 
-/** Maps the names of origins to small numbers, of which each entry holds one. Unused numbers are assigned again. */
+/** Interns origin names as small numbers for entries to store. Unused numbers are recycled. */
 export class Names {
   readonly #names: (string | undefined)[] = [];
   readonly #ranks: number[] = [];

@@ -1,5 +1,5 @@
 // Finds the values with a tag. Example: two values on a have the tag `news`. If b invalidates this tag, a finds both
-// without a look at its other values.
+// without scanning its other values.
 
 /** The slots of the entries with each tag. Most tags have one entry, so only the others have a `Set`. */
 export class Tagged {

@@ -1,16 +1,18 @@
 // The one rule for whether a record is newer than what a node knows. `LocalStore.factsOf` collects its input.
 //
-// Example: b gets a value of k from yesterday. If b holds an older value, the record is newer. If b remembers that k was
-// deleted today, the record is outdated. If b has forgotten which keys were deleted today, the result is unknown.
+// Example: b gets a value of k from yesterday. If b holds an older value, the record is newer. If b remembers that k
+// was deleted today, the record is outdated. If b has forgotten which keys were deleted today, the result is unknown.
 
-/** What tombstones show about a version: nothing later, a later version, or that a later one may have been forgotten. */
+/**
+ * What tombstones show about a version: nothing later, a later version, or that a later one may have been forgotten.
+ */
 export type Evidence = 'none' | 'later' | 'forgotten';
 
 /** What a node knows about the key of a record. */
 export interface Facts {
   /**
-   * The value that the node holds. `older`: an earlier write. `renewed`: the same write, to which the record gives a new
-   * TTL. `current`: this record, or a later one.
+   * The value that the node holds. `older`: an earlier write. `renewed`: the same write, to which the record gives a
+   * new TTL. `current`: this record, or a later one.
    */
   readonly held: 'none' | 'older' | 'renewed' | 'current';
   /** The tombstones of the key. They are irrelevant if a value is held. */

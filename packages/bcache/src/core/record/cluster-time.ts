@@ -1,5 +1,5 @@
-// Nodes order their writes by a time that they share, because wall clocks differ. Each node follows its own wall clock,
-// but a later time that it hears of moves its time forward.
+// Wall clocks differ, so nodes order their writes by a shared cluster time. Each node follows its own wall clock, but
+// jumps forward when it receives a later time from a peer.
 //
 // Example: the clock of b is an hour ahead. b writes k at its 11:00 and sends the record to a, where it is 10:00. a
 // moves its time to 11:00. If a then deletes k, the deletion has a later stamp than the write, and wins on both nodes.
@@ -29,13 +29,17 @@ export function msOf(stamp: number): number {
 /** 2088-01-01. A later stamp is malformed: the 53 bits end in 2089. */
 export const latestStamp: number = stampOf(3_723_753_600_000);
 
-/** 2080-01-01. A wall clock that is later counts as this, so that no clock can use up the stamps. */
+/** 2080-01-01. A later wall clock is clamped to this date, so that a wrong clock cannot exhaust the stamps. */
 const latestStartMs = 3_471_292_800_000;
 
-/** If the wall clock moves by this much more or less than the monotonic clock, it was set. */
+/**
+ * If the wall clock and the monotonic clock diverge by more than this between readings, the wall clock was adjusted.
+ */
 export const settingMs = 250;
 
-/** A larger difference between two nodes is an error of a clock. A smaller one can be a delay of the network. */
+/**
+ * Time differences between nodes above this threshold indicate a wrong clock. Smaller differences may be network delay.
+ */
 export const clockErrorMs = 500;
 
 /**
@@ -60,7 +64,8 @@ export class ClusterTime {
     if (this.#monotonicMs < 0) this.#offsetMs = Math.min(Math.max(wallMs, epochMs), latestStartMs) - wallMs;
     else {
       const setByMs = wallMs - this.#wallMs - (monotonicMs - this.#monotonicMs);
-      // In whole milliseconds, as the wall clock: a deadline in cluster time would otherwise be rounded.
+      // Keep the offset in whole milliseconds, like the wall clock. Otherwise, deadlines in cluster time would be
+      // rounded.
       if (Math.abs(setByMs) > settingMs) this.#offsetMs -= Math.round(setByMs);
     }
     this.#wallMs = wallMs;
@@ -84,14 +89,14 @@ export class ClusterTime {
     return this.#last;
   }
 
-  /** Another node has issued this stamp. */
+  /** Records a stamp from another node, so that later stamps are higher. */
   observe(stamp: number): void {
     if (stamp <= this.#last) return;
     this.#last = stamp;
     this.advanceTo(msOf(stamp));
   }
 
-  /** Another node has this time. */
+  /** Advances cluster time to another node's time, if that is later. */
   advanceTo(ms: number): void {
     const aheadMs = Math.min(ms, msOf(latestStamp)) - this.#wallMs - this.#offsetMs;
     if (aheadMs > 0) this.#offsetMs += aheadMs;

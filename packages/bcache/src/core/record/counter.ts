@@ -5,7 +5,7 @@
 
 import { BytesError } from '@dcache/base';
 
-/** The sum of what one node has counted since it took part. Only that node writes it. */
+/** One node's contribution to a counter. Only that node modifies it. */
 export interface Part {
   /** Stamp of the first change. A later deletion of the counter removes the part. */
   readonly born: number;
@@ -17,9 +17,8 @@ export interface Part {
 }
 
 /**
- * The last deletion of a counter, or the last number that it was set to, with the rank of its origin. Parts that began
- * before `stamp` are invalid, and so are numbers that were set before. A part that began with the same stamp is
- * concurrent and stays, whichever record arrives first.
+ * The version of a counter's latest deletion or `set`. It invalidates parts that started before `stamp`, and numbers
+ * that were set earlier. A part that started at the same stamp is concurrent and survives, regardless of arrival order.
  */
 export interface Floor {
   readonly stamp: number;
@@ -55,13 +54,13 @@ export function higherFloor(a: Floor, b: Floor): Floor {
   return a.stamp > b.stamp || (a.stamp === b.stamp && a.rank >= b.rank) ? a : b;
 }
 
-/** The counter after a deletion. */
+/** Applies a deletion to a counter, which removes the parts that started before it. */
 export function cutCounter(counter: Counter, floor: Floor): Counter {
   const higher = higherFloor(counter.floor, floor);
   return higher === counter.floor ? counter : above(higher, counter.parts);
 }
 
-/** The counter after one more change to a part. The part begins if it does not exist. */
+/** Returns the counter with `by` added to a part. Creates the part if necessary. */
 export function addToPart(counter: Counter, id: string, by: number, stamp: number, expiresAtMs: number): Counter {
   const known = counter.parts.get(id) ?? { born: stamp, amount: 0, expiresAtMs };
   const part = { ...known, changed: stamp, amount: known.amount + by };
@@ -81,7 +80,7 @@ export function freshCounter(counter: Counter, nowMs: number): Counter {
   return { floor: counter.floor, parts: new Map([...counter.parts].filter(([, part]) => !isOver(part))) };
 }
 
-/** The latest start of a part, 0 if there is none. Numbers that were set do not count. */
+/** Returns the start stamp of the newest part, or 0 if there is none. Ignores parts created by `set`. */
 export function lastBirthOf(counter: Counter): number {
   let last = 0;
   for (const [id, { born }] of counter.parts) if (!isSet(id) && born > last) last = born;
@@ -101,7 +100,7 @@ function isLater(part: Part, known: Part): boolean {
   return part.expiresAtMs < known.expiresAtMs;
 }
 
-/** The name of a part that is a number which was set. */
+/** Returns the name of the part that represents a number stored with `set`. */
 export function setPartId(stamp: number): string {
   return `=${stamp.toString(36)}`;
 }
@@ -123,9 +122,9 @@ function above(floor: Floor, all: ReadonlyMap<string, Part>): Counter {
 }
 
 /**
- * A counter travels as a number, its total. Its tags contain the rest: `\0=stamp` and `\0-rank` for the floor, and
- * `\0+id:born:changed:amount:expiresAtMs` for each part. `changed` is relative to `born`. All numbers except `amount`
- * are in base 36.
+ * A counter is encoded as a record whose value is the total. Its tags contain the rest: `\0=stamp` and `\0-rank` for
+ * the floor, and `\0+id:born:changed:amount:expiresAtMs` for each part. `changed` is relative to `born`. All numbers
+ * except `amount` are in base 36.
  */
 const mark = '\0';
 const floorMark = '\0=';
@@ -136,14 +135,14 @@ export function isCounter(tags: readonly string[]): boolean {
   return tags.length > 0 && tags[tags.length - 1]!.startsWith(floorMark);
 }
 
-/** Whether the application has given this tag. */
+/** Whether this is an application tag rather than an internal tag. */
 export function isOwnTag(tag: string): boolean {
   return !tag.startsWith(mark);
 }
 
 export function writeCounter({ floor, parts }: Counter, tags: readonly string[]): string[] {
   const partTags = Array.from(parts, ([id, { born, changed, amount, expiresAtMs }]) =>
-    // `join` and `concat` return compact copies. Template texts and `push` would double the memory of a counter.
+    // `join` and `concat` return compact copies. Template literals and `push` would double the memory of a counter.
     [partMark + id, text(born), text(changed - born), amount, text(expiresAtMs)].join(':'),
   );
   const floorTags = floor.rank === 0 ? [] : [rankMark + text(floor.rank)];

@@ -6,7 +6,7 @@ import type { Version } from './version.js';
 /** Converts values to bytes and back. */
 export interface ValueCodec {
   encode(value: unknown): Uint8Array;
-  /** Throws an `UnreadableValue` if the application cannot read it, or another error if the bytes are no value. */
+  /** Throws an `UnreadableValue` if the application's codec fails, or another error if the bytes are malformed. */
   decode(bytes: Uint8Array): Stored;
   /** The memory that a valid encoded value takes once it is decoded, in bytes. At least its length. */
   measure(bytes: Uint8Array): number;
@@ -38,7 +38,7 @@ export interface Put extends Version, Stored, Extra {
   readonly bytes: number;
   /** Monotonic time at which the value expires. Infinity for never. */
   readonly deadlineMs: number;
-  /** Only of a counter: when this process began its part, as a stamp. 0 if it has none. */
+  /** Counters only: the stamp at which this process started its part, or 0 if it has none. */
   readonly begun?: number;
 }
 

@@ -1,8 +1,8 @@
-// Each protocol between nodes has a table of its messages and their fields. It determines how a message is written and
-// read, so the two cannot differ.
+// Each protocol between nodes declares its messages and their fields in a table. The table drives both encoding and
+// decoding, so the two cannot disagree.
 //
-// Example: a sends the message 7 about `k` with the table `{ 7: { key: text, by: varint } }`. b reads a text and a
-// number, and refuses anything that is left.
+// Example: with the table `{ 7: { key: text, by: varint } }`, the receiver of message 7 reads a string and a number,
+// and rejects any trailing bytes.
 
 import { ByteReader, BytesError, ByteWriter } from '@dcache/base';
 import type { Change } from './change.js';
@@ -19,7 +19,7 @@ interface Typed {
   readonly type: number;
 }
 
-/** The fields of each message by its type, in the order in which they travel. */
+/** The fields of each message type, in wire order. */
 export type Formats<M extends Typed> = {
   readonly [T in M['type']]: {
     readonly [F in Exclude<keyof Extract<M, { readonly type: T }>, 'type'>]: Field<Extract<M, { readonly type: T }>[F]>;
@@ -74,13 +74,16 @@ function checkedStamp(value: number): number {
   return value;
 }
 
-/** A span of time, rounded up to whole milliseconds. A longer one is sent as the maximum delay of a Node.js timer. */
+/** A duration, rounded up to whole milliseconds and capped at the maximum delay of a Node.js timer. */
 export const span: Field<number> = {
   write: (writer, ms) => writer.varint(Math.min(2 ** 31 - 1, Math.max(0, Math.ceil(ms)))),
   read: varint.read,
 };
 
-/** A number as text: it can be a fraction or negative. The sum of a counter can exceed ±(2^53 - 1), and is then sent as this limit. */
+/**
+ * A number as text: it can be a fraction or negative. The sum of a counter can exceed ±(2^53 - 1), and is then sent as
+ * this limit.
+ */
 export const decimal: Field<number> = {
   write: (writer, value) => {
     if (Number.isNaN(value)) throw new BytesError("'NaN' is no number");

@@ -5,8 +5,9 @@ import { isCounter, lastBirthOf, readCounter, writeCounter } from './counter.js'
 const maxRemembered = 64;
 
 /**
- * The suspensions of this machine. They do not advance cluster time (docs/design/bcache.md#time), in which the records of the second tier expire. Without
- * a correction, a value that has expired in memory would return from there as a fresh one.
+ * Tracks the periods in which this machine was suspended. Cluster time does not advance during a suspension
+ * (docs/design/bcache.md#time), and second-tier records expire in cluster time. Without a correction, a value that
+ * expired in memory could be reloaded from the second tier as fresh.
  */
 export class Suspensions {
   /** Oldest first. */
@@ -14,11 +15,14 @@ export class Suspensions {
 
   /** Records up to `stamp` are from before this suspension. `offsetMs` was cluster time minus monotonic time then. */
   add(stamp: number, offsetMs: number): void {
-    // The two oldest become one. Records from between them then expire early, which is only a miss.
+    // Merge the two oldest suspensions. Records written between them then expire early, which only causes a miss.
     if (this.#all.push({ stamp, offsetMs }) > maxRemembered) this.#all[0]!.stamp = this.#all.splice(1, 1)[0]!.stamp;
   }
 
-  /** The time that cluster time has missed since the TTL of a record began. 0 if a peer has told the right time meanwhile. */
+  /**
+   * Returns how much time cluster time has missed since the record's TTL started, or 0 if a peer has since corrected
+   * it.
+   */
   missedMs({ tags, dot }: Change, presentOffsetMs: number): number {
     if (this.#all.length === 0) return 0;
     const begun = isCounter(tags) ? lastBirthOf(readCounter(tags)) || dot : dot;
@@ -28,10 +32,11 @@ export class Suspensions {
 }
 
 // After a suspension, cluster time lags behind the wall clock, but a new process starts at the wall clock. So a record
-// in a file or in the second tier carries the lag of its writer, as its first tag (docs/design/bcache.md#the-second-tier).
+// in a file or in the second tier carries the lag of its writer, as its first tag
+// (docs/design/bcache.md#the-second-tier).
 //
-// Example: a has slept for 8 hours. At 9:00 its cluster time is 1:00, and it saves a value that expires at 2:00, with
-// a lag of 8 hours. After a restart the lag is 0, so the value expires at 10:00.
+// Example: a has slept for 8 hours. At 9:00 its cluster time is 1:00, and it saves a value that expires at 2:00, with a
+// lag of 8 hours. After a restart the lag is 0, so the value expires at 10:00.
 
 const lagMark = '\0lag:';
 
@@ -40,7 +45,10 @@ export function withLag(record: Change, lagMs: number): Change {
   return { ...record, tags: [lagMark + Math.round(lagMs), ...record.tags] };
 }
 
-/** The record in the cluster time of a reader with this lag. Undefined if it carries no lag. */
+/**
+ * Converts a record's expiry times to the cluster time of a reader whose lag is `lagMs`. Returns undefined if the
+ * record has no lag tag.
+ */
 export function withoutLag(record: Change, lagMs: number, nowMs: number): Change | undefined {
   const [mark, ...tags] = record.tags;
   if (!mark?.startsWith(lagMark)) return undefined;

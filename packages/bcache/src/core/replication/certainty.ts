@@ -1,4 +1,5 @@
-// A node that has dropped hashed tombstones cannot tell by itself whether an old record is outdated. The sender can.
+// A node that has dropped hashed tombstones cannot tell on its own whether an old record is outdated. The sender can
+// vouch for the record by reporting which updates it had seen.
 //
 // Example: a has filled k for ten seconds, and b has evicted a million keys meanwhile. Before the result, a sends its
 // positions. They show that a has seen all updates that b has seen, except for the last three. b finds these three in
@@ -14,12 +15,12 @@ import { type PositionEntry, statusOf } from './message.js';
 import type { LastPosition, Position } from './positions.js';
 import { flush } from './send.js';
 
-/** Most updates that one voucher reads from the log. Each takes about a microsecond. */
+/** Maximum number of updates that one voucher reads from the log. Each takes about a microsecond. */
 const maxRead = 65_536;
 
 /**
- * The voucher for the records that a peer has accepted after it had these positions. Undefined if the peer does not vouch
- * for them. The caller answers for the updates of the origin `except`.
+ * Returns a voucher for the records that a peer accepted after reaching these positions, or undefined if the peer does
+ * not vouch for them. The caller must check the updates from the origin `except` itself.
  */
 export function voucherOf(
   context: ReplicatorContext,
@@ -34,7 +35,7 @@ export function voucherOf(
   return (stamp) => {
     if (stamp < since) return undefined;
     unseen ??= new Unseen(entries, except);
-    // A tombstone that was dropped since the last question can belong to a later update.
+    // A tombstone dropped since the last call may belong to an update that has not been read yet.
     if (forgotten !== hashedTombstones.forgotten) unseen.catchUp(context);
     forgotten = hashedTombstones.forgotten;
     return stamp > unseen.unknownUpTo ? unseen : undefined;
@@ -43,11 +44,14 @@ export function voucherOf(
 
 /** The updates that this node has seen, and a peer has not. */
 class Unseen {
-  /** The hashes that their tombstones have. */
+  /** The tombstone hashes of these updates. */
   readonly #hashes = new Set<number>();
-  /** The prefixes that they delete in any namespace. A namespace that was freed no longer knows its own. */
+  /**
+   * The prefixes that these updates delete, across all namespaces. A freed namespace no longer knows its deleted
+   * prefixes.
+   */
   readonly #prefixes = new Prefixes();
-  /** The highest dot of those that could not be read; 0 for none. */
+  /** The highest dot of any update that could not be read from the log, or 0. */
   unknownUpTo = 0;
   /** For each origin, the last update that the peer has seen, or that was read. */
   readonly #done: Map<string, LastPosition>;
@@ -68,7 +72,7 @@ class Unseen {
 
   catchUp(context: ReplicatorContext): void {
     if (this.unknownUpTo === Infinity) return;
-    // Adds the own updates to the log.
+    // Add this node's pending updates to the log first.
     flush(context);
     for (const [origin, { dot }] of context.positions.last())
       if (dot > (this.#done.get(origin)?.dot ?? 0)) this.#miss(dot);

@@ -1,5 +1,7 @@
-// What becomes of the updates of nodes that have gone. Example: c has sent its update 5 to a alone, and 6 to both, and
-// has crashed. b cannot process the gap. So a sends what it has of c among its own updates.
+// Spreads the remaining updates of departed nodes.
+//
+// Example: c crashes after its update 5 was lost and its update 6 reached only a. b can never fetch past the gap, so a
+// forwards update 6 as one of its own updates.
 
 import type { Change } from '../record/change.js';
 import { recordsOf } from '../store/contents.js';
@@ -11,10 +13,9 @@ import { forward } from './send.js';
 /**
  * Handles origins that are gone: their nodes have left, failed or restarted.
  *
- * Other nodes fetch what they are missing from each other, as for any origin. Only an update behind a gap does not
- * arrive: if the update before it was lost with its node, no request gets past the gap. After a quarter of
- * `deletionDelayMs` each node therefore sends such updates among its own. They are unchanged, so it does not matter how
- * many nodes do this.
+ * Nodes fetch missing updates from each other, as for any origin. However, if an update was lost with its node, no
+ * request can get past the gap. After a quarter of `deletionDelayMs`, each node therefore forwards the updates after
+ * the gap as its own. They keep their versions, so it does not matter how many nodes do this.
  *
  * After `deletionDelayMs` only the last position remains of an origin.
  */
@@ -36,8 +37,8 @@ function isGone({ own, peers, peerOrigins }: ReplicatorContext, position: Positi
 }
 
 /**
- * Sends the records of an origin that this node has received outside of the origin's sequence: updates behind a gap,
- * and records that came with a lease or from the second tier.
+ * Forwards the records of an origin that arrived out of sequence: updates after a gap, and records that came with a
+ * lease or from the second tier.
  */
 function forwardRest(context: ReplicatorContext, position: Position): void {
   const { origin, seen, latest, dot, early, hasOutOfSequence } = position;

@@ -1,7 +1,7 @@
-// The core does nothing itself; it returns what has to be done. Example: a sets k. The replicator of a returns a
-// message to all, and the driver sends it to b.
+// The core performs no I/O, and returns effects instead. For example, after a `set`, the replicator returns a broadcast
+// message for the driver to send.
 
-/** What the driver carries out. Messages leave in order. */
+/** Work for the driver. Messages must be sent in order. */
 export interface Effects {
   /** `to` is undefined for a message to every peer. */
   readonly messages: readonly { readonly to: string | undefined; readonly bytes: Uint8Array }[];
@@ -13,18 +13,20 @@ export interface Effects {
 export type ReplicatorEvent =
   | { readonly type: 'sync-start'; readonly peer: string }
   | { readonly type: 'sync-end'; readonly peer: string; readonly records: number; readonly ok: boolean }
-  /** A peer has answered a comparison of positions. This node has the time of the cluster. */
+  /** A peer replied to a positions request, so this node now has the cluster time. */
   | { readonly type: 'answered'; readonly peer: string }
-  /** This node has what its peers have. */
+  /** This node has caught up with its peers. */
   | { readonly type: 'ready' }
-  /** This node's time was adjusted by so much after a message of the peer: forward, or back if it is negative. */
+  /** A message from the peer moved this node's time by `adjustedMs`: forward if positive, backward if negative. */
   | { readonly type: 'clocks-differ'; readonly peer: string; readonly adjustedMs: number }
-  /** This node was away for so long that it has to take a full state. */
+  /** This node was disconnected for so long that it needs a full state. */
   | { readonly type: 'stale' };
 
 /** Counts since the start. */
 export interface ReplicatorStats {
-  /** Updates sent, received from other nodes, and of the latter those that were newer than what this node had. */
+  /**
+   * Number of updates sent and received. `applied` counts the received updates that were newer than this node's data.
+   */
   sent: number;
   received: number;
   applied: number;

@@ -1,7 +1,7 @@
-// A closing node stays until another node has its data.
+// A closing node waits until another node has its data.
 //
-// Example: a has no `peers`, so after a restart it is ready and empty. Now b closes. Its transport finds a, which
-// fetches what it lacks as after a partition. b leaves when the positions of a have reached its own.
+// Example: a has no `peers` option, so it is ready but empty after a restart. When b closes, its transport finds a,
+// which fetches the missing data as it would after a partition. b leaves once a's positions have caught up.
 
 import type { PeerReport, ReplicatorContext } from './context.js';
 import { covers } from './positions.js';
@@ -16,10 +16,13 @@ export function beginHandover(context: ReplicatorContext): void {
   askAllPositions(context);
 }
 
-/** Whether a peer that stays has all data, or else each peer has taken what fits it. */
+/**
+ * Whether this node can leave: one remaining peer has all of its data, or every remaining peer has as much as it can
+ * hold.
+ */
 export function isHandedOver(context: ReplicatorContext): boolean {
   if (context.store.entries.size === 0) return true;
-  // A node that was away for long gives nothing before it has taken a state.
+  // A stale node sends no updates until it has received a full state.
   const hasTaken = (report: PeerReport | undefined): boolean =>
     !context.isStale && report?.isSource === true && covers(report.entries, context.handover ?? []);
   const staying = context.peers

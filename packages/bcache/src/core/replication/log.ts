@@ -1,5 +1,5 @@
-// Each node keeps the recent updates of all nodes, so that any of them can help. Example: a sends update 7 to b and
-// crashes before it reaches c. c hears from b that there are 7 updates, and gets the last one from b.
+// Each node keeps the recent updates of all nodes, so that any node can resend a missed update. Example: a sends update
+// 7 to b and crashes before it reaches c. c hears from b that there are 7 updates, and gets the last one from b.
 
 import { ByteReader } from '@dcache/base';
 import type { Change } from '../record/change.js';
@@ -49,7 +49,10 @@ export class UpdateLog {
     while (this.#bytes > this.#maxBytes && this.#arrivals.length > 0) this.#dropOldest();
   }
 
-  /** Lowest number from which all updates up to `seen` are available; `seen + 1` if there is none. */
+  /**
+   * Returns the lowest sequence number from which the log has every update up to `seen`, or `seen + 1` if there is
+   * none.
+   */
   reach(origin: string, seen: number): number {
     const log = this.#origins.get(origin);
     let reach = seen + 1;
@@ -69,7 +72,9 @@ export class UpdateLog {
     return reach;
   }
 
-  /** Batches with the numbers from `from` to `to`: at most `maxBytes`, but at least one batch. */
+  /**
+   * Returns the batches that cover sequence numbers `from` to `to`, limited to `maxBytes` but with at least one batch.
+   */
   range(origin: string, from: number, to: number, maxBytes: number): Batch[] {
     const batches = this.#origins.get(origin)?.batches ?? new BatchList();
     const found: Batch[] = [];
@@ -118,9 +123,9 @@ export class UpdateLog {
 }
 
 interface OriginLog {
-  /** In the order of their numbers. */
+  /** Sorted by sequence number. */
   readonly batches: BatchList;
-  /** The numbers from `runFrom` to before `runEnd` have no gap. `reach` has found this, and need not visit them again. */
+  /** A range [runFrom, runEnd) of sequence numbers known to have no gaps. `reach` caches it to avoid rescanning. */
   runFrom: number;
   runEnd: number;
 }
@@ -159,7 +164,7 @@ export function* changesOf({ origin, bytes, runAt, count }: Batch): Generator<Ch
   for (let i = 0; i < count; i++) yield readChange(reader, run, origin);
 }
 
-/** Approximate size of a batch besides its bytes. */
+/** Approximate memory overhead per batch. */
 const overheadBytes = 128;
 
 /** Index of the first batch whose `first` is at or above `sequence`. */

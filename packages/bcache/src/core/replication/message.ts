@@ -1,4 +1,4 @@
-// The messages between two replicators. Example: b asks a for the updates 6 to 8 with `pull`, and a answers with
+// The messages between two replicators. Example: b asks a for the updates 6 to 8 with `pull`, and a replies with
 // `updates`, or with `tooOld` if it no longer has them.
 
 import { ByteReader, BytesError, ByteWriter } from '@dcache/base';
@@ -24,9 +24,9 @@ export type MessageType = (typeof MessageType)[keyof typeof MessageType];
 /** Whether a node has the data of its cluster (`readiness.ts`). Append only: these numbers are the protocol. */
 export const Readiness = {
   ready: 0,
-  /** It waits for a peer that has data, or may have some. */
+  /** The node is waiting for a peer that has, or may have, data. */
   waiting: 1,
-  /** It has heard all its peers, and none of them is ready with data. */
+  /** All of the node's peers have reported, and none is both ready and has data. */
   withoutSource: 2,
 } as const;
 
@@ -42,10 +42,10 @@ export interface PositionEntry {
   readonly readiness?: number;
 }
 
-/** What a node says of itself beside its positions. Version 0.7.0 sends none. */
+/** The status that a node reports along with its positions. Version 0.7.0 sends none. */
 export interface Status {
   readonly keys: number;
-  /** It may lack values that its positions count as seen (`top-up.ts`). */
+  /** Whether the node may be missing values that its positions count as seen (`top-up.ts`). */
   readonly isPartial: boolean;
   readonly isClosing: boolean;
   /**
@@ -55,7 +55,10 @@ export interface Status {
   readonly vouchesSince?: number;
 }
 
-/** A status travels as the position of a departed origin without a name or updates, which version 0.7.0 ignores. */
+/**
+ * Encodes a status as the position of a nameless departed origin with no updates, which version 0.7.0 ignores. The
+ * `readiness` field carries the key count and both flags, and `dot` carries `vouchesSince`.
+ */
 export function statusEntry({ keys, isPartial, isClosing, vouchesSince = 0 }: Status): PositionEntry {
   return {
     origin: '',
@@ -80,7 +83,7 @@ export type Message =
       readonly wantsAnswer: boolean;
       /** The sender's cluster time. */
       readonly nowMs: number;
-      /** In an answer: `nowMs` of the message that it answers; 0 in all others. */
+      /** In a reply, the request's `nowMs`. Otherwise 0. */
       readonly echoMs: number;
       readonly entries: readonly PositionEntry[];
     }
@@ -91,7 +94,7 @@ export type Message =
   | {
       readonly type: typeof MessageType.stateChunk;
       readonly id: number;
-      /** Its place: `stateBegin` is 0, chunks follow, `stateEnd` is the last. */
+      /** The part's sequence number. `stateBegin` is 0, followed by the chunks and then `stateEnd`. */
       readonly index: number;
       readonly body: Uint8Array;
     }

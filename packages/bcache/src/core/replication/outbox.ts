@@ -29,7 +29,10 @@ export class Outbox {
     this.#count++;
   }
 
-  /** Returns all updates as one batch of `origin`. `last` is the number of the last one. There must be at least one. */
+  /**
+   * Removes all updates and returns them as one batch from `origin`. `last` is the last update's sequence number. The
+   * outbox must not be empty.
+   */
   take(origin: string, last: number): Batch {
     const batch = encodeBatch(origin, last - this.#count + 1, this.#count, this.#writer.finish());
     this.#writer.reset();

@@ -1,9 +1,9 @@
 import type { ReplicatorContext } from './context.js';
 
 /**
- * Decides whether this node keeps the hashed tombstones that overflow their table. It does while it takes a state. A new
- * or isolated node can also get old updates from a peer that it has not met yet. It keeps them until it has had peers
- * for `deletionDelayMs`, or until there are too many.
+ * Drops the overflow table of hashed tombstones once it is no longer needed. It is always kept during a state transfer.
+ * A new or isolated node may also receive old updates from a peer that it has not met yet, so it keeps the table until
+ * it has had peers for `deletionDelayMs`, or until the table is full.
  */
 export function tickOverflow(context: ReplicatorContext): void {
   const { hashedTombstones } = context.store.deletions;

@@ -1,5 +1,5 @@
-// A node counts the updates of each node that it has seen. Example: b has got the updates 1, 2 and 4 of a. Its position
-// for a is 2, and it remembers 4 as early. When 3 arrives, the position becomes 4.
+// A position records how many consecutive updates from one origin a node has seen. Example: b has received updates 1, 2
+// and 4 from a. Its position for a is 2, and it remembers 4 as early. When 3 arrives, the position becomes 4.
 
 /** How many updates of one origin this node has seen. An origin is one incarnation of a node: `node/incarnation`. */
 export interface Position {
@@ -10,29 +10,32 @@ export interface Position {
   seen: number;
   /** Dot of update `seen`. Every record of this origin with a dot up to this one was seen. */
   dot: number;
-  /** Updates above a gap that were seen, with their dots. Bounded: what does not fit is fetched again. */
+  /**
+   * Updates received after a gap, mapped to their dots. The size is bounded, and updates that do not fit are fetched
+   * again.
+   */
   readonly early: Map<number, number>;
   /** Highest number known to exist. */
   latest: number;
   /** Whether a record came outside the sequence, before its update. Other nodes may not have it. */
   hasOutOfSequence: boolean;
-  /** Monotonic time since when the origin is gone; -1 while it exists. */
+  /** Monotonic time at which the origin departed, or -1 while it is live. */
   goneAtMs: number;
   /** Monotonic time until which a request for missing updates is under way. */
   pullUntilMs: number;
-  /** Last number of that request, and how many bytes of answers have arrived since. */
+  /** The last sequence number requested, and the number of reply bytes received so far. */
   pulledTo: number;
   pulledBytes: number;
 }
 
-/** What remains of an origin that is gone. */
+/** The final position of a departed origin. */
 export interface LastPosition {
   readonly seen: number;
   readonly dot: number;
 }
 
 const maxEarly = 65_536;
-/** Stands for all origins that do not fit a list. No node has seen any of its updates. */
+/** A placeholder for all origins that do not fit in `#ahead`. No node has seen any update from it. */
 const otherOrigins = '/';
 
 /** The node that an origin is an incarnation of. */
@@ -87,10 +90,7 @@ export class Positions {
     return dot <= (this.#of(origin)?.dot ?? 0);
   }
 
-  /**
-   * Whether another node has seen more updates than this one of an origin that is gone. The argument is the last
-   * position at that node.
-   */
+  /** Whether this node has missed updates from a departed origin, given a peer's final position for it. */
   hasMissed({ origin, seen, dot }: NamedPosition): boolean {
     return seen > this.seen(origin) && dot > this.#droppedDot;
   }
@@ -108,8 +108,8 @@ export class Positions {
   }
 
   /**
-   * A record was taken outside its origin's sequence. If this node has never heard of the origin, all nodes have the
-   * record.
+   * Notes that a record arrived outside its origin's sequence. If the origin is unknown here, all nodes already have
+   * the record.
    */
   receivedOutOfSequence(origin: string, dot: number): void {
     this.cameAhead(origin, dot);
@@ -148,7 +148,7 @@ export class Positions {
     return true;
   }
 
-  /** Takes over the position of a node whose full state this one has taken. */
+  /** Advances an origin's position to the value from a full state. */
   raise(origin: string, seen: number, dot: number): void {
     const position = this.get(origin);
     position.latest = Math.max(position.latest, seen);
@@ -159,7 +159,7 @@ export class Positions {
     this.#drain(position);
   }
 
-  /** The same for an origin that is gone. */
+  /** Like `raise`, for a departed origin. */
   raiseLast(origin: string, seen: number, dot: number): void {
     if (this.#table.has(origin)) this.raise(origin, seen, dot);
     else if (seen > this.seen(origin)) this.#keep(origin, { seen, dot });

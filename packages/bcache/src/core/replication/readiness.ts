@@ -1,14 +1,14 @@
 // A new node is ready when it has the data of a ready peer, or knows that all peers are new.
 //
-// Example: b and c start together, while a has the data. c answers b first, but says that it is not ready. So b waits
-// for the answer of a, and takes its state.
+// Example: b and c start together, while a has the data. c replies to b first, but reports that it is not ready. b
+// therefore waits for a's reply, and copies a's state.
 
 import type { ReplicatorContext } from './context.js';
 import { Readiness } from './message.js';
 import { askAllPositions, requestState } from './send.js';
 import { awaitsTopUp } from './top-up.js';
 
-/** Takes the next step of a node that is not ready. Call it when the peers, their reports or the search have changed. */
+/** Moves a starting node towards readiness. Call it whenever the peers, their reports or the search status change. */
 export function advanceReadiness(context: ReplicatorContext): void {
   const { peers, peerReports } = context;
   if (context.isReady) announce(context);
@@ -25,7 +25,7 @@ export function advanceReadiness(context: ReplicatorContext): void {
   else requestState(context, writer);
 }
 
-/** This node has what its peers have. */
+/** Marks this node as having caught up with its peers. */
 export function becomeReady(context: ReplicatorContext): void {
   context.isReady = true;
   announce(context);

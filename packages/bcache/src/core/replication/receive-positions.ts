@@ -13,8 +13,8 @@ import { mayTopUpFrom } from './top-up.js';
 export type PositionsMessage = Extract<Message, { readonly type: typeof MessageType.positions }>;
 
 /**
- * Compares how much this node and a peer have seen of each origin. What this node is missing is fetched. An exchange is
- * a question and an answer, and a third message if the answer shows that the peer is missing something.
+ * Compares this node's positions with a peer's, and fetches missing updates. An exchange consists of a request and a
+ * reply, plus a third message if the reply shows that the peer is behind.
  */
 export function receivePositions(context: ReplicatorContext, from: string, message: PositionsMessage): void {
   const { entries, nowMs, echoMs, wantsAnswer } = message;
@@ -31,8 +31,8 @@ export function receivePositions(context: ReplicatorContext, from: string, messa
   const isSource = readiness === Readiness.ready && !isNewPeer;
   context.peerReports.set(from, { readiness, hasData: !isNewPeer, isSource, entries, status: statusOf(entries) });
   if (!context.isReady) {
-    // A new node takes a full state even if the logs contain all updates of the living nodes: they have none of those
-    // that are gone.
+    // A new node always needs a full state. Even logs with every update from the live nodes do not cover departed
+    // nodes.
     needsState = isSource && context.peers.includes(from);
   }
   if (needsState) requestState(context, from);
@@ -43,7 +43,7 @@ export function receivePositions(context: ReplicatorContext, from: string, messa
 }
 
 /**
- * Requests the updates of one origin that the peer has and this node has not. True if only a full state contains them.
+ * Requests the updates from one origin that this node is missing. Returns true if only a full state can provide them.
  */
 function compare(context: ReplicatorContext, from: string, entry: PositionEntry): boolean {
   const { positions } = context;
@@ -65,16 +65,16 @@ function isPeerBehind({ positions }: ReplicatorContext, entries: readonly Positi
 }
 
 /**
- * Adopts the time of the peer if it is later. The exception is a new peer whose time is far ahead: it must not change
- * the time of all others, and sets its own time back, as long as nothing depends on it. Both sides compare the same two
- * times, so that only one of them adjusts.
+ * Adopts the peer's time if it is later, unless the peer is new and far ahead. Such a peer must not shift the whole
+ * cluster's time, so it sets its own time back while nothing depends on it. Both sides compare the same two times, so
+ * only one of them adjusts.
  */
 function adjustTime(context: ReplicatorContext, { nowMs, echoMs }: PositionsMessage, isNewPeer: boolean): void {
   const { time } = context;
   if (!isNewPeer || nowMs - time.nowMs <= clockErrorMs) time.advanceTo(nowMs);
   const aheadMs = echoMs - nowMs;
-  // The peer repeats the time of this node's question. If that is later than now, this node has set its time back since,
-  // and the difference is no longer true.
+  // `echoMs` is the time of this node's request. If it is in the future, this node has set its time back since, and
+  // `aheadMs` is outdated.
   const isCurrent = echoMs > 0 && echoMs <= time.nowMs;
   if (isCurrent && aheadMs > clockErrorMs && !(context.isReady && time.last > 0)) time.setBack(aheadMs);
 }

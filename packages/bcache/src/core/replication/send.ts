@@ -1,5 +1,5 @@
-// What a node sends without being asked: its updates, and questions about missing ones. Example: once a second, a tells
-// b how many updates it has seen of each node. b answers with its own numbers.
+// The messages that a node initiates: its updates, its positions, and requests for missing data. Example: once a
+// second, a tells b how many updates it has seen from each node, and b replies with its own counts.
 
 import { type Change, unwrapForwarded, wrapForwarded } from '../record/change.js';
 import type { ReplicatorContext } from './context.js';
@@ -8,7 +8,7 @@ import type { Position } from './positions.js';
 import { StateReceiver } from './state-transfer.js';
 import { isClearlyMore, mayNeed } from './top-up.js';
 
-/** Sends a record that this node has made and merged. Its dot is the latest stamp. */
+/** Publishes a record that this node has written and already merged. Its dot must be the latest stamp. */
 export function publish(context: ReplicatorContext, change: Change): void {
   context.positions.mark(context.own, context.own.seen + 1, change.dot);
   context.outbox.add(change);
@@ -28,11 +28,11 @@ export function flush(context: ReplicatorContext): void {
   const batch = outbox.take(own.origin, own.seen);
   context.stats.sent += count;
   context.log.add(batch);
-  // Peers fetch the updates of a stale node after it has taken a full state.
+  // Peers fetch the updates of a stale node after it has received a full state.
   if (!context.isStale && context.peers.length > 0) context.sendBytes(undefined, batch.bytes);
 }
 
-/** Exchanges positions with a peer: sends those of this node, and requests those of the peer. */
+/** Sends this node's positions to a peer, and requests the peer's positions. */
 export function askPositions(context: ReplicatorContext, peer: string): void {
   sendPositions(context, peer, true, 0);
 }
@@ -42,9 +42,11 @@ export function askAllPositions(context: ReplicatorContext): void {
 }
 
 /**
- * Call it before the result of a filler is published. `updatesBefore` is `context.updates` at the start of the filler. If
- * many updates have followed, peers may have dropped their tombstones, and need the positions of this node to accept the
- * result (`certainty.ts`). After updates for a sixteenth of the rows, one row in 100 million has dropped one of them.
+ * Sends this node's positions if peers may need them to accept a filler's result (`certainty.ts`). Call it before
+ * publishing the result, with the value of `context.updates` from when the filler started.
+ *
+ * Peers may have dropped tombstones if many updates happened during the fill. At the threshold of one update per 16
+ * table rows, one row in 100 million has dropped a tombstone for one of these updates.
  */
 export function vouch(context: ReplicatorContext, updatesBefore: number): void {
   const many = context.store.deletions.hashedTombstones.rows / 16;
@@ -53,7 +55,7 @@ export function vouch(context: ReplicatorContext, updatesBefore: number): void {
   for (const peer of context.peers) sendPositions(context, peer, false, 0, true);
 }
 
-/** `echoMs`: the sender's time in the message that this one answers; 0 for none. */
+/** Sends this node's positions. In a reply, `echoMs` is the request's `nowMs`. Otherwise it is 0. */
 export function sendPositions(
   context: ReplicatorContext,
   to: string,
@@ -65,12 +67,12 @@ export function sendPositions(
   flush(context);
   const { positions, log, time } = context;
   const entries: PositionEntry[] = [];
-  // The first entry is that of this node, because `Positions` keeps the order of insertion.
+  // The first entry is this node's, because `Positions` keeps the order of insertion.
   for (const { origin, seen, dot } of positions.all())
     entries.push({ origin, seen, dot, reach: log.reach(origin, seen) });
   // Before the first update, the dot shows that this node has issued stamps.
   const dot = context.own.seen === 0 ? time.last : context.own.dot;
-  // A closing peer must stay for the top-up.
+  // Report `waiting` to a peer whose keys may be needed, so that it does not close before the top-up.
   const readiness = mayNeed(context, to) ? Readiness.waiting : context.readiness;
   entries[0] = { ...entries[0]!, dot, readiness };
   const status = vouches ? { ...context.status, vouchesSince: context.receivedSince } : context.status;
@@ -78,12 +80,12 @@ export function sendPositions(
   context.send(to, { type: MessageType.positions, wantsAnswer, nowMs: time.nowMs, echoMs, entries });
 }
 
-/** Last positions in one message. */
+/** Maximum number of departed origins per message. */
 const maxLast = 64;
 
 /**
- * Origins that are gone. Their updates are in no log any more, so a node that missed some takes a full state. If there
- * are many, each message contains another part of them.
+ * Returns the positions of departed origins, or a random subset if there are too many. Their updates are no longer in
+ * any log, so a node that missed some needs a full state.
  */
 function someLastPositions({ positions, random }: ReplicatorContext): PositionEntry[] {
   const all = [...positions.last()].filter(([, { seen }]) => seen > 0);
@@ -94,12 +96,12 @@ function someLastPositions({ positions, random }: ReplicatorContext): PositionEn
   );
 }
 
-/** How long an answer to a request for updates may take. */
+/** Timeout for a pull request. */
 const pullMs = 2_000;
 
-/** Asks a peer for the first updates of an origin that this node is missing, unless it waits for an answer. */
+/** Requests an origin's first missing updates from a peer, unless a request is already pending. */
 export function pull(context: ReplicatorContext, peer: string, position: Position): void {
-  // A node that is not ready takes a full state first.
+  // A node that is not ready needs a full state first.
   if (!context.isReady || context.monotonicMs < position.pullUntilMs) return;
   position.pullUntilMs = context.monotonicMs + pullMs;
   const from = position.seen + 1;
@@ -122,7 +124,7 @@ function lowestOf(numbers: Iterable<number>): number {
   return lowest;
 }
 
-/** Asks a peer for its full state, unless this node is already taking one. */
+/** Asks a peer for its full state, unless this node is already receiving one. */
 export function requestState(context: ReplicatorContext, peer: string, isTopUp = false): void {
   if (context.receiver !== undefined || (!isTopUp && putsOff(context, peer))) return;
   const id = context.nextRequest++;
@@ -133,10 +135,13 @@ export function requestState(context: ReplicatorContext, peer: string, isTopUp =
   context.send(peer, { type: MessageType.stateRequest, id, isStale: context.isStale });
 }
 
-/** How long a node looks for missing updates elsewhere before it takes the state of a smaller peer. */
+/** How long a node looks for missing updates elsewhere before it requests a smaller peer's state. */
 const putOffMs = 5_000;
 
-/** A full state removes the values that its sender has evicted, so that of a smaller peer is the last resort. */
+/**
+ * Whether to postpone a state request to a smaller peer. Its state is a last resort, because adopting it removes the
+ * values that the peer has evicted.
+ */
 function putsOff(context: ReplicatorContext, peer: string): boolean {
   const status = context.peerReports.get(peer)?.status;
   const isSmaller = status?.isPartial === true && isClearlyMore(context.lastingKeys, status.keys);

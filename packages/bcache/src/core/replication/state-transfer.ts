@@ -1,5 +1,6 @@
-// The format of a full state, and its two ends. Example: a sends b eight chunks. b asks for another one after each that
-// it has merged, so that a slow b does not fill the memory of a.
+// The format of a full state, and its sender and receiver. Transfers are flow-controlled: the sender starts with eight
+// chunks, and the receiver requests one more for each chunk that it merges. A slow receiver therefore cannot exhaust
+// the sender's memory.
 
 import { ByteReader, BytesError, ByteWriter } from '@dcache/base';
 import type { HashedTombstone } from '../deletions/hashed-tombstones.js';
@@ -60,7 +61,7 @@ export class StateDonor {
   /** The next chunk, or undefined at the end. `convert` is applied to each record. */
   chunk(convert: (record: Change) => Change = (record) => record): Uint8Array | undefined {
     const writer = new ByteWriter(chunkBytes + 4096);
-    // Hashed tombstones go first, so that the receiver takes nothing older from another node meanwhile.
+    // Send hashed tombstones first, so that the receiver rejects older records from other nodes during the transfer.
     while (writer.length < chunkBytes) {
       const next = this.#hashedTombstones.next();
       if (next.done) break;
@@ -101,7 +102,7 @@ export class StateReceiver {
   positions: readonly PositionEntry[] = [];
   heardAtMs: number;
   records = 0;
-  /** Chunks that were merged, and for which this node has not asked for another one yet. */
+  /** Number of merged chunks that have not yet been acknowledged with `stateMore`. */
   unconfirmed = 0;
   /** The records only add to an earlier state (`top-up.ts`). */
   readonly isTopUp: boolean;
@@ -109,14 +110,14 @@ export class StateReceiver {
   voucher: Voucher | undefined;
   /** How many more keys than this node the sender had when the state began. */
   surplus = 0;
-  /** By how many keys a top-up has made this node grow, without those that updates would have brought anyway. */
+  /** Number of keys that a top-up has added, excluding keys that regular updates would have delivered anyway. */
   keysGained = 0;
   /** The store that this state replaces. Undefined for a top-up or a file, which remove nothing. */
   #store: LocalStore | undefined;
   /** Whether hashed tombstones have arrived that this node has not compared with its values yet. */
   #hasNewTombstones = false;
   readonly #origins: string[] = [];
-  /** 1 for each slot that was in use at the beginning, and whose key the sender has not named so far. */
+  /** 1 for each slot that was in use when the transfer started and whose key has not appeared in the state yet. */
   #unnamed = new Uint8Array(0);
   /** Number of the next part. Later parts wait for it. */
   #next = 0;
@@ -129,7 +130,7 @@ export class StateReceiver {
     this.heardAtMs = nowMs;
   }
 
-  /** The parts that can be taken now that this one has arrived, in order. */
+  /** Buffers a part, and yields all parts that can now be processed in order. */
   *due(index: number, part: StatePart): Generator<StatePart> {
     if (index < this.#next || index > this.#next + window + 1) return;
     this.#early.set(index, part);
@@ -146,7 +147,7 @@ export class StateReceiver {
     this.positions = positions;
     this.surplus = (statusOf(positions)?.keys ?? 0) - entries.size;
     this.voucher = voucher;
-    // The voucher reads the log now, while few updates are missing at the sender.
+    // Make the voucher read the log now, while the sender is only a few updates behind.
     if (deletions.hashedTombstones.forgotten > 0) voucher?.(latestStamp);
     if (this.isTopUp) return;
     this.#store = store;
@@ -179,15 +180,18 @@ export class StateReceiver {
     if (slot >= 0 && slot < this.#unnamed.length) this.#unnamed[slot] = 0;
   }
 
-  /** The hashed tombstones precede the records. A new node has few values at that time, so this is short. */
+  /**
+   * Removes values that the received tombstones outdate. Tombstones precede records, so a new node has few values to
+   * scan.
+   */
   #applyTombstones(): void {
     if (this.#hasNewTombstones && this.#store !== undefined) removeOutdated(this.#store);
     this.#hasNewTombstones = false;
   }
 
   /**
-   * Removes what the sender has seen and no longer holds. It was deleted, however long ago. The sender has seen all updates
-   * that this node has seen up to the dot `sharedUpTo`.
+   * Removes values that the sender has seen but no longer holds, treating them as deleted regardless of age. Up to the
+   * dot `sharedUpTo`, the sender has seen every update that this node has.
    */
   end(store: LocalStore, sharedUpTo: number): void {
     const { entries, counters } = store;

@@ -43,7 +43,7 @@ export interface CounterOptions {
 
 /** The result of merging a record if it, or the present value of its key, is a counter. */
 export type Merged =
-  /** The record replaces the present value, like any other. */
+  /** The record should replace the current value, like any ordinary record. */
   | 'replace'
   /** The record contains nothing new. */
   | 'late'
@@ -86,9 +86,9 @@ export class Counters {
   }
 
   /**
-   * The difference between cluster time and monotonic time for the counter in a slot. A suspension of the machine advances only the
-   * latter (docs/design/bcache.md#time). The deadline of the entry is from before it, and so tells the earlier difference. With the present one, the
-   * counter would live on for the time of the suspension.
+   * Returns cluster time minus monotonic time for the counter in a slot. A machine suspension advances only monotonic
+   * time (docs/design/bcache.md#time), so the current offset would extend the counter's life by the length of the
+   * suspension. The entry's deadline predates the suspension, and reveals the earlier offset.
    */
   #offsetAt(slot: number, counter: Counter): number {
     const presentMs = this.#options.clusterOffset();
@@ -103,14 +103,18 @@ export class Counters {
     return offsetMs > this.#options.clusterOffset() ? freshCounter(counter, this.#nowMs(offsetMs)) : counter;
   }
 
-  /** The first part to expire ends the value; `renew` continues with the rest. `slot` has the counter before its change, or is -1. */
+  /**
+   * Returns the entry's deadline, which is when its first part expires. `renew` then continues with the other parts.
+   * `slot` holds the previous version of the counter, or is -1.
+   */
   #deadlineOf(counter: Counter, slot: number): number {
     const { firstMs } = endsOf(counter);
     if (firstMs === 0) return Number.POSITIVE_INFINITY;
     const { entries, clusterOffset } = this.#options;
     const deadlineMs = exactOrBefore(firstMs - clusterOffset());
     if (slot < 0 || entries.deadlineAt(slot) >= deadlineMs - settingMs) return deadlineMs;
-    // The deadline would move ahead. That is right for a later window, but not for one that began before a suspension.
+    // The deadline would be extended. That is correct for a new window, but not for a window that started before a
+    // suspension.
     const old = stateOf(this.#at(slot));
     const isOld = [...counter.parts].some(([id, { expiresAtMs }]) => expiresAtMs === firstMs && old.parts.has(id));
     return isOld ? exactOrBefore(firstMs - this.#offsetAt(slot, old)) : deadlineMs;
@@ -125,7 +129,10 @@ export class Counters {
     return stateOf(this.#at(slot)).floor;
   }
 
-  /** The present counter of a key, empty if there is no value. Undefined if the value is no number. */
+  /**
+   * Returns a key's current counter, which is empty if the key is missing. Returns undefined if the value is not a
+   * number.
+   */
   read(space: Space, key: string): State | undefined {
     const { entries } = this.#options;
     const slot = entries.findFresh(space, key);
@@ -146,7 +153,7 @@ export class Counters {
     this.#write(space, change.key, { ...change, value: undefined }, counter, begun, undefined);
   }
 
-  /** Merges a record. `slot` is that of its key, or -1. */
+  /** Merges a record. `slot` is the key's current slot, or -1. */
   merge(space: Space, change: Change, slot: number): Merged {
     const { entries, deletions, codec } = this.#options;
     const incoming: Mergeable = { ...change, value: codec.decode(change.value).value };
@@ -168,12 +175,12 @@ export class Counters {
     const order = compareVersions(incoming, held);
     const heldState = this.#stateAt(slot);
     const merged = mergeCounters(state, heldState);
-    // All counts are older than the value that was set.
+    // The record adds nothing, for example because its increments predate the value that was set.
     if (isSame(merged, heldState)) return 'late';
     if (isPlain && isSame(merged, state)) return 'replace';
     const fresh = this.#fresh(space, change.key, merged);
     if (fresh.parts.size === 0) {
-      // The count has expired before it arrived. It has replaced a text nevertheless.
+      // The increment expired before it arrived, but it still replaces a non-numeric value.
       if (merged.parts.size > 0) entries.remove(slot, 'expire');
       this.#keepFloor(space, change.key, merged.floor);
       return 'late';
@@ -190,14 +197,14 @@ export class Counters {
     return fresh;
   }
 
-  /** Remembers that a key was counted. */
+  /** Leaves a counter tombstone for the key, which `hides` checks. */
   #keepCounts(space: Space, key: string, counter: Counter): void {
     this.#options.deletions.hashedTombstones.addCount(space.name, key, lastBirthOf(counter));
   }
 
   /**
-   * The counter in a slot is removed, but was not deleted. Late parts still count, unless they are older than its last
-   * deletion.
+   * Leaves tombstones for a counter that is being evicted or has expired. Parts that arrive late are still accepted,
+   * unless they predate its last deletion.
    */
   keepFloorAt(slot: number): void {
     const { entries } = this.#options;
@@ -207,15 +214,15 @@ export class Counters {
   }
 
   /**
-   * Whether a value was replaced by a count that this node no longer holds. A count replaces an older value, unless
-   * that is a number: then it is added.
+   * Whether a value was superseded by a counter that this node no longer holds. An increment replaces an older
+   * non-numeric value, but adds to an older number.
    */
   hides(space: Space, key: string, stamp: number, decode: () => unknown): boolean {
     const { hashedTombstones } = this.#options.deletions;
     return hashedTombstones.hasLaterCount(space.name, key, stamp) && typeof decode() !== 'number';
   }
 
-  /** A part of a counter has expired. The rest becomes the value. False if nothing remains. */
+  /** Drops a counter's expired parts and updates its total. Returns false if no parts remain. */
   renew(slot: number): boolean {
     const { entries } = this.#options;
     if (!this.has(slot)) return false;
@@ -233,9 +240,10 @@ export class Counters {
     const held = this.#at(slot);
     const counter = this.#fresh(space, entries.slots.keyAt(slot)!, cutCounter(this.#stateAt(slot), floor));
     if (counter.parts.size === 0) {
-      // The deletion that the counter contains stays known.
+      // Remember the deletion that the counter recorded.
       this.#keepFloor(space, entries.slots.keyAt(slot)!, this.floorAt(slot));
-      // The version of the entry is not kept: writes between the deletion and the counter's last change can still arrive.
+      // The version of the entry is not kept: writes between the deletion and the counter's last change can still
+      // arrive.
       entries.remove(slot, 'delete', false);
     } else this.#write(space, entries.slots.keyAt(slot)!, held, counter, entries.begunAt(slot), undefined);
     return counter.parts.size > 0;
@@ -290,10 +298,10 @@ export class Counters {
   }
 }
 
-/** Sums and differences of times since 1970 are inexact by less than this. */
+/** Upper bound on the floating-point error of arithmetic on Unix times in milliseconds. */
 const inexactMs = 2 ** -10;
 
-/** A deadline that is not later than the exact one. */
+/** Compensates for floating-point error, so that a deadline is never later than its exact value. */
 function exactOrBefore(ms: number): number {
   const whole = Math.round(ms);
   return Math.abs(ms - whole) < inexactMs ? whole : ms - inexactMs;

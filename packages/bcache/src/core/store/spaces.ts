@@ -1,7 +1,7 @@
-// Namespaces exist as long as they have values, deletions, or a program that uses them.
+// Namespaces exist as long as they have values, deletions, or an application that uses them.
 //
 // Example: a uses 10,000 tenants one after the other. When the last value of a tenant has expired, b frees its
-// namespace too, although no program on b has ever used it.
+// namespace too, although b's application never used it.
 
 import { ArgumentError } from '@dcache/base';
 import { freedHash, type HashedTombstones } from '../deletions/hashed-tombstones.js';
@@ -21,7 +21,7 @@ export class Spaces {
   readonly #byName = new Map<string, Space>();
   readonly #numbered: (Space | undefined)[] = [];
   readonly #free: number[] = [];
-  /** Replaces the namespace in objects that a program has closed. */
+  /** A placeholder for `Namespace` objects that the application has closed. */
   readonly none: Space;
   readonly #hashed: HashedTombstones;
   readonly #createIndex: () => KeyIndex;
@@ -35,7 +35,7 @@ export class Spaces {
     this.none.isFreed = true;
   }
 
-  /** All of them. They may be freed meanwhile. */
+  /** Iterates over all namespaces. They may be freed during iteration. */
   all(): IterableIterator<Space> {
     return this.#byName.values();
   }
@@ -50,7 +50,7 @@ export class Spaces {
     return space;
   }
 
-  /** The namespace itself, or the present one of its name if it was freed. */
+  /** Returns `space`, or its replacement if it has been freed. */
   present(space: Space): Space {
     if (!space.isFreed) return space;
     const present = this.get(space.name);
@@ -68,7 +68,7 @@ export class Spaces {
     return space.id >= 0 || this.#free.length > 0 || this.#numbered.length < maxNumbers;
   }
 
-  /** Gives a namespace its number, for its first value. */
+  /** Assigns a number to a namespace before its first value is stored. */
   number(space: Space): void {
     if (space.id >= 0) return;
     if (!this.hasRoom(space))
@@ -79,7 +79,7 @@ export class Spaces {
     this.#numbered[space.id] = space;
   }
 
-  /** The namespace has lost its last value. */
+  /** Recycles a namespace's number after its last value is removed. */
   emptied(space: Space): void {
     this.#numbered[space.id] = undefined;
     this.#free.push(space.id);
@@ -94,7 +94,8 @@ export class Spaces {
     let { floor } = space;
     for (const { stamp, origin } of [...(cleared === undefined ? [] : [cleared]), ...prefixes.retired.values()])
       floor = higherFloor(floor, { stamp, rank: rankOf(origin) });
-    // This also refuses writes that are older than the deletion of any prefix. Such writes would arrive very late.
+    // This also rejects all writes older than the latest prefix deletion, even for other prefixes. Only very late
+    // writes are affected.
     if (floor.stamp > 0) this.#hashed.addGroup(freedHash(space.name), floor.stamp, floor.rank);
     this.#remove(space);
   }
@@ -105,7 +106,7 @@ export class Spaces {
     this.#byName.delete(space.name);
   }
 
-  /** Frees all, whatever they hold. */
+  /** Frees all namespaces, even if they still hold data. */
   release(): void {
     for (const space of this.all()) {
       space.index.release();
@@ -121,13 +122,13 @@ export class Spaces {
     this.#free.length = 0;
   }
 
-  /** Hashed tombstones of another node have arrived. */
+  /** Updates each namespace's floor after hashed tombstones have arrived from a peer. */
   raiseFloors(): void {
     for (const space of this.all())
       space.floor = higherFloor(space.floor, this.#hashed.versionOf(freedHash(space.name)));
   }
 
-  /** The figures of all namespaces since the start. */
+  /** Returns the statistics since startup, summed over all namespaces. */
   counters(): SpaceCounters {
     const sum = { ...this.#gone };
     for (const space of this.all()) for (const name of figureNames) sum[name] += space[name];
