@@ -27,9 +27,9 @@ interface Taken {
 }
 
 /**
- * One call of a filler for many keys. Each key has its own flight, as with a single request. A key either takes part in
- * the call, or leaves because its value comes from elsewhere. When this is decided for all keys, the filler is called
- * once. Keys that join later, because the filler of another node has failed, need another call.
+ * Combines the fills of many keys into one filler call. Each key still has its own flight, and either joins the call
+ * (`take`) or leaves because its value comes from elsewhere (`leave`). The filler is called once every key has done one
+ * or the other. Keys that join later, because another node's filler failed, trigger another call.
  */
 export class Batch<V> {
   readonly span: FillSpan | undefined;
@@ -70,7 +70,7 @@ export class Batch<V> {
     });
   }
 
-  /** Called if the key needs no filler, or not now. */
+  /** Excludes a key from the upcoming filler call. */
   leave(key: string): void {
     if (this.#undecided.delete(key) && this.#undecided.size === 0) this.#call();
   }

@@ -4,13 +4,13 @@ import { isDeepStrictEqual } from 'node:util';
  * Finds data of an argument that its key would not contain. Each function describes it, or returns undefined if there is none.
  */
 
-/** Classes of JavaScript whose whole content is in the key. */
+/** Built-in classes whose entire content is included in the key. */
 const knownNatives = /^(?:Object|Array|Map|Set|Date|RegExp|ArrayBuffer|DataView|\w+Array)$/;
-/** Private fields, also as compilers translate them, and the same with a `WeakMap`. */
+/** Matches private state in a class's source: private fields, their transpiled forms, and the `WeakMap` pattern. */
 const privateState =
   /\.#[\p{L}_$]|[{;}\n]\s*#[\p{L}_$][\w$]*\s*[=;}]|_(?:classPrivateField|privateAdd|privateGet|class_private_field)|\.[gs]et\(this\s*[,)]/u;
 
-/** Of an object whose enumerable properties are in the key. */
+/** Finds a symbol-keyed or non-enumerable property, which the key would omit. */
 export function hiddenProperty(value: object): string | undefined {
   for (const key of Reflect.ownKeys(value)) {
     if (typeof key === 'symbol') return `a property with the key ${String(key)}`;
@@ -19,7 +19,7 @@ export function hiddenProperty(value: object): string | undefined {
   return undefined;
 }
 
-/** Of an array, a map or another object of which only the content is in the key. */
+/** Finds extra state on an array, map or other container, whose key includes only its content. */
 export function extraProperty(value: object): string | undefined {
   if (value instanceof RegExp && value.lastIndex !== 0) return 'a regular expression with a lastIndex';
   if (ArrayBuffer.isView(value) && !(value instanceof DataView)) {
@@ -44,7 +44,7 @@ export function extraProperty(value: object): string | undefined {
 
 const faults = new WeakMap<object, string | undefined>();
 
-/** Of all objects with this prototype. */
+/** Finds hidden state that all objects with this prototype have. */
 export function hiddenInClass(prototype: object | null): string | undefined {
   if (prototype === null) return undefined;
   if (!faults.has(prototype))
@@ -69,9 +69,9 @@ export function isNative(type: unknown): boolean {
 }
 
 /**
- * Of an object whose `toJSON` has returned `json`, with the text `text`. Fields that begin with `_` or `$` are internal
- * by convention. A string or number can stand for the fields in another form, as that of a decimal does, so only
- * strings are checked there.
+ * Finds a field that an object's `toJSON` omits. `json` is the result of `toJSON`, and `text` is its serialized form.
+ * Fields that start with `_` or `$` are internal by convention, and are ignored. A primitive result can represent the
+ * fields in another form, as with a decimal, so only string fields are checked in that case.
  */
 export function omittedField(value: object, json: unknown, text: string): string | undefined {
   const isRecord = typeof json === 'object' && json !== null;

@@ -10,8 +10,9 @@ const longestText = 1_000;
 const maxDepth = 100;
 
 /**
- * Identifies a function on all nodes: its name and its source. Two functions with the same source can still use
- * different variables. So `wrapped` contains the known functions, and a second one with the same identity is refused.
+ * Returns an identity for a function that is the same on all nodes, based on its name and source. Functions with the
+ * same source can still capture different variables, so this throws if `wrapped` already has a different function with
+ * that identity.
  */
 export function identityOf(load: Loading, wrapped: Map<string, Loading>): string {
   if (load.name === '')
@@ -27,8 +28,8 @@ export function identityOf(load: Loading, wrapped: Map<string, Loading>): string
 }
 
 /**
- * Converts arguments to a text that is different for different arguments, mostly as JSON. Undefined arguments at the
- * end and the order of properties make no difference. Throws an `ArgumentError` if an argument has no such text.
+ * Serializes arguments to a unique, JSON-like string. Trailing undefined arguments and the order of properties are
+ * ignored. Throws an `ArgumentError` if an argument cannot be serialized uniquely.
  */
 export function textOf(name: string, args: readonly unknown[], classes: Classes = new Map()): string {
   const given = args.slice(0, args.findLastIndex((arg) => arg !== undefined) + 1);
@@ -36,14 +37,16 @@ export function textOf(name: string, args: readonly unknown[], classes: Classes 
   return text.length > longestText ? `[#${digest(text)}]` : `[${text}]`;
 }
 
-/** The prototypes of the arguments that a function has received, by the names that stand for them in keys. */
+/**
+ * Maps the class names used in a function's keys to their prototypes, to detect different classes with the same name.
+ */
 export type Classes = Map<string, object | 'native'>;
 
 interface Place {
   readonly classes: Classes;
   readonly name: string;
   readonly index: number;
-  /** The objects that contain it. */
+  /** The objects that enclose the current value. */
   readonly above: readonly object[];
 }
 
@@ -110,7 +113,7 @@ function writeObject(value: object, place: Place): string {
   return `${type}{${fields()}}`;
 }
 
-/** Undefined unless the object is a container of JavaScript. */
+/** Serializes the content of a built-in container. Returns undefined for other objects. */
 function contentOf(value: object, list: (values: Iterable<unknown>) => string): string | undefined {
   if (value instanceof Map) return Array.from(value, (pair) => list(pair)).join(';');
   if (value instanceof Set) return list(value);
@@ -121,7 +124,7 @@ function contentOf(value: object, list: (values: Iterable<unknown>) => string): 
   return value instanceof ArrayBuffer ? Buffer.from(value).toString('base64') : undefined;
 }
 
-/** Each realm has its own copy of the classes of JavaScript, with the same meaning. */
+/** Detects a second class with the same name. Built-in classes from different realms count as the same class. */
 function otherClass(type: string, prototype: object, classes: Classes): string | undefined {
   const known = classes.get(type);
   if (known === prototype) return undefined;

@@ -11,10 +11,10 @@ import {
   varint,
 } from '../core/record/fields.js';
 
-/** First byte of a lease message. Those of the replicator are below 32. Append only. */
+/** First byte of a lease message. Replication messages use types below 32. Append only. */
 export const LeaseType = { ask: 32, grant: 33, done: 34, release: 35 } as const;
 
-/** Begins the names of leases for writes to the store. They are no namespaces. */
+/** Namespace prefix that marks a lease for a second-tier write. Such names do not refer to real namespaces. */
 export const storedMark = '\0stored:';
 
 /** How a fill ended. Append only. */
@@ -22,8 +22,8 @@ export const LeaseOutcome = { stored: 0, failed: 1, empty: 2, timeout: 3 } as co
 export type LeaseOutcome = (typeof LeaseOutcome)[keyof typeof LeaseOutcome];
 
 /**
- * What a node wants if another one has the lease: `yes` to wait for its end, `no` for an answer at once. With `refresh`
- * it has a value, needs a newer one, and does not wait either. Append only.
+ * What to do if another node holds the lease: `yes` waits for it, and `no` returns immediately. `refresh` also returns
+ * immediately, and means that the requester has a value but needs a newer one. Append only.
  */
 export const LeaseWait = { refresh: 0, yes: 1, no: 2 } as const;
 export type LeaseWait = (typeof LeaseWait)[keyof typeof LeaseWait];

@@ -1,7 +1,7 @@
 import { type Clock, QueueMap } from '@dcache/base';
 import { fullKey } from '../core/memory/space.js';
 
-/** An expired value within its grace. */
+/** An expired value within its grace period. */
 export interface Expired {
   /** Identifies the value. */
   readonly stamp: number;
@@ -16,7 +16,7 @@ interface Failure {
   readonly untilMs: number;
 }
 
-/** The first delay, or an eighth of the grace if that is less. Each further one is twice as long. */
+/** The first retry delay, capped at an eighth of the grace period. The delay doubles after each failure. */
 const firstDelayMs = 1_000;
 const longestDelayMs = 60_000;
 const maxFailures = 10_000;
@@ -28,8 +28,8 @@ export interface RetriesOptions {
 }
 
 /**
- * When the refresh of an expired value may be tried again after it has failed. A source that is down then gets few
- * calls, however many readers there are.
+ * Applies exponential backoff to failed refreshes, so that a data source that is down gets few calls regardless of the
+ * number of readers.
  */
 export class Retries {
   readonly #options: RetriesOptions;
@@ -45,7 +45,7 @@ export class Retries {
     return failure.stamp !== this.#options.expiredOf(space, key).stamp;
   }
 
-  /** The refresh of a value has failed. Returns whether this is the first failure that is known of it. */
+  /** Records a failed refresh. Returns whether it is the first known failure for this value. */
   failed(space: string, key: string, expired: Expired = this.#options.expiredOf(space, key)): boolean {
     const { stamp, graceMs } = expired;
     const known = this.#of(space, key, stamp);
@@ -59,7 +59,7 @@ export class Retries {
     return known === undefined;
   }
 
-  /** Another node refreshes the value, or has failed to. */
+  /** Postpones the next refresh, because another node is refreshing the value or recently failed to. */
   denied(space: string, key: string): void {
     const { stamp } = this.#options.expiredOf(space, key);
     const count = this.#of(space, key, stamp)?.count ?? 0;

@@ -4,20 +4,20 @@ import { inNextTurn } from '../time/turn.js';
 import type { Flight } from './flight.js';
 
 /**
- * The fillers and update functions that run in this process. A call within one of them belongs to it, so that functions
- * that wait for themselves are found. While any of them runs, each promise of the process costs a little more.
+ * Tracks which filler or updater is making the current call, in order to detect functions that wait for themselves.
+ * This slightly slows down every promise in the process, so it is enabled only while such a function is running.
  */
 export class Activities {
   readonly #storage = new AsyncLocalStorage<Flight>();
   readonly #running = new Set<Flight>();
   #isForgetting = false;
 
-  /** The fill or update whose function makes the present call. */
+  /** The fill or update whose function is making the current call. */
   get current(): Flight | undefined {
     return this.#storage.getStore();
   }
 
-  /** Calls a function of the application for a fill or an update. */
+  /** Calls an application function in the context of `flight`. */
   run<T>(flight: Flight, call: () => T): T {
     return this.#storage.run(flight, call);
   }
@@ -39,7 +39,7 @@ export class Activities {
 
   #forget(): void {
     this.#isForgetting = true;
-    // At the end of the turn, because turning it off and on for each of many fills costs more.
+    // Disable tracking in the next turn, because toggling it for each of many fills is more expensive.
     inNextTurn(() => {
       this.#isForgetting = false;
       if (this.#running.size === 0) this.#storage.disable();

@@ -2,24 +2,24 @@ import { type Clock, QueueMap } from '@dcache/base';
 import { fullKey } from '../core/memory/space.js';
 import type { PeerWatch } from './peer-watch.js';
 
-/** A node that wants to fill or change a key. `peer` and `id` identify the claim. */
+/** A node's request to fill or update a key, identified by `peer` and `id`. */
 export interface Claim {
   readonly peer: string;
   readonly id: number;
   readonly space: string;
   readonly key: string;
-  /** How long the node may have the lock. */
+  /** How long the node may hold the lock. */
   readonly leaseMs: number;
 }
 
 export interface LocksOptions<C extends Claim> {
   readonly node: string;
   readonly clock: Clock;
-  /** Finds holders that do not answer. */
+  /** Detects unresponsive holders. */
   readonly watch: PeerWatch;
-  /** Called when a claim has the lock, and again if its node asks again. */
+  /** Called when a claim acquires the lock, and again if its node repeats the request. */
   readonly grant: (claim: C) => void;
-  /** Called if a claim has the lock for longer than it may. Default: the next one gets it. */
+  /** Called when the holder's lease expires. By default, the lock passes to the next claim. */
   readonly onExpired?: (claim: C) => void;
   /** Called when a claim has had the lock for three quarters of its time. */
   readonly onSlow?: (claim: C) => void;
@@ -30,11 +30,11 @@ export interface LocksOptions<C extends Claim> {
 /** The claims for one key, in the order of their arrival. The first one has the lock. */
 interface Queue<C> {
   claims: QueueMap<string, C>;
-  /** Ends the timers of the present holder. */
+  /** Cancels the current holder's timers. */
   cancel: () => void;
 }
 
-/** A node that does not answer for this long loses its lock. It is a quarter of the lease, if that is less. */
+/** A holder loses its lock after being unresponsive for this long, or for a quarter of its lease if that is shorter. */
 const silenceMs = 1_000;
 /** The longest time that a timer of Node.js waits. */
 const longestMs = 2 ** 31 - 1;
@@ -61,7 +61,7 @@ export class Locks<C extends Claim> {
     return this.#queues.size;
   }
 
-  /** Adds a claim. A repeated one does no harm. */
+  /** Adds a claim. Duplicates are harmless. */
   claim(claim: C): void {
     const name = fullKey(claim.space, claim.key);
     const id = idOf(claim.peer, claim.id);
@@ -74,7 +74,7 @@ export class Locks<C extends Claim> {
     else if (holderOf(queue) === id) this.#options.grant(claim);
   }
 
-  /** Replaces the claim that has the lock, by another one of the same node. */
+  /** Replaces the holder's claim with a new claim from the same node. */
   renew(claim: C): void {
     const name = fullKey(claim.space, claim.key);
     const queue = this.#queues.get(name)!;
@@ -103,7 +103,7 @@ export class Locks<C extends Claim> {
     this.#remove(fullKey(space, key), idOf(peer, id));
   }
 
-  /** Ends the lock of a key, and returns the claims that waited for it. */
+  /** Removes a key's lock and queue, and returns the claims that were waiting. */
   end(space: string, key: string): C[] {
     const name = fullKey(space, key);
     const queue = this.#queues.get(name);
@@ -113,7 +113,7 @@ export class Locks<C extends Claim> {
     return [...queue.claims.values()].slice(1);
   }
 
-  /** Ends the claims of nodes that have gone. */
+  /** Removes the claims of departed nodes. */
   setPeers(peers: readonly string[]): void {
     const living = new Set([this.#options.node, ...peers]);
     for (const [name, { claims }] of this.#queues)
@@ -160,7 +160,7 @@ function holderOf({ claims }: Queue<unknown>): string | undefined {
   return claims.oldestKey();
 }
 
-/** Identifies a claim: each node numbers its own. */
+/** Returns a unique name for a claim. IDs are only unique per node. */
 export function idOf(peer: string, id: number): string {
   return `${id} ${peer}`;
 }

@@ -22,7 +22,7 @@ export function ownerOf(space: string, key: string, members: Iterable<string>): 
   return owner;
 }
 
-/** FNV-1a, then `mix`: FNV alone is too even for names that differ in one digit. */
+/** FNV-1a, then `mix`: FNV alone does not scatter names that differ in one digit. */
 function hash(bytes: Uint8Array, seed: number): number {
   let value = seed;
   for (const byte of bytes) value = Math.imul(value ^ byte, 0x01000193);

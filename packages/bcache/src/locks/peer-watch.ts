@@ -2,24 +2,27 @@ import type { Clock } from '@dcache/base';
 
 export interface PeerWatchOptions {
   readonly clock: Clock;
-  /** Sends the peer a message that it answers at once. */
+  /** Sends the peer a message that it replies to immediately. */
   readonly ping: (peer: string) => void;
-  /** Called when a peer stops answering. */
+  /** Called when a peer stops responding. */
   readonly onSilent: (peer: string) => void;
 }
 
-/** Checks before a peer counts as silent. With several, a pause of this process is not taken for one of the peer. */
+/**
+ * Number of missed checks before a peer counts as silent. Using several prevents a pause in this process from being
+ * mistaken for a pause in the peer.
+ */
 const checks = 4;
 /** Shortest interval between two pings of a peer. */
 const pingMs = 50;
 
 /**
- * Finds peers that do not answer: they are dead, suspended, or cannot be reached on the port of their streams. Gossip
- * notices the first two after some seconds, and the third one never.
+ * Detects unresponsive peers, which may be dead, suspended, or unreachable on their stream port. Gossip takes several
+ * seconds to notice the first two cases, and never notices the third.
  */
 export class PeerWatch {
   readonly #options: PeerWatchOptions;
-  /** Number of answers of each peer. */
+  /** Number of replies received from each peer. */
   readonly #answers = new Map<string, number>();
   readonly #silent = new Set<string>();
   /** Monotonic time of the last ping of each peer. Many watches of one peer share its pings. */
@@ -33,7 +36,7 @@ export class PeerWatch {
     return this.#silent.has(peer);
   }
 
-  /** The peer has answered a message of this node. */
+  /** Records a reply from a peer. */
   answered(peer: string): void {
     this.#answers.set(peer, (this.#answers.get(peer) ?? 0) + 1);
     this.#silent.delete(peer);
@@ -45,7 +48,7 @@ export class PeerWatch {
       for (const peer of known.keys()) if (!peers.includes(peer)) known.delete(peer);
   }
 
-  /** Calls `onSilent` if the peer does not answer anything for `limitMs`. The returned function ends this. */
+  /** Calls `onSilent` if the peer sends no reply for `limitMs`. Returns a function that cancels the watch. */
   watch(peer: string, limitMs: number, onSilent: () => void): () => void {
     const { clock } = this.#options;
     let answers = this.#answers.get(peer);

@@ -1,13 +1,13 @@
 import { decodeFields, encodeFields, type Field, type Formats, flag, text, varint } from '../core/record/fields.js';
 
-/** First byte of a message about nodes that wait for each other. Those about updates are below 64. Append only. */
+/** First byte of a deadlock detection message. Update messages use types below 64. Append only. */
 export const WaitType = { probe: 64, yield: 65 } as const;
 
-/** A request for a lock that waits. */
+/** A pending lock request. */
 export interface Waiter {
   readonly node: string;
   readonly id: number;
-  /** Whether it is a request to fill a key, in contrast to one to update it. */
+  /** True for a fill, false for an update. */
   readonly isFill: boolean;
 }
 
@@ -18,13 +18,13 @@ export interface WaitedLock {
   readonly key: string;
 }
 
-/** Looks for a chain of waiting nodes that leads back to its beginning. */
+/** Follows a chain of waiting nodes to find out whether it forms a cycle. */
 export interface Probe extends WaitedLock {
   readonly type: typeof WaitType.probe;
-  /** The request at which it began, and how often it was sent for this request. */
+  /** The request that started the probe. `round` counts the probes sent for that request. */
   readonly from: Waiter;
   readonly round: number;
-  /** The request on the way that gives up if the chain is closed. */
+  /** The request along the chain that must give up if there is a cycle. */
   readonly victim: Waiter;
   /** Whether the receiver holds the lock. Otherwise it coordinates the key. */
   readonly isForHolder: boolean;

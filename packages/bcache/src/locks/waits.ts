@@ -8,11 +8,11 @@ export interface WaitsOptions {
   readonly holderOf: (lock: WaitedLock) => string | undefined;
 }
 
-/** A request for a lock that is not answered yet. */
+/** A pending lock request. */
 export interface Blocked extends WaitedLock {
   /** The coordinator of the key. */
   readonly owner: string;
-  /** Ends the wait, because it would never end. */
+  /** Cancels the wait to break a deadlock. */
   readonly giveUp: () => void;
 }
 
@@ -24,14 +24,14 @@ interface Request extends Blocked {
 const maxSeen = 10_000;
 
 /**
- * Finds functions on several nodes that wait for each other, and ends one of the waits. Example:
+ * Detects deadlocks between fillers and updaters on different nodes, and breaks them by cancelling one wait. Example:
  *
  * 1. Node a fills x, and its filler asks for y. Node b fills y, and its filler asks for x.
  * 2. a asks the coordinator of y, and sends a probe after this request. The coordinator passes the probe to b, which
  *    holds y.
- * 3. On b, the filler of y waits for x. So b passes the probe to the coordinator of x, and that to a.
- * 4. On a, the filler of x waits for the request at which the probe began: the chain is closed. One request of the
- *    chain gives up: a fill if there is one, because its node can run the filler itself.
+ * 3. On b, the filler of y waits for x. So b passes the probe to the coordinator of x, which passes it to a.
+ * 4. On a, the filler of x waits for the request at which the probe began: there is a cycle. One request in the cycle
+ *    gives up: a fill if there is one, because its node can run the filler itself.
  *
  * (Chandy, Misra, Haas: Distributed Deadlock Detection, ACM TOCS 1983)
  */
@@ -48,7 +48,7 @@ export class Waits {
     this.#options = options;
   }
 
-  /** A flight has requested a lock. The returned function reports the answer. */
+  /** Records that a flight is waiting for a lock. Call the returned function when the wait ends. */
   begin(flight: Flight, blocked: Blocked): () => void {
     const request = { ...blocked, id: this.#nextId++, round: 0 };
     this.#requests.set(request.id, request);
@@ -61,7 +61,7 @@ export class Waits {
     };
   }
 
-  /** A flight has got a lock. The returned function reports that it has released it. */
+  /** Records that a flight holds a lock. Call the returned function when it releases the lock. */
   hold(flight: Flight, lock: WaitedLock): () => void {
     const name = nameOf(lock);
     this.#holders.set(name, flight);
@@ -90,7 +90,7 @@ export class Waits {
     this.#send(owner, { type: WaitType.probe, isFill, space, key, from, round, victim: from, isForHolder: false });
   }
 
-  /** This node holds the lock. Whoever waits for it also waits for what its function waits for. */
+  /** Handles a probe for a lock that this node holds, by forwarding it to every lock that the holder is waiting for. */
   #passFromHolder(probe: Probe): void {
     const { node } = this.#options;
     const { from, victim } = probe;
@@ -122,7 +122,7 @@ export class Waits {
   }
 }
 
-/** All nodes of a chain choose the same victim. */
+/** Chooses which of two requests gives up. The choice is deterministic, so all nodes in a cycle agree. */
 function worseOf(a: Waiter, b: Waiter): Waiter {
   if (a.isFill !== b.isFill) return a.isFill ? a : b;
   if (a.node !== b.node) return a.node > b.node ? a : b;

@@ -30,7 +30,7 @@ export function messageReader(maxBytes: number, onMessage: (message: Uint8Array)
 
 /**
  * Encrypts and decrypts the frames of one stream with AES-256-GCM. The nonce is the number of the frame, so a lost,
- * repeated or moved frame cannot be decrypted. Each stream has its own key, so no nonce is used twice.
+ * repeated or reordered frame cannot be decrypted. Each stream has its own key, so no nonce is used twice.
  */
 export class FrameSeal {
   readonly #key: Buffer;

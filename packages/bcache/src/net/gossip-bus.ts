@@ -26,10 +26,10 @@ export interface GossipBusOptions extends ResolvedNetwork {
   readonly random: Random;
 }
 
-/** How long a node waits after it has lost its id to another one. */
+/** Delay before gossip restarts after this node lost an ID conflict. */
 const restartMs = 10_000;
 
-/** Interval of the search behind an address that stands for several nodes. */
+/** Interval at which to search again at an address that may lead to several nodes. */
 const repeatMs = 30_000;
 
 /** How long `start` waits for the first reply. */
@@ -73,7 +73,7 @@ export class GossipBus implements Bus {
       tls: options.tls,
       clock: this.#clock,
       onMessage: (from, message) => {
-        // The stream of a peer can exist a little longer than its membership, or begin earlier.
+        // Do not require membership here, because a peer's stream can open before it joins or outlive its departure.
         if (!this.#isStopped && !this.#refused.has(from)) this.#handlers.message(from, message);
       },
       onError: (error) => this.#report('listener', error),
@@ -146,7 +146,7 @@ export class GossipBus implements Bus {
     return serf;
   }
 
-  /** Another node had this node's id, and may have gone by now. */
+  /** Restarts gossip after an ID conflict, in case the other node has left. */
   async #startAgain(port: number): Promise<void> {
     if (this.#isStopped) return;
     try {
@@ -308,7 +308,7 @@ export class GossipBus implements Bus {
     if (held === undefined) this.#handlers.member('member-join', described);
   }
 
-  /** The data of such a node could contradict that of the others. */
+  /** Rejects a member whose protocol is too old, because its data could be inconsistent with the cluster's. */
   #refuse({ name, address }: Member): void {
     this.#unlink(name);
     this.#refused.add(name);
@@ -340,7 +340,7 @@ export class GossipBus implements Bus {
     this.#handlers.peers([...this.#links.keys()]);
   }
 
-  /** Contacts all given peers at once, and continues in the background with those that did not answer. */
+  /** Contacts all configured peers concurrently, and keeps retrying unresponsive peers in the background. */
   async #join(serf: Serf): Promise<void> {
     const { peers, logger } = this.#options;
     const own = new Set<string>();
@@ -379,7 +379,7 @@ export class GossipBus implements Bus {
     if (reasons.size > 0) this.#report('join', new CacheError('join-failed', joinFault(reasons)));
   }
 
-  /** Reports an error once, and not after each attempt. */
+  /** Reports an error, unless it repeats the previous error for the same subject. */
   #report(about: string, error: Error, peer?: string): void {
     if (this.#isStopped || this.#reported.get(about) === error.message) return;
     this.#reported.set(about, error.message);

@@ -3,7 +3,7 @@ import { ByteReader, ByteWriter, concatBytes, utf8 } from '@dcache/base';
 import { CacheError } from '../errors.js';
 
 /**
- * The client sends `hello`. The server answers with a proof that it has the key, and the client sends its own proof.
+ * The client sends `hello`. The server replies with a proof that it has the key, and the client sends its own proof.
  * Both proofs cover all previous messages, which contain random numbers of both sides, so they cannot be reused.
  *
  * ```
@@ -50,7 +50,7 @@ export function writeHello(own: Identity, nonce: Uint8Array): { bytes: Uint8Arra
 }
 
 /**
- * Checks the first message of a client. Throws a `CacheError` with the reason if the client is refused; the client
+ * Checks the first message of a client. Throws a `CacheError` with the reason if the client is rejected; the client
  * receives it too.
  */
 export function readHello(own: Identity, bytes: Uint8Array): Hello {
@@ -84,7 +84,7 @@ export function writeRefusal(reason: string): Uint8Array {
   return new ByteWriter().u8(1).text(reason).copy();
 }
 
-/** Checks the answer of the server. Returns the proof to send and the key of the stream. Throws a `CacheError`. */
+/** Checks the server's reply. Returns the proof to send and the key of the stream. Throws a `CacheError`. */
 export function readAnswer(
   expectedNode: string,
   hello: { readonly bytes: Uint8Array; readonly key: Uint8Array | undefined; readonly nonce: Uint8Array },

@@ -1,6 +1,6 @@
 import type { JoinReason } from '@dcache/serf';
 
-/** Why no node answers at an address. */
+/** Why joining through an address failed. */
 export interface PeerFault {
   readonly text: string;
   readonly reason: JoinReason | undefined;
@@ -16,10 +16,10 @@ const remedies: Readonly<Record<JoinReason, string>> = {
   closed: 'Correct peers: the port must be that of listen of another node.',
 };
 
-/** Reasons for which the first node of a cluster finds no other one. */
+/** Failures that are normal for the first node of a cluster. */
 const expected: readonly (JoinReason | undefined)[] = ['not-listening', 'unresolved', 'no-answer'];
 
-/** A port range would otherwise fill the message. */
+/** Maximum number of addresses to list. A port range would otherwise flood the message. */
 const maxReasons = 8;
 
 /** The message of `join-failed`. `faults` has the reason for each address of `peers`. */

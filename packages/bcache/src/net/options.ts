@@ -105,8 +105,8 @@ export function resolveNetwork(options: NetworkOptions, hasBus: boolean): Resolv
 }
 
 /**
- * Checks `host:port`. The host is required: without one, other systems listen on all addresses, and no program should
- * do this by accident. Use `0.0.0.0` for that.
+ * Validates `host:port`. The host is required, because an empty host conventionally means all interfaces, which should
+ * never happen by accident. Use `0.0.0.0` for that.
  */
 function checkListen(listen: unknown): string {
   const parsed = typeof listen === 'string' ? readHostPort(expandRange('listen', listen)[0]!) : undefined;
@@ -136,7 +136,7 @@ function checkSharedOptions({ streamPort, advertise }: ResolvedNetwork): void {
     throw new ArgumentError(`advertise must be a host without a port ${reason}; got ${show(advertise)}`);
 }
 
-/** Checks the address of a node. If the port may be omitted, it is that of `listen`. */
+/** Validates a node's address. With `mayLackPort`, the port is optional and defaults to the `listen` port. */
 function checkAddress(option: string, value: unknown, mayLackPort: boolean): string {
   const parsed = typeof value === 'string' ? readHostPort(value) : undefined;
   const { host = '', port } = parsed ?? {};
@@ -157,7 +157,7 @@ function checkCluster(cluster: unknown): string {
   return cluster;
 }
 
-/** The error does not contain the keys. */
+/** Validates the keys without revealing them in error messages. */
 function checkKeyring(keyring: unknown): Keyring {
   if (keyring instanceof Keyring) return keyring;
   const takes = 'keyring takes an array of keys of 16, 24 or 32 bytes in base64, or a Keyring';

@@ -36,7 +36,8 @@ export class OwnPool implements PoolRule {
   }
 
   /**
-   * Announces where `peers` lead. Host names would prove nothing, because each environment resolves them differently.
+   * Announces the addresses that `peers` resolved to. Host names would not identify the pool, because each environment
+   * resolves them differently.
    */
   onResolved(endpoints: readonly string[]): void {
     if (endpoints.every((endpoint) => endpoint === this.#serf()?.address)) return;
@@ -65,7 +66,7 @@ export class OwnPool implements PoolRule {
     const known = this.#serf()?.members() ?? [];
     const former = known.filter((member) => endpointOf(member.address, member.port) === address);
     if (isSeed(tag) && former.some(({ tags }) => isSeed(tags.get(peersTag)))) return true;
-    // Otherwise, the data would be lost.
+    // If this is the last node and it is closing, also accept an empty seed, because the data would otherwise be lost.
     const isLast = this.isClosing && known.filter(({ status }) => status === 'alive').length === 1;
     return isLast && former.length > 0 && (tag === undefined || tag === emptySeed);
   }

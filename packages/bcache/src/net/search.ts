@@ -7,7 +7,10 @@ export const slowMs = 60_000;
 const returnMs = 1_000;
 const pollMs = 20;
 
-/** A deployment restarts a node within this time. Later, its address may belong to another application. */
+/**
+ * How long former addresses are remembered. A deployment restarts a node within this time, while later the address may
+ * belong to another application.
+ */
 const rememberMs = 3_600_000;
 const maxAddresses = 64;
 
@@ -33,8 +36,8 @@ export class FormerMembers {
 }
 
 /**
- * Tries each address once. A node that gossip has declared gone must refute this before it is a member again, so the
- * search also waits briefly while an address that has replied `isMissing`.
+ * Tries each address once. A node that gossip has declared dead must refute that before it becomes a member again, so
+ * the search also waits briefly while `isMissing` is true for an address that replied.
  */
 export async function searchOnce(
   serf: Serf,

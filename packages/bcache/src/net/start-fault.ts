@@ -12,7 +12,7 @@ const remedies: Readonly<Record<string, string>> = {
 const reloadAdvice =
   '. If a development server has reloaded your module, the earlier cache still has the address: see "Vite and other development servers" in docs/recipes.md';
 
-/** The error of `createCache` for an error of the sockets. Any other error is returned as it is. */
+/** Converts a socket error to the error that `createCache` rejects with. Other errors are returned unchanged. */
 export function startFault(
   error: Error & { readonly code?: unknown },
   { listen, streamPort }: { readonly listen: string; readonly streamPort: number },

@@ -3,12 +3,14 @@ export const portTag = 'bcache_port';
 export const incarnationTag = 'bcache_inc';
 export const protocolTag = 'bcache_protocol';
 
-/** An incarnation is the time of the start in milliseconds, and 8 random bits. */
+/**
+ * Extracts the start time from an incarnation, which consists of that time in milliseconds followed by 8 random bits.
+ */
 export function startedMsOf(incarnation: string | undefined): number {
   return Math.floor((startOf(incarnation) ?? 0) / 256);
 }
 
-/** The incarnation that a node announces ascends with each of its starts. */
+/** Parses an announced incarnation, which increases each time the node starts. */
 export function startOf(incarnation: string | undefined): number | undefined {
   const start = Number.parseInt(incarnation ?? '', 36);
   return Number.isNaN(start) ? undefined : start;

@@ -16,7 +16,7 @@ export interface NetworkHost {
   readonly reporter: Reporter;
 }
 
-/** What the rest of the node does after an event of the network. */
+/** Callbacks for network events. */
 export interface NetworkHandlers extends Required<Omit<BusHandlers, 'member' | 'error'>> {
   /** Another member has the id of this node. */
   duplicate(error: Error): void;
@@ -29,7 +29,7 @@ export class Network {
   readonly #contacts: Contacts;
   /** Members whose positions this node knows. */
   readonly #known = new Set<string>();
-  /** The ids of the other living members. */
+  /** The ids of the other live members. */
   peers: readonly string[] = [];
 
   constructor(host: NetworkHost) {
@@ -87,7 +87,7 @@ export class Network {
     await this.#bus?.start(busHandlers, { id: peerId, cluster, maxQueueBytes, clock });
   }
 
-  /** All living members, this node first. */
+  /** All live members, this node first. */
   members(): readonly BusMember[] {
     const members = this.#bus?.members() ?? [];
     return members.length > 0 ? members : [{ id: this.#host.peerId, address: '' }];
@@ -108,7 +108,7 @@ export class Network {
     else this.#bus?.send(to, bytes);
   }
 
-  /** A member has answered a comparison of positions. */
+  /** Records that a member has replied with its positions. */
   answered(peer: string): void {
     this.#contacts.settled(peer);
     this.#known.add(peer);
@@ -119,12 +119,12 @@ export class Network {
     return this.#known.size + 1;
   }
 
-  /** Why no other node was found, or why none of those that were found answers. */
+  /** Why no other node was found, or why a discovered node does not respond. */
   get joinFault(): Error | undefined {
     return this.peers.length === 0 ? this.#host.reporter.joinFault : this.#contacts.fault;
   }
 
-  /** A member does not answer the requests of this node. */
+  /** Logs a warning about an unresponsive member. */
   reportSilent(peer: string): void {
     const member = this.members().find(({ id }) => id === peer);
     const address = member?.streams ?? member?.address;
@@ -132,7 +132,9 @@ export class Network {
     this.#host.options.logger.warn({ peer, address }, message);
   }
 
-  /** Looks for nodes that do not know of this node. False if the transport has no such nodes. */
+  /**
+   * Searches for nodes that do not know about this node. Returns false if the transport does not implement searching.
+   */
   search(): boolean {
     this.#bus?.search?.();
     return this.#bus?.search !== undefined;

@@ -22,7 +22,7 @@ const firstLeaseType = 32;
 const firstUpdateType = 48;
 const firstWaitType = 64;
 
-/** The parts of a node: creates them, connects them, and gives each its messages. */
+/** Creates and connects a node's components, and routes messages to them. */
 export class Parts {
   readonly replica: Replica;
   readonly loader: Loader;
@@ -93,7 +93,7 @@ export class Parts {
       watch: this.watch,
       send,
       expiredOf,
-      // A node that was away for long sends no values before it has taken a state: they may have been deleted.
+      // A node that is still syncing must not serve values to peers, because they may have been deleted.
       recordOf: (space, key) =>
         replicator.isSyncing || space.startsWith(storedMark) ? undefined : store.recordOf(store.space(space), key),
       take: (record) => replicator.takeOutOfSequence(record),
@@ -112,7 +112,7 @@ export class Parts {
     this.updates = new Updates({ ...calls, coordinator: this.coordinator, loader: this.loader });
   }
 
-  /** Gives a message of a peer to the part that it concerns. Throws a `BytesError` if it is invalid. */
+  /** Routes a peer's message to the responsible component. Throws a `BytesError` if it is invalid. */
   step(from: string, bytes: Uint8Array): void {
     const host = this.#host;
     const type = bytes[0] ?? 0;
@@ -129,7 +129,7 @@ export class Parts {
     } else host.run(() => this.replica.replicator.step(from, bytes));
   }
 
-  /** Reports the living members other than this node. */
+  /** Reports the live members other than this node. */
   setPeers(ids: readonly string[]): void {
     for (const part of [this.replica.replicator, this.watch, this.#desk, this.coordinator]) part.setPeers(ids);
   }

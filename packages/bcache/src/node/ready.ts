@@ -22,7 +22,7 @@ export interface ReadySource {
   readonly ready: Promise<void>;
   /** Number of members whose data this node has, itself included. */
   readonly joined: number;
-  /** Changes of `joined`, and the end of the cache. */
+  /** Notified when `joined` may have changed, and when the cache closes. */
   readonly changes: Changes;
   readonly isClosed: boolean;
 }

@@ -3,7 +3,7 @@ import { ArgumentError, show } from '@dcache/base';
 import type { Namespace } from '../api/namespace.js';
 import type { Counted } from '../update/count.js';
 
-/** Clients choose some keys. A longer one is stored as its hash. */
+/** Keys longer than this are hashed, because clients may control them. */
 const maxCharacters = 100;
 
 /**

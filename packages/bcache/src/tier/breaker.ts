@@ -12,7 +12,7 @@ const firstPauseMs = 500;
 const lastPauseMs = 10_000;
 
 /**
- * A circuit breaker. After several consecutive failures, it refuses calls for a while. Then it allows a single trial
+ * A circuit breaker. After several consecutive failures, it rejects calls for a while. Then it allows a single trial
  * call. Each failed trial doubles the pause.
  *
  * (Nygard: Release It!, 2007, "Circuit Breaker")
@@ -58,7 +58,7 @@ export class Breaker {
 
   /** `as` is the result of `admits` for this call. `count` is the number of failures that it stands for. */
   failed(cause: Error, as: 'call' | 'trial', count = 1): void {
-    // A lost connection ends all pending calls. Their failures are no new information.
+    // A lost connection fails all pending calls. Ignore those failures once the breaker is open.
     if (as === 'call' && this.isOpen) return;
     this.#isTrying = false;
     this.#failures += count;

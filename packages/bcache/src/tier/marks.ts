@@ -6,12 +6,13 @@ import { OldMarks } from './old-marks.js';
 import { readRecord, writeRecord } from './record.js';
 
 const maxMarks = 4_096;
-/** Begins the last part of the stored text. Versions up to 0.5.0 skip that part. */
+/** Prefix of the last part of the stored text, which holds the old marks. Versions up to 0.5.0 skip that part. */
 const oldSign = '~';
 
 /**
- * Remembers which namespaces were cleared, and which tags and prefixes were invalidated. A store cannot find the
- * entries that this concerns, so each entry is checked when it is read. The oldest marks move to `OldMarks`.
+ * Remembers marks: records of cleared namespaces and of invalidated tags and prefixes. The second tier cannot search
+ * for the affected entries, so each entry is checked against the marks when it is read. The oldest marks move to
+ * `OldMarks`.
  */
 export class Marks {
   /** By namespace and tag, or by namespace alone if all of it was cleared. Oldest first. */
@@ -34,7 +35,7 @@ export class Marks {
     return true;
   }
 
-  /** Whether a record was deleted by one of them. */
+  /** Whether any mark has deleted this record. */
   covers(record: Change): boolean {
     if (this.old.covers(record)) return true;
     const { space, key, stamp, tags } = record;
@@ -58,7 +59,7 @@ export class Marks {
     return `${records},${oldSign}${Buffer.from(writer.finish()).toString('base64')}`;
   }
 
-  /** Adds the result of `toText`. Returns its highest stamp. */
+  /** Merges marks serialized by `toText`. Returns their highest stamp. */
   merge(text: string): number {
     const parts = text.split(',');
     const [first, ...changes] = parts.map(readRecord);

@@ -6,13 +6,13 @@ import { isOwnTag } from '../core/record/counter.js';
 const maxHashes = 16_384;
 const familiesOfKind = 1_024;
 const familyCount = 3 * familiesOfKind;
-/** Append only: the store has these numbers. */
+/** Append only: these numbers are persisted in the second tier. */
 const Kind = { tag: 0, prefix: 1, clear: 2 } as const;
 
 /** `product:17` and `product:18` have the same stem. */
 const stemOf = (name: string): string => /^[^\d:]*/.exec(name)![0];
 
-/** A hash of a deletion. Its remainder by `familyCount` is its family. */
+/** Hashes a deletion. The hash modulo `familyCount` is its family. */
 function idOf(kind: number, space: string, tag: string): number {
   const stem = keyHash(kind === Kind.clear ? stemOf(space) : space, kind === Kind.tag ? stemOf(tag) : '');
   return (tagHash(space, tag) % 2 ** 36) * familyCount + kind * familiesOfKind + (stem % familiesOfKind);
@@ -24,9 +24,9 @@ function idOfMark({ kind, space, key }: Change): number {
 }
 
 /**
- * The marks that `Marks` has no room for, as hashes. When these are too many as well, the oldest apply to their whole
- * family: the tags of a namespace with the same stem, the prefixes of a namespace, or the namespaces with the same
- * stem. That can hide a valid value, and never shows a deleted one (docs/design/bcache.md#the-second-tier).
+ * Stores hashes of the marks that no longer fit in `Marks`. When there are too many hashes, the oldest are widened to
+ * their whole family: the tags of a namespace with the same stem, the prefixes of a namespace, or the namespaces with
+ * the same stem. That can hide a valid value, but never exposes a deleted one (docs/design/bcache.md#the-second-tier).
  */
 export class OldMarks {
   /** The highest stamp of all. */
@@ -70,7 +70,7 @@ export class OldMarks {
     for (const length of this.#prefixLengths) writer.varint(length);
   }
 
-  /** Adds the result of `write`. Throws a `BytesError`. */
+  /** Merges marks serialized by `write`. Throws a `BytesError` if they are invalid. */
   merge(reader: ByteReader): void {
     for (const stamps of [this.#familyStamps, this.#stamps])
       reader.many(() => this.#raise(stamps, reader.varint(), reader.varint()));

@@ -16,7 +16,7 @@ export class TimeLimit {
   readonly #keepAlive: KeepAlive;
   /** In the order in which they are due. */
   readonly #waiting = new Set<Waiting>();
-  /** When the timer is due. In the past if there is none, or if it has vanished with the clock of a test. */
+  /** When the timer is due. This is in the past if no timer is set, or if it was discarded with a test's fake clock. */
   #timedUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(ms: number, clock: Clock) {
@@ -25,7 +25,7 @@ export class TimeLimit {
     this.#keepAlive = new KeepAlive(clock);
   }
 
-  /** Calls `run` when the time is over. The returned function cancels this, and returns false if the time was over. */
+  /** Calls `run` on timeout. The returned function cancels the timeout, and returns false if it has already fired. */
   begin(run: () => void): () => boolean {
     const nowMs = this.#clock.monotonicMs();
     const waiting = { untilMs: nowMs + this.ms, run };

@@ -3,8 +3,8 @@ import type { FillLeases } from '../fill/fill-leases.js';
 import { LeaseOutcome, LeaseWait, storedMark } from '../fill/lease.js';
 
 /**
- * Runs `write` while no other node writes the key to the store, as long as the nodes can agree on this. It uses a lease
- * of its own, so that it does not disturb fills.
+ * Runs `write` under a cluster-wide lease, so that no other node writes the key to the second tier concurrently. This
+ * is best effort: `write` also runs if no lease is granted. The lease has a separate name, so it does not block fills.
  */
 export async function writeAlone(
   desk: FillLeases,
@@ -16,7 +16,8 @@ export async function writeAlone(
   try {
     await write();
   } finally {
-    // The next node writes, too.
+    // Release as `failed` even after a success. Only that outcome passes the lease to the next node, which has its own
+    // data to write.
     if (answer === 'granted') desk.release(storedMark + space, key, LeaseOutcome.failed);
   }
 }

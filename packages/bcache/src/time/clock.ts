@@ -1,7 +1,7 @@
 import type { Clock } from '@dcache/base';
 import { isSystemClock } from './waking-clock.js';
 
-/** Reads in one turn of the event loop that use the same cached time. */
+/** Maximum number of reads that share one cached time. */
 const readsPerTime = 16;
 const resolutionMs = 1;
 /**
@@ -9,7 +9,7 @@ const resolutionMs = 1;
  */
 const exactMs = 1_000;
 
-/** The functions of the process at its start. A test may replace them for a while. */
+/** The original functions, captured so that a test's fake timers can be detected. */
 const { performance, setTimeout } = globalThis;
 const { now: monotonicNow } = performance;
 
@@ -17,9 +17,9 @@ const { now: monotonicNow } = performance;
 export type ReadTime = (deadlineMs?: number) => number;
 
 /**
- * Monotonic time for reads. Reading the clock of the system costs as much as the rest of a hit, so its time is used for
- * a millisecond, or for a few reads if the event loop does not turn. The clock or the fake timers of a test are asked
- * each time, because their time can advance within a turn.
+ * Returns a cached monotonic clock for reads. Reading the system clock costs as much as the rest of a hit, so its
+ * result is reused for up to a millisecond, or for a few reads if the event loop is blocked. Test clocks and fake
+ * timers are never cached, because their time can advance within a turn.
  */
 export function readClock(clock: Clock): { now: ReadTime; set: (nowMs: number) => void } {
   if (!isSystemClock(clock)) return { now: () => clock.monotonicMs(), set: () => {} };
@@ -31,8 +31,8 @@ export function readClock(clock: Clock): { now: ReadTime; set: (nowMs: number) =
     isTimed = false;
     readsLeft = 0;
   };
-  // Takes a time that was read for another purpose. It starts no timer, because a program that awaits something between
-  // two calls would start one for each. So the time is used only while the timer of `readNow` runs.
+  // Caches a time that was read for another purpose. This starts no timer, because an application that awaits between
+  // calls would start a timer for every call. The time is therefore used only while `readNow`'s timer is running.
   const set = (currentMs: number): void => {
     nowMs = currentMs;
     readsLeft = isTimed && isSystemTime() ? readsPerTime : 0;

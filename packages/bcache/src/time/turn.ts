@@ -1,6 +1,6 @@
 /**
- * The functions of the process when this module was loaded. Fake timers of a test replace the global ones, and must not
- * stop the messages between nodes and the writes to a store.
+ * The original scheduling functions. A test's fake timers replace the globals, but must not stall replication or
+ * second-tier writes.
  */
 const { queueMicrotask, setImmediate } = globalThis;
 const { nextTick } = process;

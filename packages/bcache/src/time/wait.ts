@@ -64,7 +64,7 @@ export class KeepAlive {
   readonly #isNeeded: boolean;
   #timer: NodeJS.Timeout | undefined;
 
-  /** With a clock other than the system's, its owner decides how long the process lives. */
+  /** Has no effect with a custom clock, whose owner decides how long the process lives. */
   constructor(clock: Clock) {
     this.#isNeeded = isSystemClock(clock);
   }

@@ -3,16 +3,16 @@ import type { BusMember } from '../bus/bus.js';
 /** The members that can coordinate updates. */
 export interface Candidates {
   readonly ids: readonly string[];
-  /** Cluster time at which another member becomes one. */
+  /** Cluster time at which the next member becomes a candidate. */
   readonly untilMs: number;
 }
 
-/** A new member coordinates after this time. By then gossip has told all others about it. */
+/** A new member becomes a candidate after this time, when gossip has announced it to all other members. */
 const introductionMs = 10_000;
 
 /**
- * Chooses the members that all others know. All nodes come to the same result, because they share one time. In a new
- * cluster, the oldest member coordinates alone.
+ * Selects the members that have been running long enough for all nodes to know them. Nodes agree on the result because
+ * they share the cluster time. In a new cluster, only the oldest member is a candidate.
  */
 export function candidatesOf(node: string, members: readonly BusMember[], nowMs: number): Candidates {
   if (members.length <= 1) return { ids: [node], untilMs: Infinity };

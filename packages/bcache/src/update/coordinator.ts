@@ -41,9 +41,9 @@ interface UpdateClaim extends Claim {
 
 type Answer = Extract<UpdateMessage, { type: 49 | 51 | 53 }>;
 
-/** A node waits this long before it looks for another coordinator. By then all should know the same members. */
+/** Delay before retrying a failed lock request, which gives the nodes time to agree on the membership. */
 const disagreementMs = 50;
-/** If the coordinator does not answer for this long, a node changes its own copy of the counter. */
+/** If the coordinator does not respond for this long, a node changes its own copy of the counter. */
 const countMs = 1_000;
 /** A message can be lost. A node repeats a request after this time. */
 const repeatMs = 1_000;
@@ -54,19 +54,20 @@ const maxWritten = 10_000;
  * Lets one node at a time change a key. Each key has a coordinator that grants the lock and writes the new value
  * itself. A node that was paused can therefore not overwrite a newer value after it has lost the lock.
  *
- * Example: a and b both add an item to the list k, which c coordinates. a gets the lock with the present list, and
+ * Example: a and b both add an item to the list k, which c coordinates. a gets the lock with the current list, and
  * sends the longer one to c. c writes it, and gives b the lock with this list. So both items are in the list at the
  * end.
  *
  * All nodes that know the same members choose the same coordinator, as for fills (`ownerOf`). A node refuses to
- * coordinate a key if it would choose another one. Two nodes coordinate a key only while they know different members.
+ * coordinate a key if it would choose another one. Two nodes coordinate a key only while they disagree on the
+ * membership.
  */
 export class Coordinator {
   readonly #options: CoordinatorOptions;
   readonly #host: Host;
   readonly #locks: Locks<UpdateClaim>;
   readonly #requests: Requests<Answer>;
-  /** The locks that this node requests or has. */
+  /** IDs of the locks that this node has requested or holds. */
   readonly #used = new Set<number>();
   readonly #written = new QueueSet<string>();
   /** The updates whose locks this node has granted, by their claims. */
@@ -94,11 +95,11 @@ export class Coordinator {
     };
     this.#locks = new Locks({ node, clock, watch, grant, onEnd });
     this.#requests = new Requests({ node, clock, watch });
-    // A restarted node must not use the numbers of its last run.
+    // A restarted node must not reuse the request IDs of its previous run.
     this.#nextId = 1 + random.below(2 ** 40);
   }
 
-  /** Reports the living members other than this node. */
+  /** Reports the live members other than this node. */
   setPeers(peers: readonly string[]): void {
     this.#candidates = undefined;
     this.#requests.setPeers(peers);
@@ -106,8 +107,8 @@ export class Coordinator {
   }
 
   /**
-   * Waits for the lock of a key, and takes the present value. Undefined if the coordinator has left or refuses: then
-   * another one may be asked.
+   * Acquires a key's lock, and merges the coordinator's current value. Returns undefined if the coordinator has left or
+   * rejects the request. The caller can then retry, possibly with another coordinator.
    */
   async lock(space: string, key: string, leaseMs: number): Promise<Lock | undefined> {
     const { store, replicator } = this.#host.replica;
@@ -130,8 +131,8 @@ export class Coordinator {
   }
 
   /**
-   * Writes a record and ends the lock. False if the lock was lost: then nothing was written. Undefined if the
-   * coordinator has left without an answer.
+   * Writes a record and releases the lock. Returns false if the lock was lost and nothing was written, or undefined if
+   * the coordinator did not reply.
    */
   async write({ owner, id, space, key }: Lock, record: Change, limitMs: number): Promise<boolean | undefined> {
     const message = { type: UpdateType.write, id, space, key, record } as const;
@@ -145,19 +146,19 @@ export class Coordinator {
     return this.#locks.holder(space, key)?.peer;
   }
 
-  /** Ends a lock without a change. */
+  /** Releases a lock without writing. */
   release({ owner, id, space, key }: Pick<Lock, 'owner' | 'id' | 'space' | 'key'>): void {
     if (this.#used.delete(id)) this.#send(owner, { type: UpdateType.write, id, space, key, record: undefined });
   }
 
   /**
-   * Changes a counter at its coordinator, so that no two callers get the same total. Without an answer in time, this
-   * node changes its own copy. Undefined if the key holds no number.
+   * Changes a counter at its coordinator, so that no two callers get the same total. If the coordinator does not reply
+   * in time, this node changes its own copy. Undefined if the key holds no number.
    */
   async count(name: string, key: string, change: Count): Promise<Counted | undefined> {
     const { replica, peerId } = this.#host;
     const space = replica.store.space(name);
-    // A total only grows until it expires, so this node can refuse without a question.
+    // A total only grows until it expires, so a request above the limit can be rejected without asking the coordinator.
     const present = peekCount(replica, space, key, change, this.#host.options.clock.monotonicMs());
     if (present === undefined || !present.isCounted) return present;
     const owner = this.ownerOf(name, key);
@@ -170,8 +171,8 @@ export class Coordinator {
   }
 
   /**
-   * Processes a message. After `close`, requests are refused at once, so that no other node waits until this node has
-   * left.
+   * Processes a message. After `close`, requests are rejected immediately, so that no other node waits until this node
+   * has left.
    */
   step(from: string, message: UpdateMessage): void {
     if (this.#isClosed) {
@@ -197,7 +198,7 @@ export class Coordinator {
       case UpdateType.locked: {
         const { id, space, key } = message;
         if (this.#used.has(id)) this.#requests.settle(id, message);
-        // The caller has gone, and the message that ended its lock was lost.
+        // The caller has given up, and its release message was lost. Release the lock again.
         else this.#send(from, { type: UpdateType.write, id, space, key, record: undefined });
         return;
       }
@@ -221,11 +222,12 @@ export class Coordinator {
       owner,
       id: message.id,
       send: () => this.#send(owner, message),
-      // A lock that is refused is answered by `written`.
+      // A coordinator rejects a request by replying with `written`.
       accepts: ({ type }) => type === wants || type === UpdateType.written,
       limitMs,
       repeatMs: isCount ? limitMs / 4 : repeatMs,
-      // A repeated count would count twice. The next counts need not wait for a coordinator that does not answer.
+      // Never resend an increment, which would be counted twice. Watch for an unresponsive coordinator, so that later
+      // increments can skip it.
       ...(isCount ? { isRepeated: false, silenceMs: limitMs } : {}),
     });
   }
@@ -251,13 +253,13 @@ export class Coordinator {
   async #grant({ peer, id, space: name, key, known }: UpdateClaim): Promise<void> {
     const { store, replicator } = this.#host.replica;
     const space = store.space(name);
-    // The node that gets the lock reads the second tier for an evicted value.
+    // If the value was evicted, the lock holder will read it from the second tier, so finish any pending write first.
     const { tier } = this.#options;
     if (tier !== undefined && store.entries.findFresh(space, key) < 0) await tier.written(name, key);
     if (!this.#locks.isHeldBy(name, key, peer, id)) return;
     replicator.observe(known);
     if (!this.#running.has(idOf(peer, id))) this.#running.set(idOf(peer, id), this.#host.replica.beginFill(space, key));
-    // A node that was away for long sends no values before it has taken a state: they may have been deleted.
+    // A node that is still syncing must not serve values to peers, because they may have been deleted.
     const held = replicator.isSyncing ? undefined : store.recordOf(space, key);
     const isKnown = held?.stamp === known && !isCounter(held.tags);
     // Only deletions count. An evicted value can still be held by the other node.
@@ -272,7 +274,7 @@ export class Coordinator {
     if (record !== undefined && this.#locks.isHeldBy(space, key, from, id) && this.#coordinates(record)) {
       this.#running.get(name)?.vouch();
       this.#host.replica.issue(record);
-      // The next node that gets the lock must have this record before.
+      // Send the record before granting the next lock, because the next holder needs it.
       this.#host.flush();
       this.#written.add(name);
       this.#written.trim(maxWritten);
@@ -288,7 +290,7 @@ export class Coordinator {
     this.#send(from, { type: UpdateType.counted, id: message.id, ...(counted ?? none) });
   }
 
-  /** Changes a counter of this node. If the memory has none, it may be in the second tier only. */
+  /** Increments a counter locally. If it is not in memory, checks the second tier first. */
   async #count(name: string, key: string, change: Count): Promise<Counted | undefined> {
     const { tier, loader } = this.#options;
     const { replica } = this.#host;

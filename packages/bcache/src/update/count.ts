@@ -19,7 +19,10 @@ export interface Counted {
   readonly isCounted: boolean;
 }
 
-/** Changes a counter of this node, and with it that of all nodes. Undefined if the key holds no number. */
+/**
+ * Increments a counter locally if its limit allows, and replicates the change. Returns undefined if the value is not a
+ * number.
+ */
 export function count(replica: Replica, space: Space, key: string, change: Count, nowMs: number): Counted | undefined {
   const present = peekCount(replica, space, key, change, nowMs);
   if (present === undefined || !present.isCounted) return present;
@@ -39,7 +42,7 @@ export function peekCount(
   if (known === undefined) return undefined;
   const slot = store.entries.findFresh(space, key);
   const total = totalOf(known.counter);
-  // An expired counter has nothing that can be taken back.
+  // An expired counter cannot be decremented.
   const isCounted = by < 0 ? slot >= 0 : total + by <= max;
   return { total, leftMs: slot < 0 ? ttlMs : store.entries.deadlineAt(slot) - nowMs, isCounted };
 }

@@ -13,11 +13,11 @@ import {
 } from '../core/record/fields.js';
 import type { Count } from './count.js';
 
-/** First byte of a message about updates. Those about leases are below 48. Append only. */
+/** First byte of a message about updates. Lease messages use types below 48. Append only. */
 export const UpdateType = { lock: 48, locked: 49, write: 50, written: 51, count: 52, counted: 53 } as const;
 
 interface OfKey {
-  /** The sender's number for a change. */
+  /** The sender's request ID. */
   readonly id: number;
   readonly space: string;
   readonly key: string;
@@ -53,7 +53,7 @@ export type UpdateMessage =
       readonly type: typeof UpdateType.counted;
       readonly id: number;
       readonly total: number;
-      /** How long the counter still lives; 0 if the key holds no number. */
+      /** The counter's remaining TTL, or 0 if the value is not a number. */
       readonly leftMs: number;
       readonly isCounted: boolean;
     };

@@ -1,6 +1,6 @@
 import { types } from 'node:util';
 
-/** Types that the encoding knows, beside plain objects, arrays and views of bytes. */
+/** Types that the encoding supports in addition to plain objects, arrays and typed arrays. */
 export type BuiltIn = 'map' | 'set' | 'date' | 'regexp' | 'buffer' | 'error' | 'boxed';
 
 const prototypes: ReadonlyMap<object, BuiltIn> = new Map<object, BuiltIn>([
@@ -12,7 +12,10 @@ const prototypes: ReadonlyMap<object, BuiltIn> = new Map<object, BuiltIn>([
   [Error.prototype, 'error'],
 ]);
 
-/** The built-in type of an object: also of a subclass, and of another realm, as in Jest and `node:vm`. */
+/**
+ * Returns an object's built-in type. Also recognizes subclasses, and objects from another realm, as in Jest and
+ * `node:vm`.
+ */
 export function builtInOf(value: object, prototype: object): BuiltIn | undefined {
   const known = prototypes.get(prototype);
   if (known !== undefined) return known;
@@ -25,7 +28,7 @@ export function builtInOf(value: object, prototype: object): BuiltIn | undefined
   return types.isBoxedPrimitive(value) && !types.isSymbolObject(value) ? 'boxed' : undefined;
 }
 
-/** How many prototypes an object of each type has if it belongs to no class of the application. */
+/** Length of the prototype chain of each built-in type. Any additional prototypes belong to application classes. */
 const builtInPrototypes = { object: 1, array: 2, date: 2, other: 2, view: 3 } as const;
 
 /**
@@ -35,9 +38,8 @@ const builtInPrototypes = { object: 1, array: 2, date: 2, other: 2, view: 3 } as
 const rowClass = 'RowDataPacket';
 
 /**
- * The name of the class that a copy of an object would lose. Undefined if nothing is lost. A class that adds no methods
- * is no loss for objects, arrays and dates: libraries make such classes for rows, lists of rows, and the dates of
- * tests.
+ * Returns the name of the class that copying an object would lose, if any. For objects, arrays and dates, classes
+ * without methods are ignored, because libraries use them for rows, result sets and fake dates.
  */
 export function lostClass(value: object, type: keyof typeof builtInPrototypes): string | undefined {
   const classes = classesOf(value, builtInPrototypes[type]);
@@ -48,7 +50,7 @@ export function lostClass(value: object, type: keyof typeof builtInPrototypes): 
   return name === '' ? 'a class' : name;
 }
 
-/** The prototypes of an object without the last ones, which are built in. */
+/** Returns an object's prototype chain without the last `builtIn` prototypes. */
 export function classesOf(value: object, builtIn: number): object[] {
   const chain: object[] = [];
   for (let next = parentOf(value); next !== null; next = parentOf(next)) chain.push(next);

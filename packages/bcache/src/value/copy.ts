@@ -27,7 +27,10 @@ export interface Codec {
 }
 
 export interface Copier extends ValueCodec {
-  /** The value to hold. `bytes` is its encoded form. It keeps no memory besides its own, except with `none`. */
+  /**
+   * Returns the value to cache, given its encoded form `bytes`. Except in mode `none`, it retains none of the caller's
+   * memory.
+   */
   store(value: unknown, bytes: Uint8Array): Stored;
   /** A copy that its owner may change. With `none`, the value itself. */
   draft(value: unknown): unknown;

@@ -22,7 +22,7 @@ const refusedClasses = [
 export function hiddenData(value: object): string | undefined {
   const refused = refusedClasses.find((type) => value instanceof type);
   if (refused !== undefined) return `a ${refused.name}`;
-  // Methods and accessors of a class need data, which must be somewhere.
+  // If an object has methods or accessors but no visible properties, its data must be hidden.
   if (Object.keys(value).length > 0 || !classesOf(value, 1).some(hasMembers)) return undefined;
   const name = nameOf(value);
   return `${/^[AEIO]/.test(name) ? 'an' : 'a'} ${name}, whose data is not in its properties`;

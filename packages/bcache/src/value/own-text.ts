@@ -1,12 +1,12 @@
 import { isLatin1 } from './writer.js';
 
-/** V8 copies shorter parts of a text anyway. */
+/** V8 always copies substrings shorter than this. */
 const shortest = 13;
 const scratch = Buffer.allocUnsafe(16 * 1024);
 
 /**
- * Returns a copy of a text that shares no memory with other texts. A part of a long text, as `slice` and regular
- * expressions return it, refers to the long one and keeps all of it in memory.
+ * Returns a copy of a string that shares no memory with other strings. A substring from `slice` or a regular expression
+ * otherwise keeps its whole parent string in memory.
  */
 export function ownText(text: string): string {
   const { length } = text;
