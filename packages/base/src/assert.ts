@@ -1,7 +1,7 @@
 /**
- * Throws if a condition is false that must hold in correct code. A failure is always a bug in this code. For errors
- * caused by a peer, a disk or a user, use the error class of the package. On frequent paths, call it only after the
- * condition has failed if the message contains numbers: building it costs more than most checks.
+ * Throws if an invariant is violated, which always indicates a bug. For errors caused by a peer, a disk or a user, use
+ * the package's error class instead. On hot paths, test the condition first if the message contains numbers, because
+ * building the message costs more than most checks.
  */
 export function assert(condition: unknown, message: string): asserts condition {
   if (!condition) throw new AssertionError(message);

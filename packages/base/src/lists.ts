@@ -3,9 +3,9 @@
  * the same for the path of a request.
  */
 
-/** A list of the results of `make`, which is called in the order of the positions. */
+/** Returns an array of `count` results of `make`, which is called in index order. */
 export function times<One>(count: number, make: (at: number) => One): One[] {
-  // An array that grows begins with room for 17 elements.
+  // Use a literal for one element, because a growing array reserves space for 17.
   if (count === 1) return [make(0)];
   const all: One[] = [];
   for (let at = 0; at < count; at++) all.push(make(at));

@@ -1,6 +1,6 @@
 import type { Steps } from './steps.js';
 
-/** Items that are sorted at once, and items that are merged in one step. A comparison can take a microsecond. */
+/** Number of items sorted per step, and merged per step. A comparison can take a microsecond. */
 const runItems = 256;
 const stepItems = 1_024;
 

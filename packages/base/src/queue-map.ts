@@ -22,7 +22,8 @@ class Front<Key> {
   deleted(key: Key, size: number): void {
     if (this.#keys === undefined) return;
     if (key === this.#oldest) this.#oldest = undefined;
-    // An iterator that does not advance retains all earlier tables with their values. These deletions pay for a new one.
+    // An idle iterator retains all earlier hash tables and their values. Discard it once enough deletions have
+    // amortized the cost of a new iterator.
     if (++this.#deletions > 8 + size / 8) this.reset();
   }
 
@@ -40,7 +41,7 @@ export class QueueMap<Key extends string | number | object, Value> extends Map<K
     return this.#front.oldest(this);
   }
 
-  /** Like `entries`, for a loop that usually deletes the entry that it gets, or ends. */
+  /** Like `entries`, but optimized for loops that usually delete the current entry or stop. */
   *fromOldest(): Generator<[Key, Value], void> {
     for (let key = this.oldestKey(); key !== undefined; key = this.oldestKey()) {
       yield [key, this.get(key)!];

@@ -6,8 +6,8 @@ const wordPattern = /^[a-z]{1,12}\d{0,3}$/;
 const shortPattern = /^\w{0,3}$/;
 
 /**
- * A cache key as it may appear in a log or an error message. Keys often contain session ids, tokens or addresses, so
- * only the prefix that tells their kind stays: `sess:Zk3vQ8pLw1Xc` becomes `sess:*`. The result is printable ASCII.
+ * Redacts a cache key for a log or error message. Keys often contain session IDs, tokens or addresses, so only the
+ * prefix that identifies their kind is kept: `sess:Zk3vQ8pLw1Xc` becomes `sess:*`. The result is printable ASCII.
  */
 export function redactKey(key: string): string {
   if (wordPattern.test(key)) return key;

@@ -1,7 +1,7 @@
 /** Work that yields regularly, so that its caller can serve others before the next step. */
 export type Steps<Result> = Generator<undefined, Result>;
 
-/** Runs all steps at once. */
+/** Runs all steps without pausing. */
 export function finish<Result>(steps: Steps<Result>): Result {
   for (;;) {
     const { done, value } = steps.next();
@@ -9,7 +9,7 @@ export function finish<Result>(steps: Steps<Result>): Result {
   }
 }
 
-/** Short work as a single step. */
+/** Wraps a short function as `Steps`. */
 export function* atOnce<Result>(run: () => Result): Steps<Result> {
   yield;
   return run();

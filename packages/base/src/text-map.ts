@@ -1,12 +1,12 @@
 import { QueueMap } from './queue-map.js';
 
-/** V8 takes the length of a longer string as its hash, so a `Map` needs quadratic time for such keys. */
+/** V8 hashes longer strings by their length only, so a `Map` needs quadratic time for such keys. */
 const maxHashedLength = 16_383;
 
-/** Clients must not be able to choose texts with the same hash. It has no influence on the order of a map. */
+/** A random seed that prevents clients from choosing colliding keys. It does not affect iteration order. */
 const seed = (Math.random() * 2 ** 32) | 0;
 
-/** One text is often used in several maps in a row. */
+/** Caches the last hash, because the same string is often looked up in several maps in a row. */
 let last = { text: '', hash: seed };
 
 function hashOf(text: string): number {
@@ -17,12 +17,12 @@ function hashOf(text: string): number {
   return hash;
 }
 
-/** Stands for a long text as the key of a `Map`. */
+/** Represents a long string as a `Map` key. */
 interface LongText {
   readonly text: string;
 }
 
-/** Like a `Map`, for keys that clients choose. An access takes time in proportion to the key, however long the keys are. */
+/** A `Map` for keys that clients control. Access time is proportional to the key's length, even for very long keys. */
 export class TextMap<Value> {
   readonly #values = new QueueMap<string | LongText, Value>();
   /** The long keys by their hash. Undefined before the first one. */
@@ -84,7 +84,7 @@ export class TextMap<Value> {
     return typeof key === 'object' ? key.text : key;
   }
 
-  /** The text itself if it is short or missing. */
+  /** Returns the internal key for a string, which is the string itself if it is short or not in the map. */
   #keyOf(text: string): string | LongText {
     if (text.length <= maxHashedLength) return text;
     return this.#long?.get(hashOf(text))?.find((one) => one.text === text) ?? text;

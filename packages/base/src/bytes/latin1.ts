@@ -1,6 +1,6 @@
 /** Up to this length, a loop is faster than a call of Node.js. */
 const maxShortBytes = 64;
-/** The arguments for `String.fromCharCode`, by their number. */
+/** Reusable argument arrays for `String.fromCharCode`, indexed by length. */
 const codes: readonly number[][] = Array.from({ length: maxShortBytes + 1 }, (_, length) =>
   Array.from({ length }, () => 0),
 );
@@ -14,7 +14,7 @@ export function fromLatin1(bytes: Uint8Array): string {
   return String.fromCharCode.apply(null, all);
 }
 
-/** The text of a few bytes of ASCII. Undefined for anything else, which needs a decoder. */
+/** Decodes a short ASCII string. Returns undefined for other input, which needs a real decoder. */
 export function fromShortAscii(bytes: Uint8Array): string | undefined {
   if (bytes.length > maxShortBytes) return undefined;
   for (let at = 0; at < bytes.length; at++) if (bytes[at]! >= 0x80) return undefined;

@@ -1,6 +1,6 @@
 /**
- * Limits what clients keep on a node for a long time, such as subscriptions. A client may have as much as is free for
- * the others. So a single client can take half, and there is always something left for a new one.
+ * Limits long-lived client resources, such as subscriptions. A client may hold at most as much as remains free. A
+ * single client can therefore use half of the limit, and there is always room for a new client.
  */
 export class FairLimit {
   readonly maxBytes: number;
@@ -16,7 +16,7 @@ export class FairLimit {
     return this.#bytes;
   }
 
-  /** Returns whether there is room. If not, nothing is taken. */
+  /** Reserves `bytes` for a client if the limit allows it. Returns whether it did. */
   take(client: object, bytes: number): boolean {
     const held = this.#bytesOf.get(client) ?? 0;
     if (held + bytes > this.maxBytes - this.#bytes - bytes) return false;

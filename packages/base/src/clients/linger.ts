@@ -13,8 +13,8 @@ export const maxDroppedBytes: number = 16 * 1_048_576;
 export const lingerMs = 5_000;
 
 /**
- * Sends `text` as the last data on a connection that no parser reads any more. `maxBytes` limits what the client may still
- * send.
+ * Sends `text` as the last data on a connection that no parser reads any more. `maxBytes` limits what the client may
+ * still send.
  */
 export function endWith(socket: Duplex, text: string, maxBytes: number = maxDroppedBytes): void {
   socket.removeAllListeners('data');

@@ -1,6 +1,6 @@
 /** Counts the memory that a piece of work allocates. */
 export interface Meter {
-  /** May throw, to end the work. */
+  /** May throw to abort the work. */
   spend(bytes: number): void;
 }
 
@@ -9,7 +9,10 @@ export const objectBytes = 128;
 
 let current: Meter | undefined;
 
-/** Runs `work` with a meter, which receives each call of `spend` until `work` returns. So `work` must not wait. */
+/**
+ * Runs `work` with a meter, which receives each call of `spend` until `work` returns. `work` must therefore be
+ * synchronous.
+ */
 export function withMeter<Result>(meter: Meter, work: () => Result): Result {
   const outer = current;
   current = meter;
@@ -25,8 +28,8 @@ export function currentMeter(): Meter | undefined {
 }
 
 /**
- * Code that copies or expands data calls it for each piece, so that the layers above it need no counting of their own.
- * Throws what the meter throws. Does nothing outside of `withMeter`.
+ * Charges an allocation to the current meter. Call it wherever data is copied or expanded, so that higher layers need
+ * no accounting of their own. Throws if the meter does, and has no effect outside `withMeter`.
  */
 export function spend(bytes: number): void {
   current?.spend(bytes);

@@ -6,8 +6,8 @@ export interface SharedBudgetOptions {
   /** If others wait for room, a client without progress for this time is evicted, in milliseconds. Default 5,000. */
   readonly stallMs?: number;
   /**
-   * Whether the server stops reading from a client whose share waits. Its silence is then no fault, so that it is not
-   * evicted. Default false.
+   * Whether the server stops reading from a client that is waiting for memory. Such a client is not to blame for its
+   * lack of progress, and is not evicted. Default false.
    */
   readonly pausesWaiting?: boolean;
   readonly clock: Clock;
@@ -19,7 +19,10 @@ interface Waiting {
 }
 
 const tickMs = 1_000;
-/** A client with less than this part of the budget is not evicted, because that would free too little memory. */
+/**
+ * A client that holds less than 1/`smallestPart` of the budget is not evicted, because that would free too little
+ * memory.
+ */
 const smallestPart = 16_384;
 
 /**
@@ -28,8 +31,8 @@ const smallestPart = 16_384;
  * single client can use half of the budget, and even a hundred greedy clients leave something for a new one.
  *
  * A client that needs more waits. If the budget is full, the client that has waited longest and the one that came last
- * get room beyond the limit, one each: without that, incomplete requests could wait for each other. Clients that make
- * no progress are evicted as long as others wait, first those that made none for the longest time.
+ * may both exceed the limit, because incomplete requests could otherwise deadlock. While clients are waiting, those
+ * that make no progress are evicted, starting with the client that has been stalled longest.
  */
 export class SharedBudget {
   #maxBytes: number;
@@ -37,14 +40,14 @@ export class SharedBudget {
   readonly #stallTicks: number;
   readonly #clock: Clock;
   readonly #holders = new Set<Share>();
-  /** Shares that wait, in the order in which they began to. */
+  /** Shares that are waiting for memory, oldest first. */
   readonly #waiting = new Set<Share>();
-  /** Shares that got room beyond the limit. */
+  /** Shares that were allowed to exceed the limit. */
   readonly #beyond = new Set<Share>();
   #usedBytes = 0;
   #stopTicks: (() => void) | undefined;
   #cancelAdmission: (() => void) | undefined;
-  /** Counts ticks. It stands still while no client waits and at least half of the budget is free. */
+  /** Counts ticks. It pauses while no client waits and at least half of the budget is free. */
   ticks = 0;
 
   constructor(options: SharedBudgetOptions) {
@@ -68,7 +71,10 @@ export class SharedBudget {
     return this.#usedBytes;
   }
 
-  /** `evict` must end the work that holds the bytes, and close the share. It is called at most once. */
+  /**
+   * Creates a share for a client. `evict` is called at most once, and must cancel the work that holds the memory and
+   * close the share.
+   */
   open(evict: () => void): Share {
     return new Share(this, evict);
   }
@@ -106,7 +112,8 @@ export class SharedBudget {
     this.#cancelAdmission?.();
     this.#cancelAdmission = undefined;
     if (this.#usedBytes <= this.#maxBytes) this.#beyond.clear();
-    // Not when a share becomes empty: a client gives the room for an answer back, and at once holds it again as unread bytes.
+    // Check this here rather than whenever a share becomes empty, because a client releases the memory reserved for a
+    // reply and immediately holds it again as unread output.
     for (const share of this.#beyond) if (share.bytes === 0) this.#beyond.delete(share);
     for (const share of this.#waiting) {
       if (this.#usedBytes >= this.#maxBytes) break;
@@ -186,7 +193,7 @@ export class Share {
     return this.#isClosed;
   }
 
-  /** The server has stopped reading from the client for another reason, so its silence is no fault. */
+  /** Whether the server has stopped reading from the client for another reason. A paused client is not evicted. */
   get isPaused(): boolean {
     return this.#isPaused;
   }
@@ -206,7 +213,7 @@ export class Share {
     return this.#waiting.length === 0 && this.#budget.fits(this, bytes);
   }
 
-  /** Whether the budget would be empty without these bytes of this share. Then they may grow to any size. */
+  /** Whether these `bytes` of this share are all that the budget holds. If so, they may grow to any size. */
   isOnly(bytes: number): boolean {
     return this.#waiting.length === 0 && this.#budget.usedBytes === bytes;
   }
@@ -250,12 +257,12 @@ export class Share {
     return other;
   }
 
-  /** The client has sent or accepted data. */
+  /** Records progress: the client has sent or read data. */
   moved(): void {
     this.movedAt = this.#budget.ticks;
   }
 
-  /** Gives everything back. What waits gets no room. */
+  /** Releases all memory. Pending `wait` calls resolve with false. */
   close(): void {
     if (this.#isClosed) return;
     this.give(this.#bytes);
@@ -264,7 +271,7 @@ export class Share {
     for (const { settle } of this.#waiting.splice(0)) settle(false);
   }
 
-  /** Only `SharedBudget` calls this, and `evict`. */
+  /** Grants the first waiting request. Only `SharedBudget` calls this method and `evict`. */
   admit(): void {
     const next = this.#waiting.shift();
     if (!next) return;

@@ -5,7 +5,7 @@ import { inParts, isLent, returnBuffer } from '../bytes/buffer-pool.js';
 /** Maximum number of bytes in the socket at once. Small enough to see whether a slow client reads. */
 const maxGivenBytes = 262_144;
 
-/** The output of a connection. It passes the socket only as much as the client reads, and returns lent buffers. */
+/** Writes a connection's output with backpressure, and releases borrowed buffers once they are written. */
 export class SocketWriter {
   readonly #socket: Socket;
   #parts: Uint8Array[] = [];
@@ -63,12 +63,15 @@ export class SocketWriter {
   }
 }
 
-/** Like `stream.write`. Returns a lent buffer when the system has its bytes. */
+/** Like `stream.write`, but releases a borrowed buffer to the pool once the operating system has its bytes. */
 export function writeAndReturn(stream: Duplex, bytes: Uint8Array): boolean {
   return isLent(bytes) && copiesWrites(stream) ? stream.write(bytes, () => returnBuffer(bytes)) : stream.write(bytes);
 }
 
-/** Whether a stream has no use for the bytes of a write after its callback. A stream within the process may pass them on. */
+/**
+ * Whether a stream is done with a buffer when its write callback runs. An in-process stream may pass the buffer on
+ * instead.
+ */
 export function copiesWrites(stream: Duplex): boolean {
   return '_handle' in stream;
 }

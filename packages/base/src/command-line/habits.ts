@@ -23,7 +23,9 @@ export const serverFlags: readonly string[] =
   serf-rpc-auth server-tls-cert-file server-tls-key-file server-tls-ca-file peer-tls-cert-file peer-tls-key-file peer-tls-ca-file
   auth-token-file metrics-token insecure slow-request log-level log-format conf`.split(/\s+/);
 
-/** Flags of other programs, and ours for the same purpose. A program suggests the first one that it has. */
+/**
+ * Maps other programs' flags to our equivalents. Each of our programs suggests the first equivalent that it supports.
+ */
 export const flagHabits: readonly (readonly [theirs: string, ours: string])[] = [
   ['maxmemory quota-backend-bytes', 'max-bytes'],
   ['maxmemory-policy', 'eviction'],
@@ -55,7 +57,7 @@ export const flagHabits: readonly (readonly [theirs: string, ours: string])[] = 
   ['xx', 'if-present'],
 ];
 
-/** Flags of `redis-cli` and `etcdctl` whose purpose is a command of `dcache-client`, and its usage. */
+/** Maps `redis-cli` and `etcdctl` flags to the usage of the equivalent `dcache-client` command. */
 export const flagsAsCommands: readonly (readonly [theirs: string, usage: string])[] = [
   ['prefix', 'scan PREFIX, watch PREFIX or delete-prefix PREFIX'],
   ['scan keys-only', 'scan'],
@@ -78,7 +80,7 @@ export const commandHabits: readonly (readonly [theirs: string, ours: string])[]
   ['move-leader', 'transfer-leadership'],
 ];
 
-/** Our words for `word`, the best one first. */
+/** Returns our equivalents of `word`, best match first. */
 export function oursFor(habits: typeof flagHabits, word: string): string[] {
   return habits.flatMap(([theirs, ours]) => (theirs.split(' ').includes(word) ? ours.split(' ') : []));
 }

@@ -24,7 +24,10 @@ const optionsOf = ({ options, commands }: ParsedCommand): ParsedCommand['options
   ...commands.flatMap(optionsOf),
 ];
 
-/** Replaces the guess of `commander` for an unknown flag if the flag is a habit, or belongs to another program. Other errors stay. */
+/**
+ * Improves `commander`'s suggestion for an unknown flag that comes from Redis, etcd or another dcache program. Other
+ * errors are returned unchanged.
+ */
 export function withFlagAdvice(error: string, program: ParsedCommand): string {
   const [unknown, flag] = /^error: unknown option '(-[^'=]*)[^\n]*/.exec(error) ?? [];
   if (flag === undefined) return error;
@@ -43,13 +46,13 @@ export function withFlagAdvice(error: string, program: ParsedCommand): string {
   return error;
 }
 
-/** For an argument too many, such as the `EX` of Redis's `SET`: the flag of this command for the same purpose, if any. */
+/** Suggests one of this command's flags for an extra argument, such as `EX` in Redis's `SET`. */
 export function flagForWord(word: string, { options }: ParsedCommand): string | undefined {
   const flags = (/^[-+]?\d+$/.test(word) ? ['by'] : oursFor(flagHabits, word.toLowerCase())).map((name) => `--${name}`);
   return flags.find((flag) => options.some(({ long }) => long === flag));
 }
 
-/** Says which command does what the user of `dcache-client` probably wants. */
+/** Returns advice for an unknown `dcache-client` command. */
 export function clientCommandAdvice(word: string): string {
   const lower = word.toLowerCase();
   if (serverCommands.includes(word)) return `it is a command of the server: dcache ${word}`;
@@ -59,7 +62,7 @@ export function clientCommandAdvice(word: string): string {
   return `did you mean ${meant}?`;
 }
 
-/** The same for `dcache`. Undefined if the word suggests nothing. */
+/** Returns advice for an unknown `dcache` command, or undefined if there is no suggestion. */
 export function serverCommandAdvice(word: string): string | undefined {
   const lower = word.toLowerCase();
   const ofClient = clientCommands.includes(lower) ? lower : oursFor(commandHabits, lower)[0];
@@ -70,8 +73,9 @@ export function serverCommandAdvice(word: string): string | undefined {
 }
 
 /**
- * The help and the version end a program with exit code 0. That is wrong if the user has asked for more, as with the `-h HOST` of
- * `redis-cli`. Returns the error for such arguments. `commands` are those that the program reads by itself.
+ * Returns an error if a help or version flag was probably meant as something else, such as `-h HOST` from `redis-cli`.
+ * The program would otherwise do nothing and exit with code 0. `commands` lists the commands that it parses without
+ * `commander`.
  */
 export function helpMistake(
   args: readonly string[],

@@ -1,6 +1,6 @@
 /**
- * The name that the user probably meant. Either the one that starts with `given`, if all others that do continue it, or
- * the one with the fewest typing errors.
+ * Returns the name that the user probably meant. If some names start with `given`, this is the name that is a prefix of
+ * all of them, if any. Otherwise, it is the name with the fewest typos.
  */
 export function similar(given: string, names: readonly string[]): string | undefined {
   const beginning = names.filter((name) => given.length > 1 && name.startsWith(given));

@@ -1,4 +1,7 @@
-/** What all programs that use a data directory agree on. It needs Node.js, so the index does not export it. */
+/**
+ * Conventions shared by all programs that use a data directory. This module needs Node.js, so the index does not export
+ * it.
+ */
 
 import { lchown, readFile, stat } from 'node:fs/promises';
 import { connect } from 'node:net';
@@ -28,15 +31,16 @@ export interface Owner {
   readonly network?: string | undefined;
 }
 
-/** The loopback port on which the owner answers. Only those who can read its directory know the key. */
+/** The loopback port on which the owner serves queries. Only users who can read the data directory know the key. */
 export interface QuestionPort {
   readonly port: number;
   readonly key: string;
 }
 
 /**
- * The files that can name the owner: that of version 0.3.0, the usual one, and a substitute if the user has a file with
- * the usual name. Older names have priority, because old versions do not remove the files of newer ones.
+ * The possible names of the owner file: the name used by version 0.3.0, the usual name, and a fallback if the user
+ * already has a file with that name. Older names take priority, because old versions do not remove newer versions'
+ * files.
  */
 export const ownerFiles = ['owner.json', 'owner', 'dcache.owner'] as const;
 
@@ -59,7 +63,7 @@ export async function ownerOf(directory: string): Promise<Owner | undefined> {
   return { ...owner, address: `127.0.0.1:${clients}`, questions: { ...owner.questions, port } };
 }
 
-/** Whether the owner has another loopback interface. `ownerOf` then returns ports that lead there. */
+/** Whether the owner is in another network namespace. If so, `ownerOf` returns local ports that forward to it. */
 export function isInOtherContainer({ network }: Owner): boolean {
   return network !== undefined && network !== (networkId() ?? network);
 }
@@ -78,11 +82,11 @@ export async function shareWithContainers(directory: string, { address, question
   };
 }
 
-/** Sends one line. Rejects if the owner has ended, or does not answer within 5 seconds. */
+/** Sends a one-line query to the owner. Rejects if the owner has exited or does not reply within 5 seconds. */
 export async function askAt({ port, key }: QuestionPort, question: string): Promise<string> {
   const socket = connect(port, '127.0.0.1').setTimeout(5_000, () => socket.destroy());
   socket.write(`${key} ${question}\n`);
-  // JSON, so that an incomplete answer is an error.
+  // Replies are JSON, so that a truncated reply causes an error.
   return JSON.parse(await text(socket)) as string;
 }
 

@@ -9,13 +9,13 @@ export interface LocalNodeEntry extends Required<Pick<Owner, 'pid' | 'address' |
   readonly cwd: string;
   readonly dataDir: string | undefined;
   readonly backup: string | undefined;
-  /** `proofOf` each secret. */
+  /** The result of `proofOf` for each secret. */
   readonly proofs: readonly string[];
 }
 
 const prefix = 'dcache-nodes-';
 const maxEntryBytes = 65_536;
-/** The last one is writable in containers with a read-only file system. */
+/** Candidate temporary directories. The last is writable even in containers with a read-only file system. */
 const parents = (): string[] => [...new Set([tmpdir(), ...(process.platform === 'win32' ? [] : ['/tmp', '/dev/shm'])])];
 
 /** Shows that the author of an entry has the secret, so that a client may send the secret to that address. */
@@ -41,7 +41,10 @@ export async function registerNode(entry: LocalNodeEntry): Promise<string | unde
   return undefined;
 }
 
-/** The entries of running processes. Any user can create an entry, so those of other users must prove `secret`. */
+/**
+ * Returns the entries of running processes. Any user can create an entry, so other users' entries must prove that they
+ * know `secret`.
+ */
 export async function registeredNodes(secret: string | undefined): Promise<LocalNodeEntry[]> {
   const found: LocalNodeEntry[] = [];
   for (const parent of parents())

@@ -1,4 +1,7 @@
-/** Reads the files that people write: settings, secrets and certificates. It needs Node.js, so the index lacks it. */
+/**
+ * Reads hand-written files: settings, secrets and certificates. This module needs Node.js, so the index does not export
+ * it.
+ */
 
 import { isUtf8 } from 'node:buffer';
 import { closeSync, openSync, readSync } from 'node:fs';
@@ -10,7 +13,7 @@ const chunkBytes = 65_536;
 /** A file of tokens or certificate authorities can be larger than any configuration file. */
 const maxTextBytes = 16 * 1_048_576;
 
-/** Stops at the limit, because a device or a pipe reports no size. */
+/** Reads a file of at most `maxBytes`. The limit is checked while reading, because devices and pipes report no size. */
 export function readSmallFile(path: string, maxBytes = 1_048_576): Buffer {
   const descriptor = openSync(path, 'r');
   try {
@@ -46,7 +49,9 @@ export function unreadableFile(name: string, cause: NodeJS.ErrnoException): Argu
   return new ArgumentError(`${name} cannot be read: ${cause.message}; ${remedy}`, { cause });
 }
 
-/** Also accepts comments in an 8-bit encoding. Throws a `TypeError` that begins with `name`. */
+/**
+ * Reads a text file, tolerating comments in an 8-bit encoding. Throws a `TypeError` whose message starts with `name`.
+ */
 export function readTextFile(path: string, name: string): string {
   let bytes: Buffer;
   try {
@@ -76,8 +81,8 @@ export function wordLines(text: string): WordLine[] {
 }
 
 /**
- * The secrets of an embedded node in a file. Earlier versions took every word for a secret, so a file whose only word
- * looks like a comment keeps it. Throws a `TypeError`. No message contains a secret.
+ * Reads an embedded node's secrets from a file. Earlier versions treated every word as a secret, so a file's only word
+ * is used even if it looks like a comment. Throws a `TypeError`. Messages never contain a secret.
  */
 export function readSecretFile(path: string, name: string, warn: (text: string) => void): string[] {
   const lines = wordLines(readTextFile(path, name));

@@ -3,7 +3,8 @@ type ReadFile = (path: string) => string;
 
 /**
  * The lowest memory limit of this process's cgroup and its visible ancestors. Infinity or a huge number without one.
- * `reportedBytes` is the value of the runtime, or 0. It ignores the ancestors, and on cgroup v1 it can be a mere reservation.
+ * `reportedBytes` is the value of the runtime, or 0. It ignores the ancestors, and on cgroup v1 it can be a mere
+ * reservation.
  */
 export function cgroupBytes(read: ReadFile, reportedBytes: number): number {
   const groups = read('/proc/self/cgroup');

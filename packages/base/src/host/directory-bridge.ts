@@ -21,7 +21,10 @@ export function networkId(): string | undefined {
   }
 }
 
-/** Offers a loopback port in the directory, whose lock the caller has. Undefined if the file system has no sockets. */
+/**
+ * Exposes a loopback port as a socket in the directory. The caller must hold the directory's lock. Returns undefined if
+ * the file system does not support sockets.
+ */
 export async function exportPort(directory: string, name: BridgeName, port: number): Promise<Server | undefined> {
   const descriptor = openSync(directory, 'r');
   const path = shortPath(descriptor, name);
@@ -69,5 +72,5 @@ function forwarderTo(target: NetConnectOpts): Server {
     .unref();
 }
 
-/** The address of a socket has at most 107 bytes. */
+/** Returns a short alias for a socket's path, which is limited to 107 bytes. */
 const shortPath = (descriptor: number, name: BridgeName): string => `/proc/self/fd/${descriptor}/${socketName(name)}`;

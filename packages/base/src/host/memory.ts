@@ -3,7 +3,7 @@
 import { cgroupBytes } from './cgroup.js';
 import { budgetOf, type Host, type HostLimits, limitsFor, shareOf } from './limits.js';
 
-/** Loaded on demand, because most users of this package never ask. */
+/** Loaded on demand, because most users of this package never need it. */
 const v8 = () => process.getBuiltinModule('node:v8');
 
 const machineBytes = (): number => process.getBuiltinModule('node:os').totalmem() || Number.POSITIVE_INFINITY;
@@ -13,7 +13,7 @@ let limits: HostLimits | undefined;
 let ownsHeap = false;
 let collect: ((options?: object) => void) | undefined;
 
-/** The host as this thread found it at the first call. */
+/** Returns the host's limits, measured on this thread's first call. */
 export function currentHost(): Host {
   host ??= { memoryBytes: Math.min(containerBytes(), machineBytes()), heapBytes: oldHeapBytes() };
   return host;
@@ -37,9 +37,12 @@ function readOrEmpty(path: string): string {
   }
 }
 
-/** The limit for long-lived objects. That of V8 includes the young generation, which can be the larger part. */
+/**
+ * Returns the size limit of the old generation. V8's reported limit includes the young generation, which can be the
+ * larger part.
+ */
 function oldHeapBytes(): number {
-  // Bun has no V8, and derives this number from the present size.
+  // Bun does not use V8, and its reported limit merely follows the current heap size.
   if (process.versions['bun']) return Number.POSITIVE_INFINITY;
   const mib = 1_048_576;
   const youngMib = process.getBuiltinModule('node:worker_threads').resourceLimits?.maxYoungGenerationSizeMb ?? 0;
@@ -60,7 +63,7 @@ export function claimHeap(): void {
 
 /**
  * Whether a large request may continue to allocate. It must leave room to encode and apply its result, because V8 ends
- * the process when the heap is full. Collects garbage before it says no. Always true without `claimHeap`, because
+ * the process when the heap is full. Collects garbage before returning false. Always true without `claimHeap`, because
  * the size of an application's heap says nothing about a request.
  */
 export function hasHeapRoom(): boolean {

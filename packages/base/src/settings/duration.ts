@@ -43,7 +43,7 @@ export function durationMs(text: string): number | undefined {
   return parts === '' ? undefined : sign * sum;
 }
 
-/** The `usualMs` of a time to live. */
+/** The `usualMs` to pass to `missingUnitWarning` for a TTL. */
 export const usualTtlMs = 86_400_000;
 
 /** A warning for a number without a unit that is far below the usual value, and so was probably meant in seconds. */
@@ -53,7 +53,7 @@ export function missingUnitWarning(name: string, text: string, usualMs: number):
   return unitWarning(name, number);
 }
 
-/** The text of all warnings about a missing unit. A program writes the duration in a `quote`. */
+/** Formats the warning about a missing unit. Pass `quote` if the duration is written as a string in source code. */
 export function unitWarning(name: string, ms: number, quote = ''): string {
   return `${name} has no unit, so it means ${ms} milliseconds; write ${quote}${ms}s${quote} for seconds, or ${quote}${ms}ms${quote}`;
 }
@@ -64,7 +64,7 @@ export function unitWarning(name: string, ms: number, quote = ''): string {
 export function toDurationMs(duration: number | string, option: string): number {
   if (typeof duration === 'number' && !Number.isNaN(duration)) return duration;
   const ms = typeof duration === 'string' ? durationMs(duration) : undefined;
-  // Some libraries read such a text as seconds.
+  // Reject a numeric string without a unit, because some libraries interpret it as seconds.
   if (ms !== undefined && ms !== 0 && /^[-\s\d.]+$/.test(duration as string))
     throw new ArgumentError(
       `${option} takes a number of milliseconds, or a string with a unit such as '60s', got ${show(duration)}`,

@@ -1,6 +1,9 @@
 /** Rules for files and arguments that people write secrets into. No message contains a part of the secret. */
 
-/** Decodes UTF-8, and UTF-16 with a byte-order mark, which some editors and shells write. Throws a `TypeError` that begins with `name`. */
+/**
+ * Decodes UTF-8, and UTF-16 with a byte-order mark, which some editors and shells write. Throws a `TypeError` that
+ * begins with `name`.
+ */
 export function secretText(bytes: Uint8Array, name: string): string {
   const [first, second] = bytes;
   if (first === 0xff && second === 0xfe) return new TextDecoder('utf-16le').decode(bytes);
@@ -14,7 +17,7 @@ export function secretText(bytes: Uint8Array, name: string): string {
 }
 
 const right = '(?:read(?:er|[-_]?only)?|ro|write(?:r)?|read[-_]?write|rw)';
-/** Not those of base64 and base64url, of which random tokens consist. */
+/** Excludes the characters that random base64 and base64url tokens consist of, except for padding. */
 const separator = '[:=,;|#@>()[\\]{}]';
 
 const nearMisses: readonly (readonly [pattern: RegExp, fault: string])[] = [
@@ -32,10 +35,13 @@ export function tokenMistake(word: string): string | undefined {
   return nearMisses.find(([pattern]) => pattern.test(word))?.[1];
 }
 
-/** Messages show the form of a URL with these words. */
+/** Messages use this placeholder to show the format of a URL, so it is not redacted. */
 const exampleLogin = 'user:password@host';
 
-/** Removes the logins of URLs and the values of unknown flags from a message, because errors repeat arguments and end up in logs. */
+/**
+ * Removes URL credentials and the values of unknown flags from a message, because errors quote arguments and end up in
+ * logs.
+ */
 export function withoutSecrets(message: string): string {
   return message
     .replace(/\b((?:redis|valkey|http)s?:\/+)(\S*)@(\w*)/gi, (url, scheme, login, host) =>

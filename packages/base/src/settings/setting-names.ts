@@ -1,7 +1,7 @@
 /**
  * How messages refer to settings. The same setting is `--join` for the server, `--peers` for `dcache run`, and `peers`
- * for `embedRedis`. A message gives its id, which is the flag without dashes. The naming belongs to the thread, because
- * an embedded node has its own thread. (docs/design/embedded.md#names-of-settings)
+ * for `embedRedis`. Code refers to a setting by its ID, which is the flag without dashes. The naming scheme is per
+ * thread, because an embedded node has its own thread. (docs/design/embedded.md#names-of-settings)
  */
 
 /** Returns what users call a setting, or undefined if their entry point lacks it. */

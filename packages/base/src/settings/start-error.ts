@@ -51,14 +51,17 @@ export function fileRemedy(error: SystemError): string {
   return 'check the path and its volume, or choose another path';
 }
 
-/** The error for a file or directory that a start needs. `what` is like "--data-dir /data cannot be used". */
+/**
+ * Creates the error for a file or directory that is needed at startup. An example of `what` is "--data-dir /data cannot
+ * be used".
+ */
 export function fileError(what: string, cause: SystemError): StartError {
   const known = startErrorCodes.find((code) => code === cause.code);
   const message = `${what}: ${cause.message}${known ? '' : `; ${fileRemedy(cause)}`}`;
   return new StartError(known ?? (isFull(cause) ? 'disk-full' : 'io'), message, { cause });
 }
 
-/** Every entry point passes the errors of its start through this function, so that none lacks a code. */
+/** Ensures that a startup error has a code. Every entry point passes its startup errors through this function. */
 export function withStartCode(thrown: unknown): Error {
   const error: SystemError = thrown instanceof Error ? thrown : new Error(String(thrown));
   if (error.syscall !== undefined) return fileError('a system call has failed', error);

@@ -1,13 +1,15 @@
 import { type Beat, type Clock, systemClock } from './clock.js';
 
-/** Periodic timers whose interval is a multiple of this time fire at its multiples, in milliseconds. */
+/** Timers whose interval is a multiple of this duration are aligned to it, in milliseconds. */
 const beatMs = 200;
-/** Timers fire at multiples of the first of these times that divides their interval, so that longer ones meet, too. */
+/**
+ * A timer is aligned to the first of these steps that divides its interval, so that slower timers also fire together.
+ */
 const stepsMs = [1_000, 400, beatMs];
 /** A timer can fire too early by this time, in milliseconds. */
 const earlyMs = 20;
 
-/** Returns the delay until a multiple of one of `stepsMs`. It is shorter than `delayMs` by less than that. */
+/** Shortens `delayMs` by less than one step, so that it ends at a multiple of one of `stepsMs`. */
 export function toBeat(nowMs: number, delayMs: number): number {
   const stepMs = stepsMs.find((step) => delayMs % step === 0);
   if (delayMs === 0 || stepMs === undefined) return delayMs;
@@ -15,12 +17,14 @@ export function toBeat(nowMs: number, delayMs: number): number {
   return Math.max(1, Math.ceil(endMs - nowMs));
 }
 
-/** Runs all calls of a beat from one timer. In an idle process, a timer of Node.js costs more than most of these calls. */
+/**
+ * Runs all calls of a beat from one timer. In an idle process, a timer of Node.js costs more than most of these calls.
+ */
 class SharedBeat implements Beat {
   readonly intervalMs = beatMs;
   readonly #clock: Clock;
   readonly #originMs: number;
-  /** The calls by the number of their beat. A beat stays until its time, also if its calls were cancelled. */
+  /** Callbacks by beat number. A beat remains until it is due, even if its callbacks were cancelled. */
   readonly #calls = new Map<number, Set<() => void>>();
   /** The beat that the timer waits for. Negative infinity while calls run, so that they set no timer. */
   #next = Number.POSITIVE_INFINITY;
@@ -38,7 +42,7 @@ class SharedBeat implements Beat {
   near(delayMs: number, run: () => void): () => void {
     const beat = Math.round((this.#nowMs() + delayMs) / beatMs);
     const calls = this.#calls.get(beat) ?? new Set();
-    // The same function may be given twice.
+    // Wrap the callback, because the same function may be scheduled twice.
     const call = (): void => run();
     this.#calls.set(beat, calls.add(call));
     if (beat < this.#next) this.#wait(beat);
@@ -66,7 +70,7 @@ class SharedBeat implements Beat {
       }
       this.#calls.delete(beat);
     } finally {
-      // If a call has thrown, the others follow at once.
+      // If a callback threw, this reschedules the remaining callbacks immediately.
       this.#next = Math.min(...this.#calls.keys());
       if (this.#calls.size > 0) this.#wait(this.#next);
     }
@@ -74,9 +78,9 @@ class SharedBeat implements Beat {
 }
 
 /**
- * Gives a clock periodic timers that fire together: waking up costs an idle process more than most of its periodic work.
- * `originMs` is the time of day at which its monotonic time was 0. So the timers of all processes fire at the same time, and a
- * message of one finds the others awake. Only the first delay of a timer is shorter than its interval.
+ * Returns a clock whose periodic timers fire together, because waking up costs an idle process more than most periodic
+ * work. `originMs` is the wall-clock time at which the monotonic time was 0. It aligns the timers of all processes, so
+ * that messages arrive while their receivers are awake. Only a timer's first delay is shorter than its interval.
  */
 export function withBeat(clock: Clock, originMs: number): Clock {
   const beat = new SharedBeat(clock, originMs);
@@ -88,7 +92,7 @@ export function withBeat(clock: Clock, originMs: number): Clock {
     every(intervalMs, run) {
       if (intervalMs % beatMs !== 0) return clock.every(intervalMs, run);
       const again = (): void => {
-        // Before the call, so that the next one follows even if this one throws.
+        // Reschedule first, so that the timer continues even if `run` throws.
         cancel = beat.near(beat.align(intervalMs), again);
         run();
       };

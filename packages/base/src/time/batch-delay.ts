@@ -1,32 +1,32 @@
 import type { Clock } from './clock.js';
 
-/** Smaller numbers are not worth waiting for. */
+/** Batches smaller than this are not worth waiting for. */
 const minBatchSize = 8;
-/** The share of the recent number that is enough. */
+/** A batch stops waiting at this fraction of the expected size. */
 const enough = 0.8;
-/** Factor by which the expected number decreases with each smaller one. */
+/** Factor by which the expected size decays after each smaller batch. */
 const decay = 0.95;
 /**
- * A small batch waits at most for so many turns of the event loop, and for this time in milliseconds. On an idle node, ten turns
- * take about 50 µs.
+ * A small batch waits at most for so many turns of the event loop, and for this time in milliseconds. On an idle node,
+ * ten turns take about 50 µs.
  */
 const maxTurns = 10;
 const maxWaitMs = 0.5;
 
 /**
- * How many requests come together under load: the clients that have just received their answers ask again in a moment. A round of the
- * cluster costs as much for one request as for dozens, so it is worth waiting for them.
+ * Estimates how many requests arrive together under load, when clients that just received replies immediately send new
+ * requests. A cluster round trip costs about the same for one request as for dozens, so it is worth waiting for them.
  */
 export class BatchSizeEstimate {
-  /** The largest recent number. */
+  /** A decaying maximum of recent batch sizes. */
   #size = 0;
 
-  /** Whether `count` is much less than recent numbers. */
+  /** Whether the expected batch size is well above `count`. */
   isMoreThan(count: number): boolean {
     return this.#size >= minBatchSize && count < enough * this.#size;
   }
 
-  /** Call it when `count` requests have been sent on together. */
+  /** Records the size of a batch that was sent. */
   note(count: number): void {
     this.#size = Math.max(count, this.#size * decay);
   }
@@ -44,7 +44,10 @@ export class BatchDelay {
     this.#clock = clock;
   }
 
-  /** Whether a batch of `count` requests waits. If so, ask again in the next turn. Otherwise it counts as sent. */
+  /**
+   * Whether a batch of `count` requests should wait. If so, call again in the next turn. Otherwise, the batch is
+   * recorded as sent.
+   */
   expectsMore(count: number): boolean {
     if (this.#batchSize.isMoreThan(count) && this.#turns < maxTurns) {
       const nowMs = this.#clock.monotonicMs();

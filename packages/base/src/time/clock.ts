@@ -25,7 +25,7 @@ export interface Beat {
   near(delayMs: number, run: () => void): () => void;
 }
 
-/** The delay of a timer that `callAt` accepts, in milliseconds. */
+/** Maximum time that `callAt` may take to set its timer before it retries, in milliseconds. */
 const maxLateMs = 1;
 
 /** Resolves after `delayMs`, or when one of the signals aborts. Never rejects. */
@@ -69,8 +69,8 @@ export function inTime<Value>(
 }
 
 /**
- * Calls `run` once at a monotonic time. If a busy machine stops the process before the timer begins, `clock.after` would
- * be late by this time. Returns a function that cancels the call.
+ * Calls `run` once at a monotonic time, and returns a function that cancels the call. Unlike `clock.after`, this is not
+ * late if the process is preempted between reading the time and setting the timer.
  */
 export function callAt(clock: Pick<Clock, 'after' | 'monotonicMs'>, atMs: number, run: () => void): () => void {
   for (;;) {
@@ -81,7 +81,7 @@ export function callAt(clock: Pick<Clock, 'after' | 'monotonicMs'>, atMs: number
   }
 }
 
-/** About 24 days. Node.js runs a timer with a longer delay at once. */
+/** About 24 days. Node.js runs a timer with a longer delay immediately. */
 const maxTimerMs = 2 ** 31 - 1;
 
 /** The clock of the machine. */

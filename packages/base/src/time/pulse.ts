@@ -4,7 +4,7 @@ export interface PulseOptions {
   readonly clock: Pick<Clock, 'after' | 'beat'>;
   /** Time between two calls, in milliseconds. */
   readonly intervalMs: number;
-  /** The same while nothing happens. Receives the number of calls without activity. */
+  /** Returns the interval to use while idle, given the number of calls without activity. */
   readonly quietMs: (quietCalls: number) => number;
   /** The number of calls without activity after which `quietMs` applies. */
   readonly quietAfter: number;
@@ -13,8 +13,8 @@ export interface PulseOptions {
 }
 
 /**
- * Calls a function periodically, and less often while nothing happens. Waking up costs more than most periodic work, so this
- * halves the processor time of an idle process.
+ * Calls a function periodically, and less often while nothing happens. Waking up costs more than most periodic work, so
+ * this halves the processor time of an idle process.
  */
 export class Pulse {
   readonly #options: PulseOptions;
@@ -35,7 +35,7 @@ export class Pulse {
     this.#cancel = undefined;
   }
 
-  /** Something has happened, so the next calls follow at the short interval. */
+  /** Reports activity, which restores the short interval. */
   hurry(): void {
     this.#quietCalls = 0;
     if (this.#isSlow && this.#cancel) this.#wait();
@@ -50,7 +50,7 @@ export class Pulse {
     const delayMs = beat?.align(askedMs) ?? askedMs;
     const call = (): void => {
       this.#quietCalls++;
-      // Before the call, so that its duration does not add to the interval.
+      // Reschedule first, so that the duration of `run` does not add to the interval.
       this.#wait();
       if (run(delayMs)) this.hurry();
     };

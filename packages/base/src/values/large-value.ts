@@ -5,7 +5,10 @@ import { spend } from '../clients/meter.js';
 /** Longer values are copied only when they are read. Their copy would need a buffer of its own. */
 export const maxEagerBytes = 8_192;
 
-/** A value that is copied only as far as it is read. Each copy counts for the running meter. It is valid until its entry changes. */
+/**
+ * A value whose bytes are copied only when they are read. Each copy is charged to the current meter. It is valid until
+ * its entry changes.
+ */
 export abstract class LargeValue {
   readonly length: number;
   #whole: Uint8Array | undefined;
@@ -23,7 +26,7 @@ export abstract class LargeValue {
     return this.#whole;
   }
 
-  /** A copy of the bytes from `from` up to `to`, as far as they exist. */
+  /** A copy of the bytes from `from` up to `to`, clamped to the value's length. */
   part(from: number, to: number): Uint8Array {
     const length = Math.max(0, Math.min(to, this.length) - from);
     spend(length);
@@ -32,7 +35,7 @@ export abstract class LargeValue {
     return part;
   }
 
-  /** A copy of all bytes for one reply. It is a result of `lendBuffer`. */
+  /** Returns a copy of all bytes in a buffer from `lendBuffer`, for use in a single reply. */
   lend(): Uint8Array {
     spend(this.length);
     const copy = lendBuffer(this.length);
@@ -69,7 +72,7 @@ export function valueLength(entry: WithValue | undefined): number {
   return entry ? (entry.large ?? entry.value).length : 0;
 }
 
-/** The bytes of the value from `from` up to `to`, as far as they exist. Neither position is negative. */
+/** Returns the value's bytes from `from` up to `to`, clamped to its length. Both positions must be non-negative. */
 export function valuePart(entry: WithValue | undefined, from: number, to: number): Uint8Array {
   if (!entry) return new Uint8Array();
   return entry.large ? entry.large.part(from, to) : entry.value.subarray(from, to);
@@ -80,7 +83,7 @@ export function valueToSend(entry: WithValue | undefined): Uint8Array | undefine
   return entry?.large ? entry.large.lend() : entry?.value;
 }
 
-/** The bytes that were copied to find the entry. */
+/** Returns the number of bytes that were copied when the entry was looked up. */
 export function eagerBytes(entry: WithValue | undefined): number {
   return !entry || entry.large ? 0 : entry.value.length;
 }
