@@ -25,15 +25,15 @@ export function isEvictionPolicy(text: string): text is EvictionPolicy {
   return evictionPolicies.some((policy) => policy === text);
 }
 
-/** Whether a policy refuses writes rather than evicting any entry. */
+/** Whether a policy rejects writes rather than evicting any entry. */
 export function canBeFull(policy: EvictionPolicy): boolean {
   return policy === 'none' || policy === 'volatile';
 }
 
 export interface StoreOptions {
   /**
-   * Maximum logical size of all entries: key + value + `ENTRY_OVERHEAD_BYTES` each. This is replicated state: all replicas start with
-   * the same value, and call `setMaxBytes` at the same position of the log. Default 1 GiB.
+   * Maximum logical size of all entries: key + value + `ENTRY_OVERHEAD_BYTES` each. This is replicated state: all
+   * replicas start with the same value, and call `setMaxBytes` at the same position of the log. Default 1 GiB.
    */
   readonly maxBytes?: number;
   /** Replicated state, like `maxBytes`. Default `'sieve'`. */
@@ -44,13 +44,22 @@ export interface StoreOptions {
   readonly maxKeyBytes?: number;
   /** Maximum size of a value, 0 to 2^31-1 bytes. Must be equal on all replicas. Default 512 MiB. */
   readonly maxValueBytes?: number;
-  /** Seed of the key hash, which prevents deliberate collisions. Stores with the same seed scan in the same order. Default: random. */
+  /**
+   * Seed of the key hash, which prevents deliberate collisions. Stores with the same seed scan in the same order.
+   * Default: random.
+   */
   readonly seed?: number;
   /** Replaces the key hash, for tests of collisions. Must return an integer from 0 to 2^32-1. */
   readonly hash?: KeyHash;
-  /** Divides the entries into groups, for `countOf`, `deleteGroup` and `rename`. Must be equal on all replicas. Default: one group. */
+  /**
+   * Divides the entries into groups, for `countOf`, `deleteGroup` and `rename`. Must be equal on all replicas. Default:
+   * one group.
+   */
   readonly groupOf?: GroupOf;
-  /** Size of a memory segment, 4 KiB to 64 MiB. A record above a quarter of it gets its own. Not replicated. Default 1 MiB. */
+  /**
+   * Size of a memory segment, 4 KiB to 64 MiB. A record above a quarter of it gets its own. Not replicated. Default 1
+   * MiB.
+   */
   readonly segmentBytes?: number;
   /** Lets other threads read the store. It takes about 45 bytes more for each entry. `hash` must be undefined. */
   readonly sharing?: StoreSharing | undefined;
@@ -80,15 +89,18 @@ export interface Local {
 export type ResolvedOptions = Readonly<Settings> & Local;
 
 /**
- * Logical overhead of an entry, in addition to its key and value. It is about the size of its parts in the table and the queue and of
- * its record header, so that `maxBytes` is accurate for small values too.
+ * Logical overhead of an entry, in addition to its key and value. It is about the size of its parts in the table and
+ * the queue and of its record header, so that `maxBytes` is accurate for small values too.
  */
 export const ENTRY_OVERHEAD_BYTES = 40;
 
 export const MAX_KEY_BYTES = 65_536;
 export const MAX_VALUE_BYTES: number = 2 ** 31 - 1;
 
-/** Validates the options and adds the defaults. Throws a `TypeError` that names the option, its value and the allowed ones. */
+/**
+ * Validates the options and adds the defaults. Throws a `TypeError` that names the option, its value and the allowed
+ * ones.
+ */
 export function resolveOptions(options: StoreOptions): ResolvedOptions {
   const eviction = options.eviction ?? 'sieve';
   if (!isEvictionPolicy(eviction))

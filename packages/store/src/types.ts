@@ -39,7 +39,7 @@ export interface Entry extends EntryMeta {
 export interface StoredValue extends Omit<EntryMeta, 'valueBytes'> {
   readonly bytes: Uint8Array;
   readonly at: number;
-  /** Infinite for a collection, so that no reader takes its bytes for a value. */
+  /** Infinite for a collection, so that no reader mistakes its bytes for a value. */
   readonly length: number;
 }
 
@@ -62,13 +62,19 @@ export interface ScanEntry extends EntryMeta {
 export interface ScanPage {
   /** At most `limit` entries, in arbitrary order. Can be empty before the end if few keys match. */
   readonly entries: readonly ScanEntry[];
-  /** The cursor for the next page, or undefined at the end. Valid only for this store object. Writes do not invalidate it. */
+  /**
+   * The cursor for the next page, or undefined at the end. Valid only for this store object. Writes do not invalidate
+   * it.
+   */
   readonly cursor: string | undefined;
 }
 
 /** The state at the time of the call of `snapshot()`. Later writes do not change it. */
 export interface StoreSnapshot {
-  /** Returns the data in chunks of at most about 256 KiB. Can be called once. Ending the iteration early closes the snapshot. */
+  /**
+   * Returns the data in chunks of at most about 256 KiB. Can be called once. Ending the iteration early closes the
+   * snapshot.
+   */
   chunks(): Generator<Uint8Array, void, undefined>;
   /** Releases the memory of the snapshot. Required unless `chunks()` has ended. Can be called twice. */
   close(): void;
@@ -85,11 +91,14 @@ export interface StoreRestorer {
 }
 
 /**
- * An entry that breaks a rule of the store. Operations that ignore the limits can create one if their caller does not check the key.
- * Version 0.2.0 did so, and its logs and snapshots must still open.
+ * An entry that breaks a rule of the store. Operations that ignore the limits can create one if their caller does not
+ * check the key. Version 0.2.0 did so, and its logs and snapshots must still open.
  */
 export interface Damage {
-  /** An entry with a `long-key` is kept. Of two entries with a `duplicate-key`, the later one in the eviction order is deleted. */
+  /**
+   * An entry with a `long-key` is kept. Of two entries with a `duplicate-key`, the later one in the eviction order is
+   * deleted.
+   */
   readonly kind: 'long-key' | 'duplicate-key';
   /** Valid until the listener returns. */
   readonly key: Uint8Array;
@@ -115,11 +124,11 @@ export interface StoreStats {
   readonly evictedMisses: number;
   /** Number of expired entries since this object was created. Local, not replicated. */
   readonly expirations: number;
-  /** The same for fields of hashes. */
+  /** Like `expirations`, for hash fields. */
   readonly expiredFields: number;
 }
 
-/** A hash that has lost expired fields. */
+/** The result of removing a hash's expired fields. */
 export interface ExpiredFields {
   readonly key: Uint8Array;
   /** The number of fields that were removed one by one, and at least 1. */
@@ -138,7 +147,7 @@ export interface EntryCount {
 }
 
 /**
- * Called for each entry that expires or is evicted. `key` is a view that is valid until the listener returns. The listener must not
- * call the store. `isLost` is true for an entry that counts in `StoreStats.lostCollections`.
+ * Called for each entry that expires or is evicted. `key` is a view that is valid until the listener returns. The
+ * listener must not call the store. `isLost` is true for an entry that counts in `StoreStats.lostCollections`.
  */
 export type GoneListener = (why: 'expired' | 'evicted', key: Uint8Array, revision: number, isLost?: boolean) => void;

@@ -50,11 +50,14 @@ export interface CollectionsView {
   close(): void;
 }
 
-/** The collections of an engine. Small ones are in the values of their entries, and this object has the trees of large ones. */
+/**
+ * The collections of an engine. Small ones are in the values of their entries, and this object has the trees of large
+ * ones.
+ */
 export class Collections implements TreeMemory {
   readonly memory: PageMemory;
   readonly tree: Tree;
-  /** Finds the children of pages without a change of the path in `tree`. */
+  /** A separate cursor for listing a page's children, so that the selected path in `tree` is preserved. */
   readonly #visitor: Tree;
   /** The roots of both parts by entry id. They are local, so they are not in the value of the entry. */
   readonly #roots: Pages;
@@ -71,7 +74,10 @@ export class Collections implements TreeMemory {
     return this.memory.allocatedBytes + this.#roots.allocatedBytes;
   }
 
-  /** The collection in a record, without the fields that have expired by `nowMs`. Undefined for a value. Valid until the store changes. */
+  /**
+   * The collection in a record, without the fields that have expired by `nowMs`. Undefined for a value. Valid until the
+   * store changes.
+   */
   open(id: number, record: RecordView, bytes: Uint8Array, nowMs: number): StoredCollection | undefined {
     return this.#open(this, this.#pageOf, id, record, bytes, nowMs);
   }
@@ -116,7 +122,7 @@ export class Collections implements TreeMemory {
     return new StoredCollection(this, new PackedItems(type));
   }
 
-  /** Combines sets and sorted sets. Undefined is an empty one. The result belongs to no entry yet. */
+  /** Combines sets and sorted sets. An undefined operand counts as empty. The result belongs to no entry yet. */
   *combining(
     type: CollectionType,
     collections: readonly (StoredCollection | undefined)[],
@@ -151,8 +157,8 @@ export class Collections implements TreeMemory {
   }
 
   /**
-   * A collection with the same items that belongs to no entry. It shares the pages of the other one, until one of them changes. It
-   * can be changed in steps, because its tree is not used for others.
+   * Returns a copy-on-write copy of a collection that belongs to no entry. It has its own `Tree` cursor, so it can be
+   * modified in steps.
    */
   twin({ items, type, times, nowMs }: StoredCollection): StoredCollection {
     const trees = { memory: this.memory, tree: new Tree(this.memory) };
@@ -169,7 +175,7 @@ export class Collections implements TreeMemory {
     const { type, times } = collection;
     const items = valueOfItems(type, encodedPart(collection));
     if (!times) return items;
-    // All headers are encoded in the same bytes.
+    // Copy the first part, because all headers are encoded into one shared buffer.
     return withTimes({ ...items, value: items.value.slice() }, encodedPart(times), collection.firstExpiryMs);
   }
 
@@ -197,7 +203,9 @@ export class Collections implements TreeMemory {
     for (const index of [0, 1] as const) freeTrees(this.memory, this.#rootsIn(this.#roots.read(id), id, index));
   }
 
-  /** The most bytes by which a collection grows with some more items, and with its entry if there is none. */
+  /**
+   * Returns an upper bound on the growth from adding items, including the entry itself in case it does not exist yet.
+   */
   growthOf(
     collection: StoredCollection | undefined,
     type: CollectionType,
@@ -215,8 +223,8 @@ export class Collections implements TreeMemory {
   }
 
   /**
-   * Frees pages of deleted collections in proportion to the bytes that a write has used. Otherwise values could fill the memory of a
-   * large collection a second time before its pages are free.
+   * Frees pages of deleted collections in proportion to the bytes that a write has used. Otherwise values could fill
+   * the memory of a large collection a second time before its pages are free.
    */
   owe(bytes: number): void {
     if (!this.memory.hasGarbage) return;

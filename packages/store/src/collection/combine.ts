@@ -11,17 +11,17 @@ import { MAX_KEY_BYTES, Tree } from './tree.js';
 import { SPARE_BYTES, TreeBuilder } from './tree-builder.js';
 import { TreeItems } from './tree-items.js';
 
-// Sets and sorted sets have a tree in which members are ordered by their hash. So a union merges the trees, and the result is
-// built in its order. No member is searched, and its bytes go from page to page without an object.
+// Sets and sorted sets both have a tree that orders members by hash. A union therefore merges the trees and builds its
+// result in order. It needs no lookups, and copies bytes between pages without allocating objects for them.
 
 /** Number of members that are combined in one step. */
 const STEP_ITEMS = 256;
 
-/** The members of a set or sorted set, one after the other. */
+/** A cursor over the members of a set or sorted set. */
 class Source {
   readonly tree: Tree;
   readonly type: CollectionType;
-  /** The place among the sources: the scores of a member are combined in this order. */
+  /** The operand's position, which determines the order in which a member's scores are combined. */
   readonly at: number;
   readonly #root: number;
   readonly #weight: number;
@@ -59,7 +59,7 @@ class Source {
 
 const soughtKey = new Uint8Array(MAX_KEY_BYTES);
 
-/** As in Redis, the sum of both infinities is 0, and 0 times infinity, too. */
+/** Converts NaN to 0. As in Redis, this applies to the sum of opposite infinities and to 0 times infinity. */
 function orZero(score: number): number {
   return Number.isNaN(score) ? 0 : score;
 }
@@ -100,7 +100,7 @@ class Result {
       countSelected(this.#header, type, tree, 1);
       return;
     }
-    // There is no negative zero, because it would have another place in the order than zero.
+    // Normalize negative zero, which would sort differently from zero.
     if (score === 0) score = 0;
     scoreKey.set(score);
     scoreKey.writeWhole(scoreValue);
@@ -160,7 +160,7 @@ class Result {
 const scoreKey = new ScoreKey();
 const scoreValue = new Uint8Array(8);
 
-/** Combines sets and sorted sets. Undefined is an empty one. The result depends only on the items. */
+/** Combines sets and sorted sets. An undefined operand counts as empty. The result depends only on the items. */
 export function* combiningItems(
   trees: TreeMemory,
   type: CollectionType,

@@ -1,12 +1,12 @@
 import { type Collection, finish, type Item, type Steps } from '@dcache/base';
 import type { Items } from './items.js';
 
-/** Number of times that are read at once. */
+/** Number of expiry times read per step. */
 const STEP_ITEMS = 1_024;
 
 /**
- * The fields of a hash that have expired, until the log removes them. Usually there are none, or a few for some milliseconds. Valid until
- * the hash changes.
+ * The fields of a hash that have expired, until the log removes them. Usually there are none, or a few for some
+ * milliseconds. Valid until the hash changes.
  */
 export class DueFields {
   readonly count: number;
@@ -33,7 +33,7 @@ export class DueFields {
     return (this.#times.find(member)?.score ?? Number.POSITIVE_INFINITY) <= this.#nowMs;
   }
 
-  /** As `Items.range`, among the other fields. */
+  /** Like `Items.range`, but skips expired fields. */
   othersFrom(rank: number, count: number, step: 1 | -1): Item[] {
     const items: Item[] = [];
     const size = this.#fields.size - this.count;
@@ -42,7 +42,7 @@ export class DueFields {
     return items;
   }
 
-  /** The number of expired fields before the other field with this rank, by binary search. */
+  /** Returns the number of expired fields before the unexpired field at `rank`, using binary search. */
   #countBefore(rank: number): number {
     const ranks = this.#ranks ?? finish(this.findingRanks());
     let [low, high] = [0, this.count];

@@ -15,7 +15,10 @@ export function allocateUnfilled(length: number): Uint8Array {
   return length > 4_096 ? unfilledBytes(length) : allocate(length);
 }
 
-/** The same, but valid only until the next call. A new buffer costs several times as much as filling and hashing it. */
+/**
+ * Returns scratch memory that is valid only until the next call. Allocating a new buffer costs several times as much as
+ * filling and hashing it.
+ */
 export function borrow(length: number): Uint8Array {
   if (length > SCRATCH_BYTES) return unfilledBytes(length);
   scratch ??= new Uint8Array(SCRATCH_BYTES);
@@ -27,7 +30,10 @@ export function copyOf(bytes: Uint8Array, from: number, to: number): Uint8Array 
   return from === to ? noBytes : copies.take(bytes, from, to);
 }
 
-/** An item of copied bytes. Each item that leaves a collection is created here, and counts for the meter of the caller. */
+/**
+ * Creates an item from copied bytes, and charges it to the caller's meter. Every item that a collection returns is
+ * created here.
+ */
 export function copiedItem(member: Uint8Array, value: Uint8Array, score = 0): Item {
   spend(member.length + value.length + objectBytes);
   return item(member, value, score);

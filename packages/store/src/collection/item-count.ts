@@ -10,13 +10,13 @@ import type { Tree } from './tree.js';
 
 export const digest: ItemDigest = new ItemDigest();
 
-/** An item of a hash, set, sorted set or stream. */
+/** Adds (`sign` 1) or removes (`sign` -1) an item of a hash, set, sorted set or stream. */
 export function countItem(header: CollectionHeader, type: CollectionType, one: Item, sign: 1 | -1): void {
   digest.count(header.digest, type, one, sign);
   countSize(header, type, one.member.length, one.value.length, sign);
 }
 
-/** The selected item of the ordered tree. Only long items are copied. */
+/** Like `countItem`, for the ordered tree's selected item. Only long items are copied. */
 export function countSelected(header: CollectionHeader, type: CollectionType, tree: Tree, sign: 1 | -1): void {
   const { bytes, keyAt, keyBytes, valueBytes } = tree;
   const isSorted = type === CollectionType.sortedSet;

@@ -8,14 +8,14 @@ const HASH_BYTES = 32;
 const KEPT_BYTES = MAX_MEMBER_BYTES + 1 - HASH_BYTES;
 
 /**
- * The hash that orders the members of hashes and sets. It has no secret seed, because the order must be equal on all replicas.
- * Members with equal hashes only cost longer comparisons.
+ * The hash that orders the members of hashes and sets. It has no secret seed, because the order must be equal on all
+ * replicas. Members with equal hashes only cost longer comparisons.
  */
 export const memberHash: (bytes: Uint8Array, at: number, length: number) => number = seededHash(0);
 
 /**
- * The bytes that represent a member in a tree: the member itself, or the beginning of a long one and its SHA-256. The result for a
- * long member is longer than every short one, so it is never equal to another member.
+ * The bytes that represent a member in a tree: the member itself, or the beginning of a long one and its SHA-256. The
+ * result for a long member is longer than every short one, so it is never equal to another member.
  */
 export function memberKey(member: Uint8Array): Uint8Array {
   if (member.length <= MAX_MEMBER_BYTES) return member;

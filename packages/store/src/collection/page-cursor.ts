@@ -13,11 +13,12 @@ const noBytes = new Uint8Array(0);
  * ```
  * page   header | items in any order | free space | slots in the order of the items, from the end
  * slot   head:u32 | position of the item:u16
- * item   2 * length of the key without its head + (1 if the value is long): varint | length of the value: varint | key | value
+ * item   2 * length of the key without its head + (1 if the value is long): varint | length of the value: varint | key
+ * | value
  * ```
  *
- * A key has a head, which is a 32-bit number, and more bytes. The heads of a page are beside each other, so a search touches few
- * cache lines.
+ * A key has a head, which is a 32-bit number, and more bytes. The heads of a page are stored together, so a search
+ * touches few cache lines.
  */
 export class PageCursor {
   readonly memory: PageMemory;
@@ -28,7 +29,7 @@ export class PageCursor {
   /** The segment of the page, and the positions of the current item in it. */
   bytes: Uint8Array = noBytes;
   view: DataView = new DataView(noBytes.buffer);
-  /** Signed, because V8 keeps larger numbers in objects of their own. */
+  /** Stored as a signed integer, because V8 allocates larger numbers on the heap. */
   #head = 0;
   keyAt = 0;
   keyBytes = 0;
@@ -59,7 +60,7 @@ export class PageCursor {
     return this.halves[this.#page + ITEMS]!;
   }
 
-  /** 0 for a page with items. */
+  /** The page's height in the tree. 0 for a leaf. */
   protected get level(): number {
     return this.halves[this.#page + LEVEL]!;
   }
@@ -92,13 +93,16 @@ export class PageCursor {
     this.isLong = (first & 1) === 1;
   }
 
-  /** The place of the first item that is not lower. In an inner page, that of the last child whose key is not higher. */
+  /**
+   * Binary search. In a leaf, returns the index of the first item at or above the key. In an inner page, returns the
+   * index of the last child whose key is at or below it.
+   */
   protected search(isLeaf: boolean, head: number, key: Uint8Array, keyBytes: number): number {
     const { halves } = this;
     const first = this.#slot(0);
     let low = isLeaf ? 0 : 1;
     let high = this.count;
-    // Keys without a head are those of streams, which mostly grow at their end.
+    // Stream keys have no head and are usually appended, so try the last item first.
     for (let middle = head === 0 ? high - 1 : (low + high) >>> 1; low < high; middle = (low + high) >>> 1) {
       const slot = first - middle * SLOT_WORDS;
       let order = halves[slot]! * 65_536 + halves[slot + 1]! - head;
@@ -169,7 +173,7 @@ export class PageCursor {
     const end = this.#slot(count - 1);
     if (slot - end > LOOP_WORDS) halves.copyWithin(end + SLOT_WORDS, end, slot);
     else for (let i = slot - 1; i >= end; i--) halves[i + SLOT_WORDS] = halves[i]!;
-    // Without a branch, because the processor could not predict it.
+    // Adjust the offsets without branching, because the branch would be unpredictable.
     for (let i = this.#slot(0) + 2; i > end + SLOT_WORDS; i -= SLOT_WORDS)
       halves[i]! -= length & ((position - halves[i]!) >> 31);
     halves[page + USED] = used - length;
@@ -187,8 +191,9 @@ export class PageCursor {
   }
 
   /**
-   * Where to divide a full page before an item of `bytes` is added at `place`: the number of items that stay, and whether the new one
-   * goes to the other page. Both pages then have about the same size, so each has space for an item of half a page.
+   * Chooses where to split a full page before inserting an item of `bytes` at `place`. Returns the number of items that
+   * stay, and whether the new item goes to the right page. The halves are about equal, so each has room for an item of
+   * half a page.
    */
   protected middle(place: number, bytes: number): readonly [cut: number, isRight: boolean] {
     const half = (this.memory.pageBytes - HEAD_BYTES - this.room + bytes) / 2;

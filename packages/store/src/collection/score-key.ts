@@ -8,8 +8,9 @@ const float = new Float64Array(1);
 const words = new Uint32Array(float.buffer);
 
 /**
- * Converts scores to numbers of 64 bits with the same order, which are the beginning of the keys in a sorted set: 32 bits are the
- * head, and the others the first bytes. (Positive numbers get the sign bit, and all bits of negative ones are inverted.)
+ * Encodes scores as order-preserving 64-bit integers, by setting the sign bit of positive numbers and inverting all
+ * bits of negative numbers. A sorted set's keys start with this integer: the upper 32 bits are the head, and the lower
+ * 32 bits are the first key bytes.
  */
 export class ScoreKey {
   head = 0;
@@ -22,7 +23,7 @@ export class ScoreKey {
     this.rest = (words[0]! ^ flip) >>> 0;
   }
 
-  /** Selects the next number, so that all keys with the score are lower. */
+  /** Increments the encoded score, so that it sorts after every key with the original score. */
   increase(): void {
     this.rest = (this.rest + 1) >>> 0;
     if (this.rest === 0) this.head++;

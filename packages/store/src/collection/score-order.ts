@@ -3,12 +3,12 @@ import { ScoreKey } from './score-key.js';
 
 const DIGIT_BITS = 16;
 const DIGITS = 1 << DIGIT_BITS;
-/** Fewer scores are sorted by comparisons, because counting digits has a constant cost. */
+/** Below this count, use a comparison sort, because radix sort has a fixed overhead. */
 const MIN_COUNTED = 4_096;
 
 /** Scores that are visited in one step. */
 const STEP_SCORES = 16_384;
-/** More equal scores are sorted in steps. */
+/** Runs of equal scores longer than this are sorted in steps. */
 const MANY_EQUAL = 2_048;
 
 /** Number of bytes of a text that one number contains, in base 257. The digit 0 is the end of the text. */
@@ -22,8 +22,8 @@ export interface TextView {
 }
 
 /**
- * The positions of scores in ascending order. Those with equal scores are in the order of their texts, which `show` writes to a
- * view. Sorts by the digits of the scores, from the last one on, so a million take some tens of milliseconds.
+ * Returns the indexes of `scores` in ascending order. Ties are ordered by their texts, which `show` provides through a
+ * view. Uses an LSD radix sort, so a million scores take tens of milliseconds.
  */
 export function* orderingScores(scores: Float64Array, show: (at: number, view: TextView) => void): Steps<Uint32Array> {
   const [one, other]: TextView[] = [0, 1].map(() => ({ bytes: noBytes, start: 0, end: 0 }));
@@ -70,8 +70,8 @@ function* orderingBy(
 }
 
 /**
- * Orders texts by numbers that contain their first different bytes, because comparisons of a million texts take seconds. Only the
- * remaining equal ones are compared.
+ * Sorts texts by packing the bytes after their common prefix into numbers, because comparing a million texts takes
+ * seconds. Only the remaining ties are compared.
  */
 function* orderingTexts(
   equal: Uint32Array,
@@ -119,7 +119,7 @@ function numberAt({ bytes, start, end }: TextView, from: number): number {
   return number;
 }
 
-/** Returns false if all numbers have the same digit. Then `order` is right already. */
+/** One radix sort pass. Returns false if all numbers have the same digit, in which case `order` is already sorted. */
 function* sortingByDigit(numbers: Uint32Array, shift: number, order: Uint32Array, sorted: Uint32Array): Steps<boolean> {
   const ends = new Uint32Array(DIGITS);
   for (let i = 0; i < numbers.length; i++) {

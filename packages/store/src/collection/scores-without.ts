@@ -14,8 +14,8 @@ interface Order {
 }
 
 /**
- * Replaces the tree that finds the scores of members by one without the members of a range of ranks. Visits all members, and
- * searches none. Returns the new root.
+ * Rebuilds the member-to-score tree without the members in a range of ranks, using one scan and no lookups. Returns the
+ * new root.
  */
 export function* scoresWithout(
   tree: Tree,

@@ -3,7 +3,7 @@ import { itemBytes, numberAt, PageCursor, writeNumber } from './page-cursor.js';
 import { HEAD_BYTES, type PageMemory } from './page-memory.js';
 import { MAX_KEY_BYTES } from './tree.js';
 
-/** Free bytes in each page of a tree to which items are added in any place, so that not every addition divides a page. */
+/** Space left free in each leaf of a tree with random insertions, so that not every insertion splits a page. */
 export const SPARE_BYTES = 128;
 
 /** The lengths of the values that refer to other pages, as in `tree.ts`. */
@@ -11,8 +11,8 @@ const CHILD_BYTES = 8;
 const LONG_BYTES = 8;
 
 /**
- * Creates a tree from items in their order. This costs a fraction of single insertions, because nothing is searched and no page is
- * divided.
+ * Bulk-loads a tree from sorted items. This is much faster than individual insertions, because it needs no searches or
+ * page splits.
  */
 export class TreeBuilder extends PageCursor {
   /** The last page of each level, and the number of items below it. */
@@ -101,7 +101,7 @@ export class TreeBuilder extends PageCursor {
     this.use(page);
     this.item(0);
     const { head, bytes, keyAt, keyBytes } = this;
-    // Not a shared buffer, because the level above can be full, too.
+    // Use a new buffer, because this method recurses if the level above is also full.
     const child = new Uint8Array(CHILD_BYTES);
     writeNumber(child, 0, page);
     writeNumber(child, 4, total);

@@ -1,4 +1,4 @@
-// A `DataView` for each value costs more than all of its accesses.
+// These helpers avoid creating a `DataView` for each value, which would cost more than all accesses to it.
 
 /** Reads an unsigned number of 32 bits, big-endian. */
 export function wordAt(bytes: Uint8Array, at: number): number {

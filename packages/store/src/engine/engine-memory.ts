@@ -11,7 +11,7 @@ const MIN_SPARED_BYTES = 1 << 20;
 const FEW = 1_000;
 /** Limits for a longer rebuild, which must free `sparedBytes` for each entry that it copies. */
 const LONG_REBUILD = { entries: 20_000, liveBytes: 8 << 20, sparedBytes: 1_024 };
-/** Calls of `tidy` after a rebuild, about a minute, in which only a sparse index justifies a longer one. */
+/** For this many `tidy` calls after a rebuild (about a minute), only a sparse index justifies a long rebuild. */
 const COOLDOWN_CALLS = 600;
 
 /** The memory that the engine has taken from the system. */
@@ -43,7 +43,10 @@ export function tidy(engine: Engine): void {
   engine.compactor.idle();
 }
 
-/** Rows never shrink. If few entries are left, it pays to copy them to a new engine, which happens in one step. */
+/**
+ * Whether to copy the remaining entries to a new engine, which happens in one blocking step. The entry table never
+ * shrinks, so this is the only way to reclaim its memory.
+ */
 export function isWorthRebuilding(engine: Engine, callsSinceRebuild: number): boolean {
   const { entries, ghosts, liveBytes, local, collections } = engine;
   if (collections.memory.usedPages > FEW) return false;

@@ -90,8 +90,8 @@ export function deleteGroup(engine: Engine, group: number): void {
 }
 
 /**
- * Gives the entries of two groups other keys. `toKey` must return keys of the other group, different ones for different keys.
- * Ignores the limits until the next write.
+ * Gives the entries of two groups other keys. `toKey` must return keys of the other group, different ones for different
+ * keys. Ignores the limits until the next write.
  */
 export function exchange(
   engine: Engine,

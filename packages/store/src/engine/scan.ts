@@ -80,7 +80,9 @@ export function scanFrom(
   return { entries, next: 0 };
 }
 
-/** A cursor identifies this store, its engine, and a position: the hash of a key, and the id among keys with this hash. */
+/**
+ * A cursor identifies this store, its engine, and a position: the hash of a key, and the id among keys with this hash.
+ */
 function cursorOf(engine: Engine, hash: number, id: number, engines: number): string {
   const tag = engine.local.hash(new Uint8Array(0), 0, 0);
   return [tag, hash, id, engines].map((part) => part.toString(36)).join('-');

@@ -1,6 +1,8 @@
 /** The number of periods in which new data fills the evictable memory once. */
 const PERIODS_PER_TURNOVER = 32;
-/** The order of entries matters less while no eviction is near, so a period may also use this share of the free memory. */
+/**
+ * The order of entries matters less while no eviction is near, so a period may also use this share of the free memory.
+ */
 const FREE_SHARE = 0.25;
 
 /**
@@ -26,7 +28,9 @@ export class AccessPeriods {
     return id < this.#periods.length && this.#periods[id] === this.#current;
   }
 
-  /** Whether the entry was accessed within the last quarter of a turnover, so that its eviction is probably not near. */
+  /**
+   * Whether the entry was accessed within the last quarter of a turnover, so that its eviction is probably not near.
+   */
   isRecent(id: number): boolean {
     const period = id < this.#periods.length ? this.#periods[id]! : 0;
     return period !== 0 && (this.#current - period + 255) % 255 < PERIODS_PER_TURNOVER / 4;

@@ -28,11 +28,11 @@ interface HistoryHost {
 }
 
 /**
- * The keys that both queues have recently evicted, like the lists B1 and B2 of ARC (Megiddo and Modha, FAST 2003).
- * A miss counts for the queue that evicted the key, if the memory of the other queue would have kept it.
+ * The keys that both queues have recently evicted, like the lists B1 and B2 of ARC (Megiddo and Modha, FAST 2003). A
+ * miss counts for the queue that evicted the key, if the memory of the other queue would have kept it.
  *
- * Unlike `Ghosts`, the history is not replicated, so it may be approximate. It also keeps a key that is written again, because
- * other threads report a miss only after the application has refilled the key.
+ * Unlike `Ghosts`, the history is not replicated, so it may be approximate. It also keeps a key that is written again,
+ * because other threads report a miss only after the application has refilled the key.
  *
  * It is a hash table of at most 768 KiB. A full bucket replaces its least useful slot.
  *
@@ -87,8 +87,8 @@ export class EvictionHistory {
   }
 
   /**
-   * Notes a miss that represents `weight` misses, with the clocks at its time. Each eviction changes `missedBytes` at most once.
-   * Returns the estimated number of misses of evicted keys.
+   * Notes a miss that represents `weight` misses, with the clocks at its time. Each eviction changes `missedBytes` at
+   * most once. Returns the estimated number of misses of evicted keys.
    */
   noteMiss(hash: number, weight: number, smallClock: number, mainClock: number): number {
     const at = this.#find(hash);
@@ -126,7 +126,9 @@ export class EvictionHistory {
     return Math.max(1, this.#sampledMaxBytes / MAX_RECORDS / bytesOf(record & SIZE_CLASS));
   }
 
-  /** The bytes that `weight` misses of a record represent: positive for the small queue, negative for the main queue. */
+  /**
+   * The bytes that `weight` misses of a record represent: positive for the small queue, negative for the main queue.
+   */
   #signedBytes(record: number, weight: number): number {
     const bytes = bytesOf(record & SIZE_CLASS);
     const scaled = Math.min(

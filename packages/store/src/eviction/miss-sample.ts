@@ -4,8 +4,8 @@ const EXACT_MISSES = 512;
 export const MISS_STRIDE = 61;
 
 /**
- * Chooses the misses for which the evicted keys are searched. The search costs as much as the miss itself, so a busy node
- * estimates from a sample.
+ * Chooses the misses for which the evicted keys are searched. The search costs as much as the miss itself, so a busy
+ * node estimates from a sample.
  */
 export class MissSample {
   #count = 0;
@@ -24,8 +24,8 @@ export class MissSample {
 }
 
 /**
- * The misses of another thread. Each has four numbers: the hash of its key, the result of `MissSample.nextWeight`, and the
- * two clocks of `EvictionHistory` at that time.
+ * The misses of another thread. Each has four numbers: the hash of its key, the result of `MissSample.nextWeight`, and
+ * the two clocks of `EvictionHistory` at that time.
  */
 export type SharedMisses = Float64Array;
 export const MISS_NUMBERS = 4;

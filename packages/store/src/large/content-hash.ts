@@ -18,11 +18,12 @@ interface Source {
 }
 
 /**
- * The part of the state hash that covers the entries. It is the sum of a term for each: the hash of its record (key, value, flags),
- * revision and expiry time.
+ * The part of the state hash that covers the entries. It is the sum of a term for each: the hash of its record (key,
+ * value, flags), revision and expiry time.
  *
- * The hash of a large record is kept, so that it is read only once. This happens when the sum is needed, or when too many records
- * wait. So a record that changes again before that is not read at all. The sum is the same either way (docs/design/store.md#large-values).
+ * The hash of a large record is kept, so that it is read only once. This happens when the sum is needed, or when too
+ * many records wait. So a record that changes again before that is not read at all. The sum is the same either way
+ * (docs/design/store.md#large-values).
  */
 export class ContentHash {
   readonly #source: Source;

@@ -3,9 +3,9 @@ import { type Arena, Stream } from '../records/arena.js';
 import { patchedBytes, type RecordView, WHOLE, writeHead } from '../records/record.js';
 
 /**
- * Finds the place for the record that replaces `old`, which lies at `offset` of `segment`, and sets the position of `arena` to it.
- * Returns whether it overwrites the old one. With `keepsValue`, it does so only if the value need not move. Throws a RangeError
- * before any change if the process has no memory.
+ * Finds the place for the record that replaces `old`, which lies at `offset` of `segment`, and sets the position of
+ * `arena` to it. Returns whether it overwrites the old one. With `keepsValue`, it does so only if the value need not
+ * move. Throws a RangeError before any change if the process has no memory.
  */
 export function placeRecord(
   arena: Arena,
@@ -28,8 +28,8 @@ export function placeRecord(
 }
 
 /**
- * Writes a record at the position of `arena`. Its value is `bytes` if `at` is `WHOLE`. Otherwise it is the value of `old`, which lies
- * in `source`, with `bytes` at `at`. Zeros fill a gap.
+ * Writes a record at the position of `arena`. Its value is `bytes` if `at` is `WHOLE`. Otherwise it is the value of
+ * `old`, which lies in `source`, with `bytes` at `at`. Zeros fill a gap.
  */
 export function overwrite(
   arena: Arena,

@@ -12,7 +12,9 @@ const MIN_MAPPED_BYTES = 65_536;
 
 type Resizable = new (bytes: number, options?: { readonly maxByteLength: number }) => ArrayBufferLike;
 
-/** `count` is the number of buffers that the caller has. Access to a private one is slower than to an ordinary buffer. */
+/**
+ * `count` is the number of buffers that the caller has. Access to a private one is slower than to an ordinary buffer.
+ */
 export function mappedBytes(kind: Resizable, length: number, count: number): Uint8Array {
   const isMapped = count < MAX_MAPPED && length >= MIN_MAPPED_BYTES;
   return new Uint8Array(isMapped ? new kind(length, { maxByteLength: length }) : new kind(length), 0, length);
@@ -34,7 +36,10 @@ export interface OwnBuffer {
   readonly touchedBytes: number;
 }
 
-/** Provides the buffers of large records, and uses freed ones again. Filling a new mapping takes twenty times as long as a copy. */
+/**
+ * Provides the buffers of large records, and uses freed ones again. Filling a new mapping takes twenty times as long as
+ * a copy.
+ */
 export class OwnBuffers {
   /** The oldest first. The operation that has freed one may still read it. */
   readonly #spare: OwnBuffer[] = [];
@@ -42,7 +47,9 @@ export class OwnBuffers {
   /** Whether a buffer was taken since the last call of `tidy`. */
   #isBusy = false;
 
-  /** Returns at least `length` bytes with any content. A new buffer has room to grow. `count` is that of `mappedBytes`. */
+  /**
+   * Returns at least `length` bytes with any content. A new buffer has room to grow. `count` is that of `mappedBytes`.
+   */
   take(length: number, count: number): OwnBuffer {
     this.#isBusy = true;
     const at = this.#spare.findLastIndex((one) => one.bytes.length >= length && one.touchedBytes <= 1.25 * length);

@@ -1,6 +1,9 @@
 import { markReusable } from '@dcache/base';
 
-/** glibc maps allocations of this size separately, so that freeing one returns it to the system (mallopt(3), M_MMAP_THRESHOLD). */
+/**
+ * glibc maps allocations of this size separately, so that freeing one returns it to the system (mallopt(3),
+ * M_MMAP_THRESHOLD).
+ */
 export const SLAB_BYTES: number = 32 * 2 ** 20;
 /** The first segments are ordinary buffers, so that a small store needs no slab. */
 const LOOSE_BYTES = 8 * 2 ** 20;
@@ -24,8 +27,9 @@ interface Slab {
 }
 
 /**
- * Provides segments of one size as parts of large slabs (docs/design/store.md#off-heap-memory). Separate buffers would lie between the short-lived ones of
- * the process, in a heap that can only shrink at its end. A slab without segments returns to the system when it is collected.
+ * Provides segments of one size as parts of large slabs (docs/design/store.md#off-heap-memory). Separate buffers would
+ * lie between the short-lived ones of the process, in a heap that can only shrink at its end. A slab without segments
+ * returns to the system when it is collected.
  */
 export class SegmentPool {
   readonly segmentBytes: number;
@@ -67,7 +71,10 @@ export class SegmentPool {
     this.#freeSegments++;
   }
 
-  /** Drops empty slabs, and moves up to `count` segments out of the emptiest one if the others have room for all of them. */
+  /**
+   * Drops empty slabs, and moves up to `count` segments out of the emptiest one if the others have room for all of
+   * them.
+   */
   compact(count: number): void {
     while (this.#freeSegments > 0) {
       const slab = [...this.#slabs.values()].reduce((one, other) => (other.used.size < one.used.size ? other : one));

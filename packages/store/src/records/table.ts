@@ -8,9 +8,14 @@ const MIN_SLOTS = 16;
 const MAX_LOAD = 0.85;
 /** Load after a rehash. Growing by a quarter keeps the average load near 0.76. Doubling would result in 0.6. */
 const FRESH_LOAD = 0.68;
-/** Up to this depth, a full shard is split even if one half gets all pairs. The directory then takes at most 512 KiB. */
+/**
+ * Up to this depth, a full shard is split even if one half gets all pairs. The directory then takes at most 512 KiB.
+ */
 const FREE_DEPTH = 16;
-/** Secret and odd. It keeps the positions in a shard unknown to a client that knows the seed of the hash. (docs/design/store.md#key-order) */
+/**
+ * Secret and odd. It keeps the positions in a shard unknown to a client that knows the seed of the hash.
+ * (docs/design/store.md#key-order)
+ */
 const MULTIPLIER = 2 * randomInt(2 ** 31) + 1;
 
 /** Pairs of (hash, id) in open addressing with linear probing. An id of 0 marks an empty slot. */
@@ -125,8 +130,8 @@ export class Table {
    * Visits the ids from (hash, id) on, ordered by hash and then id, in the shard that contains `hash`. `visit` returns
    * false to stop. Returns the first hash of the next shard, or 2^32 after the last one.
    *
-   * Sorting takes most of the time. So with `wanted`, the walk ends after about this many ids, and returns the next hash. Ids that
-   * fail `accepts` can be left out.
+   * Sorting takes most of the time. So with `wanted`, the walk ends after about this many ids, and returns the next
+   * hash. Ids that fail `accepts` can be left out.
    */
   walkShard(
     hash: number,
@@ -177,7 +182,10 @@ export class Table {
     shard.size = size;
   }
 
-  /** Returns false if the next hash bit is equal for nearly all pairs. This only happens with a bad hash function, or chosen keys. */
+  /**
+   * Returns false if the next hash bit is equal for nearly all pairs. This only happens with a bad hash function, or
+   * chosen keys.
+   */
   #split(shard: Shard): boolean {
     const shift = 31 - shard.depth;
     if (shift < 4) return false;

@@ -36,7 +36,8 @@ export const NO_NUMBERS = -1;
 
 /**
  * The words of the header, which exists as long as the `StoreSharing`: the number of the current index, log time as a
- * 64-bit float, a sequence that is odd while one operation changes several entries, and the clocks of `EvictionHistory` as 64-bit floats.
+ * 64-bit float, a sequence that is odd while one operation changes several entries, and the clocks of `EvictionHistory`
+ * as 64-bit floats.
  */
 export const HEADER_BYTES = 64;
 export const HEADER_INDEX = 0;

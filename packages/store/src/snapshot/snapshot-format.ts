@@ -22,14 +22,15 @@ import type { EvictionPolicy } from '../options.js';
  * entry u8 EntryBit, varint revision, [varint expiry], [varint flags], varint-length key,
  *         varint value length, and the value unless it comes in parts
  * part the next bytes of the value of the entry before, or of a large item
- * items the next items of the entry before, whose value only describes them: see `entry-parts.ts`. Each part begins a frame
+ * items the next items of the entry before, whose value only describes them: see `entry-parts.ts`. Each part begins a
+ * frame
  * largeItem varint length of an item that follows in parts
  * ghost u32, u32
  * end text: the state hash
  * ```
  *
- * Append only: these numbers are the format. Another layout needs another version. A snapshot without collections has version 1, so
- * that earlier versions of the program can read it.
+ * Append only: these numbers are the format. Another layout needs another version. A snapshot without collections has
+ * version 1, so that earlier versions of the program can read it.
  */
 export const MAGIC = 0x64637374;
 export const VERSION = 1;
