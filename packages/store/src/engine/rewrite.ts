@@ -90,8 +90,8 @@ export function deleteGroup(engine: Engine, group: number): void {
 }
 
 /**
- * Gives the entries of two groups other keys. `toKey` must return keys of the other group, different ones for different
- * keys. Ignores the limits until the next write.
+ * Swaps the entries of two groups by renaming them. `toKey` must map each key to a distinct key in the other group. The
+ * limits are not enforced until the next write.
  */
 export function exchange(
   engine: Engine,
@@ -131,7 +131,7 @@ export function deleteDuplicates(engine: Engine, onDamage: DamageListener | unde
   }
 }
 
-/** Gives an entry another key, and replaces the entry there. Ignores the limits. */
+/** Renames an entry, replacing any entry at `to`. Ignores the limits. */
 export function move(engine: Engine, key: Uint8Array, to: Uint8Array, revision: number): void {
   const id = engine.find(key);
   const hash = engine.local.hash(to, 0, to.length);
@@ -159,7 +159,7 @@ export function copy(engine: Engine, key: Uint8Array, to: Uint8Array, revision: 
 function rename(engine: Engine, id: number, key: Uint8Array, revision: number): void {
   const bytes = engine.read(id);
   const { valueAt, valueBytes, flags } = engine.record;
-  // A plain value stays as it is, which is a patch of no bytes.
+  // An empty patch keeps a plain value unchanged.
   const isPlain = collectionTypeOf(flags) === undefined;
   const value = isPlain ? noBytes : bytes.slice(valueAt, valueAt + valueBytes);
   const [oldHash, hash] = [engine.hashOf(id), engine.local.hash(key, 0, key.length)];

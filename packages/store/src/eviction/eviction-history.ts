@@ -13,7 +13,7 @@ const BUCKET_WORDS = 16;
 /** Sampling may scale one miss up to this share of the memory. Otherwise one large entry could move the whole queue. */
 const MAX_SAMPLED_SHARE = 0.02;
 
-/** The clock of a queue advances by this number while the queue evicts as many bytes as the store holds. */
+/** A queue's clock advances by this many ticks for every `maxBytes` that the queue evicts. */
 const TICKS_PER_TURNOVER = 1024;
 const TIME_SHIFT = 11;
 const IS_WEIGHTED = 0x400;
@@ -29,7 +29,8 @@ interface HistoryHost {
 
 /**
  * The keys that both queues have recently evicted, like the lists B1 and B2 of ARC (Megiddo and Modha, FAST 2003). A
- * miss counts for the queue that evicted the key, if the memory of the other queue would have kept it.
+ * miss counts for the queue that evicted the key, if giving that queue the other queue's memory would have kept the
+ * key.
  *
  * Unlike `Ghosts`, the history is not replicated, so it may be approximate. It also keeps a key that is written again,
  * because other threads report a miss only after the application has refilled the key.
@@ -107,7 +108,7 @@ export class EvictionHistory {
 
   /**
    * Notes a write that creates a key. If the key was recently evicted, the write counts as its one miss in the whole
-   * cluster. A replica that has already counted a read of the key therefore takes that back.
+   * cluster. A replica that has already counted a read of the key therefore undoes that count.
    */
   noteCreation(hash: number): void {
     const at = this.#find(hash);
@@ -138,7 +139,7 @@ export class EvictionHistory {
     return ((record & IS_SMALL) === 0 ? -1 : 1) * Math.round(Math.max(bytes, scaled));
   }
 
-  /** For how many more ticks a queue would keep its entries with the memory of the other queue. */
+  /** Returns how many ticks longer a queue would keep its entries if it also had the other queue's memory. */
   #maxAge(isSmall: boolean): number {
     const smallShare = this.#host.eviction.smallBytes / Math.max(1, this.#host.maxBytes);
     return TICKS_PER_TURNOVER * (isSmall ? MAX_SMALL_SHARE - smallShare : smallShare);
@@ -197,7 +198,7 @@ function ageOf(record: number, clock: number): number {
   return (((clock | 0) - (record >> TIME_SHIFT)) << TIME_SHIFT) >> TIME_SHIFT;
 }
 
-/** A size in one byte: the three bits after its highest one, and the number of further bits. */
+/** Encodes a size in one byte, like a float: a 5-bit exponent, and the three bits after the highest set bit. */
 function sizeClassOf(bytes: number): number {
   if (bytes >= 2 ** 32) return SIZE_CLASS;
   const shift = 28 - Math.clz32(bytes);

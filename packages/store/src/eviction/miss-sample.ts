@@ -1,11 +1,14 @@
-/** Number of misses that are examined one by one between two calls of `restart`. */
+/** Number of misses after each `restart` that are all examined. */
 const EXACT_MISSES = 512;
-/** One of this many further misses is examined. It is a prime, so that it does not follow the pattern of a pipeline. */
+/**
+ * After that, one in this many misses is examined. The number is prime, so that it does not align with a pipeline's
+ * pattern.
+ */
 export const MISS_STRIDE = 61;
 
 /**
- * Chooses the misses for which the evicted keys are searched. The search costs as much as the miss itself, so a busy
- * node estimates from a sample.
+ * Selects which misses are looked up in the eviction history. A lookup costs as much as the miss itself, so a busy node
+ * uses a sample.
  */
 export class MissSample {
   #count = 0;

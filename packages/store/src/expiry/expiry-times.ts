@@ -24,7 +24,7 @@ interface Page {
  * 8 bytes otherwise. Pages are allocated when they are needed, and copied before a change if an open view sees them.
  *
  * Changing the base or the format of a page takes one pass over its 1,024 ids. After that, times must advance by 12
- * days before the next one.
+ * days before another pass is needed.
  */
 export class ExpiryTimes {
   readonly #epochs: Epochs;

@@ -7,7 +7,10 @@ import { RecordView } from '../records/record.js';
 
 /** From this size on, keeping the hash of a record costs less than computing it again. */
 const MIN_KEPT_BYTES = 2_048;
-/** Limit for the records that wait to be hashed, unless there is only one. Hashing this much takes about 15 ms. */
+/**
+ * Maximum total size of the records waiting to be hashed, unless there is only one record. Hashing this much takes
+ * about 15 ms.
+ */
 const MAX_WAITING_BYTES = 32 * 2 ** 20;
 
 /** The parts of `Engine` that have the entries. */
@@ -21,19 +24,22 @@ interface Source {
  * The part of the state hash that covers the entries. It is the sum of a term for each: the hash of its record (key,
  * value, flags), revision and expiry time.
  *
- * The hash of a large record is kept, so that it is read only once. This happens when the sum is needed, or when too
- * many records wait. So a record that changes again before that is not read at all. The sum is the same either way
+ * Large records are hashed lazily, when the sum is needed or too many are waiting, and their hashes are cached. A
+ * record that changes again before then is never hashed. The sum is the same either way
  * (docs/design/store.md#large-values).
  */
 export class ContentHash {
   readonly #source: Source;
   readonly #sum = new Digest();
-  /** The hashes of large records that do not wait. No view reads them. */
+  /** Cached hashes of large records. Views never read them. */
   readonly #kept = new Pages(2, new IndexPool());
-  /** The large entries that `#sum` lacks, in the order of their last write. */
+  /** The large entries that are not included in `#sum` yet, ordered by their last write. */
   readonly #waiting = new Set<number>();
   #waitingBytes = 0;
-  /** All ids that it has returned have left the set. A new iterator would skip their empty places again. */
+  /**
+   * A persistent iterator over `#waiting`. Every ID that it has returned has left the set, and a new iterator would
+   * have to skip their holes again.
+   */
   readonly #oldest = this.#waiting.values();
   readonly #record = new RecordView();
 
@@ -45,7 +51,7 @@ export class ContentHash {
     return this.#kept.allocatedBytes;
   }
 
-  /** Call it after the record of an entry was written. `length` is that of the record. */
+  /** Call it after the record of an entry was written. `length` is the record's length. */
   add(id: number, length: number): void {
     if (length < MIN_KEPT_BYTES) return this.#term(id, length).add();
     this.#waiting.add(id);
@@ -59,7 +65,10 @@ export class ContentHash {
     else this.#term(id, length).subtract();
   }
 
-  /** Call it with -1 before only the revision and the expiry time of an entry change, and with 1 afterwards. */
+  /**
+   * Updates the sum when only an entry's revision and expiry time change. Call it with -1 before the change, and with 1
+   * after it.
+   */
   retime(id: number, length: number, sign: 1 | -1): void {
     if (length >= MIN_KEPT_BYTES && this.#waiting.has(id)) return;
     if (sign === 1) this.#term(id, length).add();

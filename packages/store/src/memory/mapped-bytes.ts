@@ -13,14 +13,15 @@ const MIN_MAPPED_BYTES = 65_536;
 type Resizable = new (bytes: number, options?: { readonly maxByteLength: number }) => ArrayBufferLike;
 
 /**
- * `count` is the number of buffers that the caller has. Access to a private one is slower than to an ordinary buffer.
+ * Allocates a buffer, with its own memory mapping if it is large enough. `count` is the number of buffers that the
+ * caller already has. An unshared mapped buffer is slower to access than an ordinary buffer.
  */
 export function mappedBytes(kind: Resizable, length: number, count: number): Uint8Array {
   const isMapped = count < MAX_MAPPED && length >= MIN_MAPPED_BYTES;
   return new Uint8Array(isMapped ? new kind(length, { maxByteLength: length }) : new kind(length), 0, length);
 }
 
-/** Returns the memory of a private buffer to the system now. Nothing may use it any more. */
+/** Immediately returns an unshared buffer's memory to the system. The buffer must not be used afterwards. */
 function unmap({ buffer }: Uint8Array): void {
   const mapped = buffer as { readonly resizable?: boolean; resize?(bytes: number): void };
   if (mapped.resizable) mapped.resize?.(0);
@@ -37,18 +38,19 @@ export interface OwnBuffer {
 }
 
 /**
- * Provides the buffers of large records, and uses freed ones again. Filling a new mapping takes twenty times as long as
- * a copy.
+ * Allocates and recycles the dedicated buffers of large records. Filling a new mapping takes twenty times as long as
+ * copying into a used buffer.
  */
 export class OwnBuffers {
-  /** The oldest first. The operation that has freed one may still read it. */
+  /** Freed buffers, oldest first. The operation that freed a buffer may still be reading it. */
   readonly #spare: OwnBuffer[] = [];
   #spareBytes = 0;
   /** Whether a buffer was taken since the last call of `tidy`. */
   #isBusy = false;
 
   /**
-   * Returns at least `length` bytes with any content. A new buffer has room to grow. `count` is that of `mappedBytes`.
+   * Returns an uninitialized buffer of at least `length` bytes. A new buffer has room to grow. `count` is passed to
+   * `mappedBytes`.
    */
   take(length: number, count: number): OwnBuffer {
     this.#isBusy = true;
@@ -57,7 +59,7 @@ export class OwnBuffers {
     return { bytes: mappedBytes(ArrayBuffer, length + Math.floor(length / 8), count), touchedBytes: 0 };
   }
 
-  /** No view may see the buffer. */
+  /** Recycles a buffer, which must not be visible to any view. */
   give(buffer: OwnBuffer): void {
     markReusable(buffer.bytes, buffer.touchedBytes);
     while (this.#spareBytes >= MAX_SPARE_BYTES) this.#remove(0);

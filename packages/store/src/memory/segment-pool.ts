@@ -10,17 +10,17 @@ const LOOSE_BYTES = 8 * 2 ** 20;
 /** A slab is emptied if the others have room for its segments, and for this many bytes more. */
 const MARGIN_BYTES = 4 * 2 ** 20;
 
-/** Uses a segment. */
+/** A user of segments, which the pool notifies when it moves them. */
 export interface SegmentOwner {
   /** Whether nothing but the owner refers to its segments now. */
   readonly canMove: boolean;
-  /** The content of the segment with this number is in `bytes` from now on. */
+  /** Called after the content of `segment` has moved to `bytes`. */
   moved(segment: number, bytes: Uint8Array): void;
 }
 
 interface Slab {
   readonly buffer: ArrayBuffer;
-  /** Places that have been used. The system provides memory only for these. */
+  /** Number of segments in this slab that have ever been used. Only these consume physical memory. */
   touched: number;
   readonly free: Uint8Array[];
   readonly used: Map<Uint8Array, readonly [owner: SegmentOwner, segment: number]>;
@@ -28,8 +28,8 @@ interface Slab {
 
 /**
  * Provides segments of one size as parts of large slabs (docs/design/store.md#off-heap-memory). Separate buffers would
- * lie between the short-lived ones of the process, in a heap that can only shrink at its end. A slab without segments
- * returns to the system when it is collected.
+ * be interleaved with the process's short-lived allocations, in a heap that can only shrink at its end. A slab without
+ * segments returns to the system when it is collected.
  */
 export class SegmentPool {
   readonly segmentBytes: number;
@@ -48,7 +48,7 @@ export class SegmentPool {
     return this.#freeSegments * this.segmentBytes;
   }
 
-  /** Returns a segment with any content. `segment` is its number for the owner. */
+  /** Returns an uninitialized segment. `segment` is the number by which the owner refers to it. */
   take(owner: SegmentOwner, segment: number): Uint8Array {
     if (this.#freeSegments === 0 && this.#looseBytes < LOOSE_BYTES) {
       const bytes = new Uint8Array(this.segmentBytes);
@@ -58,7 +58,7 @@ export class SegmentPool {
     return this.#takeFrom(this.#fullest(undefined) ?? this.#addSlab(), owner, segment);
   }
 
-  /** Nothing may refer to the segment any more. */
+  /** Frees a segment. There must be no remaining references to it. */
   give(bytes: Uint8Array): void {
     const slab = this.#slabs.get(bytes.buffer);
     if (!slab) {

@@ -42,7 +42,7 @@ export class Arena implements SegmentOwner {
   readonly #serials: number[] = [];
   #lastSerial = 0;
   readonly #freeNumbers: number[] = [];
-  /** Free segments that other threads know. */
+  /** Free segments that are already shared with other threads. */
   readonly #spare: Uint8Array[] = [];
   /** Segments without records that a view may still read, with their epochs. */
   readonly #retired: (readonly [bytes: Uint8Array, birth: number, end: number])[] = [];
@@ -52,7 +52,7 @@ export class Arena implements SegmentOwner {
   readonly #index: SharedIndex | undefined;
   /** The numbers of the segments in `#index`. Empty without one. */
   readonly sharedIds: number[] = [];
-  /** Number of segments of the common size that contain records. */
+  /** Number of standard-size segments that contain records. */
   #shared = 0;
   #sharedLiveBytes = 0;
   #ownBytes = 0;
@@ -64,7 +64,7 @@ export class Arena implements SegmentOwner {
   segment: number = 0;
   offset: number = 0;
 
-  /** With `index`, other threads can read the segments, except those of a single record. */
+  /** With `index`, other threads can read the segments, except dedicated buffers. */
   constructor(pool: SegmentPool, epochs: Epochs, index?: SharedIndex) {
     this.segmentBytes = pool.segmentBytes;
     this.#pool = pool;
@@ -80,7 +80,10 @@ export class Arena implements SegmentOwner {
     return (this.#shared + this.#spare.length) * this.segmentBytes + this.#ownUsedBytes;
   }
 
-  /** The size of the common segments divided by their live bytes. 1 if there are too few segments to matter. */
+  /**
+   * The fragmentation ratio: the size of the standard segments divided by their live bytes. 1 if there are too few
+   * segments to matter.
+   */
   get spread(): number {
     const bytes = (this.#shared - 3) * this.segmentBytes;
     return bytes <= this.#sharedLiveBytes ? 1 : bytes / this.#sharedLiveBytes;
@@ -129,7 +132,7 @@ export class Arena implements SegmentOwner {
     this.#sharedLiveBytes += length;
   }
 
-  /** Gives the record of an own buffer another position and length in it. Returns false if that is not possible. */
+  /** Changes the offset and length of a record within its dedicated buffer. Returns false if that is not possible. */
   resize(segment: number, offset: number, length: number): boolean {
     const fits = offset >= 0 && offset < this.segmentBytes && offset + length <= this.bytes[segment]!.length;
     if (!fits || !this.#isOwn[segment] || this.isSeen(segment)) return false;
@@ -137,7 +140,7 @@ export class Arena implements SegmentOwner {
     return true;
   }
 
-  /** Counts the record of an own buffer. */
+  /** Updates the size counters for a dedicated buffer. */
   #fill(segment: number, liveBytes: number, usedBytes: number): void {
     this.#ownBytes += liveBytes - this.#live[segment]!;
     this.#ownUsedBytes += usedBytes - this.#used[segment]!;
@@ -242,7 +245,7 @@ export class Arena implements SegmentOwner {
     return this.#pool.take(this, this.#nextNumber());
   }
 
-  /** The buffer is not used again while a view sees it. */
+  /** Frees an empty segment. Its buffer is not reused while a view can see it. */
   #release(segment: number): void {
     const bytes = this.bytes[segment]!;
     const isSeen = this.isSeen(segment);

@@ -67,7 +67,7 @@ export class Entries {
   give(id: number): void {
     const page = this.#pages.write(id);
     page[this.#pages.at(id) + NEWER] = this.#free;
-    // `StoredLargeValue` notices this.
+    // Clear the revision, so that `StoredLargeValue` detects a read after the removal.
     setRevision(page, this.#pages.at(id), 0);
     this.#free = id;
   }
@@ -121,7 +121,7 @@ export class Entries {
     this.#term(id).add();
   }
 
-  /** Every write of an entry passes here, so each row is read only once. */
+  /** Sets the revision and updates the digest. This runs for every write, so it avoids reading rows repeatedly. */
   setRevision(id: number, revision: number): void {
     const page = this.#pages.write(id);
     const at = this.#pages.at(id);

@@ -80,7 +80,7 @@ export function writeRecord(bytes: Uint8Array, at: number, key: Uint8Array, valu
   putBytes(bytes, writeHead(bytes, at, key, value.length, flags), value);
 }
 
-/** Stands for the position of a patch if the whole value is replaced. */
+/** A patch offset that means "replace the whole value". */
 export const WHOLE = -1;
 
 /** The length of a value after `bytes` were written into it at `at`. */
@@ -93,7 +93,7 @@ export function markDead(bytes: Uint8Array, at: number): void {
   bytes[at]! |= DEAD;
 }
 
-/** Whether `key` is at position `at`. Keys usually differ at their end. */
+/** Whether the bytes at `at` equal `key`. Compares backwards, because keys usually differ at the end. */
 export function equalAt(bytes: Uint8Array, at: number, key: Uint8Array): boolean {
   for (let i = key.length - 1; i >= 0; i--) if (bytes[at + i] !== key[i]) return false;
   return true;

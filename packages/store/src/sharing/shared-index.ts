@@ -17,12 +17,12 @@ import {
   slabOf,
 } from './shared-layout.js';
 
-/** Number of used slots above which a shard is divided. */
+/** Number of used slots above which a shard is split. */
 const MAX_USED = 820;
-/** The limit for a shard that cannot be divided. Searches need some empty slots. */
+/** The limit for a shard that cannot be split. Searches need some empty slots. */
 const MAX_FULL = 960;
 
-/** The readers of an index must know of its memory before they find a reference to it. */
+/** Announces an index's memory to its readers, which must know about a buffer before they find a reference to it. */
 export interface IndexListener {
   slab(buffer: SharedArrayBuffer): void;
   segment(id: number, buffer: SharedArrayBuffer): void;
@@ -31,8 +31,8 @@ export interface IndexListener {
 
 /**
  * The index through which other threads read the entries of an engine: extendible hashing with a sequence lock for each
- * shard (`shared-layout.ts`). It contains the position, revision and expiry time of each entry again, in about 45
- * bytes. So the engine's own tables need no locks.
+ * shard (`shared-layout.ts`). It duplicates each entry's position, revision and expiry time, in about 45 bytes. So the
+ * engine's own tables need no locks.
  *
  * Only one thread writes. It updates the index before it overwrites memory to which the index referred. So if a shard
  * has not changed during a read, the data is valid.
@@ -135,8 +135,8 @@ export class SharedIndex {
   }
 
   /**
-   * The load after the store prevents that the processor writes to the shard before its sequence is odd. A store of
-   * `Atomics` only orders operations before it.
+   * Locks the current shard by making its sequence odd. An atomic store only orders the operations before it, so the
+   * load is needed to keep later writes from being reordered ahead of it.
    */
   #begin(): void {
     const at = this.#base + Head.sequence;

@@ -3,12 +3,12 @@ import { Bit, Queue } from '../records/entries.js';
 import { RecordView } from '../records/record.js';
 import type { Entry } from '../types.js';
 
-/** Its key, value and collection are valid until the entries are closed, and must not be changed. */
+/** An entry of `FrozenEntries`. Its key, value and collection are valid until `close`, and must not be modified. */
 export interface FrozenEntry extends Entry {
   readonly key: Uint8Array;
 }
 
-/** All entries at one moment, also expired ones that were not removed yet. Later writes do not change them. */
+/** All entries at one moment, including expired entries that were not removed yet. Later writes do not change them. */
 export interface FrozenEntries extends Iterable<FrozenEntry> {
   /** Whether any hash has fields with an expiry time. */
   readonly hasExpiringFields: boolean;

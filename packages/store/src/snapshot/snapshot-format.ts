@@ -34,9 +34,9 @@ import type { EvictionPolicy } from '../options.js';
  */
 export const MAGIC = 0x64637374;
 export const VERSION = 1;
-/** With collections. */
+/** The format version of a snapshot that contains collections. */
 export const COLLECTIONS_VERSION = 2;
-/** With expiring fields. */
+/** The format version of a snapshot that contains expiring hash fields. */
 export const FIELDS_VERSION = 3;
 export const FrameKind = { header: 1, entries: 2, part: 3, ghosts: 4, end: 5, items: 6, largeItem: 7 } as const;
 export type FrameKind = (typeof FrameKind)[keyof typeof FrameKind];
