@@ -6,11 +6,12 @@ import type { SerfCore } from './core/serf.js';
 export type ConnectionEnds = Pick<Socket, 'localAddress' | 'remoteAddress'>;
 
 /**
- * Corrects the address of a member that listens on all interfaces and has no `advertise`. While no other member knows
- * it, it takes the local address of a connection to or from another host, because that address is known to work.
+ * Corrects the guessed address of a member that listens on all interfaces without `advertise`. As long as no other
+ * member knows it, the member adopts the local address of a connection with another host, because that address is known
+ * to work.
  */
 export class AddressChoice {
-  /** The number of exchanges that have told the present address, and wait for their response. */
+  /** Number of exchanges that have sent the current address and are waiting for a response. */
   pendingExchanges = 0;
   readonly #core: SerfCore;
   readonly #acceptsIpv6: boolean;
@@ -20,7 +21,10 @@ export class AddressChoice {
     this.#acceptsIpv6 = acceptsIpv6;
   }
 
-  /** Empty once the member has company. A failed member on another host may still know the present address. */
+  /**
+   * The addresses that could replace the current address. Empty if another member may know it, including a failed
+   * member on another host.
+   */
   get candidates(): string[] {
     const { roster, self } = this.#core;
     if (roster.count('alive') > 1) return [];

@@ -13,11 +13,11 @@ export interface InterfaceAddress {
 }
 
 /**
- * The address that a node first announces if it listens on all interfaces. Undefined if the machine has only a loopback.
- * `preferred` is the family of a socket that cannot accept both.
+ * The address that a node first announces if it listens on all interfaces. Undefined if the machine has only a
+ * loopback. `preferred` is the family of a socket that cannot accept both.
  *
  * A link-local address is the last resort, because platforms use it for their metadata and do not route it. Among the
- * others, the default route tells the real network from bridges and tunnels.
+ * others, the default route distinguishes the real network from bridges and tunnels.
  */
 export function announcedAddress(
   preferred?: Family,
@@ -36,11 +36,12 @@ export function announcedAddress(
 }
 
 /**
- * The addresses that may replace the announced one, when a connection to another host has used them. The default route is
- * only a guess: in Docker Swarm, it leads to a bridge on which containers cannot reach each other.
+ * The addresses that may replace the announced one, when a connection to another host has used them. The default route
+ * is only a guess: in Docker Swarm, it leads to a bridge on which containers cannot reach each other.
  *
- * A second address of the same interface and family may be a floating one, and a public IPv6 address may be temporary.
- * Only local containers and virtual machines reach a bridge of their host, and they also reach its other addresses.
+ * Three kinds of address are excluded. A second address of the same interface and family may be a floating IP. A public
+ * IPv6 address may be temporary. A host's bridge is reachable only by local containers and virtual machines, which can
+ * also reach its other addresses.
  */
 export function otherAddresses(
   announced: string,

@@ -24,7 +24,7 @@ export interface ConflictVoteSetup {
   readonly endpoint: () => Endpoint;
   /** Whether this member has only just joined. It is then the second one with this name. */
   readonly isNewcomer: () => boolean;
-  /** Whether a member of this name answers at this address. */
+  /** Whether a member with this name responds at this address. */
   readonly answers: (to: Endpoint, name: string) => Promise<boolean>;
   /** Whether this member keeps its name, regardless of the vote. */
   readonly keepsName: (report: ConflictReport) => boolean;
@@ -41,16 +41,17 @@ export interface ConflictVoteSetup {
 const sayAgainMs = 300_000;
 const maxSaid = 64;
 /**
- * Within this time, all members have noticed that one is dead, in milliseconds. A member that has restarted at another address
- * waits for it, because the others still know the old address.
+ * How long all members may take to notice a dead member, in milliseconds. A member that restarted at a new address
+ * keeps repeating the vote for this long, because the others still know its old address.
  */
 const patienceMs = 60_000;
 
 /**
- * Decides which of two live members keeps a name. Each asks the others at which address they know the name. If a
- * majority of the responses names the other member, and it answers there, this one gives up. Without responses, the newer member gives up. (A
- * Serf agent always gives up then, so an intruder could stop a pool with a single member.) `keepsName` has priority
- * over the vote, for members that would lose more than their name.
+ * Decides which of two live members keeps a name. Each asks the pool which address it has for that name, and gives up
+ * if it does not win a majority and the other member responds at its address.
+ *
+ * If nobody votes, the newer member gives up. (A Serf agent always gives up in that case, so an intruder could stop a
+ * single-member pool.) `keepsName` overrides the vote, for members that would lose more than their name.
  */
 export class ConflictVote {
   readonly #setup: ConflictVoteSetup;
@@ -93,9 +94,9 @@ export class ConflictVote {
     const sinceMs = nowMs();
     for (;;) {
       const fault = await this.#ask(name);
-      // Ask again, because the answer may have changed during the vote.
+      // Check `keepsName` again, because its result may have changed during the vote.
       if (fault === undefined || keepsName(report)) return;
-      // Each vote takes a few seconds.
+      // The loop needs no delay, because each vote takes a few seconds.
       if ((await answers(other, name)) || nowMs() - sinceMs >= patienceMs)
         return lost(new SerfError('conflict', fault));
     }

@@ -51,7 +51,7 @@ export interface DriverCounters {
 
 /** If a timer is late by more than this, there may be unread packets. */
 const lateMs = 50;
-/** Time limit for the answer of a member that uses the name of this one, in milliseconds. */
+/** Timeout for pinging a member that uses this member's name, in milliseconds. */
 const answerMs = 1_000;
 /** libuv reads at most this many datagrams in one turn. After that many, more may be waiting. */
 const burst = 16;
@@ -121,7 +121,7 @@ export class Driver {
     }
   }
 
-  /** Answers a message on a stream. Throws a `WireError`, whose message is sent to the peer. */
+  /** Responds to a message on a stream. Throws a `WireError`, whose message is sent to the peer. */
   onStream(message: StreamMessage, ends: ConnectionEnds): Uint8Array | undefined {
     if (this.#stopped) return undefined;
     this.counters.streamsIn++;
@@ -253,7 +253,7 @@ export class Driver {
     }
   }
 
-  /** Whether a member of this name answers at an address. */
+  /** Whether a member with this name responds at an address. */
   async answers(to: Endpoint, node: string): Promise<boolean> {
     const ping = encodeMessage({ type: 'ping', seqNo: 0, node, ...this.#source() });
     this.counters.streamsOut++;
@@ -297,7 +297,8 @@ export class Driver {
       if (this.nowMs - dueMs - slackMs > lateMs) this.#drain(0);
       else this.run((running, nowMs) => running.tick(nowMs));
     };
-    // Waits for the last beat that is in time. An exact timer follows if needed, but most are cancelled before.
+    // Wake at the last shared beat before the deadline. An exact timer follows if necessary, but most deadlines are
+    // cancelled before then.
     const latestMs = delayMs + slackMs;
     this.#cancelTimer =
       beat && latestMs > beat.intervalMs ? beat.near(latestMs - beat.intervalMs / 2, tick) : clock.after(delayMs, tick);

@@ -33,7 +33,10 @@ export type SerfErrorCode =
 /** The most specific reason is first. */
 const joinReasons = ['same-name', 'unresolved', 'not-listening', 'label', 'key', 'no-answer', 'closed'] as const;
 
-/** Why a node was not joined. `label` and `key`: it has another one. `closed`: it ended the stream without a reply. */
+/**
+ * Why joining a node failed. `label` and `key` mean that it uses a different label or key. `closed` means that it
+ * closed the stream without replying.
+ */
 export type JoinReason = (typeof joinReasons)[number];
 
 /** An error caused by a peer, the network or the disk. An invalid option throws a `TypeError` instead. */

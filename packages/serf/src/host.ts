@@ -66,8 +66,8 @@ function isLoopback(addr: Uint8Array): boolean {
 }
 
 /**
- * A DNS lookup cannot be cancelled. If the caller gives up and asks again, it waits for the same lookup. Lookups share
- * a few threads with the disk, so a name server without response must not occupy all of them.
+ * Pending DNS lookups, by host. A lookup cannot be cancelled, so a caller that retries waits for the same lookup.
+ * Lookups share a small thread pool with disk I/O, and an unresponsive name server must not occupy all of it.
  */
 const lookups = new Map<string, Promise<LookupAddress[]>>();
 

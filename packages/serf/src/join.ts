@@ -18,9 +18,8 @@ export interface JoinOptions {
 }
 
 /**
- * Exchanges the state with the node at an address, or with the nodes at all addresses of a name. Returns undefined if
- * one answered, otherwise all faults in one line. Never rejects. `onAnswer` is called with each answer, before it is
- * merged.
+ * Exchanges state with every node that an address resolves to. Returns undefined if any of them responded, or otherwise
+ * one error that combines all failures. Never rejects. `onAnswer` is called for each response, before it is merged.
  */
 export async function joinAddress(
   address: string,

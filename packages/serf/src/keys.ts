@@ -140,7 +140,7 @@ export async function loadKeyring(option: Keyring | undefined, file: string | un
   try {
     keys = JSON.parse(text);
   } catch {
-    // The error of the parser quotes the keys, so it is not the cause.
+    // Do not attach the parser's error as the cause, because it quotes the keys.
     throw new SerfError('keyring', `the keyring file ${file} is not JSON; it takes an array of keys in base64`);
   }
   if (!Array.isArray(keys) || !keys.every((key) => typeof key === 'string'))

@@ -21,13 +21,13 @@ import { CachingCodec, encodeTags } from './wire/codec.js';
 
 /** The events of a `Serf`, with the arguments of their listeners. */
 export interface SerfEvents {
-  /** Also when a member returns. */
+  /** A member joined or rejoined. */
   'member-join': [member: Member];
   'member-leave': [member: Member];
   'member-failed': [member: Member];
   /** The tags or the address of a member changed. */
   'member-update': [member: Member];
-  /** A member was removed from the list for good. */
+  /** A member was removed from the list permanently. */
   'member-reap': [member: Member];
   user: [event: UserEvent];
   query: [query: IncomingQuery];
@@ -37,7 +37,7 @@ export interface SerfEvents {
   shutdown: [reason: SerfError];
 }
 
-/** How long after its join a member counts as the later one of two with the same name. */
+/** How long after joining a member counts as the newcomer in a name conflict. */
 const newcomerMs = 60_000;
 
 type State = 'new' | 'starting' | 'running' | 'leaving' | 'left' | 'stopped';
@@ -95,9 +95,9 @@ export class Serf extends EventEmitter<SerfEvents> {
   }
 
   /**
-   * Joins the pool at the addresses (`host:port` or `host`) and returns how many answered. If none did, it throws
-   * `SerfError` `join-failed` with the fault of every address, or the reason of `signal` if that ended the call.
-   * Members that answered before an abort stay joined.
+   * Joins the pool through the given addresses (`host:port` or `host`), and returns how many responded. If none did,
+   * throws a `SerfError` with code `join-failed` that lists each failure, or the reason of `signal` if it was aborted.
+   * Members that responded before an abort stay joined.
    */
   async join(addresses: readonly string[], options: JoinOptions = {}): Promise<number> {
     const { reached, faults } = await this.#join(addresses, options);
@@ -111,7 +111,7 @@ export class Serf extends EventEmitter<SerfEvents> {
 
   /**
    * Searches for the members at the addresses until it has reached all of them. `start()` of the returned object tries
-   * all addresses at once and returns the result. Afterwards the search continues, with pauses from one to fifteen
+   * all addresses concurrently and returns the result. Afterwards the search continues, with pauses from one to fifteen
    * seconds, until it or this member is stopped. `join` tries only once.
    */
   seek(addresses: readonly string[], options: SeekOptions = {}): Seeker {
@@ -136,7 +136,8 @@ export class Serf extends EventEmitter<SerfEvents> {
         );
       },
       onStop: () => this.#seekers.delete(seeker),
-      // An exchange with itself would make this member keep its guessed address in a simultaneous first contact.
+      // Never contact this member's alternative addresses. A pending exchange with itself would prevent a concurrent
+      // first contact from correcting its guessed address.
       isSelf: (target) => target === describe(endpoint) || this.otherAddresses.includes(target),
       isMember: (target) => core.roster.withStatus('alive').some((member) => placeOf(member) === target),
     });
@@ -162,7 +163,10 @@ export class Serf extends EventEmitter<SerfEvents> {
     return describe(this.#used().endpoint);
   }
 
-  /** Further `ip:port` of a member that has guessed its address and is alone. It announces the one that a first contact uses. */
+  /**
+   * Alternative `ip:port` addresses, while this member is alone and has guessed its address. It switches to the address
+   * that its first contact uses.
+   */
   get otherAddresses(): readonly string[] {
     const { addressChoice, endpoint } = this.#used();
     return (addressChoice?.candidates ?? []).map(
@@ -203,7 +207,7 @@ export class Serf extends EventEmitter<SerfEvents> {
     return this.#queries.ask(this.#use(), name, payload, options);
   }
 
-  /** Marks a failed member as left, so that no member waits for it. `prune` removes it at once. */
+  /** Marks a failed member as left, so that no member waits for it. `prune` removes it immediately. */
   async forceLeave(name: string, options: { readonly prune?: boolean } = {}): Promise<void> {
     const { driver, core } = this.#use();
     await this.#gossiped((done) =>
@@ -212,8 +216,8 @@ export class Serf extends EventEmitter<SerfEvents> {
   }
 
   /**
-   * Leaves the pool in order, so that the others see a leave and not a failure. Takes a second or more; afterwards the
-   * node has stopped.
+   * Leaves the pool gracefully, so that the others see a leave and not a failure. Takes a second or more; afterwards
+   * the node has stopped.
    */
   async leave(): Promise<void> {
     const { driver, core } = this.#use();
@@ -227,7 +231,7 @@ export class Serf extends EventEmitter<SerfEvents> {
     await this.#close('left');
   }
 
-  /** Stops at once, without a message to the pool. The others see a failure. */
+  /** Stops immediately, without a message to the pool. The others see a failure. */
   async stop(): Promise<void> {
     await this.#close('stopped');
   }
@@ -391,7 +395,7 @@ export class Serf extends EventEmitter<SerfEvents> {
       throw new SerfError('too-large', `the tags take ${length} bytes encoded, allowed are ${maxMetaBytes}`);
   }
 
-  /** Throws unless the node runs. */
+  /** Returns the node's components. Throws unless the node is running. */
   #use(): RunningNode {
     if (this.#running === undefined || this.#state !== 'running')
       throw new SerfError(
@@ -401,7 +405,7 @@ export class Serf extends EventEmitter<SerfEvents> {
     return this.#running;
   }
 
-  /** Also after the node has stopped: its last state stays readable. */
+  /** Like `#use`, but also works after the node has stopped, so that its last state stays readable. */
   #used(): RunningNode {
     if (this.#running === undefined) throw new SerfError('not-running', 'the node was never started');
     return this.#running;

@@ -4,7 +4,7 @@ import { SerfError } from './errors.js';
 import { filtersOf, QueryHandle, type QueryOptions } from './query.js';
 import type { RunningNode } from './running-node.js';
 
-/** Passes the acks and answers of a query to its handle. */
+/** An event for a query's handle: an ack, a response, or the end of the query. */
 type QueryNews = Extract<SerfEvent, { type: 'query-ack' | 'query-response' | 'query-done' }>;
 
 /** The queries of this member that still wait for answers. */

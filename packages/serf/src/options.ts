@@ -54,7 +54,7 @@ export interface SerfOptions extends Partial<Timing> {
   readonly keepsName?: (conflict: ConflictReport) => boolean;
   /**
    * Returns a number from a member's tags that increases with each start of a member of this name. If two live members
-   * have one name, the later instance then replaces the earlier one at once, because the process has restarted at
+   * have one name, the later instance then replaces the earlier one immediately, because the process has restarted at
    * another address. Default: a vote decides which one keeps the name.
    */
   readonly startOf?: (tags: ReadonlyMap<string, string>) => number | undefined;
@@ -67,7 +67,7 @@ export interface SerfOptions extends Partial<Timing> {
   readonly label?: string;
   /**
    * Also adds the label to responses on a stream. Older releases of this package, without this option, need it.
-   * memberlist agents refuse it. Default false.
+   * memberlist agents reject it. Default false.
    */
   readonly labelsAnswers?: boolean;
   /** Compresses messages that become shorter. Default true. */
@@ -82,10 +82,10 @@ export interface SerfOptions extends Partial<Timing> {
   readonly random?: Random;
 }
 
-/** A protocol whose connections begin with a byte with which no gossip message begins. */
+/** A protocol that shares the TCP port. Its connections must start with a byte that no gossip message starts with. */
 export interface GuestProtocol {
   readonly firstBytes: readonly number[];
-  /** Takes over a connection. The socket is paused and contains its first bytes again. */
+  /** Takes over a connection. The socket is paused and its first bytes have been put back. */
   readonly accept: (socket: Socket) => void;
 }
 
@@ -136,7 +136,7 @@ const names: Known<Omit<SerfOptions, keyof Timing>> = {
   random: true,
 };
 
-/** The minimum of each number for which it is not 1. */
+/** Minimum values of the timing options. The default minimum is 1. */
 const minimum: Partial<Record<keyof Timing, number>> = { indirectChecks: 0, gossipToTheDeadMs: 0, packetBytes: 512 };
 
 /**

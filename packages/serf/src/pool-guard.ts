@@ -15,7 +15,10 @@ export interface ListedMember {
 export interface PoolRule {
   /** Whether the name and tags alone prove that a member belongs to this pool. */
   isOwnMember(member: ListedMember): boolean;
-  /** Whether to merge with the node at `address`, although none of the `members` that it lists is an own member. */
+  /**
+   * Whether to merge with the node at `address`, although none of the `members` that it lists is known to belong to
+   * this pool.
+   */
   mayAdopt(address: string, members: readonly ListedMember[]): boolean;
 }
 
@@ -45,7 +48,10 @@ export class PoolGuard {
     return members.some((member) => this.#rule.isOwnMember(member)) || this.#rule.mayAdopt(describe(from), members);
   }
 
-  /** Call it for a node of another pool. If it has our member's name, it answers that member's probes indefinitely. */
+  /**
+   * Marks the members at an endpoint as failed, after a node from another pool was found there. If that node has our
+   * member's name, it would otherwise respond to probes indefinitely.
+   */
   failMembersAt(nowMs: number, endpoint: Endpoint): void {
     const from = this.#core.self.name;
     for (const row of this.#core.localState(false).nodes)

@@ -12,7 +12,7 @@ export interface QueryOptions {
   };
   /** Time limit for responses, in milliseconds. Default `gossipIntervalMs · queryTimeoutMult · ceil(log10(n + 1))`. */
   readonly timeoutMs?: number;
-  /** Whether each receiver sends an ack at once. Default false. */
+  /** Whether each receiver sends an ack immediately. Default false. */
   readonly ack?: boolean;
   /** Number of other members through which each response is also sent, 0 to 255. Default 0. */
   readonly relayFactor?: number;

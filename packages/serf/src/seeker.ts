@@ -10,16 +10,18 @@ export interface SeekOptions {
   readonly checksPool?: boolean | undefined;
   /** Time limit for one attempt. Default 2000 ms. */
   readonly tryMs?: number;
-  /** Time limit for an attempt whose connection was accepted, or during which this process stalled. Default: `tryMs`. */
+  /**
+   * Time limit for an attempt whose connection was accepted, or during which this process stalled. Default: `tryMs`.
+   */
   readonly slowMs?: number;
   /** Time before the second attempt. Each interval is randomly shortened by up to half. Default 1000 ms. */
   readonly firstWaitMs?: number;
   /** The interval doubles up to this maximum. Default 15 000 ms. */
   readonly lastWaitMs?: number;
   /**
-   * A name can stand for any node, such as that of a load balancer or of a Kubernetes Service. With this option, an
-   * address that has led to this member itself is tried again until another member answers. An address that is not the
-   * one of a known member is tried again after this time, because two pools can exist behind it. Default: neither.
+   * Use this for addresses that can lead to any node, such as a load balancer or a Kubernetes Service. An address that
+   * led to this member itself is retried until another member responds. An address that does not belong to a known
+   * member is retried at this interval, because there may be two pools behind it. By default, neither is retried.
    */
   readonly repeatMs?: number;
   /** Called when the first attempt has ended for every address. Default: no call. */
@@ -172,7 +174,10 @@ export class Seeker {
     return fault;
   }
 
-  /** Aborts an attempt at its time limit. `connected` has the endpoints that owe a reply. Returns a function that cancels. */
+  /**
+   * Aborts an attempt at its time limit. `connected` contains the endpoints that accepted the connection but have not
+   * replied. Returns a function that cancels.
+   */
   #limit({ address }: Place, abort: AbortController, connected: ReadonlySet<string>): () => void {
     const { clock, tryMs, slowMs } = this.#options;
     const wait = (totalMs: number): (() => void) => {

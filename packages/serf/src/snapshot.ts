@@ -92,7 +92,7 @@ export class Snapshot {
     else if (type === 'member-leave' || type === 'member-failed') this.#append(`not-alive: ${member.name}`);
   }
 
-  /** Called when this member leaves the pool in order. The next run does not rejoin. */
+  /** Called when this member leaves the pool gracefully. The next run does not rejoin. */
   left(): void {
     this.#checkClocks();
     this.#append('leave');

@@ -63,7 +63,8 @@ export class Claims {
       record.port = claim.port;
       table.add(record);
     } else if (!sameEndpoint(record, claim)) {
-      // Serf keeps the name of a dead member for another 30 seconds. A server that restarts elsewhere cannot wait for that.
+      // Serf keeps the name of a dead member for another 30 seconds. A server that restarts elsewhere cannot wait for
+      // that.
       const isFree = record.state === NodeState.left || record.state === NodeState.dead;
       if (!isFree && !this.#replaces(claim, record)) return;
       addressChanges = true;

@@ -147,7 +147,9 @@ export class SerfCore {
     return this.#timers.nextMs;
   }
 
-  /** How much later than planned the next `tick` may be. Only the beginning of a round of probes needs no exact time. */
+  /**
+   * How much later than planned the next `tick` may be. Only the beginning of a round of probes needs no exact time.
+   */
   get slackMs(): number {
     const { nextMs, secondMs } = this.#timers;
     return nextMs === this.#swim.roundMs ? Math.min(secondMs - nextMs, this.#timing.probeTimeoutMs / 2) : 0;

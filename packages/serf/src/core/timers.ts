@@ -21,8 +21,8 @@ export class Timers {
   /** The current time for all parts of a core. The core sets it at the start of each call. */
   nowMs: number;
   /**
-   * Invariants: every entry is due at or after its parent at (i - 1) >> 1, and the first one is not cancelled, because it
-   * would wake an idle process.
+   * Invariants: every entry is due at or after its parent at (i - 1) >> 1, and the first one is not cancelled, because
+   * it would wake an idle process.
    */
   #heap: Entry[] = [];
   #order = 0;
