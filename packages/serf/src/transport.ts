@@ -18,7 +18,7 @@ export interface TransportSetup extends PacketOptions {
   readonly guest: GuestProtocol | undefined;
   readonly clock: Clock;
   readonly onPacket: (from: Endpoint, bytes: Uint8Array) => void;
-  /** Answers a message on a stream. Returns the encoded response, or undefined for none. */
+  /** Responds to a message on a stream. Returns the encoded response, or undefined for none. */
   readonly onStream: (message: StreamMessage, socket: Socket) => Uint8Array | undefined;
   readonly onFault: (where: 'packet' | 'stream', error: Error) => void;
 }
@@ -150,7 +150,8 @@ export class Transport {
   async close(): Promise<void> {
     for (const socket of this.#streams) socket.destroy();
     for (const { socket } of this.#udp.splice(0)) await new Promise<void>((resolve) => socket.close(() => resolve()));
-    // This frees the port at once. The event `close` would also wait for the connections of guests.
+    // This frees the port immediately. Do not wait for the `close` event, which also waits for the guest protocol's
+    // connections.
     for (const server of this.#tcp.splice(0)) server.close();
   }
 
@@ -245,8 +246,8 @@ function socketReason({ code = '' }: NodeJS.ErrnoException): JoinReason | undefi
 }
 
 /**
- * In the protocol of memberlist, a refusal has only a text: the error of the stream's reader. So these terms are part
- * of the protocol, also in the refusals that this package sends.
+ * Classifies a peer's rejection. In memberlist's protocol, a rejection is only the text of the stream reader's error.
+ * These words are therefore part of the protocol, including in the rejections that this package sends.
  */
 function refusalReason(text: string): JoinReason | undefined {
   if (/label/.test(text)) return 'label';

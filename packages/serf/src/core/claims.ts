@@ -32,7 +32,7 @@ export class Claims {
     this.#broadcastSelf(done);
   }
 
-  /** Announces that this member leaves. `done` is called when the message was sent often enough. */
+  /** Announces that this member leaves. `done` is called when the message has reached its retransmit limit. */
   announceLeave(done: () => void): Dead {
     const { self } = this.#context;
     this.#context.leaving = true;
@@ -266,8 +266,8 @@ export class Claims {
   }
 
   /**
-   * Another member repeats a claim that this member has already refuted, so it missed the refutation. Members that have
-   * sent the refutation often enough do not repeat it. So this member sends it again.
+   * Resends this member's refutation when another member repeats an already refuted claim. That member missed the
+   * refutation, and the others may have stopped retransmitting it.
    */
   #answerStale(record: NodeRecord): void {
     const { self, leaving, queue } = this.#context;

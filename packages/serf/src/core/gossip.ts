@@ -73,9 +73,12 @@ export class Gossip {
     return this.#context.queue.length > 0 || this.#context.delegate.hasBroadcasts;
   }
 
-  /** Call it when messages may have been queued. Without any, no timer wakes the process. */
+  /**
+   * Schedules the next gossip round. Call it whenever messages may have been queued. With an empty queue, no timer
+   * wakes the process.
+   */
   plan(): void {
-    // The messages of a member without others stay in the queue.
+    // A member that is alone keeps its messages queued.
     if (this.#isPlanned || this.#stopped || !this.#hasQueued || this.#context.table.size === 1) return;
     this.#isPlanned = true;
     const { timers, timing, nowMs } = this.#context;

@@ -53,14 +53,14 @@ export class Intents {
     this.#announceJoin(this.clock.next());
   }
 
-  /** Announces that this member leaves. `done` is called when the message was sent often enough. */
+  /** Announces that this member leaves. `done` is called when the message has reached its retransmit limit. */
   announceLeave(done: () => void): LeaveIntent {
     return this.#announceLeave(this.#setup.name, false, done);
   }
 
   /**
-   * Announces that another member has left. `done` is called when the message was sent often enough, or at once without
-   * other members.
+   * Announces that another member has left. `done` is called when the message has reached its retransmit limit, or
+   * immediately if there are no other members.
    */
   forceLeave(node: string, prune: boolean, hasPeers: boolean, done: () => void): void {
     this.#announceLeave(node, prune, hasPeers ? done : undefined);
@@ -82,10 +82,7 @@ export class Intents {
     return intent;
   }
 
-  /**
-   * Removes a member that is declared gone. A member that is still leaving is removed after the time that it needs for
-   * that.
-   */
+  /** Removes a member that was declared gone. A member that is still leaving is first given time to finish. */
   #prune(node: string): void {
     const { name, timing, roster, timers } = this.#setup;
     const status = roster.get(node)?.status;

@@ -9,12 +9,15 @@ export interface LeavingSetup {
   readonly timers: Timers;
   readonly swim: Swim;
   readonly effects: EffectSink;
-  /** Queues the leave intent of the upper layer, and returns it. `done` is called when it was sent often enough. */
+  /**
+   * Queues the leave intent of the upper layer, and returns it. `done` is called when it has reached its retransmit
+   * limit.
+   */
   readonly announceIntent: (done: () => void) => LeaveIntent;
 }
 
 /**
- * Leaves the pool in order, so that others report "left" and not "failed". First sends the leave intent of the upper
+ * Leaves the pool gracefully, so that others report "left" and not "failed". First sends the leave intent of the upper
  * layer, then the death message of the lower layer. Then answers pings for some time, while the messages spread. Each
  * step has a time limit.
  *

@@ -67,7 +67,7 @@ export interface Dead {
   readonly type: 'dead';
   readonly incarnation: number;
   readonly node: string;
-  /** Equal to `node` if the member left by itself. */
+  /** Equal to `node` if the member left voluntarily. */
   readonly from: string;
 }
 

@@ -16,7 +16,7 @@ export type Place = 'text-start' | 'text-end' | 'line-start' | 'line-end' | 'wor
 
 type Takes = (code: number) => boolean;
 
-/** Higher repetition counts are refused, as in RE2. */
+/** Higher repetition counts are rejected, as in RE2. */
 const maxRepeat = 1000;
 const maxDepth = 100;
 const newline = 10;
@@ -121,7 +121,7 @@ class Parser {
     for (let times = 0; ; times++) {
       const counts = this.#counts();
       if (counts === undefined) return part;
-      // RE2 refuses `a**`. `a*?` only prefers a shorter match, which does not matter here.
+      // RE2 rejects `a**`. `a*?` only prefers a shorter match, which does not matter here.
       if (times > 0) throw new PatternError('a repetition of a repetition');
       this.#take('?');
       part = { kind: 'repeat', part, min: counts[0], max: counts[1] };

@@ -49,7 +49,7 @@ export class Prober {
   readonly #context: SwimContext;
   readonly #claims: Claims;
   readonly #gossip: Gossip;
-  /** Whether the suspects will be questioned. */
+  /** Whether pings to the suspected members are scheduled. */
   #isPlanned = false;
   readonly #strangers: Strangers;
   readonly #errands = new Map<number, Errand>();
