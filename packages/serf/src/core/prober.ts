@@ -163,7 +163,10 @@ export class Prober {
     else this.#begin();
   }
 
-  /** Call it when there may be new suspects. Without any, no timer wakes the process. */
+  /**
+   * Schedules pings to suspected members. Call it whenever there may be new suspects. With no suspects, no timer wakes
+   * the process.
+   */
   plan(): void {
     const { timers, timing, nowMs, suspects } = this.#context;
     if (this.#isPlanned || this.#stopped || suspects.size === 0) return;
@@ -221,7 +224,7 @@ export class Prober {
     probe.timers.push(timers.at(nowMs + durationMs, () => this.#fail(probe)));
     if (target.state === NodeState.alive) this.#gossip.sendDirect(endpointOf(target), ping);
     else {
-      // Also send the suspicion, so that the member can refute it at once.
+      // Also send the suspicion, so that the member can refute it immediately.
       const { incarnation, name: node } = target;
       effects.send(
         endpointOf(target),

@@ -56,7 +56,9 @@ interface PendingQuery {
   readonly answers: Set<string>;
 }
 
-/** Maximum number of acks, and of responses, for an own query. The names in them can be invented. */
+/**
+ * Maximum number of acks, and of responses, per local query. The limit is needed because sender names can be forged.
+ */
 const maxResponders = 65_536;
 
 /** The queries of this member that still accept responses. */

@@ -42,12 +42,12 @@ export interface QueryHandlerSetup {
 }
 
 /**
- * Maximum number of received queries that can still be answered. Further ones are passed on, but cannot be answered.
+ * Maximum number of received queries that can still be answered. Further ones are rebroadcast, but cannot be answered.
  */
 const maxOpenQueries = 4096;
 const noBytes: Uint8Array = new Uint8Array(0);
 
-/** Sends the queries of this member, and passes on and answers those of others. */
+/** Sends this member's queries, and rebroadcasts and responds to queries from other members. */
 export class QueryHandler {
   readonly clock: LamportClock = new LamportClock();
   readonly #setup: QueryHandlerSetup;
@@ -72,7 +72,7 @@ export class QueryHandler {
     this.#buffer.ignoreBefore(lTime);
   }
 
-  /** Creates the message of a query, also to compute its size. */
+  /** Builds a query message. Also used to compute the query's size. */
   build(request: QueryRequest, lTime: number, id: number): QueryMessage {
     const { self } = this.#setup.swim;
     const { name, payload, filters, relayFactor, timeoutMs } = request;

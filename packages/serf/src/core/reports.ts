@@ -20,7 +20,7 @@ export interface ReportsSetup {
   readonly roster: Roster;
   readonly intents: Intents;
   readonly events: UserEvents;
-  /** A function, because the lower layer is created before the query desk, and reports here. */
+  /** A getter, because the lower layer reports to this object and is created before the query handler. */
   readonly queries: () => QueryHandler;
   readonly startOf: (tags: Tags) => number | undefined;
   /** Undefined if acks have no coordinates. */

@@ -3,7 +3,10 @@ import type { Timing } from './config.js';
 import { type NodeRecord, readVersions, type Versions } from './members.js';
 import type { Endpoint, JoinIntent, LeaveIntent, Tags } from './message.js';
 
-/** `leaving`: has announced its leave, but still answers. `left`: has left in order. `failed`: was declared dead. */
+/**
+ * `leaving`: has announced that it is leaving, but still responds. `left`: has left gracefully. `failed`: was declared
+ * dead.
+ */
 export type MemberStatus = 'alive' | 'leaving' | 'left' | 'failed';
 
 /** A member as the application sees it. Each change creates a new object. */
@@ -129,7 +132,7 @@ export class Roster {
     }
   }
 
-  /** Returns whether the intent was new and must be passed on. */
+  /** Returns whether the intent was new and must be rebroadcast. */
   join(intent: JoinIntent, nowMs: number): boolean {
     const row = this.#rows.get(intent.node);
     if (row === undefined) return this.#buffer(intent.node, { kind: 'join', lTime: intent.lTime, heardMs: nowMs });

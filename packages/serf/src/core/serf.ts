@@ -141,15 +141,13 @@ export class SerfCore {
 
   // ---- time and messages
 
-  /** Returns the latest time for the next `tick`. Call it after each other call. */
+  /** Returns the deadline for the next `tick`. Call it after every call to another method. */
   planTick(): number {
     this.#swim.plan();
     return this.#timers.nextMs;
   }
 
-  /**
-   * How much later than planned the next `tick` may be. Only the beginning of a round of probes needs no exact time.
-   */
+  /** How long the next `tick` may be delayed. Only the start of a probe round tolerates a delay. */
   get slackMs(): number {
     const { nextMs, secondMs } = this.#timers;
     return nextMs === this.#swim.roundMs ? Math.min(secondMs - nextMs, this.#timing.probeTimeoutMs / 2) : 0;
@@ -225,7 +223,10 @@ export class SerfCore {
     if (!hasPeers) done();
   }
 
-  /** Only while no other member is alive: they would take the new address for a conflict of names. */
+  /**
+   * Changes this member's address. Call it only while no other member is alive, because others would treat the new
+   * address as a name conflict.
+   */
   setAddress(nowMs: number, addr: Uint8Array): void {
     if (this.#leaving.hasStarted) return;
     this.#swim.self.addr = addr;
@@ -255,12 +256,12 @@ export class SerfCore {
     return this.#setup.codec.sizeOf({ type: 'user', body }) - 1;
   }
 
-  /** Stops waiting for responses to an own query. */
+  /** Stops waiting for responses to a query that this member sent. */
   closeQuery(lTime: number): void {
     this.#queries.close(lTime);
   }
 
-  /** Answers a received query. Returns false if it has expired or was already answered. */
+  /** Responds to a received query. Returns false if it has expired or was already answered. */
   respond(nowMs: number, lTime: number, id: number, payload: Uint8Array): boolean {
     this.#enter(nowMs);
     return this.#queries.respond(lTime, id, payload);
@@ -272,7 +273,7 @@ export class SerfCore {
     this.#intents.forceLeave(node, prune, this.#swim.hasPeers, done);
   }
 
-  /** Leaves the pool in order. The event `left` follows at the end. */
+  /** Leaves the pool gracefully, and emits `left` when done. */
   leave(nowMs: number): void {
     this.#enter(nowMs);
     this.#leaving.start();

@@ -123,7 +123,7 @@ export class Swim {
     }
   }
 
-  /** Call it before the time of the next timer is read. */
+  /** Schedules pending gossip and pings. Call it before reading the next timer's deadline. */
   plan(): void {
     this.#gossip.plan();
     this.#prober.plan();
@@ -162,12 +162,12 @@ export class Swim {
     this.#context.isDeparting = true;
   }
 
-  /** Sends a message to the other members at once, without the gossip queue. */
+  /** Sends a message to the other members immediately, bypassing the gossip queue. */
   sendToPeers(message: SwimMessage): void {
     this.#gossip.sendToPeers(message);
   }
 
-  /** Announces that this member leaves. `done` is called when the message was sent often enough. */
+  /** Announces that this member leaves. `done` is called when the message has reached its retransmit limit. */
   leave(done: () => void): void {
     this.#prober.stop();
     // Gossip alone could spend all transmissions on members that have just left.

@@ -37,7 +37,7 @@ export class Timers {
     return this.#heap[0]?.atMs ?? Number.POSITIVE_INFINITY;
   }
 
-  /** No other call than the next one is due before this time. */
+  /** A lower bound on when the second call is due. */
   get secondMs(): number {
     return Math.min(this.#heap[1]?.atMs ?? Number.POSITIVE_INFINITY, this.#heap[2]?.atMs ?? Number.POSITIVE_INFINITY);
   }

@@ -5,7 +5,9 @@ import { LamportClock } from './lamport.js';
 import type { EventSlot, UserEventMessage } from './message.js';
 import type { SerfQueues } from './serf-queues.js';
 
-/** The user events of the application. Each member delivers each event at most once, in any order, and passes it on. */
+/**
+ * The user events of the application. Each member delivers each event at most once, in any order, and rebroadcasts it.
+ */
 export class UserEvents {
   readonly clock: LamportClock = new LamportClock();
   readonly #buffer: EventBuffer;

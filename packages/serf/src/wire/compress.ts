@@ -10,7 +10,10 @@ export function compressMessage(message: Uint8Array): Uint8Array {
   return out.text('Algo').int(lzwAlgorithm).text('Buf').raw(lzwEncode(message)).copy();
 }
 
-/** Decompresses a message, and returns its size in `bytes`. Throws if it is incomplete or exceeds `maxBytes`. */
+/**
+ * Decompresses a message, and reports how many input bytes it consumed. Throws if the message is incomplete or exceeds
+ * `maxBytes`.
+ */
 export function decompressMessage(
   bytes: Uint8Array,
   maxBytes: number,

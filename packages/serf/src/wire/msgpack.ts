@@ -4,7 +4,7 @@ import { decodeText, encodeText } from './text.js';
 /**
  * msgpack as Serf's old Go codec writes it: strings and bytes in the "raw" format (`a0..bf da db`), maps with sorted
  * keys, integers with the fewest bytes. The reader also accepts the formats of newer peers: `d9`, `c4..c6`, and signed
- * formats of positive numbers. Numbers are JavaScript numbers. Values beyond 2^53 are refused.
+ * formats of positive numbers. Numbers are JavaScript numbers. Values beyond 2^53 are rejected.
  */
 export class WireError extends Error {
   override readonly name: string = 'WireError';
@@ -20,7 +20,9 @@ export class MismatchError extends WireError {
   }
 }
 
-/** The bytes end within a value. On a stream, wait for more. A datagram is incomplete. */
+/**
+ * The input ends in the middle of a value. On a stream, wait for more data. For a datagram, this means it is truncated.
+ */
 export class TruncatedError extends WireError {
   override readonly name: string = 'TruncatedError';
   /** The total number of bytes that are needed before another attempt can succeed. */
@@ -129,7 +131,9 @@ export class MsgpackWriter {
   }
 }
 
-/** Reads one value after the other. Returned bytes are views, so copy them to keep them. */
+/**
+ * Reads msgpack values sequentially. Returned byte arrays are views of the input, so copy them before retaining them.
+ */
 export class MsgpackReader {
   // jscpd:ignore-start  Starts like `ByteReader`, but cannot share its private fields.
   readonly #bytes: Uint8Array;

@@ -18,12 +18,12 @@ import { decodeSwim, MessageType } from './swim-message.js';
 export type StreamMessage =
   | SwimMessage
   | { readonly type: 'push-pull'; readonly state: PushPullState }
-  /** The peer refuses the request with a reason. */
+  /** The peer rejected the request for the given reason. */
   | { readonly type: 'error'; readonly error: string };
 
 const maxSealedBytes = 20 * 1024 * 1024;
 const maxUnfoldedBytes = 40 * 1024 * 1024;
-/** Maximum size of pings, acks and refusals. */
+/** Maximum size of pings, acks and rejections. */
 const maxSmallBytes = 64 * 1024;
 const maxUserBytes = 20 * 1024 * 1024;
 
@@ -120,7 +120,7 @@ export class StreamReader {
   /** The bytes after the label. Undefined until the label is complete. */
   #unlabelled(all: Uint8Array): Uint8Array | undefined {
     const { label } = this.#options;
-    // The second byte already shows a label of another length.
+    // A label with the wrong length can be detected from the second byte.
     const headBytes = label.length === 0 ? 0 : 2 + label.length;
     if (headBytes > 0 && all.length < 2) return undefined;
     if (headBytes > 0 && all[0] === MessageType.label && all[1] === label.length && all.length <= headBytes)
@@ -144,7 +144,7 @@ export class StreamReader {
     }
   }
 
-  /** `bytes` is the message without the label, and needs `neededBytes` bytes. */
+  /** Defers decoding until the message has `neededBytes` bytes. `bytes` is the message so far, without the label. */
   #await(bytes: Uint8Array, neededBytes: number): undefined {
     this.#neededBytes = this.#length - bytes.length + neededBytes;
     return undefined;
