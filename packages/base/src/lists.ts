@@ -1,6 +1,6 @@
 /*
- * `Array.from` with a function and `Array.prototype.flat` take a third of a microsecond even for a few elements. These functions do
- * the same for the path of a request.
+ * Faster replacements for `Array.from` with a callback and `Array.prototype.flat`, for use on the request path. The
+ * built-ins take a third of a microsecond even for a few elements.
  */
 
 /** Returns an array of `count` results of `make`, which is called in index order. */

@@ -7,21 +7,17 @@ import type { NodeId } from './core/message.js';
  * |---|---|---|---|
  * | `not-leader` | this node is not the leader; `leader` names it | no | send it to the leader |
  * | `no-leader` | this node knows no leader | no | try again soon |
- * | `handing-over` | leadership is being transferred to another node | no | try again soon, at the new leader if there
- * is one |
+ * | `handing-over` | leadership is being transferred to another node | no | try again soon, at the new leader if there is one |
  * | `busy` | a queue is full | no | try again later |
  * | `lost` | a leader of a later term has replaced the entry in the log | no | propose it again |
- * | `unknown-outcome` | leadership was lost, the node stopped, or the time limit passed while it was in flight |
- * perhaps | read the state, or retry with a session |
+ * | `unknown-outcome` | leadership was lost, the node stopped, or the time limit passed while it was in flight | perhaps | read the state, or retry with a session |
  * | `aborted` | the caller's `AbortSignal` fired | perhaps | as above |
- * | `disk-full` | too many disks are full to commit entries; `full` names the nodes | no | free disk space; the cluster
- * recovers automatically |
+ * | `disk-full` | too many disks are full to commit entries; `full` names the nodes | no | free disk space; the cluster recovers automatically |
  * | `too-large` | an entry or a frame exceeds its limit | no | make it smaller |
  * | `refused` | the current configuration does not allow this membership change | no | see the message |
  * | `not-caught-up` | the learner lacks too many entries to be promoted | no | try again later |
  * | `stopped` | the node is stopping, or was never started | no | – |
- * | `corrupt` | invalid data from a peer or a disk; the message names the position | no | replace the disk or the peer
- * |
+ * | `corrupt` | invalid data from a peer or a disk; the message names the position | no | replace the disk or the peer |
  * | `foreign` | the data or lock belongs to another node, cluster or process | no | use another directory |
  * | `io` | the disk or a connection failed; a disk failure stops the node | perhaps | replace the disk |
  * | `internal` | an invariant is violated, or a listener threw; the node has stopped | perhaps | report it |

@@ -1,11 +1,12 @@
 /*
- * The rule for all memory that is used again (docs/design/store.md#lent-buffers):
+ * The rule for all reused memory (docs/design/store.md#lent-buffers):
  *
- *   A view that a function is given, or that a reused buffer hands out, is valid until the call or the request ends. Code that keeps it
- *   longer, or passes it to a socket, a thread or another client, copies it. Only the single owner of a buffer gives it back.
+ *   A view passed to a function, or obtained from a reused buffer, is valid only until the call or request ends. Copy
+ *   it to keep it longer, or to pass it to a socket, a thread or another client. Only a buffer's single owner may
+ *   release it.
  *
- * A view that breaks the rule usually still has the right bytes, until a slow reader meets a busy writer. So tests overwrite memory at
- * the moment at which it is given back, and each such view shows in the first test that uses it.
+ * A view that breaks this rule usually still holds the right bytes, until a slow reader meets a busy writer. Tests
+ * therefore overwrite memory as soon as it is released, so that a stale view fails the first test that uses it.
  */
 
 const isChecked = globalThis.process?.env?.['OVERWRITE_REUSED_MEMORY'] === '1';

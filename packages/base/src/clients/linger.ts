@@ -2,8 +2,8 @@ import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 
 /*
- * If a connection is closed while bytes of the client are unread, the system resets it. Then the client may lose the
- * answer (RFC 9112 §9.6). So the server reads and drops what arrives after an answer for a limited time.
+ * Closing a connection with unread client data makes the OS reset it, and the client may then lose the response
+ * (RFC 9112 §9.6). To avoid this, the server reads and discards input for a limited time after responding.
  */
 
 /** Maximum number of dropped bytes. After that, the connection is closed. */

@@ -1,4 +1,7 @@
-/* What users of Redis, of etcd and of our other program type. Tests compare the lists with the real programs. */
+/*
+ * Input that users of Redis, etcd or our other program may type out of habit. Tests check these lists against the real
+ * programs.
+ */
 
 export const serverCommands: readonly string[] = ['run', 'dev', 'certificate', 'config'];
 

@@ -1,6 +1,7 @@
 /*
- * Containers that share a volume have separate loopback interfaces. So the owner of a data directory also offers its two
- * loopback ports as sockets in that directory, and a process in another container maps them to ports of its own.
+ * Containers that share a volume have separate loopback interfaces. The owner of a data directory therefore also
+ * exposes its two loopback ports as sockets in that directory, and a process in another container maps them to local
+ * ports.
  */
 import { once } from 'node:events';
 import { closeSync, openSync, readlinkSync } from 'node:fs';

@@ -21,8 +21,7 @@ interface Hits {
  * A store for express-rate-limit 7 and later. Request counts are shared across all nodes.
  *
  * ```ts
- * app.use(rateLimit({ store: new ExpressRateLimitStore(cache, 'api'), limit: 100, windowMs: 60_000, standardHeaders:
- * 'draft-8' }));
+ * app.use(rateLimit({ store: new ExpressRateLimitStore(cache, 'api'), limit: 100, windowMs: 60_000, standardHeaders: 'draft-8' }));
  * ```
  */
 export class ExpressRateLimitStore {

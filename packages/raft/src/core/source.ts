@@ -4,14 +4,14 @@ import { sendAppend } from './replication.js';
 import type { RaftState } from './state.js';
 
 /*
- * A learner can get its entries from a follower, its source, instead of the leader. The work of the leader then does not
- * grow with each learner.
+ * A learner can fetch entries from a follower (its source) instead of the leader, so that the leader's load does not
+ * grow with the number of learners.
  *
- * 1. The learner gives the end of its log to the source.
- * 2. The source returns the committed entries that follow, in the form in which the leader would send them. The leader of a
- *    term has all committed entries, so it could have sent this message itself.
- * 3. The learner acknowledges them to the leader, a few times a second, with the mark `fromSource`. As long as it makes
- *    progress, the leader sends it only heartbeats. Otherwise it sends the entries itself again.
+ * 1. The learner tells the source where its log ends.
+ * 2. The source returns the subsequent committed entries, in the same form as the leader would. This is safe because a
+ *    term's leader has all committed entries and could have sent the same message.
+ * 3. The learner acknowledges them to the leader a few times per second, with `fromSource` set. While the learner makes
+ *    progress, the leader sends it only heartbeats. Otherwise the leader resumes sending entries.
  */
 
 /** The `context` of an acknowledgement of a learner that has a source. Leaders without this feature ignore it. */

@@ -1,14 +1,15 @@
 /*
- * Work that blocks the event loop for longer than an election timeout, and that a leader announces (docs/design/scripts.md#time-limits).
- * During the work, followers do not campaign while their connection to the leader is open, and the leader does not step
- * down. This only delays elections. Votes, leases and the record of which members have responded do not depend on it.
+ * Lets a leader announce work that blocks its event loop for longer than an election timeout
+ * (docs/design/scripts.md#time-limits). During the work, followers do not campaign while their connection to the leader
+ * is open, and the leader does not step down. This only delays elections. It does not affect votes, leases or the
+ * record of which members have responded.
  *
- *   announcement   a heartbeat with `reject`, and the number of the work in `rejectHint`
- *   its end        a heartbeat without `reject`, and the same number
+ *   start   a heartbeat with `reject`, and the work's sequence number in `rejectHint`
+ *   end     a heartbeat without `reject`, and the same number
  *
- * Both overtake other messages, and can arrive twice on different connections. So an ordinary heartbeat does not prove
- * that the work has ended, and only the numbers tell the order. Version 0.8.0 sends the number 0 and no end, and takes an
- * end for an ordinary heartbeat.
+ * Both can overtake other messages, and can arrive twice on different connections. An ordinary heartbeat therefore does
+ * not prove that the work has ended; only the numbers establish the order. Version 0.8.0 sends the number 0 and no end
+ * message, and treats an end message as an ordinary heartbeat.
  */
 import type { Clock } from '@dcache/base';
 import { type Message, MessageType } from '../core/message.js';

@@ -1,10 +1,10 @@
 /*
- * How often an idle node wakes up. It then handles several ticks at once, and a leader sends one heartbeat for all of them. The
- * times are parts of an election timeout. With the defaults:
+ * Controls how often an idle node wakes up. Each wake-up handles several ticks, and a leader sends one heartbeat for
+ * all of them. The intervals are derived from the election timeout. With the defaults:
  *
  *     activity ── 1 s: every 200 ms ── 5 s: every 400 ms; the only member of a cluster every second
  *
- * Followers measure their timeouts from the last heartbeat, so rarer heartbeats delay no election.
+ * Followers measure their timeouts from the last heartbeat, so less frequent heartbeats do not delay elections.
  */
 
 /** Number of ticks without activity after which a node is quiet. */

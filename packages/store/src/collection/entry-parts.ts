@@ -4,8 +4,8 @@ import { floatAt } from './score-key.js';
 import { wordAt } from './words.js';
 
 /*
- * The value of an entry with a collection. A hash with expiring fields has a second part: a sorted set of these fields, whose scores are
- * their expiry times.
+ * Layout of a collection entry's value. A hash with expiring fields has a second part: a sorted set of those fields,
+ * scored by expiry time.
  *
  *   value  part | [part | bytes of the second part:u32 | earliest time:f64]
  *   part   the packed items, or a `CollectionHeader` if they are in trees

@@ -13,8 +13,7 @@ const noBytes = new Uint8Array(0);
  * ```
  * page   header | items in any order | free space | slots in the order of the items, from the end
  * slot   head:u32 | position of the item:u16
- * item   2 * length of the key without its head + (1 if the value is long): varint | length of the value: varint | key
- * | value
+ * item   2 * length of the key without its head + (1 if the value is long): varint | length of the value: varint | key | value
  * ```
  *
  * A key has a head, which is a 32-bit number, and more bytes. The heads of a page are stored together, so a search

@@ -1,8 +1,8 @@
 import { hostLimits, markReusable } from '@dcache/base';
 
 /*
- * V8 maps a resizable buffer itself, outside the heap of the C library, so it returns to the system when it is collected
- * (docs/design/store.md#off-heap-memory).
+ * V8 maps resizable buffers directly, outside the C library's heap, so their memory returns to the OS when they are
+ * garbage collected (docs/design/store.md#off-heap-memory).
  */
 
 /** Linux allows a process 65,530 mappings by default. A store that has this many buffers creates ordinary ones. */
