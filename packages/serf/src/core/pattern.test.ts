@@ -107,3 +107,8 @@ test('no expression causes an exception', () => {
     { numRuns: 3000 },
   );
 });
+
+test('nested repeats of an empty group are invalid, because compiling them would block the node', () => {
+  assert.equal(matchesPattern('(){1000}a', 'a'), true);
+  assert.equal(matchesPattern('((){1000}){1000}a', 'a'), false);
+});

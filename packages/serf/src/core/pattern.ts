@@ -43,8 +43,11 @@ function compile(expression: string): Program {
     steps.push(step);
     return steps.length - 1;
   };
+  let visits = 0;
   /** Compiles from the end: creates the steps of `pattern`, which continue at `next`. */
   const build = (pattern: Pattern, next: number): number => {
+    // Repeats of an empty group add no steps, so the work needs its own limit.
+    if (++visits > 20 * maxSteps) throw new PatternError('the expression has too many repeats');
     switch (pattern.kind) {
       case 'one':
         return add({ kind: 'one', takes: pattern.takes, next });
