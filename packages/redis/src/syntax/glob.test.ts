@@ -39,3 +39,10 @@ test('a command cannot match without a limit, but a final star costs nothing', (
   for (let i = 0; i < 100; i++) assert.ok(begins(text));
   assert.throws(() => limitedMatcher(bytes(`*${'a'.repeat(1_000)}b`), 'advice')(text), /would block the node; advice$/);
 });
+
+test('an escaped bracket does not end a class that has already matched', () => {
+  assert.deepEqual(
+    ['a', ']', 'a]'].map((text) => matches(bytes('[a\\]]'), bytes(text))),
+    [true, true, false],
+  );
+});

@@ -188,8 +188,10 @@ function matchClass(pattern: Uint8Array, from: number, byte: number): number {
   let isIn = false;
   let at = isNegated ? from + 1 : from;
   while (at < pattern.length && pattern[at] !== close) {
-    if (pattern[at] === backslash && at + 1 < pattern.length) isIn ||= pattern[++at] === byte;
-    else if (pattern[at + 1] === dash && at + 2 < pattern.length) {
+    if (pattern[at] === backslash && at + 1 < pattern.length) {
+      at++;
+      isIn ||= pattern[at] === byte;
+    } else if (pattern[at + 1] === dash && at + 2 < pattern.length) {
       const [low, high] = [pattern[at]!, pattern[at + 2]!];
       isIn ||= byte >= Math.min(low, high) && byte <= Math.max(low, high);
       at += 2;
