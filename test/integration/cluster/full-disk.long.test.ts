@@ -196,6 +196,11 @@ describe('full disks', { skip }, () => {
       return views.every(({ isDiskFull }) => !isDiskFull);
     });
     await cluster.converged();
+    // A node that has caught up tells the leader with its next health report.
+    await eventually('the assessment has no problem', async () => {
+      const overviews = await Promise.all(cluster.nodes.map(({ rpcPort }) => http(rpcPort, 'GET', '/-/overview')));
+      return overviews.every(({ text }) => JSON.parse(text).members.every((one: { problem?: string }) => !one.problem));
+    });
     const { code, stdout, stderr } = await clientStatus(cluster.nodes[0]!);
     assert.deepEqual([code, stderr], [0, '']);
     assert.doesNotMatch(stdout, /disk/);

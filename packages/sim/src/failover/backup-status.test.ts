@@ -81,12 +81,12 @@ for (const fault of ['refuses requests', 'drops packets'])
 
 const servers = { disk: 'true', network: 'peers' };
 
-test('while the disks of a majority hang, no node is ready, and all report the outage', () =>
+test('while the disks of a majority hang, all nodes stay ready for reads, and report the write outage', () =>
   play(async (site) => {
     const all = await startCluster(site, ['none', 'none', 'none']);
     for (const { folder } of all.slice(1)) folder.hangsUntilMs = site.scheduler.nowMs + 20_000;
     const reports = (hasOutage: boolean) => () =>
-      all.every(({ status }) => status.isReady !== hasOutage && Boolean(status.faultTolerance?.outage) === hasOutage);
+      all.every(({ status }) => status.isReady && Boolean(status.faultTolerance?.outage) === hasOutage);
     await site.until('they report it', 12_000, reports(true));
     await site.until('they recover', 30_000, reports(false));
   }, servers));
