@@ -87,13 +87,17 @@ const rows = {
   LRANGE: () => [['LRANGE', 'items', '0', '99']],
 };
 
+/** A full cache could evict the keys of these rows, so they run last, in a cache that holds only their keys. */
+const needsKeys = (name) => name in sizedRows && name !== 'SET';
+
 /** Runs before each window of a row. */
 async function prepare(name, port, size) {
   if (name === 'LPUSH' || name === 'RPOP') await ask(port, ['DEL', 'list']);
   if (name === 'XADD') await ask(port, ['DEL', 'stream']);
-  // The second pass restores keys that Redis's approximate LRU has evicted during the first.
-  if (name in sizedRows && name !== 'SET')
-    await sendAll(port, 2 * keyCount(size), (at) => set(`key:${at % keyCount(size)}`, size));
+  if (needsKeys(name)) {
+    await ask(port, ['FLUSHALL']);
+    await sendAll(port, keyCount(size), (at) => set(`key:${at}`, size));
+  }
   if (name === 'LRANGE') await ask(port, ['LPUSH', 'items', ...Array(3_000).fill(element)]);
   if (name !== 'RPOP') return;
   const fill = ['LPUSH', 'list', ...Array(3_000).fill(element)];
@@ -251,6 +255,7 @@ try {
       await sendAll(rpc, (1.1 * cacheBytes) / (size + 50), (at) => set(`old:${at}`, size));
     }
     const names = values.rows === 'all' ? Object.keys(rows) : values.rows.split(',');
+    names.sort((one, other) => needsKeys(one) - needsKeys(other));
     for (const name of names.filter((one) => one in sizedRows || !isLarge(size)))
       for (const depth of isLarge(size) ? [1] : numbers(values.pipelines))
         await printRow(servers, { name, size, depth });
