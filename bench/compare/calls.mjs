@@ -4,13 +4,14 @@ import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 
 /** A worker serves a single run. If it lives longer than this, a call hangs. */
-const timeout = 300_000;
+const maxLifetimeMs = 300_000;
 
 /** Starts a file of this directory that uses `serveCalls`. `wrapper` is a command that runs it, such as `unshare`. */
 export function startWorker(file, wrapper = []) {
   const [program, ...args] = [...wrapper, process.execPath, fileURLToPath(new URL(file, import.meta.url))];
   // Linux divides CPU time among sessions, so a separate session keeps a busy worker from starving the others.
-  const child = spawn(program, args, { detached: true, timeout, stdio: ['ignore', 'inherit', 'inherit', 'ipc'] });
+  const child = spawn(program, args, { detached: true, stdio: ['ignore', 'inherit', 'inherit', 'ipc'] });
+  setTimeout(() => child.kill(), maxLifetimeMs).unref();
   const pending = [];
   const exited = once(child, 'exit').then(([code, signal]) => {
     for (const { reject } of pending) reject(new Error(`${file} exited with ${signal ?? code}`));
