@@ -114,13 +114,13 @@ test('a wrong option is a TypeError that names it', async () => {
     [{ copy: 'deep' }, /copy takes none, freeze, clone/],
     [{ listen: 'nowhere' }, /listen takes host:port/],
     [{ peers: '127.0.0.1:1' }, /peers takes an array/],
-    [{ ttl: 'soon' }, /ttl takes milliseconds or a string/],
+    [{ ttl: 'soon' }, /ttl must be a number of milliseconds or a string/],
     [{ peerId: '' }, /peerId takes/],
     [{ deletionDelay: 0 }, /deletionDelay takes 1000 ms or more/],
   ];
   for (const [options, message] of wrong) await assert.rejects(createCache(options), { name: 'TypeError', message });
   const { cache } = await local<number>();
-  assert.throws(() => cache.set('k', 1, { ttl: 'soon' }), /ttl takes/);
+  assert.throws(() => cache.set('k', 1, { ttl: 'soon' }), /ttl must be/);
   assert.throws(() => cache.set(7 as never, 1), /a key is a string, got 7/);
   await assert.rejects(cache.getOrSet('k', 'no filler' as never), /takes a function as its filler, got a string/);
   assert.throws(

@@ -25,35 +25,34 @@ export function checkReply(reply: Reply): number {
     case ReplyType.full:
       throw new DcacheError(
         'full',
-        'the cache is full and its eviction policy lets no more keys go; delete keys, or raise the limit with CONFIG SET maxmemory',
+        'the cache is full and its eviction policy cannot evict any more keys; delete keys, or raise the limit with CONFIG SET maxmemory',
       );
     case ReplyType.tooLarge:
       throw new DcacheError(
         'too-large',
-        `the entry does not fit into the cache at all: it takes more than the ${settingName('max-bytes')} of the ` +
-          'cluster',
+        `the entry does not fit into the cache: it is larger than the cluster's ${settingName('max-bytes')}`,
       );
     case ReplyType.keyReused:
       throw new DcacheError(
         'key-reused',
-        'this Idempotency-Key was used for another request before; nothing was done: use a new key for each new request',
+        'this Idempotency-Key was already used for a different request, so nothing was done; use a new key for each request',
       );
     case ReplyType.busy:
       throw new DcacheError(
         'busy',
-        'all the Idempotency-Keys that are kept are in use; nothing was done: try again in a moment',
+        'too many Idempotency-Keys are in use, so nothing was done; try again in a moment',
       );
     case ReplyType.sessionExpired:
       throw new DcacheError(
         'unknown-outcome',
-        'the session has expired, and with it the response to an earlier attempt',
+        'the session has expired, so the response to an earlier attempt is no longer available',
       );
     case ReplyType.notInteger:
       throw new DcacheError(
         'precondition-failed',
         reply.count === 1
-          ? 'the sum would leave the range of 64 bits; nothing was done'
-          : 'the value is not a decimal 64-bit integer, so nothing can be added to it; nothing was done',
+          ? 'the result would overflow a 64-bit integer; nothing was done'
+          : 'the value is not a decimal 64-bit integer, so it cannot be incremented; nothing was done',
         { httpStatus: 409 },
       );
     case ReplyType.wrongType:

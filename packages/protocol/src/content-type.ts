@@ -86,7 +86,7 @@ export function typedValue(
   if (number !== undefined) return { value, flags: number };
   const { length } = contentType;
   if (length > maxTypeBytes)
-    throw new DcacheError('bad-argument', `the Content-Type has ${length} bytes; at most ${maxTypeBytes} are allowed`);
+    throw new DcacheError('bad-argument', `Content-Type is ${length} bytes; the limit is ${maxTypeBytes}`);
   const prefix = new Uint8Array(length + 1);
   prefix[0] = length;
   for (let i = 0; i < length; i++) prefix[i + 1] = contentType.charCodeAt(i);

@@ -11,7 +11,7 @@ export function parseDuration(text: string, name: string): number {
   if (!(value >= 0 && value <= maxDurationMs))
     throw new DcacheError(
       'bad-argument',
-      `${name} is ${JSON.stringify(text.slice(0, 40))}; it takes milliseconds or a number with ms, s, m, h, d or w, such as 30s, up to ${maxDurationMs / 86_400_000}d`,
+      `${name} must be a number of milliseconds or a duration such as 30s (ms, s, m, h, d or w), up to ${maxDurationMs / 86_400_000}d, got ${JSON.stringify(text.slice(0, 40))}`,
     );
   return value;
 }

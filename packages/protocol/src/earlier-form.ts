@@ -35,10 +35,10 @@ export function earlierForm(command: Command): Command {
     case CommandType.swap:
       return { ...command, checksKeys: undefined };
     case CommandType.update:
-      if (timesFields(command.update)) throw needsUpgrade('this command for fields of hashes');
+      if (timesFields(command.update)) throw needsUpgrade('hash field expiry');
       return command.newTtlMs === undefined ? command : { ...command, newTtlMs: undefined };
     case CommandType.configure:
-      if (command.only === 'eviction' || command.eviction === 'volatile') throw needsUpgrade('another eviction policy');
+      if (command.only === 'eviction' || command.eviction === 'volatile') throw needsUpgrade('changing the eviction policy');
       return { ...command, only: undefined };
     default:
       return command;
@@ -48,6 +48,6 @@ export function earlierForm(command: Command): Command {
 function needsUpgrade(feature: string): DcacheError {
   return new DcacheError(
     'unsupported',
-    `${feature} needs version 0.3.0 on all nodes; nothing was done, so finish the upgrade first`,
+    `${feature} requires version 0.3.0 on all nodes, so nothing was done; finish the upgrade first`,
   );
 }

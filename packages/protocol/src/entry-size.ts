@@ -23,7 +23,7 @@ export function entryTooLarge(bytes: number, maxBytes: number): DcacheError {
   return new DcacheError(
     'too-large',
     `${oversize('entry', bytes)} in the log; at most ${maxBytes} are allowed. ` +
-      `Nothing was done; divide the write into smaller commands` +
-      orRaiseValueLimit(': a write may take 2 MiB more than that'),
+      'Nothing was done; split the write into smaller commands' +
+      orRaiseValueLimit(': a write may exceed that setting by 2 MiB'),
   );
 }

@@ -50,5 +50,5 @@ export function readExpiry(reader: ByteReader): Expiry {
 
 /** Throws a `BytesError` for an unknown number. */
 export function checkedOnly(only: number): ExpireOnly {
-  return upTo(only, 4, 'condition of an expiry') as ExpireOnly;
+  return upTo(only, 4, 'expiry condition') as ExpireOnly;
 }

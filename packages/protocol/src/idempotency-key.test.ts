@@ -19,7 +19,7 @@ test('an invalid key, or several keys, are refused with the valid format', () =>
       (error) =>
         error instanceof DcacheError &&
         error.code === 'bad-argument' &&
-        /^Idempotency-Key is .*; it takes one key of 1 to 255 visible ASCII characters/.test(error.message),
+        /^Idempotency-Key must be a single key of 1 to 255 visible ASCII characters.*, got "/.test(error.message),
       JSON.stringify(header),
     );
 });

@@ -16,7 +16,7 @@ export function parseIdempotencyKey(header: string | readonly string[] | undefin
   if (key === undefined || key.length > maxIdempotencyKeyBytes)
     throw new DcacheError(
       'bad-argument',
-      `Idempotency-Key is ${JSON.stringify(String(header).slice(0, 40))}; it takes one key of 1 to ${maxIdempotencyKeyBytes} visible ASCII characters, quoted or not, such as "8e03978e-40d5-43dd-bc93-6894a57f9324"`,
+      `Idempotency-Key must be a single key of 1 to ${maxIdempotencyKeyBytes} visible ASCII characters, optionally quoted, such as "8e03978e-40d5-43dd-bc93-6894a57f9324", got ${JSON.stringify(String(header).slice(0, 40))}`,
     );
   return key;
 }

@@ -65,7 +65,7 @@ export function valueSizeFault(bytes: number, { maxValueBytes }: Limits): string
 /** Throws `bad-argument` for an empty key, and `too-large` for one above the limit. */
 export function checkKey(key: Uint8Array, limits: Limits): void {
   if (key.length === 0)
-    throw new DcacheError('bad-argument', `the key is empty; a key has 1 to ${limits.maxKeyBytes} bytes`);
+    throw new DcacheError('bad-argument', `the key is empty; a key must be 1 to ${limits.maxKeyBytes} bytes`);
   const fault = keySizeFault(keyIn(0, key).length, limits);
   // In HTTP, the key is in the request target: URI Too Long (RFC 9110 §15.5.15).
   if (fault) throw new DcacheError('too-large', fault, { httpStatus: 414 });

@@ -10,6 +10,6 @@ export function parseReadLevel(text: string | undefined, name: string): ReadLeve
     return text;
   throw new DcacheError(
     'bad-argument',
-    `${name} is ${JSON.stringify(text.slice(0, 40))}; it takes ${Object.values(ReadLevel).join(', ')}`,
+    `${name} must be one of ${Object.values(ReadLevel).join(', ')}, got ${JSON.stringify(text.slice(0, 40))}`,
   );
 }

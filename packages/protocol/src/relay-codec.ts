@@ -41,7 +41,7 @@ export function encodeRelayMessages(messages: readonly RelayMessage[]): Uint8Arr
 export function decodeRelayMessages(bytes: Uint8Array): readonly RelayMessage[] {
   const reader = new ByteReader(bytes);
   const format = reader.u8();
-  if (format !== relayFormat) throw new BytesError(`relayed messages of format ${format}; ${relayFormat} is known`);
+  if (format !== relayFormat) throw new BytesError(`unsupported relay message format ${format}; expected ${relayFormat}`);
   const messages = reader.many(() => ({ topic: reader.u8(), parts: reader.many(() => reader.bytes()) }));
   reader.end();
   return messages;

@@ -7,7 +7,7 @@ const hasCount = 0x80;
 const hasValue = 0x40;
 const hasResults = 0x20;
 
-const nestedResults = (): BytesError => new BytesError('a result of a transaction has results of its own');
+const nestedResults = (): BytesError => new BytesError('transaction results must not be nested');
 
 /**
  * Writes a reply: `type:u8 | revision:varint | [count:varint] | [value:bytes] | [count:varint | count x reply]`. Throws

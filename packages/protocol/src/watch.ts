@@ -36,9 +36,9 @@ export type WatchFilter = { readonly prefix: Uint8Array } | { readonly keys: rea
 /** Builds a filter from either a prefix or keys. Throws a `DcacheError` for both, or for invalid or too many keys. */
 export function watchFilter(prefix: Uint8Array, keys: readonly Uint8Array[], limits: Limits): WatchFilter {
   if (keys.length > 0 && prefix.length > 0)
-    throw new DcacheError('bad-argument', 'a watch takes a prefix or keys, not both');
+    throw new DcacheError('bad-argument', 'a watch must have either a prefix or keys, not both');
   if (keys.length > maxManyKeys)
-    throw new DcacheError('bad-argument', `${keys.length} keys; a watch takes up to ${maxManyKeys}, or a prefix`);
+    throw new DcacheError('bad-argument', `a watch must have at most ${maxManyKeys} keys, got ${keys.length}; watch a prefix instead`);
   for (const key of keys) checkKey(key, limits);
   if (prefix.length > 0) checkKey(prefix, limits);
   return keys.length > 0 ? { keys } : { prefix };

@@ -265,7 +265,7 @@ test('an unknown option causes a warning with the known ones', (context) => {
   assert.equal(warned.mock.callCount(), 1);
   assert.match(
     String(warned.mock.calls[0]!.arguments[0]),
-    /^new Serf has no option "snapshotpath" and ignores it; it takes name, .*snapshotPath.*probeIntervalMs/,
+    /^new Serf has no option "snapshotpath" and ignores it; valid options are name, .*snapshotPath.*probeIntervalMs/,
   );
 });
 

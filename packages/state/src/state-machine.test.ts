@@ -120,7 +120,7 @@ test('no command that a log can contain makes apply throw, because this would st
   const session = { session: machine.inner.revision, sequence: edge, lowestUnanswered: edge };
   machine.one(set('', '', { session }));
   machine.one(del('', { type: ConditionType.revision, revision: edge }));
-  assert.throws(() => machine.one({ ...set('a', 'x'), flags: 2 ** 32 } as Command), /flags are from 0 to 2\^32-1/);
+  assert.throws(() => machine.one({ ...set('a', 'x'), flags: 2 ** 32 } as Command), /flags must be from 0 to 2\^32-1/);
 });
 
 test('configure sets the limit at once; the policy can change only while the cache is empty', () => {

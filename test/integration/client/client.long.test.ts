@@ -85,7 +85,7 @@ test('many keys can be written and read atomically', async () => {
     { key: 'm3', value: '3' },
     { key: 'm1', value: 'x', ifAbsent: true },
   ]);
-  await assert.rejects(refused, { code: 'precondition-failed', message: /set 1 was refused/ });
+  await assert.rejects(refused, { code: 'precondition-failed', message: /set 1 was rejected/ });
   assert.equal(await client.get('m3'), undefined);
 });
 

@@ -47,7 +47,7 @@ test('HTTP returns the exact Content-Type of a value, and gRPC returns the value
   const long = { 'content-type': `x/${'y'.repeat(254)}` };
   const refused = await http(first.rpcPort, 'PUT', '/typed', { body: 'v', headers: long });
   assert.equal(refused.status, 400);
-  assert.match(refused.text, /the Content-Type has 256 bytes; at most 255 are allowed/);
+  assert.match(refused.text, /Content-Type is 256 bytes; the limit is 255/);
 });
 
 test('a deleted key is missing on every node, and a missing key gets 404', async () => {

@@ -101,7 +101,7 @@ test('by default, a read on any node returns the last acknowledged write', async
   assert.equal((await cluster.nodes[0]!.get('fresh', 'local')).status, 200);
   const unknown = await cluster.nodes[0]!.get('fresh', 'perhaps');
   assert.equal(unknown.status, 400);
-  assert.match(unknown.text, /it takes local, lease, linearizable/);
+  assert.match(unknown.text, /must be one of local, lease, linearizable/);
 });
 
 // Fault 1: a follower that was healed by a snapshot got none of 30,000 keys.

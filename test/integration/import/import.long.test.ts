@@ -169,7 +169,7 @@ describe('an import', { skip: noRedis }, () => {
 
     const [bytes, file] = [readFileSync(engine.file), join(folder, 'module.rdb')];
     writeFileSync(file, Buffer.concat([bytes.subarray(0, 9), Buffer.of(0xf7, 1, 0), bytes.subarray(9)]));
-    assert.match(await ends(start(t, file), 7), /problem: the state of the module/);
+    assert.match(await ends(start(t, file), 7), /problem: auxiliary data of module/);
 
     const searching = await proxy(t, engine, (text) => text.replace(/^-ERR unknown command .FT.*/, '*1\r\n+books'));
     assert.match(await ends(start(t, searching), 7), /problem: the index "books" is left out/);
@@ -190,7 +190,7 @@ describe('an import', { skip: noRedis }, () => {
     assert.match(await ends(start(t, engine.file), 4), /has 2 keys: --replace/);
     const damaged = join(folder, 'damaged.rdb');
     writeFileSync(damaged, readFileSync(engine.file, 'latin1').replace('theirs', 'Theirs'), 'latin1');
-    assert.match(await ends(start(t, engine.file, damaged, '--replace'), 1), /damaged.rdb .*checksum is wrong/);
+    assert.match(await ends(start(t, engine.file, damaged, '--replace'), 1), /damaged.rdb .*checksum mismatch/);
     assert.match(await ends(start(t, join(folder, 'none'), '--replace'), 1), /none cannot be read/);
     await ends(start(t, `redis://127.0.0.1:${await freePort()}`, '--replace'), 5);
     assert.match(
@@ -337,10 +337,10 @@ describe('an import', { skip: noRedis }, () => {
     assert.match(await ends(start(t, file), 0), /compared 1 key: both sides are equal/);
     for (const [content, message] of [
       [gzipSync(bytes).subarray(0, -9), /gzip data is corrupt/],
-      [Buffer.concat([gzipSync(bytes), Buffer.alloc(512), gzipSync(bytes)]), /more follows its end/],
+      [Buffer.concat([gzipSync(bytes), Buffer.alloc(512), gzipSync(bytes)]), /unexpected data after the RDB end marker/],
       [gzipSync(tar), /tar archive; unpack it with "tar xf"/],
       [Buffer.from('28b52ffd00', 'hex'), /compressed with zstd/],
-      ['*2\r\n$6\r\nSELECT\r\n', /append-only file \(AOF\); start a Redis/],
+      ['*2\r\n$6\r\nSELECT\r\n', /append-only file \(AOF\); load the append-only files into Redis/],
     ] as const) {
       writeFileSync(file, content);
       assert.match(await ends(start(t, file, '--replace'), 1), message);

@@ -168,7 +168,7 @@ test('a SetMany with a condition that fails writes nothing', async () => {
     (error: ServiceError) => error,
   );
   assert.ok(refusal instanceof Error);
-  assert.match(refusal.details, /set 1 was refused/);
+  assert.match(refusal.details, /set 1 was rejected/);
   for (const node of cluster.nodes) assert.equal(await get(node, 'none-1'), undefined);
 });
 

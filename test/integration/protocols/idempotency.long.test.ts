@@ -47,7 +47,7 @@ test('a refusal is repeated, and another request with the same key gets 422 and 
   const other = await write(node, 'refused', 'y');
   assert.equal(other.status, 422);
   assert.equal(other.headers['dcache-error'], 'key-reused');
-  assert.match(other.text, /^this Idempotency-Key was used for another request before; nothing was done/);
+  assert.match(other.text, /^this Idempotency-Key was already used for a different request, so nothing was done/);
   assert.equal((await node.get('k')).headers.etag, before.headers.etag);
 });
 

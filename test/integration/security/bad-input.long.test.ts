@@ -68,7 +68,7 @@ test('both spellings of a flag work, and so does --help', async () => {
 test('an empty key gets 400, a value above the limit 413, and the node continues to work', async () => {
   const empty = await http(node.rpcPort, 'POST', '/', { body: 'x' });
   assert.equal(empty.status, 400);
-  assert.match(empty.text, /the key is empty; a key has 1 to 65536 bytes/);
+  assert.match(empty.text, /the key is empty; a key must be 1 to 65536 bytes/);
   const large = await http(node.rpcPort, 'POST', '/large', { body: Buffer.alloc(1001) });
   assert.equal(large.status, 413);
   assert.match(large.text, /1001 bytes; at most 1000 are allowed \(--max-value-bytes\)/);
@@ -222,7 +222,7 @@ test('the client reports errors in one line', async () => {
   );
   const empty = await client('--addr', `127.0.0.1:${node.rpcPort}`, '--key', '');
   assert.equal(empty.code, 1);
-  assert.match(empty.stderr, /^dcache-client: the key is empty; a key has 1 to 65536 bytes \[bad-argument\]\n$/);
+  assert.match(empty.stderr, /^dcache-client: the key is empty; a key must be 1 to 65536 bytes \[bad-argument\]\n$/);
   const address = await client('--addr', 'nonsense', '--get-servers');
   assert.match(address.stderr, /^dcache-client: --addr is "nonsense"; it must be host:port of a server/);
   assert.match((await client()).stderr, /either --get-servers or --key KEY/);

@@ -42,7 +42,7 @@ test('a list is read with its length, and a length that exceeds the data is refu
     [],
   );
   reader.end();
-  assert.throws(() => new ByteReader(new Uint8Array([3, 0, 0])).many(() => assert.fail()), /a count of 3 with 2 bytes/);
+  assert.throws(() => new ByteReader(new Uint8Array([3, 0, 0])).many(() => assert.fail()), /count 3 is too large for the remaining 2 bytes/);
 });
 
 test('text keeps a byte order mark, so that different texts stay different', () => {
@@ -69,7 +69,7 @@ test('an incomplete value, a long varint and extra bytes are errors that name th
   assert.throws(() => new ByteReader(new Uint8Array([0x80])).varint(), BytesError);
   assert.throws(() => new ByteReader(new Uint8Array(9).fill(0x80)).varint(), /varint at offset 0/);
   assert.throws(() => new ByteReader(new Uint8Array(8).fill(0xff)).u64(), /2\^53/);
-  assert.throws(() => new ByteReader(new Uint8Array([5, 1])).bytes(), /wanted 5 bytes at offset 1/);
+  assert.throws(() => new ByteReader(new Uint8Array([5, 1])).bytes(), /expected 5 bytes at offset 1/);
   assert.throws(() => new ByteReader(new Uint8Array(3)).end(), /3 extra bytes/);
 });
 

@@ -40,8 +40,8 @@ export function withFlagAdvice(error: string, program: ParsedCommand): string {
   if (isClient && usage) return `${unknown}; use the command ${usage}\n`;
   if (own.includes(`--${name}`)) return `${unknown}; it belongs to another command, see --help\n`;
   if (program.name() !== 'dcache' && serverFlags.includes(name))
-    return `${unknown}; it is a flag of the server: dcache --${name}\n`;
-  if (!isClient && clientFlags.includes(name)) return `${unknown}; it is a flag of dcache-client\n`;
+    return `${unknown}; it is a server flag: dcache --${name}\n`;
+  if (!isClient && clientFlags.includes(name)) return `${unknown}; it is a dcache-client flag\n`;
   if (isClient && !flag.startsWith('--')) return `${unknown}; ${valueAdvice}\n`;
   return error;
 }
@@ -55,10 +55,10 @@ export function flagForWord(word: string, { options }: ParsedCommand): string | 
 /** Returns advice for an unknown `dcache-client` command. */
 export function clientCommandAdvice(word: string): string {
   const lower = word.toLowerCase();
-  if (serverCommands.includes(word)) return `it is a command of the server: dcache ${word}`;
+  if (serverCommands.includes(word)) return `it is a server command: dcache ${word}`;
   if (lower === 'help' || lower === 'version') return `use --${lower}`;
   const meant = oursFor(commandHabits, lower)[0] ?? similar(lower, [...clientCommands, 'completion']);
-  if (meant === undefined) return 'see --help; a Redis command follows redis, as in: dcache-client redis HGETALL key';
+  if (meant === undefined) return 'see --help; to run a Redis command, prefix it with redis: dcache-client redis HGETALL key';
   return `did you mean ${meant}?`;
 }
 
@@ -66,10 +66,10 @@ export function clientCommandAdvice(word: string): string {
 export function serverCommandAdvice(word: string): string | undefined {
   const lower = word.toLowerCase();
   const ofClient = clientCommands.includes(lower) ? lower : oursFor(commandHabits, lower)[0];
-  if (ofClient) return `dcache starts servers, and the client does this: dcache-client ${ofClient}`;
+  if (ofClient) return `it is a client command: dcache-client ${ofClient}`;
   if (lower === 'help' || lower === 'version') return `use --${lower}`;
-  if (['start', 'serve', 'server'].includes(lower)) return 'dcache --bootstrap starts a server';
-  return /\.\w+$/.test(word) ? 'a configuration file follows --conf' : undefined;
+  if (['start', 'serve', 'server'].includes(lower)) return 'to start a server, run dcache --bootstrap';
+  return /\.\w+$/.test(word) ? 'to load a configuration file, use --conf' : undefined;
 }
 
 /**
@@ -91,6 +91,6 @@ export function helpMistake(
   const address = oursFor(flagHabits, 'h').find((one) => valueFlags.includes(`--${one}`));
   const shows = /^-(h|-help)$/.test(flag) ? 'help' : 'version';
   const error = `error: ${flag} only shows the ${shows}, so nothing was done`;
-  if (flag === '-h' && address && own.at(-1) !== flag) return `${error}; the address follows --${address}`;
+  if (flag === '-h' && address && own.at(-1) !== flag) return `${error}; to set the address, use --${address}`;
   return program.name() === 'dcache-client' ? `${error}; ${valueAdvice}` : error;
 }

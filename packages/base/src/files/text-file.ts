@@ -25,7 +25,7 @@ export function readSmallFile(path: string, maxBytes = 1_048_576): Buffer {
       parts.push(Buffer.from(chunk.subarray(0, count)));
       bytes += count;
     }
-    throw new Error(`it has more than ${maxBytes} bytes, which is the limit of a configuration file`);
+    throw new Error(`the file exceeds the ${maxBytes}-byte limit for configuration files`);
   } finally {
     closeSync(descriptor);
   }
@@ -39,8 +39,8 @@ export function decodeText(bytes: Buffer): string | undefined {
 
 const readRemedies: Readonly<Record<string, string>> = {
   ENOENT: 'correct the path, or create or mount the file',
-  EISDIR: 'give the path of a file, not of a directory',
-  EACCES: 'allow this user to read the file and to enter its directories',
+  EISDIR: 'specify a file, not a directory',
+  EACCES: 'grant this user read access to the file and its parent directories',
 };
 
 /** The error for a file that a setting names, with the remedy. `name` is like "--conf dcache.yaml". */
@@ -91,20 +91,20 @@ export function readSecretFile(path: string, name: string, warn: (text: string) 
   const secrets = lines.flatMap(({ number, words }) => {
     const place = `${name} line ${number}`;
     const comment = words.findIndex((word) => /^[#;]|^[^a-z\d]+$/i.test(word));
-    if (comment >= 0 && isSingle) warn(`${place} looks like a comment, but is the secret, because there is no other`);
+    if (comment >= 0 && isSingle) warn(`${place} looks like a comment, but is used as the secret because the file contains nothing else`);
     else if (comment >= 0 && hasOnlySecrets)
-      warn(`${place} has a comment, which is no longer a password; remove it, or move a real secret to DCACHE_SECRET`);
+      warn(`${place} contains a comment, which is no longer accepted as a password; remove it, or move it to DCACHE_SECRET if it is a real secret`);
     const kept = comment < 0 || isSingle ? words : words.slice(0, comment);
     for (const word of kept) {
       if (!isSecret(word))
-        throw new ArgumentError(`${place} is no secret; it takes 16 or more visible ASCII characters`);
+        throw new ArgumentError(`${place} is not a valid secret; a secret must be 16 or more visible ASCII characters`);
       const mistake = tokenMistake(word);
-      if (mistake) warn(`${place} is used as it is written, but ${mistake}`);
+      if (mistake) warn(`${place} is used verbatim, but ${mistake}`);
     }
     return kept;
   });
   // The node would otherwise start without a password.
-  if (secrets.length === 0) throw new ArgumentError(`${name} is empty, or has only comments; it takes a secret`);
+  if (secrets.length === 0) throw new ArgumentError(`${name} is empty or contains only comments; it must contain a secret`);
   return secrets;
 }
 

@@ -11,7 +11,7 @@ test('any value is shown in one short line', () => {
     '7',
     'true',
     '"a\\n\\"b\\""',
-    'an array of 2',
+    'an array of length 2',
     'an object',
     'a function',
     'Symbol(s)',

@@ -67,12 +67,12 @@ export function toDurationMs(duration: number | string, option: string): number 
   // Reject a numeric string without a unit, because some libraries interpret it as seconds.
   if (ms !== undefined && ms !== 0 && /^[-\s\d.]+$/.test(duration as string))
     throw new ArgumentError(
-      `${option} takes a number of milliseconds, or a string with a unit such as '60s', got ${show(duration)}`,
+      `${option} must be a number of milliseconds or a string with a unit such as '60s', got ${show(duration)}`,
     );
   if (ms === undefined) {
     const isDate = Object.prototype.toString.call(duration) === '[object Date]';
     const got = isDate ? 'a Date; for a point in time, pass date - Date.now()' : show(duration);
-    throw new ArgumentError(`${option} takes milliseconds or a string such as '30s', '5 min' or '1h30m', got ${got}`);
+    throw new ArgumentError(`${option} must be a number of milliseconds or a string such as '30s', '5 min' or '1h30m', got ${got}`);
   }
   return ms;
 }

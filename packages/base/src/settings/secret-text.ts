@@ -11,7 +11,7 @@ export function secretText(bytes: Uint8Array, name: string): string {
     return new TextDecoder('utf-16le').decode(bytes.map((_, at) => bytes[at ^ 1]!));
   if (bytes.includes(0))
     throw new TypeError(
-      `${name} contains zero bytes, so it is not text, or is UTF-16 without a mark; save it as UTF-8`,
+      `${name} contains NUL bytes, so it is either binary or UTF-16 without a byte order mark; save it as UTF-8`,
     );
   return new TextDecoder().decode(bytes);
 }
@@ -21,13 +21,13 @@ const right = '(?:read(?:er|[-_]?only)?|ro|write(?:r)?|read[-_]?write|rw)';
 const separator = '[:=,;|#@>()[\\]{}]';
 
 const nearMisses: readonly (readonly [pattern: RegExp, fault: string])[] = [
-  [new RegExp(`^[[(<]?${right}${separator}+[^=]`, 'i'), 'joins a permission to the token'],
+  [new RegExp(`^[[(<]?${right}${separator}+[^=]`, 'i'), 'has no space between the permission and the token'],
   [new RegExp(`${separator}${right}[\\])>]?$`, 'i'), 'has a permission after the token'],
-  [/^[[{]?["'`]|["'`][\]},;]?$/, 'has quotes, which would be a part of the token; remove them'],
-  [/^(?:\$\{.*\}|\$\(.*\)|\{\{.*\}\}|<.*>|\$[A-Z]+_[A-Z_]+)$/, 'is a placeholder; replace it by the token'],
+  [/^[[{]?["'`]|["'`][\]},;]?$/, 'has quotes, which would become part of the token; remove them'],
+  [/^(?:\$\{.*\}|\$\(.*\)|\{\{.*\}\}|<.*>|\$[A-Z]+_[A-Z_]+)$/, 'is a placeholder; replace it with the token'],
   [/^(?:[a-z]+[-_]){0,4}(?:token|bearer|secret|password)[:=][^=]/i, 'has a name before the token; remove the name'],
   [/^;/, 'begins with a semicolon; only # begins a comment'],
-  [/^[^a-z0-9]*$/i, 'has no letter or digit, so it is no random token; only # begins a comment'],
+  [/^[^a-z0-9]*$/i, 'has no letter or digit, so it does not look like a token; only # begins a comment'],
 ];
 
 /** Why a word is probably not the token that its author meant. Undefined if nothing suggests that. */

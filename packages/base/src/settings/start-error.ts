@@ -44,10 +44,10 @@ export function fileRemedy(error: SystemError): string {
   const { code, syscall } = error;
   if (isFull(error)) return 'delete other files on that volume, or choose a larger one';
   if (syscall === 'link' && ['ENOTSUP', 'EPERM', 'ENOSYS', 'EISDIR'].includes(String(code)))
-    return 'the volume has no hard links, like SMB and FAT; choose a directory on a volume that has them';
-  if (code === 'EACCES' || code === 'EPERM') return 'give this user the permission, or choose another path';
+    return 'the volume does not support hard links (SMB and FAT do not); choose a directory on a volume that does';
+  if (code === 'EACCES' || code === 'EPERM') return 'grant this user access, or choose another path';
   if (code === 'EROFS') return 'mount a writable volume there, or choose another path';
-  if (code === 'EMFILE' || code === 'ENFILE') return 'raise the limit for open files';
+  if (code === 'EMFILE' || code === 'ENFILE') return 'raise the open file limit';
   return 'check the path and its volume, or choose another path';
 }
 
@@ -64,7 +64,7 @@ export function fileError(what: string, cause: SystemError): StartError {
 /** Ensures that a startup error has a code. Every entry point passes its startup errors through this function. */
 export function withStartCode(thrown: unknown): Error {
   const error: SystemError = thrown instanceof Error ? thrown : new Error(String(thrown));
-  if (error.syscall !== undefined) return fileError('a system call has failed', error);
+  if (error.syscall !== undefined) return fileError('a system call failed', error);
   const hasCodeOfNode = String(error.code).startsWith('ERR_');
   if (error.code !== undefined && !hasCodeOfNode) return error;
   return Object.assign(error, { code: error instanceof TypeError ? 'bad-argument' : 'internal' });

@@ -110,7 +110,7 @@ test('wrong arguments of a rate limiter are refused', async () => {
     assert.throws(() => new RateLimiter(cache, { ...options, ...given }), { code: 'bad-argument', message });
   refused({ name: '' }, /takes a name/);
   refused({ limit: 1.5 }, /limit takes an integer/);
-  refused({ window: 'soon' }, /window takes/);
+  refused({ window: 'soon' }, /window must be/);
   refused({ window: 0 }, /window takes 1/);
   refused({ max: 5 }, /no option "max"/);
   const limiter = new RateLimiter(cache, options);

@@ -303,6 +303,6 @@ test('wrong arguments of update are refused', async () => {
   await refused(cache.update(1 as never, addOne), /a key is a string/);
   await refused(cache.update('k', 5 as never), /function from the old value/);
   await refused(cache.update('k', addOne, { timeout: 5 } as never), /update has no option "timeout"/);
-  await refused(cache.update('k', addOne, 'soon'), /ttl takes/);
+  await refused(cache.update('k', addOne, 'soon'), /ttl must be/);
   await refused(cache.namespace<number>('here', { mode: 'invalidate' }).update('k', addOne), /replicated values/);
 });

@@ -136,7 +136,7 @@ test('an error of the command line starts like any other, and names its reason',
   const faults: readonly (readonly [readonly string[], RegExp])[] = [
     [['gett', 'k'], /^dcache-client: unknown command 'gett'; did you mean get\?\n$/],
     [['del', 'k'], /^dcache-client: unknown command 'del'; did you mean delete\?\n$/],
-    [['zebra'], /^dcache-client: unknown command 'zebra'; see --help; a Redis command follows redis.*\n$/],
+    [['zebra'], /^dcache-client: unknown command 'zebra'; see --help; to run a Redis command, prefix it with redis.*\n$/],
     [['set', 'k', 'v', 'more', 'still'], /^dcache-client: 'more' is one argument too many; usage: dcache-client set /],
     [['servers', 'x'], /^dcache-client: 'x' is one argument too many; usage: dcache-client servers/],
     [['get'], /^dcache-client: missing required argument 'key'/],

@@ -41,7 +41,7 @@ test('a missing value, or one of another type, is refused and nothing is sent', 
   await refused(client.set('k', null), /^value is null;/);
   await refused(client.set('k', { a: 1 }), /^value is an object;/);
   await refused(client.set('k', 5), /^value is 5;/);
-  await refused(client.set('k', [1, 2]), /^value is an array of 2;/);
+  await refused(client.set('k', [1, 2]), /^value is an array of length 2;/);
   await refused(client.set('k', new ArrayBuffer(2)), /^value is an object;/);
   await refused(client.setMany([{ key: 'a', value: 'x' }, { key: 'b' }]), /^entries\[1\]\.value is undefined;/);
   assert.equal(fake.sets.length, 0);
@@ -100,11 +100,11 @@ test('an unknown option is refused, with a list of the valid ones', async () => 
   const { fake, client } = await connected();
   await refused(
     client.set('k', 'x', { timeout: 5 }),
-    /^set has no option "timeout"; .*ifAbsent.*; is timeoutMs meant, in mill/,
+    /^set has no option "timeout"; .*ifAbsent.*; did you mean timeoutMs, in mill/,
   );
-  await refused(client.get('k', { consistency: 'local' }), /^get has no option "consistency"; .*; is level meant\?/);
-  await refused(client.set('k', 'x', { timeout: 5 }), /is timeoutMs meant/);
-  await refused(client.getEntry('k', { nonsense: 1 }), /^getEntry has no option "nonsense"; it takes .*level$/);
+  await refused(client.get('k', { consistency: 'local' }), /^get has no option "consistency"; .*; did you mean level\?/);
+  await refused(client.set('k', 'x', { timeout: 5 }), /did you mean timeoutMs/);
+  await refused(client.getEntry('k', { nonsense: 1 }), /^getEntry has no option "nonsense"; valid options are .*level$/);
   await refused(client.getMany(['k'], { ttlMs: 5 }), /^getMany has no option "ttlMs"/);
   await refused(client.setMany([{ key: 'k', value: 'x', ex: 5 }]), /^entries\[0\] has no option "ex"; .*ttlMs/);
   await refused(client.setMany([{ key: 'k', value: 'x' }], { ttlMs: 5 }), /^setMany has no option "ttlMs"/);
@@ -143,7 +143,7 @@ test('the operations for administrators check their arguments in the same way', 
   await refused(admin.status('h'), /^address is "h"; it must be host:port/);
   await refused(admin.transferLeadership({ to: 'n' }), /^to is an object;/);
   await refused(admin.leave(), /^name is undefined;/);
-  await refused(admin.saveSnapshot({ consistency: 'local' }).next(), /^admin\.saveSnapshot .*is level meant/);
+  await refused(admin.saveSnapshot({ consistency: 'local' }).next(), /^admin\.saveSnapshot .*did you mean level/);
   await refused(admin.saveSnapshot({ level: 'near' }).next(), /^level is "near"/);
   await refused(admin.saveSnapshot({ onMoment: 5 }).next(), /^onMoment is 5/);
   await refused(admin.restoreSnapshot(new Uint8Array(3), { replace: true }), /^file is .*; it must be a stream/);
@@ -157,11 +157,11 @@ test('invalid options of the client are refused', () => {
     [{}, /^address is undefined; it must be host:port of a server, such as localhost:9200/],
     [{ address: 5 }, /^address is 5;/],
     [{ address: [5] }, /^address is 5; it must be host:port/],
-    [{ adress: 'h:1' }, /^new Client has no option "adress"; it takes address, .*; is address meant\?/],
-    [{ address: 'h:1', timeout: 5 }, /is timeoutMs meant/],
+    [{ adress: 'h:1' }, /^new Client has no option "adress"; valid options are address, .*; did you mean address\?/],
+    [{ address: 'h:1', timeout: 5 }, /did you mean timeoutMs/],
     [{ address: 'h:1', level: 'foo' }, /^level is "foo"; it must be one of local,/],
     [{ address: 'h:1', tls: 'yes' }, /^tls is "yes"; it must be true, false or \{/],
-    [{ address: 'h:1', tls: { CA: 'x' } }, /^tls has no option "CA"; it takes ca, cert/],
+    [{ address: 'h:1', tls: { CA: 'x' } }, /^tls has no option "CA"; valid options are ca, cert/],
     [{ address: 'h:1', tls: { ca: 5 } }, /^tls\.ca is 5;/],
     [{ address: 'h:1', tls: { serverName: 5 } }, /^tls\.serverName is 5;/],
     [{ address: 'h:1', token: 5 }, /^token is not a string; it must be/],
@@ -202,8 +202,8 @@ test('a time to live can be given as in bcache, in ttl or ttlMs but not in both'
     [3_600_000, 90_000, 250, 1, true],
   );
   await refused(client.set('k', 'v', { ttl: '1h', ttlMs: 5 }), /^both ttl and ttlMs are given/);
-  await refused(client.set('k', 'v', { ttl: '60' }), /^ttl takes a number of milliseconds, or a string with a unit/);
-  await refused(client.increment('k', 1, { ttl: 'soon' }), /^ttl takes milliseconds or a string such as/);
+  await refused(client.set('k', 'v', { ttl: '60' }), /^ttl must be a number of milliseconds or a string with a unit/);
+  await refused(client.increment('k', 1, { ttl: 'soon' }), /^ttl must be a number of milliseconds or a string such as/);
   await refused(client.touch('k', '-1s'), /^ttl is "-1s"; it must be a duration above 0/);
   await refused(client.setMany([{ key: 'k', value: 'v', ttl: 0 }]), /^entries\[0\]\.ttl is 0;/);
   assert.equal(warn.mock.callCount(), 0);

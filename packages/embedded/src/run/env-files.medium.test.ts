@@ -56,7 +56,7 @@ test('a comment in a secret file is no password, unless it is the only word', ()
   for (const comment of [`#old-${secret}`, `# old: old-${secret}`, `;old-${secret}`, '='.repeat(20)])
     for (const text of [`${comment}\r${secret}`, `${secret} ${comment}`])
       assert.deepEqual(parse('--secret-file', Buffer.from(`\ufeff${text}`, 'utf16le')).secret, [secret]);
-  assert.match(parse('--secret-file', `${secret}\n#${secret}`).warnings, /line 2 has a comment/);
+  assert.match(parse('--secret-file', `${secret}\n#${secret}`).warnings, /line 2 contains a comment/);
   assert.deepEqual(parse('--secret-file', `#${secret}\n`).secret, [`#${secret}`]);
   assert.throws(() => parse('--secret-file', '# to do'), /only comments/);
 });

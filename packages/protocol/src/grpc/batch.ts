@@ -45,7 +45,7 @@ export function checkBatch({ calls, session }: BatchRequest): SessionStamp | und
   if (calls.length > maxBatchCalls || keys > maxBatchKeys)
     throw new DcacheError(
       'too-large',
-      `the batch has ${calls.length} calls and ${keys} keys, but the limits are ${maxBatchCalls} and ${maxBatchKeys}; nothing was done, so split it`,
+      `the batch has ${calls.length} calls and ${keys} keys, but the limits are ${maxBatchCalls} and ${maxBatchKeys}, so nothing was done; split the batch`,
     );
   return sessionStamp(session);
 }

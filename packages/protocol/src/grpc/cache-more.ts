@@ -36,7 +36,7 @@ export function v1TouchCommand(request: TouchRequest, limits: Limits): Command {
   const { key, session } = request;
   checkKey(key, limits);
   const expiry = expiryOf(request);
-  if (!expiry) throw new DcacheError('bad-argument', 'ttl_ms is 0; give a TTL, or no_ttl for no limit');
+  if (!expiry) throw new DcacheError('bad-argument', 'ttl_ms must be greater than 0; use no_ttl to remove the TTL');
   return touchCommand(key, expiry, sessionStamp(session));
 }
 
@@ -47,7 +47,7 @@ export function v1TouchResponse(reply: Reply): TouchResponse {
 
 /** The number of keys for a page of a scan. */
 export function v1ScanLimit(limit: number): number {
-  if (limit > maxManyKeys) throw new DcacheError('bad-argument', `limit is ${limit}; it takes 0 to ${maxManyKeys}`);
+  if (limit > maxManyKeys) throw new DcacheError('bad-argument', `limit must be from 0 to ${maxManyKeys}, got ${limit}`);
   return limit === 0 ? maxManyKeys : limit;
 }
 
@@ -72,7 +72,7 @@ export function v1DeleteManyResponse(reply: Reply): DeleteManyResponse {
 function expiryOf({ ttlMs, noTtl }: { readonly ttlMs: bigint; readonly noTtl: boolean }): Expiry | undefined {
   const ms = toNumber(ttlMs, 'ttl_ms', maxDurationMs);
   if (noTtl && ms !== 0)
-    throw new DcacheError('bad-argument', `ttl_ms is ${ms} and no_ttl is true; give only one of them`);
+    throw new DcacheError('bad-argument', `ttl_ms is ${ms} and no_ttl is true; set only one of them`);
   if (noTtl) return { type: ExpiryType.never, ms: 0 };
   return ms === 0 ? undefined : { type: ExpiryType.after, ms };
 }

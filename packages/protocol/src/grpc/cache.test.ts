@@ -118,7 +118,7 @@ test('the consistency level is that of the request, else of its metadata, else o
   assert.equal(v1ReadLevel(3, undefined), ReadLevel.linearizable);
   assert.equal(v1ReadLevel(0, 'lease'), ReadLevel.lease);
   assert.equal(v1ReadLevel(0, undefined), undefined);
-  assert.throws(() => v1ReadLevel(0, 'strong'), { code: 'bad-argument', message: /it takes local, lease/ });
+  assert.throws(() => v1ReadLevel(0, 'strong'), { code: 'bad-argument', message: /must be one of local, lease/ });
   assert.throws(() => v1ReadLevel(4 as 3, undefined), { code: 'bad-argument' });
 });
 
@@ -149,7 +149,7 @@ test('the response to a multi-set has each revision, or names the set that faile
   assert.deepEqual(v1SetManyResponse({ type: ReplyType.ok, revision: 12 }, 3).revisions, [10n, 11n, 12n]);
   assert.throws(() => v1SetManyResponse({ type: ReplyType.preconditionFailed, revision: 4, count: 1 }, 3), {
     code: 'precondition-failed',
-    message: /set 1 was refused, so none was written: the key's revision is 4/,
+    message: /set 1 was rejected, so none was written: the key's revision is 4/,
   });
 });
 
@@ -179,13 +179,13 @@ test('inexact numbers, invalid stamps, false conditions and long keys are refuse
   }, /if_revision is/);
   refused((request) => {
     request.condition = { case: 'ifAbsent', value: false };
-  }, /if_absent is false/);
+  }, /if_absent must be true or omitted/);
   refused((request) => {
     request.session!.sequence = 0n;
-  }, /the session stamp/);
+  }, /invalid session stamp/);
   refused((request) => {
     request.session!.lowestUnanswered = 4n;
-  }, /the session stamp/);
+  }, /invalid session stamp/);
   assert.throws(() => v1Keys([new Uint8Array(65_537)], defaultLimits), { code: 'too-large' });
   assert.throws(() => v1Keys([new Uint8Array()], defaultLimits), { code: 'bad-argument' });
 });

@@ -108,7 +108,7 @@ export function v1ReadLevel(consistency: Consistency, metadata: string | undefin
     case Consistency.LINEARIZABLE:
       return ReadLevel.linearizable;
     default:
-      throw new DcacheError('bad-argument', `consistency is ${consistency as number}; it takes 0 to 3`);
+      throw new DcacheError('bad-argument', `consistency must be from 0 to 3, got ${consistency as number}`);
   }
 }
 
@@ -131,7 +131,7 @@ export function v1SetManyCommand(request: SetManyRequest, limits: Limits): SetMa
   const seen = new TextSet();
   const sets = request.sets.map((set, at) => {
     if (set.session)
-      throw new DcacheError('bad-argument', `set ${at} has its own session; give one session for the whole request`);
+      throw new DcacheError('bad-argument', `set ${at} has its own session; use one session for the whole request`);
     bytes += set.key.length + set.value.length;
     const name = Buffer.from(set.key).toString('latin1');
     if (seen.has(name)) throw new DcacheError('bad-argument', `set ${at} writes the same key as an earlier one`);
@@ -142,7 +142,7 @@ export function v1SetManyCommand(request: SetManyRequest, limits: Limits): SetMa
   if (bytes > maxBytes)
     throw new DcacheError(
       'too-large',
-      `the keys and values have ${bytes} bytes; at most ${maxBytes} are allowed in one SetMany`,
+      `the keys and values total ${bytes} bytes; the limit for one SetMany is ${maxBytes}`,
     );
   return { type: CommandType.setMany, sets, session: sessionStamp(request.session) };
 }
@@ -176,7 +176,7 @@ export function v1GetManyResponse(found: readonly (Found | undefined)[], nowMs: 
   if (bytes > maxManyBytes)
     throw new DcacheError(
       'too-large',
-      `the values have ${bytes} bytes; at most ${maxManyBytes} are given at once: ask for fewer keys`,
+      `the values total ${bytes} bytes, but the response limit is ${maxManyBytes}; request fewer keys`,
     );
   return create(GetManyResponseSchema, { results: found.map((one) => v1GetResponse(one, nowMs)) });
 }
@@ -215,7 +215,7 @@ export function checkStamped(reply: Reply): number {
   if (reply.type === ReplyType.outOfOrder)
     throw new DcacheError(
       'out-of-order',
-      'the preceding write was not processed first; nothing was done: send this write with a new number',
+      'the preceding write was not processed first, so nothing was done; resend this write with a new sequence number',
     );
   if (reply.type === ReplyType.sessionExpired)
     throw new DcacheError(
@@ -232,12 +232,12 @@ function refuseMany(reply: Reply, at: number): never {
     checkReply(reply);
   } catch (error) {
     if (error instanceof DcacheError)
-      throw new DcacheError(error.code, `set ${at} was refused, so none was written: ${error.message}`, {
+      throw new DcacheError(error.code, `set ${at} was rejected, so none was written: ${error.message}`, {
         statesOutcome: true,
       });
     throw error;
   }
-  throw new DcacheError('internal', `a set was refused with reply type ${reply.type}`);
+  throw new DcacheError('internal', `a set was rejected with reply type ${reply.type}`);
 }
 
 function entryMessage(found: Found, nowMs: number): Entry {
@@ -264,7 +264,7 @@ function ttlOf(request: SetRequest): number {
   const ttlMs = toNumber(request.ttlMs, 'ttl_ms', maxDurationMs);
   if (!request.noTtl) return ttlMs;
   if (ttlMs !== 0)
-    throw new DcacheError('bad-argument', `ttl_ms is ${ttlMs} and no_ttl is true; give only one of them`);
+    throw new DcacheError('bad-argument', `ttl_ms is ${ttlMs} and no_ttl is true; set only one of them`);
   return noTtl;
 }
 
@@ -277,7 +277,7 @@ function toCondition(condition: SetRequest['condition'] | DeleteRequest['conditi
       if (!condition.value)
         throw new DcacheError(
           'bad-argument',
-          `${condition.case === 'ifAbsent' ? 'if_absent' : 'if_present'} is false; leave it out`,
+          `${condition.case === 'ifAbsent' ? 'if_absent' : 'if_present'} must be true or omitted`,
         );
       return { type: ConditionType[condition.case === 'ifAbsent' ? 'absent' : 'present'], revision: 0 };
     case 'ifRevision':
@@ -293,7 +293,7 @@ export function sessionStamp(stamp: SessionStampMessage | undefined): SessionSta
   if (session === 0 || sequence === 0 || lowestUnanswered > sequence)
     throw new DcacheError(
       'bad-argument',
-      `the session stamp is ${session}, ${sequence}, ${lowestUnanswered}; session and sequence are at least 1, and lowest_unanswered is at most the sequence`,
+      `invalid session stamp ${session}, ${sequence}, ${lowestUnanswered}; session and sequence must be at least 1, and lowest_unanswered must not exceed sequence`,
     );
   if (!stamp.ordered) return { session, sequence, lowestUnanswered };
   return { session, sequence, lowestUnanswered, after: toNumber(stamp.ordered.after, 'after') };
@@ -301,10 +301,10 @@ export function sessionStamp(stamp: SessionStampMessage | undefined): SessionSta
 
 function checkCount(count: number, name: string): void {
   if (count === 0 || count > maxManyKeys)
-    throw new DcacheError('bad-argument', `${count} ${name}; a call takes 1 to ${maxManyKeys}`);
+    throw new DcacheError('bad-argument', `a call must have 1 to ${maxManyKeys} ${name}, got ${count}`);
 }
 
 export function toNumber(value: bigint, name: string, max: number = Number.MAX_SAFE_INTEGER): number {
-  if (value > BigInt(max)) throw new DcacheError('bad-argument', `${name} is ${value}; it takes 0 to ${max}`);
+  if (value > BigInt(max)) throw new DcacheError('bad-argument', `${name} must be from 0 to ${max}, got ${value}`);
   return Number(value);
 }

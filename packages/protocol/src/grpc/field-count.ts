@@ -11,7 +11,7 @@ export const maxFields: number = 32 * maxManyKeys;
  */
 export function checkFieldCount(schema: DescMessage, bytes: Uint8Array): void {
   if (bytes.length > maxFields && fieldsLeft(schema, bytes, maxFields) < 0)
-    throw new Error(`it has more than ${maxFields} fields; a call takes up to ${maxManyKeys} keys`);
+    throw new Error(`the message has more than ${maxFields} fields; a call is limited to ${maxManyKeys} keys`);
 }
 
 function fieldsLeft(schema: DescMessage, bytes: Uint8Array, left: number): number {
@@ -20,7 +20,7 @@ function fieldsLeft(schema: DescMessage, bytes: Uint8Array, left: number): numbe
     const [number, type] = reader.tag();
     const field = schema.fields.find((one) => one.number === number);
     // The library parses known fields by their schema, so a wrong wire type could hide fields from this count.
-    if (field && type !== wireTypeOf(field)) throw new Error(`field ${number} has the wire type ${type}`);
+    if (field && type !== wireTypeOf(field)) throw new Error(`field ${number} has unsupported wire type ${type}`);
     if (field?.message) left = fieldsLeft(field.message, reader.bytes(), left);
     // The fields of an unknown group count like others.
     else if (type !== WireType.StartGroup && type !== WireType.EndGroup) reader.skip(type);

@@ -85,20 +85,20 @@ test('an invalid list of ETags is refused, for reads and writes', () => {
 });
 
 test('the error for an invalid header shows it unchanged, with what a read or write accepts', () => {
-  const list = 'it takes * or ETags in quotes, such as "42", with commas between';
+  const list = '* or a comma-separated list of quoted ETags such as "42"';
   for (const [run, message] of [
-    [() => parseWriteCondition('7', undefined), 'If-Match is 7; a write takes * or one ETag in quotes, such as "42"'],
-    [() => parseWriteCondition(undefined, '7'), 'If-None-Match is 7; a write takes *'],
+    [() => parseWriteCondition('7', undefined), 'If-Match must be * or one quoted ETag such as "42" for a write, got 7'],
+    [() => parseWriteCondition(undefined, '7'), 'If-None-Match must be * for a write, got 7'],
     [
       () => parseWriteCondition(' ', undefined),
-      'If-Match is empty; a write takes * or one ETag in quotes, such as "42"',
+      'If-Match must be * or one quoted ETag such as "42" for a write, got an empty header',
     ],
-    [() => parseReadConditions('"7', undefined), `If-Match is "7; ${list}`],
-    [() => parseReadConditions(undefined, '7'), `If-None-Match is 7; ${list}`],
+    [() => parseReadConditions('"7', undefined), `If-Match must be ${list}, got "7`],
+    [() => parseReadConditions(undefined, '7'), `If-None-Match must be ${list}, got 7`],
   ] as const)
     assert.throws(run, { code: 'bad-argument', message });
   const long = '7'.repeat(1_000);
-  assert.throws(() => parseReadConditions(long, undefined), { message: `If-Match is ${'7'.repeat(80)}; ${list}` });
+  assert.throws(() => parseReadConditions(long, undefined), { message: `If-Match must be ${list}, got ${'7'.repeat(80)}` });
 });
 
 test('a write accepts If-None-Match: *, If-Match: *, and If-Match with one ETag of this server', () => {

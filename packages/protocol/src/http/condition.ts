@@ -61,11 +61,11 @@ const neverRevision = Number.MAX_SAFE_INTEGER;
  * unsupported conditions.
  */
 export function parseWriteCondition(match: Header, noneMatch: Header): Condition | undefined {
-  const ifNoneMatch = parseEtags('If-None-Match', noneMatch, 'a write takes *');
-  const ifMatch = parseEtags('If-Match', match, 'a write takes * or one ETag in quotes, such as "42"');
+  const ifNoneMatch = parseEtags('If-None-Match', noneMatch, '* for a write');
+  const ifMatch = parseEtags('If-Match', match, '* or one quoted ETag such as "42" for a write');
   if (ifNoneMatch !== undefined) {
     if (ifNoneMatch !== '*' || ifMatch !== undefined)
-      throw new DcacheError('bad-argument', 'a write takes either If-None-Match: * or If-Match with * or one ETag');
+      throw new DcacheError('bad-argument', 'a conditional write must use either If-None-Match: *, or If-Match with * or one ETag');
     return ifAbsent;
   }
   if (ifMatch === undefined) return undefined;
@@ -74,7 +74,7 @@ export function parseWriteCondition(match: Header, noneMatch: Header): Condition
   if (revisions.size > 1)
     throw new DcacheError(
       'bad-argument',
-      'If-Match of a write takes * or one ETag as this server gave it, such as "42"',
+      'for a write, If-Match must be * or a single ETag from this server, such as "42"',
     );
   const [revision = neverRevision] = revisions;
   return { type: ConditionType.revision, revision };
@@ -93,10 +93,10 @@ function revisionOf(etag: string): number | undefined {
  * An `entity-tag` of RFC 9110 §8.8.3 with the surrounding commas and spaces. A list may have empty elements (§5.6.1).
  */
 const element = /[\t ,]*((?:W\/)?"[!\x23-\x7e\x80-\xff]*")[\t ]*(?=,|$)/y;
-const takesList = 'it takes * or ETags in quotes, such as "42", with commas between';
+const listSyntax = '* or a comma-separated list of quoted ETags such as "42"';
 const nothing = /^[\t ,]*$/;
 
-function parseEtags(name: string, header: Header, takes = takesList): EtagList | undefined {
+function parseEtags(name: string, header: Header, expected = listSyntax): EtagList | undefined {
   if (header === undefined) return undefined;
   const text = typeof header === 'string' ? header : header.join();
   if (text.trim() === '*') return '*';
@@ -111,6 +111,6 @@ function parseEtags(name: string, header: Header, takes = takesList): EtagList |
   }
   if (etags.length === 0 || !nothing.test(text.slice(at)))
     // Show the header without additional quotes, because missing quotes are a common error.
-    throw new DcacheError('bad-argument', `${name} is ${text.trim().slice(0, 80) || 'empty'}; ${takes}`);
+    throw new DcacheError('bad-argument', `${name} must be ${expected}, got ${text.trim().slice(0, 80) || 'an empty header'}`);
   return etags;
 }

@@ -46,7 +46,7 @@ test('every key of any bytes can be encoded in a path', () => {
 
 test('an empty key, an invalid escape and a long key are refused with the limits', () => {
   refuses(() => parseHttpRequest('POST', '/', {}, defaultLimits), 'bad-argument', /1 to 65536 bytes/);
-  refuses(() => parseHttpRequest('GET', '/', {}, defaultLimits), 'bad-argument', /names no key.*\/-\//);
+  refuses(() => parseHttpRequest('GET', '/', {}, defaultLimits), 'bad-argument', /contains no key.*\/-\//);
   refuses(() => parseHttpRequest('GET', '/a%4', {}, defaultLimits), 'bad-argument', /"%4"/);
   refuses(() => parseHttpRequest('GET', '/%zz', {}, defaultLimits), 'bad-argument', /%25/);
   refuses(() => parseHttpRequest('GET', `/${'k'.repeat(65_537)}`, {}, defaultLimits), 'too-large', /65537 bytes/);
@@ -99,7 +99,7 @@ test('a page of the server refuses parameters with a message', () => {
     for (const path of ['/-', '/-/', '/-/ready', '/-/metrics', '/-/none'])
       assert.throws(() => parseHttpRequest(method, `${path}?verbose=1&y`, {}, defaultLimits), {
         code: 'bad-argument',
-        message: `${path} takes no parameter "verbose"; it takes none`,
+        message: `${path} accepts no parameters, got "verbose"`,
       });
   assert.throws(() => parseHttpRequest('GET', '/-/ready?=', {}, defaultLimits), { code: 'bad-argument' });
   // The method is invalid here, and the error must say so.
@@ -108,20 +108,20 @@ test('a page of the server refuses parameters with a message', () => {
 
 test('a parameter that is unknown for the method or occurs twice is refused, with a list of the valid ones', () => {
   const refused: [method: string, query: string, message: RegExp][] = [
-    ['POST', 'tll=5s', /^POST takes no parameter "tll"; it takes ttl, add, touch \(a \? of the key is written %3F\)$/],
-    ['PUT', 'ttl=5s&x', /no parameter "x"; it takes ttl /],
-    ['PUT', 'TTL=5s', /no parameter "TTL"; it takes ttl /],
-    ['PUT', 'consistency=local', /no parameter "consistency"; it takes ttl /],
-    ['GET', 'ttl=5s', /no parameter "ttl"; it takes consistency /],
-    ['HEAD', 'ttl=5s', /no parameter "ttl"; it takes consistency /],
-    ['DELETE', 'consistency=local', /no parameter "consistency"; it takes none /],
-    ['DELETE', 'ttl=5s', /no parameter "ttl"; it takes none /],
+    ['POST', 'tll=5s', /^POST has no parameter "tll"; valid parameters: ttl, add, touch \(encode a \? in the key as %3F\)$/],
+    ['PUT', 'ttl=5s&x', /no parameter "x"; valid parameters: ttl /],
+    ['PUT', 'TTL=5s', /no parameter "TTL"; valid parameters: ttl /],
+    ['PUT', 'consistency=local', /no parameter "consistency"; valid parameters: ttl /],
+    ['GET', 'ttl=5s', /no parameter "ttl"; valid parameters: consistency /],
+    ['HEAD', 'ttl=5s', /no parameter "ttl"; valid parameters: consistency /],
+    ['DELETE', 'consistency=local', /no parameter "consistency"; valid parameters: none /],
+    ['DELETE', 'ttl=5s', /no parameter "ttl"; valid parameters: none /],
     ['GET', '__proto__=1', /no parameter "__proto__"/],
     ['GET', '=local', /no parameter ""/],
     ['GET', '?consistency=local', /no parameter "\?consistency"/],
-    ['PUT', 'ttl=5s&ttl=6s', /^the parameter ttl is given twice$/],
-    ['PUT', 'ttl=&ttl=5s', /^the parameter ttl is given twice$/],
-    ['GET', 'consistency=local&consistency=local', /^the parameter consistency is given twice$/],
+    ['PUT', 'ttl=5s&ttl=6s', /^the parameter ttl must not be repeated$/],
+    ['PUT', 'ttl=&ttl=5s', /^the parameter ttl must not be repeated$/],
+    ['GET', 'consistency=local&consistency=local', /^the parameter consistency must not be repeated$/],
   ];
   for (const [method, query, message] of refused)
     refuses(() => parseHttpRequest(method, `/k?${query}`, {}, defaultLimits), 'bad-argument', message);
@@ -140,7 +140,7 @@ test('each reply gives a revision or the matching HTTP error', () => {
   refuses(
     () => checkReply({ type: ReplyType.full, revision: 0 }),
     'full',
-    /lets no more keys go; delete keys, or raise the limit with CONFIG SET maxmemory$/,
+    /cannot evict any more keys; delete keys, or raise the limit with CONFIG SET maxmemory$/,
   );
 });
 
@@ -152,7 +152,7 @@ test('a key in the query is that of the request, and all other parameters stay',
   assert.equal(keyOf('DELETE', '/?key=a%2F..%2Fb'), 'a/../b');
   assert.equal(keyOf('PUT', '/?ttl=5s&key=a+b'), 'a b');
   assert.equal((parse('PUT', '/?ttl=5s&key=a') as { ttlMs: number }).ttlMs, 5_000);
-  assert.throws(() => parse('GET', '/a?key=b'), /takes no parameter "key"/);
+  assert.throws(() => parse('GET', '/a?key=b'), /has no parameter "key"/);
   assert.throws(() => parse('GET', '/?key='), { code: 'bad-argument' });
 });
 

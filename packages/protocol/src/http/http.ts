@@ -84,7 +84,7 @@ export function parseHttpRequest(method: string, target: string, headers: HttpHe
   if (key.length === 0 && method === 'GET')
     throw new DcacheError(
       'bad-argument',
-      'the path names no key: GET /KEY reads one, and /-/ is the web UI of this node',
+      'the path contains no key; use GET /KEY to read a key, or open /-/ for the web UI',
     );
   checkKey(key, limits);
   switch (method) {
@@ -143,12 +143,12 @@ function splitKey(query: string): { readonly key: string; readonly query: string
 function parseUpdate({ add, touch, ttl }: Parameters, headers: HttpHeaders): Update {
   const name = add === undefined ? 'touch' : 'add';
   if ((textOf(headers['content-length']) ?? '0') !== '0' || headers['transfer-encoding'] !== undefined)
-    throw new DcacheError('bad-argument', `a request with ${name} takes no body`);
+    throw new DcacheError('bad-argument', `a request with ${name} must not have a body`);
   if (touch !== undefined) {
     if (add !== undefined || ttl !== undefined)
       throw new DcacheError(
         'bad-argument',
-        `touch cannot be combined with add or ttl; it takes the new TTL, such as touch=10m`,
+        'touch cannot be combined with add or ttl; pass the new TTL as its value, such as touch=10m',
       );
     return { type: UpdateType.expire, expiry: toExpiry(parseTtl(touch, 'touch')), only: ExpireOnly.always };
   }
@@ -156,7 +156,7 @@ function parseUpdate({ add, touch, ttl }: Parameters, headers: HttpHeaders): Upd
   if (amount === undefined || !isInteger64(amount))
     throw new DcacheError(
       'bad-argument',
-      `add is ${JSON.stringify(add!.slice(0, 40))}; it takes an integer of 64 bits`,
+      `add must be a 64-bit integer, got ${JSON.stringify(add!.slice(0, 40))}`,
     );
   return { type: UpdateType.add, amount, expiry: toExpiry(parseTtl(ttl)) };
 }
@@ -172,7 +172,7 @@ function checkWhole(headers: HttpHeaders): void {
   if (range === undefined) return;
   throw new DcacheError(
     'bad-argument',
-    `Content-Range is ${JSON.stringify(range.slice(0, 80))}; a value is written whole, without that header`,
+    `partial writes are not supported, got Content-Range ${JSON.stringify(range.slice(0, 80))}; send the whole value without that header`,
   );
 }
 
@@ -268,9 +268,9 @@ function readQuery(method: string, query: string): Parameters {
     if (known === undefined)
       throw new DcacheError(
         'bad-argument',
-        `${method} takes no parameter ${JSON.stringify(name.slice(0, 40))}; it takes ${taken.length === 0 ? 'none' : taken.join(', ')} (a ? of the key is written %3F)`,
+        `${method} has no parameter ${JSON.stringify(name.slice(0, 40))}; valid parameters: ${taken.length === 0 ? 'none' : taken.join(', ')} (encode a ? in the key as %3F)`,
       );
-    if (found[known] !== undefined) throw new DcacheError('bad-argument', `the parameter ${known} is given twice`);
+    if (found[known] !== undefined) throw new DcacheError('bad-argument', `the parameter ${known} must not be repeated`);
     found[known] = value;
   }
   return found;
@@ -281,7 +281,7 @@ function checkNoParameters(path: string, query: string): void {
   for (const name of new URLSearchParams(query).keys())
     throw new DcacheError(
       'bad-argument',
-      `${path.slice(0, 40)} takes no parameter ${JSON.stringify(name.slice(0, 40))}; it takes none`,
+      `${path.slice(0, 40)} accepts no parameters, got ${JSON.stringify(name.slice(0, 40))}`,
     );
 }
 
@@ -297,6 +297,6 @@ function parseTtl(text: string | undefined, name = 'ttl'): number {
   if (text === 'none') return noTtl;
   const ttlMs = parseDuration(text, name);
   if (ttlMs === 0)
-    throw new DcacheError('bad-argument', `${name} is 0; ${name}=none sets no limit, DELETE removes the key`);
+    throw new DcacheError('bad-argument', `${name} must be greater than 0; use ${name}=none for no expiry, or DELETE to remove the key`);
   return ttlMs;
 }

@@ -94,10 +94,10 @@ const samples: Readonly<Record<string, readonly [Buffer, readonly string[]]>> = 
       ].join(''),
     ),
     [
-      ...['library code', 'the state of the module type AAAAAAAAB, such as indexes, is not imported'],
+      ...['library code', 'auxiliary data of module type AAAAAAAAB, such as indexes, is not imported'],
       ...['0 preview 0: f|v|9', '0 t 0: f|v|102 g|w|0', '0 p 0: f|v|7 g|w|0'],
       ...['0 m 0: a value of the module type AAAAAAAAB', '0 a 0: an array', '0 r 0: f|v|0 g|w|0'],
-      ...['what modules have attached to keys is not imported', '0 s 0: f|x|0 g|y|0', '0 o 0: k|v|0', '0 q 0: k|v|0'],
+      ...['key metadata from modules is not imported', '0 s 0: f|x|0 g|y|0', '0 o 0: k|v|0', '0 q 0: k|v|0'],
     ],
   ],
   'Valkey 9': [
@@ -131,10 +131,10 @@ test('the error tells what a file is', () => {
   const empty = fileOf('REDIS0011', '');
   assert.deepEqual(read(Buffer.concat([empty, bytesOf('a'.repeat(40))]), 3), []);
   assert.throws(() => read(Buffer.concat([empty, bytesOf('*2\r\n$6\r\nSELECT\r\n')])), /append-only file/);
-  assert.throws(() => read(bytesOf('*2\r\n$6\r\nSELECT\r\n')), /no RDB file/);
+  assert.throws(() => read(bytesOf('*2\r\n$6\r\nSELECT\r\n')), /not an RDB file/);
   assert.throws(() => read(fileOf('REDIS0099', `\x63${string('k')}`)), /type 99 are not supported/);
-  assert.throws(() => read(fileOf('VALKEY080', '\xf3')), /slots were moving/);
-  assert.throws(() => read(fileOf('REDIS0011', `\0${string('k')}\x80\xff\xff\xff\xff`)), /more than 1 GiB/);
+  assert.throws(() => read(fileOf('VALKEY080', '\xf3')), /slot migration/);
+  assert.throws(() => read(fileOf('REDIS0011', `\0${string('k')}\x80\xff\xff\xff\xff`)), /larger than 1 GiB/);
 });
 
 test('a payload of any version is read by its type', () => {

@@ -45,7 +45,7 @@ export interface FileVisitor {
 }
 
 /** The next step for a user who has append-only files. */
-export const aofAdvice = 'start a Redis with its append-only files, and import that server, or the file of its BGSAVE';
+export const aofAdvice = 'load the append-only files into Redis, then import from that server or from the file that its BGSAVE writes';
 
 /** Matches the replication end marker that `redis-cli --rdb -` leaves after the file. */
 const replicationMark = /^[0-9a-f]{0,40}$/;
@@ -86,7 +86,7 @@ export class RdbFileReader {
   /** Throws a `PayloadError` unless the file is complete. */
   finish(): void {
     this.#resume();
-    if (!this.#isComplete) throw new PayloadError(this.position === 0 ? 'it is no RDB file' : 'it ends too early');
+    if (!this.#isComplete) throw new PayloadError(this.position === 0 ? 'not an RDB file' : 'unexpected end of file');
   }
 
   #resume(): void {
@@ -111,7 +111,7 @@ export class RdbFileReader {
         if (reader.missingBytes === 0) throw error;
       }
       const heldBytes = this.#bytes.length - position;
-      if (heldBytes + reader.missingBytes > maxStringBytes) throw new PayloadError('a value has more than 1 GiB');
+      if (heldBytes + reader.missingBytes > maxStringBytes) throw new PayloadError('a value is larger than 1 GiB');
       // Wait for at least twice the input, so that the retries take linear time overall.
       this.#neededBytes = Math.max(reader.missingBytes, heldBytes);
       this.#reader = new PayloadReader(this.#bytes);
@@ -132,15 +132,15 @@ export class RdbFileReader {
     const sum = crc64(this.#reader.since(0), this.#sum);
     const stored = version < 5 ? 0n : yield* this.#step((reader) => BigInt.asUintN(64, reader.integer(8)));
     // The stored checksum is 0 with `rdbchecksum no`.
-    if (stored !== 0n && stored !== sum) throw new PayloadError('its checksum is wrong');
+    if (stored !== 0n && stored !== sum) throw new PayloadError('checksum mismatch');
     this.#isComplete = true;
     for (; replicationMark.test(fromLatin1(this.#bytes.subarray(this.#reader.position).subarray(0, 41))); ) yield;
-    throw new PayloadError(`more follows its end, as in an append-only file (AOF); ${aofAdvice}`);
+    throw new PayloadError(`unexpected data after the RDB end marker, as in an append-only file (AOF); ${aofAdvice}`);
   }
 
   #header(reader: PayloadReader): number {
     const [, redis, valkey] = /^(?:REDIS(\d{4})|VALKEY(\d{3}))$/.exec(fromLatin1(reader.take(9))) ?? [];
-    if (redis === undefined && valkey === undefined) throw new PayloadError('it is no RDB file');
+    if (redis === undefined && valkey === undefined) throw new PayloadError('not an RDB file');
     this.#context.isValkey = valkey !== undefined;
     return Number(redis ?? valkey);
   }
@@ -179,17 +179,17 @@ export class RdbFileReader {
     else if (mark === FileMark.sizes || mark === FileMark.slotSizes)
       for (let left = mark === FileMark.sizes ? 2 : 3; left > 0; left--) reader.wideLength();
     else if (mark === FileMark.module)
-      this.#visitor.leaveOut(`the state of the module type ${skipModule(reader)}, such as indexes, is not imported`);
+      this.#visitor.leaveOut(`auxiliary data of module type ${skipModule(reader)}, such as indexes, is not imported`);
     else if (mark === FileMark.template && !isValkey)
       templates.set(
         reader.length(),
         reader.many(() => reader.string().slice()),
       );
-    else if (mark !== FileMark.keyMetadata) throw new PayloadError(`records of the kind ${mark} are not supported`);
-    else if (isValkey) throw new PayloadError('it was saved while slots were moving; save it again afterwards');
+    else if (mark !== FileMark.keyMetadata) throw new PayloadError(`record type ${mark} is not supported`);
+    else if (isValkey) throw new PayloadError('the file was saved during a slot migration; save it again after the migration');
     else {
       skipKeyMetadata(reader);
-      this.#visitor.leaveOut('what modules have attached to keys is not imported');
+      this.#visitor.leaveOut('key metadata from modules is not imported');
     }
   }
 }

@@ -131,14 +131,14 @@ export function decodeJobRequest(bytes: Uint8Array): JobRequest {
 
 function readJob(reader: ByteReader): RemoteJob {
   const kind = reader.u8();
-  if (kind !== stepsKind) throw new BytesError(`a job has the unknown kind ${kind}`);
+  if (kind !== stepsKind) throw new BytesError(`unknown job kind ${kind}`);
   const version = reader.u8() === 3 ? 3 : 2;
   const readCommands = (): RemoteCommand[] =>
     reader.many(() => ({ database: reader.u8(), args: reader.many(() => reader.bytes()) }));
   const [flags, maxBytes] = [reader.u8(), reader.varint()];
   const steps = reader.many(() => {
     const stepKind = kinds[reader.u8()];
-    if (!stepKind) throw new BytesError('a job has a step of an unknown kind');
+    if (!stepKind) throw new BytesError('unknown job step kind');
     return { kind: stepKind, commands: readCommands(), watched: readChecks(reader, false) };
   });
   return { steps, version, maxBytes, isAlone: (flags & 1) !== 0, hasTexts: (flags & 2) !== 0 };
@@ -196,7 +196,7 @@ export function decodeJobResults(bytes: Uint8Array): JobResults {
 function readResult(reader: ByteReader): JobResult | DcacheError {
   const tag = reader.u8();
   if (tag === ResultTag.failed) return readError(reader);
-  if (tag !== ResultTag.steps) throw new BytesError(`the result of a job has the unknown kind ${tag}`);
+  if (tag !== ResultTag.steps) throw new BytesError(`unknown job result kind ${tag}`);
   const [lacksScript, neededBytes, revision] = [reader.u8() === 1, reader.varint(), reader.varint()];
   const revisions = reader.many(() => reader.varint());
   return { lacksScript, neededBytes, revision, revisions, outcomes: reader.many(() => readOutcome(reader)) };
@@ -226,6 +226,6 @@ function readOutcome(reader: ByteReader): StepOutcome {
     case Tag.nil:
       return undefined;
     default:
-      throw new BytesError(`the result of a job has the unknown tag ${tag}`);
+      throw new BytesError(`unknown job result tag ${tag}`);
   }
 }

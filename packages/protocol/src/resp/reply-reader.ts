@@ -84,7 +84,7 @@ export class ReplyReader {
 
   #tooLarge(): ServerError {
     return new ServerError(
-      `ERR the engine has run the command, but its reply takes more than ${this.#maxBytes} bytes; ask for fewer keys or items at once`,
+      `ERR the engine ran the command, but its reply exceeds ${this.#maxBytes} bytes; request fewer keys or items`,
     );
   }
 
@@ -149,7 +149,7 @@ export class ReplyReader {
       case Kind.bigNumber:
         return new RespBigNumber(bytes.toString('latin1', at + 1, end - 1));
       default:
-        throw new Error(`the server sent the byte ${kind}, which begins no reply`);
+        throw new Error(`the server sent an invalid reply type byte ${kind}`);
     }
   }
 

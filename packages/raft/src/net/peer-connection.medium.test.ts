@@ -192,7 +192,7 @@ test('a peer that sends an invalid frame is disconnected, with the reason', asyn
   const hostile: [string, Uint8Array, RegExp][] = [
     ['corrupt', encodeFrame(FrameKind.raft, utf8('nonsense')), /bad batch of messages/],
     ['corrupt', encodeFrame(9, new Uint8Array(0)), /unknown kind 9/],
-    ['too-large', Buffer.from('7fffffff01', 'hex'), /2147483647 bytes; at most/],
+    ['too-large', Buffer.from('7fffffff01', 'hex'), /2147483647 bytes; the limit is/],
   ];
   for (const [code, bytes, why] of hostile) {
     const [near, far] = pipe();

@@ -74,7 +74,7 @@ test('a node whose log has an entry of a newer format ends with one line about i
       assert.match(
         error.message,
         new RegExp(
-          `entry ${index} threw: log entry of format 2; this version reads format 1, so a newer version wrote it`,
+          `entry ${index} threw: log entry has format 2, but this version reads only format 1; a newer version wrote it`,
         ),
       );
       return true;

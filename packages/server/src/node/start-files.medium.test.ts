@@ -15,7 +15,7 @@ test('a missing file, a directory and an empty file fail the start with a code, 
   writeFileSync(join(directory, 'empty.json'), '');
   for (const [name, message] of [
     ['missing.json', /missing\.json .*; (correct the path|give encrypt KEY)/],
-    ['directory.json', /directory\.json .*; give the path of a file/],
+    ['directory.json', /directory\.json .*; specify a file/],
     ['empty.json', /empty\.json .*; (it takes|a line is|write settings)/],
   ] as const) {
     const file = join(directory, name);
@@ -35,5 +35,5 @@ test('a missing file, a directory and an empty file fail the start with a code, 
 test('the error for a file without read permission has a remedy', () => {
   // Tests may run as root, which can read every file.
   const denied = Object.assign(new Error('permission denied'), { code: 'EACCES' });
-  assert.match(unreadableFile('--conf a.json', denied).message, /permission denied; allow this user to read/);
+  assert.match(unreadableFile('--conf a.json', denied).message, /permission denied; grant this user read access/);
 });

@@ -101,7 +101,7 @@ test('a token that clients cannot send is refused, with its line and character b
     );
   assert.throws(
     () => tokens(Buffer.from(`${full}\n`, 'utf16le')),
-    /zero bytes, .* UTF-16 without a mark; save it as UTF-8/,
+    /NUL bytes, .* UTF-16 without a byte order mark; save it as UTF-8/,
   );
 });
 

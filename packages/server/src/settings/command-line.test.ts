@@ -110,7 +110,7 @@ test('an invalid value is an error that names the flag, the value and what is al
   for (const [line, message] of [
     ['--rpc-port many', /--rpc-port is "many"; it takes a whole number/],
     ['--max-bytes lots', /--max-bytes is "lots"; it takes bytes/],
-    ['--request-timeout soon', /--request-timeout is "soon"; it takes/],
+    ['--request-timeout soon', /--request-timeout must be .*, got "soon"/],
     ['--log-level loud', /--log-level is "loud"; it takes trace, debug, info/],
   ] as const)
     assert.throws(() => parse(line), { name: 'TypeError', message });

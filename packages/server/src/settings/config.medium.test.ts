@@ -316,10 +316,10 @@ test('an empty file sets nothing', async () => {
 
 test('a file above the size limit is refused, and so is an endless device', async () => {
   const large = await file('large.json', `{"id": "${'x'.repeat(1_048_576)}"}`);
-  await assert.rejects(load(['--conf', large]), /large\.json cannot be read: it has more than 1048576 bytes/);
+  await assert.rejects(load(['--conf', large]), /large\.json cannot be read: the file exceeds the 1048576-byte limit/);
   const endless = join(folder, 'endless.yaml');
   await symlink('/dev/zero', endless);
-  await assert.rejects(load(['--conf', endless]), /endless\.yaml cannot be read: it has more than 1048576 bytes/);
+  await assert.rejects(load(['--conf', endless]), /endless\.yaml cannot be read: the file exceeds the 1048576-byte limit/);
   const whole = await file('whole.json', `{"http": true}${' '.repeat(1_000_000)}`);
   assert.equal((await options(['--conf', whole])).http, true);
 });

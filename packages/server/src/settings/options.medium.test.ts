@@ -77,7 +77,7 @@ test('an unknown option causes a warning that lists the known ones', (context) =
   assert.equal(warned.mock.callCount(), 1);
   assert.match(
     String(warned.mock.calls[0]!.arguments[0]),
-    /^new Server has no option "rpcport" and ignores it; it takes addr, .*rpcPort/,
+    /^new Server has no option "rpcport" and ignores it; valid options are addr, .*rpcPort/,
   );
 });
 

@@ -218,7 +218,7 @@ test('an invalid protobuf message is INTERNAL; an unknown consistency is INVALID
       metadata.set(consistencyMetadata, value);
       const error = await failure(callBytes(client, method, '0a016b', metadata));
       assert.equal(error.code, 3, `${method.path} with ${JSON.stringify(value)}`);
-      assert.match(error.details, /it takes local, lease, linearizable/);
+      assert.match(error.details, /must be one of local, lease, linearizable/);
       assert.deepEqual(error.metadata.get(errorMetadata), ['bad-argument']);
     }
   assert.equal(cache.commands.length, 0);

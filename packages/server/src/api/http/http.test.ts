@@ -51,9 +51,9 @@ test('every error is one line of text with its code in dcache-error, for keys, p
     [line('GET', '/-/none'), 404, 'not-found', /^no such page\n$/],
     [line('PATCH', '/k'), 405, 'method-not-allowed', /use GET, HEAD, POST, PUT, DELETE\n$/],
     [line('DELETE', '/-/live'), 405, 'method-not-allowed', /use GET, HEAD, OPTIONS\n$/],
-    [line('GET', '/k?x=1'), 400, 'bad-argument', /takes no parameter "x"; it takes consistency /],
-    [line('GET', '/-/live?verbose=1'), 400, 'bad-argument', /^\/-\/live takes no parameter "verbose"/],
-    [line('PUT', '/k?tll=5s', 'Content-Length: 0\r\n'), 400, 'bad-argument', /takes no parameter "tll"; it takes ttl /],
+    [line('GET', '/k?x=1'), 400, 'bad-argument', /has no parameter "x"; valid parameters: consistency /],
+    [line('GET', '/-/live?verbose=1'), 400, 'bad-argument', /^\/-\/live accepts no parameters, got "verbose"/],
+    [line('PUT', '/k?tll=5s', 'Content-Length: 0\r\n'), 400, 'bad-argument', /has no parameter "tll"; valid parameters: ttl /],
     [line('GET', '/k', 'Origin: http://evil.example\r\n'), 403, 'forbidden', /may not use this server/],
     [line('GET', '/-/live', 'Origin: http://evil.example\r\n'), 403, 'forbidden', /may not use this server/],
     [line('PUT', '/k', 'Content-Length: 0\r\nIf-Match: *\r\n'), 412, 'precondition-failed', /does not exist\n$/],
@@ -243,7 +243,7 @@ test('an Idempotency-Key identifies a write, and its fingerprint covers everythi
   client.send(post('k', 'v', 'Idempotency-Key: a b\r\n'));
   await client.answers(asked.length + 1);
   assert.equal(client.statuses.at(-1), 400);
-  assert.match(client.text, /Idempotency-Key is "a b"; it takes one key of 1 to 255 visible ASCII characters/);
+  assert.match(client.text, /Idempotency-Key must be a single key of 1 to 255 visible ASCII characters.*, got "a b"/);
 });
 
 test('without a token, a server for this machine refuses a foreign Host name', async () => {

@@ -54,8 +54,8 @@ test('an invalid watch is refused like any request, and a watch ends when its cl
     assert.deepEqual(client.statuses, [status]);
     await until(`${text} in ${client.text}`, () => text.test(client.text));
   };
-  await refused(get('-/watch?prefix=a&key=b'), 400, /a watch takes a prefix or keys, not both/);
-  await refused(get('-/watch?cursor=a'), 400, /takes no parameter "cursor"; it takes prefix, key, position/);
+  await refused(get('-/watch?prefix=a&key=b'), 400, /a watch must have either a prefix or keys, not both/);
+  await refused(get('-/watch?cursor=a'), 400, /has no parameter "cursor"; valid parameters: prefix, key, position/);
   await refused(get(`-/watch?position=${cluster}-7`), 400, /is later than/);
   await refused(get('-/watch', 'Last-Event-ID: fedcba9876543210-7\r\n'), 400, /is from cluster/);
   await refused('POST /-/watch HTTP/1.1\r\nHost: h\r\nContent-Length: 0\r\n\r\n', 405, /allow: GET\r\n/i);

@@ -64,7 +64,7 @@ test('a command is a path, with the body and the parameters as further arguments
   assert.equal(await ask('/set/empty', ''), '200 {"result":"OK"}');
   assert.equal(await ask('/mget/empty/none'), '200 {"result":["",null]}');
   assert.equal(await ask('/get'), `400 {"error":"ERR wrong number of arguments for 'get' command"}`);
-  assert.match(await ask('/get/%zz'), /^400 {"error":"ERR the path has a broken escape/);
+  assert.match(await ask('/get/%zz'), /^400 {"error":"ERR the path contains an invalid escape/);
   assert.match(await ask('/get/a', '', { method: 'DELETE' }), /^405 .*use GET, POST, PUT/);
 });
 
