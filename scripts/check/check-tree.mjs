@@ -57,6 +57,7 @@ const entries = {
   '@dcache/client/simulation': ['sim'],
   '@dcache/protocol/commands': ['state', 'backup', 'redis', 'server', 'embedded'],
   '@dcache/base/local-nodes': ['embedded', 'client'],
+  '@dcache/base/sync-file': ['raft', 'serf', 'backup', 'bcache', 'client'],
   '@dcache/base/text-file': ['server', 'embedded', 'client'],
   '@dcache/base/data-directory': ['raft', 'serf', 'backup', 'server', 'embedded', 'client'],
   '@dcache/redis/thread': ['server', 'embedded'],

@@ -1,6 +1,7 @@
 import { type FileHandle, open, readFile, rename } from 'node:fs/promises';
 import type { Clock, Logger } from '@dcache/base';
 import { inheritOwnership } from '@dcache/base/data-directory';
+import { syncFile } from '@dcache/base/sync-file';
 import type { Member } from './core/roster.js';
 import type { ClockTimes } from './core/serf.js';
 import { SerfError } from './errors.js';
@@ -172,7 +173,7 @@ export class Snapshot {
     try {
       await draft.appendFile(text);
       await inheritOwnership(`${this.#path}.compact`);
-      await draft.sync();
+      await syncFile(draft);
     } finally {
       await draft.close();
     }

@@ -2,6 +2,7 @@ import { randomInt } from 'node:crypto';
 import { type FileHandle, open, rename, rm } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { crc32 } from 'node:zlib';
+import { syncFile } from '@dcache/base/sync-file';
 import { CacheError } from '../errors.js';
 
 /**
@@ -50,7 +51,7 @@ export async function writeChunks(path: string, chunks: AsyncIterable<Uint8Array
         count++;
       }
       await file.appendFile(head(0, count));
-      await file.sync();
+      await syncFile(file);
     } finally {
       await file.close();
     }

@@ -4,6 +4,7 @@ import { hostname } from 'node:os';
 import { basename, dirname, join, resolve } from 'node:path';
 import { isatty } from 'node:tty';
 import { untilAborted } from '@dcache/base';
+import { syncFile } from '@dcache/base/sync-file';
 import { stopped } from '../connection/link.js';
 import { FileError, isOfDisk } from './file-error.js';
 
@@ -78,7 +79,7 @@ export async function replaceFile(file: string, fill: Fill): Promise<void> {
   try {
     if (mode !== privateMode) await handle.chmod(mode);
     await fill((chunk) => handle.writeFile(chunk));
-    await handle.sync();
+    await syncFile(handle);
     await handle.close();
     await rename(partial, target);
     await syncFolder(dirname(target));
@@ -169,6 +170,6 @@ async function targetOf(file: string): Promise<{ readonly target: string; readon
 /** Makes the new name durable, if the directory can be opened and the file system supports it. */
 async function syncFolder(path: string): Promise<void> {
   const handle = await open(path, 'r').catch(() => undefined);
-  await handle?.sync().catch(() => {});
+  if (handle) await syncFile(handle).catch(() => {});
   await handle?.close();
 }

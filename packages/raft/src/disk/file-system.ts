@@ -4,6 +4,7 @@ import { dirname } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { noBytes } from '@dcache/base';
 import { inheritOwnership } from '@dcache/base/data-directory';
+import { syncFile } from '@dcache/base/sync-file';
 import { RaftError } from '../errors.js';
 import { lockDirectory, markOf } from './directory-lock.js';
 import { FileReserve } from './file-reserve.js';
@@ -126,7 +127,7 @@ export const nodeFileSystem: FileSystem = {
   async syncDirectory(path) {
     try {
       const directory = await reserve.open(() => open(path, readFlags));
-      await directory.sync().finally(() => directory.close());
+      await syncFile(directory).finally(() => directory.close());
     } catch (error) {
       if (!noDirectorySync.has((error as NodeJS.ErrnoException).code ?? '')) throw error;
     }
@@ -282,7 +283,7 @@ class NodeFile implements DiskFile {
     // saturating the pool.
     if (this.#defersSyncs && sharesDescriptors && !(await this.#isPoolFree()))
       await writeInWorker(this.#handle.fd, noBytes, 0, { syncs: true });
-    else await this.#handle.datasync();
+    else await syncFile(this.#handle, 'datasync');
     this.#isSyncing = false;
   }
 
