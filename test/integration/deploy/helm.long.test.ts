@@ -47,7 +47,9 @@ describe('the Helm chart', { skip: noHelm }, () => {
     },
     {
       values: {
-        ...{ replicas: 7, extraArgs: ['--voters', 7, '--zone', "it's"], extraEnv: [{ name: 'A', value: '1' }] },
+        replicas: 7,
+        extraArgs: ['--voters', 7, '--zone', "it's", '--max-value-bytes', 16_777_216],
+        extraEnv: [{ name: 'A', value: '1' }],
         ...{ image: { pullSecrets: ['pull'] }, auth: { existingSecret: 'own' }, persistence: { storageClass: 'fast' } },
         ...{ podLabels: { a: 'b' }, podAnnotations: { a: 'b' }, nodeSelector: { a: 'b' }, tolerations: [{ key: 'a' }] },
         ...{

@@ -104,7 +104,7 @@ spec:
                 --max-bytes {{ .Values.maxBytes }}{{ if $new.applyMaxBytes }} --apply-max-bytes{{ end }}
                 {{- with .Values.eviction }} --eviction {{ . }}{{ end }}
                 {{- if .Values.auth.enabled }} --auth-token-file /etc/dcache/tokens{{ else }} --insecure{{ end }}
-                {{- range .Values.extraArgs }} {{ toString . | replace "'" "'\\''" | squote }}{{ end }}
+                {{- range .Values.extraArgs }} {{ ternary . (toJson .) (kindIs "string" .) | replace "'" "'\\''" | squote }}{{ end }}
           env:
             - name: POD_NAME
               valueFrom:
