@@ -3,6 +3,7 @@
 // - `npm test -- rest`: all others
 // - `npm test -- all`: both
 // - `npm test -- medium`, `-- computing` and `-- processes`: the three parts of the rest
+// - `npm test -- long` and `-- waiting`: the two parts of `processes`
 // - `npm test -- raft server/io`: all tests of some packages, or of folders in them
 // - `npm test -- bcache fast`: only these kinds of tests in these places
 // - `npm test -- FILE`: a test file, the tests of a source file, or those of a folder
@@ -69,10 +70,8 @@ const tests = suites.flatMap((suite) =>
 /** The names for groups of tests. */
 const named = new Map([
   ['all', () => true],
-  ['fast', ({ kind }) => kind === 'fast'],
+  ...['fast', 'medium', 'long', 'waiting', 'computing'].map((name) => [name, ({ kind }) => kind === name]),
   ['rest', ({ kind }) => kind !== 'fast'],
-  ['medium', ({ kind }) => kind === 'medium'],
-  ['computing', ({ kind }) => kind === 'computing'],
   ['processes', ({ kind }) => kind === 'long' || kind === 'waiting'],
 ]);
 /** npm runs this script in the root, and names the folder of its user in INIT_CWD. */
@@ -115,6 +114,7 @@ if (process.argv.includes('--coverage')) {
     process.exit(2);
   }
   const packages = new Set(chosen.map(({ suite }) => (suite.usesPacked ? '*' : suite.name.split('/')[0])));
+  process.env.COVERED_PACKAGES = [...packages].join();
   passedOn.push(
     '--experimental-test-coverage',
     '--test-coverage-exclude=**/*.test.*',
@@ -232,10 +232,11 @@ async function printSlowest() {
 /** The reporters of the user, or `spec`, and one that writes the durations of the files. */
 function reporters(title) {
   const count = (flag) => passedOn.filter((arg) => arg.startsWith(`${flag}=`)).length;
+  const spec = process.argv.includes('--coverage') ? new URL('test/coverage-reporter.mjs', import.meta.url) : 'spec';
   return [
     `--test-reporter=${new URL('test/test-times.mjs', import.meta.url)}`,
     `--test-reporter-destination=${join(folder, `${title}.times`)}`,
-    ...(count('--test-reporter') === 0 ? ['--test-reporter=spec'] : []),
+    ...(count('--test-reporter') === 0 ? [`--test-reporter=${spec}`] : []),
     ...(count('--test-reporter-destination') === 0 ? ['--test-reporter-destination=stdout'] : []),
   ];
 }

@@ -65,6 +65,15 @@ test('the chosen tests run, and the slowest files are named', () => {
   );
 });
 
+test('coverage counts the files that no test has loaded', {
+  skip: !process.allowedNodeEnvironmentFlags.has('--test-coverage-include') && 'it needs Node.js 24',
+}, () => {
+  const { status, text } = npmTest(['--coverage', 'mux', 'fast']);
+  assert.equal(status, 0, text);
+  assert.match(text, / mux\.ts +\| +0\.00 /);
+  assert.ok(Number(/all files +\| +([\d.]+)/.exec(text)?.[1]) < 50, text);
+});
+
 test('a skipped test fails the check of CI, unless it is listed or has run in another step', (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'dcache-skips-'));
   t.after(() => rmSync(folder, { recursive: true }));
