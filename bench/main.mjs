@@ -2,6 +2,7 @@
 // each file list its options. The remaining files in this directory are shared code.
 import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
+import { runNpm } from '../scripts/build/run-npm.mjs';
 
 /** Name of the file -> the question that it answers. */
 const benchmarks = {
@@ -53,20 +54,12 @@ const usesBundle = [
 ];
 const collectsGarbage = ['bcache', 'bcache-rows', 'snapshot'];
 
-function run(command, args, cwd) {
-  const { status } = spawnSync(command, args, { cwd, stdio: 'inherit' });
-  if (status !== 0) process.exit(status ?? 1);
-}
-
 const [name, ...options] = process.argv.slice(2);
 if (Object.hasOwn(benchmarks, name)) {
-  const pathOf = (file) => fileURLToPath(new URL(file, import.meta.url));
-  run('npm', ['run', '--silent', usesBundle.includes(name) ? 'prepare' : 'build'], pathOf('..'));
-  run(process.execPath, [
-    ...(collectsGarbage.includes(name) ? ['--expose-gc'] : []),
-    pathOf(`${name}.mjs`),
-    ...options,
-  ]);
+  runNpm(`run --silent ${usesBundle.includes(name) ? 'prepare' : 'build'}`);
+  const flags = collectsGarbage.includes(name) ? ['--expose-gc'] : [];
+  const script = fileURLToPath(new URL(`${name}.mjs`, import.meta.url));
+  process.exitCode = spawnSync(process.execPath, [...flags, script, ...options], { stdio: 'inherit' }).status ?? 1;
 } else {
   if (name !== undefined && name !== '--help') {
     console.error(`there is no benchmark ${name}; choose one of these\n`);

@@ -192,9 +192,9 @@ Kill the leader and read again; nothing is lost:
 
 Any Redis client works, too: redis-cli -p ${first.rpcPort}
 
-Who is there:
+List the members:
 
-  npx dcache-client --addr localhost:${second.rpcPort} --get-servers
+  node lib/dcache-client-bin.js --addr localhost:${second.rpcPort} --get-servers
 
 Logs, until Ctrl-C: ${logs}
 Ctrl-C stops all three.`);

@@ -1,10 +1,12 @@
 // Checks this commit and prepares its release in the folder release: the tarball, the Helm chart, the notes and their checksums.
-// Then it creates the tag. It publishes and pushes nothing. HELM names the program of Helm.
+// Then it creates the tag, and any missing tags of earlier releases.
+// It publishes and pushes nothing. HELM names the program of Helm.
 // Options: --dry-run creates no tag. --skip-tests is for a commit that has passed `npm run test:full`.
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
+import { runNpm } from './run-npm.mjs';
 
 process.chdir(fileURLToPath(new URL('../..', import.meta.url)));
 const helm = process.env.HELM || 'helm';
@@ -25,11 +27,11 @@ if (faults.length > 0) fail(faults.join('\nrelease: '));
 
 run(process.execPath, 'scripts/build/manifests.mjs', '--check');
 run(helm, 'lint', '--strict', chart);
-if (!flags.includes('--skip-tests')) run('npm', 'run', 'test:full');
+if (!flags.includes('--skip-tests')) runNpm('run test:full');
 
 rmSync('release', { recursive: true, force: true });
 mkdirSync('release');
-run('npm', 'pack', '--silent', '--pack-destination', 'release');
+runNpm('pack --silent --pack-destination release');
 // The chart has the same file name as the tarball.
 run(helm, 'package', chart, '--destination', 'release/chart');
 writeFileSync('release/notes.md', `${notes.trim()}\n`);
@@ -43,15 +45,27 @@ writeFileSync('release/SHA256SUMS', sums);
 
 const later = gitFaults();
 if (later.length > 0) fail(later.join('\nrelease: '));
-if (!flags.includes('--dry-run')) run('git', 'tag', '--annotate', tag, '--message', `dcache ${version}\n\n${sums}`);
+if (!flags.includes('--dry-run')) {
+  run('git', 'tag', '--annotate', tag, '--message', `dcache ${version}\n\n${sums}`);
+  await tagEarlierReleases();
+}
 console.log(`
 The folder release has ${files.join(', ')} and SHA256SUMS.
 ${flags.includes('--dry-run') ? 'No tag was created' : `The tag ${tag} was created`}, and nothing was published. To publish:
 
-  git push REMOTE ${tag}
+  git push --follow-tags REMOTE
   npm publish ./release/${files[0]}
   helm push release/${files[1]} oci://REGISTRY
   docker build -t REGISTRY/dcache:${version} . && docker push REGISTRY/dcache:${version}`);
+
+/** If several commits have the same version, the last one gets the tag. A shallow clone may not have the commits. */
+async function tagEarlierReleases() {
+  const { releasedVersions } = await import('../../test/dist/integration/support/released.js');
+  const exists = (name) => spawnSync('git', ['cat-file', '-e', name]).status === 0;
+  for (const [commit, earlier] of Object.entries(releasedVersions))
+    if (exists(commit) && !exists(`refs/tags/v${earlier}`))
+      run('git', 'tag', '--annotate', `v${earlier}`, commit, '--message', `dcache ${earlier}`);
+}
 
 function gitFaults() {
   const git = (...args) => spawnSync('git', args, { encoding: 'utf8' });

@@ -2,10 +2,10 @@
 // folder so that the tarball can be installed on its own: it adds the licence and the workspace packages that it needs,
 // replaces links to files that are not in the tarball, and removes source maps and the script `prepare`.
 // After packing, it restores the folder.
-import { spawnSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, posix, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { runNpm } from './run-npm.mjs';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '../..');
 const folder = process.cwd();
@@ -32,6 +32,8 @@ function stage() {
     // Only an installation from git needs `prepare`. npm warns about it when it installs the tarball.
     const manifest = manifestOf(folder);
     delete manifest.scripts.prepare;
+    // Yarn 1 warns about workspaces in an installed package.
+    delete manifest.workspaces;
     replace('package.json', `${JSON.stringify(manifest, undefined, 2)}\n`);
     return;
   }
@@ -101,10 +103,6 @@ function replaceLinks() {
 restore();
 if (process.argv[2] === 'pre') {
   // Tests set this variable after they have built the workspace.
-  if (process.env.PACK_AS_BUILT === undefined) {
-    const script = isRoot ? 'prepare' : 'build';
-    const build = spawnSync('npm', ['run', '--silent', script], { cwd: root, stdio: ['ignore', 2, 2] });
-    if (build.status !== 0) process.exit(1);
-  }
+  if (process.env.PACK_AS_BUILT === undefined) runNpm(`run --silent ${isRoot ? 'prepare' : 'build'}`);
   stage();
 }

@@ -128,8 +128,11 @@ test('the tarball contains both commands and the libraries, as ES modules and Co
   assert.equal(told, 'one\n', 'two processes are one cache');
 });
 
-test('the tarball has no script about which npm warns at its installation', async () => {
-  const { scripts } = JSON.parse(await readFile(join(app, 'node_modules', 'dcache', 'package.json'), 'utf8'));
+test('the tarball has nothing that makes npm or Yarn warn during its installation', async () => {
+  const { scripts, workspaces } = JSON.parse(
+    await readFile(join(app, 'node_modules', 'dcache', 'package.json'), 'utf8'),
+  );
+  assert.equal(workspaces, undefined);
   for (const name of ['prepare', 'preinstall', 'install', 'postinstall']) assert.equal(scripts[name], undefined, name);
 });
 

@@ -49,8 +49,12 @@ test('the release command refuses an inconsistent commit', {
   output('git', 'checkout', '--', ...files);
 
   await t.test('it prepares a consistent commit once', { skip: onlyInFullRun }, async () => {
+    // Lets this repository find the released commits.
+    const objects = output('git', '-C', root, 'rev-parse', '--path-format=absolute', '--git-path', 'objects');
+    writeFileSync(join(cwd, '.git/objects/info/alternates'), objects);
     const done = await release();
     assert.equal(done.code, 0, done.stdout + done.stderr);
+    assert.match(output('git', 'rev-parse', 'v0.10.0^{}', 'v0.1.0^{}'), /^fef6031a\w+\nbc238fc2/);
     assert.ok(output('git', 'tag', '-n9').includes(`chart/dcache-${version}.tgz`));
     assert.match(output('tar', '-tzf', `release/dcache-${version}.tgz`), /^package\/lib\/dcache-client-bin.js$/m);
     assert.ok(

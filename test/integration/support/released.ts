@@ -11,22 +11,23 @@ process.env['RAFT_TEST_TIMEOUT_SCALE'] = '1';
 
 const root = fileURLToPath(new URL('../../../..', import.meta.url));
 
-/** The released states whose data this version opens, the last one first. They are 0.10.0 to 0.2.0, and three of 0.1.0. */
-export const released = [
-  'fef6031aca0818ee3758a539f29eac2d6c553eee',
-  '2b56dee25875c8e8c5b88fb7c36c4c023bdc7868',
-  'ebf14a5684b60f7d161cfc7f430f0f4d7311fa11',
-  '72644e64560346743e08f5acf538c919c4b05282',
-  'c53f8faa5c47619829a5c05555cb92df55a94d83',
-  '80e4ae94a01b6708d9e2a490886e8723a9ff8428',
-  '922b91e61b902c39cb2f9a4c83e996c92f3afc77',
-  'ea29bfbd386b0fb2fdd9a756b0fd2d1c692e8221',
-  '695c53aa29e57dcd4ce150e86057f1d2df57ffb3',
-  'bc238fc21d7feb3025ab0a8928dabe876e12dc0d',
-  '3664d55eddc6188af7d8e5884a4eb9919cff095b',
-  '3dff65445a00fff27eb025cd4c77a11e65010b36',
-] as const;
-export type Released = (typeof released)[number];
+/** The released commits, newest first, with their versions. This version must open the data of all of them. */
+export const releasedVersions = {
+  fef6031aca0818ee3758a539f29eac2d6c553eee: '0.10.0',
+  '2b56dee25875c8e8c5b88fb7c36c4c023bdc7868': '0.9.0',
+  ebf14a5684b60f7d161cfc7f430f0f4d7311fa11: '0.8.0',
+  '72644e64560346743e08f5acf538c919c4b05282': '0.7.0',
+  c53f8faa5c47619829a5c05555cb92df55a94d83: '0.6.0',
+  '80e4ae94a01b6708d9e2a490886e8723a9ff8428': '0.5.0',
+  '922b91e61b902c39cb2f9a4c83e996c92f3afc77': '0.4.0',
+  ea29bfbd386b0fb2fdd9a756b0fd2d1c692e8221: '0.3.0',
+  '695c53aa29e57dcd4ce150e86057f1d2df57ffb3': '0.2.0',
+  bc238fc21d7feb3025ab0a8928dabe876e12dc0d: '0.1.0',
+  '3664d55eddc6188af7d8e5884a4eb9919cff095b': '0.1.0',
+  '3dff65445a00fff27eb025cd4c77a11e65010b36': '0.1.0',
+} as const;
+export type Released = keyof typeof releasedVersions;
+export const released = Object.keys(releasedVersions) as [Released, ...Released[]];
 
 /** Returns the reason why the released versions cannot be built here, or false. */
 export function whyNotReleased(): string | false {

@@ -83,6 +83,11 @@ const a = await createCache({ listen });
 const b = await createCache({ listen: '127.0.0.1:0', peers: [listen] });
 a.set('greeting', 'hello');
 await until(() => b.get('greeting') === 'hello');
+await b.save('saved.bcache');
 await Promise.all([a.close(), b.close()]);
+const restarted = await createCache();
+await restarted.load('saved.bcache');
+assert.equal(restarted.get('greeting'), 'hello');
+await restarted.close();
 
 console.log('all parts work');

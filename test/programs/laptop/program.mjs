@@ -1,6 +1,8 @@
 // Runs a tool or a runtime as a terminal does: in a process group of its own.
+import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { setTimeout as pause } from 'node:timers/promises';
+import { stripVTControlCharacters } from 'node:util';
 
 export const limitMs = 180_000;
 const withoutTelemetry = {
@@ -54,6 +56,12 @@ export class Program {
   async ended() {
     await this.until('it ends', () => this.end !== undefined);
     return this.end;
+  }
+
+  /** Resolves with the output. Rejects unless the program exits with 0. */
+  async succeeds() {
+    assert.equal(await this.ended(), 0, this.output);
+    return stripVTControlCharacters(this.output);
   }
 }
 

@@ -1,10 +1,18 @@
 // The installed package on Deno, Bun and the Windows build of Node.js. scripts/interop/interop-laptop.mjs runs this file.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { resolve } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { stripVTControlCharacters } from 'node:util';
 import { freePort, limitMs, Program } from './program.mjs';
 
 const bin = (path) => resolve('node_modules', path);
@@ -16,19 +24,13 @@ function emptyFolder(name) {
   return cwd;
 }
 
-/** Resolves with the output. */
-async function succeeds(program) {
-  assert.equal(await program.ended(), 0, program.output);
-  return stripVTControlCharacters(program.output);
-}
-
 /** `run` starts a program in the runtime. */
 function testParts(name, run) {
   test(`on ${name}, the first example runs, and prints nothing`, async (t) => {
     const cwd = emptyFolder(`${name} example`);
     // A busy machine makes requests slow.
     assert.equal(
-      (await succeeds(run(t, ['../../first-example.mjs'], cwd))).replace(/dcache: a slow .*/g, '').trim(),
+      (await run(t, ['../../first-example.mjs'], cwd).succeeds()).replace(/dcache: a slow .*/g, '').trim(),
       '',
     );
   });
@@ -38,7 +40,7 @@ function testParts(name, run) {
     const crashed = run(t, ['../../parts.mjs', 'crash'], cwd);
     await crashed.ended();
     assert.doesNotMatch(crashed.output, /Error|all parts/);
-    assert.match(await succeeds(run(t, ['../../parts.mjs'], cwd)), /all parts work/);
+    assert.match(await run(t, ['../../parts.mjs'], cwd).succeeds(), /all parts work/);
   });
 }
 
@@ -66,6 +68,10 @@ describe('Windows', () => {
       (response) => response.ok && response.text(),
       () => false,
     );
+
+  const npm = realpathSync(execFileSync('sh', ['-c', 'command -v npm'], { encoding: 'utf8' }).trim());
+  // The package with node.exe does not have the batch file that the installer of Node.js adds.
+  const addNpm = (cwd) => writeFileSync(resolve(cwd, 'npm.cmd'), `@node "Z:${npm}" --no-update-notifier %*\r\n`);
 
   const startWine = () => {
     // Each start has a new prefix, so that a Wine that hangs cannot block the next one.
@@ -105,7 +111,7 @@ describe('Windows', () => {
     const first = await start();
     await ask(port, '/hello', { method: 'PUT', body: 'world' });
     first.type('\x03');
-    await succeeds(first);
+    await first.succeeds();
     const second = await start();
     assert.equal(await ask(port, '/hello'), 'world');
     const save = [
@@ -115,16 +121,14 @@ describe('Windows', () => {
       'snapshot-save',
       'all.dcache',
     ];
-    assert.match(await succeeds(run(t, [...save, '--timeout', '60s'], cwd)), /1 entry/);
+    assert.match(await run(t, [...save, '--timeout', '60s'], cwd).succeeds(), /1 entry/);
     second.type('\x03');
-    await succeeds(second);
+    await second.succeeds();
   });
 
   test('dcache run starts npm.cmd, and Redis outlives the application after Ctrl-C', async (t) => {
     const cwd = emptyFolder('wrapper');
-    const npm = realpathSync(execFileSync('sh', ['-c', 'command -v npm'], { encoding: 'utf8' }).trim());
-    // The package with node.exe lacks the batch file that the installer of Node.js adds.
-    writeFileSync(resolve(cwd, 'npm.cmd'), `@node "Z:${npm}" --no-update-notifier %*\r\n`);
+    addNpm(cwd);
     writeFileSync(resolve(cwd, 'package.json'), '{ "scripts": { "start": "node app.cjs" } }');
     writeFileSync(
       resolve(cwd, 'app.cjs'),
@@ -146,8 +150,23 @@ describe('Windows', () => {
     assert.match(second.output, /stops=1/, first.output);
   });
 
+  test('npm run package runs the build, and creates the tarball', async (t) => {
+    const cwd = emptyFolder('clone');
+    const manifest = JSON.parse(readFileSync(resolve(process.env.WORKSPACE, 'package.json'), 'utf8'));
+    for (const name of ['README.md', 'docs', 'scripts/build'])
+      cpSync(resolve(process.env.WORKSPACE, name), resolve(cwd, name), { recursive: true });
+    // The workspace has only the Linux builds of the compiler and the bundler, so this script copies their output.
+    cpSync(bin('dcache/lib'), resolve(cwd, 'built'), { recursive: true });
+    manifest.scripts.prepare = `node -e "fs.cpSync('built', 'lib', { recursive: true })"`;
+    writeFileSync(resolve(cwd, 'package.json'), JSON.stringify(manifest));
+    addNpm(cwd);
+    await run(t, [`Z:${npm}`, 'run', 'package'], cwd).succeeds();
+    const tarball = readdirSync(cwd).find((name) => name.endsWith('.tgz'));
+    assert.match(execFileSync('tar', ['-tzf', tarball], { cwd, encoding: 'utf8' }), /^package\/lib\/dcache-bin.js$/m);
+    assert.deepEqual(JSON.parse(readFileSync(resolve(cwd, 'package.json'), 'utf8')), manifest);
+  });
+
   test('npm start runs three nodes in the command prompt, until Ctrl-C', async (t) => {
-    const npm = realpathSync(execFileSync('sh', ['-c', 'command -v npm'], { encoding: 'utf8' }).trim());
     // Below the ports that the system chooses.
     const [port, serfPort] = [19_200, 19_000];
     const args = [`Z:${npm}`, 'start', '--ignore-scripts', '--', '--rpc-port', port, '--serf-port', serfPort];
