@@ -1,6 +1,6 @@
 // What the users of an application notice while a hosting platform deploys it. Exits with 1 if a limit is exceeded.
 //
-//   npm run interop:platform -- [--disks] [--client ioredis|redis|redis6] [--megabytes 200] [--handover] [SCENARIO...]
+//   npm run interop -- platform [--disks] [--client ioredis|redis|redis6] [--megabytes 200] [--handover] [SCENARIO...]
 //
 // --handover runs without discovery. --untimed boots at once and checks no duration, for a busy machine.
 // --hosts gives each instance a network namespace with the two networks of Docker Swarm. Partitions need it.

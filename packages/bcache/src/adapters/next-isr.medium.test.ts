@@ -45,7 +45,7 @@ interface IncrementalCache {
 }
 
 test('Next.js treats the entries of this handler as those of its own', {
-  skip: nextDir === undefined && 'npm run interop:next runs it',
+  skip: nextDir === undefined && 'npm run interop -- next runs it',
 }, async () => {
   const require = createRequire(`${nextDir}/`);
   const { IncrementalCache: Cache } = require('next/dist/server/lib/incremental-cache/index.js') as {

@@ -6,7 +6,7 @@ import { runSuite } from './suite.js';
 const isThere = await hasSerf();
 const mustBeThere = process.env['DCACHE_CI'] !== undefined;
 
-test('real Serf agents and our nodes form one pool (the quick part of npm run interop:serf)', {
+test('real Serf agents and our nodes form one pool (the quick part of npm run interop -- serf)', {
   skip: isThere || mustBeThere ? false : 'the serf program is not on the PATH (Debian: apt install serf)',
 }, async () => {
   assert.ok(isThere, 'DCACHE_CI is set, so the serf program must be on the PATH');
