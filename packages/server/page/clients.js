@@ -15,7 +15,7 @@ function stateOf(client) {
   const subscriptions = Number(client.sub) + Number(client.psub) + Number(client.ssub);
   const keys = (client['waits-for'] ?? '').split(',').map((key) => shown(fromPercent(key)));
   if (isWaiting(client))
-    return element('span', 'waits', client['waits-for'] ? `waits for ${keys.join(', ')}` : 'waits');
+    return element('span', 'waits', client['waits-for'] ? `waiting for ${keys.join(', ')}` : 'waits');
   if (subscriptions > 0) return counted(subscriptions, 'subscription');
   if (client.flags.includes('O')) return 'monitors';
   return client.flags.includes('x') ? 'in a transaction' : '';
@@ -60,7 +60,7 @@ export class Clients {
 
   #show(clients) {
     const about = [`${count(clients.length)} on all nodes`, `${count(clients.filter(isWaiting).length)} waiting`];
-    if (clients.length > maxRows) about.push(`the first ${maxRows} are shown`);
+    if (clients.length > maxRows) about.push(`showing the first ${maxRows}`);
     this.#status.textContent = about.join(' · ');
     const rows = clients
       .toSorted((a, b) => isWaiting(b) - isWaiting(a))
@@ -84,7 +84,7 @@ export class Clients {
       Command: 'code',
     };
     const { scrollTop = 0, scrollLeft = 0 } = this.#content.firstElementChild ?? {};
-    this.#content.replaceChildren(rows.length > 0 ? table(columns, rows) : element('p', 'quiet', 'None is connected.'));
+    this.#content.replaceChildren(rows.length > 0 ? table(columns, rows) : element('p', 'quiet', 'No clients are connected.'));
     this.#content.firstElementChild.scrollTo(scrollLeft, scrollTop);
   }
 }

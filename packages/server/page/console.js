@@ -14,7 +14,7 @@ function wordsOf(line) {
   const words = [];
   while (word.lastIndex < text.length) {
     const [whole, double, single, plain] = word.exec(text) ?? [];
-    if (whole === undefined) throw new Error('A quote is not closed, or no space follows it.');
+    if (whole === undefined) throw new Error('Unbalanced quotes, or a missing space after a closing quote.');
     words.push(plain ?? single?.replaceAll("\\'", "'") ?? double.replace(/\\(?:x([\da-f]{2})|(.))/gis, toByte));
   }
   return words;
@@ -23,8 +23,8 @@ function wordsOf(line) {
 /** What a command would delete, if the user must confirm it. */
 function lossOf(words, database) {
   const [name, subcommand] = words.map((word) => word.toUpperCase());
-  if (name === 'FLUSHALL') return 'all keys of all databases';
-  if (name === 'FLUSHDB') return `all keys of database ${database}`;
+  if (name === 'FLUSHALL') return 'all keys in all databases';
+  if (name === 'FLUSHDB') return `all keys in database ${database}`;
   return name === 'FUNCTION' && subcommand === 'FLUSH' ? 'all functions' : undefined;
 }
 

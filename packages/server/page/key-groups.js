@@ -51,6 +51,6 @@ function groupsTable({ groups, isSample, bytes: allBytes, unexplainedBytes }, on
     return [element('span', '', name, note), mark + count(group.keys), ...sizeCells(group.bytes)];
   });
   if (unexplainedBytes > 0)
-    rows.push([element('span', 'field', 'missed by the sample'), '', ...sizeCells(unexplainedBytes)]);
+    rows.push([element('span', 'field', 'not in the sample'), '', ...sizeCells(unexplainedBytes)]);
   return table({ Prefix: 'data', Keys: 'number', Memory: 'number', Share: 'number' }, rows);
 }

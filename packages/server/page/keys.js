@@ -75,7 +75,7 @@ export class KeySearch {
       this.#status.textContent =
         patterns.length === 0
           ? counted(seen.size, 'key')
-          : `a sample, not all matches: ${counted(seen.size, 'key')} so far`;
+          : `partial results: ${counted(seen.size, 'key')} so far`;
     } catch (error) {
       if (search === this.#search) this.#status.textContent = error.message;
     }

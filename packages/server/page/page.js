@@ -93,12 +93,12 @@ function showState({ status, members, backup }) {
   const { warnings = [], outage, isOutOfSpace } = status.faultTolerance ?? {};
   if (backup?.isHandedOver) tell('bad', 'Handed over');
   else if (!status.leader) tell('bad', 'No leader');
-  else if (outage) tell('bad', isOutOfSpace ? 'No room for writes' : 'No writes');
+  else if (outage) tell('bad', isOutOfSpace ? 'Out of disk space' : 'Writes unavailable');
   else if (!status.isReady) tell('warn', warnings.length > 0 ? 'Not ready' : 'Catching up');
   else if (full > 0) tell('warn', full === 1 ? '1 disk is full' : `${full} disks are full`);
   else if (failed > 0) tell('warn', `${failed} of ${members.length} not alive`);
   else if (lost > 0) tell('warn', `${counted(lost, 'node')} lost`);
-  else if (backup?.error) tell('warn', 'The backup fails');
+  else if (backup?.error) tell('warn', 'Backup failing');
   else if (warnings.length > 0) tell('warn', counted(warnings.length, 'warning'));
   else tell('good', 'Healthy');
 }
@@ -141,11 +141,11 @@ const isVoter = ({ voteStatus }) => voteStatus === 'Voter';
 const gossipState = { alive: 'good', leaving: 'warn', left: 'warn', failed: 'bad' };
 
 const noLeaderAdvice =
-  'A majority of the voters must run and reach each other. Start the missing nodes with their data. If they are gone for good, ' +
-  'follow docs/runbooks/lost-quorum.md. A node that has not joined yet logs what it waits for.';
+  'A majority of the voters must be running and able to reach each other. Start the missing nodes with their data. If they are permanently lost, ' +
+  'follow docs/runbooks/lost-quorum.md. If this node has not joined yet, its log explains why.';
 
 function showMembers({ members, status, backup }) {
-  say('leader', status.leader ? `${counted(members.length, 'member')}, ${status.leader} leads` : 'no leader is known');
+  say('leader', status.leader ? `${counted(members.length, 'member')}, led by ${status.leader}` : 'no leader is known');
   by('members').replaceChildren(
     ...members.map((member) => {
       const { id, rpcAddr, isLeader, isSelf, gossip, lagEntries, problem } = member;
@@ -178,8 +178,8 @@ function showMembers({ members, status, backup }) {
   say(
     'tolerance',
     tolerated > 0
-      ? `The cluster survives ${tolerated} more ${tolerated === 1 ? 'failure' : 'failures'}.`
-      : 'The next failure of a voter stops the cluster.',
+      ? `The cluster can tolerate ${tolerated} more ${tolerated === 1 ? 'failure' : 'failures'}.`
+      : 'One more voter failure will make the cluster unavailable.',
   );
 }
 
@@ -202,7 +202,7 @@ function lostNode(name) {
 function stateDot(gossip, problem) {
   const dot = element('span', 'dot');
   dot.dataset.state = problem ? 'bad' : (gossipState[gossip] ?? 'warn');
-  dot.title = problem ?? gossip ?? 'not heard of';
+  dot.title = problem ?? gossip ?? 'not seen';
   dot.setAttribute('role', 'img');
   dot.setAttribute('aria-label', dot.title);
   return dot;
@@ -212,7 +212,7 @@ function showMemory({ store, memory, uptimeSeconds, connections, version }) {
   say('process', `up ${span(uptimeSeconds)} · ${counted(connections, 'connection')} · ${version}`);
   const rows = [
     ['Entries', `${bytes(store.liveBytes)} of ${bytes(store.maxBytes)}`, store.liveBytes / store.maxBytes],
-    ['Taken for entries', bytes(store.allocatedBytes), store.allocatedBytes / memory.rssBytes],
+    ['Allocated for entries', bytes(store.allocatedBytes), store.allocatedBytes / memory.rssBytes],
     ['JavaScript heap', bytes(memory.heapBytes), memory.heapBytes / memory.rssBytes],
     ['Process', bytes(memory.rssBytes), undefined],
     ['Evicted', counted(store.evictions, 'entry', 'entries'), undefined],
@@ -239,7 +239,7 @@ function showMemoryHint({ store: { evictedMisses }, hits, misses }) {
   by('memory-hint').hidden = !(share >= 0.01);
   say(
     'memory-hint',
-    `More memory would have helped: since this node started, ${percent(share)} of its reads have missed recently evicted keys.`,
+    `More memory would help: since this node started, ${percent(share)} of its reads were misses on recently evicted keys.`,
   );
 }
 
@@ -248,11 +248,11 @@ function showBackup({ backup }) {
   if (!backup) return;
   const { ageMs, error, isHandedOver } = backup;
   if (isHandedOver) say('backup-age', 'another cluster has taken over');
-  else if (ageMs === undefined) say('backup-age', 'the web UI of the leader shows its age');
+  else if (ageMs === undefined) say('backup-age', "see the leader's web UI for the backup lag");
   else
     say(
       'backup-age',
-      ageMs === 0 ? 'has all writes' : `lacks the writes of the last ${span(Math.ceil(ageMs / 1_000))}`,
+      ageMs === 0 ? 'all writes are backed up' : `missing the last ${span(Math.ceil(ageMs / 1_000))} of writes`,
     );
   by('backup-error').hidden = !error;
   say('backup-error', error ?? '');
@@ -299,11 +299,11 @@ async function poll() {
   isLocked = needsToken;
   by('login').hidden = !needsToken;
   if (needsToken) {
-    tell('warn', sessionStorage.getItem(tokenName) ? 'Token refused' : 'Locked');
+    tell('warn', sessionStorage.getItem(tokenName) ? 'Token rejected' : 'Locked');
     by('main').hidden = true;
     return;
   }
-  if (!response.ok) throw new Error(`it answers ${response.status}`);
+  if (!response.ok) throw new Error(`the node returned status ${response.status}`);
   const overview = await response.json();
   render(overview, await take(overview));
   by('notice').hidden = true;
@@ -324,10 +324,10 @@ async function step() {
     if (!document.hidden && !isLocked) await lookOnce();
   } catch (error) {
     console.debug(error);
-    tell('bad', 'No answer');
+    tell('bad', 'No response');
     by('main').classList.add('stale');
     by('notice').hidden = false;
-    say('notice', 'This node does not answer. The web UI shows its last answer and tries again every second.');
+    say('notice', 'This node is not responding. Showing the last known data, and retrying every second.');
   }
   setTimeout(step, intervalMs);
 }

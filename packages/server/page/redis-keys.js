@@ -164,7 +164,7 @@ export class RedisKeys {
         readString(run, key),
       );
     if (!Object.hasOwn(types, type))
-      throw new Error(type === 'none' ? 'This key has gone.' : `The web UI cannot show the type ${type}.`);
+      throw new Error(type === 'none' ? 'This key no longer exists.' : `The web UI cannot show the type ${type}.`);
     const { length, names, columns, page } = types[type];
     const groups = type === 'stream' ? await run('XINFO', 'GROUPS', key) : undefined;
     const about = [

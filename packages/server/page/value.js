@@ -11,7 +11,7 @@ const cellBytes = 400;
 export function stringView(start, length, type, readWhole) {
   const isWhole = length <= start.length;
   const about = [type, bytes(length)].filter(Boolean);
-  if (!isWhole) about.push(`the first ${bytes(start.length)} are shown`);
+  if (!isWhole) about.push(`showing the first ${bytes(start.length)}`);
   const text = readable(start, isWhole);
   const json = isWhole ? indented(text) : undefined;
   if (json !== undefined) about.push('JSON, formatted');

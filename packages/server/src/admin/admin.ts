@@ -16,7 +16,7 @@ import { SnapshotRestore } from './snapshot-restore.js';
 /** Rethrows an error, adding advice on saving a snapshot without a majority if there is no leader. */
 function withoutMajority(error: unknown): never {
   if (!(error instanceof DcacheError && error.code === 'no-leader')) throw error;
-  const instead = 'without a majority this node can only give what it has applied itself: ask at consistency local';
+  const instead = "to save this node's possibly stale data without a quorum, use consistency local";
   throw new DcacheError('no-leader', `${error.message}; ${instead}`, { cause: error });
 }
 
@@ -67,7 +67,7 @@ export class Admin implements AdminHandler {
       await log.transferLeadership(to === undefined ? undefined : this.#voterNamed(to, log));
     } catch (error) {
       if (error instanceof DcacheError) throw error;
-      throw new DcacheError('precondition-failed', `leadership was not handed over: ${(error as Error).message}`, {
+      throw new DcacheError('precondition-failed', `failed to transfer leadership: ${(error as Error).message}`, {
         cause: error,
       });
     }
@@ -93,15 +93,15 @@ export class Admin implements AdminHandler {
     if (result === 'last')
       throw new DcacheError(
         'precondition-failed',
-        `${this.#context.settings.id} is the last voter: stop it to end the cluster`,
+        `${this.#context.settings.id} is the last voter and cannot leave; stop it to shut down the cluster`,
       );
     if (result === 'unheard' && !this.#context.settings.inMemory && log.leader() !== 0)
       throw new DcacheError(
         'precondition-failed',
-        `${this.#context.settings.id} stays a member, because a majority of the other voters did not respond; start or remove the missing ones first`,
+        `${this.#context.settings.id} cannot leave, because a majority of the other voters did not respond; start or remove the missing voters first`,
       );
-    if (result === 'unheard') throw new DcacheError('no-leader', 'no leader took the request to leave; try again');
-    this.#context.logger.info({ id: this.#context.settings.id }, 'leaves at the request of a client');
+    if (result === 'unheard') throw new DcacheError('no-leader', 'no leader accepted the request to leave; try again');
+    this.#context.logger.info({ id: this.#context.settings.id }, "leaving the cluster at a client's request");
     return this.#stop;
   }
 
@@ -111,7 +111,7 @@ export class Admin implements AdminHandler {
   async saveSnapshot(level: ReadLevel): Promise<SavedSnapshot> {
     const { log, router } = await this.#running();
     if (this.#isSaving)
-      throw new DcacheError('busy', 'this node saves a snapshot for another client; ask another node');
+      throw new DcacheError('busy', 'this node is already saving a snapshot for another client; try another node');
     this.#isSaving = true;
     try {
       // After a linearizable read, the store has every acknowledged write, even on a follower.
@@ -120,7 +120,7 @@ export class Admin implements AdminHandler {
       // The rest runs in one turn of the event loop, so that the position in the log matches the entries.
       const { appliedIndex, appliedTerm, isReadable } = log.status();
       if (!isReadable)
-        throw new DcacheError('not-ready', 'this node is taking over the state of another; try again in a moment');
+        throw new DcacheError('not-ready', 'this node is installing a snapshot from another node; try again in a moment');
       const { store, stampMs, keyCount: entries } = this.#group.stateMachine;
       const { liveBytes } = store.stats();
       const { id, cluster } = this.diagnostics.status();
@@ -142,7 +142,7 @@ export class Admin implements AdminHandler {
   restoreSnapshot(): RestoreIntake {
     const { router, requests } = this.#group;
     requests.check();
-    if (this.#isRestoring) throw new DcacheError('busy', 'this node restores a snapshot for another client');
+    if (this.#isRestoring) throw new DcacheError('busy', 'this node is already restoring a snapshot for another client');
     this.#isRestoring = true;
     const { stateMachine, time } = this.#group;
     const { maxValueBytes } = this.#context.settings;
@@ -157,14 +157,14 @@ export class Admin implements AdminHandler {
         if (entries > 0 && !replace)
           throw new DcacheError(
             'precondition-failed',
-            `the cluster holds ${entries} ${entries === 1 ? 'entry' : 'entries'}; restore into an empty one, or ask for them to be replaced`,
+            `the cluster holds ${entries} ${entries === 1 ? 'entry' : 'entries'}; restore into an empty cluster, or replace the existing data`,
           );
         // Small keys take far more memory than space in the file. The margin admits the snapshot of a full store.
         const { liveBytes } = saved.stats();
         if (entries > 0 && stateMachine.eviction === 'none' && liveBytes > 1.1 * maxBytes)
           throw new DcacheError(
             'too-large',
-            `the snapshot needs ${liveBytes} bytes, and the memory limit is ${maxBytes}; nothing was deleted, and CONFIG SET maxmemory raises the limit`,
+            `the snapshot needs ${liveBytes} bytes, but the memory limit is ${maxBytes}; nothing was deleted; raise the limit with CONFIG SET maxmemory`,
           );
         const restore = new SnapshotRestore({
           write: (command) => router.write(command),
@@ -177,7 +177,7 @@ export class Admin implements AdminHandler {
           },
         });
         const result = await restore.run(saved, replace);
-        this.#context.logger.info({ ...result, replaced: replace ? entries : 0 }, 'a snapshot was restored');
+        this.#context.logger.info({ ...result, replaced: replace ? entries : 0 }, 'restored a snapshot');
         return result;
       },
       close: () => {
@@ -195,7 +195,7 @@ export class Admin implements AdminHandler {
       const { appliedIndex } = log.status();
       if (appliedIndex >= commitIndex) return;
       if (clock.monotonicMs() >= deadlineMs)
-        throw new DcacheError('busy', `this node has applied ${appliedIndex} of ${commitIndex} entries; ask again`);
+        throw new DcacheError('busy', `this node has applied only ${appliedIndex} of ${commitIndex} entries; try again`);
       await pause(clock, catchUpAgainMs);
     }
   }
@@ -217,25 +217,25 @@ export class Admin implements AdminHandler {
       .gossip()
       .find((one) => (id === undefined ? one.name === name && one.cluster === cluster : one.raftId === id));
     const hasFailed = seen?.status === 'failed' || lostNodes.list().includes(name);
-    if (id === undefined && !hasFailed) throw new DcacheError('not-found', `no member is called ${name}`);
+    if (id === undefined && !hasFailed) throw new DcacheError('not-found', `no member is named ${name}`);
     if (seen?.status === 'alive')
-      throw new DcacheError('precondition-failed', `${name} is alive at ${seen.rpcAddr}; ask it itself to leave`);
+      throw new DcacheError('precondition-failed', `${name} is alive at ${seen.rpcAddr}; send the leave request to that node`);
     if (id !== undefined) await membership.remove(id, 'client');
     if (hasFailed) await this.#gossip.forceLeave(name);
-    this.#context.logger.info({ id: name }, 'removed at the request of a client');
+    this.#context.logger.info({ id: name }, "removed a member at a client's request");
   }
 
   #checkLeads(log: ReplicatedLog, servers: readonly ServerInfo[]): void {
     if (log.leader() === log.id) return;
     const leader = servers.find((server) => server.isLeader);
-    if (!leader) throw new DcacheError('no-leader', 'no leader is known now; try again');
-    throw new DcacheError('not-leader', `only the leader does this: ask ${leader.id} at ${leader.rpcAddr}`);
+    if (!leader) throw new DcacheError('no-leader', 'no leader is known; try again');
+    throw new DcacheError('not-leader', `this node is not the leader; send the request to ${leader.id} at ${leader.rpcAddr}`);
   }
 
   #voterNamed(name: string, log: ReplicatedLog): number {
     const id = this.#memberNamed(name, log);
     if (id === undefined || !log.status().confState.voters.includes(id))
-      throw new DcacheError('not-found', `no voter is called ${name}`);
+      throw new DcacheError('not-found', `no voter is named ${name}`);
     return id;
   }
 

@@ -23,7 +23,7 @@ export function withSavedData(error: Error, store: Store, dataDir: string): Erro
 
 function rescue(store: Store, dataDir: string): string {
   try {
-    return `its data is saved in ${save(store, resolve(dataDir))}, which dcache-client snapshot-restore reads`;
+    return `its data was saved to ${save(store, resolve(dataDir))}; restore it with dcache-client snapshot-restore`;
   } catch (fault) {
     return `its data could not be saved: ${(fault as Error).message}`;
   }

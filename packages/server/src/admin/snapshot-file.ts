@@ -34,7 +34,7 @@ export class SnapshotFileReader {
     if (this.#bytes > this.#maxBytes)
       throw new DcacheError(
         'too-large',
-        `the snapshot has more than ${this.#maxBytes} bytes, which is more than this cluster may hold ` +
+        `the snapshot is larger than ${this.#maxBytes} bytes, which exceeds this cluster's memory limit ` +
           `(${settingName('max-bytes')})`,
       );
     if (this.#head === undefined) {
@@ -71,7 +71,7 @@ function asArgument(run: () => void): void {
     run();
   } catch (error) {
     if (error instanceof StoreError)
-      throw new DcacheError('bad-argument', `the snapshot cannot be read: ${error.message}`, { cause: error });
+      throw new DcacheError('bad-argument', `cannot read the snapshot: ${error.message}`, { cause: error });
     throw error;
   }
 }

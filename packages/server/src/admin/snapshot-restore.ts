@@ -152,7 +152,7 @@ export class SnapshotRestore {
     }
     throw new DcacheError(
       'precondition-failed',
-      'the restore is incomplete: a client deletes or changes its temporary keys "dcache-restore-…"; stop that client, and restore again',
+      'the restore is incomplete: a client deleted or changed its temporary keys "dcache-restore-…"; stop that client, and restore again',
     );
   }
 

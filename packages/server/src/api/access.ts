@@ -10,7 +10,7 @@ export type HoldToken = Tokens['hold'];
 
 /** The error of a call whose token was revoked. */
 export function revoked(): DcacheError {
-  return new DcacheError('unauthenticated', 'the token of this call was revoked');
+  return new DcacheError('unauthenticated', 'the token for this call was revoked');
 }
 
 /** Probes need no token. Neither does the call by which a client decides whether to send its token. */

@@ -84,7 +84,7 @@ export class ClientApis {
       loading
         .then((api) => (this.#isLeaving || socket.destroyed ? socket.destroy() : api.accept(socket)))
         .catch((error: unknown) => {
-          this.#shared.logger.error({ err: error }, 'a protocol could not accept a connection');
+          this.#shared.logger.error({ err: error }, 'a protocol server failed to accept a connection');
           socket.destroy();
         });
     };

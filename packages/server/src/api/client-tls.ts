@@ -50,7 +50,7 @@ export class ClientTls {
     if (!this.isRequired || isFromThisMachine(socket)) return this.#serve(socket);
     this.#warn(
       socket,
-      `refused a client without TLS because of ${settingName('tls-only')}; it must connect with rediss://`,
+      `rejected a plaintext client because ${settingName('tls-only')} is set; clients must connect with rediss://`,
     );
     refusePlain(socket);
   }
@@ -80,7 +80,7 @@ export class ClientTls {
   #failed(secure: TLSSocket): void {
     this.#warn(
       secure,
-      'a TLS client has left without a command, and may have rejected the certificate. Check that it connects to one of ' +
+      'a TLS client disconnected without sending a command, and may have rejected the certificate. Check that it connects to one of ' +
         `${[...this.#names].join(', ')} (${settingName('tls-names')}), and that it trusts the output of ` +
         '`dcache certificate` for the current secret, for example through NODE_EXTRA_CA_CERTS',
     );

@@ -41,7 +41,7 @@ export function refuseGrpc(socket: Socket, logger: Logger): void {
     .then(({ failAllCalls }) => {
       if (!socket.destroyed) failAllCalls(socket, `this node does not serve gRPC${advice}`);
     })
-    .catch((error: unknown) => logger.debug({ err: error }, 'a gRPC client could not be refused'));
+    .catch((error: unknown) => logger.debug({ err: error }, 'failed to tell a client that gRPC is disabled'));
 }
 
 function closeSoon(socket: Socket): void {

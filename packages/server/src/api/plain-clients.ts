@@ -10,7 +10,7 @@ export function isFromThisMachine({ localAddress = '' }: Socket): boolean {
 
 /** Tells a client that it needs TLS, in HTTP or RESP as its first bytes show, and closes the connection. */
 export function refusePlain(socket: Socket): void {
-  const rule = `this node accepts other machines only with TLS (${settingName('tls-only')}); connect to its client port with`;
+  const rule = `this node requires TLS for remote clients (${settingName('tls-only')}); connect to its client port with`;
   const isHttp = http1((socket.read() as Buffer | null) ?? new Uint8Array()) === 'yes';
   socket.on('error', () => socket.destroy());
   endWith(socket, isHttp ? refusal(400, 'bad-argument', `${rule} https://`) : `-ERR ${rule} rediss://\r\n`);

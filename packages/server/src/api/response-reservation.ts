@@ -7,7 +7,7 @@ class Postponed extends Error {
   readonly bytes: number;
 
   constructor(bytes: number) {
-    super('there is no room for the response yet');
+    super('no memory is available for the response yet');
     this.bytes = bytes;
   }
 }

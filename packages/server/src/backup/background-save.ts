@@ -50,7 +50,7 @@ export class BackgroundSave {
     if (!(await this.#context.uploader.upload({ isForced: true, isCheckpoint: true })))
       throw new DcacheError(
         'not-leader',
-        'BGSAVE has saved nothing, because this follower lacks earlier entries; ask the leader',
+        'BGSAVE failed because this follower no longer has the required log entries; run it on the leader',
       );
     this.#schedule.report();
   }

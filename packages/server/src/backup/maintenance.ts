@@ -61,11 +61,11 @@ export class Maintenance {
       isFull: [...tasks.errors.values()].some(isFull),
       damaged: this.#damaged,
       onDamage: ({ message }, isLatest) => {
-        logger.warn({}, `${message}; an earlier snapshot stays`);
+        logger.warn({}, `${message}; keeping an earlier snapshot`);
         if (isLatest) this.#repair('its last snapshot');
       },
     });
-    if (deleted > 0) logger.debug({ deleted }, 'deleted old objects of the backup');
+    if (deleted > 0) logger.debug({ deleted }, 'deleted old backup objects');
   }
 
   async #sweep(): Promise<void> {

@@ -29,9 +29,10 @@ export class BackupWarning {
     if (!sharesVolume(this.#options)) return;
     this.#logger.warn(
       {},
-      `the backup ${this.#options.backup} is on the volume of the data directory, where ${formatMib(usableBytes)} are left for the data. ` +
-        'It keeps every write for the retention, so it can fill the volume, and then writes fail; ' +
-        `move it to another volume or to s3://, or shorten ${settingName('backup-retention')}`,
+      `the backup ${this.#options.backup} is on the same volume as the data directory, with ` +
+        `${formatMib(usableBytes)} left for the data. It keeps every write for the retention period, so it can ` +
+        'fill the volume and cause writes to fail; move it to another volume or to s3://, or shorten ' +
+        `${settingName('backup-retention')}`,
     );
   }
 }

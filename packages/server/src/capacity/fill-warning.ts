@@ -44,8 +44,8 @@ export class FillWarning {
     next.near = next[kind] = nowMs + reminderMs;
     const prefixes = largestPrefixes();
     const sentences = [
-      `writes ${kind === 'near' ? 'will soon be' : 'are'} refused: the keys take ${formatMib(usedBytes)}, and ${limit} is ${formatMib(maxBytes)}`,
-      prefixes && `The largest: ${prefixes}`,
+      `writes ${kind === 'near' ? 'will soon be' : 'are'} refused: the keys use ${formatMib(usedBytes)}, and ${limit} is ${formatMib(maxBytes)}`,
+      prefixes && `Largest key groups: ${prefixes}`,
       `Delete keys or let them expire (BullMQ: removeOnComplete, removeOnFail and queue.clean), or ${remedy}`,
     ];
     logger.warn({ usedBytes, maxBytes }, sentences.filter(Boolean).join('. '));

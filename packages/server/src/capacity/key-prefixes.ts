@@ -34,7 +34,7 @@ export function largestPrefixes(store: Pick<Store, 'scanFrom' | 'sizeOf' | 'stat
   const { liveBytes, entries } = store.stats();
   const expectedBytes = (liveBytes * sample.length) / entries;
   const hasMissedMost = expectedBytes > 2 * sampledBytes;
-  if (hasMissedMost) sizes.set('a few large keys, which redis-cli --memkeys finds', expectedBytes - sampledBytes);
+  if (hasMissedMost) sizes.set('a few large keys (find them with redis-cli --memkeys)', expectedBytes - sampledBytes);
   return [...sizes]
     .sort(([, one], [, other]) => other - one)
     .slice(0, namedPrefixes)

@@ -32,9 +32,10 @@ export class LimitWarnings {
     const inMib = (bytes: number): number => Math.round(bytes / 1_048_576);
     this.#logger.warn(
       { id: this.#options.id },
-      `the keys may take ${inMib(maxBytes)} MiB (${settingName('max-bytes')}), but the machine or container has ` +
-        `${inMib(host.memoryBytes)} MiB of memory, so the system may kill this process; give it more, or send ` +
-        `CONFIG SET maxmemory ${inMib(defaultDataBytes)}mb, which evicts or refuses the data above that limit`,
+      `the memory limit is ${inMib(maxBytes)} MiB (${settingName('max-bytes')}), but the machine or container ` +
+        `has only ${inMib(host.memoryBytes)} MiB of memory, so the system may kill this process; add memory, or ` +
+        `run CONFIG SET maxmemory ${inMib(defaultDataBytes)}mb, which evicts keys or rejects writes above that ` +
+        'limit',
     );
   }
 
@@ -57,7 +58,7 @@ export class LimitWarnings {
     const [have, none] = differing.length > 1 ? ['have', 'these'] : ['has', 'it'];
     this.#logger.warn(
       { id, maxBytes, eviction },
-      `the cluster has ${said}; ${of(2)} of this node ${have} no effect: only a new cluster uses ${none}, and CONFIG SET changes a running one`,
+      `the cluster has ${said}; ${of(2)} on this node ${have} no effect, because only a new cluster uses ${none}; use CONFIG SET to change a running cluster`,
     );
   }
 }

@@ -115,7 +115,7 @@ function endBySignal(server: Server | EngineServer, logger: PinoLogger): void {
   const stop = (): void => {
     if (isStopping) return;
     isStopping = true;
-    setTimeout(() => end(logger, new Error(`not stopped after ${stopTimeoutMs} ms`)), stopTimeoutMs).unref();
+    setTimeout(() => end(logger, new Error(`shutdown timed out after ${stopTimeoutMs} ms`)), stopTimeoutMs).unref();
     server.stop().then(
       () => process.exit(0),
       (error) => end(logger, error),

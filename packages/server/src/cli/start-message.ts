@@ -67,10 +67,10 @@ export function startMessage(
   const text = lines.map(([what, where]) => `  ${what.padEnd(7)} ${where}\n`).join('');
   const serves = engine || bootstrap || cluster !== undefined;
   const does = serves
-    ? 'serves at'
+    ? 'serving at'
     : join.length > 0
-      ? 'tries to join its cluster, and listens at'
-      : 'waits for a cluster at';
+      ? 'joining its cluster and listening at'
+      : 'waiting for a cluster at';
   // Without a protocol, only other nodes use the RPC port.
   const redisPort = http || grpc || options.resp ? undefined : redisPorts.map(({ role }) => ports[role]).find(Boolean);
   const address = redisPort ? rpcAddr.replace(/\d+$/, String(redisPort)) : rpcAddr;

@@ -31,12 +31,12 @@ export class EngineAdmin implements AdminHandler {
   }
 
   transferLeadership(): Promise<string> {
-    return Promise.reject(new DcacheError('unsupported', 'with --engine no node leads: the engine elects its own'));
+    return Promise.reject(new DcacheError('unsupported', 'there is no leader with --engine; the engine elects its own primary'));
   }
 
   async leave(id: string | undefined): Promise<() => void> {
     if (id === undefined || id === this.#node.settings.id) return this.#node.stop;
-    throw new DcacheError('unsupported', `with --engine nodes do not know each other: ask ${id} itself`);
+    throw new DcacheError('unsupported', `nodes do not form a cluster with --engine; send the request directly to ${id}`);
   }
 
   async saveSnapshot(): Promise<SavedSnapshot> {
@@ -72,7 +72,7 @@ export class EngineAdmin implements AdminHandler {
       finish: async (replace): Promise<RestoreResult> => {
         const parts = { link, clock, maxValueBytes, write: (command: Command) => cache.write(command) };
         const { replaced, ...result } = await new EngineRestore(parts, reader.finish()).run(replace);
-        logger.info({ ...result, replaced }, 'a snapshot was restored into the engine');
+        logger.info({ ...result, replaced }, 'restored a snapshot into the engine');
         return result;
       },
       close: () => {
@@ -82,7 +82,7 @@ export class EngineAdmin implements AdminHandler {
   }
 
   #begin(): void {
-    if (this.#isBusy) throw new DcacheError('busy', 'this node saves or restores a snapshot for another client');
+    if (this.#isBusy) throw new DcacheError('busy', 'this node is already saving or restoring a snapshot for another client');
     this.#isBusy = true;
   }
 }

@@ -51,7 +51,8 @@ export class EngineBackup {
     if (other)
       throw new DcacheError(
         'unsupported',
-        `the engine has keys in database ${other.database}, and a snapshot has the databases 0 to ${databaseCount - 1}; move them, or save with the tools of the engine`,
+        `the engine has keys in database ${other.database}, but snapshots support only databases 0 to ` +
+        `${databaseCount - 1}; move the keys, or use the engine's backup tools`,
       );
     this.#store.advance(this.#nowMs());
     await this.#copyLibraries();
@@ -75,9 +76,9 @@ export class EngineBackup {
     const refusal = (why: string): DcacheError =>
       new DcacheError(
         'unsupported',
-        `${placeOf(database, key)} cannot be saved: ${why}; delete it, or save with the tools of the engine`,
+        `${placeOf(database, key)} cannot be saved: ${why}; delete it, or use the engine's backup tools`,
       );
-    if (!isKeyOf(database, key)) throw refusal('it begins like the stored keys of other databases');
+    if (!isKeyOf(database, key)) throw refusal('it starts with a prefix that is reserved for other databases');
     const typeKey = nameBeside('type', key);
     const commands = [
       ['DUMP', key],
@@ -98,9 +99,9 @@ export class EngineBackup {
     } catch (error) {
       throw refusal((error as Error).message);
     }
-    if (!dumped) throw refusal('its checksum is wrong');
+    if (!dumped) throw refusal('checksum mismatch');
     const expiresAtMs = leftMs < 0 ? 0 : this.#nowMs() + Math.max(1, Number(leftMs));
-    if (stored.length > maxKeyBytes) throw refusal('it is too long');
+    if (stored.length > maxKeyBytes) throw refusal('the key is too long');
     this.#add(stored, dumped, Math.min(expiresAtMs, Number.MAX_SAFE_INTEGER), type as Uint8Array | null);
   }
 
@@ -128,7 +129,7 @@ export class EngineBackup {
     if (!isStored || !this.#fits())
       throw new DcacheError(
         'too-large',
-        `the engine holds more than ${this.#maxBytes} bytes, which no cluster of nodes with this --max-bytes could take`,
+        `the engine holds more than ${this.#maxBytes} bytes, which exceeds this node's --max-bytes`,
       );
   }
 
@@ -145,7 +146,7 @@ export class EngineBackup {
       const { cause } = error as Error;
       // If the engine forbids or lacks this command, this node's clients cannot have functions.
       if (!(cause instanceof EngineError) || !/^(NOPERM|ERR unknown command)/.test(cause.message)) throw error;
-      this.#logger.info({ reason: cause.message }, 'the snapshot has no functions, because the engine lists none');
+      this.#logger.info({ reason: cause.message }, "failed to list the engine's functions; saving the snapshot without them");
       return;
     }
     const all = (listed as readonly EngineReply[]).map(fieldsOf).map((library) => ({

@@ -88,7 +88,7 @@ function placeOf(cursor: string, nodes: readonly EnginePrimary[]): Place {
   if (node) return { place, node, told: new Set(marks.split('+').slice(1)) };
   throw new DcacheError(
     'bad-argument',
-    `the cursor ${JSON.stringify(cursor.slice(0, 60))} is from a node of the engine that does not accept writes now; start without a cursor`,
+    `the cursor ${JSON.stringify(cursor.slice(0, 60))} is from an engine node that is no longer a primary; start without a cursor`,
   );
 }
 

@@ -58,7 +58,7 @@ export class EngineRestore {
     if (replaced > 0 && !replace)
       throw new DcacheError(
         'precondition-failed',
-        `the engine holds ${replaced} keys; restore into an empty one, or ask for them to be replaced`,
+        `the engine holds ${replaced} keys; restore into an empty engine, or replace the existing data`,
       );
     // Validate before deleting anything.
     await this.#checkDatabases();
@@ -100,7 +100,7 @@ export class EngineRestore {
       if (!(error.cause instanceof EngineError)) throw error;
       throw new DcacheError(
         'unsupported',
-        `the snapshot has keys in database ${last}, which the engine does not have (${error.cause.message}); nothing was done: move them to database 0 before saving`,
+        `the snapshot has keys in database ${last}, which the engine does not have (${error.cause.message}); nothing was done; move them to database 0 before saving`,
       );
     });
   }
@@ -113,7 +113,7 @@ export class EngineRestore {
     const payload = dumpLibraries(libraries);
     for (const { write } of this.#context.link.primaries())
       await write(['FUNCTION', 'RESTORE', payload, replace ? 'FLUSH' : 'REPLACE']).catch((error: Error) => {
-        throw explained('the functions of the snapshot', error);
+        throw explained("the snapshot's functions", error);
       });
   }
 

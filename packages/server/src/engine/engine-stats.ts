@@ -87,12 +87,12 @@ export class EngineStats {
         expirations: sum('expired_keys'),
         expiredFields: sum('expired_subkeys'),
       };
-      if (this.#isGone) this.#logger.info({}, 'the engine can be reached again');
+      if (this.#isGone) this.#logger.info({}, 'the engine is reachable again');
       this.#isGone = false;
     } catch (error) {
       // The engine is reachable, but this user may not call INFO, so there are no statistics.
       if ((error as DcacheError).cause instanceof EngineError) return;
-      if (!this.#isGone) this.#logger.warn({ err: error }, 'the engine cannot be reached; requests fail until it can');
+      if (!this.#isGone) this.#logger.warn({ err: error }, 'the engine cannot be reached; requests will fail until it is back');
       this.#isGone = true;
     } finally {
       this.#isAsking = false;

@@ -29,24 +29,24 @@ export function faultOf(thrown: unknown, isRead: boolean): Fault {
   }
   const message = errorOfScript(cause.message);
   const code = /^\w+/.exec(message)?.[0];
-  if (passing.test(message)) return told(true, 'no-leader', `the engine cannot take this now: ${message}`);
+  if (passing.test(message)) return told(true, 'no-leader', `the engine is temporarily unavailable: ${message}`);
   switch (code) {
     case 'OOM':
       return told(false, 'full', `the engine is full: ${message}`);
     case 'MISCONF':
-      return told(false, 'disk-full', `the engine refuses writes: ${message}`);
+      return told(false, 'disk-full', `the engine is rejecting writes: ${message}`);
     case 'BUSY':
       return told(false, 'busy', `the engine is busy with a script: ${message}`);
     case 'CROSSSLOT':
       return told(
         false,
         'unsupported',
-        'these keys are on several shards of the engine, which cannot write them atomically: give them a common {part}, or write them one by one',
+        'cannot write these keys atomically, because they are on several shards of the engine; give them a common {hash tag}, or write them separately',
       );
     case 'WRONGTYPE':
-      return told(false, 'bad-argument', `the engine refuses: ${message}`);
+      return told(false, 'bad-argument', `the engine rejected the request: ${message}`);
     default:
-      return told(false, 'internal', `the engine refuses: ${message}`);
+      return told(false, 'internal', `the engine rejected the request: ${message}`);
   }
 }
 

@@ -106,7 +106,7 @@ export class RequestGate implements CommandHandler {
   }
 
   /** Rejects all further requests with the `reason` from the first call. Pending requests continue. */
-  close(reason = 'this node is stopping; ask another'): void {
+  close(reason = 'this node is stopping; try another node'): void {
     this.#closedFor ??= reason;
     this.#state = 'closed';
     this.hold(false);
@@ -127,7 +127,7 @@ export class RequestGate implements CommandHandler {
     if (this.#state === 'open')
       throw new DcacheError(
         'not-ready',
-        this.#suspendedFor ?? 'this node checks whether it was replaced; try again in a moment',
+        this.#suspendedFor ?? 'this node is checking whether it was replaced; try again in a moment',
       );
     throw new DcacheError('no-leader', 'this node is starting; try again in a moment');
   }

@@ -25,7 +25,7 @@ export function skippingMachine(
       if (indexes.has(entry.index) && skipped.includes(entryName(entry))) {
         logger.warn(
           { index: entry.index },
-          `left out all writes of log entry ${entry.index} because of ${settingName('skip-entry')}`,
+          `skipped all writes of log entry ${entry.index} because of ${settingName('skip-entry')}`,
         );
         return [];
       }
@@ -56,7 +56,7 @@ function entryName({ index, data }: LoggedEntry): string {
 function failedEntry(entry: LoggedEntry, cause: unknown): Error {
   const fault = cause instanceof Error ? cause.message : String(cause);
   const cure =
-    `If all nodes stop at this entry, ${settingName('skip-entry')} ${entryName(entry)} leaves it out: see ` +
+    `If all nodes stop at this entry, skip it with ${settingName('skip-entry')} ${entryName(entry)}; see ` +
     'docs/runbooks/failed-entry.md';
   return new Error(`${fault}. ${cure}`, { cause });
 }

@@ -62,7 +62,7 @@ export function assess(facts: ClusterFacts): Assessment {
   }
   for (const [at, one] of voters.entries())
     for (const other of voters.slice(at + 1).filter(({ id }) => !areLinked(one.id, id))) {
-      warnings.push(`${one.name} and ${other.name} do not hear each other; check the network between them`);
+      warnings.push(`${one.name} and ${other.name} cannot reach each other; check the network between them`);
       for (const { id } of [one, other]) if (!problems.has(id)) problems.set(id, 'broken link');
     }
   const outage = outageOf(facts);
@@ -80,9 +80,9 @@ function outageOf(facts: ClusterFacts): string | undefined {
   const voters = facts.members.filter(({ id }) => facts.confState.voters.includes(id));
   if (facts.isOutOfSpace) {
     const { length } = voters.filter(({ hasRoom, isConnected }) => hasRoom && isConnected);
-    return `${length} of ${voters.length} voters have room on their disks, so the cluster rejects writes; free up space or expand the volumes`;
+    return `${length} of ${voters.length} voters have free disk space, so the cluster rejects writes; free up space or expand the volumes`;
   }
-  if (!facts.hasQuorum) return 'the cluster takes no writes, because the leader cannot reach a majority of the voters';
+  if (!facts.hasQuorum) return 'the cluster cannot accept writes, because the leader cannot reach a majority of the voters';
   return facts.isStalled ? stallMessage(!facts.hasDisks) : facts.rejection;
 }
 
@@ -95,10 +95,10 @@ function problemOf(
   // The list of members already shows which ones have failed.
   if (!member.isAlive) return ['failed'];
   if (!member.isConnected)
-    return ['not responding', `${name} does not respond to the leader; check its process and its network`];
+    return ['not responding', `${name} is not responding to the leader; check its process and its network`];
   if (!member.hasRoom) return ['disk full', `the disk of ${name} is full; free up space or expand the volume`];
   if (member.isStalled)
-    return ['stalled', `${name} stores no new entries; unless it is loading a snapshot, check ${resources}`];
+    return ['stalled', `${name} is not storing new entries; unless it is loading a snapshot, check ${resources}`];
   if (member.isStuck)
     return ['not serving', `${name} is too far behind to serve reads; if it does not catch up, check ${resources}`];
   if (backup.problem !== undefined) return ['backup problem', `${name} cannot rely on the backup: ${backup.problem}`];

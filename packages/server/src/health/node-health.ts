@@ -33,12 +33,12 @@ export class NodeHealth {
     if (!isUnheard && !this.#applied.isLagging && !this.#term.isLagging) return undefined;
     const { leader, appliedIndex, appliedTerm, isDiskFull } = this.#status();
     if (leader === undefined) return undefined;
-    if (isUnheard) return 'the leader does not receive its messages';
+    if (isUnheard) return 'the leader is not receiving its messages';
     this.#applied.advance(appliedIndex);
     this.#term.advance(appliedTerm);
     if (this.#applied.isLagging) return isDiskFull ? 'its disk is full' : 'it is too far behind the leader';
     // Reads wait for the first entry of a leader. (Raft §8)
-    return this.#term.isLagging ? 'it has not applied an entry of the new leader yet' : undefined;
+    return this.#term.isLagging ? 'it has not applied an entry from the new leader yet' : undefined;
   }
 
   /** Call it at a fixed interval, with the last report of the leader. */

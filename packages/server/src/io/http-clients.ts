@@ -35,5 +35,5 @@ export function httpClients(options: HttpClientsOptions): HttpFastPath {
 }
 
 function elsewhere(): never {
-  throw new Error('only the main thread answers this request');
+  throw new Error('this request must run on the main thread');
 }

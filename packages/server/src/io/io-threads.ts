@@ -83,11 +83,11 @@ export class IoThreads implements ClientPort {
   announce(): void {
     const { settings, logger } = this.#options;
     const fields = { threads: settings.ioThreads, cores: availableParallelism() };
-    logger.info(fields, 'I/O threads serve all clients');
+    logger.info(fields, 'started I/O threads for client connections');
     if (fields.threads >= fields.cores)
       logger.warn(
         fields,
-        'more threads than cores make requests slower: give --io-threads at most one less than there are cores',
+        'running more threads than cores slows down requests; set --io-threads to at most the core count minus one',
       );
   }
 
@@ -232,7 +232,7 @@ export class IoThreads implements ClientPort {
       if (this.#addresses.length === 0 || this.#threads.has(place)) return;
       const thread = this.#start(place);
       for (const [host, port] of this.#addresses)
-        thread.listen(host, port).catch((fault: Error) => logger.error({ err: fault }, 'an I/O thread cannot listen'));
+        thread.listen(host, port).catch((fault: Error) => logger.error({ err: fault }, 'an I/O thread failed to listen'));
     });
   }
 }

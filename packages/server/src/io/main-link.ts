@@ -42,7 +42,7 @@ export class LargeValues extends Error {
   readonly bytes: number;
 
   constructor(bytes: number) {
-    super(`the values have ${bytes} bytes`);
+    super(`the values total ${bytes} bytes`);
     this.bytes = bytes;
   }
 }
@@ -145,7 +145,7 @@ export class MainLink {
       for (const [number, outcome] of decodeOutcomes(bytes)) this.#settle(number, outcome);
     },
     passed: (number, hasPassed) =>
-      this.#settle(number, hasPassed ? undefined : new Error('the main thread has to read')),
+      this.#settle(number, hasPassed ? undefined : new Error('this read must run on the main thread')),
     found: (number, found) => this.#settle(number, found),
     unread: (number, code, message) => this.#settle(number, new DcacheError(code, message, { statesOutcome: true })),
     large: (number, bytes) => this.#settle(number, new LargeValues(bytes)),

@@ -86,7 +86,7 @@ export class ThreadHandle {
     this.#worker.on('error', (error) => {
       failure = error;
     });
-    this.#worker.on('exit', (code) => this.#exited(failure ?? new Error(`it ended with code ${code}`)));
+    this.#worker.on('exit', (code) => this.#exited(failure ?? new Error(`the thread exited with code ${code}`)));
   }
 
   readonly #handlers: Handlers<ToMain> = {
@@ -160,7 +160,7 @@ export class ThreadHandle {
     this.#options.sharing.close(this.#storePort);
     this.#storePort.close();
     for (const socket of this.#targets.values()) socket.receiveClose();
-    for (const listening of this.#listening.splice(0)) listening('the thread has ended');
+    for (const listening of this.#listening.splice(0)) listening('the thread has exited');
     for (const reported of this.#reported.splice(0)) reported();
   }
 

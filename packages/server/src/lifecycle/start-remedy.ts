@@ -10,5 +10,5 @@ export function withRemedy(error: unknown): unknown {
   if (!(error instanceof SerfError && error.code === 'io')) return error;
   const cause = error.cause as NodeJS.ErrnoException | undefined;
   if (cause?.syscall !== 'listen' && cause?.syscall !== 'bind') return error;
-  return new SerfError('io', `${error.message}; give an address of this machine, and a port from 1024`, { cause });
+  return new SerfError('io', `${error.message}; use a local address, and a port of 1024 or higher`, { cause });
 }

@@ -48,7 +48,8 @@ export class FeatureGate {
     if (level === undefined || (this.#members.levelOf(id) ?? 0) >= level) return undefined;
     return new DcacheError(
       'unsupported',
-      `this request needs the present version on all nodes, and ${this.#members.nameOf(id) ?? id} runs an earlier one or is not connected; nothing was done, so finish the upgrade first`,
+      `this request requires the current version on all nodes, but ${this.#members.nameOf(id) ?? id} runs an ` +
+        'earlier version or is not connected; nothing was done; finish the upgrade first',
     );
   }
 

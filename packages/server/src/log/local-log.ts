@@ -154,8 +154,8 @@ export class LocalLog implements RespDisk {
 async function describeFullDisk(directory: string, neededBytes: number): Promise<string> {
   const inMiB = (bytes: number): string => `${Math.round(bytes / 1_048_576)} MiB`;
   const availableBytes = await availableBytesOf(directory)();
-  const free = availableBytes === undefined ? 'there is less' : `only ${inMiB(availableBytes)} are free`;
-  return `${directory}: the disk is full. The log needs ${inMiB(neededBytes)} to start, and ${free}; delete other files there, or choose another directory`;
+  const free = availableBytes === undefined ? 'less than that is free' : `only ${inMiB(availableBytes)} are free`;
+  return `${directory}: the disk is full. The log needs ${inMiB(neededBytes)} to start, but ${free}; delete other files there, or choose another directory`;
 }
 
 /**
@@ -166,7 +166,7 @@ async function claimForName(fileSystem: FileSystem, dataDir: string, name: strin
   const path = join(dataDir, nameFile);
   const bytes = await readSmallFile(fileSystem, dataDir, nameFile);
   if (bytes === undefined || bytes.every((byte) => byte === 0)) {
-    if (bytes !== undefined) logger.warn({ path }, `${path} is empty, and is written again for node ${name}`);
+    if (bytes !== undefined) logger.warn({ path }, `${path} is empty; rewriting it for node ${name}`);
     const content = JSON.stringify({ format: nameFormat, name, placeholders: 'compose' });
     await replaceFile(fileSystem, dataDir, nameFile, utf8(`${content}\n`));
     return;
@@ -175,14 +175,14 @@ async function claimForName(fileSystem: FileSystem, dataDir: string, name: strin
   if (typeof format === 'number' && format > nameFormat)
     throw new StartError(
       'unsupported',
-      `${path} is of format ${format}; this version reads format ${nameFormat}, so a newer version wrote it: start that version`,
+      `${path} has format ${format}, but this version reads format ${nameFormat}; run the newer version that wrote it`,
     );
   if (format !== nameFormat || typeof found !== 'string')
-    throw new StartError('corrupt', `${path} is damaged; it should hold {"format":1,"name":"…"}`);
+    throw new StartError('corrupt', `${path} is damaged; it should contain {"format":1,"name":"…"}`);
   if (found !== name)
     throw new StartError(
       'foreign',
-      `${dataDir} belongs to node ${found}, not to ${name}; give ` +
+      `${dataDir} belongs to node ${found}, not to ${name}; use ` +
         settingAdvice('id', (id) => `${id} ${found} or `) +
         `another ${settingName('data-dir')}`,
     );

@@ -223,7 +223,7 @@ export class RaftReplicatedLog implements ReplicatedLog {
       await this.node.transferLeadership(to, options);
     } catch (error) {
       if (!(error instanceof RaftError && error.code === 'disk-full')) throw error;
-      const why = 'a leader there could take no writes';
+      const why = 'a leader with a full disk cannot accept writes';
       throw new DcacheError('precondition-failed', `${this.#shortOfRoom(error)}: ${why}`, { cause: error });
     }
   }
@@ -245,15 +245,15 @@ export class RaftReplicatedLog implements ReplicatedLog {
   #shortOfRoom({ full, silent }: RaftError): string {
     const named = (ids: readonly number[]): string =>
       ids.map((id) => `${this.#nameOf(id) ?? id}${id === this.id ? ' (the leader)' : ''}`).join(' and ');
-    const unheard = silent.length === 0 ? '' : `, and ${named(silent)} cannot be heard`;
-    return `there is no room for more log on the disk of ${named(full)}${unheard}`;
+    const unheard = silent.length === 0 ? '' : `, and ${named(silent)} cannot be reached`;
+    return `no disk space is left for the log on ${named(full)}${unheard}`;
   }
 }
 
 /** Explains why a leader cannot commit its entries. */
 export function stallMessage(isInMemory: boolean): string {
   const resources = isInMemory ? 'their network and CPU' : 'their disks and their network';
-  return `the cluster takes no writes, because a majority of the voters does not store entries in time; check ${resources}`;
+  return `the cluster cannot accept writes, because a majority of the voters is not storing entries in time; check ${resources}`;
 }
 
 /** Maps the error codes of Raft to those of the server. */

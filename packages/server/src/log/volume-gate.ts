@@ -60,7 +60,7 @@ export class VolumeGate {
     this.#wantedBytes = growth;
     throw new DcacheError(
       'disk-full',
-      'the volume of the data directory has no space for more data; nothing was done, so delete keys or enlarge it',
+      'the data volume has no space for more data; nothing was done; delete keys or expand the volume',
     );
   }
 

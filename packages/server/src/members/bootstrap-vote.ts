@@ -51,12 +51,12 @@ export class BootstrapVote {
     const equals = alive.filter((member) => announcementOf(member).expect);
     const [lower] = equals.filter(({ name }) => name < this.#name).sort((a, b) => (a.name < b.name ? -1 : 1));
     const obstacle = founder
-      ? `${founder.name} has a cluster, or is about to found one`
+      ? `${founder.name} has a cluster, or is about to bootstrap one`
       : (this.#tooFew(equals, alive.length + 1, listed) ?? (lower && `${lower.name} will bootstrap the cluster`));
 
     const backed = this.#backed;
     if (backed && backed.name !== this.#name && isUpheld(backed, others)) {
-      this.#obstacle = `${backed.name} will bootstrap the cluster; if that node is gone for good, restart this one`;
+      this.#obstacle = `${backed.name} will bootstrap the cluster; if that node is permanently gone, restart this node`;
       return false;
     }
     if (obstacle !== undefined) {
@@ -68,17 +68,17 @@ export class BootstrapVote {
     const own = backed?.name === this.#name ? backed : { name: this.#name, id: this.#newId() };
     this.#backed = own;
     const missing = equals.filter((member) => announcementOf(member).backs !== own.id);
-    this.#obstacle = `no consent yet from ${missing.map(({ name }) => name).join(', ')}`;
+    this.#obstacle = `no vote yet from ${missing.map(({ name }) => name).join(', ')}`;
     return missing.length === 0;
   }
 
   #tooFew(equals: readonly PoolMember[], met: number, listed: number): string | undefined {
     const expect = Math.max(this.#expect, ...equals.map((member) => announcementOf(member).expect ?? 0));
     if (equals.length + 1 < expect)
-      return `${equals.length + 1} of the ${expect} nodes of ${settingName('bootstrap-expect')} were discovered`;
+      return `discovered ${equals.length + 1} of the ${expect} nodes required by ${settingName('bootstrap-expect')}`;
     // Of two groups that cannot reach each other, only one can have the majority.
     if (2 * met <= listed)
-      return `${settingName('join')} leads to ${listed} nodes, and only ${met} were discovered, which is no majority`;
+      return `${settingName('join')} resolves to ${listed} nodes, but only ${met} were discovered, which is not a majority`;
     return undefined;
   }
 }

@@ -104,10 +104,10 @@ export class ClusterWatch {
     this.#loggedNameMs = nowMs;
     logger.error(
       { cluster: log.cluster, seen: theirs, other },
-      `a node of cluster ${theirs} is called ${name} too, and gossip has brought the two clusters together; ` +
-        `this node keeps its name, because ${this.#whyKept}: give ` +
-        settingAdvice('id', (id) => `one of the two another ${id}, and `) +
-        'each cluster a Serf key of its own',
+      `gossip discovered a node in cluster ${theirs} that is also named ${name}; ` +
+        `this node keeps its name, because ${this.#whyKept}; give ` +
+        settingAdvice('id', (id) => `one of the nodes a different ${id}, and `) +
+        'each cluster its own Serf key',
     );
     return true;
   }
@@ -215,9 +215,9 @@ export class ClusterWatch {
       this.#end(
         new StartError(
           'foreign',
-          `this node bootstrapped cluster ${own} alone, but cluster ${cluster} of ${nodes} was there already; ` +
-            `they share no data. Start it without ${bootstrapName()} and with ${settingName('join')}, or with ` +
-            'both, and it joins the other',
+          `this node bootstrapped cluster ${own} alone, but cluster ${cluster} of ${nodes} already existed; they ` +
+        `share no data. To join that cluster, start this node with ${settingName('join')}, with or without ` +
+        `${bootstrapName()}`,
         ),
       );
     } else if (log.isDurable && joins) {
@@ -227,9 +227,9 @@ export class ClusterWatch {
         this.#end(
           new StartError(
             'foreign',
-            `${settingName('data-dir')} ${log.dataDir} belongs to cluster ${own}, but ${settingName('join')} ` +
-              `leads to cluster ${cluster} of ${nodes}; nothing was changed. Give another ` +
-              `${settingName('data-dir')}, or the addresses of its own cluster`,
+            `${settingName('data-dir')} ${log.dataDir} belongs to cluster ${own}, but ${settingName('join')} points ` +
+        `to cluster ${cluster} of ${nodes}; nothing was changed. Use a different ${settingName('data-dir')}, or ` +
+        "the addresses of this node's own cluster",
           ),
         );
     }
@@ -247,7 +247,7 @@ export class ClusterWatch {
     else if (this.#isDue(`rival ${seen}`))
       logger.error(
         { cluster: log.cluster, seen },
-        `the gossip pool holds several clusters that share no data: cluster ${seen} has another backup location, ` +
+        `the gossip pool contains several clusters that share no data: cluster ${seen} has another backup location, ` +
           'or one of the two cannot reach the object store. Give all nodes of a cluster the same ' +
           `${settingName('backup')}, and each cluster its own secret or gossip key`,
       );
@@ -276,7 +276,7 @@ export class ClusterWatch {
     const { log, logger } = this.#options;
     logger.error(
       { cluster: log.cluster, seen },
-      `cluster ${seen} was bootstrapped while it could not reach this older one, and has other data; its nodes stop by themselves`,
+      `cluster ${seen} was bootstrapped while it could not reach this older cluster, and has different data; its nodes will stop automatically`,
     );
   }
 
@@ -286,14 +286,15 @@ export class ClusterWatch {
     const { log, logger, yields } = this.#options;
     const advice =
       yields && clusters.some((one) => clusters.some((other) => isOlder(one, other)))
-        ? 'the nodes of the younger one stop when they see a leader of the older one.'
+        ? "the nodes of the younger cluster will stop when they see the older cluster's leader."
         : `was a node started with ${bootstrapName()} twice?`;
     const own = keeps
-      ? ` This node is alone with cluster ${log.cluster} and keeps it, because ${this.#whyKept}: decide which of them is to stay, and stop the nodes of the other`
+      ? ` This node is the only member of cluster ${log.cluster} and stays in it, because ${this.#whyKept}; ` +
+        'decide which cluster to keep, and stop the nodes of the other'
       : '';
     logger.error(
       { cluster: log.cluster, seen },
-      `the gossip pool holds several clusters that share no data: ${advice}${own}`,
+      `the gossip pool contains several clusters that share no data: ${advice}${own}`,
     );
   }
 
@@ -305,12 +306,12 @@ export class ClusterWatch {
       const other = announcementOf(member);
       if (isStandalone && other.raftId && !other.cluster) {
         if (this.#isDue(`refused ${name}`))
-          logger.warn({ name }, `${name} is not added: this node runs with --standalone`);
+          logger.warn({ name }, `cannot add ${name}: this node runs with --standalone`);
       } else if (own === undefined && other.isStandalone && this.#isDue(`standalone ${name}`))
         logger.error(
           { name },
-          `${name} runs with --standalone and does not add this node: start ${name} with ${bootstrapName()} ` +
-            `instead, or give this node another ${settingName('join')}`,
+          `${name} runs with --standalone and will not add this node; start ${name} with ${bootstrapName()} ` +
+        `instead, or change this node's ${settingName('join')}`,
         );
     }
   }

@@ -65,8 +65,8 @@ export async function isElectedToBootstrap(node: ExpectingNode): Promise<boolean
       if (JSON.stringify(vote.announcement) !== before) node.announce();
       if (clock.monotonicMs() < sayAtMs) continue;
       sayAtMs = clock.monotonicMs() + logAgainMs;
-      const obstacle = isChosen ? `no response from ${silent.join(', ')}, which may have one` : vote.obstacle;
-      logger.warn({ id: name, waitsForPeers: true }, `waits for a cluster: ${obstacle}`);
+      const obstacle = isChosen ? `no response from ${silent.join(', ')}, which may already have a cluster` : vote.obstacle;
+      logger.warn({ id: name, waitsForPeers: true }, `waiting for a cluster: ${obstacle}`);
     }
     return false;
   } finally {
@@ -89,7 +89,7 @@ function ownEndpoint({ serf, name }: ExpectingNode): string {
 /** Resolves the `join` addresses to endpoints. A name that does not resolve counts as one node. */
 async function resolveAll({ join, clock }: ExpectingNode): Promise<string[]> {
   const resolve = ({ host, port }: Address): Promise<string[]> =>
-    inTime(clock, tryMs, lookUp(host), () => new Error('no answer')).then(
+    inTime(clock, tryMs, lookUp(host), () => new Error('no response')).then(
       (found) => found.map(({ address }) => formatAddress(address, port)),
       () => [formatAddress(host, port)],
     );

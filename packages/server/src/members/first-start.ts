@@ -17,7 +17,7 @@ export async function takeFirstStart(path: string | undefined): Promise<boolean>
     return true;
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return false;
-    throw fileError(`--first-start-file ${path} cannot be deleted`, error as Error);
+    throw fileError(`failed to delete --first-start-file ${path}`, error as Error);
   }
 }
 

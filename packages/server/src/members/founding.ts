@@ -76,7 +76,7 @@ export async function shouldBootstrap(node: FoundingNode): Promise<boolean> {
       return true;
     }
     if (other !== waitsFor)
-      logger.info({ id: name, founder: other }, `waits for ${other}, which bootstraps the cluster`);
+      logger.info({ id: name, founder: other }, `waiting for ${other} to bootstrap the cluster`);
     waitsFor = other;
     await pause(clock, askAgainMs);
   }

@@ -96,20 +96,20 @@ export class Joiner {
 
   #found(address: string, who: 'other' | 'self'): void {
     if (who === 'self') {
-      this.#failed(address, `${address}: this is the address of this node itself`, true);
+      this.#failed(address, `${address}: this is this node's own address`, true);
       return;
     }
     this.#faults.delete(address);
     if (this.#isAnswered) return;
     this.#isAnswered = true;
     this.#fault = undefined;
-    if (this.#logged.size > 0) this.#logger.info({}, `somebody answers at ${this.#addresses.join(', ')}`);
+    if (this.#logged.size > 0) this.#logger.info({}, `reached a peer at ${this.#addresses.join(', ')}`);
     for (const done of this.#waiting) done();
     for (const missing of this.#faults.keys()) this.#logMissing(missing);
   }
 
   #failed(address: string, fault: string, isSelf = false): void {
-    this.#logger.debug({ address, fault }, `an address of ${settingName('join')} does not answer`);
+    this.#logger.debug({ address, fault }, `cannot reach an address in ${settingName('join')}`);
     this.#faults.set(address, { fault, isSelf });
     if (this.#isAnswered) this.#logMissing(address);
     else if (this.#faults.size === this.#addresses.length) this.#logNobody();
@@ -120,7 +120,7 @@ export class Joiner {
     this.#fault = fault;
     if (!isNew(this.#logged, fault)) return;
     const again = `retrying about every ${lastWaitMs / 1000} s`;
-    this.#logger.warn({ waitsForPeers: true }, `nobody answers at ${this.#addresses.join(', ')}; ${again} (${fault})`);
+    this.#logger.warn({ waitsForPeers: true }, `cannot reach any peer at ${this.#addresses.join(', ')}; ${again} (${fault})`);
   }
 
   #logMissing(address: string): void {
@@ -129,7 +129,7 @@ export class Joiner {
     const said = this.#loggedMissing.get(address) ?? new Set();
     this.#loggedMissing.set(address, said);
     if (isNew(said, fault))
-      this.#logger.info({ address, fault }, 'no node was joined at this address; the node tries again');
+      this.#logger.info({ address, fault }, 'failed to join a node at this address; retrying');
   }
 }
 
@@ -144,7 +144,7 @@ function withCause(fault: string): string {
   // The port belongs to another protocol, or the other node has another key, so it closes the stream after the first
   // bytes.
   return (
-    `${fault}: it takes the port of the other's ${settingName('addr')}, not its ${settingName('rpc-port')}, and ` +
-    `the same ${settingName('encrypt')} key`
+    `${fault}; use the port of the other node's ${settingName('addr')}, not its ${settingName('rpc-port')}, ` +
+        `and the same ${settingName('encrypt')} key`
   );
 }

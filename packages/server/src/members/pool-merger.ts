@@ -48,12 +48,12 @@ export class PoolMerger {
     this.#met.set(name, () => {
       cancelTimeout();
       cancelAgain();
-      abort.abort(new Error('the node stops'));
+      abort.abort(new Error('the node is stopping'));
     });
     this.#serf
       .join([address], { signal: abort.signal })
       .catch((error: unknown) =>
-        this.#logger.debug({ err: error, name, address }, 'an unknown node could not be contacted'),
+        this.#logger.debug({ err: error, name, address }, 'failed to contact an unknown node'),
       )
       .finally(cancelTimeout);
   }

@@ -108,10 +108,10 @@ export class QuorumWatch {
     if (this.#fault === undefined) tell(true);
     const [were, their] = lost.length === 1 ? ['was', 'its'] : ['were', 'their'];
     this.#fault =
-      `cluster ${cluster()} cannot elect a leader as it is: ${lost.join(', ')}, ${lost.length} of its ${voters} ` +
-      `voters, ${were} started again without ${their} data, or stopped for good. Where that is still there, ` +
-      `start them with its ${settingName('data-dir')}. Where it is gone: save what this node holds before you ` +
-      `stop it: "Lost quorum" in docs/operations.md. The cluster does not continue by itself: ${obstacle}`;
+      `cluster ${cluster()} cannot elect a leader: ${lost.join(', ')}, ${lost.length} of its ${voters} voters, ` +
+        `${were} restarted without ${their} data, or stopped permanently. If the data still exists, start them ` +
+        `with their original ${settingName('data-dir')}. Otherwise, save this node's data before you stop it; ` +
+        `see "Lost quorum" in docs/operations.md. The cluster cannot recover automatically: ${obstacle}`;
     if (this.#loggedMs !== undefined && nowMs - this.#loggedMs < logAgainMs) return;
     this.#loggedMs = nowMs;
     logger.error({ cluster: cluster(), lost }, this.#fault);

@@ -90,7 +90,7 @@ export function planRecovery(view: RecoveryView): RecoveryPlan {
     configurations.every((one) => 2 * one.voters.filter(counts).length >= one.voters.length);
   const isHalfRunning = isHalf(runs);
   const competes = (id: NodeId): boolean => !isHalfRunning || configurations.some((one) => one.voters.includes(id));
-  if (!competes(selfId)) return { obstacle: 'the remaining voters elect a leader' };
+  if (!competes(selfId)) return { obstacle: 'the remaining voters can elect a leader' };
   const obstacle = findObstacle(view, competes);
   if (obstacle !== undefined) return { obstacle };
   if (view.isForced) return { lost, keepsData: true };
@@ -142,20 +142,20 @@ function findObstacle(view: RecoveryView, competes: (id: NodeId) => boolean): st
     if (raftId === selfId || status === 'left' || leaveNotices.has(raftId)) continue;
     const report = reports.get(raftId);
     if (!report) return silent(name);
-    if (report.hasLeader) return `${name} knows a leader`;
+    if (report.hasLeader) return `${name} still has a leader`;
     if (!report.isInMemory && !view.isForced) return `${name} keeps its log on disk`;
     if (!competes(raftId)) continue;
     // With the same log, a node that knows more of it to be committed can have other voters.
     const order = compare(report, own) || report.commitIndex - own.commitIndex;
-    if (order > 0) return `${name} has a newer log, and decides itself`;
+    if (order > 0) return `${name} has a newer log, and is responsible for the recovery`;
     // Break ties so that only one learner tries to lead, because it may not need any votes.
     const isBefore = voters.includes(raftId) || (learners.includes(raftId) && raftId < selfId);
-    if (order === 0 && isBefore && !voters.includes(selfId)) return `${name} has the same log, and decides itself`;
+    if (order === 0 && isBefore && !voters.includes(selfId)) return `${name} has the same log, and is responsible for the recovery`;
   }
   return undefined;
 }
 
-const silent = (name: string | NodeId): string => `${name} does not answer, and may have newer data`;
+const silent = (name: string | NodeId): string => `${name} is not responding, and may have newer data`;
 
 /** The assumed log end of a node that has not reported one. It is newer than any real log. */
 const endless: LogEnd = { lastTerm: Number.POSITIVE_INFINITY, lastIndex: 0 };

@@ -42,9 +42,10 @@ export class SupersededError extends Error {
 
   constructor(own: string, senior: string) {
     super(
-      `this node stops, because its cluster ${own} has discovered the older cluster ${senior}; they share no data. ` +
-        'The younger one was bootstrapped while it could not reach the older one. Before you restart this instance, ' +
-        `check that ${settingName('join')} leads to a running node of the older cluster`,
+      `this node is stopping, because its cluster ${own} has discovered the older cluster ${senior}; they ` +
+        "share no data. This node's cluster was bootstrapped while it could not reach the older cluster. Before " +
+        `you restart this instance, check that ${settingName('join')} points to a running node of the older ` +
+        'cluster',
     );
   }
 }

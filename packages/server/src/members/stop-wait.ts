@@ -29,7 +29,7 @@ export async function waitUntilSpared(
   if (waits())
     logger.warn(
       { id, ms: stopWaitMs },
-      'does not stop yet: a voter is down, and the cluster has no majority without this node; start or remove that voter, or send a second signal',
+      'delaying shutdown: a voter is down, and the cluster has no majority without this node; start or remove that voter, or send a second signal',
     );
   while (waits() && clock.monotonicMs() < endMs) await pause(clock, pollIntervalMs, signal);
 }

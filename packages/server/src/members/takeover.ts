@@ -45,11 +45,11 @@ export class AbandonedError extends Error {
   constructor(dataDir: string | undefined) {
     const remedy =
       dataDir === undefined
-        ? 'Restart it, and it joins as a new member'
+        ? 'Restart it to join as a new member'
         : `Move ${settingName('data-dir')} ${dataDir} away and start the node again; it then joins as a new member. ` +
           'The directory may have writes that the cluster does not have (docs/runbooks/replaced-data.md)';
     super(
-      `this node stops, because its cluster has continued without it after CLUSTER FAILOVER TAKEOVER, and its data is outdated. ${remedy}`,
+      `this node is stopping, because its cluster has continued without it after CLUSTER FAILOVER TAKEOVER, and its data is outdated. ${remedy}`,
     );
   }
 }

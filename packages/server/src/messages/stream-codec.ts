@@ -129,7 +129,7 @@ export function decodeStreamFrame(bytes: Uint8Array): StreamFrame {
     case FrameType.report:
       return { type, term, standing: reader.u8() as Standing, slice: readSlice(reader) };
     default:
-      throw new BytesError(`a frame of the message stream has the unknown type ${type}`);
+      throw new BytesError(`unknown message stream frame type ${type}`);
   }
 }
 

@@ -8,13 +8,14 @@ import type { Security } from '../security/security.js';
 
 const departureMessage = {
   left: 'left the cluster',
-  last: 'the last voter of the cluster stops',
-  unheard: 'stops without leaving the cluster: no member accepted the request',
+  last: 'stopping the last voter of the cluster',
+  unheard: 'stopping without leaving the cluster: no member accepted the request',
 } as const;
 
 const stillNeeded =
-  'stops and stays a member, because no leader has removed it: the others may need its vote; if the cluster does not serve, start this node or the missing ones again';
-const noCluster = 'stops; it did not belong to a cluster';
+  'stopping but remaining a member, because no leader removed this node and the others may need its vote; ' +
+        'if the cluster is unavailable, restart this node or the missing nodes';
+const noCluster = 'stopping; this node did not belong to a cluster';
 
 /**
  * Withdraws from the cluster gracefully. A node leaves the cluster if it runs in memory or was asked to leave.
@@ -35,7 +36,7 @@ export async function depart(
     group.stopTasks();
     await group.departure.transferLeadership();
     await group.messages.handedOver();
-    logger.info({ id: name }, hasCluster ? 'stops and stays a member' : noCluster);
+    logger.info({ id: name }, hasCluster ? 'stopping but remaining a member' : noCluster);
     await backup?.finish();
   } else {
     const result = await group.leave();

@@ -10,7 +10,7 @@ import { ServerNode } from './server-node.js';
 
 /** Logged when the old log is moved aside and may contain writes that are missing from the backup. */
 const recoveryAdvice =
-  'It may have acknowledged writes that the present cluster lacks. To get them back, start a separate server on a copy of that ' +
+  'It may have acknowledged writes that the current cluster is missing. To recover them, start a separate server on a copy of that ' +
   'directory, and copy the keys that you need (docs/runbooks/replaced-data.md)';
 
 /** Interval for polling whether a former standby is ready, in milliseconds. */
@@ -138,7 +138,7 @@ export class Supervisor {
     if (this.#isStopping) return;
     if (!settings.inMemory && old.member.localNode.openLog.cluster !== undefined) {
       const folder = await this.#platform.setLogAside(settings.dataDir, restart.isSaved, clock.wallMs());
-      const moved = `the data of the replaced cluster is now in ${folder}`;
+      const moved = `moved the data of the replaced cluster to ${folder}`;
       if (restart.isSaved) logger.info({}, moved);
       else logger.warn({}, `${moved}. ${recoveryAdvice}`);
     }
@@ -159,7 +159,7 @@ export class Supervisor {
     // Collect again, because the old node's requests and timers may have kept its store alive.
     this.#platform.freeUnused();
     if (restart.isNewProcess) return;
-    logger.warn({}, `this node serves again, in cluster ${member.localNode.openLog.cluster}`);
+    logger.warn({}, `this node is serving again, in cluster ${member.localNode.openLog.cluster}`);
     this.#context.backup?.onResumed?.();
   }
 

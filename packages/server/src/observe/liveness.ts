@@ -77,7 +77,7 @@ function closes(host: string, port: number, request = ''): Promise<void> {
   return new Promise((resolve, reject) => {
     const socket = connect({ host, port, timeout: timeoutMs });
     socket.on('end', resolve).on('error', reject);
-    socket.on('timeout', () => socket.destroy(new Error('the node does not close the connection')));
+    socket.on('timeout', () => socket.destroy(new Error('timed out waiting for the node to close the connection')));
     socket.end(request).resume();
   });
 }

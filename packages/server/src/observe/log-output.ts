@@ -144,7 +144,7 @@ export class LogOutput {
   #tell(): void {
     if (this.#untold === 0) return;
     const time = new Date(this.#options.clock.wallMs()).toISOString();
-    const msg = 'lines of this log were dropped here: the output was too slow';
+    const msg = 'dropped log lines because the output was too slow';
     const line = { level: 40, time, dropped: this.#untold, msg };
     this.#untold = 0;
     this.#add(Buffer.from(this.#options.format(`${JSON.stringify(line)}\n`)));

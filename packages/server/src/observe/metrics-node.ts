@@ -81,13 +81,13 @@ function writeFamilies(requests: RequestMetrics, { backup }: NodeStats): Family[
   return [
     counter(
       'dcache_writes_refused_total',
-      'Refused writes, by the reason: memory, disk or backup.',
+      'Rejected writes, by reason: memory, disk or backup.',
       ...Object.entries(refusals).map(([reason, value]) => ({ labels: { reason }, value })),
     ),
     counter('dcache_write_losses_total', 'Restores and failovers that may have lost acknowledged writes.', count),
     gauge(
       'dcache_last_write_loss_timestamp_seconds',
-      'Time of the last possible loss of writes, since 1970, or 0.',
+      'Unix time of the last possible loss of writes, or 0.',
       lastAtMs / 1_000,
     ),
   ];
@@ -108,7 +108,7 @@ function healthFamilies({ raft, assessment: assess }: NodeStats): Family[] {
     gauge('dcache_write_outage', '1 while a fault prevents writes.', Number(hasOutage)),
     gauge('dcache_cluster_warnings', 'Warnings in the cluster status.', warnings.length),
     gauge('dcache_unhealthy_members', 'Members that have failed or have a warning.', problems.size),
-    gauge('raft_disk_full', '1 while the disk has no room for the log or for more data.', Number(isDiskFull)),
+    gauge('raft_disk_full', '1 while the disk has no space for the log or for more data.', Number(isDiskFull)),
   ];
 }
 
@@ -116,15 +116,15 @@ function backupFamilies({ ageMs, failures, silentMs }: BackupStats): Family[] {
   return [
     gauge(
       'dcache_backup_age_seconds',
-      'On the leader: the time for which writes have waited for their upload. 0 if the backup has all.',
+      'Age of the oldest write that is not backed up, or 0 if there is none. Leader only.',
       ...(ageMs === undefined ? [] : [ageMs / 1_000]),
     ),
     gauge(
       'dcache_backup_silence_seconds',
-      'On the leader: the time since it could last read the object store.',
+      'Time since the last successful read from the object store. Leader only.',
       silentMs / 1_000,
     ),
-    counter('dcache_backup_failures_total', 'Uploads and other tasks of the backup that have failed.', failures),
+    counter('dcache_backup_failures_total', 'Failed uploads and other backup tasks.', failures),
   ];
 }
 
@@ -132,34 +132,34 @@ function serverFamilies({ isReady, sessions, revision, stampMs, droppedLogLines,
   return [
     gauge('dcache_build_info', 'Always 1; the version is a label.', { value: 1, labels: { version } }),
     gauge('dcache_ready', '1 while this node is a member with a leader and has caught up.', Number(isReady)),
-    gauge('dcache_sessions', 'Client sessions that are open.', sessions),
+    gauge('dcache_sessions', 'Open client sessions.', sessions),
     gauge(
       'dcache_revision',
-      'Rises with each applied write, from a random start. Jumps when the cluster resets to an empty state.',
+      'Increases with each applied write, from a random initial value. Jumps when the cluster resets to an empty state.',
       revision,
     ),
     counter(
       'dcache_renewals_total',
-      'Times that the cluster began again, empty, because a majority had lost its data.',
+      'Times the cluster reset to an empty state because a majority lost its data.',
       Math.floor(revision / renewedBy),
     ),
-    gauge('dcache_log_time_seconds', 'Log time of the last applied entry, since 1970.', stampMs / 1_000),
+    gauge('dcache_log_time_seconds', 'Log time of the last applied entry, as Unix time.', stampMs / 1_000),
     counter(
       'dcache_logger_lines_dropped_total',
-      'Lines of this log that were dropped because the output was too slow.',
+      'Log lines dropped because the output was too slow.',
       droppedLogLines,
     ),
-    gauge('mux_connections', 'Connections that are open on the RPC port.', mux.open),
+    gauge('mux_connections', 'Open connections on the RPC port.', mux.open),
     counter(
       'mux_connections_accepted_total',
-      'Connections by the protocol that their first bytes named.',
+      'Connections by detected protocol.',
       ...Object.entries(mux.accepted).map(([protocol, value]) => ({ labels: { protocol }, value })),
     ),
-    counter('mux_connections_refused_total', 'Connections whose first bytes no protocol wanted.', mux.refused),
+    counter('mux_connections_refused_total', 'Connections whose first bytes matched no protocol.', mux.refused),
     counter('mux_connections_timed_out_total', 'Connections whose first bytes did not arrive in time.', mux.timedOut),
     counter(
       'mux_connections_dropped_total',
-      'Connections of no known protocol yet whose place was needed for others.',
+      'Connections closed before protocol detection to make room for new connections.',
       mux.dropped,
     ),
     ...threadFamilies(mux),
@@ -168,10 +168,10 @@ function serverFamilies({ isReady, sessions, revision, stampMs, droppedLogLines,
 
 function threadFamilies({ threads = { serving: 0, clients: [] } }: PortStats): Family[] {
   return [
-    gauge('dcache_io_threads_serving', 'I/O threads that get new connections.', threads.serving),
+    gauge('dcache_io_threads_serving', 'I/O threads that accept new connections.', threads.serving),
     gauge(
       'dcache_thread_clients',
-      'Connections of clients, by the thread that has them: main, or the number of an I/O thread.',
+      'Client connections, by thread: main, or the number of an I/O thread.',
       ...threads.clients.map((value, at) => ({ labels: { thread: at === 0 ? 'main' : at }, value })),
     ),
   ];
@@ -194,16 +194,16 @@ function raftFamilies({ raft, nameOf, failedMembers }: NodeStats): Family[] {
     gauge('raft_commit_index', 'Highest entry known to be committed.', status.commitIndex),
     gauge('raft_applied_index', 'Highest entry applied.', status.appliedIndex),
     gauge('raft_last_index', 'Highest entry in the log.', status.lastIndex),
-    gauge('raft_voters', 'Voters of the configuration.', status.confState.voters.length),
+    gauge('raft_voters', 'Voters in the Raft configuration.', status.confState.voters.length),
     gauge(
       'raft_voters_failed',
-      'Voters that gossip does not know as alive.',
+      'Voters that gossip does not report as alive.',
       status.confState.voters.filter((id) => failed.includes(id)).length,
     ),
-    gauge('raft_learners', 'Members without a vote.', status.confState.learners.length),
+    gauge('raft_learners', 'Non-voting members.', status.confState.learners.length),
     gauge(
       'raft_follower_lag_entries',
-      "On the leader: how many entries a live member's log is behind.",
+      'Replication lag of each live member, in log entries. Leader only.',
       ...status.progress
         .filter(({ id }) => !failed.includes(id))
         .map(({ id, matchIndex }) => ({
@@ -211,32 +211,32 @@ function raftFamilies({ raft, nameOf, failedMembers }: NodeStats): Family[] {
           value: Math.max(0, status.lastIndex - matchIndex),
         })),
     ),
-    counter('raft_leader_changes_total', 'Times that another leader, or none, was seen.', stats.leaderChanges),
+    counter('raft_leader_changes_total', 'Leader changes seen by this node, including losses of the leader.', stats.leaderChanges),
     counter(
       'raft_timeout_elections_total',
       'Elections that this node has won after a timeout, not by a transfer.',
       stats.timeoutElections,
     ),
-    counter('raft_proposals_total', 'Entries proposed here.', stats.proposals),
+    counter('raft_proposals_total', 'Entries proposed on this node.', stats.proposals),
     counter(
       'raft_proposals_refused_total',
-      'Entries refused here, mostly for want of a leader.',
+      'Proposals rejected by this node, usually because there was no leader.',
       stats.proposalsRefused,
     ),
-    gauge('raft_proposals_pending', 'Entries proposed here and not applied yet.', stats.pendingProposals),
-    gauge('raft_reads_pending', 'Reads that wait for their round to a quorum.', stats.pendingReads),
-    counter('raft_read_rounds_total', 'Rounds to a quorum for reads; many reads share one.', stats.readRounds),
-    counter('raft_applied_entries_total', 'Entries applied since the start.', stats.appliedEntries),
-    counter('raft_messages_sent_total', 'Messages to other nodes.', stats.messagesSent),
-    counter('raft_messages_received_total', 'Messages from other nodes.', stats.messagesReceived),
-    counter('raft_messages_refused_total', 'Messages that were not taken.', stats.messagesRefused),
-    counter('raft_snapshots_sent_total', 'Snapshots sent to nodes that lagged.', stats.snapshotsSent),
-    counter('raft_snapshots_installed_total', 'Snapshots that replaced the state here.', stats.snapshotsInstalled),
-    counter('raft_snapshots_written_total', 'Snapshots written here.', stats.snapshotsWritten),
-    gauge('raft_log_bytes', 'Bytes of the log.', stats.logBytes),
-    gauge('raft_tick_delay_max_seconds', 'How late the event loop was at worst.', stats.maxTickDelaySeconds),
-    latency('raft_commit_latency_seconds', 'From a proposal here to its application here.', 'commitLatency'),
-    latency('raft_append_latency_seconds', 'From a write to the log until it was durable.', 'appendLatency'),
+    gauge('raft_proposals_pending', 'Entries proposed on this node and not yet applied.', stats.pendingProposals),
+    gauge('raft_reads_pending', 'Reads waiting for confirmation from a quorum.', stats.pendingReads),
+    counter('raft_read_rounds_total', 'Quorum round trips for reads. Many reads can share one round trip.', stats.readRounds),
+    counter('raft_applied_entries_total', 'Entries applied since startup.', stats.appliedEntries),
+    counter('raft_messages_sent_total', 'Messages sent to other nodes.', stats.messagesSent),
+    counter('raft_messages_received_total', 'Messages received from other nodes.', stats.messagesReceived),
+    counter('raft_messages_refused_total', 'Dropped Raft messages.', stats.messagesRefused),
+    counter('raft_snapshots_sent_total', 'Snapshots sent to lagging nodes.', stats.snapshotsSent),
+    counter('raft_snapshots_installed_total', 'Snapshots installed on this node.', stats.snapshotsInstalled),
+    counter('raft_snapshots_written_total', 'Snapshots written by this node.', stats.snapshotsWritten),
+    gauge('raft_log_bytes', 'Size of the log in bytes.', stats.logBytes),
+    gauge('raft_tick_delay_max_seconds', 'Maximum observed event loop delay.', stats.maxTickDelaySeconds),
+    latency('raft_commit_latency_seconds', 'Time from proposing an entry to applying it on this node.', 'commitLatency'),
+    latency('raft_append_latency_seconds', 'Time for a log write to become durable.', 'appendLatency'),
   ];
 }
 
@@ -250,23 +250,23 @@ function serfFamilies(serf: SerfStats): Family[] {
         value: serf[status],
       })),
     ),
-    gauge('serf_health_score', '0 is healthy, 7 the worst: how much this node doubts itself.', serf.healthScore),
+    gauge('serf_health_score', "This node's gossip health score, from 0 (healthy) to 7 (worst).", serf.healthScore),
     counter('serf_probes_total', 'Probes of other members.', serf.probes),
     counter('serf_probes_failed_total', 'Probes without a response.', serf.probesFailed),
     counter('serf_suspicions_total', 'Members that this node suspected.', serf.suspicionsRaised),
-    counter('serf_refutes_total', 'Times that this node had to say that it is alive.', serf.refutes),
+    counter('serf_refutes_total', 'Times this node refuted a report that it had failed.', serf.refutes),
     counter(
       'serf_packets_total',
       'UDP packets by direction.',
       { labels: { direction: 'in' }, value: serf.packetsIn },
       { labels: { direction: 'out' }, value: serf.packetsOut },
     ),
-    counter('serf_packet_faults_total', 'Packets that could not be read, or not be sent.', serf.packetFaults),
+    counter('serf_packet_faults_total', 'Packets that could not be decoded or sent.', serf.packetFaults),
     counter('serf_stream_faults_total', 'TCP exchanges that failed.', serf.streamFaults),
-    counter('serf_push_pulls_total', 'Full exchanges of state.', serf.pushPulls),
+    counter('serf_push_pulls_total', 'Full state exchanges with other members.', serf.pushPulls),
     gauge(
       'serf_queue_messages',
-      'Messages that wait to be gossiped, by kind.',
+      'Messages queued for gossip, by kind.',
       { labels: { kind: 'claim' }, value: serf.queuedClaims },
       { labels: { kind: 'intent' }, value: serf.queuedIntents },
       { labels: { kind: 'event' }, value: serf.queuedEvents },
@@ -279,15 +279,15 @@ function storeFamilies({ store, unevictableBytes = 0 }: NodeStats): Family[] {
   return [
     gauge('store_entries', 'Entries.', store.entries),
     gauge('store_expiring_entries', 'Entries with a TTL.', store.expiringEntries),
-    gauge('store_live_bytes', 'Logical bytes of all entries; the limit counts these.', store.liveBytes),
+    gauge('store_live_bytes', 'Logical size of all entries, which counts toward the memory limit.', store.liveBytes),
     gauge(
       'store_unevictable_bytes',
       'Bytes that the eviction policy never frees. Writes fail when they reach the limit.',
       unevictableBytes,
     ),
-    gauge('store_max_bytes', 'The limit of the logical bytes.', store.maxBytes),
-    gauge('store_allocated_bytes', 'Memory taken for entries and indexes.', store.allocatedBytes),
-    counter('store_evictions_total', 'Entries thrown away to make room.', store.evictions),
+    gauge('store_max_bytes', 'The memory limit, in logical bytes.', store.maxBytes),
+    gauge('store_allocated_bytes', 'Memory allocated for entries and indexes.', store.allocatedBytes),
+    counter('store_evictions_total', 'Entries evicted to free memory.', store.evictions),
     counter(
       'store_evicted_collections_total',
       'Evicted collections that had no TTL, such as queues.',
@@ -295,9 +295,9 @@ function storeFamilies({ store, unevictableBytes = 0 }: NodeStats): Family[] {
     ),
     counter(
       'store_evicted_misses_total',
-      'Misses of keys that were recently evicted. More memory would have kept them.',
+      'Misses on recently evicted keys, which more memory would have prevented.',
       store.evictedMisses,
     ),
-    counter('store_expirations_total', 'Entries whose time was over.', store.expirations),
+    counter('store_expirations_total', 'Entries removed because they expired.', store.expirations),
   ];
 }

@@ -201,14 +201,14 @@ export class RequestMetrics {
   noteLargeValue(protocol: string, message: string): void {
     this.#logger?.warn(
       { protocol, error: message.slice(0, 200) },
-      `refused a value above ${settingAdvice('max-value-bytes', (name) => name, 'the limit for values')} or the memory limit, ` +
-        'which its client may not report; ' +
+      `rejected a value above ${settingAdvice('max-value-bytes', (name) => name, 'the value size limit')} or the memory limit, ` +
+        'and the client may not report the error; ' +
         settingAdvice(
           'max-value-bytes',
           () => 'raise the limit on all nodes, up to 32mb',
           'store smaller values, or see docs/sizing.md',
         ) +
-        '. Further cases are not logged',
+        '. Further occurrences are not logged',
     );
     this.#logger = undefined;
   }

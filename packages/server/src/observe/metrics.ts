@@ -66,25 +66,25 @@ export function requestFamilies(requests: RequestMetrics): Family[] {
   return [
     {
       name,
-      help: 'Time from the complete request head to the response, by protocol and verb, without the time in the socket.',
+      help: 'Time from receiving the request headers to responding, by protocol and verb. Excludes time in socket buffers.',
       type: 'histogram',
       values: durations,
     },
     counter(
       'dcache_request_errors_total',
-      'Requests answered with an error, by protocol and code. A miss is not an error.',
+      'Failed requests, by protocol and error code. A miss is not an error.',
       ...[...requests.errors()].map(({ protocol, code, count }) => ({ labels: { protocol, code }, value: count })),
     ),
-    counter('dcache_read_hits_total', 'Keys that reads found.', requests.hits),
-    counter('dcache_read_misses_total', 'Keys that reads did not find.', requests.misses),
+    counter('dcache_read_hits_total', 'Key lookups that found a value.', requests.hits),
+    counter('dcache_read_misses_total', 'Key lookups that found no value.', requests.misses),
     counter(
       'dcache_subscribers_disconnected_total',
-      'Subscribers that were disconnected because their node had missed messages (gap), or they did not read them (slow).',
+      'Subscribers disconnected because their node missed messages (gap) or they read too slowly (slow).',
       ...Object.entries(requests.disconnectedSubscribers).map(([reason, value]) => ({ labels: { reason }, value })),
     ),
     counter(
       'dcache_accelerated_reads_total',
-      'Reads of the clients that were given to accelerate(), by the thread that answered.',
+      'Reads by clients passed to accelerate(), by the thread that served them.',
       ...Object.entries(requests.accelerated).map(([by, value]) => ({ labels: { by }, value })),
     ),
   ];

@@ -55,13 +55,13 @@ export class ReadinessReporter {
     this.#readyMs = clock.monotonicMs();
     this.#cancel = clock.every(pollIntervalMs, () => this.#poll());
     if (bootstrap || joiner.addresses.length > 0 || log?.cluster !== undefined) return;
-    const none = inMemory ? 'neither' : `no cluster is known in ${settingName('data-dir')} ${dataDir}, and neither`;
+    const none = inMemory ? 'neither' : `no cluster was found in ${settingName('data-dir')} ${dataDir}, and neither`;
     logger.warn(
       { id },
-      `${none} ${bootstrapName()} nor ${settingName('join')} was given: this node waits until a member of a ` +
-        `cluster joins it at ${serf.address}, and refuses requests until then. To create a cluster start it with ` +
-        `${bootstrapName()}, to join one with ${settingName('join')} HOST:PORT, the ${settingName('serf-addr')} of ` +
-        'any member',
+      `${none} ${bootstrapName()} nor ${settingName('join')} was given, so this node will reject requests ` +
+        `until a cluster member contacts it at ${serf.address}. To create a cluster, start it with ` +
+        `${bootstrapName()}. To join a cluster, start it with ${settingName('join')} HOST:PORT, using the ` +
+        `${settingName('serf-addr')} of any member`,
     );
   }
 
@@ -90,29 +90,31 @@ export class ReadinessReporter {
   #missing(): string | undefined {
     const { localNode, group } = this.#options;
     const own = localNode.log?.cluster;
-    if (own === undefined) return `it belongs to no cluster; ${this.#seen()}${this.#advice()}`;
+    if (own === undefined) return `this node has not joined a cluster; ${this.#seen()}${this.#advice()}`;
     if (group.hasLeader) return group.health?.node.whyStuck;
     const { fault } = group.quorum;
     if (fault !== undefined) return `${fault}${this.#lastResort()}`;
     const survivors = this.#survivors(own);
     if (survivors.length > 0)
       return (
-        `cluster ${own} cannot take it in, because half of its members or more were started again without their ` +
-        `data, as ${survivors.join(', ')} found: no leader can be elected. Where that is still there, start them ` +
-        `with its ${settingName('data-dir')}. Where it is gone: save what ` +
-        `${survivors.length === 1 ? 'that node holds' : 'those nodes hold'}, then bootstrap a new cluster: "Lost quorum" in ` +
+        `cluster ${own} cannot elect a leader to add this node, because at least half of its members were ` +
+        `restarted without their data, as reported by ${survivors.join(', ')}. If the data still exists, start ` +
+        `them with their original ${settingName('data-dir')}. Otherwise, save the data that ` +
+        `${survivors.length === 1 ? 'that node holds' : 'those nodes hold'}, then bootstrap a new cluster; see ` +
+        '"Lost quorum" in ' +
         'docs/operations.md'
       );
     if (group.isMember && group.log?.others().length === 0)
-      return 'this node is the only member, and still loads its data';
+      return 'this node is the only member, and is still loading its data';
     if (group.isMember)
-      return `cluster ${own} has no leader: more than half of its members must run and reach each other; ${this.#seen()}${this.#lastResort()}`;
+      return `cluster ${own} has no leader: more than half of its members must be running and able to reach each other; ${this.#seen()}${this.#lastResort()}`;
     if (localNode.log?.hasHistory)
       return (
         `this node had left cluster ${own}, and needs a leader to rejoin it; if all members were shut down, ` +
         `start the one that stopped last, which has the latest data; ${this.#seen()}`
       );
-    return `no leader has taken it into cluster ${own}; ${this.#seen()}. The logs here and there say why: often one cannot reach the other, or its certificate or key is another`;
+    return `no leader has added this node to cluster ${own}; ${this.#seen()}. Check the logs of this node and the ` +
+        'leader; common causes are a blocked connection and mismatched certificates or keys';
   }
 
   /** Returns advice on forcing a takeover. It includes the address, because an embedded node has a random port. */
@@ -120,7 +122,8 @@ export class ReadinessReporter {
     const { settings, localNode } = this.#options;
     const address = settings.resp ? parseAddress(localNode.rpcAddr ?? '') : undefined;
     if (address === undefined) return '';
-    return `. Only if the missing members are gone for good, this lets the others continue with their data: redis-cli -h ${address.host} -p ${address.port} CLUSTER FAILOVER TAKEOVER`;
+    return '. Only if the missing members are permanently lost, run this command to continue without them: ' +
+        `redis-cli -h ${address.host} -p ${address.port} CLUSTER FAILOVER TAKEOVER`;
   }
 
   /** Members that announce that the cluster has lost its majority for good. */
@@ -146,9 +149,9 @@ export class ReadinessReporter {
       .slice(0, maxNamed)
       .map(({ name, status }) => (status === 'alive' ? name : `${name} (${status})`));
     if (others.length > maxNamed) names.push(`${others.length - maxNamed} more`);
-    const seen = names.length > 0 ? `gossip knows ${names.join(', ')}` : 'gossip knows no other node';
+    const seen = names.length > 0 ? `gossip has discovered ${names.join(', ')}` : 'gossip has discovered no other node';
     const { addresses, fault } = joiner;
-    return fault === undefined ? seen : `${seen}, and nobody answers at ${addresses.join(', ')} (${fault})`;
+    return fault === undefined ? seen : `${seen}, and no peer is reachable at ${addresses.join(', ')} (${fault})`;
   }
 
   /** What the user can do so that the pool gets a cluster. */
@@ -156,7 +159,7 @@ export class ReadinessReporter {
     const { joiner } = this.#options.localNode;
     const others = this.#others().filter(({ status }) => status === 'alive');
     if (others.length === 0)
-      return joiner.addresses.length > 0 ? '' : `; give ${bootstrapName()} or ${settingName('join')}`;
+      return joiner.addresses.length > 0 ? '' : `; use ${bootstrapName()} or ${settingName('join')}`;
     const clusters = new Set(others.map((member) => announcementOf(member).cluster).filter((one) => one));
     if (clusters.size === 0 && !this.#options.settings.bootstrapExpect)
       return `, and none of them has a cluster: start one of them with ${bootstrapName()}`;

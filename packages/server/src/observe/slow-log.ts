@@ -133,7 +133,7 @@ export class SlowLog {
         ...(error === undefined ? {} : { error }),
         ...(this.#suppressed > 0 ? { suppressed: this.#suppressed } : {}),
       },
-      'a slow request',
+      'detected a slow request',
     );
     this.#suppressed = 0;
   }

@@ -100,7 +100,7 @@ export class Dials {
     try {
       return await dialPeer(address, id, identity(), this.#stopping.signal, security, protocols);
     } catch (error) {
-      logger.debug({ peer: id, err: error }, 'the connection for announcements of long work could not be opened');
+      logger.debug({ peer: id, err: error }, 'failed to open the peer connection for busy notifications');
       return undefined;
     }
   }
@@ -140,9 +140,9 @@ export class Dials {
         // The same fault is logged once, not at each attempt.
         const at = { peer: id, address: formatAddress(address.host, address.port) };
         if (dial.lastFailure !== error.message)
-          logger.warn({ ...at, fault: error.message }, 'a peer cannot be reached');
+          logger.warn({ ...at, fault: error.message }, 'cannot reach a peer');
         dial.lastFailure = error.message;
-        logger.debug({ ...at, err: error }, 'a dial of a peer failed');
+        logger.debug({ ...at, err: error }, 'failed to connect to a peer');
         if (error instanceof PeerRefusal) onRefusal(id, error, address);
       },
     );
@@ -161,7 +161,7 @@ export class Dials {
       const address = formatAddress(direct.host, direct.port);
       logger.info(
         { peer: id, address, fault: (error as Error).message },
-        'a peer is reached only through its I/O threads, which is slower: open its gossip port for TCP',
+        'a peer is reachable only through its I/O threads, which is slower; open its gossip port for TCP',
       );
       return dialled;
     }

@@ -92,6 +92,6 @@ function openFrame(bytes: Uint8Array): ByteReader {
   const reader = new ByteReader(bytes);
   const format = reader.u8();
   if (format !== forwardFormat)
-    throw new BytesError(`forwarded batch of format ${format}; this version reads ${forwardFormat}`);
+    throw new BytesError(`unsupported forwarded batch format ${format}; this version reads ${forwardFormat}`);
   return reader;
 }

@@ -112,7 +112,7 @@ export class Forwarder {
     // The batch may have expired before this response. That is not an error of the sender.
     if (!batch || batch.to !== from) return;
     if (response.outcomes.length !== batch.waiting.length)
-      throw new BytesError(`${response.outcomes.length} outcomes for ${batch.waiting.length} forwarded commands`);
+      throw new BytesError(`received ${response.outcomes.length} outcomes for ${batch.waiting.length} forwarded commands`);
     const writes = this.#end(response.batch, batch);
     for (let i = 0; i < writes.length; i++) settle(writes[i]!, response.outcomes[i]!);
   }
@@ -120,13 +120,13 @@ export class Forwarder {
   /** Called when the connection to `id` has closed. Writes that were sent over it may have been accepted. */
   linkDown(id: number): void {
     for (const [number, batch] of this.#batches)
-      if (batch.to === id) this.#giveUp(number, batch, `the connection to the leader (${id}) broke`);
+      if (batch.to === id) this.#giveUp(number, batch, `lost the connection to the leader (${id})`);
   }
 
   /** Fails the batches sent to previous leaders, which may never respond, so that they can be retried on `leader`. */
   setLeader(leader: number): void {
     for (const [number, batch] of this.#batches)
-      if (batch.to !== leader) this.#giveUp(number, batch, `another node leads now, and ${batch.to} has not answered`);
+      if (batch.to !== leader) this.#giveUp(number, batch, `the leader changed before node ${batch.to} responded`);
   }
 
   #flush(): void {
@@ -155,7 +155,7 @@ export class Forwarder {
         to,
         waiting,
         cancelTimer: this.#clock.after(timeoutMs, () =>
-          this.#giveUp(number, batch, `the leader (${to}) did not answer within ${timeoutMs} ms`),
+          this.#giveUp(number, batch, `the leader (${to}) did not respond within ${timeoutMs} ms`),
         ),
       };
       this.#batches.set(number, batch);
@@ -163,7 +163,7 @@ export class Forwarder {
     }
     const error =
       sent === 'busy'
-        ? new DcacheError('busy', 'the connection to the leader is full; try again in a moment')
+        ? new DcacheError('busy', 'the send buffer for the leader is full; try again in a moment')
         : new NotAppendedError(`there is no connection to the leader (${to}) yet`);
     for (const one of waiting) one.reject(error);
   }

@@ -59,7 +59,7 @@ export class NodeSession {
   #open(open: (command: Command) => Promise<Reply>): Promise<void> {
     this.#opening ??= (async () => {
       const reply = await open({ type: CommandType.openSession, ttlMs: sessionTtlMs });
-      if (reply.type !== ReplyType.ok) throw new Error(`opening a session was answered with reply type ${reply.type}`);
+      if (reply.type !== ReplyType.ok) throw new Error(`unexpected reply type ${reply.type} when opening a session`);
       this.#sessions.set(reply.revision, new WriteSequence(reply.revision));
     })().finally(() => {
       this.#opening = undefined;

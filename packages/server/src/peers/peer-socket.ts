@@ -124,7 +124,7 @@ export async function dialPeer(
     : connect({ host: address.host, port: address.port, noDelay: true, keepAlive: true });
   socket.setNoDelay(true);
   socket.on('error', ignore);
-  const abort = (): void => void socket.destroy(new Error('given up'));
+  const abort = (): void => void socket.destroy(new Error('the connection attempt was cancelled'));
   signal?.addEventListener('abort', abort, { once: true });
   try {
     return await introduce(socket, to, { ...self, cluster }, security, protocols);
@@ -140,16 +140,16 @@ export async function dialPeer(
 function dialFault(error: NodeJS.ErrnoException, isSecure: boolean): Error {
   const { message, code = '' } = error;
   if (isSecure && /^ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG)$/.test(code))
-    return new Error(`${message}: the other side speaks no TLS; all nodes need the TLS flags, or none`, {
+    return new Error(`${message}: the peer does not use TLS; set the TLS flags on all nodes or on none`, {
       cause: error,
     });
   if (isSecure && /^ERR_SSL_.*ALERT/.test(code))
     return new Error(
-      `${message}: the other side does not take the certificate of this node (--peer-tls-cert-file); it must be of the CA that the other was given`,
+      `${message}: the peer rejected this node's certificate (--peer-tls-cert-file); it must be signed by a CA that the peer trusts`,
       { cause: error },
     );
   if (!isSecure && error instanceof ClosedEarlyError)
-    return new Error(`${message}: it may speak TLS, and this node was started without`, { cause: error });
+    return new Error(`${message}: the peer may require TLS, but this node was started without it`, { cause: error });
   return error;
 }
 
@@ -182,7 +182,7 @@ async function introduce(
   const { feature } = answer;
   if (keys === undefined) {
     if (proof.length > 0)
-      throw new Error(`the peer has a Serf key and this node has none; give it ${settingName('encrypt')}`);
+      throw new Error(`the peer has a Serf key and this node has none; set ${settingName('encrypt')}`);
     const tokenKeys = security.tokenKeys?.();
     const exchange = { dialNonce: nonce, answerNonce: answer.nonce, said: concatBytes([said, body]) };
     const demandsToken = answer.nonce.length > 0;
@@ -193,7 +193,7 @@ async function introduce(
     return { socket, time, feature, isProven };
   }
   if (!isProof(proof, keys, 'answer', nonce, answer.nonce, concatBytes([said, fields])))
-    throw new Error('the peer does not know the Serf key of this node');
+    throw new Error("the peer does not have this node's Serf key");
   socket.write(withLength(prove(keys[0]!, 'dial', nonce, answer.nonce, concatBytes([said, body]))));
   const nonces = { dialNonce: nonce, answerNonce: answer.nonce };
   return { ...(await encrypt(socket, 'server', answer.protocol, nonces, security)), time, feature, isProven: true };
@@ -213,7 +213,7 @@ async function encrypt(
   const binding = concatBytes([nonces.dialNonce, nonces.answerNonce]);
   secure.write(withLength(binding));
   if (!equalBytes(await readHandshake(secure, 0), binding))
-    throw new Error('the TLS session belongs to another handshake; something between the nodes alters their traffic');
+    throw new Error('the TLS session belongs to another handshake; something between the nodes is altering their traffic');
   return { socket: secure, nonces, hasDerivedTls: true };
 }
 
@@ -299,7 +299,7 @@ async function demandProof(
   socket.write(whole);
   const theirs = await readHandshake(socket, 0);
   if (!isProof(theirs, keys, 'dial', hello.nonce, answer.nonce, concatBytes([said, whole.subarray(2)])))
-    throw new Error(`${hello.name} does not know the Serf key of this node`);
+    throw new Error(`${hello.name} does not have this node's Serf key`);
 }
 
 /**
@@ -315,7 +315,7 @@ function readHandshake(socket: Socket, prefaceBytes: number): Promise<Uint8Array
     };
     const fail = (error: Error): void => done(() => reject(error));
     const closed = (): void => fail(new ClosedEarlyError('the connection closed during the handshake'));
-    const timer = setTimeout(() => fail(new Error(`no handshake within ${handshakeTimeoutMs} ms`)), handshakeTimeoutMs);
+    const timer = setTimeout(() => fail(new Error(`the handshake timed out after ${handshakeTimeoutMs} ms`)), handshakeTimeoutMs);
     const poll = (): void => {
       const chunk = socket.read() as Buffer | null;
       if (chunk === null) return;

@@ -33,9 +33,9 @@ export function startTls(
     const open = (secure: TLSSocket): void => {
       secure.on('error', fail);
       if (secure.authorized) resolve(secure);
-      else fail(new Error('the certificate of the peer does not belong to a key of this node'));
+      else fail(new Error("the peer's certificate does not match any of this node's keys"));
     };
-    timer = setTimeout(() => fail(new Error(`no answer within ${timeoutMs} ms`)), timeoutMs);
+    timer = setTimeout(() => fail(new Error(`no response within ${timeoutMs} ms`)), timeoutMs);
     socket.once('close', () => fail(new Error('the connection closed')));
     if (role === 'server') {
       createServer({ ...options, requestCert: true }, open)

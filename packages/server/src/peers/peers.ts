@@ -212,7 +212,7 @@ export class Peers implements Transport, FrameSender {
       },
       (error: Error) => {
         this.#logRefused(socket, error.message);
-        this.#options.logger.debug({ err: error }, 'a handshake of a peer failed');
+        this.#options.logger.debug({ err: error }, 'peer handshake failed');
       },
     );
   }
@@ -239,7 +239,7 @@ export class Peers implements Transport, FrameSender {
 
   #logRefused({ remoteAddress }: Socket, fault: string): void {
     if (this.#refusals.isNew(`${remoteAddress} ${fault}`))
-      this.#options.logger.warn({ from: remoteAddress, fault }, 'a peer was refused');
+      this.#options.logger.warn({ from: remoteAddress, fault }, 'rejected a peer');
   }
 
   #linkTo(id: NodeId): PeerConnection | undefined {
@@ -305,7 +305,7 @@ export class Peers implements Transport, FrameSender {
     }
     // Report undecodable frames. The guard has already logged errors from handlers.
     if (error instanceof RaftError && error.code === 'corrupt') this.#guard.report('peer frame', error);
-    this.#options.logger.debug({ peer: id, err: error }, 'a peer connection ended');
+    this.#options.logger.debug({ peer: id, err: error }, 'peer connection closed');
     this.#options.onLinkDown(id);
     if (links.length === 0) this.#handler?.onUnreachable(id);
   }

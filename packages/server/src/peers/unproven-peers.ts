@@ -50,13 +50,13 @@ export class UnprovenPeers {
    * nor gossip knows.
    */
   refusal(name: string | undefined): string | undefined {
-    const step = `give ${name ?? 'it'} the same --auth-token-file as the others, with a token that may write, or start all nodes with --encrypt`;
+    const step = `give ${name ?? 'it'} the same --auth-token-file as the other nodes, including a write token, or start all nodes with --encrypt`;
     if (this.isRequired || name === undefined)
-      return `it has no write token in common with the other node, and so does not prove that it is a node of this cluster: ${step}`;
+      return `peer authentication failed, because the nodes have no write token in common; ${step}`;
     if (this.#repeats.isNew(name))
       this.#options.logger.warn(
         { peer: name },
-        `${name} is accepted without a proof until all nodes have tokens, and until then other programs can pretend to be a node: ${step}`,
+        `accepted ${name} without authentication; until all nodes have tokens, other programs can impersonate a node; ${step}`,
       );
     return undefined;
   }
@@ -68,7 +68,7 @@ export class UnprovenPeers {
   #require(): void {
     this.#isRequired = true;
     this.#stopPolling();
-    this.#options.logger.info({}, 'every node must prove from now on that it has a token of this cluster');
+    this.#options.logger.info({}, "all peers must now authenticate with one of this cluster's tokens");
     this.#options.onRequired();
   }
 }

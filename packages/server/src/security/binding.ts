@@ -32,13 +32,13 @@ export function checkBindings(options: ResolvedOptions): void {
       flag: 'serf-rpc',
       host: serfRpc.host,
       isProtected: serfRpcAuth !== undefined,
-      protection: 'a key, so that they could read the Serf keys and remove nodes',
+      protection: 'a key, so anyone could read the Serf keys and remove nodes',
       flags: '--serf-rpc-auth',
     });
   for (const { flag, host, isProtected, protection, flags } of bindings)
     if (!isLoopback(host) && !isProtected && !insecure)
       throw new TypeError(
-        `${settingName(flag)} binds to ${host}, which others can reach, without ${protection}; give ${flags}, ` +
-          'bind to 127.0.0.1, or say --insecure',
+        `${settingName(flag)} binds to ${host}, which other machines can reach, without ${protection}; set ` +
+        `${flags}, bind to 127.0.0.1, or use --insecure`,
       );
 }

@@ -33,9 +33,9 @@ function tlsFiles(options: ResolvedOptions): TlsFiles | undefined {
   const { serverTlsCertFile: serverCert, serverTlsKeyFile: serverKey, serverTlsCaFile: serverCa } = options;
   const { peerTlsCertFile: peerCert, peerTlsKeyFile: peerKey, peerTlsCaFile: peerCa } = options;
   if ((serverCert === undefined) !== (serverKey === undefined))
-    throw new TypeError('--server-tls-cert-file and --server-tls-key-file need each other');
+    throw new TypeError('--server-tls-cert-file and --server-tls-key-file must be used together');
   if ((peerCert === undefined) !== (peerKey === undefined))
-    throw new TypeError('--peer-tls-cert-file and --peer-tls-key-file need each other');
+    throw new TypeError('--peer-tls-cert-file and --peer-tls-key-file must be used together');
   if (serverCert !== undefined && serverKey !== undefined)
     return { serverCert, serverKey, serverCa, peerCert, peerKey, peerCa };
   if (serverCa !== undefined || peerCert !== undefined || peerCa !== undefined)

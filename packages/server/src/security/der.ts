@@ -4,7 +4,7 @@
 export function element(tag: number, ...parts: readonly Uint8Array[]): Buffer {
   const content = Buffer.concat(parts);
   const { length } = content;
-  if (length > 0xffff) throw new RangeError(`a DER element of ${length} bytes; at most 65535 are supported`);
+  if (length > 0xffff) throw new RangeError(`the DER element is ${length} bytes; the limit is 65535`);
   const longForm = length > 0xff ? [0x82, length >> 8, length & 0xff] : [0x81, length];
   return Buffer.concat([Buffer.of(tag, ...(length < 0x80 ? [length] : longForm)), content]);
 }

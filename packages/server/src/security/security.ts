@@ -45,13 +45,15 @@ export class Security {
     if (this.provesPeersByToken && this.tokens!.peerKeys.length === 0)
       logger.warn(
         {},
-        `--auth-token-file ${options.authTokenFile} has no token that may write, so this node cannot prove to others that it belongs to their cluster: add one, or start all nodes with --encrypt`,
+        `--auth-token-file ${options.authTokenFile} has no write token, so this node cannot authenticate to its ` +
+        'peers; add one, or start all nodes with --encrypt',
       );
     // Without tokens, any node with a client certificate, or none, is made a member and receives everything.
     if (this.tls && !this.tokens && options.peerTlsCaFile === undefined && !this.keyring)
       logger.warn(
         {},
-        'whoever reaches the Serf port can join and read everything: give --encrypt, --peer-tls-ca-file or --auth-token-file, so that nodes prove themselves',
+        'anyone who can reach the Serf port can join the cluster and read all data; use --encrypt, ' +
+        '--peer-tls-ca-file or --auth-token-file to authenticate nodes',
       );
   }
 
@@ -74,9 +76,9 @@ export class Security {
   reload(): void {
     try {
       this.#clients.reload(this.#clock.wallMs());
-      if (this.tls || this.tokens) this.#logger.info({}, 'certificates and tokens were read again');
+      if (this.tls || this.tokens) this.#logger.info({}, 'reloaded certificates and tokens');
     } catch (error) {
-      this.#logger.error({ err: error }, 'certificates or tokens could not be read again; the old ones stay in use');
+      this.#logger.error({ err: error }, 'failed to reload certificates or tokens; keeping the previous ones');
     }
     this.onReload();
   }
@@ -97,7 +99,7 @@ function keyring(options: ResolvedOptions): Keyring | undefined {
   const inFile = keyringFile === undefined ? undefined : readKeyring(keyringFile);
   if (encrypt === undefined && inFile === undefined) {
     if (keyringFile === undefined) return undefined;
-    throw new TypeError(`--keyring-file ${keyringFile} does not exist; give --encrypt KEY once to create it`);
+    throw new TypeError(`--keyring-file ${keyringFile} does not exist; start once with --encrypt KEY to create it`);
   }
   try {
     return Keyring.fromBase64(inFile ?? [encrypt!, ...otherKeys]);
@@ -123,6 +125,6 @@ function readKeyring(file: string): string[] | undefined {
     // Invalid JSON gets the same error below as JSON of the wrong shape.
   }
   throw new TypeError(
-    `--keyring-file ${file} is broken; it takes a JSON array of base64 keys, such as ["KEY"], in UTF-8 without a byte-order mark`,
+    `--keyring-file ${file} is invalid; it must be a JSON array of base64 keys, such as ["KEY"], in UTF-8 without a byte-order mark`,
   );
 }

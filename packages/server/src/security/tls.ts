@@ -121,7 +121,7 @@ export class Tls {
         if (!provesName) return checkServerIdentity(host, certificate);
         if (name !== undefined && namesOf(certificate).has(name)) return undefined;
         return new Error(
-          `the certificate at ${formatAddress(host, address.port)} is not for ${name ?? 'a node whose name is known'}`,
+          `the certificate at ${formatAddress(host, address.port)} is not for ${name ?? 'any known node'}`,
         );
       },
     });
@@ -139,7 +139,7 @@ export class Tls {
     const certificate = certificateOf(socket);
     if (!certificate) return 'the connection does not use TLS';
     if (!certificate.isAuthorized || certificate.fingerprints.length === 0)
-      return 'it has no certificate of a known CA';
+      return 'it has no certificate from a trusted CA';
     if (!certificate.fingerprints.some((fingerprint) => peerRoots.has(fingerprint)))
       return 'its certificate is not from the peer CA';
     return certificate.names.has(name) ? undefined : `its certificate is not for ${name}`;
@@ -179,13 +179,13 @@ function load(files: TlsFiles, name: string, nowMs: number): Material {
 
 /** Throws if a certificate does not contain the name of this node. Peers would always refuse this node. */
 function checkOwnName(flag: string, file: string | undefined, { cert }: SecureContextOptions, name: string): void {
-  if (file === undefined) throw new TypeError(`--peer-tls-ca-file needs --${flag} and its key: peers ask for it`);
+  if (file === undefined) throw new TypeError(`--peer-tls-ca-file needs --${flag} and its key, because peers require a certificate`);
   // The first certificate is that of the node. The others form the chain to the CA.
   const names = namesOf(certificatesOf(String(cert))[0]!.toLegacyObject());
   if (names.has(name)) return;
-  const has = names.size === 0 ? 'no name at all' : `the names ${[...names].join(', ')}`;
+  const has = names.size === 0 ? 'no names' : `the names ${[...names].join(', ')}`;
   throw new TypeError(
-    `--${flag} ${file} is not for this node: it has ${has}, but with --peer-tls-ca-file peers look for --id ${name} as its common name or a DNS name`,
+    `--${flag} ${file} is not for this node: it has ${has}, but with --peer-tls-ca-file, its common name or a DNS name must match --id ${name}`,
   );
 }
 
@@ -200,7 +200,7 @@ function contextOptions(
   const cert = readOptional(`${side}-tls-cert-file`, certFile, nowMs);
   const key = keyFile === undefined ? undefined : read(`${side}-tls-key-file`, keyFile);
   // Node.js treats an empty key as no key, and every handshake would fail.
-  if (key === '') throw new TypeError(`--${side}-tls-key-file ${keyFile} is empty; it takes a private key in PEM`);
+  if (key === '') throw new TypeError(`--${side}-tls-key-file ${keyFile} is empty; it must contain a private key in PEM format`);
   try {
     const options: SecureContextOptions = {
       minVersion: 'TLSv1.2',
@@ -212,7 +212,7 @@ function contextOptions(
     return options;
   } catch (error) {
     throw new TypeError(
-      `--${side}-tls-cert-file ${certFile} and --${side}-tls-key-file ${keyFile} cannot be used: ${(error as Error).message}; give the private key of this certificate, in PEM and without a passphrase`,
+      `--${side}-tls-cert-file ${certFile} and --${side}-tls-key-file ${keyFile} cannot be used: ${(error as Error).message}; use this certificate's private key, in PEM format and without a passphrase`,
     );
   }
 }
@@ -225,14 +225,14 @@ function readOptional(flag: string, file: string | undefined, nowMs: number): st
   try {
     certificates = certificatesOf(text);
   } catch (error) {
-    throw new TypeError(`--${flag} ${file} is broken: ${(error as Error).message}; give a complete certificate in PEM`);
+    throw new TypeError(`--${flag} ${file} is invalid: ${(error as Error).message}; use a complete certificate in PEM format`);
   }
-  if (certificates.length === 0) throw new TypeError(`--${flag} ${file} holds no certificate; it takes PEM`);
+  if (certificates.length === 0) throw new TypeError(`--${flag} ${file} contains no certificate in PEM format`);
   for (const certificate of certificates) {
     if (Date.parse(certificate.validTo) < nowMs)
-      throw new TypeError(`--${flag} ${file} expired on ${certificate.validTo}; give one that is valid`);
+      throw new TypeError(`--${flag} ${file} expired on ${certificate.validTo}; renew the certificate`);
     if (Date.parse(certificate.validFrom) > nowMs)
-      throw new TypeError(`--${flag} ${file} is not valid before ${certificate.validFrom}; is the clock right?`);
+      throw new TypeError(`--${flag} ${file} is not valid before ${certificate.validFrom}; check the system clock`);
   }
   return text;
 }

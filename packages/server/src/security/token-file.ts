@@ -38,12 +38,12 @@ export function readTokenFile(file: string): readonly TokenLine[] {
     const earlier = known.get(token);
     if (earlier && earlier.access !== access)
       throw new TypeError(
-        `${flag} line ${number} has the token of line ${earlier.line} with another permission; remove one of them`,
+        `${flag} line ${number} repeats the token from line ${earlier.line} with a different permission; remove one of them`,
       );
     known.set(token, { access, line: number });
     tokens.push({ token, access });
   }
-  if (tokens.length === 0) throw new TypeError(`${flag} holds no token; a line is TOKEN or read TOKEN`);
+  if (tokens.length === 0) throw new TypeError(`${flag} contains no token; each line must be TOKEN or read TOKEN`);
   return tokens;
 }
 
@@ -51,15 +51,15 @@ function faultOf(words: readonly string[], token: string): string | undefined {
   const other = [...words.join('')].find((character) => !visible.test(character));
   if (other !== undefined) {
     const code = other.codePointAt(0)!.toString(16).toUpperCase().padStart(4, '0');
-    return `contains the character U+${code}, which clients cannot send; a token has visible ASCII characters only`;
+    return `contains the character U+${code}, which clients cannot send; tokens must contain only visible ASCII characters`;
   }
   const isLine = words.length === 1 || (words.length === 2 && words[0] === 'read');
   if (words.some((word) => word.startsWith('#')) && !isLine)
-    return 'has a comment after the token; give it a line of its own';
+    return 'has a comment after the token; move the comment to its own line';
   if (!isLine || token.length < minTokenLength)
-    return `is not a valid token; a line is TOKEN or read TOKEN, ${minTokenLength} characters or more without spaces`;
+    return `is not a valid token; each line must be TOKEN or read TOKEN, where TOKEN has at least ${minTokenLength} characters and no spaces`;
   const looksReadOnly = words.length === 1 && readOnlyPrefix.test(token);
   const mistake =
-    tokenMistake(token) ?? (looksReadOnly ? 'looks read-only, but would be a token that may write' : undefined);
-  return mistake && `${mistake}; a line is TOKEN, which may write, or read TOKEN with a space`;
+    tokenMistake(token) ?? (looksReadOnly ? 'looks read-only, but would grant write access' : undefined);
+  return mistake && `${mistake}; each line must be TOKEN for write access, or read TOKEN (with a space) for read-only access`;
 }

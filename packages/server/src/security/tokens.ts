@@ -47,7 +47,7 @@ export class Tokens {
     if (token === undefined) return contentOf(lines);
     if (typeof token !== 'string' || !/^[!-~]{16,}$/.test(token) || lines.some((line) => line.token === token))
       throw new TypeError(
-        `${settingName('metrics-token')} takes 16 or more visible ASCII characters, and must differ from all other secrets`,
+        `${settingName('metrics-token')} must have at least 16 visible ASCII characters, and must differ from all other secrets`,
       );
     return contentOf([...lines, { token, access: 'metrics' }]);
   }
@@ -78,9 +78,9 @@ export class Tokens {
   check(authorization: string | undefined, access: Access): void {
     const token = tokenOf(authorization);
     if (token === undefined)
-      throw new DcacheError('unauthenticated', 'this server asks for a token: authorization: Bearer TOKEN');
+      throw new DcacheError('unauthenticated', 'this server requires a token; send authorization: Bearer TOKEN');
     const known = this.#content.accesses.get(digestOf(token));
-    if (known === undefined) throw new DcacheError('unauthenticated', 'this server does not know the token');
+    if (known === undefined) throw new DcacheError('unauthenticated', 'the token is not valid for this server');
     if (!allows(known, access))
       throw new DcacheError('forbidden', `this token may only read${known === 'metrics' ? ' /-/metrics' : ''}`);
   }

@@ -88,17 +88,17 @@ export function parseCommandLine(args: readonly string[], version: string): Comm
   parseArguments(program, normalizeArguments(args), [...ownCommands, ...completionShells]);
   const [command, shell] = program.args;
   if (command === 'true' || command === 'false')
-    program.error(`error: '${command}' follows a space; a flag takes it after =, as in --in-memory=${command}`);
+    program.error(`error: unexpected argument '${command}'; use = to give a boolean flag a value, as in --in-memory=${command}`);
   if (command !== undefined && !ownCommands.includes(command)) {
-    const all = 'there are: config, completion, and as the first argument run, certificate and dev';
+    const all = 'the commands are config, completion, run, certificate and dev; the last three must be the first argument';
     program.error(
       `error: unknown command '${command}'; ${strayValueAdvice(normalizeArguments(args), command) ?? serverCommandAdvice(command) ?? all}`,
     );
   }
   if (command === 'completion' && !completionShells.includes(shell ?? ''))
-    program.error(`error: completion takes one of ${completionShells.join(', ')}`);
+    program.error(`error: completion requires one of ${completionShells.join(', ')}`);
   const excess = program.args[command === 'completion' ? 2 : 1];
-  if (excess !== undefined) program.error(`error: '${excess}' is one argument too many`);
+  if (excess !== undefined) program.error(`error: unexpected argument '${excess}'`);
   const values = flagValues(program, settings);
   return {
     action: (command ?? 'run') as CommandLine['action'],
@@ -114,8 +114,8 @@ function strayValueAdvice(args: readonly string[], word: string): string | undef
   const setting = settings.find(({ name }) => flag?.split('=')[0] === `--${name}`);
   if (setting?.kind === 'list') return `separate the values of --${setting.name} with commas, or repeat the flag`;
   if (setting?.kind !== 'boolean' || !/^(.*:)?\d+$/.test(word)) return undefined;
-  if (setting.name === 'bootstrap') return 'the number of nodes follows --bootstrap-expect';
-  return `--${setting.name} takes no value; the port of all protocols follows --rpc-port`;
+  if (setting.name === 'bootstrap') return 'use --bootstrap-expect to set the number of nodes';
+  return `--${setting.name} takes no value; use --rpc-port to set the port for all protocols`;
 }
 
 /** A parser that prints each error as one line without secrets, and throws instead of ending the process. */
@@ -202,7 +202,7 @@ export function shownDefault({ kind, byDefault, byDefaultOnDisk, otherwise }: Se
 function refuseTwice(program: Command, name: string, hasOpposite = false): void {
   let isGiven = false;
   const given = (): void => {
-    if (isGiven) program.error(`error: --${name} is given twice`);
+    if (isGiven) program.error(`error: --${name} was specified twice`);
     isGiven = true;
   };
   program.on(`option:${name}`, given);

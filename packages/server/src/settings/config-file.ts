@@ -80,7 +80,7 @@ function formatOf(path: string): string {
  */
 export async function readConfigFile(path: string): Promise<FileValues> {
   const format = formatOf(path);
-  if (!parsers[format]) throw new TypeError(`--conf ${path} has an unknown format; it takes ${formats}`);
+  if (!parsers[format]) throw new TypeError(`--conf ${path} has an unknown format; the supported formats are ${formats}`);
   let bytes: Buffer;
   try {
     bytes = readSmallFile(path);
@@ -88,14 +88,14 @@ export async function readConfigFile(path: string): Promise<FileValues> {
     throw unreadableFile(`--conf ${path}`, error as Error);
   }
   const text = decodeText(bytes);
-  if (text === undefined) throw new TypeError(`--conf ${path} is not a text file in UTF-8; save it as UTF-8`);
+  if (text === undefined) throw new TypeError(`--conf ${path} is not a UTF-8 text file; save it as UTF-8`);
   try {
     return await valuesOf(text, format, path);
   } catch (error) {
     // Point out invisible characters, which cause confusing errors in a file that looks correct in an editor.
     const cause = invisibleCharacterIn(text);
     throw cause
-      ? new TypeError(`--conf ${path}: ${cause}. It may cause this error: ${(error as Error).message}`)
+      ? new TypeError(`--conf ${path}: ${cause}. This may be the cause of the following error: ${(error as Error).message}`)
       : error;
   }
 }
@@ -105,26 +105,26 @@ async function valuesOf(text: string, format: string, path: string): Promise<Fil
   try {
     parsed = await parsers[format]!(text, path);
   } catch (error) {
-    if (text.trim() === '') throw new TypeError(`--conf ${path} is empty; write settings into it, or start without it`);
-    throw new TypeError(`--conf ${path} is broken: ${explain(error as ParseError)}`);
+    if (text.trim() === '') throw new TypeError(`--conf ${path} is empty; add settings, or start without it`);
+    throw new TypeError(`--conf ${path} is invalid: ${explain(error as ParseError)}`);
   }
   // YAML without anything but comments.
   if (parsed === null && format !== '.json') parsed = {};
   if (!isSection(parsed))
-    throw new TypeError(`--conf ${path} contains no settings; it takes keys with values at its top level`);
+    throw new TypeError(`--conf ${path} contains no settings; it must have key-value pairs at its top level`);
   const variables = format === '.env' ? (parsed as Record<string, string>) : {};
   const keys = Object.keys(parsed);
   const unused = (where: string): string[] =>
     keys
       .filter((key) => !hasPrefix(key) && settingOf(key))
-      .map((key) => `--conf ${path} also has settings of other programs, so ${key} has no effect; ${where}`);
+      .map((key) => `--conf ${path} also has settings for other programs, so ${key} has no effect; ${where}`);
   const { quoted, warnings: ofCompose = [] } = format === '.env' ? await readDotenv(text, path) : {};
   const file = { source: 'file', placeOf: () => path, variables, quoted } as const;
   if (format === '.env' && isShared(keys)) {
     const { values, warnings } = readEnvironment(variables, `--conf ${path}`);
     const hints = keys.some(hasPrefix)
-      ? unused('begin it with DCACHE_ if it is meant for dcache')
-      : [`--conf ${path} has no setting of dcache; check the names, and begin them with DCACHE_`];
+      ? unused('prefix it with DCACHE_ if it is meant for dcache')
+      : [`--conf ${path} has no dcache settings; check the names, and prefix them with DCACHE `];
     return { ...file, values, warnings: [...ofCompose, ...warnings, ...hints] };
   }
   const section = sectionOf(parsed);
@@ -140,10 +140,10 @@ async function valuesOf(text: string, format: string, path: string): Promise<Fil
     // An adjacent invisible character becomes part of the value, so allow it only in free text such as a name. In
     // `data-dir`, it would put the log outside the intended volume.
     if ((kind !== 'text' || choices || name === 'data-dir') && [value].flat().some(hasInvisibleEdge))
-      throw new TypeError(`--conf ${path} has ${key} with an invisible character beside its value`);
+      throw new TypeError(`--conf ${path} has ${key} with an invisible character next to its value`);
     if (isNumber(value)) checkAsTyped(typed?.get(key), key, value, path);
   }
-  return { ...file, values, warnings: section ? unused('move it into the section dcache') : ofCompose };
+  return { ...file, values, warnings: section ? unused('move it into the dcache section') : ofCompose };
 }
 
 /** The section `dcache`, if the file has one. */
@@ -184,7 +184,8 @@ function settingOf(key: string): Setting | undefined {
 function refuse(key: string, path: string): never {
   const names = settings.map((setting) => setting.name).join(', ');
   throw new TypeError(
-    `--conf ${path} has the unknown key ${JSON.stringify(key)}; it takes ${names}. Beside the settings of other programs, put them into a section dcache, or begin them with DCACHE_ in a dotenv file`,
+    `--conf ${path} has the unknown key ${JSON.stringify(key)}; valid keys are ${names}. If other programs ` +
+        'share this file, put these keys in a dcache section, or prefix them with DCACHE_ in a dotenv file',
   );
 }
 
@@ -194,7 +195,7 @@ function written(value: unknown, key: string, path: string): Written {
   if (Array.isArray(value) && value.every((part) => typeof part === 'string')) return value;
   const shown = settingOf(key)?.isSecret ? '(secret)' : JSON.stringify(value);
   throw new TypeError(
-    `--conf ${path} has ${key} = ${shown}; it takes text, a number, true or false, or a list of texts`,
+    `--conf ${path} has ${key} = ${shown}; the value must be a string, a number, a boolean or a list of strings`,
   );
 }
 
@@ -317,7 +318,7 @@ interface ParseError extends Error {
 /** The message of a parser with the position, if it is known. */
 function explain({ message, line, column, linePos }: ParseError): string {
   if (/call stack size/i.test(message))
-    return 'its values are nested too deeply; a setting is a text, a number or a list of texts';
+    return 'its values are nested too deeply; a setting must be a string, a number or a list of strings';
   const told = message.split('\n', 1)[0] ?? '';
   if (line !== undefined) return `line ${line}, column ${column}: ${told}`;
   const place = linePos?.[0];

@@ -56,7 +56,7 @@ export async function loadConfiguration(
 function unusedTokenWarning(effective: readonly Effective[], variables: NodeJS.ProcessEnv): string | undefined {
   const hasTokens = effective.some(({ setting, written }) => setting.name === 'auth-token-file' && written);
   if (hasTokens || !variables['DCACHE_TOKEN']) return undefined;
-  return 'DCACHE_TOKEN is a setting of dcache-client, so this server requires no token; to require one, use --auth-token-file';
+  return 'DCACHE_TOKEN applies only to dcache-client, so this server requires no token; to require one, use --auth-token-file';
 }
 
 /** Warns about an empty backup key, which a template produces when its secret is missing. */
@@ -64,7 +64,7 @@ function emptyKeyWarning(effective: readonly Effective[]): string | undefined {
   const [backup, key] = ['backup', 'backup-key'].map((name) => effective.find(({ setting }) => setting.name === name));
   if (!backup?.written || !key || key.source === 'default' || /[^\s,]/.test(String(key.written ?? '')))
     return undefined;
-  return `--backup-key (${key.place}) is empty, so the backup is not encrypted; give a key, or remove the setting`;
+  return `--backup-key (${key.place}) is empty, so the backup is not encrypted; set a key, or remove the setting`;
 }
 
 /**

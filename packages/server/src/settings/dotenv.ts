@@ -116,7 +116,7 @@ function droppedSettings(
     const setting = prefixed ?? (leading && isSetting(leading) ? leading : undefined);
     if (setting === undefined) return [];
     const remedy = isRead
-      ? `because it is part of the value that begins in line ${line}; check the quotes, and give it a line of its own`
+      ? `because it is part of the value that begins on line ${line}; check the quotes, and put it on its own line`
       : `because the line is not an assignment; write ${setting}=value`;
     return `line ${line + at}: ${setting} may have no effect, ${remedy}`;
   });
@@ -152,4 +152,4 @@ function differenceFromCompose(value: string): string | undefined {
 }
 
 const escapeDifference =
-  'a backslash stays in the value here, but Compose takes it for an escape; use quotes in which the value needs no escape';
+  'a backslash stays in the value here, but Compose treats it as an escape; use quotes in which the value needs no escape';

@@ -17,10 +17,11 @@ export function parseEngine(text: string): EngineAddress {
   const nodes = (list ?? '').split(',').map((one) => parseAddress(one.trim()));
   if (scheme === undefined || !nodes.every((node) => node !== undefined && node.port !== 0))
     throw new TypeError(
-      '--engine takes redis://host:port, or several nodes of a cluster with commas, and rediss:// for TLS; credentials precede the first host, as in redis://user:password@host:port',
+      '--engine must be redis://host:port, or rediss:// for TLS; separate cluster nodes with commas, and put ' +
+        'credentials before the first host, as in redis://user:password@host:port',
     );
   if (login !== undefined && !/^([^%]|%[\da-f]{2})*$/i.test(login))
-    throw new TypeError('--engine: a % in a user or password is written %25, a : %3A, an @ %40');
+    throw new TypeError('--engine: the user and password must be percent-encoded; write % as %25, : as %3A and @ as %40');
   const colon = login?.indexOf(':') ?? -1;
   const [username, password] = login === undefined ? [] : [login.slice(0, Math.max(0, colon)), login.slice(colon + 1)];
   return {

@@ -57,16 +57,16 @@ export function readEnvironment(
     );
     if (setting) {
       const other = places.get(setting.name);
-      if (other) throw new TypeError(`${where} has ${other} and ${variable}, which mean the same setting; unset one`);
+      if (other) throw new TypeError(`${where} has ${other} and ${variable}, which refer to the same setting; unset one`);
       values.set(setting.name, value);
       places.set(setting.name, variable);
       continue;
     }
     const meant = program.settings.find((one) => bare(variableName(one.name)) === bare(variable));
     if (meant)
-      throw new TypeError(`${where} has the unknown variable ${variable}; there is ${variableName(meant.name)}`);
+      throw new TypeError(`${where} has the unknown variable ${variable}; did you mean ${variableName(meant.name)}?`);
     if (variable === 'DCACHE_BACKUP_KEY_FILE')
-      warnings.push(`${variable} does not encrypt the backup; give the key itself in DCACHE_BACKUP_KEY`);
+      warnings.push(`${variable} does not encrypt the backup; put the key itself in DCACHE_BACKUP_KEY`);
     else
       warnings.push(
         `the variable ${variable} is not a setting of ${program.name} and has no effect; ${program.name} --help lists the flags`,

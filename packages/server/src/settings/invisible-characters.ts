@@ -8,7 +8,7 @@ export function invisibleCharacterIn(text: string): string | undefined {
     if (!found) continue;
     const code = found[0].codePointAt(0)!.toString(16).toUpperCase().padStart(4, '0');
     const name = code === '00A0' || code === '202F' ? 'a no-break space' : 'an invisible character';
-    return `line ${at + 1}, column ${found.index + 1} has ${name} (U+${code}); remove it, or replace it by a plain space`;
+    return `line ${at + 1}, column ${found.index + 1} has ${name} (U+${code}); remove it, or replace it with a plain space`;
   }
   return undefined;
 }

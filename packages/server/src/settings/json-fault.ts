@@ -12,20 +12,20 @@ const maxDepth = 100;
 
 /** The messages quote nothing, because the text can be a secret. */
 const messages: Readonly<Record<string, string>> = {
-  InvalidSymbol: 'this is no JSON; put keys and texts in double quotes',
-  UnexpectedEndOfNumber: 'this is not a valid JSON number',
-  PropertyNameExpected: 'a key in double quotes is expected; JSON allows no comma before }',
-  ValueExpected: 'a value is expected',
-  ColonExpected: 'a colon after the key is expected',
-  CommaExpected: 'a comma is expected',
-  CloseBraceExpected: 'a comma or } is expected',
-  CloseBracketExpected: 'a comma or ] is expected',
-  EndOfFileExpected: 'more follows the end of the JSON',
-  InvalidCommentToken: 'JSON has no comments',
-  UnexpectedEndOfString: 'this string does not end on its line',
-  InvalidUnicode: 'this string has \\u without four digits; a backslash is written \\\\',
-  InvalidEscapeCharacter: 'this string has an invalid escape; a backslash is written \\\\',
-  InvalidCharacter: 'this string contains a control character without an escape',
+  InvalidSymbol: 'invalid JSON; put keys and strings in double quotes',
+  UnexpectedEndOfNumber: 'invalid JSON number',
+  PropertyNameExpected: 'expected a key in double quotes; JSON does not allow a comma before }',
+  ValueExpected: 'expected a value',
+  ColonExpected: 'expected a colon after the key',
+  CommaExpected: 'expected a comma',
+  CloseBraceExpected: 'expected a comma or }',
+  CloseBracketExpected: 'expected a comma or ]',
+  EndOfFileExpected: 'unexpected text after the end of the JSON',
+  InvalidCommentToken: 'JSON does not allow comments',
+  UnexpectedEndOfString: 'unterminated string',
+  InvalidUnicode: 'this string has \\u without four hex digits; write a backslash as \\\\',
+  InvalidEscapeCharacter: 'this string has an invalid escape; write a backslash as \\\\',
+  InvalidCharacter: 'this string contains an unescaped control character',
 };
 
 /**
@@ -56,7 +56,7 @@ export function findJsonFault(text: string): JsonFault | undefined {
     onError: (code, offset) =>
       stop(
         offset,
-        offset >= text.length ? 'the JSON ends too early' : (messages[printParseErrorCode(code)] ?? 'this is no JSON'),
+        offset >= text.length ? 'unexpected end of JSON' : (messages[printParseErrorCode(code)] ?? 'invalid JSON'),
       ),
   };
   try {

@@ -32,5 +32,7 @@ export function openFilesWarning(
 ): string | undefined {
   const connections = connectionLimit(openFiles, ioThreads, maxConnections);
   if (connections === maxConnections) return undefined;
-  return `this process may open ${openFiles} files, so the port takes ${connections} connections at once; for ${maxConnections} allow ${maxConnections + ownFiles + ioThreads * threadFiles} files (ulimit -n, LimitNOFILE=)`;
+  return `the open file limit is ${openFiles}, which allows only ${connections} concurrent connections; for ` +
+        `${maxConnections} connections, raise it to ${maxConnections + ownFiles + ioThreads * threadFiles} ` +
+        '(ulimit -n, LimitNOFILE=)';
 }

@@ -248,7 +248,7 @@ export interface ResolvedOptions extends Omit<FilledOptions, 'addr' | 'join'> {
 export function resolveOptions(options: ServerOptions): ResolvedOptions {
   if (!options.grpc && !options.http && !servesRedis(options))
     throw new TypeError(
-      `a server must serve something: give --grpc, ${settingName('http')}, --resp or several of them`,
+      `at least one protocol must be enabled; use --grpc, ${settingName('http')} or --resp`,
     );
   const filled = withDefaults(options);
   const serfAddress = address('addr', filled.addr);
@@ -259,7 +259,7 @@ export function resolveOptions(options: ServerOptions): ResolvedOptions {
   if (options.serfRpcAuth) checkRpcKey(options.serfRpcAuth, serfRpc);
   checkEngine(options);
   if (options.standalone && options.join?.length)
-    throw new TypeError(`--standalone cannot be used with ${settingName('join')}: such a node stays alone`);
+    throw new TypeError(`--standalone cannot be used with ${settingName('join')}: a standalone node never joins other nodes`);
   if (options.firstStartFile && !options.bootstrap)
     throw new TypeError('--first-start-file needs --bootstrap: only the bootstrap node uses it');
   if ((filled.backupRequired || filled.backupMaxAgeMs > 0) && !filled.backup)
@@ -269,8 +269,8 @@ export function resolveOptions(options: ServerOptions): ResolvedOptions {
     );
   if (filled.backupMaxAgeMs > 0 && filled.backupMaxAgeMs < 100)
     throw new TypeError(
-      `${settingName('backup-max-age')} is ${filled.backupMaxAgeMs} ms, less than an upload needs; it takes 100 ` +
-        'ms or more, or 0',
+      `${settingName('backup-max-age')} must be 0 or at least 100 ms to allow time for an upload, got ` +
+        `${filled.backupMaxAgeMs} ms`,
     );
   checkExpected(filled);
   checkIoThreads(filled.ioThreads);
@@ -316,8 +316,8 @@ function checkExpected({ bootstrapExpect, bootstrap, standalone, join }: FilledO
   if (bootstrapExpect <= 1) return;
   if (bootstrap || standalone)
     throw new TypeError(
-      `${settingName('bootstrap-expect')} and --${bootstrap ? 'bootstrap' : 'standalone'} exclude each other: ` +
-        'the second one bootstraps a cluster without waiting for other nodes',
+      `${settingName('bootstrap-expect')} and --${bootstrap ? 'bootstrap' : 'standalone'} cannot be used together: ` +
+        'the latter bootstraps a cluster without waiting for other nodes',
     );
   if (join.length === 0)
     throw new TypeError(
@@ -328,7 +328,7 @@ function checkExpected({ bootstrapExpect, bootstrap, standalone, join }: FilledO
 function entryName(text: string): string {
   if (/^[1-9]\d{0,15}-[0-9a-f]{8}$/.test(text)) return text;
   throw new TypeError(
-    `${settingName('skip-entry')} takes an index and a checksum from the error of a node, such as 1234-0a1b2c3d; ` +
+    `${settingName('skip-entry')} must be the index and checksum from a node's error message, such as 1234-0a1b2c3d, ` +
       `got ${text}`,
   );
 }
@@ -338,10 +338,10 @@ function address(option: string, text: string): Address {
   if (parsed) return parsed;
   // It would be unclear which colon precedes the port.
   const isBareV6 = /^[\da-f.%]*:[\da-f.%]*:[\da-f:.%]*$/i.test(text);
-  const takes = isBareV6
-    ? 'an IPv6 address takes brackets, such as [::1]:9000'
-    : 'it takes host:port, such as 127.0.0.1:9000';
-  throw new TypeError(`${settingName(option)} is ${show(text)}; ${takes}`);
+  const expected = isBareV6
+    ? 'host:port with the IPv6 address in brackets, such as [::1]:9000'
+    : 'host:port, such as 127.0.0.1:9000';
+  throw new TypeError(`${settingName(option)} must be ${expected}, got ${show(text)}`);
 }
 
 /** A port that the node binds, and the flag that changes it. */
@@ -373,14 +373,14 @@ function checkPorts(ports: readonly OwnPort[]): void {
       const meet = host === other.host || isUnspecified(host) || isUnspecified(other.host);
       if (port !== 0 && port === other.port && meet)
         throw new TypeError(
-          `${settingName(flag)} and ${settingName(other.flag)} are both ${port}; give each a port of its own`,
+          `${settingName(flag)} and ${settingName(other.flag)} are both ${port}; use different ports`,
         );
     }
 }
 
 function checkRpcKey(key: string, serfRpc: Address | undefined): void {
   if (!serfRpc) throw new TypeError('--serf-rpc-auth needs --serf-rpc');
-  if (key.length < 16) throw new TypeError(`--serf-rpc-auth has ${key.length} characters; it takes 16 or more`);
+  if (key.length < 16) throw new TypeError(`--serf-rpc-auth must have at least 16 characters, got ${key.length}`);
 }
 
 /** Validates the engine options. In engine mode, there is no cluster and no local data. */
@@ -395,10 +395,10 @@ function checkEngine(options: ServerOptions): void {
   }
   const { isTls } = parseEngine(engine);
   if (tlsFile && !isTls)
-    throw new TypeError('--engine has files for TLS, but its address begins with redis://; write rediss://');
+    throw new TypeError('--engine must begin with rediss:// when TLS files are set, got redis://');
   if (!engineTlsCertFile !== !engineTlsKeyFile)
-    throw new TypeError('--engine-tls-cert-file and --engine-tls-key-file need each other');
-  const nodesAreAlone = 'the engine holds the data, and nodes do not know each other';
+    throw new TypeError('--engine-tls-cert-file and --engine-tls-key-file must be used together');
+  const nodesAreAlone = 'the engine holds the data, and nodes do not form a cluster';
   const excluded: readonly [flag: string, isGiven: unknown, why: string][] = [
     ['--join', options.join?.length, nodesAreAlone],
     ['--bootstrap', options.bootstrap, nodesAreAlone],
@@ -406,16 +406,16 @@ function checkEngine(options: ServerOptions): void {
     ['--standalone', options.standalone, nodesAreAlone],
     ['--in-memory=false', options.inMemory === false, nodesAreAlone],
     ['--backup', options.backup, 'the engine holds the data, so use its backups'],
-    ['--io-threads', options.ioThreads, 'the threads read the data of this node, and it has none'],
-    ['--notify-keyspace-events', options.notifyKeyspaceEvents, 'the engine has a setting of that name'],
+    ['--io-threads', options.ioThreads, 'I/O threads read local data, but the engine holds all data'],
+    ['--notify-keyspace-events', options.notifyKeyspaceEvents, 'configure this setting in the engine'],
     [
       '--default-ttl with --resp',
       servesRedis(options) && options.defaultTtlMs,
-      'commands of Redis clients reach the engine as they are',
+      'Redis commands are passed to the engine unchanged',
     ],
   ];
   for (const [flag, isGiven, why] of excluded)
-    if (isGiven) throw new TypeError(`--engine and ${flag} exclude each other: ${why}`);
+    if (isGiven) throw new TypeError(`--engine and ${flag} cannot be used together: ${why}`);
 }
 
 /**
@@ -425,7 +425,7 @@ function checkEngine(options: ServerOptions): void {
 function name(text: string): string {
   if (Buffer.byteLength(text) > 128 || !/^[^\p{C}\s/]+$/u.test(text))
     throw new TypeError(
-      `--id is ${JSON.stringify(text)}; a name has 1 to 128 bytes without spaces, slashes or controls`,
+      `--id must be 1 to 128 bytes without spaces, slashes or control characters, got ${JSON.stringify(text)}`,
     );
   return text;
 }
@@ -433,14 +433,14 @@ function name(text: string): string {
 /** Checks the name of a zone. It is short, because gossip carries it with the other tags of a node. */
 function zone(text: string): string {
   if (Buffer.byteLength(text) > 64 || !/^[^\p{C}\s]*$/u.test(text))
-    throw new TypeError(`--zone is ${JSON.stringify(text)}; it takes up to 64 bytes without spaces or controls`);
+    throw new TypeError(`--zone must be at most 64 bytes without spaces or control characters, got ${JSON.stringify(text)}`);
   return text;
 }
 
 function events(text: string): string {
   if (!/^[Ag$lshzxeKEtmdn]*$/.test(text))
     throw new TypeError(
-      `${settingName('notify-keyspace-events')} is ${JSON.stringify(text)}; it takes letters of Ag$lshzxeKEtmdn`,
+      `${settingName('notify-keyspace-events')} must contain only characters from Ag$lshzxeKEtmdn, got ${JSON.stringify(text)}`,
     );
   return text;
 }
@@ -455,7 +455,7 @@ function checkIoThreads(count: number): void {
   const hasReusePort = major > 23 || (major === 23 && minor >= 1) || (major === 22 && minor >= 12);
   if (count > 0 && !hasReusePort)
     throw new TypeError(
-      `--io-threads needs Node.js 22.12, 23.1 or later, and this is ${process.versions.node}; start the server with Node.js 24, or without this flag`,
+      `--io-threads needs Node.js 22.12, 23.1 or later, but this is ${process.versions.node}; start the server with Node.js 24, or without this flag`,
     );
 }
 
@@ -464,6 +464,6 @@ function advertised(text: string | undefined): ResolvedOptions['advertise'] {
   if (text === undefined || text === '') return undefined;
   const whole =
     parseAddress(text) ?? parseAddress(text.includes(':') && !text.startsWith('[') ? `[${text}]:0` : `${text}:0`);
-  if (!whole) throw new TypeError(`${settingName('advertise')} is ${show(text)}; it takes host or host:port`);
+  if (!whole) throw new TypeError(`${settingName('advertise')} must be host or host:port, got ${show(text)}`);
   return { host: whole.host, port: whole.port === 0 ? undefined : whole.port };
 }

@@ -103,18 +103,18 @@ function expandText(written: string, expansion: Expansion): string {
   );
   if (used !== undefined && (used !== result || fault)) {
     warn(
-      `stays ${used}: ${isLocation ? 'this path exists' : 'the data directory has this name'}; ${fault || (isLocation ? `move it to ${result}` : 'remove the setting')}`,
+      `keeps the value ${used}, because ${isLocation ? 'this path exists' : 'the data directory has this name'}; ${fault || (isLocation ? `move it to ${result}` : 'remove the setting')}`,
     );
     return used;
   }
   if (fault && (isLocation || missing.some(({ isRequired }) => isRequired)))
-    throw refusal(`has a placeholder that cannot be replaced: ${fault}`);
-  if (fault) warn(`is taken as it is written: ${fault}`);
-  else if (value.source !== 'file' && /\$[A-Z_]{2}/.test(written)) warn(`is taken as it is written: ${faultOf(value)}`);
+    throw refusal(`has a placeholder that cannot be expanded: ${fault}`);
+  if (fault) warn(`is used literally: ${fault}`);
+  else if (value.source !== 'file' && /\$[A-Z_]{2}/.test(written)) warn(`is used literally: ${faultOf(value)}`);
   else if (isQuoted && text !== written)
-    warn('has a placeholder in single quotes, which is replaced, unlike in Compose; use double quotes');
+    warn('has a placeholder in single quotes, which dcache expands but Compose does not; use double quotes');
   else if (text !== written && written.includes('\\$'))
-    warn('has a backslash before $, which is no escape here; write $$ for a dollar sign, or / between directories');
+    warn('has a backslash before $, which is not an escape here; write $$ for a dollar sign, or / between directories');
   return fault ? written : result;
 }
 
@@ -131,7 +131,7 @@ function expandSecret(written: string, expansion: Expansion): string {
   const isEarlier = mayBeInUse && deployment.age === 'earlier';
   if (isEarlier && former !== text) {
     warn(
-      `keeps a placeholder as its text, as in the version that has created the data directory, so others may guess it; rotate it to a plain \${NAME}`,
+      `has a placeholder that is used literally, as in the version that created the data directory, so it may be easy to guess; rotate it to a plain \${NAME}`,
     );
     return former;
   }
@@ -139,8 +139,8 @@ function expandSecret(written: string, expansion: Expansion): string {
     const fault = missing.length > 0 ? 'a variable in it is not set' : faultOf(value);
     const isRequired = !isEarlier && missing.some((one) => one.isRequired);
     if (isRequired || (deployment.age === 'new' && placeholderInSecret.test(text)))
-      throw refusal(`has a placeholder that cannot be replaced: ${fault}`);
-    warn(`is taken as it is written: ${fault}`);
+      throw refusal(`has a placeholder that cannot be expanded: ${fault}`);
+    warn(`is used literally: ${fault}`);
     return former;
   }
   if (mayBeInUse && former !== text && deployment.age === 'unknown') {
@@ -149,11 +149,11 @@ function expandSecret(written: string, expansion: Expansion): string {
     warn(doubt);
   }
   if (isOfFile && /\$[$a-z_]/i.test(written) && text === former && !variables.quoted?.has(variable))
-    warn(`keeps each $ without braces, unlike in Compose; write a variable as \${NAME}`);
+    warn(`treats $ without braces literally, unlike in Compose; write a variable as \${NAME}`);
   return text;
 }
 
-const withoutValue = `is a variable without a value; set the variable, or write \${NAME:-} if the setting may be empty`;
+const withoutValue = `refers to a variable without a value; set the variable, or write \${NAME:-} if the setting may be empty`;
 
 /** A value as this version reads it, and as 0.7.0 did. */
 function readings(written: string, { value, variable, variables, refusal }: Expansion, needsBraces: boolean) {
@@ -169,7 +169,7 @@ function readings(written: string, { value, variable, variables, refusal }: Expa
 function faultOf({ source }: Effective): string {
   return source === 'file'
     ? 'check its syntax, and the values of its variables'
-    : 'only configuration files can name variables';
+    : 'variables are expanded only in configuration files';
 }
 
 function exists(location: string): boolean {

@@ -25,7 +25,7 @@ export function fromProgram(written: WrittenOptions): ServerOptions {
     if (typeof value === 'string') parsed[optionName(setting)] = parseSetting(setting, value);
     else if (setting.kind === 'list' && !Array.isArray(value))
       throw new TypeError(
-        `${settingName(setting.name)} is ${setting.isSecret ? 'no text' : show(value)}; it takes an array of strings`,
+        `${settingName(setting.name)} must be an array of strings, got ${setting.isSecret ? 'a different type' : show(value)}`,
       );
   }
   const options = parsed as ServerOptions;
@@ -54,7 +54,7 @@ export function idAt(addr: string): string {
 /** Returns a warning if `dataDir` is set but the log is in memory by default. */
 export function unusedDataDir({ dataDir, inMemory }: ServerOptions): string | undefined {
   if (dataDir === undefined || inMemory !== undefined) return undefined;
-  return `dataDir ${dataDir} has no effect: the log is kept in memory, and all data is lost when all nodes stop; give inMemory: false to keep it on disk, or inMemory: true to confirm this`;
+  return `dataDir ${dataDir} has no effect: the log is kept in memory, and all data is lost when all nodes stop; set inMemory: false to keep it on disk, or inMemory: true to confirm this`;
 }
 
 /**

@@ -20,7 +20,7 @@ export function threadCount(
   if (ioThreadsMode === 'auto' && useful < threads) {
     logger.warn(
       { threads, cores },
-      `starting ${useful} of ${threads} I/O threads, because more would make a node with ${cores} cores slower; --io-threads-mode always starts all`,
+      `starting ${useful} of ${threads} I/O threads, because more would make a node with ${cores} cores slower; use --io-threads-mode always to start all of them`,
     );
     return useful;
   }

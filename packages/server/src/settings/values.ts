@@ -15,14 +15,14 @@ export function parseSetting(setting: Setting, written: Written): unknown {
         .map((one) => one.trim())
         .filter((one) => one !== ''),
     );
-  if (typeof written !== 'string') throw new TypeError(`${settingName(name)} takes one value, got ${written.length}`);
+  if (typeof written !== 'string') throw new TypeError(`${settingName(name)} must have exactly one value, got ${written.length}`);
   const text = written.trim();
   switch (kind) {
     case 'boolean':
       return parseBoolean(text, name);
     case 'count':
       if (!/^\d{1,15}(?:\.0+)?$/.test(text))
-        throw new TypeError(`${settingName(name)} is ${JSON.stringify(text)}; it takes a whole number`);
+        throw new TypeError(`${settingName(name)} must be a whole number, got ${JSON.stringify(text)}`);
       return Number(text);
     case 'bytes':
       return parseBytes(text, name);
@@ -38,7 +38,7 @@ function parseChoice(text: string, name: string, choices: readonly string[]): st
   // Accept Redis's name for this eviction policy.
   const choice = written === 'noeviction' ? 'none' : written;
   if (choices.includes(choice)) return choice;
-  throw new TypeError(`${settingName(name)} is ${JSON.stringify(text)}; it takes ${choices.join(', ')}`);
+  throw new TypeError(`${settingName(name)} must be one of ${choices.join(', ')}, got ${JSON.stringify(text)}`);
 }
 
 /** Reads the spellings of booleans in the flag package of Go, and yes and no. Undefined for any other text. */
@@ -50,7 +50,7 @@ export function booleanOf(text: string): boolean | undefined {
 export function parseBoolean(text: string, name: string): boolean {
   const value = booleanOf(text);
   if (value === undefined)
-    throw new TypeError(`${settingName(name)} is ${JSON.stringify(text)}; it takes true or false`);
+    throw new TypeError(`${settingName(name)} must be true or false, got ${JSON.stringify(text)}`);
   return value;
 }
 
@@ -59,7 +59,7 @@ export function parseBytes(text: string, name: string): number {
   const bytes = parseSize(text);
   if (bytes === undefined)
     throw new TypeError(
-      `${settingName(name)} is ${JSON.stringify(text)}; it takes bytes, such as 1048576, 64mb or 2gb`,
+      `${settingName(name)} must be a size, such as 1048576, 64mb or 2gb, got ${JSON.stringify(text)}`,
     );
   return bytes;
 }
@@ -76,9 +76,9 @@ export function parseDurationOption(text: string, name: string): number {
 /** Throws a `TypeError` for a value outside of the range or the choices of its setting. */
 export function checkedValue({ name, range, choices }: Setting, value: unknown): unknown {
   if (choices && !choices.includes(value as string))
-    throw new TypeError(`${settingName(name)} is ${value}; it takes ${choices.join(', ')}`);
+    throw new TypeError(`${settingName(name)} must be one of ${choices.join(', ')}, got ${value}`);
   if (!range) return value;
   const [min, max] = range;
   if (Number.isSafeInteger(value) && Number(value) >= min && Number(value) <= max) return value;
-  throw new TypeError(`${settingName(name)} is ${value}; it takes an integer from ${min} to ${max}`);
+  throw new TypeError(`${settingName(name)} must be an integer from ${min} to ${max}, got ${value}`);
 }

@@ -33,12 +33,12 @@ export class DataFile {
       await load(await readFile(path), cache, clock);
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT')
-        throw fileError(`the data file ${path} cannot be read`, error as Error);
+        throw fileError(`cannot read the data file ${path}`, error as Error);
     }
     try {
       await access(dirname(path), constants.W_OK);
     } catch (error) {
-      throw fileError(`the data cannot be saved to ${path}`, error as Error);
+      throw fileError(`cannot save the data to ${path}`, error as Error);
     }
     return new DataFile(path, cache, clock);
   }
@@ -67,7 +67,7 @@ export class DataFile {
           await writeFile(part, bytes, { flag: 'wx', mode: 0o600 });
           await rename(part, this.#path);
         } catch (error) {
-          throw fileError(`the data cannot be saved to ${this.#path}`, error as Error);
+          throw fileError(`cannot save the data to ${this.#path}`, error as Error);
         } finally {
           stored.close();
         }

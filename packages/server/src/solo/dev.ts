@@ -24,7 +24,7 @@ export async function dev(args: readonly string[]): Promise<number | undefined> 
     const { port, host, password, file, maxBytes } = command.opts<Record<string, string>>();
     const { http = false, grpc = false } = command.opts<{ readonly http?: boolean; readonly grpc?: boolean }>();
     if (!/^\d{1,5}$/.test(port!) || Number(port) > 65_535)
-      throw new TypeError(`--port is ${port}; it takes a number from 0 to 65535`);
+      throw new TypeError(`--port must be a number from 0 to 65535, got ${port}`);
     const redis = await startRedis({
       port: Number(port),
       host: host!,
@@ -35,7 +35,7 @@ export async function dev(args: readonly string[]): Promise<number | undefined> 
       ...(password === undefined ? {} : { password }),
       ...(file === undefined ? {} : { file }),
     });
-    const kept = file === undefined ? 'The data is lost at the end; --file keeps it.' : `The data is kept in ${file}.`;
+    const kept = file === undefined ? 'The data is lost on exit; use --file to keep it.' : `The data is kept in ${file}.`;
     for (const signal of ['SIGINT', 'SIGTERM'] as const)
       process.on(signal, () => {
         redis.stop().then(

@@ -26,7 +26,7 @@ export interface SoloApisOptions {
 }
 
 const singleNode = (): never => {
-  throw new DcacheError('unsupported', 'a server for tests has no cluster to administer');
+  throw new DcacheError('unsupported', 'the test server has no cluster to administer');
 };
 
 /**

@@ -93,7 +93,7 @@ class SoloRedis implements TestRedis {
   }
 
   fail(error: string, options?: FaultOptions): void {
-    if (!error) throw new ArgumentError("fail takes the error of Redis, for example 'OOM'");
+    if (!error) throw new ArgumentError("fail() requires a Redis error, for example 'OOM'");
     this.#plan({ kind: 'error', message: error }, options);
   }
 
@@ -106,9 +106,9 @@ class SoloRedis implements TestRedis {
   }
 
   #plan(fault: CommandFault, options: FaultOptions = {}): void {
-    warnOfUnknownOptions('the faults of startRedis', options, { count: true, command: true });
+    warnOfUnknownOptions('a startRedis fault', options, { count: true, command: true });
     const { count = 1, command } = options;
-    if (!Number.isSafeInteger(count) || count < 1) throw new ArgumentError(`count is ${count}; it takes 1 or more`);
+    if (!Number.isSafeInteger(count) || count < 1) throw new ArgumentError(`count must be a positive integer, got ${count}`);
     this.#context.faults.add(fault, count, command);
   }
 
@@ -187,11 +187,11 @@ class SoloNode implements RedisNode {
       server.once('error', (error: NodeJS.ErrnoException) => {
         this.#server = undefined;
         const isTaken = error.code === 'EADDRINUSE';
-        const why = isTaken ? 'another program uses this port; choose another, or 0 for a free one' : error.message;
+        const why = isTaken ? 'the port is already in use; choose another port, or 0 for any free port' : error.message;
         reject(
           new StartError(
             error.code === 'EADDRINUSE' ? 'address-in-use' : 'bind-failed',
-            `${formatAddress(this.host, this.#port)} cannot be opened: ${why}`,
+            `cannot listen on ${formatAddress(this.host, this.#port)}: ${why}`,
             { cause: error },
           ),
         );
@@ -223,11 +223,11 @@ export async function startRedis(options: RedisOptions = {}): Promise<TestRedis>
   warnOfUnknownOptions('startRedis', options, known);
   const { host = '127.0.0.1', port = 0, password, maxBytes, nodes: count = 1, keepsAlive = false } = options;
   if (!Number.isInteger(count) || count < 1 || count > 99)
-    throw new ArgumentError(`nodes is ${count}; it takes an integer from 1 to 99`);
+    throw new ArgumentError(`nodes must be an integer from 1 to 99, got ${count}`);
   if (!isLoopback(host) && !password)
-    throw new ArgumentError(`others can reach the host ${host}: choose a password for them`);
+    throw new ArgumentError(`other machines can reach the host ${host}; set a password`);
   if ((options.http || options.grpc) && password !== undefined && !/^[!-~]+$/.test(password))
-    throw new ArgumentError('with http or grpc, the password takes visible ASCII characters without spaces');
+    throw new ArgumentError('with http or grpc, the password must contain only visible ASCII characters without spaces');
   const clock = new MovingClock();
   const nodes: SoloNode[] = [];
   const servers = (): readonly ServerInfo[] =>

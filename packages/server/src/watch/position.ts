@@ -25,7 +25,7 @@ export function parsePosition(text: string, cluster: string): Position {
   if (of === undefined)
     throw new DcacheError(
       'bad-argument',
-      `the position is ${JSON.stringify(text.slice(0, 80))}; it takes one that a watch of this cluster gave`,
+      `invalid position ${JSON.stringify(text.slice(0, 80))}; use a position from this cluster's watch events`,
     );
   if (of !== cluster)
     throw new DcacheError(

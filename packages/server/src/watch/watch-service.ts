@@ -76,7 +76,7 @@ export class WatchService {
     this.#checkServing();
     await caughtUp('local');
     const id = cluster();
-    if (id === undefined) throw new DcacheError('not-ready', 'this node belongs to no cluster yet; ask another');
+    if (id === undefined) throw new DcacheError('not-ready', 'this node has not joined a cluster yet; try another node');
     const position = from === undefined || from === '' ? undefined : parsePosition(from, id);
     const isAhead = ({ index }: Position): boolean => index > Math.max(watches.position.index, appliedIndex());
     // The position may come from a node that is ahead of this one, but no node is ahead of the committed entries.
@@ -90,7 +90,7 @@ export class WatchService {
     if (!this.#limit.take(client, bytes))
       throw new DcacheError(
         'busy',
-        `the watches of all clients take ${this.#limit.bytes} of ${maxFilterBytes} bytes, and this client would have more than is left for the others`,
+        `watches already use ${this.#limit.bytes} of ${maxFilterBytes} bytes, and this watch would exceed the client's share`,
       );
     const opened = new OpenWatch(
       id,
@@ -121,7 +121,7 @@ export class WatchService {
     const isCutOff = this.#leaderlessTicks >= 2;
     if (this.#leaderlessTicks === 2) this.#replica.onCutOff();
     for (const watch of this.#open)
-      if (isCutOff) watch.fail(new DcacheError('no-leader', 'this node has lost its leader; another may have one'));
+      if (isCutOff) watch.fail(new DcacheError('no-leader', 'this node has lost its leader; try another node'));
       else watch.wake();
   }
 }

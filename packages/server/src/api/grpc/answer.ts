@@ -161,7 +161,7 @@ export function toServiceError(
   logger: Logger,
 ): StatusError & { readonly metadata: CallMetadata } & Error {
   const error = toDcacheError(thrown);
-  if (error.code === 'internal') logger.error({ err: thrown }, 'a call failed');
+  if (error.code === 'internal') logger.error({ err: thrown }, 'gRPC call failed');
   // While its client is connected, a handler times out only waiting for a leader. The gRPC server ends other waits.
   const metadata = new CallMetadata(Object.entries(errorTrailers(error.code, 'no-leader')).flat());
   return Object.assign(new Error(error.message), { code: error.grpcStatus, details: error.message, metadata });

@@ -108,7 +108,7 @@ function withShortRequests(service: Service): Service {
   const limited = Object.entries(service).map(([name, method]) => {
     const requestDeserialize = (bytes: Buffer): unknown => {
       if (bytes.length > maxRequestBytes)
-        throw new Error(`it has ${bytes.length} bytes; at most ${maxRequestBytes} are allowed`);
+        throw new Error(`the request is ${bytes.length} bytes; the limit is ${maxRequestBytes}`);
       return method.requestDeserialize(bytes);
     };
     return [name, { ...method, requestDeserialize }];

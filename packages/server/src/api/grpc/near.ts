@@ -34,7 +34,7 @@ export function nearCall(near: NearCaches | undefined, logger: Logger): (call: S
         send: (news) => {
           call.write(v1NearResponse(news));
           if (call.writableLength > maxUnread)
-            near.close(cache, new DcacheError('busy', `the client does not read: ${maxUnread} messages wait for it`));
+            near.close(cache, new DcacheError('busy', `the client is reading too slowly: ${maxUnread} messages are unread`));
         },
         end,
       });
@@ -75,5 +75,5 @@ export function nearReads(
 }
 
 function unsupported(): DcacheError {
-  return new DcacheError('unsupported', 'this server does not support near caches at the level lease');
+  return new DcacheError('unsupported', 'this server does not support near caches with lease consistency');
 }

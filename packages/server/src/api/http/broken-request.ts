@@ -18,7 +18,7 @@ const longTarget = (maxTargetBytes: number): string =>
   refusal(
     414,
     'too-large',
-    `the request target is longer than ${maxTargetBytes} characters, which is more than any key needs`,
+    `the request target is longer than the limit of ${maxTargetBytes} characters`,
   );
 
 /** Responds to a malformed request and closes the connection. */
@@ -46,7 +46,7 @@ function answerTo(error: ParseError, maxTargetBytes: number, isInTarget: boolean
       return refusal(408, 'timeout', 'the request did not arrive in time');
     case 'HPE_INVALID_METHOD':
       if (!isRequestLine(error)) break;
-      return refusal(501, 'method-not-allowed', `this method is not known here; use ${allowedMethods}`, {
+      return refusal(501, 'method-not-allowed', `unknown HTTP method; use ${allowedMethods}`, {
         allow: allowedMethods,
       });
   }

@@ -44,7 +44,7 @@ export function headFault({ rawHeaders, httpVersion, url = '' }: IncomingMessage
     return {
       status: 431,
       code: 'too-large',
-      text: `the request has ${lines} header lines; at most ${maxHeaderLines} are allowed`,
+      text: `the request has ${lines} header lines; the limit is ${maxHeaderLines}`,
     };
   const seen = new Set<string>();
   const hosts: string[] = [];
@@ -53,16 +53,16 @@ export function headFault({ rawHeaders, httpVersion, url = '' }: IncomingMessage
     const name = rawHeaders[i]!.toLowerCase();
     if (name === 'host') hosts.push(rawHeaders[i + 1]!);
     if (name === 'transfer-encoding') codings.push(rawHeaders[i + 1]!);
-    if (singletons.has(name) && seen.has(name)) return broken(`the header ${name} occurs twice; it takes one value`);
+    if (singletons.has(name) && seen.has(name)) return broken(`the header ${name} must not be repeated`);
     seen.add(name);
   }
   // RFC 9112 §3.2.
   if (hosts.length > 1 || (hosts.length === 0 && httpVersion === '1.1'))
-    return broken(`an HTTP/1.1 request needs one Host header, this one has ${hosts.length}`);
+    return broken(`an HTTP/1.1 request must have exactly one Host header, got ${hosts.length}`);
   const wrongHost = [...hosts, absoluteTarget(url)?.host].find((host) => host !== undefined && !isHost(host));
   if (wrongHost !== undefined)
     return broken(
-      `${JSON.stringify(wrongHost.slice(0, 100))} is not a valid Host; it takes a name or an address, and optionally a port`,
+      `${JSON.stringify(wrongHost.slice(0, 100))} is not a valid Host; use a host name or address with an optional port`,
     );
   return codingFault(codings, httpVersion);
 }
@@ -73,7 +73,7 @@ function codingFault(codings: readonly string[], httpVersion: string): HeadFault
   if (httpVersion !== '1.1') return broken(`HTTP/${httpVersion} does not support Transfer-Encoding`);
   const coding = codings.join();
   if (coding.trim().toLowerCase() === 'chunked') return undefined;
-  const text = `Transfer-Encoding is ${JSON.stringify(coding.slice(0, 100))}; it takes only chunked`;
+  const text = `Transfer-Encoding must be chunked, got ${JSON.stringify(coding.slice(0, 100))}`;
   return { status: 501, code: 'bad-argument', text };
 }
 

@@ -21,7 +21,7 @@ export function hostCheck(advertised: readonly string[]): (host: string | undefi
       throw new DcacheError(
         'forbidden',
         `${JSON.stringify(host.slice(0, 100))} is not a name of this server; without a token, use localhost, an ` +
-          `IP address or its ${settingName('advertise')} name${insecureAdvice()}`,
+        `IP address or its ${settingName('advertise')} name${insecureAdvice()}`,
       );
     lastGood = host;
   };
@@ -39,7 +39,7 @@ export function checkHostOf(
 }
 
 function insecureAdvice(): string {
-  return settingAdvice('insecure', (name) => ` (${name} allows any)`);
+  return settingAdvice('insecure', (name) => ` (${name} disables this check)`);
 }
 
 function nameOf(host: string): string {
@@ -58,7 +58,7 @@ export function checkFetchSite(headers: HttpHeaders): void {
   if (mode === 'navigate' && target === 'document') return;
   throw new DcacheError(
     'forbidden',
-    `a web page of another address may not use this server without a token${insecureAdvice()}`,
+    `cross-origin requests require a token${insecureAdvice()}`,
   );
 }
 
@@ -95,7 +95,8 @@ export function checkOrigin(origin: string | undefined, host: string | undefined
   if (originHost === undefined || originHost !== host || !isOwnName)
     throw new DcacheError(
       'forbidden',
-      `a web page of ${JSON.stringify(origin.slice(0, 100))} may not use this server at ${JSON.stringify((host ?? '').slice(0, 100))}; only pages of the server's own address may`,
+      `rejected a cross-origin request from ${JSON.stringify(origin.slice(0, 100))} to ` +
+        `${JSON.stringify((host ?? '').slice(0, 100))}; only same-origin requests are allowed`,
     );
 }
 

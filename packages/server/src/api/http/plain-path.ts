@@ -22,7 +22,7 @@ export function plainPath(service: HttpService, options: PlainPathOptions): Http
     gets: views && new HttpGetFastPath({ ...options, views, ending: stayingText(idleMs), maxKeyBytes }),
     sets: new HttpSetFastPath({ ...options, service }),
     serve: (exchange) => service.serve(exchange),
-    cutOff: (socket) => refuseBrokenRequest(new Error('it ends before it is complete'), socket, maxKeyBytes * 3),
+    cutOff: (socket) => refuseBrokenRequest(new Error('the request is incomplete'), socket, maxKeyBytes * 3),
     maxBodyBytes: maxValueBytes,
   });
 }

@@ -33,10 +33,10 @@ export function parseRestRequest(method: string, target: string, headers: HttpHe
   }
   const kind = kindOf(words);
   if (kind !== 'path' && kind !== 'events' && options.length > 0)
-    throw new DcacheError('bad-argument', 'with commands in the body, the only parameter is _token');
+    throw new DcacheError('bad-argument', '_token is the only query parameter allowed when the body contains commands');
   const format = formatOf(headers);
   if (format === 'resp2' && kind === 'multi-exec')
-    throw new DcacheError('bad-argument', 'multi-exec answers only in JSON; remove Upstash-Response-Format');
+    throw new DcacheError('bad-argument', 'multi-exec supports only JSON responses; remove Upstash-Response-Format');
   return { kind, database, words, options, authorization, format };
 }
 
@@ -56,9 +56,9 @@ function formatOf(headers: HttpHeaders): RestRequest['format'] {
   const format = headers['upstash-response-format']?.toString().toLowerCase() ?? 'json';
   const encoding = headers['upstash-encoding']?.toString().toLowerCase();
   if (format !== 'json' && format !== 'resp2')
-    throw new DcacheError('bad-argument', 'Upstash-Response-Format takes json or resp2');
+    throw new DcacheError('bad-argument', 'Upstash-Response-Format must be json or resp2');
   if (encoding === undefined) return format;
   if (encoding !== 'base64' || format !== 'json')
-    throw new DcacheError('bad-argument', 'Upstash-Encoding takes only base64, and only for answers in JSON');
+    throw new DcacheError('bad-argument', 'Upstash-Encoding must be base64, and requires JSON responses');
   return 'base64';
 }

@@ -81,8 +81,8 @@ export class RestApi {
       return Buffer.from(buffer, byteOffset, length);
     } catch (error) {
       if (!(error instanceof DcacheError) || error.code !== 'too-large') throw error;
-      const advice = `nothing was done: divide it${orRaiseValueLimit()}`;
-      throw new DcacheError('too-large', `the request has more than ${this.maxBodyBytes} bytes; ${advice}`);
+      const advice = `nothing was done; split the request${orRaiseValueLimit()}`;
+      throw new DcacheError('too-large', `the request is larger than ${this.maxBodyBytes} bytes; ${advice}`);
     }
   }
 
@@ -104,8 +104,8 @@ export class RestApi {
       if (!answer.end())
         throw new DcacheError(
           'unknown-outcome',
-          'this request was ended before all commands had their replies, by a stop of the node, CLIENT KILL or a ' +
-            `lack of memory (${settingName('client-memory')}); some commands may have run`,
+          'the request was interrupted by a shutdown, CLIENT KILL or the client memory limit ' +
+        `(${settingName('client-memory')}); some commands may have run`,
         );
     } finally {
       stopWatching();

@@ -196,7 +196,7 @@ export class FailoverController {
     if (hasUnsavedTail(this.#state)) return;
     if (this.isStandby) throw refuse('another cluster has taken over the backup');
     if (group.hasLeader) throw refuse('the cluster has a leader, so it has not lost its majority');
-    throw refuse(tasks.errors.get('handover')?.message ?? `a leader still writes to ${chain.archive.url}`);
+    throw refuse(tasks.errors.get('handover')?.message ?? `a leader is still writing to ${chain.archive.url}`);
   }
 
   /** Stops probing, and prevents a node that is shutting down from claiming the backup. Never rejects. */
@@ -301,7 +301,7 @@ export class FailoverController {
       throw new BackupError(
         'not-found',
         `${chain.archive.url} is empty, so this standby cannot be promoted; ` +
-          'restore its objects, or restart the node to begin without data',
+          'restore its objects, or restart the node to start without data',
       );
     // Upload in case another survivor fails over first with less of the log. Do it early, as a record resets the
     // timeout.
@@ -317,7 +317,7 @@ export class FailoverController {
     const obstacle = obstacleOf(facts);
     if (!obstacle || facts.nowMs - (this.#warnedMs.get(obstacle) ?? Number.NEGATIVE_INFINITY) < logAgainMs) return;
     this.#warnedMs.set(obstacle, facts.nowMs);
-    const fault = facts.seesWriter ? undefined : (localNode.discovery?.fault ?? { text: 'no answer' });
+    const fault = facts.seesWriter ? undefined : (localNode.discovery?.fault ?? { text: 'no response' });
     logger.warn(
       {},
       obstacle === 'volume'
@@ -376,7 +376,7 @@ export class FailoverController {
 
   #restart(state: Restart['state'], isSaved: boolean): void {
     expectState(this.#state, 'claiming', 'retired');
-    assert(this.#context.group.requests.state !== 'open', 'a node stops serving before it is replaced');
+    assert(this.#context.group.requests.state !== 'open', 'a node must stop serving before it is replaced');
     this.#context.tasks.stop();
     const { isNetworkProven } = this.#context.hosts;
     this.#options.onRestart({ state, isSaved, isNetworkProven, isNewProcess: this.#isNewProcess });

@@ -45,14 +45,14 @@ export class Handover {
     const { chain, uploader, lease, timing, clock, logger } = this.#context;
     const { requester } = chain;
     if (!this.isSealed)
-      logger.warn({ requester }, `cluster ${requester} requests a handover, so this cluster stops taking writes`);
+      logger.warn({ requester }, `cluster ${requester} requests a handover; this cluster no longer accepts writes`);
     // Make the lease depend on the object store. Otherwise, losing access now would allow stale reads forever.
     lease.expectProbe();
     // Withdraw an abandoned request. If the requester is still running, it will ask again.
     if (this.#releasedMs !== undefined && clock.monotonicMs() - this.#releasedMs > abandonedAfter * timing.takeoverMs)
       return chain.archive.withdrawRequest();
     const upload = (): Promise<boolean> => {
-      assert(this.#hasSeal, 'a backup is released only after the seal is applied');
+      assert(this.#hasSeal, 'the seal must be applied before the backup is released');
       return uploader.upload({ isReleased: true });
     };
     await lease.withHeartbeats(this.seal().then(upload));
@@ -78,7 +78,7 @@ export class Handover {
     await this.#append(false);
     this.#sealingTerm = undefined;
     this.#releasedMs = undefined;
-    logger.warn({}, 'no other cluster has taken over the backup, so this cluster takes writes again');
+    logger.warn({}, 'no other cluster has taken over the backup; accepting writes again');
   }
 
   async #append(isSealed: boolean): Promise<void> {
@@ -87,7 +87,7 @@ export class Handover {
     let stopWatching = (): void => {};
     const termEnded = new Promise((_, reject) => {
       stopWatching = log.onLeaderChange(() =>
-        reject(new DcacheError('not-leader', 'the leader has changed during the seal')),
+        reject(new DcacheError('not-leader', 'the leader changed while sealing the cluster for a handover')),
       );
     });
     await Promise.race([groupCommit.append({ type: CommandType.seal, isSealed }), termEnded]).finally(stopWatching);

@@ -89,7 +89,7 @@ export class LocationCheck {
     const { chain, group, clock } = this.#context;
     if (group.log.isLeader) return undefined;
     const isOverdue = this.#isChecking && clock.monotonicMs() - this.#checkedMs >= overdueMs;
-    return this.#error?.message ?? (isOverdue ? `${chain.archive.url} does not respond` : undefined);
+    return this.#error?.message ?? (isOverdue ? `${chain.archive.url} is not responding` : undefined);
   }
 
   /** Describes which members use a different location. Undefined while `isShared` is true. */
@@ -99,8 +99,9 @@ export class LocationCheck {
     // A node that has restarted without its data has two ids.
     const names = [...new Set([...this.#separate].map((id) => group.nameOf(id) ?? id))].sort();
     return (
-      `${chain.archive.url} is not shared with ${names.join(', ')}. Backups continue, but there is no failover through them. ` +
-      `Give all nodes the same ${settingName('backup')}: one bucket and prefix, or a directory on a shared file system`
+      `${chain.archive.url} is not shared with ${names.join(', ')}. Backups continue, but failover is ` +
+        `disabled. Use the same ${settingName('backup')} on all nodes: one bucket and prefix, or a directory on ` +
+        'a shared file system'
     );
   }
 

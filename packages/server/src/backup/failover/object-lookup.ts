@@ -54,7 +54,7 @@ export class ObjectLookup {
     const reader = new ByteReader(payload);
     const kind = kinds[reader.u8()];
     const name = reader.text();
-    if (!kind || !isTestObject(name)) throw new BytesError('a peer has sent an invalid lookup in the backup');
+    if (!kind || !isTestObject(name)) throw new BytesError('received an invalid backup lookup from a peer');
     if (kind === 'request') void this.#reply(from, name);
     else if (this.#pending.get(from)?.name === name) this.#pending.get(from)!.end(kind);
   }

@@ -40,8 +40,8 @@ async function stopReplaced(context: Context, handover: Handover, isNewProcess: 
   const isCertain = !isNewProcess || chain.head?.predecessors.includes(node.cluster()!);
   const lost = isSaved ? '' : `; the last writes of this cluster ${isCertain ? 'are not' : 'may not be'} in the backup`;
   const next = isNewProcess
-    ? 'This node does not use the outdated data in its directory'
-    : 'This node enters standby: it refuses all requests until it can join or replace the other cluster';
+    ? 'This node is ignoring the outdated data in its directory'
+    : 'This node is entering standby, and will reject all requests until it can join or replace the other cluster';
   logger.warn({}, `${message}${lost}. ${next}`);
   hooks.onHandedOver?.();
   if (!isSaved) hooks.onWritesLost?.();
@@ -56,7 +56,7 @@ async function stopReplaced(context: Context, handover: Handover, isNewProcess: 
 async function stopForFailover({ group, localNode, machine, chain, node, logger }: Context): Promise<boolean> {
   const { storage, hasHistory } = localNode.openLog;
   const { head } = chain;
-  logger.warn({}, `cluster ${node.cluster()} has no leader, and none answers through the backup; this node fails over`);
+  logger.warn({}, `cluster ${node.cluster()} has no leader, and no leader responded through the backup; failing over`);
   const from = group.log.status().appliedIndex + 1;
   const end = storage.lastIndex() + 1;
   const tail = (from < end && storage.entries(from, end, Number.POSITIVE_INFINITY)) || [];

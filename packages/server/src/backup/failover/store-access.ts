@@ -95,7 +95,7 @@ export class StoreAccess {
       able.find((member) => voters.includes(raftIdOf(member))) ??
       able.find((member) => !announcementOf(member).declinesVote);
     if (successor && (await group.departure.transferTo(raftIdOf(successor))))
-      logger.warn({}, `this node cannot use ${chain.archive.url}, so it has made ${successor.name} the leader`);
+      logger.warn({}, `this node cannot use ${chain.archive.url}, so it transferred leadership to ${successor.name}`);
   }
 
   async #follow(): Promise<void> {

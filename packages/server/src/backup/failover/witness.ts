@@ -93,7 +93,7 @@ export class Witness {
       else if (!head || !(await lease.regain(() => uploader.vote(head, term)))) await chain.read();
       else {
         if (isInTime() && this.#isInPair() && node.leadWithWitness(term))
-          logger.warn({ term }, 'the other voter does not answer, so this node continues alone; no write is lost');
+          logger.warn({ term }, 'the other voter is not responding, so this node is continuing alone; no writes were lost');
         return;
       }
     }
@@ -105,10 +105,11 @@ export class Witness {
     if (isAtomic) return true;
     logger.warn(
       {},
-      `${chain.archive.url}: the conditional write (If-None-Match) of this object store is not atomic: several simultaneous ` +
-        'writes have succeeded. Backups continue, but the backup does not vote, so the failure of one of two instances stops the ' +
-        'other for the failover timeout. If two clusters start or fail over at the same moment, both can serve, and writes can be ' +
-        'lost. Upgrade the object store, or use another one (docs/hosts.md#object-stores)',
+      `${chain.archive.url}: the conditional write (If-None-Match) of this object store is not atomic: several ` +
+        'concurrent writes succeeded. Backups continue, but the backup cannot act as a tiebreaker, so if one of ' +
+        'two instances fails, the other is unavailable until the failover timeout. If two clusters start or fail ' +
+        'over at the same time, both may serve clients, and writes may be lost. Upgrade or replace the object ' +
+        'store (docs/hosts.md#object-stores)',
     );
     return false;
   }

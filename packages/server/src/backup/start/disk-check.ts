@@ -33,7 +33,7 @@ export class DiskCheck {
     const { chain, localNode, clock, logger } = this.#context;
     const { hasHistory, dataDir } = localNode.openLog;
     if (dataDir !== '' && existsSync(join(dataDir, markerName))) this.#marked = Promise.resolve();
-    const late = (): Error => new BackupError('storage', `${chain.archive.url} does not answer`);
+    const late = (): Error => new BackupError('storage', `${chain.archive.url} is not responding`);
     try {
       await inTime(clock, checkMs, chain.poll(false), late);
       // The probe gets a longer timeout, because it writes one key three times and R2 allows one such write per second.
@@ -44,7 +44,7 @@ export class DiskCheck {
       // An empty node either gets its data from a leader, or hits the same error again when it restores.
       if (!hasHistory) return;
       if (code === 'unsupported') throw error;
-      logger.warn({}, `starts with the data of its disk, but the backup fails: ${message}`);
+      logger.warn({}, `starting from local data, but the backup fails: ${message}`);
     }
   }
 
@@ -76,8 +76,9 @@ export class DiskCheck {
     if (!unproven) return;
     logger.warn(
       {},
-      'this disk has run too long without its backup to be compared with it, and replaces its state; if the disk is ' +
-        `a copy or was truncated, backup-restore --at ${formatTime(unproven.timeMs)} has the missing writes`,
+      "the local data is too far ahead of the backup to compare them, and will replace the backup's state; if " +
+        'the local data is a copy or was truncated, recover the missing writes with backup-restore --at ' +
+        `${formatTime(unproven.timeMs)}`,
     );
     hooks.onWritesLost?.();
   }

@@ -39,7 +39,7 @@ export async function startFromBackup(context: Context, cluster: string, verdict
   const { archive } = chain;
   const { url } = archive;
   let replay = replayOf(context);
-  const overtaken = (): Error => new BackupError('foreign', `another instance has continued the backup ${url}`);
+  const overtaken = (): Error => new BackupError('foreign', `another instance has written to the backup ${url}`);
   let hasWaited = false;
   let waitsForVolume = false;
   let setsTimeBack = false;
@@ -91,7 +91,7 @@ export async function startFromBackup(context: Context, cluster: string, verdict
   if (!head) {
     logger.warn(
       {},
-      `begins a new backup in ${url}, which is empty; if it should have data, check its name and its mount`,
+      `this cluster begins a new backup in ${url}, which is empty; if you expected data there, check the URL and the mount`,
     );
     return false;
   }
@@ -112,11 +112,11 @@ export async function startFromBackup(context: Context, cluster: string, verdict
 function replayOf({ chain, machine, clock, logger }: Context): Replay {
   let saidMs = clock.monotonicMs();
   return new Replay(chain.archive, machine, {
-    onDamage: (error) => logger.warn({}, `${error.message}; the node tries an earlier snapshot`),
+    onDamage: (error) => logger.warn({}, `${error.message}; trying an earlier snapshot`),
     onProgress: (text, share) => {
       if (clock.monotonicMs() - saidMs < progressMs) return;
       saidMs = clock.monotonicMs();
-      logger.info({ percent: Math.floor(100 * share) }, `restores the backup: ${text}`);
+      logger.info({ percent: Math.floor(100 * share) }, `restoring the backup: ${text}`);
     },
   });
 }
@@ -159,8 +159,8 @@ async function setTimeBack({ chain, machine, clock, logger }: Context, head: Hea
   machine.setTimeBack(Math.min(nowMs, machine.stampMs), isPlausible);
   logger.warn(
     {},
-    `the backup ends at ${formatTime(head.timeMs)}, and this machine has ${formatTime(nowMs)}, ` +
-      `so one clock is wrong; the cluster continues with this one`,
+    `the backup ends at ${formatTime(head.timeMs)}, but this machine's time is ${formatTime(nowMs)}, so one ` +
+        "clock is wrong; continuing with this machine's clock",
   );
 }
 

@@ -7,13 +7,13 @@ import type { Discovery } from '../../members/discovery.js';
 /** Returns the warning that explains the cost of a handover and how to avoid it. */
 export function handoverWarning(url: string, head: Head, usesDiscovery: boolean): string {
   const cost =
-    `requests a handover of ${url} from cluster ${head.cluster}. If that cluster still runs, ` +
-    'it loses no write, but its clients get errors from now on';
+    `this instance requests a handover of ${url} from cluster ${head.cluster}. If that cluster is still ` +
+        'running, no writes are lost, but its clients will get errors from now on';
   const remedy = settingAdvice('discovery', (name) => `${name} set to backup`, settingName('join'));
   if (!usesDiscovery)
     return `${cost}. To avoid this, let new instances join the running ones, with ${remedy} (docs/backup.md)`;
   if (!head.addresses) return `${cost}. It runs without discovery; later deployments will join this instance instead`;
-  return `${cost}. It could not be joined at ${head.addresses.join(', ')}. Give all instances the same secret, ${networkAdvice()}`;
+  return `${cost}. Failed to join it at ${head.addresses.join(', ')}. Give all instances the same secret, ${networkAdvice()}`;
 }
 
 /** `fault` is the last error of gossip, or undefined if gossip reaches the writer. */
@@ -24,17 +24,17 @@ export function cannotJoinWarning({ cluster, addresses = [] }: Head, fault: Disc
       ? 'The instances probably have different secrets; give all of them the same secret'
       : `This instance is probably outside their private network (${fault.text}); ${networkAdvice()}`;
   return (
-    `cannot join cluster ${cluster} at ${addresses.join(', ')}, and keeps trying while that cluster serves. ${cause}. ` +
-    `To take over on purpose, stop the other instances, or start this instance once without ${settingAdvice('discovery', (name) => name, 'discovery')}`
+    `cannot join cluster ${cluster} at ${addresses.join(', ')}; retrying for as long as that cluster is serving. ${cause}. ` +
+    `To force a takeover, stop the other instances, or start this instance once without ${settingAdvice('discovery', (name) => name, 'discovery')}`
   );
 }
 
 export function missingVolumeWarning(url: string, { cluster }: Head): string {
   return (
-    `waits for cluster ${cluster}, which has crashed: its persistent volume may have writes that ${url} lacks, and ` +
-    'this process has no such volume. Start the instance that has the volume. If the volume is gone, start an ' +
-    `instance with ${settingName('data-dir')} on a new volume, or give those writes up with: ` +
-    'dcache-client backup-restore URL --to URL --replace, where URL is the backup location'
+    `waiting for cluster ${cluster}, which has crashed: its persistent volume may have writes that are ` +
+        `missing from ${url}, and this process has no such volume. Start the instance that has the volume. If ` +
+        `the volume is lost, start an instance with ${settingName('data-dir')} on a new volume, or discard those ` +
+        'writes with: dcache-client backup-restore URL --to URL --replace, where URL is the backup location'
   );
 }
 

@@ -47,8 +47,8 @@ export class KeyChange {
     if (lacking && lacking !== this.#reported)
       logger.warn(
         {},
-        `the backup ${keyId ? `keeps the key ${keyId}` : 'stays unencrypted'}, because ${lacking} may lack the first ` +
-          `${settingName('backup-key')} of this node; that key applies when all instances have it, and run 0.8.0 or later`,
+        `the backup ${keyId ? `still uses key ${keyId}` : 'stays unencrypted'}, because ${lacking} may not have ` +
+        `this node's first ${settingName('backup-key')}; that key takes effect once all instances have it`,
       );
     this.#reported = lacking;
     return !lacking && clock.monotonicMs() >= this.#expectedUntilMs;

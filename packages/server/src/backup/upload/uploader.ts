@@ -36,8 +36,8 @@ export class ForeignBackupError extends BackupError {
   constructor(url: string, { cluster, predecessors }: Head, own: string) {
     const whose = predecessors.includes(own)
       ? `cluster ${cluster} has taken over the backup ${url} from this cluster ${own}`
-      : `${url} has the backup of cluster ${cluster}, and this is cluster ${own}`;
-    const later = `${url} has a diverged timeline of cluster ${own}: the data of this node is a copy or was truncated`;
+      : `${url} contains the backup of cluster ${cluster}, but this is cluster ${own}`;
+    const later = `${url} has a diverged timeline of cluster ${own}: this node's data is a copy or was truncated`;
     super('foreign', cluster === own ? later : whose);
   }
 }
@@ -92,7 +92,7 @@ export class Uploader {
   /** Writes the first record of `term` as the backup's vote (see `Witness`). Returns false if another record won. */
   async vote(head: Head, term: number): Promise<boolean> {
     const { cluster, position, timeMs } = head;
-    assert(cluster === this.#node.cluster() && !head.isReleased, 'only a member of the writer may ask for a vote');
+    assert(cluster === this.#node.cluster() && !head.isReleased, 'only a member of the cluster that writes the backup may request its vote');
     const node = this.#node;
     const writer = { takeoverMs: node.takeoverMs, addresses: node.addresses(cluster), hosts: node.hosts() };
     const added = await this.#chain.archive.append(head, {

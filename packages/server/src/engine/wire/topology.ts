@@ -66,7 +66,7 @@ async function sentinelFrom(node: EngineNode): Promise<Topology> {
   const masters = (await ask(node, 'SENTINEL', 'MASTERS')) as readonly EngineReply[];
   if (masters.length !== 1)
     throw new Error(
-      `the Sentinel ${node.name} watches ${masters.length} primaries; give --engine the address of the one to use`,
+      `the Sentinel ${node.name} monitors ${masters.length} primaries; set --engine to the address of the primary to use`,
     );
   const address = { host: greetingOf(masters[0]!, 'ip'), port: Number(greetingOf(masters[0]!, 'port')) };
   return { isCluster: false, primaries: [], owners: [], replicas: [address], rank: -0.5 };

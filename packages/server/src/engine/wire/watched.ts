@@ -46,7 +46,7 @@ export async function transactIfUnchanged(
     await lane.send([['UNWATCH']]);
     return [null];
   }
-  if (clock.monotonicMs() >= untilMs) throw new EngineLostError('it took too long to compare the watched keys', false);
+  if (clock.monotonicMs() >= untilMs) throw new EngineLostError('timed out comparing the watched keys', false);
   return lane.send([...asking, ...commands]);
 }
 
