@@ -101,7 +101,7 @@ class Deployment {
 test('instances whose name resolves late wait, and then are one cluster', { skip }, async (t) => {
   const web = await Deployment.create(t, false);
   const started = Promise.all(hosts.map((_, at) => web.start(at)));
-  await web.until('all wait', () => hosts.every((_, at) => web.log.includes(`${at}: dcache: waits for a cluster`)));
+  await web.until('all wait', () => hosts.every((_, at) => web.log.includes(`${at}: dcache: waiting for a cluster`)));
   assert.deepEqual(web.up, []);
   web.publishName();
   await started;

@@ -132,7 +132,7 @@ describe('deployments', { concurrency: 2 }, () => {
     for (const one of older.all) one.send('SIGCONT');
     for (const one of [witness, ...younger.all]) {
       assert.equal(await one.ended(), 3);
-      assert.match(one.output, /^error superseded .* check that peers leads to/m);
+      assert.match(one.output, /^error superseded .* check that peers points to/m);
     }
     await older.servesAt(older.all[1]);
   });
@@ -147,7 +147,7 @@ describe('deployments', { concurrency: 2 }, () => {
         assert.equal(await one.ended(), 3);
         assert.match(
           one.output,
-          isDurable ? /^error superseded .* move \S+ away/m : /^error superseded .* is saved in/m,
+          isDurable ? /^error superseded .* move \S+ away/m : /^error superseded .* was saved to/m,
         );
       }
       await older.servesAt(older.all[1]);

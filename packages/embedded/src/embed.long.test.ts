@@ -45,7 +45,7 @@ function startProcess(t: TestContext, code: string) {
 
 test('errors name the options', async () => {
   const wrong: readonly [EmbeddedOptions, RegExp][] = [
-    [{ listen: '7946' }, /^listen is .7946.; it takes host:port/],
+    [{ listen: '7946' }, /^listen must be host:port, .* got .7946./],
     [{ listen: '0.0.0.0:7946' }, /give all instances the same secret/],
     [{ listen: '127.0.0.1:7946', peers: 'localhost' }, /^peers needs expect/],
     [{ expect: 3 }, /needs peers/],
@@ -186,7 +186,7 @@ for (const fault of ['kill', 'freeze'] as const)
     const { last, warnings, startAt, stopAt } = await startWithFolders(t, fault, 3);
     await last[fault]();
     await stopAt(1);
-    assert.match(warnings.join(), /stays a member/);
+    assert.match(warnings.join(), /remaining a member/);
     assert.equal(await (await startAt(1)).client.get('job'), '1');
   });
 

@@ -50,7 +50,7 @@ for (const role of ['leader', 'follower'])
     await client.watch('n');
     await killed.signal('SIGKILL');
     assert.deepEqual(await client.multi().incr('n').exec(), [[null, 3]]);
-    assert.doesNotMatch(killed.output + survivor.output, /requests a handover|fails over|data-lost/);
+    assert.doesNotMatch(killed.output + survivor.output, /requests a handover|fail(s|ing)? over|data-lost/);
   });
 
 test('when the only voter is killed, commands wait on their connections, and a watched transaction fails', async (t) => {
@@ -84,7 +84,7 @@ test('a voter that was replaced during a pause serves no command from its outdat
   const learner = await startLearner(t, options);
   await client.ping();
   voter.send('SIGSTOP');
-  await eventually('the learner has failed over', () => learner.output.includes('serves again'));
+  await eventually('the learner has failed over', () => learner.output.includes('is serving again'));
   await learner.call('SET', 'n', '10');
   const replies = [client.get('n'), client.incr('n')].map((reply) => reply.then(String, () => 'refused'));
   voter.send('SIGCONT');
@@ -170,7 +170,7 @@ test('a promotion frees the previous node, although its connections stay open', 
   const command = new Application(t, options);
   await command.ready();
   await command.stop();
-  await eventually('the node is promoted', () => old.output.includes('serves again'));
+  await eventually('the node is promoted', () => old.output.includes('is serving again'));
   assert.equal(await client.get('k'), 'v');
   old.send('SIGALRM');
   await eventually('only the new state is left', () => old.output.includes('state machines 1'), 120_000);
@@ -204,11 +204,11 @@ test('an instance that outlasts SIGTERM gives its vote away, so that its kill ca
   const next = new Application(t, options, report);
   await next.ready();
   old.send('SIGTERM');
-  await eventually('the new instance leads', () => next.output.includes('the members change'));
-  await eventually('it is the only voter', () => /the members change.*Nonvoter/s.test(next.output));
+  await eventually('the new instance leads', () => next.output.includes('changing cluster membership'));
+  await eventually('it is the only voter', () => /changing cluster membership.*Nonvoter/s.test(next.output));
   await old.signal('SIGKILL');
   assert.equal(await next.call('INCR', 'n'), 1);
-  assert.doesNotMatch(next.output, /fails over/);
+  assert.doesNotMatch(next.output, /fail(s|ing)? over/);
 });
 
 test('pub/sub commands of a standby succeed, because libraries do not await them', async (t) => {
@@ -218,7 +218,7 @@ test('pub/sub commands of a standby succeed, because libraries do not await them
   t.after(() => subscriber.disconnect());
   await subscriber.subscribe('news');
   await new Application(t, options).ready();
-  await eventually('the old instance is a standby', () => old.output.includes('enters standby'));
+  await eventually('the old instance is a standby', () => old.output.includes('is entering standby'));
   await assert.rejects(old.call('GET', 'k'), /LOADING another cluster/);
   assert.equal(await old.call('PUBLISH', 'news', 'x'), 0);
   assert.deepEqual(await Promise.all([subscriber.unsubscribe('news'), subscriber.quit()]), [0, 'OK']);

@@ -193,7 +193,7 @@ test('three rolling deployments change the secret of instances in memory, and ke
 test('a warning on the console has its facts', async (t) => {
   const warn = t.mock.method(console, 'warn', () => {});
   const { client } = await start(t, { logger: undefined });
-  const line = /^dcache: a slow request \(protocol=resp verb=eval key=cart:\* ms=[\d.]+ at=\d{4}-\S+Z\)$/;
+  const line = /^dcache: detected a slow request \(protocol=resp verb=eval key=cart:\* ms=[\d.]+ at=\d{4}-\S+Z\)$/;
   const lines = (): string[] => warn.mock.calls.map(({ arguments: [text] }) => String(text));
   for (let rounds = 1e6; !lines().some((text) => text.includes('verb=eval')); rounds *= 2)
     await client.eval('for _ = 1, tonumber(ARGV[1]) do end', 1, 'cart:\n7', rounds);
@@ -208,7 +208,7 @@ test('the wait for another instance prints nothing, unless it is long or in vain
   const printed = t.mock.method(console, 'warn', () => {}).mock;
   // The packed module has its own copy of this class.
   const logged = t.mock.method(ConsoleLogger.prototype, 'warn').mock;
-  const isPrinted = (): boolean => printed.calls.some(({ arguments: [text] }) => /nobody answers at/.test(text));
+  const isPrinted = (): boolean => printed.calls.some(({ arguments: [text] }) => /cannot reach any peer at/.test(text));
   for (const end of ['met', 'long', 'aborted']) {
     for (const mock of [printed, logged]) mock.resetCalls();
     const peers = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`];

@@ -48,7 +48,7 @@ describe('the end of a process', { concurrency: 3 }, () => {
     one.send('SIGTERM');
     await eventually('the signal arrives', () => one.output.includes('has the signal'));
     await next.stop();
-    await eventually('it resumes', () => one.output.includes('serves again'));
+    await eventually('it resumes', () => one.output.includes('is serving again'));
     // The upload after a start may include the first of them.
     for (const later of ['the first of the new node', 'the second of the new node', 'the third of the new node']) {
       await one.call('SET', 'last', later);
@@ -64,7 +64,7 @@ describe('the end of a process', { concurrency: 3 }, () => {
       const { s3, one } = await withUnsavedWrite(t, code);
       s3.fault = ({ method }) => (method === 'PUT' ? 403 : undefined);
       await one.signal('SIGTERM');
-      assert.match(one.output, /^the backup lacks the last writes/m);
-      assert.match(one.output, /^dcache: the backup lacks the last writes/m);
+      assert.match(one.output, /^the backup is missing the last writes/m);
+      assert.match(one.output, /^dcache: the backup is missing the last writes/m);
     });
 });

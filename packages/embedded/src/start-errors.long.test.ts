@@ -82,7 +82,7 @@ test('a gossip port that is not allowed fails the start with a remedy', async (t
   });
   await assert.rejects(starts.Server({ standalone: false, bootstrap: true }), {
     code: 'io',
-    message: /denied; give an address of this machine, and a port from 1024$/,
+    message: /denied; use a local address, and a port of 1024 or higher$/,
   });
 });
 

@@ -35,7 +35,7 @@ describe('a node with a backup', { concurrency: 3 }, () => {
     const assertUnavailable = await observe(await site.start('old'));
     const next = await site.start('next');
     await assertUnavailable(/another cluster has taken over/);
-    assert.equal(next.log.match(/its clients get errors from now on. To avoid this/g)?.length, 1);
+    assert.equal(next.log.match(/its clients will get errors from now on. To avoid this/g)?.length, 1);
   });
 
   test('stops serving with its follower when its lease expires, and serves again with the object store', async (t) => {
@@ -62,7 +62,7 @@ describe('a node with a backup', { concurrency: 3 }, () => {
     const object = Buffer.concat([content, createHash('sha256').update(content).digest()]);
     site.s3.objects.set(`p/log/${String(site.count('log') + 1).padStart(16, '0')}`, object).set('p/handover', object);
     await assertUnavailable(/another cluster has taken over/);
-    await eventually('it names the cause', () => /has format 9.*enters standby/.test(node.log));
+    await eventually('it names the cause', () => /has format 9.*is entering standby/.test(node.log));
   });
 
   test('passes the leadership on if it alone has lost the object store', async (t) => {
@@ -102,7 +102,7 @@ describe('a node with a backup', { concurrency: 3 }, () => {
     await assert.rejects(site.start('blue', { ...disk, backup: site.s3.url('other') }), /nothing was changed/);
     const blue = await site.start('blue', disk);
     assert.equal(await blue.redis.get('k'), 'p');
-    assert.match(blue.log, /is now in \S+replaced-.*To get them back.*replaced-data\.md/);
+    assert.match(blue.log, /replaced cluster to \S+replaced-.*To recover them.*replaced-data\.md/);
   });
 
   test('withdraws its handover request if its start is interrupted', async (t) => {
@@ -110,7 +110,7 @@ describe('a node with a backup', { concurrency: 3 }, () => {
     const old = await site.start('old');
     site.cutOff('old');
     const next = await site.create('next');
-    const starting = assert.rejects(next.start(), /stopped while it started/);
+    const starting = assert.rejects(next.start(), /stopped during startup/);
     await eventually('it has asked', () => next.log.includes('requests a handover'));
     await Promise.all([next.stop(), starting]);
     assert.equal(site.s3.objects.has('p/handover'), false);

@@ -67,7 +67,7 @@ describe('a node with a backup', { concurrency: 3 }, () => {
     const objects = [...site.s3.objects];
     site.s3.objects.clear();
     site.cutOff();
-    await eventually('it says so', () => /is now in \S+replaced-.*is empty, so this standby/s.test(web.log));
+    await eventually('it says so', () => /replaced cluster to \S+replaced-.*is empty, so this standby/s.test(web.log));
     for (const [key, bytes] of objects) site.s3.objects.set(key, bytes);
     await eventually('it resumes', () => web.events.includes('resumed'));
     await web.redis.connect();
@@ -82,7 +82,7 @@ describe('a node with a backup', { concurrency: 3 }, () => {
     );
     await assert.rejects(site.start('unset', { backupRequired: true, backup: '' }), /backupRequired needs/);
     assert.equal(site.s3.objects.size, 0);
-    assert.match((await site.start('first')).log, /which is empty; if it should have data/);
+    assert.match((await site.start('first')).log, /which is empty; if you expected data/);
     await site.start('strict', { backupRequired: true });
   });
 
@@ -99,7 +99,7 @@ describe('a node with a backup', { concurrency: 3 }, () => {
     site.cutOff('node');
     assert.equal(await refusal(), 'OK');
     await node.stop();
-    assert.match(node.log, /the backup lacks the last writes: .*403/);
+    assert.match(node.log, /the backup is missing the last writes: .*403/);
   });
 
   test('uploads the first write after a quiet time at once, and each write while it drains', async (t) => {
@@ -126,7 +126,7 @@ describe('a node with a backup', { concurrency: 3 }, () => {
     await node.redis.set('k', 'v');
     await eventually('the upload stalls', () => hasStalled);
     await node.stop();
-    assert.doesNotMatch(node.log, /lacks the last writes/);
+    assert.doesNotMatch(node.log, /is missing the last writes/);
     assert.equal(await (await site.start('next')).redis.get('k'), 'v');
   });
 

@@ -86,14 +86,14 @@ test('a cluster of three hands over every acknowledged write, although its leade
   else t.diagnostic('the changes of the leader took so long that snapshots were allowed');
 
   // The leader that has sealed the log cannot upload the rest. Its successor must, and must take no write.
-  const sealer = (): BackedNode | undefined => old.find(({ log }) => log.includes('stops taking writes'));
+  const sealer = (): BackedNode | undefined => old.find(({ log }) => log.includes('no longer accepts writes'));
   site.s3.fault = ({ method, headers }) =>
     method === 'PUT' && headers.authorization!.includes(`=${sealer()?.id}/`) ? 403 : undefined;
   const starting = site.cluster('new');
   const acknowledged = (await writing).flat();
   await eventually('the log is sealed', () => /the backup fails|has taken over/.test(sealer()?.log ?? ''));
   if (!sealer()!.isHandedOver) await sealer()!.transferLeadership();
-  for (const node of old) await assert.rejects(node.redis.set('late', 'v'), /no more writes|has taken over|no leader/);
+  for (const node of old) await assert.rejects(node.redis.set('late', 'v'), /no longer accepts writes|has taken over|no leader/);
   const next = await starting;
   await assertHas(next[2]!, acknowledged);
   await eventually('all old nodes have given way', () =>
@@ -134,7 +134,7 @@ test('a node takes writes again if its successor does not come', async (t) => {
   site.s3.fault = ({ method, key, headers }) =>
     method === 'PUT' && key.includes('/log/') && headers.authorization!.includes('=next/') ? 403 : undefined;
   await assert.rejects(site.start('next'), /403/);
-  await eventually('it goes on', () => old.log.includes('takes writes again'));
+  await eventually('it goes on', () => old.log.includes('accepting writes again'));
   await eventually('a write succeeds', () => old.redis.set('k', 'v'));
   assert.equal(await (await site.start('third')).redis.get('k'), 'v');
 });
@@ -181,7 +181,7 @@ test('INFO shows a failed BGSAVE until the next snapshot, although the backup wo
   await node.saved();
   site.cutOff('node');
   await node.redis.bgsave();
-  await eventually('BGSAVE has failed', () => node.log.includes('is not tried again'));
+  await eventually('BGSAVE has failed', () => node.log.includes('will not be retried'));
   site.cutOff();
   await eventually('the backup works', () => node.server.overview().backup?.error === undefined);
   assert.ok(await shows('err'));
@@ -219,17 +219,17 @@ test('the data of a disk gets into a new backup, is never replaced, and a restor
   await again.redis.set('later', 'v');
   await again.stop();
   const copy = await site.start('a', disk('copy'));
-  assert.match(copy.log, /has a diverged timeline.*is now in \S+copy.replaced-/s);
+  assert.match(copy.log, /has a diverged timeline.*replaced cluster to \S+copy.replaced-/s);
   assert.equal(await copy.redis.get('later'), 'v');
   await copy.stop();
 
   await (await site.start('c', { ...disk('c'), backup: '' })).stop();
-  await assert.rejects(site.start('c', disk('c')), /has the backup of cluster.*nothing was changed/);
+  await assert.rejects(site.start('c', disk('c')), /contains the backup of cluster.*nothing was changed/);
   await (await site.start('b', { ...disk('b'), backupTakeoverMs: 100 })).stop();
   site.cutOff('b');
   const restarted = await site.start('b', disk('b'));
   assert.deepEqual(await restarted.redis.mget('k', 'later'), ['of the disk', 'v']);
-  assert.match(restarted.log, /starts with the data of its disk/);
+  assert.match(restarted.log, /starting from local data/);
 });
 
 test('dcache-client lists and checks a backup, and restores the state before a FLUSHALL', async (t) => {

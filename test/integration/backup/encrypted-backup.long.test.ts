@@ -83,7 +83,7 @@ test('a successor keeps the key while a standby lacks the new one, so its deploy
   await old.redis.set('k', 'v');
   const next = await site.start('next', { backupKey: [newKey, oldKey] });
   await eventually('the old node is a standby', () => old.isHandedOver);
-  await eventually('the successor warns', () => /keeps the key .* a standby may lack/.test(next.log));
+  await eventually('the successor warns', () => /still uses key .* a standby may not have/.test(next.log));
   await next.redis.append('k', 'w');
   await next.stop();
   assert.equal((await client(oldKey, 'backup-check', site.s3.url('p'))).code, 0);

@@ -83,13 +83,13 @@ test('a snapshot can be restored into a cluster with data only with --replace', 
   assert.equal(refused.code, 4);
   assert.match(
     refused.stderr,
-    /the cluster holds \d+ entries; restore into an empty one.*--replace.*\[precondition-failed\]/,
+    /the cluster holds \d+ entries; restore into an empty cluster.*--replace.*\[precondition-failed\]/,
   );
   const file = await readFile(join(folder, 'saved'));
   await writeFile(join(folder, 'cut'), file.subarray(0, file.length - 1));
   const cut = await cli('snapshot-restore', join(folder, 'cut'), '--replace');
   assert.equal(cut.code, 1);
-  assert.match(cut.stderr, /the snapshot cannot be read/);
+  assert.match(cut.stderr, /cannot read the snapshot/);
   assert.ok(cut.stderr.includes(join(folder, 'cut')), cut.stderr);
   await writeFile(join(folder, 'text'), 'a text file, say');
   const { stderr } = await cli('snapshot-restore', join(folder, 'text'), '--replace');

@@ -84,7 +84,7 @@ test('leadership can be transferred to a node by name', ofCluster, async () => {
   assert.deepEqual(await cli(['transfer-leadership', next.name]), [0, `${next.name} leads\n`, '']);
   const [code, , stderr] = await cli(['transfer-leadership', 'nobody']);
   assert.equal(code, 3);
-  assert.match(stderr, /no voter is called nobody \[not-found\]\n$/);
+  assert.match(stderr, /no voter is named nobody \[not-found\]\n$/);
 });
 
 test('bench measures reads and writes', async () => {
@@ -181,7 +181,7 @@ test('a durable voter refuses to leave while another one is down, and keeps runn
   await down.kill();
   const leave = [clientBin, '--addr', `localhost:${needed.rpcPort}`, 'leave', needed.name];
   const { code, stderr } = await run(process.execPath, leave);
-  assert.match(stderr, /stays a member, because a majority of the other voters did not respond/);
+  assert.match(stderr, /cannot leave, because a majority of the other voters did not respond/);
   assert.equal(code, 4);
   await eventually('it still takes writes', async () => (await needed.set('kept', '1')).status < 300);
 });

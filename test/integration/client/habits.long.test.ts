@@ -22,7 +22,7 @@ test('a habit of Redis, of etcd or of the other program gets our word, and no ex
     ['dcache --ttl 1h', /use --default-ttl$/],
     ['dcache --persist', /use --in-memory=false$/],
     ['dcache --dotenv .env', /use --conf$/],
-    ['dcache --http 8080', /follows --rpc-port$/],
+    ['dcache --http 8080', /use --rpc-port to set the port for all protocols$/],
     ['dcache --join a b', /with commas, or repeat the flag$/],
     ['dcache-client increment n -1', /use --by$/],
     ['dcache --get-servers', /a dcache-client flag$/],

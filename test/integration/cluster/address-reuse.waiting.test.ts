@@ -15,8 +15,8 @@ async function inPool(node: Node, status: string): Promise<number> {
 
 /** The number of failed connections to a peer that belongs to another cluster. */
 function refusals({ output }: Node): number {
-  const dials = output.split('\n').filter((line) => line.includes('a dial of a peer failed'));
-  return dials.filter((line) => line.includes('refused: this node belongs to another cluster')).length;
+  const dials = output.split('\n').filter((line) => line.includes('failed to connect to a peer'));
+  return dials.filter((line) => line.includes('refused: this node does not belong to cluster')).length;
 }
 
 test('an unrelated node at the RPC address of a dead member keeps its data, and the gossip pools stay separate', async () => {

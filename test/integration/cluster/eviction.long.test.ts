@@ -72,8 +72,8 @@ for (const protocol of ['resp', 'http', 'grpc'])
     };
     await set(32 * 2 ** 20);
     for (const mebibytes of [65, 33]) await assert.rejects(set(mebibytes * 2 ** 20));
-    await eventually('the node has warned', async () => node.output.includes('refused a value'));
-    assert.equal(node.output.match(/refused a value above --max-value-bytes/g)?.length, 1);
+    await eventually('the node has warned', async () => node.output.includes('rejected a value'));
+    assert.equal(node.output.match(/rejected a value above --max-value-bytes/g)?.length, 1);
   });
 
 test('a full cluster keeps its active sessions through the kill of its leader', ofCluster, async (t) => {

@@ -194,7 +194,7 @@ test('with TLS and a Serf key, all protocols work encrypted and refuse plaintext
     await using plain = new Client({ address: addressOf(second), timeoutMs: 2_000 });
     await assert.rejects(plain.get('k'));
     stranger.start('--join', first.serfAddress);
-    await eventually('gossip without the key is not heard', () => stranger.output.includes('nobody answers at'));
+    await eventually('gossip without the key is not heard', () => stranger.output.includes('cannot reach any peer at'));
     assert.equal((await client.servers()).length, 2);
   } finally {
     await Promise.all([first.kill(), second.kill(), stranger.kill()]);
@@ -276,5 +276,5 @@ test('there are metrics, health probes, tokens, and limits for keys, values and 
     await node.kill();
   }
   const nothing = await run(process.execPath, [dcacheBin, '--max-value-bytes', '0', '--http']);
-  assert.match(nothing.stderr, /--max-value-bytes is 0; it takes an integer from 1/);
+  assert.match(nothing.stderr, /--max-value-bytes must be an integer from 1 .* got 0/);
 });

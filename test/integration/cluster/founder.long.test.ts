@@ -55,7 +55,7 @@ test('with --first-start-file, the first start does not look for a cluster, and 
     founder.start();
     for (const node of cluster.nodes.slice(1)) node.start('--join', founder.serfAddress);
     await cluster.formed(3);
-    assert.match(founder.output, /does not look for an earlier cluster: --first-start-file/);
+    assert.match(founder.output, /skipping the search for an existing cluster: --first-start-file/);
     assert.equal(existsSync(file), false);
     await founder.set('k', 'kept');
     await founder.kill();
@@ -74,8 +74,8 @@ test('a node with --standalone does not look for a cluster, and adds no node tha
   try {
     alone.start();
     other.start();
-    await eventually('the refusal', () => /n1 is not added: this node runs with --standalone/.test(alone.output));
-    assert.match(alone.output, /does not look for an earlier cluster: it runs with --standalone/);
+    await eventually('the refusal', () => /cannot add n1: this node runs with --standalone/.test(alone.output));
+    assert.match(alone.output, /skipping the search for an existing cluster: it runs with --standalone/);
     assert.equal((await alone.set('k', 'v')).status, 200);
     assert.equal((await alone.status()).servers.length, 1);
   } finally {
@@ -90,7 +90,7 @@ test('nodes that join one with --standalone do not stop it after a restart, and 
   const refusesBoth = (): Promise<unknown> =>
     eventually('both are refused', () => {
       assert.ok(alone.isRunning, alone.output);
-      return others.every(({ name }) => alone.output.includes(`${name} is not added`));
+      return others.every(({ name }) => alone.output.includes(`cannot add ${name}`));
     });
   const restart = async (flag: string): Promise<void> => {
     await alone.kill();

@@ -114,7 +114,7 @@ describe('full disks', { skip }, () => {
     const leader = await cluster.leader();
     const address = `127.0.0.1:${leader.rpcPort}`;
     const back = await run(process.execPath, [clientBin, '--addr', address, 'transfer-leadership', founder.name]);
-    assert.match(back.stderr, new RegExp(`no room for more log on the disk of ${founder.name}`));
+    assert.match(back.stderr, new RegExp(`no disk space is left for the log on ${founder.name}`));
     assert.equal((await cluster.leader()).name, leader.name);
   });
 
@@ -182,7 +182,7 @@ describe('full disks', { skip }, () => {
     assert.equal(said.code, 1, said.stderr);
     const { error } = JSON.parse(said.stderr) as { error: { code: string; message: string } };
     assert.equal(error.code, 'disk-full');
-    assert.match(error.message, /^1 of 3 voters have room/);
+    assert.match(error.message, /^1 of 3 voters have free disk space/);
   });
 
   test('when the disks have room again, writes work without a restart', async () => {
@@ -228,8 +228,8 @@ test('a single node refuses growth while a snapshot fits, and deletes even on a 
   const value = 'x'.repeat(50_000);
   await assert.rejects(async () => {
     for (let id = 0; id < 1_000; id++) await client.set(`blob:${id}`, value);
-  }, /MISCONF the volume/);
-  await eventually('it warns', () => /writes are refused.*blob:\*.*enlarge the volume/.test(node.output));
+  }, /MISCONF the data volume/);
+  await eventually('it warns', () => /writes are refused.*blob:\*.*expand the volume/.test(node.output));
   await eventually('the metrics show the outage', async () => {
     const { text } = await http(node.rpcPort, 'GET', '/-/metrics');
     return /^dcache_write_outage 1$/m.test(text) && /^raft_disk_full 1$/m.test(text);
@@ -252,12 +252,12 @@ test('the warning about the memory limit names the volume if that has lowered th
   const { node, client } = await startOnSmallDisk(t, ['--eviction', 'none']);
   const maxBytes = Number(/maxmemory:(\d+)/.exec(await client.info('memory'))![1]);
   for (let id = 0; id < 42; id++) await client.setrange(`blob:${id}`, Math.floor(maxBytes / 50), 'x');
-  await eventually('it warns', () => /the memory limit is.*enlarge the volume/.test(node.output));
+  await eventually('it warns', () => /the memory limit is.*expand the volume/.test(node.output));
 });
 
 test('a cache whose limit exceeds its volume evicts, also after other files have grown', { skip }, async (t) => {
   const { path, node, client } = await startOnSmallDisk(t, ['--max-bytes', '1gb']);
-  await eventually('it warns', () => /instead of 1024 MiB, because the volume/.test(node.output));
+  await eventually('it warns', () => /instead of 1024 MiB, because the data volume/.test(node.output));
   const value = 'x'.repeat(smallBytes / 400);
   for (let id = 0; id < 600; id++) {
     if (id === 100) await appendFile(join(path, 'other'), Buffer.alloc(smallBytes / 8));

@@ -73,13 +73,13 @@ test('if the other voters stop while the last one is paused, it continues with a
     for (const node of [follower, leader]) {
       node.signal('SIGTERM');
       await eventually(`${node.name} stops`, () =>
-        /left the cluster|last voter|stops without leaving/.test(node.output),
+        /left the cluster|last voter|stopping without leaving/.test(node.output),
       );
     }
     survivor.signal('SIGCONT');
     await eventually('a write', async () => (await survivor.set('next', '1')).status === 200);
     assert.equal((await survivor.get('key')).text, 'kept');
-    assert.match(survivor.output, /stopped for good; the remaining members have every acknowledged write/);
+    assert.match(survivor.output, /stopped permanently; the remaining members have every acknowledged write/);
   } finally {
     await cluster.destroy();
   }

@@ -85,7 +85,7 @@ test('in memory, all data of the last of three nodes can be saved and restored i
     const file = join(folder, 'memory');
     const refused = await cli(survivor, 'snapshot-save', file);
     assert.equal(refused.code, 5, 'without a majority nothing proves what was acknowledged last');
-    assert.match(refused.stderr, /without a majority .* ask at consistency local/);
+    assert.match(refused.stderr, /without a quorum, use consistency local/);
     const saved = await cli(survivor, '--json', 'snapshot-save', '--consistency', 'local', file);
     assert.equal(saved.code, 0, saved.stderr);
     const { id, cluster: of, entries, appliedIndex, appliedTerm, stampMs, level } = JSON.parse(saved.stdout);
@@ -116,7 +116,7 @@ test('in memory, all data of the last of three nodes can be saved and restored i
 test('in memory, the survivor reports that the other nodes have restarted without their data, and what to do', async () => {
   const cluster = await Cluster.start(3, ['--lost-majority', 'wait']);
   const [first, second, third] = cluster.nodes as [Node, Node, Node];
-  const lost = /cluster \w+ cannot elect a leader as it is: node1, node2, 2 of its 3 voters, .* without their data/;
+  const lost = /cluster \w+ cannot elect a leader: node1, node2, 2 of its 3 voters, .* without their data/;
   try {
     // One node restarts and becomes a member again. The cluster still has its majority, so nothing must be reported.
     await second.kill();
@@ -127,7 +127,7 @@ test('in memory, the survivor reports that the other nodes have restarted withou
     await eventually('the survivor says it', () => lost.test(third.output));
     assert.match(
       third.output,
-      /save what this node holds before you stop it: .*Lost quorum.* --lost-majority=wait keeps/,
+      /save this node's data before you stop it; .*Lost quorum.* --lost-majority=wait keeps/,
     );
   } finally {
     await cluster.destroy();

@@ -472,12 +472,12 @@ test('tokens can be given to a running cluster node by node, and then each node 
     }
     assert.match(
       first.output,
-      /node3 is accepted without a proof until all nodes have tokens, .*: give node3 the same/,
+      /accepted node3 without authentication; until all nodes have tokens, .*; give node3 the same/,
     );
-    for (const node of nodes) await eventually('proofs are required', () => /every node must prove/.test(node.output));
+    for (const node of nodes) await eventually('proofs are required', () => /all peers must/.test(node.output));
     await third.stop();
     third.start(...joins);
-    await eventually('it is refused', () => /"fault":"node3: it has no write token/.test(first.output + second.output));
+    await eventually('it is refused', () => /"fault":"node3: peer authentication failed, because the nodes have no write token/.test(first.output + second.output));
   } finally {
     await Promise.all(nodes.map((node) => node.kill()));
   }
@@ -565,7 +565,7 @@ test('instances of the released version with discovery are replaced one by one u
   }
   await Promise.all(instances.map(({ stopWriting }) => stopWriting()));
   for (const { client } of instances) assert.deepEqual((await client.smembers('written')).sort(), acknowledged.sort());
-  assert.doesNotMatch(log, /handover|fails over|standby/);
+  assert.doesNotMatch(log, /handover|fail(s|ing)? over|standby/);
 });
 
 test('read leases stay safe with the released version as leader, follower or holder', {

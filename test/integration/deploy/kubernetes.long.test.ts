@@ -194,7 +194,7 @@ test('an update of the chart waits for a pod that is down, and applies maxBytes 
   await set.signal(0, 'SIGKILL');
   set.update('--max-bytes 1gb', '--max-bytes 256mb');
   const stopped = set.signal(2, 'SIGTERM');
-  await eventually('pod 2 waits', () => set.logOf(2).includes('does not stop yet'));
+  await eventually('pod 2 waits', () => set.logOf(2).includes('delaying shutdown'));
   await eventually('the cluster takes a write', () => client.set('during', 'the update').then(Boolean, () => false));
   await set.restart(0);
   await stopped;

@@ -136,7 +136,7 @@ describe('with --engine,', { skip: noRedis }, () => {
     await engine.nodes[0]!.wire.send('REPLICAOF', '127.0.0.1', '1');
     const node = (await Node.create('n1', ['--engine', engine.url])).start();
     try {
-      await eventually('the node waits', async () => node.output.includes('waits for a primary'));
+      await eventually('the node waits', async () => node.output.includes('waiting for an engine primary'));
       node.signal('SIGTERM');
       assert.equal(await node.exited(), 0);
     } finally {
@@ -175,9 +175,9 @@ describe('with --engine,', { skip: noRedis }, () => {
       assert.equal(await refused.exited(), 1);
       assert.match(refused.output, /WRONGPASS/);
       assert.equal(await silent.exited(), 1);
-      assert.match(silent.output, /the engine demands a certificate of this node: give it --engine-tls-cert-file/);
+      assert.match(silent.output, /the engine requires a client certificate; set --engine-tls-cert-file/);
       assert.equal(await stranger.exited(), 1);
-      assert.match(stranger.output, /give the CA of the engine's certificate with --engine-tls-ca-file/);
+      assert.match(stranger.output, /specify the engine's CA certificate with --engine-tls-ca-file/);
     } finally {
       wire?.close();
       await Promise.all([node, refused, silent, stranger].map((one) => one.kill()));

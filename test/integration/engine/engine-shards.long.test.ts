@@ -56,7 +56,7 @@ describe('with a Redis Cluster as the engine,', { skip: noRedis }, () => {
     assert.match(await wire.send('EXEC'), /^-CROSSSLOT /);
     await wire.send('MULTI');
     await wire.send('FLUSHALL');
-    assert.match(await wire.send('EXEC'), /^-ERR flushall concerns all shards/);
+    assert.match(await wire.send('EXEC'), /^-ERR flushall affects all shards/);
     assert.equal(await wire.send('DBSIZE'), ':0\r\n');
     assert.equal(await wire.send('MSET', '{t}a', '1', '{t}b', '2'), '+OK\r\n');
     assert.match(await wire.send('SELECT', '1'), /^-ERR DB index is out of range/);

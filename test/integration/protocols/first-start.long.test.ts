@@ -61,7 +61,7 @@ test('a client of a protocol that is switched off learns the flag', async (t) =>
 
 test('a node that was never bootstrapped or joined tells that to all its clients', async (t) => {
   const node = await start(t, '--request-timeout', '100ms');
-  const advice = /belongs to no cluster: start the first node with --bootstrap, and the others with --join/;
+  const advice = /has not joined a cluster; start the first node with --bootstrap, and the others with --join/;
   assert.match((await node.byHttp()).text, advice);
   assert.match(await node.byRedis(), advice);
   const { stderr } = await node.byGrpc('3s');

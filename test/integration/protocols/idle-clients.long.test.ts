@@ -28,10 +28,10 @@ test('a durable node can open files for its log, even if idle clients use all co
   try {
     node.start('--bootstrap');
     await eventually('it takes writes', async () => (await put()) === 200);
-    assert.match(node.output, /may open 200 files, so the port takes 100 connections at once/);
+    assert.match(node.output, /limit is 200, which allows only 100 concurrent connections/);
     for (let i = 0; i < 300; i++) idle.push(connect(node.rpcPort, '127.0.0.1').on('error', () => {}));
     for (const socket of idle) socket.write('GET /x HTTP/1.1\r\nHost: localhost\r\n\r\n');
-    await eventually('the port is full', () => node.output.includes('the limit for connections of clients is reached'));
+    await eventually('the port is full', () => node.output.includes('reached the client connection limit'));
     for (let i = 0; i < writes; i++) assert.equal(await put(), 200, `write ${i}`);
     assert.ok(node.isRunning);
   } finally {

@@ -173,7 +173,7 @@ test('the page shows the clients of other nodes, what they wait for, and the err
   await page.click('#errors-link');
   await shows(page, '#errors', /\n1\s+Redis\s+unknown-command\s+A client sent/);
   await page.locator('#clients').scrollIntoViewIfNeeded();
-  await shows(page, '#clients', /2 on all nodes · 1 waiting.*<b>worker\twaits for mail, ä, <img.*\tnode2\t.*BLPOP/s);
+  await shows(page, '#clients', /2 on all nodes · 1 waiting.*<b>worker\twaiting for mail, ä, <img.*\tnode2\t.*BLPOP/s);
   assert.equal(await page.locator('#clients img, #clients b').count(), 0);
   assert.ok((await page.evaluate<number>('document.documentElement.scrollWidth')) <= 375);
   if (shots) await page.screenshot({ path: join(shots, 'clients.png'), fullPage: true });
@@ -187,7 +187,7 @@ test('the console runs commands in the chosen database, and asks before FLUSHALL
   await run(page, 'LRANGE typed 0 -1', /^1\) a b\\xff\n2\) voilà\n3\) à\n4\) <img/);
   await run(page, 'INCRBY big 9007199254740993', /9007199254740993$/);
   await run(page, 'GET typed', /^WRONGTYPE/);
-  await run(page, 'GET "open', /not closed/);
+  await run(page, 'GET "open', /Unbalanced quotes/);
   await run(page, 'BLPOP none 0', /it waits/);
   await run(page, 'SELECT 5', /^OK$/);
   await run(page, 'EXISTS typed', /0$/);
@@ -251,7 +251,7 @@ test('a healthy node with a million keys shows what fills its memory, and whole 
   );
   await shows(page, '#leader', /^1 member,/);
   await page.click('#prefixes button:has-text("sess:")');
-  await shows(page, '#keys', /a sample, not all matches.*sess:\d/s);
+  await shows(page, '#keys', /partial results.*sess:\d/s);
   const choose = async (key: string): Promise<void> => {
     await enter(page, '#pattern', key);
     await page.locator('#keys li button', { hasText: key }).click();

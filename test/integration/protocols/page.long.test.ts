@@ -112,7 +112,7 @@ test('the page shows whose disk is full, and that nothing can be written if too 
     assert.ok((overflow as number) <= 0, `${name}: the page is ${overflow} pixels wider than the screen`);
     if (shots) await page.screenshot({ path: join(shots, `full-${name}.png`), fullPage: true });
     full = [0, 1];
-    await holds(page, `document.getElementById('state').textContent === 'No room for writes'`);
+    await holds(page, `document.getElementById('state').textContent === 'Out of disk space'`);
     assert.equal(await page.locator('#state').getAttribute('data-state'), 'bad');
     assert.equal(await page.locator('#members .problem').count(), 2);
     if (shots) await page.screenshot({ path: join(shots, `closed-${name}.png`), fullPage: true });
@@ -129,7 +129,7 @@ test('the page shows how many failures the cluster survives, and is not healthy 
 }, async (context) => {
   const { page, faults } = await open(context, { viewport: { width: 1280, height: 900 } });
   await page.goto(`http://127.0.0.1:${cluster.nodes[0]!.rpcPort}/-/`);
-  await holds(page, `document.getElementById('tolerance').textContent === 'The cluster survives 1 more failure.'`);
+  await holds(page, `document.getElementById('tolerance').textContent === 'The cluster can tolerate 1 more failure.'`);
   await page.route('**/-/overview', async (route) => {
     const overview = (await (await route.fetch()).json()) as { status: object };
     const faultTolerance = { toleratedFailures: 0, lostNodes: ['<b>node4'] };
@@ -137,7 +137,7 @@ test('the page shows how many failures the cluster survives, and is not healthy 
   });
   await holds(page, `document.getElementById('state').textContent === '1 node lost'`);
   assert.match(await text(page, 'members'), /<b>node4\s+Lost/);
-  assert.equal(await text(page, 'tolerance'), 'The next failure of a voter stops the cluster.');
+  assert.equal(await text(page, 'tolerance'), 'One more voter failure will make the cluster unavailable.');
   assert.deepEqual(faults, []);
 });
 
@@ -152,7 +152,7 @@ test('the page shows warnings, an outage, and what to do without a leader', { sk
   await page.goto(`http://127.0.0.1:${cluster.nodes[0]!.rpcPort}/-/`);
   for (const [status, state, problem] of [
     [{ faultTolerance: { ...none, warnings: ['<b>node2 hangs'] } }, '1 warning', /<b>node2 hangs/],
-    [{ faultTolerance: { ...none, outage: 'check their disks' } }, 'No writes', /check their disks/],
+    [{ faultTolerance: { ...none, outage: 'check their disks' } }, 'Writes unavailable', /check their disks/],
     [{ leader: undefined }, 'No leader', /lost-quorum/],
   ] as const) {
     changes = status;
@@ -223,7 +223,7 @@ test('the page says when more memory would have helped', { skip, timeout: 120_00
     await node.get(`file:${round}:20`);
     return page.locator('#memory-hint').isVisible();
   });
-  assert.match(await text(page, 'memory-hint'), /^More memory would have helped: .*\d% of its reads/);
+  assert.match(await text(page, 'memory-hint'), /^More memory would help: .*\d% of its reads/);
   assert.deepEqual(faults, []);
 });
 
@@ -297,7 +297,7 @@ test('keys are found by their beginning, and their values are shown as text', {
   await shown(markup, markup);
   await shown('shop:ä 水', 'Zähler');
   await shown('shop:bytes', '00 ff 10');
-  await shown('shop:large', 'the first 16 KiB are shown');
+  await shown('shop:large', 'showing the first 16 KiB');
   assert.doesNotMatch((await page.locator('#keys .value pre').textContent())!, /[^ä]/);
   await shown('shop:empty', '0 B');
   assert.equal(await page.locator('#keys img').count(), 0);
@@ -388,7 +388,7 @@ test('the page of a node with tokens is locked until a valid token is entered, a
   };
   assert.equal(await pass(), 0, 'to open it is no error');
   await enter('this-is-no-token-at-all');
-  await state('Token refused');
+  await state('Token rejected');
   assert.equal(await pass(), 1, 'a wrong token is, once');
   assert.equal(await page.locator('#main').isVisible(), false);
   await enter('may-only-read-key-2');
@@ -415,12 +415,12 @@ test('the page shows the age of the backup, and why it fails', { skip, timeout: 
   await eventually('it is ready', async () => (await node.status()).isReady);
   const { page, faults } = await open(context, screens[0]![1]);
   await page.goto(`http://127.0.0.1:${node.rpcPort}/-/`);
-  await eventually('the backup is complete', async () => (await text(page, 'backup-age')) === 'has all writes');
+  await eventually('the backup is complete', async () => (await text(page, 'backup-age')) === 'all writes are backed up');
   s3.fault = () => 403;
   await node.set('k', 'v');
-  await eventually('the age shows', async () => /^lacks the writes of the last/.test(await text(page, 'backup-age')));
+  await eventually('the age shows', async () => /^missing the last/.test(await text(page, 'backup-age')));
   await eventually('the cause shows', async () => /answers 403/.test(await text(page, 'backup-error')));
-  assert.equal(await text(page, 'state'), 'The backup fails');
+  assert.equal(await text(page, 'state'), 'Backup failing');
   if (shots) await page.screenshot({ path: `${shots}/backup.png`, fullPage: true });
   assert.deepEqual(faults, []);
 });

@@ -143,7 +143,7 @@ test('the clients work with an engine, and have the rights of their tokens', { s
   assert.deepEqual(await reader.get('kv:1'), { at: 1 });
   await assert.rejects(reader.set('kv:1', 2), /NOPERM/);
   await assert.rejects(reader.multi().get('kv:1').del('kv:1').exec(), /NOPERM/);
-  await assert.rejects(new Redis({ ...optionsFor(node.rpcPort), token: 'wrong' }).ping(), /does not know the token/);
+  await assert.rejects(new Redis({ ...optionsFor(node.rpcPort), token: 'wrong' }).ping(), /the token is not valid/);
 });
 
 test('the clients work on an embedded instance', async (context) => {

@@ -72,7 +72,7 @@ test('a password counts for all protocols', async () => {
 test('a password that HTTP cannot carry, and an open address without one, are refused', async () => {
   await assert.rejects(start({ http: true, password: 'two words' }), /visible ASCII characters/);
   await assert.rejects(start({ grpc: true, password: '' }), /visible ASCII characters/);
-  await assert.rejects(start({ host: '0.0.0.0' }), /others can reach the host 0\.0\.0\.0: choose a password/);
+  await assert.rejects(start({ host: '0.0.0.0' }), /other machines can reach the host 0\.0\.0\.0; set a password/);
   const redis = await start({ password: 'two words' });
   const client = new Redis(redis.url);
   cleanups.push(() => client.disconnect());

@@ -47,7 +47,7 @@ describe('a node with many watches', () => {
     const [cluster] = position.split('-') as [string];
     await refused(`${cluster}-999999999`, /is later than the last write of this cluster/);
     await refused(position.replace(cluster, 'fedcba9876543210'), /is from cluster fedcba9876543210/);
-    await refused('yesterday', /it takes one that a watch of this cluster gave/);
+    await refused('yesterday', /use a position from this cluster's watch events/);
   });
 
   test('a client that does not read a busy watch uses little memory, and other clients miss no change', async () => {

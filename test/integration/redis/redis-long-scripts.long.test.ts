@@ -32,7 +32,7 @@ for (const { links, flags, timeoutMs } of setups)
       await cluster.destroy();
     });
     const elections = (): number =>
-      cluster.nodes.flatMap((node) => node.output.match(/ leads|no leader/g) ?? []).length;
+      cluster.nodes.flatMap((node) => node.output.match(/ became leader|no leader/g) ?? []).length;
     const before = elections();
     assert.ok(before > 0);
 

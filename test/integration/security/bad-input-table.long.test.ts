@@ -85,20 +85,20 @@ test('a body with a wrong length is never stored', async () => {
 
 test('a broken configuration file, or an unknown key in one, ends the program with one line that names the file', async () => {
   const files: [string, string, RegExp][] = [
-    ['broken.json', '{"http": tru}', /is broken: line 1, column 10: this is no JSON/],
-    ['broken.toml', 'http = = true\n', /is broken: /],
-    ['broken.yaml', 'http: true\n  rpc: [1,\n', /is broken: line \d, column \d/],
-    ['broken.hcl', 'http = \n', /is broken: /],
-    ['broken.ini', 'http = true\nnonsense\n', /is broken: line 2 is not key=value/],
-    ['broken.env', 'HTTP=true\nnonsense\n', /is broken: line 2 is not key=value/],
-    ['broken.properties', 'http = \\u00zz\n', /is broken: line 1, column 8: \\u00zz is not a valid escape/],
-    ['other.json', '{"htpp": true}', /has the unknown key "htpp"; it takes serf-addr, grpc, http, /],
-    ['other.toml', 'htpp = true\n', /has the unknown key "htpp"; it takes serf-addr/],
-    ['other.yaml', 'htpp: true\n', /has the unknown key "htpp"; it takes serf-addr/],
-    ['other.hcl', 'htpp = true\n', /has the unknown key "htpp"; it takes serf-addr/],
-    ['other.ini', 'htpp = true\n', /has the unknown key "htpp"; it takes serf-addr/],
-    ['other.env', 'GRPC=true\nHTPP=true\n', /has the unknown key "HTPP"; it takes serf-addr/],
-    ['other.properties', 'htpp = true\n', /has the unknown key "htpp"; it takes serf-addr/],
+    ['broken.json', '{"http": tru}', /is invalid: line 1, column 10: invalid JSON/],
+    ['broken.toml', 'http = = true\n', /is invalid: /],
+    ['broken.yaml', 'http: true\n  rpc: [1,\n', /is invalid: line \d, column \d/],
+    ['broken.hcl', 'http = \n', /is invalid: /],
+    ['broken.ini', 'http = true\nnonsense\n', /is invalid: line 2 is not key=value/],
+    ['broken.env', 'HTTP=true\nnonsense\n', /is invalid: line 2 is not key=value/],
+    ['broken.properties', 'http = \\u00zz\n', /is invalid: line 1, column 8: \\u00zz is not a valid escape/],
+    ['other.json', '{"htpp": true}', /has the unknown key "htpp"; valid keys are serf-addr, grpc, http, /],
+    ['other.toml', 'htpp = true\n', /has the unknown key "htpp"; valid keys are serf-addr/],
+    ['other.yaml', 'htpp: true\n', /has the unknown key "htpp"; valid keys are serf-addr/],
+    ['other.hcl', 'htpp = true\n', /has the unknown key "htpp"; valid keys are serf-addr/],
+    ['other.ini', 'htpp = true\n', /has the unknown key "htpp"; valid keys are serf-addr/],
+    ['other.env', 'GRPC=true\nHTPP=true\n', /has the unknown key "HTPP"; valid keys are serf-addr/],
+    ['other.properties', 'htpp = true\n', /has the unknown key "htpp"; valid keys are serf-addr/],
   ];
   for (const [name, text, message] of files) {
     const path = join(folder, name);
@@ -122,8 +122,8 @@ test('a data directory of another cluster ends the program, and is not changed',
     // The node had started, so the reason is in its log: once, in the last line.
     const { level, msg } = JSON.parse(stray.output.trimEnd().split('\n').at(-1)!);
     assert.equal(level, 60);
-    assert.match(msg, /^--data-dir .*data belongs to cluster \w+, but --join leads to cluster \w+ of one node;/);
-    assert.match(msg, /nothing was changed\. Give another --data-dir, or the addresses of its own cluster$/);
+    assert.match(msg, /^--data-dir .*data belongs to cluster \w+, but --join points to cluster \w+ of one node;/);
+    assert.match(msg, /nothing was changed\. Use a different --data-dir, or the addresses of this node's own cluster$/);
     assert.equal(stray.output.split('nothing was changed').length, 2, stray.output);
     assert.equal((await node.status()).servers.length, 1, 'it was not taken in');
     stray.start();

@@ -22,7 +22,7 @@ const dcache = (...args: string[]) => run(process.execPath, [dcacheBin, ...args]
 test('a server without any protocol to serve reports it', async () => {
   const { code, stderr } = await dcache('--bootstrap', '--no-http', '--no-grpc', '--no-resp');
   assert.equal(code, 1);
-  assert.match(stderr, /^dcache: a server must serve something: give --grpc, --http, --resp or several of them\n$/);
+  assert.match(stderr, /^dcache: at least one protocol must be enabled; use --grpc, --http or --resp\n$/);
 });
 
 test('the error for a port in use names the port, for RPC and Serf', async () => {
@@ -39,12 +39,12 @@ test('the error for a port in use names the port, for RPC and Serf', async () =>
 
 test('wrong flags are refused with one line that describes the allowed values', async () => {
   const cases: [string[], RegExp][] = [
-    [['--http', '--addr', 'nonsense'], /--addr is "nonsense"; it takes host:port/],
-    [['--http', '--join', 'a:b'], /--join is "a:b"; it takes host:port/],
-    [['--http', '--rpc-port', '70000'], /--rpc-port is 70000; it takes an integer from 0 to 65535/],
-    [['--http', '--in-memory=perhaps'], /--in-memory is "perhaps"; it takes true or false/],
-    [['--http', '--eviction', 'random'], /--eviction is "random"; it takes sieve, s3fifo, fifo, volatile, none/],
-    [['--http', '--max-bytes', 'lots'], /--max-bytes is "lots"; it takes bytes/],
+    [['--http', '--addr', 'nonsense'], /--addr must be host:port, .* got "nonsense"/],
+    [['--http', '--join', 'a:b'], /--join must be host:port, .* got "a:b"/],
+    [['--http', '--rpc-port', '70000'], /--rpc-port must be an integer from 0 to 65535, got 70000/],
+    [['--http', '--in-memory=perhaps'], /--in-memory must be true or false, got "perhaps"/],
+    [['--http', '--eviction', 'random'], /--eviction must be one of sieve, s3fifo, fifo, volatile, none, got "random"/],
+    [['--http', '--max-bytes', 'lots'], /--max-bytes must be a size, .* got "lots"/],
     [['--nonsense'], /unknown option '--nonsense'/],
   ];
   for (const [args, message] of cases) {
@@ -113,10 +113,10 @@ test('a join address that does not respond is reported, and tried until a node r
   const [late, early] = [await Node.create('late'), await Node.create('early')];
   early.start('--join', late.serfAddress);
   try {
-    await eventually('it says so', () => early.output.includes(`nobody answers at ${late.serfAddress}`));
+    await eventually('it says so', () => early.output.includes(`cannot reach any peer at ${late.serfAddress}`));
     const refused = await http(early.rpcPort, 'POST', '/k', { body: 'v' });
     assert.equal(refused.status, 503);
-    assert.match(refused.text, /no leader took the request within 5000 ms; nothing was done/);
+    assert.match(refused.text, /no leader accepted the request within 5000 ms; nothing was done/);
     late.start('--bootstrap');
     await eventually('both are voters', async () => {
       const { servers, isReady } = await early.status();
@@ -133,7 +133,7 @@ test('a node without --bootstrap and --join immediately reports what it waits fo
   lonely.start();
   try {
     await eventually('it says so', () => lonely.output.includes('neither --bootstrap nor --join was given: '));
-    assert.match(lonely.output, new RegExp(`a member of a cluster joins it at ${lonely.serfAddress}`));
+    assert.match(lonely.output, new RegExp(`a cluster member contacts it at ${lonely.serfAddress}`));
     founder.start('--bootstrap', '--join', lonely.serfAddress);
     await eventually('it is taken in', async () => (await lonely.status()).isReady);
   } finally {
@@ -146,7 +146,7 @@ test('a node that stops before it has joined a cluster does not report that it l
   lonely.start();
   await eventually('it runs', () => lonely.output.includes('"started"'));
   assert.equal(await lonely.stop(), 0);
-  assert.match(lonely.output, /stops; it did not belong to a cluster/);
+  assert.match(lonely.output, /stopping; this node did not belong to a cluster/);
   assert.doesNotMatch(lonely.output, /left the cluster/);
 });
 
@@ -154,9 +154,9 @@ test('the error for joining at the RPC port explains the port in one line, witho
   const astray = await Node.create('astray');
   astray.start('--join', `127.0.0.1:${node.rpcPort}`);
   try {
-    await eventually('it says so', () => astray.output.includes('nobody answers at'));
-    const line = astray.output.split('\n').find((one) => one.includes('nobody answers at')) ?? '';
-    assert.match(line, /takes the port of the other's --addr, not its --rpc-port/);
+    await eventually('it says so', () => astray.output.includes('cannot reach any peer at'));
+    const line = astray.output.split('\n').find((one) => one.includes('cannot reach any peer at')) ?? '';
+    assert.match(line, /use the port of the other node's --addr, not its --rpc-port/);
     assert.doesNotMatch(line, /stack|node\.js/);
   } finally {
     await astray.kill();
@@ -169,7 +169,7 @@ test('a node whose name is in use reports it once, in the last line of its log',
   assert.equal(await twin.exited(), 1);
   const { level, msg } = JSON.parse(twin.output.trimEnd().split('\n').at(-1)!);
   assert.equal(level, 60);
-  assert.equal(msg, `another live node of the cluster is called ${node.name}; give this one another --id`);
+  assert.equal(msg, `another live node in the cluster is named ${node.name}; give this node a different --id`);
   assert.equal(twin.output.split('another live node').length, 2, twin.output);
 });
 
@@ -204,7 +204,7 @@ test('a durable node without --data-dir warns that it uses a temporary folder', 
     const { level, msg } = JSON.parse(stderr.split('\n')[0]!);
     assert.equal(level, 40);
     assert.ok(
-      msg.startsWith(`the log is kept in ${join(folder, 'dcache')}, the default of --data-dir: temporary`),
+      msg.startsWith(`the log is stored in ${join(folder, 'dcache')}, the default --data-dir: temporary`),
       msg,
     );
   } finally {

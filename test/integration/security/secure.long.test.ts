@@ -80,7 +80,7 @@ test('with TLS and a token, a value can be written on one node and read on anoth
 test('the TLS port refuses plaintext with an explanation', { skip }, async () => {
   const answer = await http(cluster.nodes[0]!.rpcPort, 'GET', '/k');
   assert.equal(answer.status, 400);
-  assert.equal(answer.text, 'this port speaks TLS: use https://\n');
+  assert.equal(answer.text, 'this port requires TLS; use https://\n');
 });
 
 test('ALPN offers HTTP/2 and HTTP/1.1', { skip }, async () => {
@@ -105,8 +105,8 @@ test('a request without a token gets 401, a read-only token cannot write, and pr
   skip,
 }, async () => {
   const [first] = cluster.nodes as [Node];
-  assert.match((await curl(first, '/k')).stdout, /asks for a token.*\n\n401$/);
-  assert.match((await curl(first, '/k', ...bearer('some-other-token-3'))).stdout, /does not know the token\n\n401$/);
+  assert.match((await curl(first, '/k')).stdout, /requires a token.*\n\n401$/);
+  assert.match((await curl(first, '/k', ...bearer('some-other-token-3'))).stdout, /the token is not valid for this server\n\n401$/);
   assert.match((await curl(first, '/k', '-d', 'x', ...bearer(reader))).stdout, /may only read\n\n403$/);
   assert.match((await curl(first, '/-/status')).stdout, /401$/);
   assert.match((await curl(first, '/-/ready')).stdout, /"ready":true\}\n\n200$/);
@@ -120,9 +120,9 @@ test('a node without a certificate, or with one of another CA, cannot become a p
     [
       'stranger',
       [...withCertificate(new TestCa(folder, 'elsewhere').issue('stranger')), ...peerCa],
-      /no certificate of a known CA|--peer-tls-cert-file/,
+      /no certificate from a trusted CA|--peer-tls-cert-file/,
     ],
-    ['plain', ['--insecure'], /it may speak TLS/],
+    ['plain', ['--insecure'], /the peer may require TLS/],
   ];
   for (const [name, tls, why] of cases) {
     const node = await Node.create(name, [...tls, '--encrypt', serfKey]);
@@ -130,9 +130,9 @@ test('a node without a certificate, or with one of another CA, cannot become a p
     node.start('--join', first.serfAddress);
     try {
       await eventually(`${name} is refused`, () =>
-        cluster.nodes.some((one, i) => /a peer cannot be reached|a peer was refused/.test(one.output.slice(said[i]))),
+        cluster.nodes.some((one, i) => /cannot reach a peer|rejected a peer/.test(one.output.slice(said[i]))),
       );
-      await eventually(`${name} says so itself`, () => /a peer cannot be reached/.test(node.output));
+      await eventually(`${name} says so itself`, () => /cannot reach a peer/.test(node.output));
       assert.match(node.output, why);
       const { stdout } = await curl(first, '/-/servers', ...bearer(reader));
       assert.doesNotMatch(stdout, new RegExp(`"id":"${name}"`), 'it is not even a learner');
@@ -219,20 +219,20 @@ test('unusable files, and unprotected listening on all addresses, are refused wi
   const good = nodesCa.issue('x');
   const expired = nodesCa.issue('x', -1);
   const cases: [string[], RegExp][] = [
-    [withCertificate(expired), /--server-tls-cert-file .* expired on .*; give one that is valid/],
+    [withCertificate(expired), /--server-tls-cert-file .* expired on .*; renew the certificate/],
     [withCertificate({ cert: good.cert, key: expired.key }), /cannot be used: .*mismatch/],
-    [['--server-tls-cert-file', good.cert], /--server-tls-cert-file and --server-tls-key-file need each other/],
+    [['--server-tls-cert-file', good.cert], /--server-tls-cert-file and --server-tls-key-file must be used together/],
     [withCertificate({ cert: join(folder, 'nothing'), key: good.key }), /nothing cannot be read/],
-    [withCertificate({ cert: join(folder, 'tokens'), key: good.key }), /tokens holds no certificate; it takes PEM/],
+    [withCertificate({ cert: join(folder, 'tokens'), key: good.key }), /tokens contains no certificate in PEM format/],
     [
       ['--id', 'y', ...withCertificate(good), '--peer-tls-ca-file', nodesCa.cert],
-      /--server-tls-cert-file .* is not for this node: it has the names x, localhost, but .* peers look for --id y /,
+      /--server-tls-cert-file .* is not for this node: it has the names x, localhost, but .* must match --id y\b/,
     ],
     [['--peer-tls-ca-file', nodesCa.cert], /TLS needs --server-tls-cert-file/],
     [['--encrypt', 'short'], /--encrypt cannot be used: .*a key is 16, 24 or 32 bytes in base64/],
     [['--encrypt', 'YWI='], /--encrypt cannot be used: it has 2 bytes; a key is 16, 24 or 32 bytes in base64\n$/],
     [['--auth-token-file', join(folder, 'nothing')], /--auth-token-file .*nothing cannot be read/],
-    [['--addr', '0.0.0.0:0'], /binds to 0\.0\.0\.0, which others can reach, without TLS or tokens; .*--insecure/],
+    [['--addr', '0.0.0.0:0'], /binds to 0\.0\.0\.0, which other machines can reach, without TLS or tokens; .*--insecure/],
   ];
   for (const [args, message] of cases) {
     const port = String(await freePort());

@@ -131,6 +131,6 @@ export async function checkApplication({ flags = [], env, setup = [], web, worke
   await startWeb();
   run(worker);
   await finishJobs('a deployment with an empty folder');
-  for (const line of log.match(/^dcache: (?!a slow request|Redis at).*/gm) ?? []) console.log(`  ${line}`);
+  for (const line of log.match(/^dcache: (?!detected a slow request|Redis at).*/gm) ?? []) console.log(`  ${line}`);
   process.exit();
 }

@@ -56,7 +56,7 @@ async function deployments(platform, first, { rounds, untimed }) {
   } finally {
     await busy.terminate();
   }
-  const counts = (line) => !(untimed && line.includes('a slow request'));
+  const counts = (line) => !(untimed && line.includes('detected a slow request'));
   return () => assert.equal(platform.log.slice(logged).filter(counts).length, 0, 'the instances have logged warnings');
 }
 

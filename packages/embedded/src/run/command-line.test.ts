@@ -30,7 +30,7 @@ test('a mistake is an error that names its place', () => {
   assert.throws(() => parse('--secret-file no-such-file -- x'), /--secret-file no-such-file cannot be read/);
   assert.throws(() => parse('--env REDIS={uri} -- x'), /--env takes/);
   assert.throws(() => parse('-- x', { DCACHE_PORT: 'six' }), /\(DCACHE_PORT\)/);
-  assert.throws(() => parse('-- x', { DCACHE_DATADIR: 'd' }), /there is DCACHE_DATA_DIR/);
+  assert.throws(() => parse('-- x', { DCACHE_DATADIR: 'd' }), /did you mean DCACHE_DATA_DIR/);
 });
 
 test("the server's names of the flags are aliases", () => {

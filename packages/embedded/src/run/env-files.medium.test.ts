@@ -77,8 +77,8 @@ test('variables can name others, and a placeholder that remains becomes no new p
   assert.deepEqual(parse('--dotenv', 'DCACHE_SECRET=$A', { A: secret }).secret, [secret]);
   for (const name of ['DCACHE_DATA_DIR', 'DCACHE_BACKUP', 'DCACHE_SECRET', 'DCACHE_METRICS_TOKEN'])
     for (const value of ['${UNSET}/x', '${UNSET:?}', '${UNSET', '${UNSET/a/b}']) {
-      assert.throws(() => parse('--dotenv', `${name}=${value}`), /line 1.*cannot be replaced/);
-      assert.throws(() => parse('--dotenv', '', { [name]: value }), /cannot be replaced/);
+      assert.throws(() => parse('--dotenv', `${name}=${value}`), /line 1.*cannot be expanded/);
+      assert.throws(() => parse('--dotenv', '', { [name]: value }), /cannot be expanded/);
     }
 });
 
@@ -109,7 +109,7 @@ test('a random secret keeps its dollar signs', () => {
 test('a backslash before a placeholder causes a warning, because Compose takes it for an escape', () => {
   const line = parse('--dotenv', 'DCACHE_DATA_DIR="/data\\${A}"', { A: 'a' });
   assert.equal(line.dataDir, '/data\\a');
-  assert.match(line.warnings, /no escape/);
+  assert.match(line.warnings, /not an escape/);
 });
 
 test('a node whose data only its peers have does not guess how they read the secret', () => {

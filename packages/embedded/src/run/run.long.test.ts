@@ -157,7 +157,7 @@ describe('dcache run', { concurrency: 3, skip: process.platform === 'win32' }, (
     }
     const survivor = all.pop()!;
     for (const { child } of all) child.kill('SIGKILL');
-    await eventually('the survivor has failed over', () => survivor.err.includes('serves again'));
+    await eventually('the survivor has failed over', () => survivor.err.includes('is serving again'));
     survivor.child.stdin.end();
     assert.equal(await survivor.ended, 0, survivor.err);
   });

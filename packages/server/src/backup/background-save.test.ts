@@ -20,7 +20,7 @@ test('a BGSAVE that has saved nothing logs the remedy', async () => {
   assert.equal(save.isRunning, true);
   await turn();
   assert.deepEqual([save.isRunning, save.hasFailed], [false, true]);
-  assert.match(logged.join(), /is not tried again: BGSAVE has saved nothing.*ask the leader/);
+  assert.match(logged.join(), /will not be retried: BGSAVE failed.*run it on the leader/);
 });
 
 test('a failed snapshot stays an error of the backup only on the leader, which tries again', () => {

@@ -24,11 +24,11 @@ function said(
 
 test('if the given limits differ from those of the cluster, one warning names them', () => {
   assert.deepEqual(said({ maxBytes: 2 ** 30 }, founded, founded), [
-    'the cluster has --max-bytes 67108864; --max-bytes 1073741824 of this node has no effect: only a new cluster uses it, and CONFIG SET changes a running one',
+    'the cluster has --max-bytes 67108864; --max-bytes 1073741824 on this node has no effect, because only a new cluster uses it; use CONFIG SET to change a running cluster',
   ]);
   assert.match(
     said({ maxBytes: 2 ** 30, eviction: 'fifo' }, founded)[0]!,
-    /--max-bytes 67108864 and --eviction none; --max-bytes 1073741824 and --eviction fifo of this node have no effect/,
+    /--max-bytes 67108864 and --eviction none; --max-bytes 1073741824 and --eviction fifo on this node have no effect/,
   );
   assert.match(said({ maxBytes: founded.maxBytes, eviction: 'sieve' }, founded)[0]!, /has --eviction none; --eviction/);
 });
@@ -77,7 +77,7 @@ test('a joining node reports the limits of the cluster, and the founder reports 
       about.map(([node]) => node),
       ['other'],
     );
-    assert.match(about[0]![1], /--max-bytes 67108864; --max-bytes 1073741824 of this node has no effect/);
+    assert.match(about[0]![1], /--max-bytes 67108864; --max-bytes 1073741824 on this node has no effect/);
   } finally {
     for (const server of servers.reverse()) await server.stop();
   }
@@ -88,5 +88,5 @@ test('a node warns once of a limit that its host cannot hold beside the process'
   const logger = { ...silentLogger, warn: (_: object, line: string) => void lines.push(line) };
   const warnings = new LimitWarnings({ id: 'n1', asked: { maxBytes: undefined, eviction: undefined } }, logger);
   for (const mib of [64, 160, 160]) warnings.checkHost(mib * 2 ** 20, { memoryBytes: 2 ** 28, heapBytes: 2 ** 27 });
-  assert.match(lines.join('\n'), /^the keys may take 160 MiB .* has 256 MiB .* maxmemory 48mb, which evicts .*$/);
+  assert.match(lines.join('\n'), /^the memory limit is 160 MiB .* has only 256 MiB .* maxmemory 48mb, which evicts .*$/);
 });

@@ -68,13 +68,13 @@ async function dcache(
 
 test('dcache config prints the settings, and ends with the error with which a start would fail', async () => {
   for (const [args, fault] of [
-    [['--http', '--addr', 'foo'], /^dcache: --addr is "foo"; it takes host:port/],
+    [['--http', '--addr', 'foo'], /^dcache: --addr must be host:port, .* got "foo"/],
     [['--http', '--addr', '0.0.0.0:9000'], /^dcache: --addr binds to 0\.0\.0\.0, .*--insecure/],
     [
       ['--http', '--server-tls-cert-file', '/nope', '--server-tls-key-file', '/nope'],
       /^dcache: .*\/nope cannot be read/,
     ],
-    [['--http', '--max-bytes', 'lots'], /^dcache: --max-bytes is "lots"; it takes bytes/],
+    [['--http', '--max-bytes', 'lots'], /^dcache: --max-bytes must be a size, .* got "lots"/],
     [['--http', '--rpc-port', '9000'], /^dcache: --serf-addr and --rpc-port are both 9000/],
   ] as const) {
     const shown = await dcache('config', ...args);
@@ -113,7 +113,7 @@ test('the log is JSON in a pipe, or text with the matching flag, and contains th
   for (const line of piped.lines) assert.doesNotThrow(() => JSON.parse(line));
   const { lines } = await hitBy('process.exit(0)', [...args, '--log-format', 'text']);
   assert.ok(
-    lines.some((line) => /^dcache .* node n1, serves at 127\.0\.0\.1:\d+$/.test(line)),
+    lines.some((line) => /^dcache .* node n1, serving at 127\.0\.0\.1:\d+$/.test(line)),
     lines.join('\n'),
   );
   assert.ok(!lines.some((line) => line.startsWith('{')));
@@ -149,5 +149,5 @@ test('the command line has completion for shells', async () => {
   const { code, out } = await dcache('completion', 'bash');
   assert.equal(code, 0);
   assert.match(out, /complete -o default -F _dcache dcache\n$/);
-  assert.match((await dcache('completion', 'tcsh')).err, /completion takes one of bash, zsh, fish/);
+  assert.match((await dcache('completion', 'tcsh')).err, /completion requires one of bash, zsh, fish/);
 });

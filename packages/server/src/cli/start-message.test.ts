@@ -10,7 +10,7 @@ test('the message contains the version, the addresses and commands to reach the 
     '1.2.3',
     undefined,
   );
-  assert.match(text, /^\ndcache 1\.2\.3, node n1, serves at 127\.0\.0\.1:9200\n/);
+  assert.match(text, /^\ndcache 1\.2\.3, node n1, serving at 127\.0\.0\.1:9200\n/);
   assert.match(text, /curl -X PUT -d 'a value' http:\/\/127\.0\.0\.1:9200\/greeting\n/);
   assert.match(text, /dcache-client --addr 127\.0\.0\.1:9200 servers\n/);
   assert.match(text, /dcache --join 127\.0\.0\.1:9000 …\n/);
@@ -41,13 +41,13 @@ test('for a node without a cluster, the message does not say that it serves', ()
   const options = { id: 'n1', http: true };
   const does = (more: object, cluster?: string): string | undefined =>
     /n1, (.*) at/.exec(startMessage({ ...options, ...more }, '127.0.0.1:9200', '1', cluster))?.[1];
-  assert.equal(does({}), 'waits for a cluster');
-  assert.equal(does({ join: ['h:9000'] }), 'tries to join its cluster, and listens');
-  assert.equal(does({ inMemory: false, dataDir: '/data' }, 'c1'), 'serves');
+  assert.equal(does({}), 'waiting for a cluster');
+  assert.equal(does({ join: ['h:9000'] }), 'joining its cluster and listening');
+  assert.equal(does({ inMemory: false, dataDir: '/data' }, 'c1'), 'serving');
 });
 
 test('with only a Redis port, the message has that port, and says what is disabled', () => {
   const text = startMessage({ id: 'n1' }, '127.0.0.1:9200', '1', 'c1', { [redisPorts[0]!.role]: 6379 });
-  assert.match(text, /serves at 127\.0\.0\.1:6379\n/);
+  assert.match(text, /serving at 127\.0\.0\.1:6379\n/);
   assert.match(text, /off +HTTP, web UI and probes \(--http\); gRPC/);
 });

@@ -37,6 +37,6 @@ test('no page is larger than requested, and all pages together contain each key 
   }
   await assert.rejects(pages.page(Buffer.from(''), '0@three:1', 5), {
     code: 'bad-argument',
-    message: /does not accept writes now/,
+    message: /is no longer a primary/,
   });
 });

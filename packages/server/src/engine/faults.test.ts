@@ -33,6 +33,6 @@ test('an error does not contain the place in a script', () => {
   for (const place of [`${'0a'.repeat(20)}, on @user_script:2.`, 'on @user_script:2.'])
     assert.equal(
       faultOf(new EngineError(`WRONGTYPE Operation against a key script: ${place}`), true).error.message,
-      'the engine refuses: WRONGTYPE Operation against a key',
+      'the engine rejected the request: WRONGTYPE Operation against a key',
     );
 });

@@ -81,7 +81,7 @@ test('a new node without data refuses local reads until it is a member', async (
     log.status = () => ({ ...status.call(log), ...strange });
     await assert.rejects(router.read(utf8('a'), local), {
       code: 'not-ready',
-      message: /is joining the cluster and has no data yet; ask/,
+      message: /is joining the cluster and has no data yet; try/,
     });
     await assert.rejects(router.readMany([utf8('a')], local), { code: 'not-ready' });
   }

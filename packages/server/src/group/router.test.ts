@@ -80,7 +80,7 @@ test('a request waits no longer than its client, is not sent after that, and fre
   for (const { error } of [write, read]) {
     assert.equal((error as DcacheError).code, 'timeout');
     assert.equal((error as DcacheError).grpcStatus, 4);
-    assert.match((error as DcacheError).message, /the time that its client gave it; nothing was done/);
+    assert.match((error as DcacheError).message, /the client's timeout; nothing was done/);
   }
   log.lead(self);
   await turns();

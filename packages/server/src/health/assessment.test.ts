@@ -41,9 +41,9 @@ test('a voter counts only if it runs, stores entries and hears the other voters'
     [{ hasRoom: false }, 0, /^the disk of n3 is full/],
     [{ isStuck: true }, 1, /^n3 is too far behind/],
     [{ isStalled: true, isInMemory: true }, 0, /check its disk$/],
-    [{ isConnected: false }, 0, /^n3 does not respond to the leader/],
-    [{ isStalled: true }, 0, /^n3 stores no new entries/],
-    [{ hears: (id: number) => id === 1 }, 0, /^n2 and n3 do not hear each other/],
+    [{ isConnected: false }, 0, /^n3 is not responding to the leader/],
+    [{ isStalled: true }, 0, /^n3 is not storing new entries/],
+    [{ hears: (id: number) => id === 1 }, 0, /^n2 and n3 cannot reach each other/],
     [{ backup: { ...backup, problem: '403' } }, 1, /^n3 cannot rely on the backup: 403$/],
   ] as const) {
     assert.equal(assessed(facts).toleratedFailures, tolerated, JSON.stringify(facts));

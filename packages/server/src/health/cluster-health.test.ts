@@ -90,7 +90,7 @@ test('an uncommitted entry is an outage only if its transfer makes no progress',
   run(() => health.onTransfer(2));
   assert.equal(health.assessment.outage, undefined);
   run();
-  assert.match(health.assessment.outage!, /no writes/);
+  assert.match(health.assessment.outage!, /cannot accept writes/);
   assert.equal(health.node.whyStuck, undefined);
 });
 
@@ -121,7 +121,7 @@ test('under a leader of version 0.10.0, a follower is stuck only if it does not 
 test('a follower is stuck while the leader does not receive its reports', () => {
   const { health, hear, run } = member(2);
   run(() => health.receive(1, encodeReport({ heard: [], backup, isStuck: false, assessment, appliedIndex: 0 })));
-  assert.match(health.node.whyStuck!, /does not receive/);
+  assert.match(health.node.whyStuck!, /is not receiving/);
   run(() => hear(0));
   assert.equal(health.node.whyStuck, undefined);
 });

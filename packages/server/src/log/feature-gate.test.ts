@@ -22,7 +22,7 @@ function gateOf(levels: Record<number, number>, appliedLevel = 1): FeatureGate {
 }
 
 test('a new command is refused until every member is known to read it, including learners', () => {
-  const refusal = { code: 'unsupported', message: /node3 runs an earlier one.*finish the upgrade/ };
+  const refusal = { code: 'unsupported', message: /node3 runs an earlier version.*finish the upgrade/ };
   assert.throws(() => gateOf({ 2: latestLevel, 3: 8 }).checkMembers(newer), refusal);
   assert.throws(() => gateOf({ 2: latestLevel }).checkMembers(newer), refusal);
   assert.doesNotThrow(() => gateOf({ 2: latestLevel, 3: latestLevel }).checkMembers(newer));

@@ -22,19 +22,19 @@ test('an error about full disks contains the names of the nodes, because the cli
         () => 'nothing',
         (error: DcacheError) => `${error.code}: ${error.message}`,
       );
-  assert.match(await messageOf({ full: [3] }), /^disk-full: .* the disk of node3 \(the leader\); nothing was done$/);
-  assert.match(await messageOf({ full: [1, 2] }), / the disk of node1 and node2; nothing/);
-  assert.match(await messageOf({ full: [2], silent: [1] }), / the disk of node2, and node1 cannot be heard; nothing/);
+  assert.match(await messageOf({ full: [3] }), /^disk-full: .* the log on node3 \(the leader\); nothing was done$/);
+  assert.match(await messageOf({ full: [1, 2] }), / the log on node1 and node2; nothing/);
+  assert.match(await messageOf({ full: [2], silent: [1] }), / the log on node2, and node1 cannot be reached; nothing/);
 });
 
 test('if a leadership transfer is refused because of a full disk, the error names the node', async () => {
   await assert.rejects(refusing('disk-full', { full: [2] }).transferLeadership(2), {
     code: 'precondition-failed',
-    message: /the disk of node2: a leader there could take no writes$/,
+    message: /the log on node2: a leader with a full disk cannot accept writes$/,
   });
   await assert.rejects(refusing('disk-full', { full: [1, 2] }).transferLeadership(), {
     code: 'precondition-failed',
-    message: /the disk of node1 and node2: a leader there/,
+    message: /the log on node1 and node2: a leader with a full disk/,
   });
 });
 

@@ -60,7 +60,7 @@ test('a founder without client writes stops when it meets a larger cluster, and 
   assert.deepEqual(ended, [], 'of one stranger it is not certain who is in the wrong place');
   see('h', 'cccc');
   assert.equal(ended.length, 1);
-  assert.match(ended[0]!, /this node bootstrapped cluster bbbb alone, but cluster cccc of 2 nodes was there already/);
+  assert.match(ended[0]!, /this node bootstrapped cluster bbbb alone, but cluster cccc of 2 nodes already existed/);
 });
 
 test('of two new founders, the one with the higher cluster id stops, unless it has client writes', () => {
@@ -86,7 +86,7 @@ test('a founder with client writes keeps its data in any case, and logs this at 
   assert.equal(said.length, 1);
   assert.match(
     said[0]!,
-    /holds several clusters .* alone with cluster bbbb and keeps it, because clients have written/,
+    /contains several clusters .* only member of cluster bbbb and stays in it, because clients have written/,
   );
   clock.pass(logAgainMs - 1);
   assert.equal(said.length, 1);
@@ -122,7 +122,7 @@ test('a node with client writes keeps its name against a node of another cluster
     clock.pass(1_000);
   }
   assert.equal(said.length, 1);
-  assert.match(said[0]!, /^a node of cluster cccc is called me too, .*keeps its name, because clients have written/);
+  assert.match(said[0]!, /^gossip discovered a node in cluster cccc that is also named me; .*keeps its name, because clients have written/);
   assert.equal(keeps('cccc'), true);
   assert.deepEqual([said.length, ended], [2, []]);
 });
@@ -142,7 +142,7 @@ test('a founder with other members continues, however many nodes of another clus
   for (const name of ['g', 'h', 'i']) see(name, 'cccc');
   assert.deepEqual(ended, []);
   assert.equal(said.length, 1);
-  assert.doesNotMatch(said[0]!, /keeps it/);
+  assert.doesNotMatch(said[0]!, /stays in it/);
 });
 
 test('a standalone node keeps its cluster and its name among the nodes of another cluster, and logs this', () => {
@@ -150,7 +150,7 @@ test('a standalone node keeps its cluster and its name among the nodes of anothe
   see('g', 'aaaa', 'founded');
   see('h', 'aaaa');
   assert.deepEqual(ended, []);
-  assert.match(said.join(), /holds several clusters .* keeps it, because it runs with --standalone/);
+  assert.match(said.join(), /contains several clusters .* stays in it, because it runs with --standalone/);
   assert.equal(watch.keepsName({ name: 'me', other: '10.0.0.1:9000', tags: new Map() }), true);
 });
 
@@ -160,7 +160,7 @@ test('a new node neither adopts the cluster of a standalone node nor founds one,
   assert.deepEqual(adopted, []);
   clock.pass(logAgainMs);
   assert.equal(said.length, 2);
-  assert.match(said[1]!, /^s runs with --standalone and does not add this node: start s with --bootstrap/);
+  assert.match(said[1]!, /^s runs with --standalone and will not add this node; start s with --bootstrap/);
   see('g', 'cccc');
   assert.deepEqual(adopted, ['cccc']);
 });
@@ -169,7 +169,7 @@ test('a new founder does not stop for a standalone node, which it cannot join', 
   const { ended, said, seeStandalone } = make();
   await seeStandalone('s', 'aaaa');
   assert.deepEqual(ended, []);
-  assert.match(said.join(), /holds several clusters/);
+  assert.match(said.join(), /contains several clusters/);
 });
 
 test('a leader with a backup reports another cluster only if that does not turn out to be its successor', () => {
@@ -187,7 +187,7 @@ test('a leader with a backup reports another cluster only if that does not turn 
 
 test('an embedded node that sees two clusters without a leader says which one will stop, if their age decides it', () => {
   for (const [yields, cluster, advice] of [
-    [true, datedClusterId('cccc', 1_000), /the nodes of the younger one stop/],
+    [true, datedClusterId('cccc', 1_000), /the nodes of the younger cluster will stop/],
     [true, 'cccc', /started with .* twice/],
     [false, datedClusterId('cccc', 1_000), /started with .* twice/],
   ] as const) {
@@ -222,7 +222,7 @@ test('a new node reports two clusters at once, and founds none while it waits to
   const { members, adopted, said, watch, see } = make({ isNew: true });
   members.push({ name: 'g', status: 'alive', tags: new Map([['cluster', 'aaaa']]) } as unknown as Member);
   see('h', 'cccc');
-  assert.match(said.join(), /holds several clusters/);
+  assert.match(said.join(), /contains several clusters/);
   members.pop();
   assert.equal(await watch.seesCluster(), true);
   assert.deepEqual(adopted, []);

@@ -11,7 +11,7 @@ test('the file of a first start counts once, and one that cannot be deleted is a
     const path = join(folder, 'first');
     await writeFile(path, '');
     assert.deepEqual([await takeFirstStart(path), await takeFirstStart(path)], [true, false]);
-    await assert.rejects(takeFirstStart(folder), /--first-start-file .* cannot be deleted/);
+    await assert.rejects(takeFirstStart(folder), /failed to delete --first-start-file \S+/);
   } finally {
     await rm(folder, { recursive: true });
   }

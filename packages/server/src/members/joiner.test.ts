@@ -122,12 +122,12 @@ test('each error is logged once in one line with correct times, and so is the fi
   fail(b, `${b} did not answer within 5000 ms`);
   for (let i = 0; i < 10; i++) fail(a, faults[i > 4 ? 1 : 0]!);
   const line = (fault: string): string =>
-    `{"waitsForPeers":true} nobody answers at ${a}, ${b}; retrying about every 1 s (${fault}; ${b} did not answer within 5000 ms)`;
+    `{"waitsForPeers":true} cannot reach any peer at ${a}, ${b}; retrying about every 1 s (${fault}; ${b} did not answer within 5000 ms)`;
   assert.deepEqual(said.warn, faults.map(line));
   assert.equal(joiner.fault, `${faults[1]}; ${b} did not answer within 5000 ms`);
   assert.deepEqual(said.info, []);
   find(b);
-  assert.equal(said.info[0], `{} somebody answers at ${a}, ${b}`);
+  assert.equal(said.info[0], `{} reached a peer at ${a}, ${b}`);
   assert.equal(joiner.fault, undefined);
 });
 
@@ -138,7 +138,7 @@ test("while others answer, a missing address is logged once per error, even if i
   find(b);
   fail(a, 'refused');
   const line = (fault: string): string =>
-    `{"address":"${a}","fault":"${fault}"} no node was joined at this address; the node tries again`;
+    `{"address":"${a}","fault":"${fault}"} failed to join a node at this address; retrying`;
   assert.deepEqual([said.warn, said.info], [[], [line('refused')]]);
   for (let i = 0; i < 10; i++) {
     find(a);
@@ -158,16 +158,16 @@ test('a node whose only address is its own logs this and waits', () => {
   find(a, 'self');
   assert.match(
     said.warn[0]!,
-    /nobody answers at 127\.0\.0\.1:9000; .*\(127\.0\.0\.1:9000: this is the address of this node itself\)$/,
+    /cannot reach any peer at 127\.0\.0\.1:9000; .*\(127\.0\.0\.1:9000: this is this node's own address\)$/,
   );
-  assert.equal(joiner.fault, `${a}: this is the address of this node itself`);
+  assert.equal(joiner.fault, `${a}: this is this node's own address`);
 });
 
 test('if the stream is closed without a response, the error names the probable reason', () => {
   const { said, joiner, fail } = make([two[0]!]);
   joiner.start();
   fail(a, `${a} hung up without a response`, 'closed');
-  assert.match(said.warn[0]!, /takes the port of the other's --addr, not its --rpc-port, and the same --encrypt key/);
+  assert.match(said.warn[0]!, /use the port of the other node's --addr, not its --rpc-port, and the same --encrypt key/);
 });
 
 test('the number of different logged errors is limited', () => {

@@ -515,7 +515,7 @@ test('a node that no longer leads refuses the removals that wait', async () => {
   const [first, second] = [membership.remove(2), membership.remove(3)];
   log.leaderId = 2;
   membership.poll();
-  for (const removal of [first, second]) await assert.rejects(removal, /does not lead/);
+  for (const removal of [first, second]) await assert.rejects(removal, /is not the leader/);
 });
 
 test('a node that left under the previous leader is not added again, and a failed one is when it returns', async () => {
@@ -538,7 +538,7 @@ test('different values of --voters are logged once, when the members have not ch
   assert.deepEqual(said, [], 'a rolling restart may be changing the value');
   clock.pass(60_000);
   assert.equal(said.length, 1);
-  assert.match(said[0]!, /different values of --voters: n2 3; that of the leader counts, 5/);
+  assert.match(said[0]!, /different values of --voters: n2 3; using the leader's value, 5/);
   state.members = [member('n1', 1), member('n2', 2), member('n3', 3)];
   clock.pass(60_000);
   assert.equal(said.length, 1);

@@ -57,18 +57,18 @@ test('a minority without data is no reason', () => {
 });
 
 for (const [why, members, obstacle] of [
-  ['a failed node may return with its data', { 'n2=22': {}, 'n3=3 failed': undefined }, /^n3 does not answer, and may/],
-  ['a node that gossip has forgotten may run elsewhere', { 'n2=22': {} }, /^n3 does not answer, and may have newer/],
-  ['a node must say itself that it is empty', { 'n2=22': {}, 'n3=33': undefined }, /^n3 does not answer/],
+  ['a failed node may return with its data', { 'n2=22': {}, 'n3=3 failed': undefined }, /^n3 is not responding, and may/],
+  ['a node that gossip has forgotten may run elsewhere', { 'n2=22': {} }, /^n3 is not responding, and may have newer/],
+  ['a node must say itself that it is empty', { 'n2=22': {}, 'n3=33': undefined }, /^n3 is not responding/],
   [
     'after a pause, a node does not know the present leader',
     { 'n2=22': { hasLeader: true }, 'n3=33': {} },
-    /^n2 knows a/,
+    /^n2 still has a/,
   ],
   [
     'a new member may have failed with data',
     { 'n2=22': {}, 'n3=33': {}, 'n4=4 failed': undefined },
-    /^n4 does not answer/,
+    /^n4 is not responding/,
   ],
   [
     'a restarted node may have received newer data',
@@ -98,17 +98,17 @@ test('a learner with the newest log leads, and the remaining voters leave the de
   const older = { ...equal, lastIndex: 99 };
   assert.deepEqual(planOfLearner({ 'n1=1': older, 'n2=22': {}, 'n3=33': {} }), { lost: [2, 3], keepsData: false });
   assert.deepEqual(plan([1, 2, 3], { 'n2=22': {}, 'n3=33': {}, 'n6=6': { ...equal, lastIndex: 101 } }), {
-    obstacle: 'n6 has a newer log, and decides itself',
+    obstacle: 'n6 has a newer log, and is responsible for the recovery',
   });
 });
 
 test('among equal logs, a voter decides, or else the learner with the lowest id, so that only one leads', () => {
   assert.deepEqual(planOfLearner({ 'n1=1': equal, 'n2=22': {}, 'n3=33': {} }), {
-    obstacle: 'n1 has the same log, and decides itself',
+    obstacle: 'n1 has the same log, and is responsible for the recovery',
   });
   const none = { 'n1=11': {}, 'n2=22': {}, 'n3=33': {} };
   assert.deepEqual(planOfLearner({ ...none, 'n5=5': equal }), {
-    obstacle: 'n5 has the same log, and decides itself',
+    obstacle: 'n5 has the same log, and is responsible for the recovery',
   });
   assert.deepEqual(planOfLearner({ ...none, 'n7=7': equal }), { lost: [1, 2, 3], keepsData: false });
 });
@@ -117,7 +117,7 @@ test('if exactly half of the voters restarted, learners neither lead nor prevent
   const newer = { ...equal, lastIndex: 101 };
   assert.deepEqual(plan([1, 2], { 'n2=22': {}, 'n6=6': newer }), { lost: [2], keepsData: true });
   assert.deepEqual(plan([1, 2], { 'n1=1': equal, 'n2=22': {} }, [], 6), {
-    obstacle: 'the remaining voters elect a leader',
+    obstacle: 'the remaining voters can elect a leader',
   });
 });
 
@@ -133,12 +133,12 @@ test('voters that have said farewell are lost, and all data stays if the own log
   const after = (more: Partial<RecoveryView>): RecoveryPlan => plan([1, 2, 3], members, [], 1, more);
   assert.deepEqual(after(leaveNoticesAt({ 2: 100, 3: 101 })), { lost: [2, 3], keepsData: true });
   assert.deepEqual(after(leaveNoticesAt({ 2: 101, 3: 101 })), { lost: [2, 3], keepsData: false });
-  assert.deepEqual(after(leaveNoticesAt({ 2: 100 })), { obstacle: 'n3 does not answer, and may have newer data' });
+  assert.deepEqual(after(leaveNoticesAt({ 2: 100 })), { obstacle: 'n3 is not responding, and may have newer data' });
 });
 
 test('a voter that has only left in gossip may still run', () => {
   const made = plan([1, 2, 3], { 'n2=2 left': undefined, 'n3=3 left': undefined });
-  assert.deepEqual(made, { obstacle: 'n2 does not answer, and may have newer data' });
+  assert.deepEqual(made, { obstacle: 'n2 is not responding, and may have newer data' });
 });
 
 test('farewells do not keep the data if a lost member may have led without a majority', () => {
@@ -156,14 +156,14 @@ test('half of the voters do not keep the data if a change in the log has made th
 test('a learner whose promotion is in the log may have acknowledged writes that the remaining voters lack', () => {
   const pending = [{ voters: [1, 2, 6], votersOutgoing: [] }];
   assert.deepEqual(plan([1, 2], { 'n2=22': {}, 'n6=6': { ...equal, lastIndex: 101 } }, [], 1, { pending }), {
-    obstacle: 'n6 has a newer log, and decides itself',
+    obstacle: 'n6 has a newer log, and is responsible for the recovery',
   });
 });
 
 test('of two nodes with the same log, the one decides that knows more of it to be committed', () => {
   const none = { 'n1=11': {}, 'n2=22': {}, 'n3=33': {} };
   assert.deepEqual(planOfLearner({ ...none, 'n7=7': { ...equal, commitIndex: 100 } }), {
-    obstacle: 'n7 has a newer log, and decides itself',
+    obstacle: 'n7 has a newer log, and is responsible for the recovery',
   });
 });
 

@@ -4,7 +4,7 @@ import { whyNotRenew } from './recovery.js';
 
 test('a cluster without a majority announces a failover only if its backup is shared', () => {
   const settings = { lostMajority: 'renew', backup: 'file:///backup' };
-  assert.match(whyNotRenew(settings, true)!, /fails over through its backup/);
+  assert.match(whyNotRenew(settings, true)!, /will fail over through its backup/);
   assert.match(whyNotRenew(settings, false)!, /cannot fail over/);
   assert.equal(whyNotRenew({ lostMajority: 'renew' }, false), undefined);
 });

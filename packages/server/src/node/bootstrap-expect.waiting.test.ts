@@ -54,7 +54,7 @@ test('no cluster is bootstrapped while a listed node accepts connections but is 
   const servers = addresses.slice(0, 2).map((addr, at) => new Server({ ...options, id: `n${at}`, addr }, { logger }));
   t.after(() => Promise.all(servers.map((server) => server.stop())));
   for (const server of servers) await server.start();
-  await eventually('a node says why it waits', () => warnings.some((one) => one.startsWith('waits for a cluster')));
+  await eventually('a node says why it waits', () => warnings.some((one) => one.startsWith('waiting for a cluster')));
   assert.equal(servers[0]!.status().cluster, undefined);
   end();
   await eventually('all are ready', () => servers.every((server) => server.isReady));

@@ -58,7 +58,7 @@ test('if all nodes stop at an entry, the flag in their error starts them with al
   await assert.rejects(leader.write(set('fatal', '1')));
   await eventually('a majority has stopped', () => first.errors.length >= 2);
   await first.stop();
-  const [, name = ''] = /a planted fault\. If all nodes stop at this entry, --skip-entry (\S+) leaves/.exec(
+  const [, name = ''] = /a planted fault\. If all nodes stop at this entry, skip it with --skip-entry (\S+); see/.exec(
     first.errors[0]!,
   )!;
 
@@ -78,7 +78,7 @@ test('if all nodes stop at an entry, the flag in their error starts them with al
     );
   }
   assert.deepEqual(errors, []);
-  assert.equal(warnings.filter((text) => /^left out all writes of log entry \d+/.test(text)).length, 3);
+  assert.equal(warnings.filter((text) => /^skipped all writes of log entry \d+/.test(text)).length, 3);
 });
 
 test('a node in memory that cannot apply an entry saves its data in a file that only its owner can read', async (t) => {
@@ -89,7 +89,7 @@ test('a node in memory that cannot apply an entry saves its data in a file that 
   await servers[0]!.write(set('before', 'kept'));
   await assert.rejects(servers[0]!.write(set('fatal', '1')));
   await eventually('it has stopped', () => errors.length > 0);
-  const [, path = ''] = /its data is saved in (\S+), which dcache-client snapshot-restore reads/.exec(errors[0]!)!;
+  const [, path = ''] = /its data was saved to (\S+); restore it with dcache-client snapshot-restore/.exec(errors[0]!)!;
   assert.equal(statSync(path).mode & 0o077, 0);
   const reader = new SnapshotFileReader(1_048_576);
   reader.write(readFileSync(path));

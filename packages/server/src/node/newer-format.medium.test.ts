@@ -114,7 +114,7 @@ test('a node whose name file has a newer format does not start and reports this;
     for (const [text, message] of [
       [
         '{"format":2,"id":"n1"}',
-        /dcache\.json is of format 2; this version reads format 1, so a newer version wrote it/,
+        /dcache\.json has format 2, but this version reads format 1; run the newer version/,
       ],
       ['{"format":1}', /dcache\.json is damaged/],
       ['null', /dcache\.json is damaged/],

@@ -220,7 +220,7 @@ test('a founder that finds a larger cluster ends with instructions, and the clus
     ended[0]!.message,
     new RegExp(`this node bootstrapped cluster ${cluster} alone, but cluster .* of . nodes was`),
   );
-  assert.match(ended[0]!.message, /Start it without --bootstrap and with --join, or with both/);
+  assert.match(ended[0]!.message, /start this node with --join, with or without --bootstrap/);
   assert.equal((await first.write(set('k', 'v'))).type, ReplyType.ok);
   assert.equal(ended.length, 1);
 });
@@ -263,7 +263,7 @@ test('a false leave message in the name of a member does not remove it from the 
   const changes: string[] = [];
   const addr = `127.0.0.1:${await freePort()}`;
   const info = (fields: object, message: string): void => {
-    if (message === 'the members change') changes.push((fields as { change: string }).change);
+    if (message === 'changing cluster membership') changes.push((fields as { change: string }).change);
   };
   const first = new Server(
     { http: true, id: 'n1', rpcPort: 0, addr, bootstrap: true },
@@ -321,7 +321,7 @@ test('a founder with data does not end when nodes of another cluster join its go
   await own.write(set('k', 'kept'));
   const { server: third } = await make('n3', { join: [addr, ownAddr] });
   await third.start();
-  await until('it has seen them', () => said.some((line) => /keeps it, because clients have written to it/.test(line)));
+  await until('it has seen them', () => said.some((line) => /stays in it, because clients have written to it/.test(line)));
   await until('all of them', () => third.servers().length === 3);
   assert.deepEqual(ended, []);
   assert.equal(await read(own, 'k', ReadLevel.linearizable), 'kept');
@@ -340,7 +340,7 @@ test('two nodes of different clusters with one name keep it if both have data, a
   const { server: third } = await make('n3', { join: [addr, ownAddr] });
   await third.start();
   const theirs = first.status().cluster;
-  const kept = new RegExp(`^a node of cluster ${theirs} is called n1 too, .* keeps its name`);
+  const kept = new RegExp(`^gossip discovered a node in cluster ${theirs} that is also named n1; .* keeps its name`);
   await until('it has heard of the other', () => said.some((line) => kept.test(line)));
   assert.deepEqual(ended, []);
   assert.equal(await read(own, 'k', ReadLevel.linearizable), 'kept');
@@ -362,9 +362,9 @@ test('a node with the data directory of another cluster ends and changes nothing
   const { server: wrong, ended } = await makeHeard('own', { ...there, join: [addr] });
   await wrong.start();
   await until('it ends', () => ended.length > 0);
-  const message = `--data-dir ${dataDir} belongs to cluster ${cluster}, but --join leads to cluster ${other.status().cluster}`;
+  const message = `--data-dir ${dataDir} belongs to cluster ${cluster}, but --join points to cluster ${other.status().cluster}`;
   assert.ok(ended[0]!.message.startsWith(message), ended[0]!.message);
-  assert.match(ended[0]!.message, /nothing was changed\. Give another --data-dir/);
+  assert.match(ended[0]!.message, /nothing was changed\. Use a different --data-dir/);
   assert.equal(other.servers().length, 1);
   await wrong.stop();
   const { server: again } = await make('own', { addr: own.addr, inMemory: false, dataDir });

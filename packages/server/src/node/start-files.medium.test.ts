@@ -14,9 +14,9 @@ test('a missing file, a directory and an empty file fail the start with a code, 
   mkdirSync(join(directory, 'directory.json'));
   writeFileSync(join(directory, 'empty.json'), '');
   for (const [name, message] of [
-    ['missing.json', /missing\.json .*; (correct the path|give encrypt KEY)/],
+    ['missing.json', /missing\.json .*; (correct the path|start once with encrypt KEY)/],
     ['directory.json', /directory\.json .*; specify a file/],
-    ['empty.json', /empty\.json .*; (it takes|a line is|write settings)/],
+    ['empty.json', /empty\.json .*(; it must|; each line must|; add settings|in PEM format)/],
   ] as const) {
     const file = join(directory, name);
     await assert.rejects(readConfigFile(file), { message });

@@ -63,13 +63,13 @@ test('a node without --bootstrap and --join reports at once what is missing and 
   const [line, ...more] = make({}).said;
   assert.match(
     line!,
-    /^neither --bootstrap nor --join was given: .* until a member of a cluster joins it at 127\.0\.0\.1:9000/,
+    /^neither --bootstrap nor --join was given: .* until a cluster member contacts it at 127\.0\.0\.1:9000/,
   );
-  assert.match(line!, /--bootstrap, to join one with --join HOST:PORT/);
+  assert.match(line!, /--bootstrap\. To join a cluster, start it with --join HOST:PORT/);
   assert.deepEqual(more, []);
   assert.match(
     make({ inMemory: false }).said[0]!,
-    /^no cluster is known in --data-dir \/d, and neither --bootstrap nor/,
+    /^no cluster was found in --data-dir \/d, and neither --bootstrap nor/,
   );
 });
 
@@ -82,9 +82,9 @@ test('after 30 seconds it reports what it has and has not found', () => {
   const addresses = ['a:1'];
   assert.equal(
     later({ addresses, fault: 'a:1: connect ECONNREFUSED' }),
-    'not ready after 30 s: it belongs to no cluster; gossip knows no other node, and nobody answers at a:1 (a:1: connect ECONNREFUSED)',
+    'not ready after 30 s: this node has not joined a cluster; gossip has discovered no other node, and no peer is reachable at a:1 (a:1: connect ECONNREFUSED)',
   );
-  assert.match(later({}), /gossip knows no other node; give --bootstrap or --join$/);
+  assert.match(later({}), /gossip has discovered no other node; use --bootstrap or --join$/);
   assert.match(
     later({
       addresses,
@@ -93,7 +93,7 @@ test('after 30 seconds it reports what it has and has not found', () => {
         ['n3', 'failed'],
       ],
     }),
-    /gossip knows n2, n3 \(failed\), and none of them has a cluster: start one of them with --bootstrap$/,
+    /gossip has discovered n2, n3 \(failed\), and none of them has a cluster: start one of them with --bootstrap$/,
   );
   assert.match(
     later({
@@ -107,11 +107,11 @@ test('after 30 seconds it reports what it has and has not found', () => {
   );
   assert.match(
     later({ cluster: 'c', isMember: true, pool: [['n2', 'failed', 'c']] }),
-    /cluster c has no leader: more than half of its members must run and reach each other; gossip knows n2 \(failed\)$/,
+    /cluster c has no leader: more than half of its members must be running and able to reach each other; gossip has discovered n2 \(failed\)$/,
   );
   assert.match(
     later({ addresses, cluster: 'c', pool: [['n2', 'alive', 'c']] }),
-    /no leader has taken it into cluster c; /,
+    /no leader has added this node to cluster c; /,
   );
   const many = later({ pool: Array.from({ length: 1_000 }, (_, i) => [`n${i}`, 'alive']) });
   assert.ok(many.includes('n9, 990 more') && many.length < 300, many);
@@ -158,7 +158,7 @@ test('if a majority was restarted without its data, this is reported as the reas
         ['n3', 'alive', 'c', 'lost'],
       ],
     }),
-    /^not ready after 30 s: cluster c cannot take it in, because half of its members or more .* without their data, as n3 found: .*"Lost quorum"/,
+    /^not ready after 30 s: cluster c cannot elect a leader to add this node, because at least half of its members .* without their data, as reported by n3\. .*"Lost quorum"/,
   );
   for (const other of [
     ['n3', 'failed', 'c', 'lost'],
@@ -166,6 +166,6 @@ test('if a majority was restarted without its data, this is reported as the reas
   ] as const)
     assert.match(
       later({ cluster: 'c', pool: [['n1', 'alive', 'c'], [...other]] }),
-      /no leader has taken it into cluster c/,
+      /no leader has added this node to cluster c/,
     );
 });

@@ -81,7 +81,7 @@ test('a refusal contains the gossip port after the proof, and then the name, whe
   assert.equal(told(), undefined, 'of one still earlier');
   assert.equal(told(0, 0, 2, 0x6e, 0x36), undefined, 'no node has its gossip at port 0');
   assert.deepEqual(decodeHelloResponse(tell('n'.repeat(128))).gossip, { port: 9_000, name: 'n'.repeat(128) });
-  assert.throws(() => told(0x23, 0x28, 0x81, 1, ...Buffer.alloc(129)), /a name of 129 bytes; at most 128/);
+  assert.throws(() => told(0x23, 0x28, 0x81, 1, ...Buffer.alloc(129)), /the node name is 129 bytes; the limit is 128/);
   for (const cut of [[0x23], [0x23, 0x28, 3, 0x6e, 0x36]]) assert.throws(() => told(...cut), BytesError);
 });
 
@@ -95,5 +95,5 @@ test('another cluster, another node and another protocol are refused with the re
 });
 
 test('a handshake with a long stated length is refused before memory is allocated', () => {
-  assert.throws(() => takeHandshake(Uint8Array.of(0xff, 0xff), 0), /at most 1024/);
+  assert.throws(() => takeHandshake(Uint8Array.of(0xff, 0xff), 0), /the limit is 1024/);
 });

@@ -65,12 +65,12 @@ test('peers with a common key accept each other, also while keys are being chang
 
 test('a peer with another key, or without one, is refused, on either side', async () => {
   const { address, ends } = await host(keyed(k1));
-  await assert.rejects(dial(address, keyed(k2)), /does not know the Serf key/);
+  await assert.rejects(dial(address, keyed(k2)), /does not have this node's Serf key/);
   assert.match(await ends[0]!, /closed during the handshake/);
-  await assert.rejects(dial(address, {}), /the peer has a Serf key and this node has none; give it --encrypt/);
+  await assert.rejects(dial(address, {}), /the peer has a Serf key and this node has none; set --encrypt/);
   assert.match(await ends[1]!, /closed during the handshake/);
   const without = await host({});
-  await assert.rejects(dial(without.address, keyed(k1)), /does not know the Serf key/);
+  await assert.rejects(dial(without.address, keyed(k1)), /does not have this node's Serf key/);
 });
 
 test('a recorded proof is invalid for another connection', async () => {
@@ -96,7 +96,7 @@ test('a recorded proof is invalid for another connection', async () => {
   replayed.resume();
   replayed.write(Buffer.concat(sent));
   await once(replayed, 'close');
-  assert.match(await ends[1]!, /a does not know the Serf key/);
+  assert.match(await ends[1]!, /a does not have this node's Serf key/);
 });
 
 /** A node whose tokens give these keys. It refuses peers without one of them. */
@@ -153,7 +153,7 @@ test('a refused node learns the reason, but not the cluster id or the Raft id', 
     ],
   );
   assert.match(told[0]!.message, /^a runs a version before 0\.8\.0; upgrade every node to 0\.8\.0 first/);
-  assert.equal(told[1]!.message, 'this node belongs to another cluster than x');
+  assert.equal(told[1]!.message, 'this node does not belong to cluster x');
 });
 
 test('peers with a key use TLS 1.3, and refuse the protocol without it', async () => {
@@ -177,6 +177,6 @@ test('a relay without the key cannot force a plain connection', async () => {
   await once(relay.listen(0, '127.0.0.1'), 'listening');
   open.push({ destroy: () => void relay.close() });
   const { port } = relay.address() as { port: number };
-  await assert.rejects(dial({ host: '127.0.0.1', port }, keyed(k1)), /does not know the Serf key/);
+  await assert.rejects(dial({ host: '127.0.0.1', port }, keyed(k1)), /does not have this node's Serf key/);
   assert.match(await ends[0]!, /closed during the handshake/);
 });

@@ -291,7 +291,7 @@ test('an unreachable peer is dialed again after increasing pauses, and the error
   assert.deepEqual(pauses.slice(0, 3), [50, 200, 400]);
   // Never longer than the shortest election timeout, 500 ms: each election of a lonely node is to dial.
   assert.ok(pauses.slice(3).every((pauseMs) => pauseMs === 400));
-  assert.deepEqual(warnings, ['a peer cannot be reached']);
+  assert.deepEqual(warnings, ['cannot reach a peer']);
 });
 
 test('a message to a peer without a connection or an address is reported as unreachable, and is not an error', async () => {
@@ -376,7 +376,7 @@ test('a refused peer is logged once with its name and the reason, even if it tri
   await greet(a.port, { to: 5, name: 'late' });
   await until('all are gone', () => a.mux.stats().open === 0);
   assert.deepEqual(warnings, [
-    { from: '127.0.0.1', fault: 'lost: this node belongs to another cluster than other' },
+    { from: '127.0.0.1', fault: 'lost: this node does not belong to cluster other' },
     {
       from: '127.0.0.1',
       fault:

@@ -34,7 +34,7 @@ test('while tokens are given to a running cluster, a member without one is accep
   assert.equal(warnings.length, 1);
   assert.match(
     warnings[0]!,
-    /^node3 is accepted without a proof .*: give node3 the same --auth-token-file .* or start all nodes with --encrypt$/,
+    /^accepted node3 without authentication; .*; give node3 the same --auth-token-file .* or start all nodes with --encrypt$/,
   );
   assert.match(peers.refusal(undefined)!, /no write token in common/, 'neither the log nor gossip knows it');
 });

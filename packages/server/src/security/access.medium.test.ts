@@ -51,7 +51,7 @@ test('a new cluster with tokens accepts a peer only if it has one that may write
     return { tokenKeys: () => tokens.peerKeys };
   };
   for (const stranger of [{}, withTokens('another-token-0123456789'), withTokens(`read ${staying}`)])
-    await assert.rejects(dial(stranger), /^Error: refused: it has no write token in common with the other node/);
+    await assert.rejects(dial(stranger), /^Error: refused: peer authentication failed, because the nodes have no write token in common/);
   const accepted = (await dial(withTokens(staying))) as unknown as { isProven: boolean; socket: { destroy(): void } };
   assert.ok(accepted.isProven);
   accepted.socket.destroy();
@@ -90,7 +90,7 @@ test('a token that is revoked closes the connections, watches and streams that w
   writeFileSync(file, `${staying}\n`);
   server.reload();
   await until('those of the revoked token end', () => ended.size === 3);
-  const details = 'the token of this call was revoked';
+  const details = 'the token for this call was revoked';
   assert.deepEqual([...ended].sort(), [`grpc ${revoked} ${details}`, `http ${revoked}`, `redis ${revoked}`]);
   redis[0]!.write('PING\r\n');
   const [pong] = (await once(redis[0]!, 'data')) as [Buffer];

@@ -33,6 +33,6 @@ test('a key for the RPC of Serf has a minimum length, and needs an RPC address',
   assert.throws(() => check({ serfRpcAuth: key }), /--serf-rpc-auth needs --serf-rpc/);
   assert.throws(
     () => check({ serfRpc: '127.0.0.1:7373', serfRpcAuth: 'short' }),
-    /has 5 characters; it takes 16 or more/,
+    /must have at least 16 characters, got 5/,
   );
 });

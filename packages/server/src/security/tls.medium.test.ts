@@ -45,7 +45,7 @@ test('a certificate without the name of its own node is refused, and the error h
   ] as const)
     assert.throws(() => make('node1', server, peer), {
       name: 'TypeError',
-      message: `--${flag} ${others.cert} is not for this node: it has the names node2, localhost, but with --peer-tls-ca-file peers look for --id node1 as its common name or a DNS name`,
+      message: `--${flag} ${others.cert} is not for this node: it has the names node2, localhost, but with --peer-tls-ca-file, its common name or a DNS name must match --id node1`,
     });
   assert.throws(() => make('node1', own), { message: /^--peer-tls-ca-file needs --peer-tls-cert-file and its key/ });
 });
@@ -93,9 +93,9 @@ test('an empty key, the key of another certificate and a damaged certificate are
 }, () => {
   const file = join(folder, 'unusable.pem');
   writeFileSync(file, '');
-  assert.throws(() => make('node1', { ...own, key: file }, own), /server-tls-key-file .* is empty; it takes/);
-  assert.throws(() => make('node1', own, { ...own, key: file }), /peer-tls-key-file .* is empty; it takes/);
-  assert.throws(() => make('node1', { ...own, key: others.key }, own), /; give the private key of this certificate/);
+  assert.throws(() => make('node1', { ...own, key: file }, own), /server-tls-key-file .* is empty; it must contain/);
+  assert.throws(() => make('node1', own, { ...own, key: file }), /peer-tls-key-file .* is empty; it must contain/);
+  assert.throws(() => make('node1', { ...own, key: others.key }, own), /; use this certificate's private key/);
   writeFileSync(file, '-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----');
-  assert.throws(() => make('node1', own, own, file), /; give a complete certificate/);
+  assert.throws(() => make('node1', own, own, file), /; use a complete certificate/);
 });

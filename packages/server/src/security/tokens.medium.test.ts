@@ -41,10 +41,10 @@ test('a missing, wrong or incomplete token is refused, and so is another scheme'
 
 test('a missing, empty or invalid file is refused with the line and what is allowed', () => {
   assert.throws(() => new Tokens(join(folder, 'nothing')), /--auth-token-file .*nothing cannot be read/);
-  assert.throws(() => tokens('# nobody\n'), /holds no token/);
+  assert.throws(() => tokens('# nobody\n'), /contains no token/);
   assert.throws(
     () => tokens(`${full}\nshort\n`),
-    /line 2 is not a valid token; a line is TOKEN or read TOKEN, 16 characters/,
+    /line 2 is not a valid token; each line must be TOKEN or read TOKEN, where TOKEN has at least 16 characters/,
   );
   assert.throws(() => tokens(`write ${full}\n`), /line 1 is not a valid token/);
 });

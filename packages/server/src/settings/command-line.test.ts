@@ -53,17 +53,17 @@ test('a boolean is turned on and off by its value or by --no-', () => {
   assert.equal(parse('').inMemory, true);
   for (const off of ['--in-memory=false', '-in-memory=0', '--no-in-memory']) assert.equal(parse(off).inMemory, false);
   for (const on of ['--http', '--http=true', '-http=1', '--http=yes']) assert.equal(parse(on).http, true);
-  assert.throws(() => normalizeArguments(['--grpc=maybe']), { message: /--grpc is "maybe"; it takes true or false/ });
+  assert.throws(() => normalizeArguments(['--grpc=maybe']), { message: /--grpc must be true or false, got "maybe"/ });
 });
 
 test('an option with a single value is refused if it is given twice, in any spelling', () => {
   for (const [line, message] of [
-    ['--rpc-port 1 --rpc-port 2', '--rpc-port is given twice'],
-    ['--rpc-port 1 -rpc-port=1', '--rpc-port is given twice'],
-    ['--conf a.json --conf b.json', '--conf is given twice'],
-    ['--http --http=false', '--http is given twice'],
-    ['--in-memory=false --http --in-memory', '--in-memory is given twice'],
-    ['--no-grpc --no-grpc', '--grpc is given twice'],
+    ['--rpc-port 1 --rpc-port 2', '--rpc-port was specified twice'],
+    ['--rpc-port 1 -rpc-port=1', '--rpc-port was specified twice'],
+    ['--conf a.json --conf b.json', '--conf was specified twice'],
+    ['--http --http=false', '--http was specified twice'],
+    ['--in-memory=false --http --in-memory', '--in-memory was specified twice'],
+    ['--no-grpc --no-grpc', '--grpc was specified twice'],
   ] as const) {
     const { text, error } = printed(() => parse(line));
     assert.equal((error as { exitCode?: number } | undefined)?.exitCode, 1, line);
@@ -96,8 +96,8 @@ test('an unknown flag, a missing value, and an additional word end with an exit 
     ['--nope', /unknown option '--nope'/],
     ['--serf-addr', /argument missing/],
     ['--http stray', /unknown command 'stray'/],
-    ['--http --in-memory false', /'false' follows a space; a flag takes it after =, as in --in-memory=false/],
-    ['config stray', /too many/],
+    ['--http --in-memory false', /unexpected argument 'false'; use = .*, as in --in-memory=false/],
+    ['config stray', /unexpected argument 'stray'/],
   ] as const) {
     const { text, error } = printed(() => parse(line));
     assert.equal((error as { exitCode?: number }).exitCode, 1, line);
@@ -108,10 +108,10 @@ test('an unknown flag, a missing value, and an additional word end with an exit 
 
 test('an invalid value is an error that names the flag, the value and what is allowed', () => {
   for (const [line, message] of [
-    ['--rpc-port many', /--rpc-port is "many"; it takes a whole number/],
-    ['--max-bytes lots', /--max-bytes is "lots"; it takes bytes/],
+    ['--rpc-port many', /--rpc-port must be a whole number, got "many"/],
+    ['--max-bytes lots', /--max-bytes must be a size, .* got "lots"/],
     ['--request-timeout soon', /--request-timeout must be .*, got "soon"/],
-    ['--log-level loud', /--log-level is "loud"; it takes trace, debug, info/],
+    ['--log-level loud', /--log-level must be one of trace, debug, info.* got "loud"/],
   ] as const)
     assert.throws(() => parse(line), { name: 'TypeError', message });
 });

@@ -76,7 +76,7 @@ test('the Serf address has one documented name, and the alias addr in every sour
     assert.equal((await options([`--${name}`, '127.0.0.1:3'])).addr, '127.0.0.1:3', name);
   }
   const both = { DCACHE_ADDR: '127.0.0.1:1', DCACHE_SERF_ADDR: '127.0.0.1:2' };
-  await assert.rejects(options([], both), /DCACHE_ADDR and DCACHE_SERF_ADDR, which mean the same setting; unset one/);
+  await assert.rejects(options([], both), /DCACHE_ADDR and DCACHE_SERF_ADDR, which refer to the same setting; unset one/);
 });
 
 test('a boolean that a file turns on is turned off by a flag', async () => {
@@ -136,26 +136,26 @@ test('the default depends on whether the log is on disk', async () => {
 
 test('an invalid file of each format is reported in one line with its name and, if known, the line number', async () => {
   const broken: [string, string, RegExp][] = [
-    ['x.json', '{"http": tru}', /x\.json is broken: line 1, column 10: this is no JSON/],
-    ['x.json', '{\n  "http": true,\n', /x\.json is broken: line 3, column 1: .*JSON/],
-    ['x.json', '{"http": true,\n "http": false}', /x\.json is broken: line 2, column 2: the key "http" occurs twice/],
-    ['x.toml', 'http = true\nrpc-port = = 3\n', /x\.toml is broken: line 2, column 12: /],
-    ['x.yaml', 'http: true\n  rpc: [1,\n', /x\.yaml is broken: line \d, column \d+: .*\w$/],
-    ['x.yaml', 'join: !include hosts\n', /x\.yaml is broken: line 1, column 7: Unresolved tag: !include$/],
-    ['x.yaml', 'http: true\nhttp: false\n', /x\.yaml is broken: line 2, column 1: Map keys must be unique$/],
-    ['x.hcl', 'http = \n', /x\.hcl is broken: line 1, column 8: Invalid expression/],
-    ['x.hcl', 'http = true\nhttp = true\n', /x\.hcl is broken: line 2, column 1: Attribute redefined/],
-    ['x.ini', 'http = true\nnonsense\n', /x\.ini is broken: line 2 is not key=value/],
-    ['x.env', 'HTTP=true\nnonsense\n', /x\.env is broken: line 2 is not key=value/],
-    ['x.ini', 'id = a\nhttp=true\n id=b', /x\.ini is broken: line 3: the key "id" occurs twice/],
-    ['x.env', 'ID=a\nexport ID=b\n', /x\.env is broken: line 2: the key "ID" occurs twice/],
-    ['x.properties', 'id=a\nid : b\n', /x\.properties is broken: line 2: the key "id" occurs twice/],
+    ['x.json', '{"http": tru}', /x\.json is invalid: line 1, column 10: invalid JSON/],
+    ['x.json', '{\n  "http": true,\n', /x\.json is invalid: line 3, column 1: .*JSON/],
+    ['x.json', '{"http": true,\n "http": false}', /x\.json is invalid: line 2, column 2: the key "http" occurs twice/],
+    ['x.toml', 'http = true\nrpc-port = = 3\n', /x\.toml is invalid: line 2, column 12: /],
+    ['x.yaml', 'http: true\n  rpc: [1,\n', /x\.yaml is invalid: line \d, column \d+: .*\w$/],
+    ['x.yaml', 'join: !include hosts\n', /x\.yaml is invalid: line 1, column 7: Unresolved tag: !include$/],
+    ['x.yaml', 'http: true\nhttp: false\n', /x\.yaml is invalid: line 2, column 1: Map keys must be unique$/],
+    ['x.hcl', 'http = \n', /x\.hcl is invalid: line 1, column 8: Invalid expression/],
+    ['x.hcl', 'http = true\nhttp = true\n', /x\.hcl is invalid: line 2, column 1: Attribute redefined/],
+    ['x.ini', 'http = true\nnonsense\n', /x\.ini is invalid: line 2 is not key=value/],
+    ['x.env', 'HTTP=true\nnonsense\n', /x\.env is invalid: line 2 is not key=value/],
+    ['x.ini', 'id = a\nhttp=true\n id=b', /x\.ini is invalid: line 3: the key "id" occurs twice/],
+    ['x.env', 'ID=a\nexport ID=b\n', /x\.env is invalid: line 2: the key "ID" occurs twice/],
+    ['x.properties', 'id=a\nid : b\n', /x\.properties is invalid: line 2: the key "id" occurs twice/],
     [
       'x.properties',
       'http=true\nid=a\\u12z\n',
-      /x\.properties is broken: line 2, column 5: \\u12z is not a valid escape/,
+      /x\.properties is invalid: line 2, column 5: \\u12z is not a valid escape/,
     ],
-    ['x.txt', 'http=true', /x\.txt has an unknown format; it takes JSON/],
+    ['x.txt', 'http=true', /x\.txt has an unknown format; the supported formats are JSON/],
     ['missing.json', '', /missing\.json cannot be read: .*ENOENT/],
   ];
   for (const [name, text, message] of broken) {
@@ -172,25 +172,25 @@ test('an invalid file of each format is reported in one line with its name and, 
 test('an unknown key, flag or variable and an invalid value are refused, and the error lists what is allowed', async () => {
   await assert.rejects(
     load(['--conf', await file('u.toml', 'rpcport = 1')]),
-    /unknown key "rpcport"; it takes serf-addr, grpc/,
+    /unknown key "rpcport"; valid keys are serf-addr, grpc/,
   );
   await assert.rejects(load(['--conf', await file('s.ini', '[section]\nhttp=true')]), /line 1 is not key=value/);
   await assert.rejects(
     load(['--conf', await file('n.json', '{"http": {"a": 1}}')]),
-    /http = \{"a":"1"\}; it takes text/,
+    /http = \{"a":"1"\}; the value must be a string/,
   );
   await assert.rejects(load(['--conf', await file('l.json', '[1]')]), /contains no settings/);
   await assert.rejects(load(['--conf', await file('t.json', '{"id": "a", "ID": "b"}')]), /has id twice/);
-  await assert.rejects(load([], { DCACHE_RPCPORT: '1' }), /unknown variable DCACHE_RPCPORT; there is DCACHE_RPC_PORT/);
+  await assert.rejects(load([], { DCACHE_RPCPORT: '1' }), /unknown variable DCACHE_RPCPORT; did you mean DCACHE_RPC_PORT/);
   await assert.rejects(
     load([], { dcache_rpc_port: '1' }),
-    /unknown variable dcache_rpc_port; there is DCACHE_RPC_PORT/,
+    /unknown variable dcache_rpc_port; did you mean DCACHE_RPC_PORT/,
   );
   const wrong = await file('w.toml', 'rpc-port = "many"');
-  await assert.rejects(options(['--conf', wrong]), /--rpc-port is "many"; it takes a whole number \(.*w\.toml\)/);
+  await assert.rejects(options(['--conf', wrong]), /--rpc-port must be a whole number, got "many" \(.*w\.toml\)/);
   await assert.rejects(
     options([], { DCACHE_HTTP: 'maybe' }),
-    /--http is "maybe"; it takes true or false \(DCACHE_HTTP\)/,
+    /--http must be true or false, got "maybe" \(DCACHE_HTTP\)/,
   );
 });
 
@@ -233,7 +233,7 @@ test('a value is read as it was written, in all formats, or refused', async () =
     for (const [name, text] of typed) {
       if (id === '01' && name === 'id.json') continue;
       const path = await file(name, text.replace(/ID(?=\W*$)/, id));
-      const refusal = new RegExp(`has id = ${id.replace('.', '\\.')}, which is read as|is broken`);
+      const refusal = new RegExp(`has id = ${id.replace('.', '\\.')}, which is read as|is invalid`);
       if (/toml|hcl/.test(name) && id !== '7')
         await assert.rejects(options(['--conf', path]), refusal, `${name} ${id}`);
       else assert.equal((await options(['--conf', path])).id, id, `${name} ${id}`);
@@ -306,7 +306,7 @@ test('a file is read as UTF-8, with or without a byte order mark, and another en
     assert.equal((await options(['--conf', await file(name, `\ufeff${text}`)])).http, true, name);
   const path = await file('latin1.toml', '');
   await writeFile(path, Buffer.from('id = "caf\xe9"', 'latin1'));
-  await assert.rejects(load(['--conf', path]), /latin1\.toml is not a text file in UTF-8; save it as UTF-8$/);
+  await assert.rejects(load(['--conf', path]), /latin1\.toml is not a UTF-8 text file; save it as UTF-8$/);
 });
 
 test('an empty file sets nothing', async () => {

@@ -18,7 +18,7 @@ test('a low limit for open files causes a warning with instructions', () => {
   assert.equal(openFilesWarning(undefined), undefined);
   assert.match(
     openFilesWarning(700) ?? '',
-    /may open 700 files, so the port takes 572 connections .* allow 10128 files/,
+    /limit is 700, which allows only 572 concurrent connections; .* raise it to 10128/,
   );
 });
 

@@ -7,7 +7,7 @@ import { resolveOptions, type ServerOptions } from './options.js';
 import { parseBytes, parseDurationOption } from './values.js';
 
 test('a server without any protocol is refused', () => {
-  assert.throws(() => resolveOptions({}), { name: 'TypeError', message: /--grpc, --http, --resp or several of them/ });
+  assert.throws(() => resolveOptions({}), { name: 'TypeError', message: /--grpc, --http or --resp/ });
   assert.throws(() => resolveOptions({ http: false, grpc: false }), /--grpc/);
 });
 
@@ -30,16 +30,16 @@ test('missing options have the defaults of the reference', () => {
 
 test('an option out of its range is an error that names it, its value and what is allowed', () => {
   const wrong: [Partial<ServerOptions>, RegExp][] = [
-    [{ addr: 'nowhere' }, /--addr is "nowhere"; it takes host:port/],
+    [{ addr: 'nowhere' }, /--addr must be host:port, .* got "nowhere"/],
     [{ addr: '127.0.0.1:65536' }, /--addr/],
     [{ join: ['127.0.0.1:9000', 'x:y'] }, /--join is "x:y"/],
-    [{ rpcPort: 65_536 }, /--rpc-port is 65536; it takes an integer from 0 to 65535/],
+    [{ rpcPort: 65_536 }, /--rpc-port must be an integer from 0 to 65535, got 65536/],
     [{ rpcPort: -1 }, /--rpc-port/],
     [{ redisPort: 65_536 }, /--redis-port is 65536/],
     [{ redisClusterPort: 9_200 }, /--rpc-port and --redis-cluster-port are both 9200/],
     [{ sentinelPort: 26_379, resp: true }, /--sentinel-port needs --redis-port/],
     [{ rpcPort: 1.5 }, /--rpc-port/],
-    [{ id: '' }, /--id is ""/],
+    [{ id: '' }, /--id must be .* got ""/],
     [{ id: 'a b' }, /--id/],
     [{ id: 'a\nb' }, /--id/],
     [{ id: 'a/b' }, /--id/],
@@ -50,20 +50,20 @@ test('an option out of its range is an error that names it, its value and what i
     [{ maxBytes: Number.NaN }, /--max-bytes/],
     [{ standalone: true, join: ['a:1'] }, /--standalone cannot be used with --join/],
     [{ firstStartFile: 'first' }, /--first-start-file needs --bootstrap/],
-    [{ lostMajority: 'stop' as 'wait' }, /--lost-majority is stop; it takes renew, wait/],
-    [{ fsync: 'no' as 'always' }, /--fsync is no; it takes always, everysec/],
-    [{ eviction: 'lru' as 'sieve' }, /--eviction is lru; it takes sieve, s3fifo, fifo, volatile, none/],
-    [{ readConsistency: 'strong' as 'local' }, /--read-consistency is strong; it takes local, lease, linearizable/],
+    [{ lostMajority: 'stop' as 'wait' }, /--lost-majority must be one of renew, wait, got stop/],
+    [{ fsync: 'no' as 'always' }, /--fsync must be one of always, everysec, got no/],
+    [{ eviction: 'lru' as 'sieve' }, /--eviction must be one of sieve, s3fifo, fifo, volatile, none, got lru/],
+    [{ readConsistency: 'strong' as 'local' }, /--read-consistency must be one of local, lease, linearizable, got strong/],
     [{ requestTimeoutMs: 0 }, /--request-timeout/],
     [{ trailingEntries: -1 }, /--trailing-entries/],
-    [{ skipEntry: ['1234'] }, /--skip-entry takes an index and a checksum/],
+    [{ skipEntry: ['1234'] }, /--skip-entry must be the index and checksum/],
     [{ removeFailedAfterMs: -1 }, /--remove-failed-after/],
-    [{ voters: 0 }, /--voters is 0; it takes an integer from 1 to 99/],
-    [{ zone: 'a b' }, /--zone is "a b"; it takes up to 64 bytes without spaces/],
+    [{ voters: 0 }, /--voters must be an integer from 1 to 99, got 0/],
+    [{ zone: 'a b' }, /--zone must be at most 64 bytes without spaces.* got "a b"/],
     [{ zone: 'ä'.repeat(33) }, /--zone/],
-    [{ clientMemory: 1_000 }, /--client-memory is 1000; it takes an integer from 16777216/],
-    [{ ioThreadsMode: 'never' as never }, /--io-threads-mode is never; it takes auto, always/],
-    [{ httpIdleTimeoutMs: 0 }, /--http-idle-timeout is 0; it takes an integer from 1000/],
+    [{ clientMemory: 1_000 }, /--client-memory must be an integer from 16777216 .* got 1000/],
+    [{ ioThreadsMode: 'never' as never }, /--io-threads-mode must be one of auto, always, got never/],
+    [{ httpIdleTimeoutMs: 0 }, /--http-idle-timeout must be an integer from 1000 .* got 0/],
   ];
   for (const [options, message] of wrong)
     assert.throws(() => resolveOptions({ http: true, ...options }), { name: 'TypeError', message });
@@ -110,7 +110,7 @@ test('an address has a host and a port, and IPv6 addresses need brackets', () =>
 test('options that use the same port are refused, and the error names them', () => {
   const options = { http: true, addr: '127.0.0.1:9000', rpcPort: 9200 };
   for (const [more, message] of [
-    [{ addr: '127.0.0.1:9200' }, /^--addr and --rpc-port are both 9200; give each a port of its own$/],
+    [{ addr: '127.0.0.1:9200' }, /^--addr and --rpc-port are both 9200; use different ports$/],
     [{ rpcPort: 9000 }, /^--addr and --rpc-port are both 9000;/],
     [{ serfRpc: '127.0.0.1:9200' }, /^--rpc-port and --serf-rpc are both 9200;/],
     [{ serfRpc: '0.0.0.0:9000' }, /^--addr and --serf-rpc are both 9000;/],
@@ -129,10 +129,10 @@ test('--engine excludes the options that need data on this node', () => {
     [{ join: ['127.0.0.1:1'] }, /--engine and --join exclude/],
     [{ bootstrap: true }, /--bootstrap/],
     [{ inMemory: false, dataDir: 'd' }, /--in-memory=false/],
-    [{ notifyKeyspaceEvents: 'KEA' }, /--notify-keyspace-events exclude each other: the engine has/],
+    [{ notifyKeyspaceEvents: 'KEA' }, /--notify-keyspace-events cannot be used together: configure this setting in the engine/],
     [{ resp: true, defaultTtlMs: 1_000 }, /--default-ttl with --resp/],
-    [{ engine: 'http://one' }, /--engine takes redis:/],
-    [{ engine: 'redis://:50%@one:1' }, /% in a user or password is written %25/],
+    [{ engine: 'http://one' }, /--engine must be redis:/],
+    [{ engine: 'redis://:50%@one:1' }, /write % as %25/],
     [{ engine: undefined, engineReplicas: 1 }, /--engine-replicas needs --engine/],
   ] as const)
     assert.throws(() => resolveOptions({ ...http, ...more } as never), { name: 'TypeError', message });

@@ -33,7 +33,7 @@ test('in a file of several programs, the section dcache has the settings', async
     assert.deepEqual(await read(name, text), [{ voters: '3' }, ''], name);
   assert.match(
     (await read('b.ini', 'zone = a\n[dcache]\nhttp = true\n'))[1],
-    /zone has no effect; move it into the section/,
+    /zone has no effect; move it into the dcache section/,
   );
   await assert.rejects(read('c.ini', '[dcache]\nhtp = true\n'), /unknown key "htp"/);
   await assert.rejects(read('d.ini', '[dcache]\nhttp\n'), /line 2 is not key=value/);
@@ -46,8 +46,8 @@ test('in the dotenv file of an application, the variables that begin with DCACHE
   const [values, warnings] = await read('.env', `${text}LOG_LEVEL=verbose\nDCACHE_URL=x\n`);
   assert.deepEqual(values, { http: 'true' });
   assert.match(warnings, /DCACHE_URL is not a setting.*LOG_LEVEL has no effect/s);
-  await assert.rejects(read('.env', `${text}DCACHE_RPCPORT=1\n`), /there is DCACHE_RPC_PORT/);
-  assert.match((await read('.env', 'HTPP=true\n'))[1], /has no setting of dcache/);
+  await assert.rejects(read('.env', `${text}DCACHE_RPCPORT=1\n`), /did you mean DCACHE_RPC_PORT/);
+  assert.match((await read('.env', 'HTPP=true\n'))[1], /has no dcache/);
   await assert.rejects(read('.env', 'IN_MEMORY=false\nRPCPORT=1\n'), /unknown key "RPCPORT"/);
 });
 
@@ -61,14 +61,14 @@ test('variables in a file and the home folder in a path are replaced, and what s
   const values = { id: hostname(), zone: 'a', join: ['seed:9000'], 'keyring-file': `${homedir()}/keys` };
   assert.deepEqual(await read('a.yaml', text, { SEED: 'seed' }), [values, '']);
   assert.deepEqual(await read('.env', 'APP=shop\nDCACHE_ID=${APP}-1\n'), [{ id: 'shop-1' }, '']);
-  assert.match((await read('a.yaml', text))[1], /^--join .* as it is written: the variable SEED is not set$/);
+  assert.match((await read('a.yaml', text))[1], /^--join .* used literally: the variable SEED is not set$/);
   assert.deepEqual(await read('a.yaml', 'id: $HOSTNAME'), [{ id: hostname() }, '']);
   writeFileSync(join(folder, 'dcache.json'), '{"format":1,"name":"$HOSTNAME"}');
   assert.equal((await read('a.yaml', 'id: $HOSTNAME', {}, '--data-dir', folder))[0]['id'], '$HOSTNAME');
-  assert.match((await read('a.yaml', '', { DCACHE_ID: '${HOSTNAME}' }))[1], /only configuration files/);
+  assert.match((await read('a.yaml', '', { DCACHE_ID: '${HOSTNAME}' }))[1], /variables are expanded only in configuration files/);
   assert.doesNotMatch((await read('a.yaml', 'encrypt: a${secret}', {}, '--data-dir', folder))[1], /secret/);
   const refused = read('a.yaml', 'encrypt: a${secret}', {}, '--data-dir', join(folder, 'new'));
-  await assert.rejects(refused, /cannot be replaced: a variable in it is not set$/);
+  await assert.rejects(refused, /cannot be expanded: a variable in it is not set$/);
 });
 
 test('a folder that is called ~ keeps its data', async (t) => {
@@ -83,8 +83,8 @@ test('a folder that is called ~ keeps its data', async (t) => {
 
 test('a forgotten variable neither turns a protection off nor becomes a secret', async () => {
   for (const key of ['auth-token-file', 'encrypt', 'server-tls-ca-file'])
-    await assert.rejects(read('a.yaml', `${key}: \${A}`, { A: '' }), /is a variable without a value/, key);
-  await assert.rejects(read('a.yaml', 'serf-rpc-auth: ${A}'), /is a variable without a value/);
+    await assert.rejects(read('a.yaml', `${key}: \${A}`, { A: '' }), /refers to a variable without a value/, key);
+  await assert.rejects(read('a.yaml', 'serf-rpc-auth: ${A}'), /refers to a variable without a value/);
   assert.deepEqual(await read('a.yaml', 'encrypt: ${A:-}', { A: '' }), [{ encrypt: '' }, '']);
 });
 

@@ -129,8 +129,8 @@ test('a fault in a transaction ends it without an effect, as an error of the ser
 
 test('faults that would never happen are refused', async () => {
   const { redis } = await start();
-  assert.throws(() => redis.fail(''), /fail takes the error of Redis/);
-  assert.throws(() => redis.disconnect({ count: 0 }), /count is 0; it takes 1 or more/);
+  assert.throws(() => redis.fail(''), /fail\(\) requires a Redis error/);
+  assert.throws(() => redis.disconnect({ count: 0 }), /count must be a positive integer, got 0/);
 });
 
 test('of several nodes with the same data, one can be stopped', async () => {
@@ -183,7 +183,7 @@ test('servers are independent of each other, and a taken port is named', async (
   const [one, other] = [await start(), await start()];
   await one.client.set('a', '1');
   assert.equal(await other.client.get('a'), null);
-  await assert.rejects(startRedis({ port: one.redis.port }), /127\.0\.0\.1:\d+ cannot be opened: another program/);
+  await assert.rejects(startRedis({ port: one.redis.port }), /cannot listen on 127\.0\.0\.1:\d+: the port is already in use/);
 });
 
 test('MONITOR shows the commands of all clients as Redis does', async () => {

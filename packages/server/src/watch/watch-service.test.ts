@@ -53,14 +53,14 @@ test('a watch can continue at a position from another node, and a position that 
   await refused(`${cluster}-6`, 'bad-argument', /is later than the last write of this cluster/);
   await refused('fedcba9876543210-3', 'bad-argument', /is from cluster fedcba9876543210, but this is/);
   for (const text of ['x', `${cluster}-`, `${cluster}-1-2-3`, `${cluster}--1`])
-    await refused(text, 'bad-argument', /it takes one that a watch of this cluster gave/);
+    await refused(text, 'bad-argument', /use a position from this cluster's watch events/);
   watched.catchUp = () => void machine.applyAt(6, set('a6', '1'));
   const ahead = listen(await service.open(all, `${cluster}-6`));
   machine.applyAt(7, set('a7', '1'));
   await until('what comes behind it', () => ahead.keys().length > 0);
   assert.deepEqual(ahead.keys(), ['a7']);
   watched.cluster = undefined;
-  await refused('', 'not-ready', /belongs to no cluster yet/);
+  await refused('', 'not-ready', /has not joined a cluster yet/);
 });
 
 test('a client that does not read is informed about missing changes, and delays no other client', async () => {

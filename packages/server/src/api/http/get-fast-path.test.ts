@@ -145,7 +145,7 @@ test('the token of each request is checked, even if the headers are the same as 
   const { client } = await startBoth((find) => () => find, {
     authorize: (authorization) => {
       assert.equal(authorization, 'Bearer secret');
-      if (!isKnown) throw new DcacheError('unauthenticated', 'this server does not know the token');
+      if (!isKnown) throw new DcacheError('unauthenticated', 'the token is not valid for this server');
     },
   });
   const asked = get('k', 'Authorization: Bearer secret\r\n');

@@ -23,7 +23,7 @@ test('a condition counts even after the maximum number of headers; one header mo
       await late.answers(1);
       assert.deepEqual(late.statuses, [status], `${lines} lines`);
       assert.equal(Buffer.from(cache.values.get('k')!.value).toString(), 'first');
-      if (status === 431) assert.match(late.text, /header lines; at most 1000 are allowed\n$/);
+      if (status === 431) assert.match(late.text, /header lines; the limit is 1000\n$/);
     }
 });
 
@@ -36,7 +36,7 @@ test('a header that takes one value is refused if it occurs twice', async () => 
     const client = new Client(port).send(post('k', 'v', twice));
     await client.answers(1);
     assert.deepEqual(client.statuses, [400]);
-    assert.match(client.text, /occurs twice; it takes one value\n$/);
+    assert.match(client.text, /must not be repeated\n$/);
   }
   assert.equal(cache.commands.length, 0);
 });

@@ -54,14 +54,14 @@ test('every error is one line of text with its code in dcache-error, for keys, p
     [line('GET', '/k?x=1'), 400, 'bad-argument', /has no parameter "x"; valid parameters: consistency /],
     [line('GET', '/-/live?verbose=1'), 400, 'bad-argument', /^\/-\/live accepts no parameters, got "verbose"/],
     [line('PUT', '/k?tll=5s', 'Content-Length: 0\r\n'), 400, 'bad-argument', /has no parameter "tll"; valid parameters: ttl /],
-    [line('GET', '/k', 'Origin: http://evil.example\r\n'), 403, 'forbidden', /may not use this server/],
-    [line('GET', '/-/live', 'Origin: http://evil.example\r\n'), 403, 'forbidden', /may not use this server/],
+    [line('GET', '/k', 'Origin: http://evil.example\r\n'), 403, 'forbidden', /cross-origin requests require/],
+    [line('GET', '/-/live', 'Origin: http://evil.example\r\n'), 403, 'forbidden', /cross-origin requests require/],
     [line('PUT', '/k', 'Content-Length: 0\r\nIf-Match: *\r\n'), 412, 'precondition-failed', /does not exist\n$/],
     [line('PUT', '/k', 'Content-Length: 5000\r\n'), 413, 'too-large', /at most 1000 are allowed/],
     [line('GET', '/k', `X: ${'y'.repeat(300_000)}\r\n`), 431, 'too-large', /headers are too large\n$/],
-    [line('PUT', '/k', 'Expect: the impossible\r\n'), 417, 'bad-argument', /^Expect takes only 100-continue/],
-    ['GET /k HTTP/1.1\r\nAccept: */*\r\n\r\n', 400, 'bad-argument', /needs one Host header, this one has 0/],
-    [line('GET', '/k', 'Host: other\r\n'), 400, 'bad-argument', /needs one Host header, this one has 2/],
+    [line('PUT', '/k', 'Expect: the impossible\r\n'), 417, 'bad-argument', /^Expect must be 100-continue/],
+    ['GET /k HTTP/1.1\r\nAccept: */*\r\n\r\n', 400, 'bad-argument', /must have exactly one Host header, got 0/],
+    [line('GET', '/k', 'Host: other\r\n'), 400, 'bad-argument', /must have exactly one Host header, got 2/],
     ['GET /k HTTP/1.1\r\nno header\r\n\r\n', 400, 'bad-argument', /no valid|not a valid HTTP/],
     ['GET /k HTTP/1.1\r\nHost:', 408, 'timeout', /^the request did not arrive in time\n$/],
   ];
@@ -287,7 +287,7 @@ test('without a token, a web page of another address cannot find out whether a k
 test('a refused page request is not counted as a read, and the first request without a token is not counted as an error', async () => {
   const metrics = new RequestMetrics(new SlowLog(0, systemClock, silentLogger));
   const authorize = () => {
-    throw new DcacheError('unauthenticated', 'this server asks for a token');
+    throw new DcacheError('unauthenticated', 'this server requires a token');
   };
   const { port } = await start({ metrics, authorize });
   const client = new Client(port);

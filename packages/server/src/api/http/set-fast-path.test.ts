@@ -159,7 +159,7 @@ test('the token of each write is checked, even if the headers are the same as be
   const { client } = await startCounted({
     authorize: (authorization, access) => {
       assert.deepEqual([authorization, access], ['Bearer secret', 'write']);
-      if (!isKnown) throw new DcacheError('unauthenticated', 'this server does not know the token');
+      if (!isKnown) throw new DcacheError('unauthenticated', 'the token is not valid for this server');
     },
   });
   const asked = write('k', 'value', 'Authorization: Bearer secret\r\n');
