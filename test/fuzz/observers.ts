@@ -63,7 +63,7 @@ export function observe(port: number, name: string): Promise<Socket> {
     socket.once('data', (first: Buffer) => {
       const line = first.toString('latin1', 0, 200);
       // Several observers together can need more than the memory for clients.
-      if (/^(-(?!ERR the client would need)|HTTP\/1.1 [^2])/.test(line))
+      if (/^(-(?!ERR the new subscriptions need)|HTTP\/1.1 [^2])/.test(line))
         reject(new Error(`the observer "${name}" was refused: ${line}`));
       else resolve(socket.resume());
     });

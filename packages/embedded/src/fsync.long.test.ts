@@ -82,7 +82,7 @@ test('a node reports how it syncs, and uses always while it has a second instanc
     assert.deepEqual(await persistenceOf(one), ['yes', 'always', '1']);
     await eventually(
       'it says so once',
-      () => one.output.match(/syncs each write until it is alone again/g)?.length === 1,
+      () => one.output.match(/syncing every write while the cluster has other members/g)?.length === 1,
     );
   }
   await first.stop();

@@ -16,6 +16,6 @@ test('requests that would exhaust a small heap fail, and the application keeps r
     else assert.equal((reply.value as string[]).length, 120_000);
 
   const logging = "local text = string.rep('x', 100000) while true do redis.log(redis.LOG_DEBUG, text) end";
-  await assert.rejects(one.call('EVAL', logging, '0'), /needs more memory|take more than/);
+  await assert.rejects(one.call('EVAL', logging, '0'), /needs more memory|reads or creates more than/);
   assert.equal(await one.call('DBSIZE'), 164_000);
 });

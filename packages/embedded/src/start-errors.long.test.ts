@@ -70,7 +70,7 @@ test('a directory of a later version, or without its identity, fails the start w
   await starts.Server({ dataDir });
   const identity = join(dataDir, 'raft', 'identity.json');
   writeFileSync(identity, '{"format":99}');
-  await assert.rejects(starts.Server({ dataDir }), { code: 'foreign', message: /99.*Start the version that wrote it/ });
+  await assert.rejects(starts.Server({ dataDir }), { code: 'foreign', message: /99.*run the version that wrote it/ });
   rmSync(identity);
   await assert.rejects(starts.Server({ dataDir }), { code: 'foreign', message: /; restore that file/ });
 });

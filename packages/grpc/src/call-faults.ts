@@ -20,7 +20,7 @@ export const unfinished: StatusError = {
 export const secondMessage: StatusError = {
   code: Status.unimplemented,
   fault: 'bad-request',
-  details: 'this call takes only one message',
+  details: 'this call accepts only one request message',
 };
 
 export const cutOff: StatusError = {
@@ -30,12 +30,12 @@ export const cutOff: StatusError = {
 };
 
 export function undecodable({ message }: Error): StatusError {
-  const details = `the request is not a valid message of this method: ${message}`;
+  const details = `the request is not a valid message for this method: ${message}`;
   return { code: Status.internal, fault: 'bad-request', details };
 }
 
 export function unencodable({ message }: Error): StatusError {
-  return { code: Status.internal, fault: 'handler-failed', details: `the response could not be encoded: ${message}` };
+  return { code: Status.internal, fault: 'handler-failed', details: `failed to encode the response: ${message}` };
 }
 
 export function handlerThrew({ message }: Error): StatusError {
@@ -49,7 +49,7 @@ export function faultStatus(fault: BodyFault, maxBytes: number): StatusError {
       return {
         code: Status.resourceExhausted,
         fault,
-        details: `a message above ${maxBytes} bytes, the most that is allowed`,
+        details: `a message above ${maxBytes} bytes is not allowed`,
       };
     case 'no-room':
       return {

@@ -142,7 +142,7 @@ export class StreamCall extends Duplex {
     if (this.cancelled) return;
     this.cancelled = true;
     this.#isEnded = true;
-    this.emit('cancelled', 'the client does not wait any more');
+    this.emit('cancelled', 'the client is no longer waiting');
     this.#unread.length = 0;
     this.receiveEnd();
     this.drained();
@@ -173,7 +173,7 @@ export class StreamCall extends Duplex {
       this.finish({
         code: Status.internal,
         fault: 'handler-failed',
-        details: `a response could not be encoded: ${(error as Error).message}`,
+        details: `failed to encode a response: ${(error as Error).message}`,
       });
       return done();
     }

@@ -46,7 +46,7 @@ function expand(bytes: Buffer, encoding: string | undefined, maxBytes: number): 
     unpack(bytes, { maxOutputLength: maxBytes }, (error, unpacked) => {
       if (!error) return resolve(unpacked);
       if ((error as NodeJS.ErrnoException).code === 'ERR_BUFFER_TOO_LARGE')
-        return fail(Status.resourceExhausted, 'too-large', `a message above ${maxBytes} bytes after decompression`);
+        return fail(Status.resourceExhausted, 'too-large', `a message above ${maxBytes} bytes after decompression is not allowed`);
       fail(Status.internal, 'bad-request', `the message is not valid ${encoding}: ${error.message}`);
     });
   });

@@ -91,15 +91,15 @@ test('a list above the limit gives tooLong, even for a short block, and the tabl
 test('an invalid header block is refused with a reason', () => {
   const cases: readonly (readonly [hex: string, reason: RegExp])[] = [
     ['80', /the table has no entry 0/],
-    ['ff ff ff ff ff 0f', /a number above 2\^28/],
-    ['ff', /a number ends after the block/],
-    ['40', /a string ends after the block/],
+    ['ff ff ff ff ff 0f', /an integer exceeds 2\^28/],
+    ['ff', /an integer is truncated/],
+    ['40', /a string is truncated/],
     ['40 05 61', /a string is longer than its block/],
     ['40 01 61 81 00', /not valid Huffman code/],
     ['40 01 61 82 ff ff', /not valid Huffman code/],
     ['40 01 61 84 ff ff ff ff', /not valid Huffman code/],
     ['82 20', /in the middle of a block/],
-    ['3f e1 7f', /a table of \d+ bytes/],
+    ['3f e1 7f', /the table size is \d+ bytes/],
   ];
   for (const [hex, reason] of cases) assert.throws(() => decode(new HeaderDecoder(4_096, 65_536), hex), reason, hex);
 });

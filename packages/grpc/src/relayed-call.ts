@@ -63,7 +63,7 @@ export class RelayedCall {
       const request = this.#decode(message);
       if (request !== undefined) this.#streaming.receive(request, message.length);
     } else if (this.#request)
-      this.#end({ code: Status.unimplemented, fault: 'bad-request', details: 'this call takes only one message' });
+      this.#end({ code: Status.unimplemented, fault: 'bad-request', details: 'this call accepts only one request message' });
     else {
       this.#request = message;
       this.#origin.consume(message.length);
@@ -115,7 +115,7 @@ export class RelayedCall {
 
   async #callWhenAdmitted(call: UnaryCall | StreamCall, bytes: number): Promise<void> {
     if (await this.#share?.wait(bytes - this.#share.bytes)) this.#call(call);
-    else this.#end({ code: Status.resourceExhausted, fault: 'no-room', details: 'no memory for the response' });
+    else this.#end({ code: Status.resourceExhausted, fault: 'no-room', details: 'not enough memory for the response' });
   }
 
   #startStreaming(request: unknown): StreamCall {
@@ -146,7 +146,7 @@ export class RelayedCall {
     try {
       message = this.#route.method.responseSerialize(response);
     } catch (error) {
-      const details = `the response could not be encoded: ${(error as Error).message}`;
+      const details = `failed to encode the response: ${(error as Error).message}`;
       return this.#end({ code: Status.internal, fault: 'handler-failed', details });
     }
     if (this.#origin.send(message) || !this.#share) this.#end(undefined);
@@ -156,7 +156,7 @@ export class RelayedCall {
     try {
       return this.#route.method.requestDeserialize(message);
     } catch (error) {
-      const details = `the request is not a valid message of this method: ${(error as Error).message}`;
+      const details = `the request is not a valid message for this method: ${(error as Error).message}`;
       this.#end({ code: Status.internal, fault: 'bad-request', details });
       return undefined;
     }

@@ -17,7 +17,7 @@ export class ResponsePostponed extends Error {
   readonly bytes: number;
 
   constructor(bytes: number) {
-    super('there is no memory for the response yet');
+    super('memory for the response is not available yet');
     this.bytes = bytes;
   }
 }

@@ -122,7 +122,7 @@ test('a call whose deadline has already passed does not start, and an invalid on
     assert.equal(got['grpc-status'], '13', timeout);
     assert.match(
       decodeURIComponent(String(got['grpc-message'])),
-      /grpc-timeout is ".*"; it takes 1 to 8 digits and H, M/,
+      /grpc-timeout must be 1 to 8 digits followed by H, M.*, got ".*"/,
     );
   }
   assert.equal(held.length, 0);

@@ -24,7 +24,7 @@ export interface LuaOptions<Typed> extends RedisVersion {
 /** The host used when a library is reloaded to call one of its functions. It suppresses the library's side effects. */
 const silentHost: LuaHost = {
   call: () => {
-    throw new Error('a library has run a command');
+    throw new Error('a library must not run commands while it is loading');
   },
   ask: (_, __, result) => void result.boolean(false),
 };

@@ -27,7 +27,7 @@ const outputBytes = 262_144;
 const stackTop = names - outputBytes - 16;
 
 /** Thrown through the module to emulate `longjmp` for Lua errors. */
-const longJump = Symbol('an error of Lua');
+const longJump = Symbol('Lua error');
 
 let compiled: WebAssembly.Module | undefined;
 
@@ -131,7 +131,7 @@ export class Vm extends Memory {
     if (address === undefined) {
       address = this.#namesEnd;
       this.#namesEnd += text.length + 1;
-      assert(this.#namesEnd <= copyOfVariables, 'the constant texts fit into their place');
+      assert(this.#namesEnd <= copyOfVariables, 'the constant strings must fit in their reserved memory');
       this.bytes.set(Buffer.from(`${text}\0`), address);
       this.#names.set(text, address);
     }
@@ -216,7 +216,7 @@ export class Vm extends Memory {
     };
     // The other imports serve `os` and `io`, which are never opened.
     const refusing = (name: string) => (): never => {
-      throw new Error(`the interpreter has called ${name}`);
+      throw new Error(`the interpreter called the unsupported import ${name}`);
     };
     const imports = WebAssembly.Module.imports(compiled).map(({ name }) => [name, provided[name] ?? refusing(name)]);
     const { exports } = instanceOf(compiled, { host: Object.fromEntries(imports) });
@@ -250,7 +250,7 @@ function instanceOf(...args: ConstructorParameters<typeof WebAssembly.Instance>)
   } catch (cause) {
     if (!(cause instanceof RangeError)) throw cause;
     throw new RangeError(
-      'Lua cannot reserve its memory; under a limit of virtual memory (ulimit -v), set NODE_OPTIONS=--disable-wasm-trap-handler',
+      'Lua cannot reserve its memory; if virtual memory is limited (ulimit -v), set NODE_OPTIONS=--disable-wasm-trap-handler',
       { cause },
     );
   }

@@ -85,6 +85,6 @@ export function wordsOf(thrown: unknown): string {
 }
 
 export function unknownFormat(path: string, found: unknown, known: number): RaftError {
-  const problem = `${path} has format version ${String(found)}; this program knows ${known}`;
-  return new RaftError('foreign', `${problem}. Start the version that wrote it, or use another directory`);
+  const problem = `${path} has format version ${String(found)}, but this program supports ${known}`;
+  return new RaftError('foreign', `${problem}; run the version that wrote it, or use another directory`);
 }

@@ -96,7 +96,7 @@ test('a leader with a full disk also starts a transfer without a write, and logs
   bench.tick(30);
   assert.equal(bench.leads, false);
   assert.equal(bench.transfers.length, 1);
-  assert.deepEqual(bench.said, ['warn this disk is full: leadership is offered to a node that has room']);
+  assert.deepEqual(bench.said, ['warn this disk is full; transferring leadership to a node with free space']);
 });
 
 test('if the disks of a majority are full, the leader stays and refuses writes until there is space', () => {
@@ -116,12 +116,12 @@ test('if the disks of a majority are full, the leader stays and refuses writes u
       [true, 2, [], 'disk-full'],
     );
     assert.deepEqual(bench.policy.refusal()?.full, full);
-    assert.deepEqual(bench.said, ['error writes are refused because disks are full']);
+    assert.deepEqual(bench.said, ['error rejecting writes because disks are full']);
     bench.storage.isFull = false;
     for (const id of [2, 3]) bench.network.node(id).setFull(false);
     bench.tick(1);
     assert.equal(bench.code, undefined);
-    assert.deepEqual(bench.said.slice(1), ['info writes are accepted again: the disks have free space']);
+    assert.deepEqual(bench.said.slice(1), ['info accepting writes again because disk space is available']);
   }
 });
 
@@ -131,7 +131,7 @@ test('the error names the nodes with full disks and the silent nodes', () => {
   bench.tick(30);
   const { full, silent, message } = bench.policy.refusal()!;
   assert.deepEqual([full, silent], [[2], [3]]);
-  assert.match(message, /on the disk of node 2, and 3 cannot be heard$/);
+  assert.match(message, /no disk space for the log on node 2, and 3 cannot be reached$/);
 });
 
 test('the leader waits for a voter that has not reported its free space yet, and does not try it', () => {

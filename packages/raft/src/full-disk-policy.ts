@@ -171,7 +171,7 @@ export class FullDiskPolicy {
     }
     this.#tried.set(to, prospectsOf(status.peers.find(({ id }) => id === to)!, status));
     const say = this.#pauses === 0 ? 'warn' : 'debug';
-    logger[say]({ to }, 'this disk is full: leadership is offered to a node that has room');
+    logger[say]({ to }, 'this disk is full; transferring leadership to a node with free space');
     transfer(to);
     return true;
   }
@@ -182,10 +182,10 @@ export class FullDiskPolicy {
     if (this.#writes === 'closed' && !this.#hasSaidClosed) {
       this.#hasSaidClosed = true;
       const { full, silent } = diskFull(core.status());
-      logger.error({ full, silent }, 'writes are refused because disks are full');
+      logger.error({ full, silent }, 'rejecting writes because disks are full');
     } else if (this.#writes === 'open' && this.#hasSaidClosed) {
       this.#hasSaidClosed = false;
-      if (core.role === Role.leader) logger.info({}, 'writes are accepted again: the disks have free space');
+      if (core.role === Role.leader) logger.info({}, 'accepting writes again because disk space is available');
     }
   }
 }

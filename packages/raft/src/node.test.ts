@@ -196,7 +196,7 @@ test('an exception in the state machine stops the node with an event', async () 
   };
   const fatal = new Promise<Error>((resolve) => leader.once('fatal', resolve));
   const proposal = leader.propose(utf8('a=1'));
-  assert.match((await fatal).message, /apply of entry \d+ threw/);
+  assert.match((await fatal).message, /applying entry \d+ threw/);
   assert.equal(await codeOf(proposal), 'unknown-outcome');
   assert.equal(await codeOf(leader.propose(utf8('a=1'))), 'stopped');
 });

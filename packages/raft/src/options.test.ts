@@ -14,13 +14,13 @@ const needed: RaftNodeOptions<string | undefined> = {
 
 test('an error names the invalid option, its value and the valid values', () => {
   const wrong: [Partial<RaftNodeOptions<string | undefined>>, RegExp][] = [
-    [{ id: 0 }, /^id takes an integer from 1 to 4503599627370495, got 0$/],
-    [{ id: 2 ** 52 }, /^id takes/],
-    [{ tickMs: 1.5 }, /^tickMs takes an integer from 1 to 60000, got 1.5$/],
-    [{ electionTicks: 2, heartbeatTicks: 2 }, /^electionTicks takes an integer from 3/],
-    [{ leaseMs: 500 }, /^leaseMs takes an integer from 1 to 450, got 500$/],
-    [{ snapshotChunkBytes: 300_000 }, /^snapshotChunkBytes takes an integer from 1 to 262144/],
-    [{ maxProposalBytes: Number.POSITIVE_INFINITY }, /^maxProposalBytes takes/],
+    [{ id: 0 }, /^id must be an integer from 1 to 4503599627370495, got 0$/],
+    [{ id: 2 ** 52 }, /^id must be/],
+    [{ tickMs: 1.5 }, /^tickMs must be an integer from 1 to 60000, got 1.5$/],
+    [{ electionTicks: 2, heartbeatTicks: 2 }, /^electionTicks must be an integer from 3/],
+    [{ leaseMs: 500 }, /^leaseMs must be an integer from 1 to 450, got 500$/],
+    [{ snapshotChunkBytes: 300_000 }, /^snapshotChunkBytes must be an integer from 1 to 262144/],
+    [{ maxProposalBytes: Number.POSITIVE_INFINITY }, /^maxProposalBytes must be/],
   ];
   for (const [options, message] of wrong)
     assert.throws(
@@ -29,10 +29,10 @@ test('an error names the invalid option, its value and the valid values', () => 
       JSON.stringify(options),
     );
   const { storage: _, ...without } = needed;
-  assert.throws(() => resolveOptions(without as typeof needed), /^TypeError: storage takes an object, got undefined$/);
+  assert.throws(() => resolveOptions(without as typeof needed), /^TypeError: storage must be an object, got undefined$/);
 });
 
-test('by default, an election takes 0.5 to 1 s, and a lease ends well before the shortest election timeout', () => {
+test('by default, an election must be 0.5 to 1 s, and a lease ends well before the shortest election timeout', () => {
   const options = resolveOptions(needed);
   assert.equal(options.tickMs * options.electionTicks, 500);
   assert.ok(options.leaseMs < (options.electionTicks - 1) * options.tickMs * 0.9);

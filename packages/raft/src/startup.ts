@@ -15,7 +15,7 @@ export async function restoreState(
     await stateMachine.restore(stored.chunks(), stored.metadata);
   } catch (cause) {
     if (cause instanceof RaftError) throw cause;
-    throw new RaftError('state-machine', `restore of snapshot ${stored.metadata.index} threw: ${wordsOf(cause)}`, {
+    throw new RaftError('state-machine', `failed to restore snapshot ${stored.metadata.index}: ${wordsOf(cause)}`, {
       cause,
     });
   }

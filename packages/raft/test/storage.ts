@@ -130,6 +130,6 @@ export function testLogStorage(name: string, make: () => Promise<LogStorage>): v
     await storage.append(entriesOf(1, 1, 2), undefined);
     assert.throws(() => {
       void storage.append(entriesOf(1, 4, 4), undefined);
-    }, /does not fit a log from 1 to 2/);
+    }, /is out of range for a log from 1 to 2/);
   });
 }

@@ -106,7 +106,7 @@ function setMany(keyspace: Keyspace, sets: readonly EntryWrite[]): Reply {
   if (refusal) return refusal;
   for (const entry of sets) {
     const { type } = set(keyspace, entry);
-    if (type !== ReplyType.ok) assert(false, `a set that was seen to fit had the reply ${type}`);
+    if (type !== ReplyType.ok) assert(false, `a set that passed the capacity check returned reply type ${type}`);
   }
   return ok(keyspace.revision);
 }

@@ -51,7 +51,7 @@ test('a command with a score that is not a number is left out of its entry, and 
   assert.deepEqual([machine.get('before'), machine.get('after')], ['1', '2']);
   assert.match(
     warnings.join(),
-    /^left out a write of the key "z" in database 0 in log entry 7: a score is not a number/,
+    /^skipped a write of the key "z" in database 0 in log entry 7: a score is not a number/,
   );
 });
 
@@ -103,7 +103,7 @@ test('after an unchecked swap has given one key to two entries, the log and a sn
   await restored.machine.inner.restore(cut(damaged.bytes()));
   for (const { machine, warnings, textAt } of [replayed, restored]) {
     assert.deepEqual([machine.inner.keyCount, textAt(key), textAt(keyIn(1, utf8('other')))], [2, 'older', '1']);
-    assert.match(warnings.join(), /^left out the entry with revision 2 of the key "x" in database 2/);
+    assert.match(warnings.join(), /^skipped the entry with revision 2 of the key "x" in database 2/);
   }
   assert.equal(restored.machine.inner.stateHash(), replayed.machine.inner.stateHash());
 });

@@ -12,17 +12,17 @@ const maxShownBytes = 100;
 
 export function damageMessage({ kind, key, revision }: Damage): string {
   return kind === 'long-key'
-    ? `${loggedKey(key)} exceeds the limit of ${maxLimits.maxKeyBytes} bytes. Clients can only read and delete it, and restoring a backup leaves it out`
-    : `left out the entry with revision ${revision} of ${loggedKey(key)}: SWAPDB has given this key to two entries, and the older one is kept`;
+    ? `${loggedKey(key)} exceeds the limit of ${maxLimits.maxKeyBytes} bytes; clients can only read and delete it, and it is skipped when a backup is restored`
+    : `skipped the entry with revision ${revision} of ${loggedKey(key)}: SWAPDB assigned this key to two entries, and the older one was kept`;
 }
 
 export function leftOutMessage(index: number, command: Command, fault: string): string {
   const write = 'key' in command ? `a write of ${loggedKey(command.key)}` : 'a transaction';
-  return `left out ${write} in log entry ${index}: ${fault}. No client was told that it has succeeded`;
+  return `skipped ${write} in log entry ${index}: ${fault}; the write was never acknowledged to a client`;
 }
 
 export function lostCollectionMessage(key: Uint8Array): string {
-  return `the cache is full and has evicted a collection without a TTL: ${loggedKey(key)}. If it holds queues or other data that must stay, evict only keys with a TTL: CONFIG SET maxmemory-policy volatile-lru. Further cases are only counted, in store_evicted_collections_total`;
+  return `the cache is full and has evicted a collection without a TTL: ${loggedKey(key)}. If it holds queues or other data that you must keep, evict only keys with a TTL: CONFIG SET maxmemory-policy volatile-lru. Further evictions are not logged, but are counted in store_evicted_collections_total`;
 }
 
 /** Formats a stored key for logging, with any IDs in it redacted. */

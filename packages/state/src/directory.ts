@@ -18,7 +18,7 @@ export function writeIdentity(writer: ByteWriter, identity: Identity): void {
 export function readIdentity(reader: ByteReader): Identity {
   const format = reader.u8();
   if (format !== identityFormat)
-    throw new BytesError(`member identity of format ${format}; this version reads format ${identityFormat}`);
+    throw new BytesError(`member identity has format ${format}, but this version reads only format ${identityFormat}`);
   return { name: reader.text(), rpcAddr: reader.text() };
 }
 

@@ -8,5 +8,5 @@ test('one request cannot read more than the limit, even if it names a key severa
   const key = new Uint8Array(1);
   for (let i = 0; i < 3; i++) assert.equal(find(key), found);
   assert.equal(find(new Uint8Array()), undefined);
-  assert.throws(() => find(key), { code: 'too-large', message: /more than 30 bytes; ask for fewer keys/ });
+  assert.throws(() => find(key), { code: 'too-large', message: /more than 30 bytes; request fewer keys/ });
 });

@@ -20,6 +20,6 @@ export function limited(find: Find, maxBytes: number = maxReadBytes): Find {
 export function tooManyBytes(maxBytes: number = maxReadBytes): DcacheError {
   return new DcacheError(
     'too-large',
-    `the values that this request reads take more than ${maxBytes} bytes; ask for fewer keys at once`,
+    `this request reads more than ${maxBytes} bytes; request fewer keys`,
   );
 }

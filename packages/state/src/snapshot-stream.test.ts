@@ -37,7 +37,7 @@ test('a stream that ends within its header, or has a header that is too long, is
   const stream = concatBytes([...writeSnapshotStream(new Uint8Array(5), [])]);
   await assert.rejects(read(cut(stream.subarray(0, 7), 3)), /inside its header, after 7 bytes/);
   await assert.rejects(read(cut(new Uint8Array(), 3)), /after 0 bytes/);
-  await assert.rejects(read(cut(new Uint8Array(8).fill(255), 4)), /at most/);
+  await assert.rejects(read(cut(new Uint8Array(8).fill(255), 4)), /the limit is/);
 });
 
 test('a damaged header is an error and is not passed on', async () => {

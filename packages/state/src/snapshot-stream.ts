@@ -55,6 +55,6 @@ export async function readSnapshotStream(
 function headerBytes(bytes: Uint8Array): number {
   const length = new DataView(bytes.buffer).getUint32(0);
   if (length > maxHeaderBytes)
-    throw new BytesError(`a snapshot header of ${length} bytes; at most ${maxHeaderBytes} are allowed`);
+    throw new BytesError(`the snapshot header is ${length} bytes; the limit is ${maxHeaderBytes}`);
   return length;
 }

@@ -270,23 +270,23 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     const format = reader.u8();
     if (format < 1 || format > snapshotFormat)
       throw new BytesError(
-        `snapshot of format ${format}; this version reads formats 1 to ${snapshotFormat}, so a newer version wrote it: start that version`,
+        `snapshot has format ${format}, but this version reads formats 1 to ${snapshotFormat}; a newer version wrote it, so run that version`,
       );
     const revision = reader.u64();
     const stampMs = reader.u64();
     const eviction = reader.text();
-    if (!isEvictionPolicy(eviction)) throw new BytesError(`the snapshot's eviction policy is ${eviction}`);
+    if (!isEvictionPolicy(eviction)) throw new BytesError(`the snapshot has unknown eviction policy ${eviction}`);
     const directory = Directory.read(reader);
     const sessions = SessionTable.read(reader);
     const idempotency = format >= 2 ? IdempotencyTable.read(reader) : new IdempotencyTable();
     const level = format >= 3 ? reader.u8() : 1;
     if (level > latestLevel)
       throw new BytesError(
-        `snapshot of level ${level}; this version knows ${latestLevel}, so a newer version wrote it: start that version`,
+        `snapshot has feature level ${level}, but this version supports up to ${latestLevel}; a newer version wrote it, so run that version`,
       );
     const extraSmallBytes = level >= missesLevel ? reader.f64() : 0;
     if (!Number.isFinite(extraSmallBytes))
-      throw new BytesError(`the snapshot's small queue has ${extraSmallBytes} bytes`);
+      throw new BytesError(`the snapshot has an invalid small queue size of ${extraSmallBytes} bytes`);
     reader.end();
     restorer.finish();
     const content = this.#content;

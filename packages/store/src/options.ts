@@ -104,10 +104,10 @@ export const MAX_VALUE_BYTES: number = 2 ** 31 - 1;
 export function resolveOptions(options: StoreOptions): ResolvedOptions {
   const eviction = options.eviction ?? 'sieve';
   if (!isEvictionPolicy(eviction))
-    throw new TypeError(`eviction is one of ${evictionPolicies.join(', ')}, got ${String(eviction)}`);
+    throw new TypeError(`eviction must be one of ${evictionPolicies.join(', ')}, got ${String(eviction)}`);
   const { sharing } = options;
   if (sharing && options.hash)
-    throw new TypeError('a store with sharing takes no hash: readers derive theirs from the seed');
+    throw new TypeError('hash cannot be combined with sharing, because readers derive their hash function from the seed');
   const seed = integer(
     'seed',
     options.seed ?? randomInt(2 ** 48 - 1),
@@ -130,6 +130,6 @@ export function resolveOptions(options: StoreOptions): ResolvedOptions {
 /** Returns `value` if it is an integer in the range. Throws a `TypeError` otherwise. */
 export function integer(name: string, value: number, min: number, max: number): number {
   if (!Number.isSafeInteger(value) || value < min || value > max)
-    throw new TypeError(`${name} is an integer from ${min} to ${max}, got ${String(value)}`);
+    throw new TypeError(`${name} must be an integer from ${min} to ${max}, got ${String(value)}`);
   return value;
 }

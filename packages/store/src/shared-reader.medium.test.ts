@@ -156,7 +156,7 @@ test('a reader finds the entries after the store has got another seed', () => {
     store.reseed(seed);
     assert.equal((reader.view(key) as { revision: number }).revision, 7);
   }
-  assert.throws(() => new Store({ sharing, hash: () => 0 }), /takes no hash/);
+  assert.throws(() => new Store({ sharing, hash: () => 0 }), /hash cannot be combined with sharing/);
 });
 
 /** Two threads read the store while it grows, evicts, compacts, expires and is cleared. */

@@ -143,7 +143,7 @@ test('a number out of range throws before anything changes', () => {
 });
 
 test('the error for an invalid option names it, its value and what is allowed', () => {
-  assert.throws(() => new Store({ maxBytes: -1 }), /maxBytes is an integer from 0 to \d+, got -1/);
+  assert.throws(() => new Store({ maxBytes: -1 }), /maxBytes must be an integer from 0 to \d+, got -1/);
   assert.throws(() => new Store({ maxKeyBytes: 70_000 }), /maxKeyBytes/);
   assert.throws(() => new Store({ maxValueBytes: 2 ** 31 }), /maxValueBytes/);
   assert.throws(() => new Store({ seed: 0.5 }), /seed/);

@@ -437,8 +437,8 @@ for (const place of ['log', 'snapshot'])
         ':1\r\n',
       ]);
       if (place === 'log')
-        assert.match(node.output, /left out a write of the key \\"z\\" in database 0 in log entry \d+/);
-      assert.match(node.output, /left out the entry with revision \d+ of the key \\"x\\" in database 2/);
+        assert.match(node.output, /skipped a write of the key \\"z\\" in database 0 in log entry \d+/);
+      assert.match(node.output, /skipped the entry with revision \d+ of the key \\"x\\" in database 2/);
       if (place === 'snapshot') assert.match(node.output, /\(70000 bytes\) in database 0 exceeds the limit/);
     } finally {
       await node.kill();

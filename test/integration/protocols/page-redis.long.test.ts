@@ -188,7 +188,7 @@ test('the console runs commands in the chosen database, and asks before FLUSHALL
   await run(page, 'INCRBY big 9007199254740993', /9007199254740993$/);
   await run(page, 'GET typed', /^WRONGTYPE/);
   await run(page, 'GET "open', /Unbalanced quotes/);
-  await run(page, 'BLPOP none 0', /it waits/);
+  await run(page, 'BLPOP none 0', /it blocks/);
   await run(page, 'SELECT 5', /^OK$/);
   await run(page, 'EXISTS typed', /0$/);
   await page.press('#command', 'ArrowUp');

@@ -189,7 +189,7 @@ describe('redis-cli', { ...ofCluster, skip }, () => {
       for (const socket of sockets) socket.destroy();
       return undefined;
     });
-    await assert.rejects(cli('--rdb', join(folder, 'third.rdb')), /2 copies already/);
+    await assert.rejects(cli('--rdb', join(folder, 'third.rdb')), /already sending 2 copies/);
     const unread = Number(/mem_clients_normal:(\d+)/.exec(await ours.info('memory'))![1]);
     assert.ok(unread < 2_000_000, `${unread} bytes wait`);
     for (const socket of idle) socket.destroy();

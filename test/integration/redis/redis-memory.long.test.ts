@@ -5,7 +5,7 @@ import { startRedis, type TestRedis } from 'dcache/testing';
 import { RespWire } from '../support/resp-wire.js';
 
 const large = 'x'.repeat(1_000_000);
-const refused = /^-ERR the values that this request reads or creates take more than \d+ bytes; ask for fewer/;
+const refused = /^-ERR this request reads or creates more than \d+ bytes; request fewer/;
 const repeated = (count: number, ...words: string[]): string[] => new Array(count).fill(words).flat();
 const streams = ['STREAMS', ...repeated(300, 'stream'), ...repeated(300, '0')];
 

@@ -75,7 +75,7 @@ describe('pipelined scripts', ofCluster, () => {
     'never ends': [(key) => pushAnd(key, 'while true do end'), /nothing was done/, ['a', 'b']],
     'reads too much': [
       (key) => pushAnd(key, "for i = 1, 200 do redis.call('GET', 'big') end"),
-      /take more than|nothing was done/,
+      /reads or creates more than|nothing was done/,
       ['a', 'b'],
     ],
   };

@@ -279,7 +279,7 @@ test(
       assert.deepEqual([await wait, await subscriber.next()], ['(closed)', '(closed)']);
       await passes(false);
       assert.match(await idle.send('PING'), /^-CLUSTERDOWN /);
-      assert.match(await idle.send('PUBLISH', 'news', 'x'), /^-CLUSTERDOWN no leader took the message in time/);
+      assert.match(await idle.send('PUBLISH', 'news', 'x'), /^-CLUSTERDOWN no leader accepted the message in time/);
       assert.match(await idle.send('ROLE'), /slave/);
       assert.equal(await idle.send('SENTINEL', 'GET-MASTER-ADDR-BY-NAME', 'cache'), '*-1\r\n');
       assert.match(await idle.send('SENTINEL', 'MASTERS'), /s_down/);

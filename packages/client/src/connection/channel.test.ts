@@ -37,7 +37,7 @@ test('after a GOAWAY, new calls get a new connection, and close also ends the ca
   assert.notEqual(await connect(channel), old);
   assert.equal(ends.length, 0);
   channel.close();
-  assert.deepEqual(ends, ['the client has closed the connection']);
+  assert.deepEqual(ends, ['the client closed the connection']);
 });
 
 test('calls during the pause after a failed connection open no new one', async (t) => {

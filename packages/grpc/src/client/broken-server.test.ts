@@ -30,12 +30,12 @@ test('an invalid response fails its call with a description, and other calls con
     [[body(prefixed('x'))], /DATA before the headers/],
     [[head(1, literal('a', 'b'))], /:status is missing/],
     [[head(1, literal(':status', '101'))], /:status is missing or invalid/],
-    [[head(1, Buffer.of(0x88, 0x84))], /other pseudo-headers/],
-    [[head(1, withHeader('Upper', 'x'))], /not a valid header name/],
-    [[head(1, literal(':status', '100'), Flag.endStream)], /interim response ends/],
-    [[head(1, large)], /header list above 65536 bytes/],
-    [[head(1), head(1, literal('a', 'b'))], /does not end the stream/],
-    [[head(1), head(1, Buffer.of(0x88), Flag.endStream)], /":status" is not a valid header name/],
+    [[head(1, Buffer.of(0x88, 0x84))], /pseudo-headers other than/],
+    [[head(1, withHeader('Upper', 'x'))], /not a valid lowercase header name/],
+    [[head(1, literal(':status', '100'), Flag.endStream)], /interim response must not end/],
+    [[head(1, large)], /header list exceeds 65536 bytes/],
+    [[head(1), head(1, literal('a', 'b'))], /must end the stream/],
+    [[head(1), head(1, Buffer.of(0x88), Flag.endStream)], /":status" is not a valid lowercase header name/],
     [[head(1, withHeader('content-length', '2')), body(prefixed('x'))], /differs from its content-length/],
     [[head(1), body(Buffer.from('<html>'))], /neither 0 nor 1/],
     [[head(1), body(Buffer.of(1, 0, 0, 0, 0))], /compressed/],
@@ -46,7 +46,7 @@ test('an invalid response fails its call with a description, and other calls con
     [[head(1), body(prefixed('a'), Flag.endStream)], /HTTP status 200 and no gRPC status/],
     [[head(1, literal(':status', '503'))], /^14 .*HTTP status 503/],
     [[head(1, withHeader('grpc-status', '0x0'), Flag.endStream)], /^2 /],
-    [[frame(windowUpdate, 0, 1, u32(2 ** 31 - 1))], /a window above/],
+    [[frame(windowUpdate, 0, 1, u32(2 ** 31 - 1))], /window exceeds/],
   ];
   for (const [frames, expected] of cases) {
     const server = await connected();
@@ -60,7 +60,7 @@ test('an invalid response fails its call with a description, and other calls con
 
 test('a connection error fails all calls with a description, and the server gets a GOAWAY (RFC 9113 §5.4.1)', async () => {
   const cases: [Buffer[], RegExp][] = [
-    [[Buffer.from('HTTP/1.1 400 Bad Request\r\n\r\n')], /a frame of \d+ bytes/],
+    [[Buffer.from('HTTP/1.1 400 Bad Request\r\n\r\n')], /frame is \d+ bytes/],
     [[frame(pushPromise, Flag.endHeaders, 1, u32(2))], /push is disabled/],
     [[settings([Setting.enablePush, 1])], /SETTINGS_ENABLE_PUSH/],
     [[head(2)], /HEADERS on stream 2/],

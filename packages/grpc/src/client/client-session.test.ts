@@ -228,7 +228,7 @@ test('a silent server gets a PING after 15 seconds, only during calls, and has 5
   await server.send(frame(ping, Flag.ack, 0, Buffer.alloc(8)));
   assert.deepEqual([await pingsIn(10), await pingsIn(5), server.session.isUsable], [0, 1, true]);
   await pingsIn(5);
-  assert.equal(await result, '14 unknown: the server does not answer a PING');
+  assert.equal(await result, '14 unknown: the server did not respond to a PING');
   assert.equal(server.clock.pendingTimers, 0);
 });
 
@@ -252,7 +252,7 @@ test("after an idle time or a freeze, the server's own PINGs do not hide a lost 
     server.clock.pass(5_000);
     await server.send();
     assert.equal(server.session.isUsable, false);
-    assert.match(await result, /does not answer a PING/);
+    assert.match(await result, /did not respond to a PING/);
   }
 });
 

@@ -83,7 +83,7 @@ export class Connection<Owner> extends Endpoint<Owner> {
       return this.#refuse(stream, ErrorCode.refusedStream);
     const broken =
       fault ??
-      (dependsOn === id ? 'a stream that depends on itself' : undefined) ??
+      (dependsOn === id ? 'a stream must not depend on itself' : undefined) ??
       (isEnd && (bodyBytes ?? 0) > 0 ? 'the request has a content-length but no body' : undefined);
     if (broken !== undefined) {
       this.#events.malformed?.(broken);
@@ -109,9 +109,9 @@ export class Connection<Owner> extends Endpoint<Owner> {
       case 'client':
         return this.sender.resetStream(id, ErrorCode.streamClosed);
       case 'skipped':
-        throw broken(`a frame on stream ${id}, which is lower than the last one and was never opened`);
+        throw broken(`received a frame on stream ${id}, which was skipped and never opened`);
       case 'end':
-        throw new Http2Error(ErrorCode.streamClosed, `a frame on stream ${id}, which has ended`);
+        throw new Http2Error(ErrorCode.streamClosed, `received a frame on stream ${id}, which has ended`);
     }
   }
 

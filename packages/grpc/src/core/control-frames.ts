@@ -23,7 +23,7 @@ export class ControlFrames<Owner> {
   }
 
   onSettings(flags: number, id: number, bytes: Uint8Array, start: number, end: number): void {
-    if (id !== 0) throw broken('SETTINGS on a stream');
+    if (id !== 0) throw broken('SETTINGS must use stream 0');
     const length = end - start;
     if ((flags & Flag.ack) !== 0) {
       if (length !== 0) throw wrongSize('SETTINGS with ACK', length);
@@ -41,7 +41,7 @@ export class ControlFrames<Owner> {
   }
 
   onPing(flags: number, id: number, payload: Uint8Array): void {
-    if (id !== 0) throw broken('a PING on a stream');
+    if (id !== 0) throw broken('PING must use stream 0');
     if (payload.length !== 8) throw wrongSize('PING', payload.length);
     if ((flags & Flag.ack) !== 0) return;
     this.acknowledgements++;
@@ -49,7 +49,7 @@ export class ControlFrames<Owner> {
   }
 
   checkGoAway(id: number, length: number): void {
-    if (id !== 0) throw broken('a GOAWAY on a stream');
+    if (id !== 0) throw broken('GOAWAY must use stream 0');
     if (length < 8) throw wrongSize('GOAWAY', length);
   }
 
@@ -58,7 +58,7 @@ export class ControlFrames<Owner> {
       case Setting.headerTableSize:
         return this.#sender.setTableLimit(value);
       case Setting.enablePush:
-        if (value > 1) throw broken(`SETTINGS_ENABLE_PUSH is ${value}; it must be 0 or 1`);
+        if (value > 1) throw broken(`SETTINGS_ENABLE_PUSH must be 0 or 1, got ${value}`);
         if (value === 1 && this.#isClient) throw broken('a server must not set SETTINGS_ENABLE_PUSH to 1');
         return;
       case Setting.maxConcurrentStreams:

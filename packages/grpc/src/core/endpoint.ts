@@ -218,7 +218,7 @@ export abstract class Endpoint<Owner> {
       case FrameType.data:
         return this.#onData(flags, id, bytes, start, end);
       case FrameType.headers:
-        if (id % 2 === 0) throw broken(`HEADERS on stream ${id}: a client's streams have odd numbers`);
+        if (id % 2 === 0) throw broken(`HEADERS on stream ${id}: client stream IDs must be odd`);
         return this.#blocks.onHeaders(flags, id, bytes, start, end);
       case FrameType.continuation:
         return this.#blocks.onContinuation(flags, id, bytes.subarray(start, end));
@@ -237,7 +237,7 @@ export abstract class Endpoint<Owner> {
         return this.onGoAway(u32(bytes, start) & maxStreamId, u32(bytes, start + 4), bytes.subarray(start + 8, end));
       case FrameType.pushPromise:
         throw broken(
-          this.#isClient ? 'PUSH_PROMISE, although push is disabled' : 'a client must not send PUSH_PROMISE',
+          this.#isClient ? 'received PUSH_PROMISE, but push is disabled' : 'a client must not send PUSH_PROMISE',
         );
       default:
         // Unknown types are to be ignored (RFC 9113 §4.1).
@@ -261,7 +261,7 @@ export abstract class Endpoint<Owner> {
     if (!stream.hasHeaders) return this.breakMessage(stream, 'DATA before the headers');
     stream.receiveWindow -= length;
     if (stream.receiveWindow < 0)
-      return this.#breakStream(stream, ErrorCode.flowControlError, 'more DATA than the window allows');
+      return this.#breakStream(stream, ErrorCode.flowControlError, 'DATA exceeds the flow control window');
     if (!this.#fitsLength(stream, to - from, isEnd)) return;
     if (to - from !== length) this.consume(stream, length - (to - from));
     stream.isRemoteEnded = isEnd;
@@ -293,7 +293,7 @@ export abstract class Endpoint<Owner> {
       return false;
     }
     if (!isEnd || headers !== this.#validTrailers) {
-      const fault = isEnd ? trailersFault(headers) : 'a second header block that does not end the stream';
+      const fault = isEnd ? trailersFault(headers) : 'a second header block must end the stream';
       if (fault !== undefined) {
         this.breakMessage(stream, fault);
         return false;
@@ -313,14 +313,14 @@ export abstract class Endpoint<Owner> {
 
   /** Priorities are ignored (RFC 9113 §5.3.2), but a stream must not depend on itself (RFC 7540 §5.3.1). */
   #onPriority(id: number, bytes: Uint8Array, start: number, end: number): void {
-    if (id === 0) throw broken('a PRIORITY frame without a stream');
+    if (id === 0) throw broken('PRIORITY must not use stream 0');
     const stream = this.streams.get(id);
     if (end - start !== 5) {
       if (!stream) throw wrongSize('PRIORITY', end - start);
-      return this.#breakStream(stream, ErrorCode.frameSizeError, `PRIORITY of ${end - start} bytes`);
+      return this.#breakStream(stream, ErrorCode.frameSizeError, `PRIORITY must be 5 bytes, got ${end - start}`);
     }
     if ((u32(bytes, start) & maxStreamId) !== id) return;
-    if (stream) return this.breakMessage(stream, 'a stream that depends on itself');
+    if (stream) return this.breakMessage(stream, 'a stream must not depend on itself');
     // An idle stream cannot be reset.
     if (this.isIdle(id)) throw broken(`stream ${id} depends on itself`);
   }
@@ -329,7 +329,7 @@ export abstract class Endpoint<Owner> {
     if (end - start !== 4) throw wrongSize('WINDOW_UPDATE', end - start);
     const more = u32(bytes, start) & maxWindow;
     if (id === 0) {
-      if (more === 0) throw broken('a WINDOW_UPDATE of 0');
+      if (more === 0) throw broken('the WINDOW_UPDATE increment must not be 0');
       this.sender.openWindow(more);
       return;
     }
@@ -338,9 +338,9 @@ export abstract class Endpoint<Owner> {
       if (this.isIdle(id)) throw broken(`WINDOW_UPDATE on stream ${id}, which was never opened`);
       return;
     }
-    if (more === 0) return this.#breakStream(stream, ErrorCode.protocolError, 'a WINDOW_UPDATE of 0');
+    if (more === 0) return this.#breakStream(stream, ErrorCode.protocolError, 'the WINDOW_UPDATE increment must not be 0');
     if (!this.sender.openStreamWindow(stream, more))
-      this.#breakStream(stream, ErrorCode.flowControlError, 'a window above 2^31 - 1');
+      this.#breakStream(stream, ErrorCode.flowControlError, 'the flow control window exceeds 2^31 - 1');
   }
 
   #onPing(flags: number, id: number, payload: Uint8Array): void {

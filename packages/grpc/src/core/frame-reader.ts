@@ -72,7 +72,7 @@ function frameLength(bytes: Uint8Array, at: number): number {
   if (length > defaultFrameBytes)
     throw new Http2Error(
       ErrorCode.frameSizeError,
-      `a frame of ${length} bytes; at most ${defaultFrameBytes} are allowed`,
+      `frame is ${length} bytes; the limit is ${defaultFrameBytes}`,
     );
   return length;
 }

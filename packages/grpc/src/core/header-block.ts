@@ -62,7 +62,7 @@ export class HeaderBlocks {
     if (open.bytes > this.#maxBytes || open.parts.length >= maxFrames)
       throw new Http2Error(
         ErrorCode.enhanceYourCalm,
-        `a header block of more than ${this.#maxBytes} bytes or ${maxFrames} frames`,
+        `the header block exceeds ${this.#maxBytes} bytes or ${maxFrames} frames`,
       );
     // `slice` of a `Buffer` would not copy.
     open.parts.push(new Uint8Array(part));

@@ -128,16 +128,16 @@ export class HeaderDecoder {
     let value = this.#bytes[this.#at++]! & mask;
     if (value < mask) return value;
     for (let shift = 0; shift <= 21; shift += 7) {
-      if (this.#at >= this.#end) throw broken('a number ends after the block');
+      if (this.#at >= this.#end) throw broken('an integer is truncated');
       const byte = this.#bytes[this.#at++]!;
       value += (byte & 127) << shift;
       if (byte < 128) return value;
     }
-    throw broken('a number above 2^28');
+    throw broken('an integer exceeds 2^28');
   }
 
   #string(): string {
-    if (this.#at >= this.#end) throw broken('a string ends after the block');
+    if (this.#at >= this.#end) throw broken('a string is truncated');
     const isHuffman = this.#bytes[this.#at]! >= 0x80;
     const length = this.#integer(7);
     const start = this.#at;
@@ -167,7 +167,7 @@ export class HeaderDecoder {
   #resize(limit: number): void {
     this.#changed = true;
     if (limit > this.#maxTableBytes)
-      throw broken(`a table of ${limit} bytes; at most ${this.#maxTableBytes} are allowed`);
+      throw broken(`the table size is ${limit} bytes; the limit is ${this.#maxTableBytes}`);
     this.#tableLimit = limit;
     this.#shrinkTo(limit);
   }

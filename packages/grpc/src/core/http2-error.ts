@@ -35,15 +35,15 @@ export function broken(what: string): Http2Error {
 
 /** A frame whose length is invalid for its type. */
 export function wrongSize(what: string, length: number): Http2Error {
-  return new Http2Error(ErrorCode.frameSizeError, `${what} of ${length} bytes`);
+  return new Http2Error(ErrorCode.frameSizeError, `invalid length for ${what}: ${length} bytes`);
 }
 
 export function windowTooLarge(): Http2Error {
-  return new Http2Error(ErrorCode.flowControlError, 'a window above 2^31 - 1');
+  return new Http2Error(ErrorCode.flowControlError, 'the flow control window exceeds 2^31 - 1');
 }
 
 /** The name of an error code as in RFC 9113 §7, such as `REFUSED_STREAM`. */
 export function errorName(code: number): string {
   const name = Object.entries(ErrorCode).find(([, value]) => value === code)?.[0];
-  return name?.replace('11', '_1_1').replace(/[A-Z]/g, '_$&').toUpperCase() ?? `the error code ${code}`;
+  return name?.replace('11', '_1_1').replace(/[A-Z]/g, '_$&').toUpperCase() ?? `error code ${code}`;
 }

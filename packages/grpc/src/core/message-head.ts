@@ -41,7 +41,7 @@ export function requestHead(headers: HeaderList): MessageHead {
 export function responseHead(headers: HeaderList): MessageHead {
   const head = evaluate(headers, (pseudo) => {
     if (!/^(?!101)[1-9]\d\d$/.test(pseudo.get(':status') ?? '')) return ':status is missing or invalid';
-    return pseudo.size > 1 ? 'a response has other pseudo-headers than :status' : undefined;
+    return pseudo.size > 1 ? 'a response must have no pseudo-headers other than :status' : undefined;
   });
   return head.fault === undefined ? { ...head, status: Number(headers[1]) } : head;
 }
@@ -54,7 +54,7 @@ function evaluate(headers: HeaderList, checkPseudo: typeof pseudoFault): Message
     const name = headers[i]!;
     const value = headers[i + 1]!;
     if (name.startsWith(':')) {
-      if (pseudo.size * 2 !== i) return { fault: `${name} comes after other headers` };
+      if (pseudo.size * 2 !== i) return { fault: `${name} must come before regular headers` };
       if (pseudo.has(name)) return { fault: `${name} occurs twice` };
       if (brokenValue.test(value)) return { fault: `${name} has an invalid value` };
       pseudo.set(name, value);
@@ -86,7 +86,7 @@ export function trailersFault(headers: HeaderList): string | undefined {
 }
 
 function fieldFault(name: string, value: string): string | undefined {
-  if (!fieldName.test(name)) return `${JSON.stringify(name.slice(0, 40))} is not a valid header name in lower case`;
+  if (!fieldName.test(name)) return `${JSON.stringify(name.slice(0, 40))} is not a valid lowercase header name`;
   if (brokenValue.test(value)) return `${name} has an invalid value`;
   if (ofConnection.has(name)) return `${name} is not allowed in HTTP/2`;
   if (name === 'te' && value.toLowerCase() !== 'trailers') return 'te must be trailers';
@@ -101,7 +101,7 @@ function pseudoFault(pseudo: ReadonlyMap<string, string>, host: string | undefin
   if (verb === undefined || !method.test(verb)) return ':method is missing or invalid';
   for (const name of pseudo.keys())
     if (name !== ':method' && name !== ':scheme' && name !== ':path' && name !== ':authority')
-      return `${name.slice(0, 40)} is not a pseudo-header of a request`;
+      return `${name.slice(0, 40)} is not a valid request pseudo-header`;
   if (verb === 'CONNECT')
     return authority === undefined || pseudo.size !== 2 ? 'CONNECT must have only :method and :authority' : undefined;
   if (!scheme.test(pseudo.get(':scheme') ?? '')) return ':scheme is missing or invalid';

@@ -110,7 +110,7 @@ export class Sender<Owner> {
   /** Sets the initial window of streams, and adjusts those of open ones (RFC 9113 §6.9.2). */
   setStreamWindow(window: number, open: Iterable<Stream<Owner>>): void {
     if (window > maxWindow)
-      throw new Http2Error(ErrorCode.flowControlError, `SETTINGS_INITIAL_WINDOW_SIZE ${window}; at most ${maxWindow}`);
+      throw new Http2Error(ErrorCode.flowControlError, `SETTINGS_INITIAL_WINDOW_SIZE must be at most ${maxWindow}, got ${window}`);
     const more = window - this.#streamWindow;
     this.#streamWindow = window;
     for (const stream of open) {
@@ -122,7 +122,7 @@ export class Sender<Owner> {
 
   setFrameBytes(bytes: number): void {
     if (bytes < defaultFrameBytes || bytes >= 2 ** 24)
-      throw broken(`SETTINGS_MAX_FRAME_SIZE ${bytes}; it is 16384 to 16777215`);
+      throw broken(`SETTINGS_MAX_FRAME_SIZE must be from 16384 to 16777215, got ${bytes}`);
     this.#frameBytes = bytes;
   }
 

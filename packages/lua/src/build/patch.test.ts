@@ -5,7 +5,7 @@ import { Reader } from './instructions.js';
 import { patch } from './patch.js';
 
 test('the patch refuses every other module, because its addresses belong to one', () => {
-  assert.throws(() => patch(readFileSync(new URL('../lua.wasm', import.meta.url))), /not the module of wasmoon-lua5.1/);
+  assert.throws(() => patch(readFileSync(new URL('../lua.wasm', import.meta.url))), /does not match wasmoon-lua5.1/);
 });
 
 test('instructions that copy or enlarge memory without the host are refused', () => {

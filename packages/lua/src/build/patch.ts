@@ -43,7 +43,7 @@ const guardStack = code.when(
  */
 export function patch(module: Uint8Array): Uint8Array {
   if (createHash('sha256').update(module).digest('hex') !== digest)
-    throw new Error('this is not the module of wasmoon-lua5.1 1.18.10; run npm ci');
+    throw new Error('the WebAssembly module does not match wasmoon-lua5.1 1.18.10; run npm ci');
   const input = new Reader(module.subarray(header.length));
   let output = [...header];
   let parametersOfType: readonly number[] = [];

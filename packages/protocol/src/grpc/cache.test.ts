@@ -173,10 +173,10 @@ test('inexact numbers, invalid stamps, false conditions and long keys are refuse
   };
   refused((request) => {
     request.ttlMs = 2n ** 60n;
-  }, /ttl_ms is/);
+  }, /ttl_ms must be from 0/);
   refused((request) => {
     request.condition = { case: 'ifRevision', value: 2n ** 60n };
-  }, /if_revision is/);
+  }, /if_revision must be from 0/);
   refused((request) => {
     request.condition = { case: 'ifAbsent', value: false };
   }, /if_absent must be true or omitted/);

@@ -138,7 +138,7 @@ export class RaftLog {
   /** Entries with `lo <= index < hi`, with at most `maxBytes`, but at least one. Undefined if `lo` is compacted. */
   slice(lo: number, hi: number, maxBytes: number): readonly Entry[] | undefined {
     if (lo > hi || hi > this.lastIndex + 1)
-      broken(`entries ${lo} to ${hi} are not in a log that ends at ${this.lastIndex}`);
+      broken(`entries ${lo} to ${hi} are out of range; the log ends at ${this.lastIndex}`);
     if (lo < this.firstIndex) return undefined;
     if (lo === hi) return noEntries;
     const offset = this.unstable.offset;
@@ -177,7 +177,7 @@ export class RaftLog {
       this.#maxAppliable(allowUnstable) + 1,
       this.#maxApplyingBytes - this.#applyingBytes,
     );
-    if (entries === undefined) broken(`committed entries from ${this.applying + 1} on are compacted away unapplied`);
+    if (entries === undefined) broken(`committed entries from index ${this.applying + 1} were compacted before they were applied`);
     return entries;
   }
 

@@ -19,14 +19,14 @@ test('maxCommittedSizePerReady defaults to maxSizePerMessage', () => {
 });
 
 for (const [wrong, message] of [
-  [{ id: 0 }, /^id takes an integer from 1 to 4503599627370495, got 0$/],
-  [{ id: 2 ** 52 }, /^id takes/],
-  [{ electionTicks: 1 }, /^electionTicks takes an integer from 2/],
-  [{ heartbeatTicks: 1.5 }, /^heartbeatTicks takes .* got 1.5$/],
-  [{ maxInflightMessages: 0 }, /^maxInflightMessages takes/],
-  [{ maxSizePerMessage: -1 }, /^maxSizePerMessage takes/],
-  [{ readOnly: 'lease', checkQuorum: false }, /readOnly 'lease' takes checkQuorum true/],
-  [{ readOnly: 'never' }, /readOnly takes 'safe' or 'lease', got never/],
+  [{ id: 0 }, /^id must be an integer from 1 to 4503599627370495, got 0$/],
+  [{ id: 2 ** 52 }, /^id must be/],
+  [{ electionTicks: 1 }, /^electionTicks must be an integer from 2/],
+  [{ heartbeatTicks: 1.5 }, /^heartbeatTicks must be .* got 1.5$/],
+  [{ maxInflightMessages: 0 }, /^maxInflightMessages must be/],
+  [{ maxSizePerMessage: -1 }, /^maxSizePerMessage must be/],
+  [{ readOnly: 'lease', checkQuorum: false }, /readOnly 'lease' requires checkQuorum/],
+  [{ readOnly: 'never' }, /readOnly must be 'safe' or 'lease', got never/],
 ] as readonly [Partial<RawNodeOptions>, RegExp][])
   test(`the option ${JSON.stringify(wrong)} is rejected, and the error names the valid values`, () => {
     assert.throws(() => resolveOptions(options(wrong)), { name: 'TypeError', message });

@@ -106,17 +106,17 @@ export function resolveOptions(options: RawNodeOptions): ResolvedOptions {
   size('maxUncommittedSize', resolved.maxUncommittedSize, 1);
   size('maxInflightBytes', resolved.maxInflightBytes, 1);
   if (resolved.readOnly !== 'safe' && resolved.readOnly !== 'lease')
-    throw new TypeError(`readOnly takes 'safe' or 'lease', got ${String(resolved.readOnly)}`);
+    throw new TypeError(`readOnly must be 'safe' or 'lease', got ${String(resolved.readOnly)}`);
   if (resolved.readOnly === 'lease' && !resolved.checkQuorum)
     throw new TypeError(
-      `readOnly 'lease' takes checkQuorum true, got false: without it a deposed leader answers reads`,
+      "readOnly 'lease' requires checkQuorum; without it, a deposed leader could serve stale reads",
     );
   return resolved;
 }
 
 function wholeNumber(name: string, value: number, min: number, max: number = Number.MAX_SAFE_INTEGER): void {
   if (!Number.isSafeInteger(value) || value < min || value > max)
-    throw new TypeError(`${name} takes an integer from ${min} to ${max}, got ${value}`);
+    throw new TypeError(`${name} must be an integer from ${min} to ${max}, got ${value}`);
 }
 
 function size(name: string, value: number, min: number): void {

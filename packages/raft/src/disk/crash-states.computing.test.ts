@@ -189,7 +189,7 @@ test('on a disk of any size, a full disk refuses or delays writes, and no acknow
     let acknowledged = 0;
     const storage = await open(disk, clock).catch((error: unknown) => {
       assert.ok(error instanceof RaftError && error.code === 'disk-full', String(error));
-      assert.match(error.message, /\/log: there is no room/);
+      assert.match(error.message, /\/log: not enough disk space/);
     });
     if (storage !== undefined) {
       for (let index = 1; index <= 400 && acknowledged === index - 1; index++) {

@@ -55,7 +55,7 @@ test('a log that ends before its commit index is rejected', async () => {
   const storage = await open(disk);
   await storage.append(entriesOf(1, 1, 5), { term: 1, vote: 0, commit: 6 });
   await storage.close();
-  await assert.rejects(open(disk), /committed to 6, but the log ends at 5/);
+  await assert.rejects(open(disk), /the commit index is 6, but the log ends at 5/);
 });
 
 test('a log whose snapshot is missing or too old is rejected', async () => {
@@ -69,9 +69,9 @@ test('a log whose snapshot is missing or too old is rejected', async () => {
   await storage.applySnapshot(latest, { term: 1, vote: 0, commit: 9 });
   await storage.close();
   disk.remove(`${directory}/${snapshotName(latest)}`);
-  await assert.rejects(open(disk), /begins at 10, and there is no snapshot/);
+  await assert.rejects(open(disk), /begins at 10, but there is no snapshot/);
   await replaceFile(disk.mount(), directory, snapshotName(old), oldBytes!);
-  await assert.rejects(open(disk), /begins at 10, after the snapshot of 8/);
+  await assert.rejects(open(disk), /begins at 10, after the snapshot at index 8/);
 });
 
 test('a snapshot with a missing chunk is rejected, although all its checksums are correct', async () => {
@@ -87,7 +87,7 @@ test('a snapshot with a missing chunk is rejected, although all its checksums ar
   const chunkHeaderBytes = 8;
   const rest = Buffer.concat([bytes.subarray(0, at - chunkHeaderBytes), bytes.subarray(at + lost.length)]);
   await replaceFile(disk.mount(), directory, snapshotName(metadata), rest);
-  await assert.rejects(restoreState(storage, new TextMap()), { code: 'corrupt', message: /its end says 17/ });
+  await assert.rejects(restoreState(storage, new TextMap()), { code: 'corrupt', message: /the trailer specifies 17/ });
   await storage.close();
 });
 

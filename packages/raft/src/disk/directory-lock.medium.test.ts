@@ -112,7 +112,7 @@ test('a process that died during the takeover of a stale lock does not block oth
 
 test('a lock file of another program is not changed', async () => {
   await writeFile(join(folder, 'lock'), 'mine\n');
-  await assert.rejects(lockDirectory(folder), /is not a lock of this program/);
+  await assert.rejects(lockDirectory(folder), /is not a valid lock file/);
   await rm(join(folder, 'lock'));
 });
 

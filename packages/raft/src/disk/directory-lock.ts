@@ -49,7 +49,7 @@ export async function lockDirectory(
     }
     throw new RaftError(
       'foreign',
-      `${directory} is being taken by other processes; give each process its own directory`,
+      `cannot lock ${directory} because other processes are competing for it; give each process its own directory`,
       { reason: 'locked' },
     );
   } catch (error) {

@@ -202,7 +202,7 @@ test('a full disk is detected before a write fails, and writes continue when the
   await waiting;
   await storage.append(entriesOf(1, last + 101, last + 101), undefined);
   assert.equal(storage.isFull, false);
-  assert.deepEqual(said, ['the disk is full', 'the log can be written again']);
+  assert.deepEqual(said, ['the disk is full', 'the log is writable again']);
   disk.crash();
   assert.equal((await open(disk)).lastIndex(), last + 101);
 });
@@ -333,7 +333,7 @@ test('entries that are read from disk later are checked again', async () => {
   const storage = await open(disk, { cacheBytes: 0 });
   await storage.append(entriesOf(1, 1, 10, 700), undefined);
   disk.flipBit(fileOf(1), 3000);
-  assert.throws(() => allOf(storage), /log-0+1\.wal at offset \d+.*checksum of entry/);
+  assert.throws(() => allOf(storage), /log-0+1\.wal at offset \d+.*checksum mismatch in entry/);
 });
 
 test('the latest write stays in memory, and earlier ones only for followers', async () => {

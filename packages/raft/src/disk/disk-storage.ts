@@ -117,7 +117,7 @@ export class DiskStorage implements LogStorage {
     const { directory, segmentBytes = defaultSegmentBytes, fileSystem = nodeFileSystem } = options;
     const { clock = systemClock, random = systemRandom, logger = silentLogger } = options;
     if (!Number.isSafeInteger(segmentBytes) || segmentBytes < 65_536 || segmentBytes > 2 ** 30)
-      throw new TypeError(`segmentBytes takes an integer from 65536 to ${2 ** 30}, got ${String(segmentBytes)}`);
+      throw new TypeError(`segmentBytes must be an integer from 65536 to ${2 ** 30}, got ${String(segmentBytes)}`);
     await fileSystem.makeDirectory(directory);
     let storage: DiskStorage | undefined;
     const unlock = await fileSystem.lock(directory, (error) => {
@@ -138,7 +138,7 @@ export class DiskStorage implements LogStorage {
       await unlock();
       const { code } = error as { code?: string };
       if (code !== 'ENOSPC' && code !== 'EDQUOT') throw error;
-      throw new RaftError('disk-full', `${directory}: there is no room for a log`, { cause: error });
+      throw new RaftError('disk-full', `${directory}: not enough disk space to create the log`, { cause: error });
     }
   }
 
@@ -191,7 +191,7 @@ export class DiskStorage implements LogStorage {
     this.#fsync = 'always';
     this.#logger.warn(
       {},
-      'fsync everysec only applies to a single node; this node has other members, and syncs each write until it is alone again',
+      'fsync everysec only applies to a single node; syncing every write while the cluster has other members',
     );
   }
 
@@ -278,7 +278,7 @@ export class DiskStorage implements LogStorage {
     if (this.#snapshot === undefined || this.#snapshot.index < metadata.index)
       throw new RaftError(
         'refused',
-        `the log cannot begin after ${metadata.index}: the disk has no snapshot of this index`,
+        `the log cannot begin after ${metadata.index}: the disk has no snapshot at this index`,
       );
     if (hardState !== undefined) this.#hardState = hardState;
     await this.#reset(metadata, hardState);
@@ -368,7 +368,7 @@ export class DiskStorage implements LogStorage {
       const { commit } = this.#hardState;
       throw new RaftError(
         'corrupt',
-        `${this.#directory}: committed to ${commit}, but the log ends at ${this.lastIndex()}`,
+        `${this.#directory}: the commit index is ${commit}, but the log ends at ${this.lastIndex()}`,
       );
     }
   }
@@ -386,14 +386,14 @@ export class DiskStorage implements LogStorage {
       if (this.firstIndex() === 1) return;
       throw new RaftError(
         'corrupt',
-        `${this.#directory}: the log begins at ${this.firstIndex()}, and there is no snapshot`,
+        `${this.#directory}: the log begins at ${this.firstIndex()}, but there is no snapshot`,
       );
     }
     const { metadata, fileBytes } = await openSnapshotFile(this.#fileSystem, `${this.#directory}/${newest}`, true);
     this.#snapshotBytes = fileBytes;
     await this.#segments.removeLeftovers(metadata.index >= this.firstIndex() - 1);
     if (metadata.index < this.firstIndex() - 1) {
-      const why = `the log begins at ${this.firstIndex()}, after the snapshot of ${metadata.index}`;
+      const why = `the log begins at ${this.firstIndex()}, after the snapshot at index ${metadata.index}`;
       throw new RaftError('corrupt', `${this.#directory}: ${why}`);
     }
     this.#snapshot = metadata;

@@ -83,5 +83,5 @@ function cannotSync(path: string, cause: unknown): unknown {
   const { code } = cause as { code?: string };
   // Callers check for a full disk by this code.
   if (code === 'ENOSPC' || code === 'EDQUOT') return cause;
-  return new RaftError('io', `${path} cannot be made durable: ${wordsOf(cause)}`, { cause });
+  return new RaftError('io', `failed to sync ${path}: ${wordsOf(cause)}`, { cause });
 }

@@ -74,9 +74,9 @@ function parse(text: string, path: string): Identity {
   const { nodeId, clusterId } = value;
   const isNode = typeof nodeId === 'number' && Number.isSafeInteger(nodeId) && nodeId >= 1 && nodeId < 2 ** 52;
   if (!isNode || (clusterId !== undefined && typeof clusterId !== 'string'))
-    throw new RaftError('corrupt', `${path} names no node`);
+    throw new RaftError('corrupt', `${path} contains no node ID`);
   const identity = { nodeId, clusterId };
-  if (value.checksum !== checksum(identity)) throw new RaftError('corrupt', `${path}: the checksum is wrong`);
+  if (value.checksum !== checksum(identity)) throw new RaftError('corrupt', `${path}: checksum mismatch`);
   return identity;
 }
 

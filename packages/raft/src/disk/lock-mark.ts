@@ -46,10 +46,10 @@ export async function lossOf(mark: LockMark): Promise<string | undefined> {
 
 function lossBy({ path, file }: LockMark, found: BigIntStats): string | undefined {
   if (fileOf(found) === file) return undefined;
-  return `${path} is no longer the lock of this process: the directory was replaced, or another process has taken it. Give each node its own directory, and start this one again`;
+  return `this process no longer holds the lock ${path}: the directory was replaced, or another process took it over; give each node its own directory, and restart this node`;
 }
 
 function lossByError({ path }: LockMark, error: unknown): string | undefined {
   if (!gone.has((error as NodeJS.ErrnoException).code ?? '')) return undefined;
-  return `${path} is gone: the directory was deleted, moved or unmounted. Put it back or give the node an empty one, and start the node again`;
+  return `${path} is gone: the directory was deleted, moved or unmounted; restore it or provide an empty directory, and restart the node`;
 }

@@ -50,7 +50,7 @@ export async function readOwner(path: string): Promise<Owner | undefined> {
   } catch {
     // Treat invalid JSON like any other unrecognized lock file.
   }
-  throw new RaftError('foreign', `${path} is not a lock of this program; remove it if no process uses the directory`);
+  throw new RaftError('foreign', `${path} is not a valid lock file; remove it if no process is using the directory`);
 }
 
 /** The token depends on the name of the file. Otherwise an empty takeover file would be its own takeover file. */

@@ -60,7 +60,7 @@ export function readEntryRecord(bytes: Uint8Array, index: number, term: number, 
     if (record.type === 'entry') found = record.entry;
   });
   if (found === undefined || found.index !== index || found.term !== term)
-    throw new RaftError('corrupt', `${where}: entry ${index} of term ${term} is not there`);
+    throw new RaftError('corrupt', `${where}: entry ${index} of term ${term} is missing`);
   return found;
 }
 
@@ -72,10 +72,10 @@ function readRecord(reader: ByteReader): LogRecord {
       const index = reader.varint();
       const term = reader.varint();
       const type = reader.u8();
-      if (type > EntryType.confChangeV2) throw new BytesError(`unknown type of entry ${type} at offset ${offset}`);
+      if (type > EntryType.confChangeV2) throw new BytesError(`unknown entry type ${type} at offset ${offset}`);
       const crc = reader.u32();
       const data = reader.bytes();
-      if (crc32(data) !== crc) throw new BytesError(`the checksum of entry ${index} at offset ${offset} is wrong`);
+      if (crc32(data) !== crc) throw new BytesError(`checksum mismatch in entry ${index} at offset ${offset}`);
       const entry = { index, term, type: type as EntryType, data };
       return { type: 'entry', entry, offset, length: reader.offset - offset };
     }

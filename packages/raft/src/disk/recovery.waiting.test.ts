@@ -112,6 +112,6 @@ test('a log that cannot be synced after reading is not opened, and the error nam
   await first.append(entriesOf(1, 1, 1), undefined);
   await first.close();
   disk.failNextSync();
-  await assert.rejects(open(disk), /identity\.json cannot be made durable: EIO/);
+  await assert.rejects(open(disk), /failed to sync .*identity\.json: EIO/);
   assert.equal((await open(disk)).lastIndex(), 1);
 });

@@ -52,7 +52,7 @@ interface Spare {
 
 /** Interval of the attempts to write to a full disk, in milliseconds. */
 const retryMs = 500;
-const notRemoved = 'a segment could not be removed';
+const notRemoved = 'failed to remove a log segment';
 const zeros = new Uint8Array(1024 * 1024);
 
 /**
@@ -114,7 +114,7 @@ export class SegmentStore {
 
   get(sequence: number): Segment {
     const segment = this.#segments[sequence - this.#segments[0]!.sequence];
-    assert(segment !== undefined, `segment ${sequence} is not there`);
+    assert(segment !== undefined, `segment ${sequence} is missing`);
     return segment;
   }
 
@@ -176,7 +176,7 @@ export class SegmentStore {
   write(payload: Uint8Array, maxIndex: number, isDeferred: boolean): PayloadPlace | Promise<PayloadPlace> {
     const segment = this.current;
     assert(segment !== undefined && payload.length <= this.room, 'the current segment has no room for this frame');
-    assert(isDeferred || this.#unsynced === 0, 'a synced frame states that all frames before it are durable');
+    assert(isDeferred || this.#unsynced === 0, 'a synced frame must not follow frames that are not yet durable');
     const position = this.#position;
     const frame = encodeCommitFrame(payload, this.#number, segment.salt, position, isDeferred ? this.#unsynced + 1 : 0);
     const complete = (): PayloadPlace => this.#advance(segment, frame.length, maxIndex, isDeferred);
@@ -291,7 +291,7 @@ export class SegmentStore {
       this.#position = end.position;
       this.#number = end.number;
       if (end.tornBytes > 0) {
-        this.#options.logger.warn({ path, offset: end.position, bytes: end.tornBytes }, 'a torn last frame was cut');
+        this.#options.logger.warn({ path, offset: end.position, bytes: end.tornBytes }, 'truncated a torn frame at the end of the log');
         bytes.fill(0, end.position, end.position + end.tornBytes);
       }
       // After a failed sync, the page cache contains data that is not on disk, but is marked as written. A second sync
@@ -342,7 +342,7 @@ export class SegmentStore {
       for (;;) {
         try {
           const result = await write();
-          if (isStarved && this.#starved === 1) logger.info({ directory }, 'the log can be written again');
+          if (isStarved && this.#starved === 1) logger.info({ directory }, 'the log is writable again');
           return result;
         } catch (error) {
           const { code } = error as { code?: string };

@@ -74,18 +74,18 @@ export function encodeSegmentHeader(header: SegmentHeader): Uint8Array {
  */
 export function decodeSegmentHeader(bytes: Uint8Array, path: string): SegmentHeader {
   if (bytes.length < segmentHeaderBytes)
-    throw new RaftError('corrupt', `${path} has ${bytes.length} bytes; a segment has at least ${segmentHeaderBytes}`);
+    throw new RaftError('corrupt', `${path} is ${bytes.length} bytes; a segment must be at least ${segmentHeaderBytes} bytes`);
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   if (!magic.every((byte, at) => bytes[at] === byte))
-    throw new RaftError('corrupt', `${path} at offset 0: not a segment of a log`);
+    throw new RaftError('corrupt', `${path} at offset 0: not a log segment`);
   if (crc32(bytes.subarray(0, 24)) !== view.getUint32(24))
-    throw new RaftError('corrupt', `${path} at offset 24: the checksum of the segment header is wrong`);
+    throw new RaftError('corrupt', `${path} at offset 24: checksum mismatch in the segment header`);
   if (view.getUint32(8) !== version) throw unknownFormat(path, view.getUint32(8), version);
   const size = isZero(bytes, 28, 40) ? undefined : view.getUint32(28) * 0x1_0000_0000 + view.getUint32(32);
   if (size !== undefined && crc32(bytes.subarray(0, 36)) !== view.getUint32(36))
-    throw new RaftError('corrupt', `${path} at offset 36: the checksum of the segment header is wrong`);
+    throw new RaftError('corrupt', `${path} at offset 36: checksum mismatch in the segment header`);
   if (size !== undefined && bytes.length < size)
-    throw new RaftError('corrupt', `${path} at offset ${bytes.length}: the file ends; it was made with ${size} bytes`);
+    throw new RaftError('corrupt', `${path} at offset ${bytes.length}: the file is truncated; expected ${size} bytes`);
   return { salt: view.getUint32(12), sequence: view.getUint32(16) * 0x1_0000_0000 + view.getUint32(20), size };
 }
 
@@ -152,7 +152,7 @@ export function scanFrames(
     if (damage !== undefined) {
       const later = findLaterFrame(bytes, view, position + frameAlignment, number, salt);
       if (!isLast || later !== undefined || !(damage.mayBeTorn || isDeferred)) {
-        const why = later === undefined ? '' : `; frame ${view.getUint32(later + 8)} at offset ${later} is whole`;
+        const why = later === undefined ? '' : `; frame ${view.getUint32(later + 8)} at offset ${later} is intact`;
         throw new RaftError('corrupt', `${path} at offset ${position}: ${damage.what}${why}`);
       }
       return { position, number, tornBytes: lastNonZero(bytes, position) + 1 - position };
@@ -188,18 +188,18 @@ function damageAt(
     return { what: `the header of frame ${number} is missing`, mayBeTorn: true };
   }
   if (view.getUint32(position + 16) !== headerCrc(bytes, position, salt))
-    return { what: `the checksum of the header of frame ${number} is wrong`, mayBeTorn: false };
+    return { what: `checksum mismatch in the header of frame ${number}`, mayBeTorn: false };
   const found = view.getUint32(position + 8);
-  if (found !== number) return { what: `frame ${found} where ${number} belongs`, mayBeTorn: false };
+  if (found !== number) return { what: `expected frame ${number}, got frame ${found}`, mayBeTorn: false };
   const length = view.getUint32(position);
   const end = position + frameHeaderBytes + length + 1;
   if (end > bytes.length)
-    return { what: `frame ${number} of ${length} bytes goes beyond the end of the file`, mayBeTorn: false };
+    return { what: `frame ${number} of ${length} bytes extends past the end of the file`, mayBeTorn: false };
   const payload = bytes.subarray(position + frameHeaderBytes, end - 1);
   if (crc32(payload) === view.getUint32(position + 4) && bytes[end - 1] === trailer) return undefined;
   const zeroSectors = countZeroSectors(bytes, position, position, end - position);
   return {
-    what: `the checksum of frame ${number} is wrong`,
+    what: `checksum mismatch in frame ${number}`,
     mayBeTorn: zeroSectors > view.getUint32(position + 12),
   };
 }

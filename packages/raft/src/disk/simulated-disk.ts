@@ -44,7 +44,7 @@ export class SimulatedDisk {
   mount(): FileSystem {
     const generation = this.#generation;
     const alive = async <T>(run: () => T): Promise<T> => {
-      if (generation !== this.#generation) throw systemError('EIO', 'the process has ended');
+      if (generation !== this.#generation) throw systemError('EIO', 'the process has exited');
       return run();
     };
     return {

@@ -120,7 +120,7 @@ export class StoredEntries {
         } else if (record.index !== this.lastIndex || record.term !== this.term(record.index)) {
           throw new RaftError(
             'corrupt',
-            `${where}: follows entry ${record.index}, but the log ends at ${this.lastIndex}`,
+            `${where}: the record follows entry ${record.index}, but the log ends at ${this.lastIndex}`,
           );
         }
         return;
@@ -140,7 +140,7 @@ export class StoredEntries {
 
   #replayEntry(entry: Entry, where: string): void {
     const { index, term } = entry;
-    if (index > this.lastIndex + 1) throw new RaftError('corrupt', `${where}: entry ${index} after ${this.lastIndex}`);
+    if (index > this.lastIndex + 1) throw new RaftError('corrupt', `${where}: unexpected entry ${index} after entry ${this.lastIndex}`);
     if (index < this.firstIndex) {
       // The entry replaced entries in segments that were removed. The entries before it are not needed.
       this.reset(index, term);

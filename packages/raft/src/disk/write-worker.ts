@@ -197,7 +197,7 @@ function startWriter(): Writer {
   const started: Writer = { worker, mailbox, lock: undefined, fail: undefined };
   const end = (cause: unknown): void => {
     if (writer === started) writer = undefined;
-    started.fail?.(systemError('EIO', `the thread that writes has ended: ${String(cause)}`));
+    started.fail?.(systemError('EIO', `the log writer thread exited: ${String(cause)}`));
   };
   worker.on('error', end);
   worker.on('exit', (code) => end(`exit code ${code}`));
@@ -266,7 +266,7 @@ export function checkOwned(fd: number, lock: LockMark | undefined): void {
   const loss = lossNow(lock);
   if (loss) throw new Error(loss);
   if (mayBeDeleted(fd) && fstatSync(fd).nlink === 0)
-    throw new Error('the file was deleted or replaced. Restore the directory, and start the node again');
+    throw new Error('the file was deleted or replaced; restore the directory, and restart the node');
 }
 
 /**

@@ -82,7 +82,7 @@ export abstract class LogWindow<Item> {
   /** Fails unless an entry at `index` would replace another one or follow the last. */
   assertFits(index: number): void {
     if (index < this.firstIndex || index > this.lastIndex + 1)
-      assert(false, `entry ${index} does not fit a log from ${this.firstIndex} to ${this.lastIndex}`);
+      assert(false, `entry ${index} is out of range for a log from ${this.firstIndex} to ${this.lastIndex}`);
   }
 
   /** Where the items of the entry `index` begin. */

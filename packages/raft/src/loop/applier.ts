@@ -151,7 +151,7 @@ export class Applier<Reply> {
     try {
       return this.#options.stateMachine.apply({ index, term, data });
     } catch (cause) {
-      throw new RaftError('state-machine', `apply of entry ${index} threw: ${wordsOf(cause)}`, { cause });
+      throw new RaftError('state-machine', `applying entry ${index} threw: ${wordsOf(cause)}`, { cause });
     }
   }
 
@@ -162,7 +162,7 @@ export class Applier<Reply> {
     try {
       this.#options.stateMachine.applyMembership(changeV2, confState, entry.index);
     } catch (cause) {
-      throw new RaftError('state-machine', `applyMembership of entry ${entry.index} threw: ${wordsOf(cause)}`, {
+      throw new RaftError('state-machine', `applying membership entry ${entry.index} threw: ${wordsOf(cause)}`, {
         cause,
       });
     }

@@ -65,7 +65,7 @@ export function refusal(change: MembershipChange, status: Status, maxLag: number
   const { voters, learners } = status.confState;
   const { id } = change;
   if (!Number.isSafeInteger(id) || id < 1 || id >= 2 ** 52)
-    return new RaftError('refused', `id takes an integer from 1 to 2^52-1, got ${String(id)}`);
+    return new RaftError('refused', `id must be an integer from 1 to 2^52-1, got ${String(id)}`);
   const isMember = voters.includes(id) || learners.includes(id);
   switch (change.type) {
     case 'add-learner':
@@ -84,7 +84,7 @@ export function refusal(change: MembershipChange, status: Status, maxLag: number
     default:
       return new RaftError(
         'refused',
-        `type takes add-learner, promote, demote, remove or update, got ${String(change.type)}`,
+        `type must be add-learner, promote, demote, remove or update, got ${String(change.type)}`,
       );
   }
 }
@@ -99,7 +99,7 @@ function lagRefusal(id: NodeId, status: Status, maxLag: number): RaftError | und
   const peer = status.peers.find((other) => other.id === id);
   const lag = status.lastIndex - (peer?.matchIndex ?? 0);
   if (peer === undefined || lag > maxLag)
-    return new RaftError('not-caught-up', `learner ${id} is ${lag} entries behind; ${maxLag} are allowed`);
+    return new RaftError('not-caught-up', `learner ${id} is ${lag} entries behind; the limit is ${maxLag}`);
   if (!peer.recentActive || peer.state !== 'replicate')
     return new RaftError('not-caught-up', `learner ${id} has not received the log yet: it is in state ${peer.state}`);
   return undefined;

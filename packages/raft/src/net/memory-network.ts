@@ -49,7 +49,7 @@ export class MemoryNetwork {
   transport(id: NodeId): Transport {
     return {
       start: (handler) => {
-        assert(!this.#handlers.has(id), `node ${id} is on the network already`);
+        assert(!this.#handlers.has(id), `node ${id} is already on the network`);
         this.#handlers.set(id, handler);
         for (const other of this.#handlers.keys()) if (other !== id) this.#connect(id, other);
       },

@@ -31,7 +31,7 @@ export class StreamTransport implements Transport {
   }
 
   start(handler: TransportHandler): void {
-    assert(this.#handler === undefined, 'a transport is started once');
+    assert(this.#handler === undefined, 'a transport can be started only once');
     this.#handler = handler;
     for (const id of this.#peers.keys()) handler.onConnect(id);
   }

@@ -128,7 +128,7 @@ export class ReadBarriers {
     this.#rounds.delete(context);
     const error =
       result === 'busy'
-        ? new RaftError('busy', 'too many reads wait for a quorum')
+        ? new RaftError('busy', 'too many reads are waiting for a quorum')
         : new RaftError('no-leader', 'no known leader can confirm the read');
     this.#reject(waiters, error);
   }
@@ -186,7 +186,7 @@ export class ReadBarriers {
 
   #refusal(): RaftError | undefined {
     if (this.#pending < this.#options.maxPending) return undefined;
-    return new RaftError('busy', `${this.#pending} reads wait; at most ${this.#options.maxPending} may`);
+    return new RaftError('busy', `${this.#pending} reads are pending; the limit is ${this.#options.maxPending}`);
   }
 
   #waiter(): Waiter {
@@ -202,7 +202,7 @@ export class ReadBarriers {
   #expire(waiters: Waiter[], nowMs: number): Waiter[] {
     const late = waiters.filter((waiter) => waiter.deadlineMs <= nowMs);
     if (late.length === 0) return waiters;
-    const why = `no quorum confirmed the read, or it was not applied, within ${this.#options.timeoutMs} ms`;
+    const why = `the read timed out after ${this.#options.timeoutMs} ms: no quorum confirmed it, or its index was not applied`;
     this.#reject(late, new RaftError('no-leader', why));
     return waiters.filter((waiter) => waiter.deadlineMs > nowMs);
   }

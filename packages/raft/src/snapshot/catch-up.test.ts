@@ -58,6 +58,6 @@ test('a follower slows writers for three snapshots within ten minutes, but not f
 test('a warning names the reason why a follower has lost its entries', () => {
   const warnings: string[] = [];
   for (const nowMs of [1_000, 4_000]) transferring(warnings).onApplied(2_001, 2_001 * entryBytes, nowMs);
-  assert.match(warnings[0]!, /clients write faster than it receives/);
+  assert.match(warnings[0]!, /clients are writing faster than it can receive/);
   assert.match(warnings[1]!, /stopped acknowledging/);
 });

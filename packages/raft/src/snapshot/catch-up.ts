@@ -141,10 +141,10 @@ export class CatchUp {
     const reason =
       nowMs - heardMs > this.#options.silenceMs
         ? 'it has stopped acknowledging data; check that node and its network'
-        : 'clients write faster than it receives; reduce large writes until it is ready, or give it more bandwidth';
+        : 'clients are writing faster than it can receive; reduce large writes until it is ready, or give it more bandwidth';
     this.#options.logger.warn(
       { to: id, backlogBytes: this.#totalBytes - atBytes },
-      `a member does not catch up and may need another snapshot, because ${reason}`,
+      `a member is not catching up and may need another snapshot, because ${reason}`,
     );
   }
 }

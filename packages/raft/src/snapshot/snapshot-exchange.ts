@@ -141,9 +141,9 @@ export class SnapshotExchange {
         this.#senders.delete(to);
         catchUp?.onTransferEnd(to, ok, clock.monotonicMs());
         if (ok) this.#options.onSent(to, metadata, stateBytes);
-        else if (stateBytes > 0) this.#options.logger.warn({ to, index: metadata.index }, 'a snapshot did not arrive');
+        else if (stateBytes > 0) this.#options.logger.warn({ to, index: metadata.index }, 'failed to deliver a snapshot');
         // Most likely, the node is receiving a snapshot from another node.
-        else this.#options.logger.debug({ to, index: metadata.index }, 'a snapshot was refused by its receiver');
+        else this.#options.logger.debug({ to, index: metadata.index }, 'the receiver rejected a snapshot');
         if (!requested) this.#options.report(to, ok);
       },
     });
@@ -207,14 +207,14 @@ export class SnapshotExchange {
         if (stored !== undefined && stored.metadata.index !== metadata.index)
           throw new RaftError(
             'refused',
-            `the disk has a snapshot at index ${stored.metadata.index}; waiting for the leader to send one that is not older`,
+            `the disk has a snapshot at index ${stored.metadata.index}; waiting for the leader to send one that is at least as recent`,
           );
         await this.#restore(stored?.chunks() ?? chunks, metadata);
         this.#options.onRestored(from, metadata);
       }
       if (!requested && !this.#stopped) this.#options.step(from, term, metadata);
     } catch (error) {
-      this.#options.logger.warn({ from, index: metadata.index, err: error }, 'a snapshot could not be installed');
+      this.#options.logger.warn({ from, index: metadata.index, err: error }, 'failed to install a snapshot');
       throw error;
     }
   }
@@ -231,7 +231,7 @@ export class SnapshotExchange {
       throw error;
     }
     const stored = await this.#options.storage.openSnapshot();
-    if (stored === undefined) throw new RaftError('corrupt', 'a snapshot that was just finished is not there');
+    if (stored === undefined) throw new RaftError('corrupt', 'the snapshot that was just written is missing');
     return stored;
   }
 
@@ -254,7 +254,7 @@ export class SnapshotExchange {
   #ask(): void {
     const nowMs = this.#options.clock.monotonicMs();
     if (nowMs - this.#lostAtMs > 2 * this.#options.timeoutMs) {
-      const why = `the state was lost half-way through a snapshot (${wordsOf(this.#lostBy)}), and no other came for ${2 * this.#options.timeoutMs} ms`;
+      const why = `the state was lost while installing a snapshot (${wordsOf(this.#lostBy)}), and no new snapshot arrived within ${2 * this.#options.timeoutMs} ms`;
       this.#options.onUnrecoverable(new RaftError('state-machine', why, { cause: this.#lostBy, reason: 'state-lost' }));
       return;
     }

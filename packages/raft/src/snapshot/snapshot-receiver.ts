@@ -71,7 +71,7 @@ export class SnapshotReceiver {
       this.#ack(from, piece.transfer, 0, 'refused');
     } else {
       // Only one snapshot can be installed at a time. The sender starts again after the old transfer has ended.
-      incoming.fail(new RaftError('aborted', 'another snapshot replaces this one'));
+      incoming.fail(new RaftError('aborted', 'the snapshot was superseded by another snapshot'));
       this.#ack(from, piece.transfer, 0, 'unknown');
     }
   }
@@ -92,7 +92,7 @@ export class SnapshotReceiver {
     const incoming = this.#incoming;
     if (incoming === undefined) return;
     if (this.#silentMs(incoming) >= this.#options.timeoutMs)
-      incoming.fail(new RaftError('io', `no piece of the snapshot came for ${this.#options.timeoutMs} ms`));
+      incoming.fail(new RaftError('io', `received no snapshot data for ${this.#options.timeoutMs} ms`));
   }
 
   /** Cancels the transfer. */
@@ -184,12 +184,12 @@ class Incoming implements AsyncIterable<Uint8Array> {
         if (piece.stateBytes !== this.#stateBytes)
           throw new RaftError(
             'corrupt',
-            `the snapshot has ${this.#stateBytes} bytes; its end says ${piece.stateBytes}`,
+            `received ${this.#stateBytes} snapshot bytes, but the final piece specifies ${piece.stateBytes}`,
           );
         this.#onTaken(this.taken);
         return;
       }
-      if (piece.type !== 'data') throw new RaftError('corrupt', `piece ${piece.sequence} begins a snapshot again`);
+      if (piece.type !== 'data') throw new RaftError('corrupt', `unexpected begin piece at sequence ${piece.sequence} of the snapshot`);
       this.#stateBytes += piece.data.length;
       yield piece.data;
       // The consumer requests the next chunk, so it has processed this one.

@@ -153,7 +153,7 @@ test('a count that exceeds the remaining bytes is refused before memory is alloc
 test('local message types, unknown fields and gaps between entries are refused', () => {
   assert.throws(
     () => decodeMessages(Buffer.from('0101000000' + '0102', 'hex')),
-    /type 0 .* is not a message between nodes/,
+    /type 0 .* is not a peer message type/,
   );
   assert.throws(() => decodeMessages(Buffer.from('010103ffff0102', 'hex')), /unknown fields/);
   const entriesWithGap = [1, 3].map((index) => ({ index, term: 1, type: EntryType.normal, data: new Uint8Array(0) }));

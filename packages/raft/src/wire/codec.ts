@@ -94,7 +94,7 @@ export function decodeMessages(bytes: Uint8Array): Message[] {
   return decoding('batch of messages', () => {
     const reader = new ByteReader(bytes);
     const got = reader.u8();
-    if (got !== version) throw new BytesError(`version ${got}, only ${version} is known`);
+    if (got !== version) throw new BytesError(`unsupported version ${got}; expected ${version}`);
     const count = readCount(reader, 5, 'messages');
     const messages: Message[] = [];
     for (let i = 0; i < count; i++) messages.push(readMessage(reader));
@@ -152,7 +152,7 @@ function writeMessage(writer: ByteWriter, message: Message): void {
 function readMessage(reader: ByteReader): Message {
   const at = reader.offset;
   const type = reader.u8();
-  if (!wireTypes.has(type)) throw new BytesError(`type ${type} at offset ${at} is not a message between nodes`);
+  if (!wireTypes.has(type)) throw new BytesError(`type ${type} at offset ${at} is not a peer message type`);
   const present = reader.u16();
   if ((present & ~allPresent) !== 0) throw new BytesError(`unknown fields ${present} at offset ${at + 1}`);
   const from = readNodeId(reader);
@@ -192,7 +192,7 @@ function readEntry(reader: ByteReader): Entry {
   const term = reader.varint();
   const type = reader.u8();
   if (type > EntryType.confChangeV2)
-    throw new BytesError(`unknown type of entry ${type} before offset ${reader.offset}`);
+    throw new BytesError(`unknown entry type ${type} before offset ${reader.offset}`);
   const data = reader.bytes();
   return { index, term, type: type as EntryType, data: data.length === 0 ? noBytes : data };
 }
@@ -223,7 +223,7 @@ export function readSnapshotMetadata(reader: ByteReader): SnapshotMetadata {
   const index = reader.varint();
   const term = reader.varint();
   const autoLeave = reader.u8();
-  if (autoLeave > 1) throw new BytesError(`autoLeave is ${autoLeave}, not 0 or 1, before offset ${reader.offset}`);
+  if (autoLeave > 1) throw new BytesError(`autoLeave must be 0 or 1, got ${autoLeave} before offset ${reader.offset}`);
   const voters = readIds(reader);
   const learners = readIds(reader);
   const votersOutgoing = readIds(reader);
@@ -249,7 +249,7 @@ function readEntries(reader: ByteReader): Entry[] {
     const entry = readEntry(reader);
     // The core relies on consecutive indexes.
     if (i > 0 && entry.index !== entries[i - 1]!.index + 1)
-      throw new BytesError(`entry ${entry.index} after ${entries[i - 1]!.index}`);
+      throw new BytesError(`unexpected entry ${entry.index} after entry ${entries[i - 1]!.index}`);
     entries.push(entry);
   }
   return entries;
@@ -269,13 +269,13 @@ function readIds(reader: ByteReader): NodeId[] {
 
 function readNodeId(reader: ByteReader): NodeId {
   const id = reader.varint();
-  if (id === 0 || id >= 2 ** 52) throw new BytesError(`${id} is not a node id, before offset ${reader.offset}`);
+  if (id === 0 || id >= 2 ** 52) throw new BytesError(`invalid node ID ${id} before offset ${reader.offset}`);
   return id;
 }
 
 function readCount(reader: ByteReader, bytesEach: number, what: string): number {
   const count = reader.varint();
   if (count > maxItems || count * bytesEach > reader.remaining)
-    throw new BytesError(`${count} ${what} in ${reader.remaining} bytes at offset ${reader.offset}`);
+    throw new BytesError(`${count} ${what} cannot fit in the remaining ${reader.remaining} bytes at offset ${reader.offset}`);
   return count;
 }

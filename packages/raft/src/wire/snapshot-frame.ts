@@ -80,10 +80,10 @@ export function decodeSnapshotPiece(bytes: Uint8Array): SnapshotPiece {
     const sequence = reader.varint();
     const crc = reader.u32();
     const body = bytes.subarray(reader.offset);
-    if (crc32(body) !== crc) throw new BytesError(`the checksum of piece ${sequence} is wrong`);
+    if (crc32(body) !== crc) throw new BytesError(`checksum mismatch in piece ${sequence}`);
     switch (type) {
       case 'begin': {
-        if (sequence !== 0) throw new BytesError(`a begin has sequence 0, not ${sequence}`);
+        if (sequence !== 0) throw new BytesError(`a begin piece must have sequence 0, got ${sequence}`);
         const term = reader.varint();
         const requested = reader.u8() === 1;
         const metadata = readSnapshotMetadata(reader);
@@ -98,7 +98,7 @@ export function decodeSnapshotPiece(bytes: Uint8Array): SnapshotPiece {
         return { type, transfer, sequence, stateBytes };
       }
       default:
-        throw new BytesError('unknown type of piece');
+        throw new BytesError('unknown piece type');
     }
   });
 }
@@ -128,6 +128,6 @@ export function decodeSnapshotAck(bytes: Uint8Array): SnapshotAck {
 function opened(bytes: Uint8Array): ByteReader {
   const reader = new ByteReader(bytes);
   const got = reader.u8();
-  if (got !== version) throw new BytesError(`version ${got}, only ${version} is known`);
+  if (got !== version) throw new BytesError(`unsupported version ${got}; expected ${version}`);
   return reader;
 }

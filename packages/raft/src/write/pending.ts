@@ -47,7 +47,7 @@ export class PendingProposals<Reply> {
     reject: (error: RaftError) => void,
   ): Pending<Reply> {
     const last = this.#queue[this.#queue.length - 1];
-    assert(last === undefined || last.index < index, 'the indexes of the proposals must increase');
+    assert(last === undefined || last.index < index, 'proposal indexes must increase');
     const pending = { index, term, proposedAtMs, expiresAtMs, resolve, reject, settled: false };
     this.#queue.push(pending);
     return pending;
@@ -86,12 +86,12 @@ export class PendingProposals<Reply> {
     if (term > this.#appliedTerm)
       this.#failWhere(
         (pending) => pending.term < term && pending.index > index,
-        (at) => new RaftError('lost', `term ${term} has begun before index ${at}: the proposal was not applied`),
+        (at) => new RaftError('lost', `term ${term} began before index ${at}: the proposal was not applied`),
       );
     this.#appliedTerm = term;
     const head = this.#queue[this.#head];
     if (head === undefined || head.index > index) return proposedAtMs;
-    if (head.index !== index) assert(false, `index ${index} was applied while ${head.index} still waits`);
+    if (head.index !== index) assert(false, `index ${index} was applied while index ${head.index} was still pending`);
     return settle(this.#shift(), term, reply) ?? proposedAtMs;
   }
 
@@ -99,7 +99,7 @@ export class PendingProposals<Reply> {
   coveredBySnapshot(index: number): void {
     this.#failWhere(
       (pending) => pending.index <= index,
-      (at) => new RaftError('unknown-outcome', `index ${at} was applied within a snapshot`),
+      (at) => new RaftError('unknown-outcome', `index ${at} was applied as part of a snapshot`),
     );
   }
 

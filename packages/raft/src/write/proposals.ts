@@ -36,11 +36,11 @@ export class Proposals<Reply> {
   refusal(data: Uint8Array): RaftError | undefined {
     const { maxProposalBytes, maxPendingProposals } = this.#options;
     if (!(data instanceof Uint8Array) || data.length === 0)
-      throw new TypeError('data takes a Uint8Array of at least one byte');
+      throw new TypeError('data must be a non-empty Uint8Array');
     if (data.length > maxProposalBytes)
-      return new RaftError('too-large', `a proposal of ${data.length} bytes; at most ${maxProposalBytes} are allowed`);
+      return new RaftError('too-large', `proposal is ${data.length} bytes; the limit is ${maxProposalBytes}`);
     if (this.#pending.size >= maxPendingProposals)
-      return new RaftError('busy', `${this.#pending.size} proposals wait; at most ${maxPendingProposals} may`);
+      return new RaftError('busy', `${this.#pending.size} proposals are pending; the limit is ${maxPendingProposals}`);
     return undefined;
   }
 

@@ -7,12 +7,12 @@ import { RaftError } from '../errors.js';
 /** The error for a request that only the leader can handle. Names the leader if it is known. */
 export function notLeader({ leader, role }: RawNode): RaftError {
   if (leader === noNode || role === Role.leader) return new RaftError('no-leader', 'no leader is known');
-  return new RaftError('not-leader', `node ${leader} leads`, { leader });
+  return new RaftError('not-leader', `node ${leader} is the leader`, { leader });
 }
 
 /** The error during a leadership transfer. The caller can soon try again, at this node or the new leader. */
 export function handingOver(): RaftError {
-  return new RaftError('handing-over', 'leadership is being handed to another node');
+  return new RaftError('handing-over', 'leadership is being transferred to another node');
 }
 
 /**
@@ -37,14 +37,14 @@ export function successorRefusal(status: Status, target: NodeId, isNamed: boolea
   const all = diskFull(status);
   const full = isNamed ? [target] : all.full.filter((id) => id !== status.id);
   const silent = isNamed ? [] : all.silent;
-  const message = `${noRoom(status.id, full, silent)}: a leader there could take no writes`;
+  const message = `${noRoom(status.id, full, silent)}, so the new leader could not accept writes`;
   return new RaftError('disk-full', message, { full, silent });
 }
 
 function noRoom(self: NodeId, full: readonly NodeId[], silent: readonly NodeId[]): string {
   const whose = full.map((node) => (node === self ? 'this node' : `node ${node}`)).join(' and ');
-  const unheard = silent.length === 0 ? '' : `, and ${silent.join(' and ')} cannot be heard`;
-  return `there is no room for more log on the disk of ${whose}${unheard}`;
+  const unheard = silent.length === 0 ? '' : `, and ${silent.join(' and ')} cannot be reached`;
+  return `there is no disk space for the log on ${whose}${unheard}`;
 }
 
 /**
@@ -55,8 +55,8 @@ export function changeRefusal(core: RawNode, change: ConfChange): RaftError | un
   const refused = core.confChangeRefusal(change);
   if (refused === undefined) return undefined;
   if (refused === 'invalid' || refused === 'malformed')
-    return new RaftError('refused', 'the current members do not allow this change');
-  return new RaftError('busy', 'an earlier membership change is not applied yet, or an entry that may be one');
+    return new RaftError('refused', 'this change is not valid for the current membership');
+  return new RaftError('busy', 'an earlier membership change may still be pending');
 }
 
 /** The index and term of a proposal. Throws the matching `RaftError` if the core dropped it. */

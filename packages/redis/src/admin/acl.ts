@@ -19,7 +19,7 @@ const fixed = (): RespError =>
   new RespError(
     `ERR this server has tokens instead of users. ${settingAdvice(
       'auth-token-file',
-      (name) => `Change the file of ${name} on each node, which reads it again within two seconds`,
+      (name) => `Edit the ${name} file on each node; changes take effect within two seconds`,
       'Its secret is the only token',
     )}`,
   );
@@ -124,7 +124,7 @@ export function aclCommand(table: () => Table): Definition {
         }
         case 'LOG':
           throw new RespError(
-            'ERR this server does not record each refused command; INFO errorstats counts them by their error',
+            'ERR this server does not log rejected commands; INFO errorstats counts them by error code',
           );
         default:
           throw fixed();

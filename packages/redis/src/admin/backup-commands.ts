@@ -13,7 +13,7 @@ export function lastSaveOf({ clock, startedMs }: RespServer, savedAtMs: number |
 
 function backgroundSave(args: Arguments, { server: { backup } }: Asker): RespReply | Promise<RespReply> {
   if (args.length > 2 || (args[1] && word(args[1]) !== 'SCHEDULE')) throw syntaxError();
-  if (!backup) throw new RespError(`ERR there is no place to save to; start the node with ${settingName('backup')}`);
+  if (!backup) throw new RespError(`ERR no backup location is configured; start the node with ${settingName('backup')}`);
   if (backup.isSaving) throw new RespError('ERR Background save already in progress');
   const started = new RespSimple('Background saving started');
   const admission = backup.save();

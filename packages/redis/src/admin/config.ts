@@ -114,7 +114,7 @@ const maxArgumentsBytes = 16_384;
 export function config(args: Arguments, client: RespClient): RespReply | Promise<RespReply> {
   if (args.reduce((bytes, one) => bytes + one.length + 1, 0) > maxArgumentsBytes)
     throw new RespError(
-      `ERR the arguments of CONFIG have more than ${maxArgumentsBytes} bytes; use fewer or shorter ones`,
+      `ERR the CONFIG arguments exceed ${maxArgumentsBytes} bytes; use fewer or shorter arguments`,
     );
   switch (word(args[1])) {
     case 'GET': {
@@ -157,7 +157,7 @@ async function set(args: Arguments, { server }: RespClient): Promise<RespReply> 
       if (text === now[name] && (server.engine || !ofFlags.has(name))) return {};
       // The slow request log belongs to the node, not the engine.
       if (server.engine && name !== 'latency-monitor-threshold')
-        throw new RespError('ERR this node uses an engine: change the setting there');
+        throw new RespError('ERR this node uses an engine; change the setting there');
       return changeOf(name, text, server);
     } catch (error) {
       if (!(error instanceof RespError)) throw error;
@@ -192,6 +192,6 @@ const minBytes = 1_048_576;
 function bytesOf(text: string): number {
   const bytes = parseSize(text);
   if (bytes === undefined) throw new RespError('argument must be a memory value');
-  if (bytes < minBytes) throw new RespError(`argument must be ${minBytes} or more: a cache has a limit`);
+  if (bytes < minBytes) throw new RespError(`argument must be ${minBytes} or more; the memory limit cannot be disabled`);
   return bytes;
 }

@@ -138,7 +138,7 @@ export const connectionCommands: readonly RespCommand[] = define('connection', [
   {
     syntax: 'hello [(protover [AUTH (username password)] [SETNAME clientname])]',
     flags: 'noscript loading stale fast no_auth allow_busy',
-    summary: 'Selects the version of the protocol.',
+    summary: 'Selects the protocol version.',
     right: 'none',
     session: hello,
   },
@@ -156,7 +156,7 @@ export const connectionCommands: readonly RespCommand[] = define('connection', [
   {
     syntax: 'client',
     subcommands: clientSubcommands,
-    summary: 'Returns and changes the state of connections.',
+    summary: 'Inspects and manages client connections.',
     // These subcommands affect other clients.
     right: (args) => (['KILL', 'PAUSE', 'UNBLOCK', 'UNPAUSE'].includes(word(args[1])) ? 'write' : 'read'),
     session: client,

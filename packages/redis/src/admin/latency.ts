@@ -61,11 +61,11 @@ export function percentiles({ accounting }: Pick<RespServer, 'accounting'>): Rea
 
 function report({ metrics: { slow } }: RespServer, count: number): string {
   if (slow.thresholdMs === 0) return 'Slow requests are not recorded: start the node with --slow-request=100ms.\n';
-  const what = `of the last ten minutes took at least ${slow.thresholdMs} ms`;
+  const what = `in the last ten minutes took at least ${slow.thresholdMs} ms`;
   const [slowest] = slow.slowest();
   if (!slowest || count === 0) return `No request ${what}.\n`;
   const { verb, key, ms } = slowest;
-  return `Requests ${what}. The slowest one was ${`${verb.toUpperCase()} ${key}`.trim()} with ${Math.round(ms)} ms. SLOWLOG GET returns the others.\n`;
+  return `Some requests ${what}. The slowest was ${`${verb.toUpperCase()} ${key}`.trim()} at ${Math.round(ms)} ms. Use SLOWLOG GET to see the others.\n`;
 }
 
 function latency(args: Arguments, { server }: RespClient): RespReply {
@@ -88,7 +88,7 @@ function latency(args: Arguments, { server }: RespClient): RespReply {
     case 'DOCTOR':
       return new RespVerbatim(report(server, known.length));
     default:
-      throw new RespError('ERR this server draws no graphs; use LATENCY HISTORY');
+      throw new RespError('ERR latency graphs are not supported; use LATENCY HISTORY');
   }
 }
 
@@ -102,7 +102,7 @@ export const latencyCommand: Definition = {
     latest: '',
     reset: '[event ...]',
   },
-  summary: 'Returns how long requests take.',
+  summary: 'Returns request latency statistics.',
   right: readsOnly('DOCTOR', 'GRAPH', 'HELP', 'HISTOGRAM', 'HISTORY', 'LATEST'),
   session: latency,
 };

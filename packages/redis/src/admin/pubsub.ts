@@ -82,7 +82,7 @@ function defineUnsubscribe(name: string, kind: SubscriptionKind): Definition {
   return {
     syntax: `${name} [${nameOfKind[kind]} ...]`,
     flags: 'pubsub noscript loading stale',
-    summary: 'Ends subscriptions.',
+    summary: 'Cancels subscriptions.',
     isForSubscribers: true,
     right: 'read',
     session: (args, client) => inTurns(unsubscribe(label, kind, args.slice(1), client), client),

@@ -48,7 +48,7 @@ function waitForDisks(args: Arguments, client: RespClient): RespReply | Promise<
   const disk = client.server.disk?.();
   if (disk?.fsync !== 'everysec' || disk.isSynced || integer(args[1]) === 0n) return present;
   const timeoutMs = Number(integer(args[3])) || Number.POSITIVE_INFINITY;
-  return inTime(client.server.clock, timeoutMs, disk.sync(), () => new Error('the sync is late')).then(
+  return inTime(client.server.clock, timeoutMs, disk.sync(), () => new Error('the disk sync timed out')).then(
     () => [1, 0],
     () => present,
   );
@@ -82,7 +82,7 @@ export const serverCommands: readonly RespCommand[] = define('server', [
   {
     syntax: 'config',
     subcommands: { get: 'pattern ...', resetstat: '', set: '(name value) ...' },
-    summary: 'Returns and changes settings.',
+    summary: 'Reads and changes settings.',
     right: readsOnly('GET', 'HELP'),
     session: config,
   },
@@ -129,7 +129,7 @@ export const serverCommands: readonly RespCommand[] = define('server', [
     right: readsOnly('LIST', 'HELP'),
     session: ([, subcommand]) => {
       if (word(subcommand) === 'LIST') return [];
-      throw new RespError('ERR this server cannot load modules; FUNCTION LOAD adds functions in Lua');
+      throw new RespError('ERR this server cannot load modules; use FUNCTION LOAD to add Lua functions');
     },
   },
   {
@@ -159,7 +159,7 @@ export const serverCommands: readonly RespCommand[] = define('server', [
   {
     syntax: 'memory',
     subcommands: { stats: '', usage: 'key [SAMPLES count]' },
-    summary: 'Returns the memory of a key, or of this node.',
+    summary: 'Returns the memory usage of a key or of this node.',
     right: readsOnly('STATS', 'USAGE', 'HELP'),
     keys: [2, 2, 1],
     read: (args, { find, server }) => {

@@ -62,7 +62,7 @@ export function followSettings(server: RespServer): void {
     try {
       for (const [name, text] of FunctionLibraries.decode(value).settings) setterOf(name, text, server)?.();
     } catch (error) {
-      server.logger.warn({ err: error }, 'the stored settings of CONFIG SET cannot be applied; set them again');
+      server.logger.warn({ err: error }, 'failed to apply the settings stored by CONFIG SET; set them again');
     }
   };
   server.cache.listenToLibraries?.(apply);
@@ -93,5 +93,5 @@ async function write(settings: Settings, { cache }: RespServer): Promise<void> {
     await read();
     return;
   }
-  throw new RespError('TRYAGAIN other clients change settings or functions all the time');
+  throw new RespError('TRYAGAIN other clients keep changing settings or functions concurrently');
 }

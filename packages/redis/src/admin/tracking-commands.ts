@@ -66,7 +66,7 @@ function checkPrefixes(prefixes: readonly string[], held: readonly string[]): vo
   if (prefixes.length + held.length > maxPrefixes)
     throw new RespError(`ERR a client can track at most ${maxPrefixes} prefixes`);
   if ([...held, ...prefixes].reduce((bytes, one) => bytes + one.length, 0) > maxPrefixesBytes)
-    throw new RespError(`ERR the prefixes of a client can have at most ${maxPrefixesBytes} bytes together`);
+    throw new RespError(`ERR a client's tracking prefixes must total at most ${maxPrefixesBytes} bytes`);
   const overlap = (one: string, other: string): boolean => one.startsWith(other) || other.startsWith(one);
   const refuse = (one: string, what: string, other: string): never => {
     throw new RespError(

@@ -26,7 +26,7 @@ function checkCount(command: RespCommand, args: Arguments): void {
   const limit = command.name === 'xread' ? maxCount / 2 : maxCount;
   if (counted.length > limit)
     throw new RespError(
-      `ERR '${command.name}' takes at most ${limit} ${what}, because more would block the node; divide it`,
+      `ERR '${command.name}' accepts at most ${limit} ${what}, because more would block the node; split the command`,
     );
 }
 
@@ -91,7 +91,7 @@ export function checked(command: RespCommand | undefined, args: Arguments, clien
     throw new RespError("ERR Replica can't interact with the keyspace");
   if (client.server.isLoading && needsData(command))
     throw new RespError(
-      `LOADING dcache is starting: ${client.server.whyLoading() ?? 'the node has not joined its cluster yet, or waits for a leader'}`,
+      `LOADING dcache is starting: ${client.server.whyLoading() ?? 'the node has not joined its cluster yet, or is waiting for a leader'}`,
     );
   if (client.server.isolation.isOn) checkAvailable(command, client);
   if (client.role !== 'mixed') checkRole(client.role, command, args);

@@ -9,7 +9,7 @@ const stepBytes = 65_536;
 
 const stalled = withoutStack(
   new RespError(
-    'BUSY nothing has arrived of the rest of a command, and other clients need the memory ' +
+    'BUSY the rest of the command has not arrived, and other clients need the memory ' +
       `(${settingName('client-memory')}); send it again`,
   ),
 );

@@ -65,7 +65,7 @@ export class ConnectionOutput {
     if (this.#socket.destroyed || this.replies.isAbandoned) return false;
     const unreadBytes = this.unreadBytes + this.replies.pushedBytes;
     if (unreadBytes <= maxPushedBytes && !this.#memory.unread.isOverdrawn) return true;
-    this.#server.logger.warn({ client, address, unreadBytes }, 'disconnected a client that does not read its messages');
+    this.#server.logger.warn({ client, address, unreadBytes }, 'disconnected a client that was not reading its messages');
     this.#server.metrics.disconnectedSubscribers.slow++;
     this.#socket.destroy();
     return false;

@@ -24,7 +24,7 @@ const moved = new WeakMap<Socket, (client: RespClient) => PendingInput>();
 /** Ends a blocking command, which cannot move. Disconnects so that the client retries, unless that loses a WATCH. */
 export function endWaitForMove({ waiting, watched }: RespClient): void {
   if (watched.size === 0) waiting?.leave('closing');
-  else waiting?.unblock(new RespError('CLUSTERDOWN a failover has ended the wait; send the command again'));
+  else waiting?.unblock(new RespError('CLUSTERDOWN a failover interrupted the blocking command; send the command again'));
 }
 
 export function saveConnection(socket: Socket, old: RespClient, input: PendingInput): void {

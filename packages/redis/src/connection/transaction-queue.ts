@@ -19,7 +19,7 @@ export function addToTransaction(transaction: Transaction, queued: Queued, serve
   transaction.bytes += queued.given.reduce((sum, one) => sum + one.length + argumentOverheadBytes, 0);
   if (transaction.bytes > maxQueuedBytes) {
     transaction.isBroken = true;
-    throw new RespError('ERR the commands since MULTI take too much memory');
+    throw new RespError('ERR the commands queued since MULTI use too much memory');
   }
   transaction.queue.push(queued);
   if (name === 'select') transaction.database = selectedBy(queued.given, server) ?? queued.database;

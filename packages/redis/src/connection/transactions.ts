@@ -28,7 +28,7 @@ const tinyBytes = 512;
 
 const dropped = withoutStack(
   new RespError(
-    'ERR the command has run, but there is no memory for its reply beside the others of the transaction; divide the transaction',
+    'ERR the command ran, but there is not enough memory for all replies of the transaction; split the transaction',
   ),
 );
 
@@ -151,7 +151,7 @@ export const transactionCommands: readonly RespCommand[] = define('transactions'
   {
     syntax: 'exec',
     flags: 'noscript loading stale skip_slowlog',
-    summary: 'Runs the commands since MULTI.',
+    summary: 'Runs the commands queued since MULTI.',
     outlivesClient: true,
     right: 'read',
     isImmediate: true,
@@ -160,7 +160,7 @@ export const transactionCommands: readonly RespCommand[] = define('transactions'
   {
     syntax: 'discard',
     flags: 'noscript loading stale fast allow_busy',
-    summary: 'Discards the commands since MULTI.',
+    summary: 'Discards the commands queued since MULTI.',
     outlivesClient: true,
     right: 'read',
     isImmediate: true,
@@ -201,7 +201,7 @@ export const transactionCommands: readonly RespCommand[] = define('transactions'
   {
     syntax: 'unwatch',
     flags: 'noscript loading stale fast allow_busy',
-    summary: 'Ends WATCH for all keys.',
+    summary: 'Stops watching all keys.',
     outlivesClient: true,
     right: 'read',
     session: (_, client) => {

@@ -93,9 +93,9 @@ export class GuestTasks {
 
 /** A receipt omits read replies if the task's replies total more than this. */
 const maxReadReceiptBytes = 8_192;
-const lostRead = withoutStack(new DcacheError('busy', 'the leader that ran this read has failed; send it again'));
+const lostRead = withoutStack(new DcacheError('busy', 'the leader failed while running this read; send it again'));
 const lostReply = withoutStack(
-  new DcacheError('unknown-outcome', 'the command has run, but its reply was lost with the leader'),
+  new DcacheError('unknown-outcome', 'the command ran, but its reply was lost when the leader failed'),
 );
 
 /** What a task has done. */

@@ -58,7 +58,7 @@ async function runSlice({ owner, asked, database, remember }: Step, args: Argume
 }
 
 function partlyApplied(count: number, cause: DcacheError | RespError): DcacheError {
-  const message = `the command was applied for the first ${count} keys or items of its list; the next slice has failed: ${cause.message}`;
+  const message = `the command was applied to the first ${count} keys or items, and then failed: ${cause.message}`;
   const statesOutcome =
     cause instanceof DcacheError ? isUnknownOutcome(cause.code) : cause.message.startsWith('UNKNOWN ');
   return new DcacheError('unknown-outcome', message, { cause, statesOutcome });

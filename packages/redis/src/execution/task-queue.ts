@@ -134,7 +134,7 @@ export class TaskQueue {
     const dueMs = this.#server().clock.monotonicMs() - maxQueuedMs;
     const isOverdue = ({ sinceMs, plan }: QueuedTask): boolean => sinceMs < dueMs && !plan;
     if (!this.#tasks[0] || this.#tasks[0].sinceMs >= dueMs) return;
-    const text = `the leader could not begin the command within ${maxQueuedMs} ms; nothing was done`;
+    const text = `the leader could not start the command within ${maxQueuedMs} ms; nothing was done`;
     for (const queued of this.#tasks) if (isOverdue(queued)) this.#settle(queued, new DcacheError('busy', text));
     this.#tasks = this.#tasks.filter((queued) => !isOverdue(queued));
   }
@@ -187,7 +187,7 @@ export class TaskQueue {
     if (reply.type !== ReplyType.preconditionFailed)
       return this.#failed(batch, new DcacheError('unknown-outcome', 'the response was lost'), false);
     if (batch.taken.every(({ queued }) => ++queued.failures < maxFailures)) return this.#again(batch, 0);
-    const message = `other clients wrote the same keys ${maxFailures} times in between; nothing was done`;
+    const message = `the command conflicted with other clients' writes ${maxFailures} times; nothing was done`;
     this.#failed(batch, new DcacheError('busy', message), false);
   }
 

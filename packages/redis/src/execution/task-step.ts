@@ -8,7 +8,7 @@ import { runOn, runQueued } from './invoke.js';
 export function commandOf(args: Arguments, server: RespServer): RespCommand {
   const command = server.commandNamed(args[0]!);
   if (command) return command;
-  throw new RespError(`ERR the leader does not know the command '${textOf(args[0]!)}'; finish the upgrade`);
+  throw new RespError(`ERR the leader does not support the command '${textOf(args[0]!)}'; finish the upgrade`);
 }
 
 /** Whether a step has the digest of a script that this node does not know. */

@@ -138,7 +138,7 @@ export class WriteBatch implements WriteReceiver {
       try {
         checkRefused(reply);
         // A batch has no checks, so only a refusal can stop it.
-        assert(reply.type === ReplyType.ok, 'a batch has an unexpected reply');
+        assert(reply.type === ReplyType.ok, 'unexpected reply to a write batch');
         if (this.#steps.length === 1 && !evictsAll(first) && results.every(hasNoRoom)) checkRefused(results[0]!);
       } catch (error) {
         return this.reject(error);
@@ -208,7 +208,7 @@ export async function writeAlone(step: Step): Promise<RespReply> {
   const maxBytes = maxEntryBytes(limits.maxValueBytes, []);
   if (args.length > maxAtOnce && step.bytes > maxBytes)
     throw new RespError(
-      `ERR ${oversize('batch', step.bytes)}, and at most ${maxBytes} are written at once; divide ` +
+      `ERR ${oversize('batch', step.bytes)}, but the limit for one write is ${maxBytes}; split ` +
         `it${orRaiseValueLimit()}`,
     );
   const write =

@@ -111,7 +111,7 @@ export class Allowance implements Meter {
     if (hasHeapRoom()) return;
     throw new DcacheError(
       'too-large',
-      'this request needs more memory than the node has; nothing was done, so divide it, or give the node more memory',
+      'this request needs more memory than the node has, so nothing was done; split the request, or give the node more memory',
     );
   }
 
@@ -131,7 +131,7 @@ export class Allowance implements Meter {
     if (bytes > this.#maxBytes)
       throw new DcacheError(
         'too-large',
-        `the values that this request reads or creates take more than ${this.#maxBytes} bytes; ask for fewer keys or items at once`,
+        `this request reads or creates more than ${this.#maxBytes} bytes; request fewer keys or items`,
       );
   }
 }

@@ -155,7 +155,7 @@ function defaultExpiry({ server }: Entries, key: Uint8Array): Expiry {
 export const dumpCommands: readonly RespCommand[] = define('generic', [
   {
     syntax: 'dump key',
-    summary: 'Returns a value in the format of Redis.',
+    summary: 'Serializes a value in the Redis DUMP format.',
     read: ([, key], { find, server }) => {
       const found = find(key!);
       return found?.collection
@@ -175,7 +175,7 @@ export const dumpCommands: readonly RespCommand[] = define('generic', [
     syntax: 'restore key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]',
     flags: 'write denyoom',
     categories: ['@dangerous'],
-    summary: 'Creates a key from a value that DUMP has returned.',
+    summary: 'Creates a key from a DUMP payload.',
     change: restore,
     asWrite,
   },

@@ -4,19 +4,19 @@ import { commands } from '../connection/table.js';
 /** A command's name and arguments as Latin-1 strings. */
 export type Words = readonly string[];
 
-const needsConnection = 'it changes a connection, which HTTP does not keep; use a Redis client';
+const needsConnection = 'it changes connection state, which HTTP does not keep; use a Redis client';
 const because = (reason: string, names: string) => names.split(' ').map((name) => [name, reason] as const);
 
 /** Why each unsupported command is rejected. These need a connection, or do not have exactly one reply. */
 const reasons: ReadonlyMap<string, string> = new Map([
   ...because('send the commands of a transaction to /-/redis/multi-exec', 'multi exec discard'),
   ...because('use a script, or a Redis client', 'watch unwatch'),
-  ...because('name the database in the path, such as /-/redis/3', 'select'),
+  ...because('specify the database in the path, such as /-/redis/3', 'select'),
   ...because('send the token in the header Authorization: Bearer TOKEN', 'auth'),
   ...because('subscribe with a path, such as /-/redis/subscribe/CHANNEL', 'subscribe psubscribe ssubscribe'),
   ...because('a subscription ends with its request', 'unsubscribe punsubscribe sunsubscribe'),
   ...because('request the path /-/redis/monitor', 'monitor'),
-  ...because('it waits; use a Redis client', 'wait waitaof'),
+  ...because('it blocks; use a Redis client', 'wait waitaof'),
   ...because(needsConnection, 'hello quit reset sync psync replconf asking readonly readwrite script|debug'),
   ...because(needsConnection, 'client|reply client|tracking client|caching client|setname'),
   // These words would make the Redis connection close, because it treats them as an HTTP request.
@@ -45,8 +45,8 @@ function refusalOf(words: Words): string | undefined {
   for (const one of [name, `${name}|${lowerCase(words[1])}`])
     if (reasons.has(one)) return refused(one, reasons.get(one)!);
   if (!commands.get(name)?.canWait) return undefined;
-  if (!name.startsWith('xread')) return refused(name, 'it waits; use the command without B, or a Redis client');
-  return blocks(words) ? refused(name, 'it waits; leave out BLOCK, or use a Redis client') : undefined;
+  if (!name.startsWith('xread')) return refused(name, 'it blocks; use the non-blocking variant, or a Redis client');
+  return blocks(words) ? refused(name, 'it blocks; omit BLOCK, or use a Redis client') : undefined;
 }
 
 /** A command in RESP, with one character for each byte. */

@@ -36,7 +36,7 @@ export function* readCommands(body: Buffer, isMany: boolean, take: (words: Words
 }
 
 function tooMany(maxCount: number, what: string): DcacheError {
-  return new DcacheError('too-large', `the request has more than ${maxCount} ${what}; nothing was done: divide it`);
+  return new DcacheError('too-large', `the request has more than ${maxCount} ${what}, so nothing was done; split the request`);
 }
 
 /** The bytes for which the short escapes stand, by the character after the backslash. */
@@ -126,7 +126,7 @@ class JsonText {
     let isEscaped = false;
     let end = this.at;
     for (; text.charCodeAt(end) !== 0x22; end++) {
-      if (end >= text.length) throw this.#expected('a string that ends');
+      if (end >= text.length) throw this.#expected('a terminated string');
       if (text.charCodeAt(end) !== 0x5c) continue;
       isEscaped = true;
       end++;
@@ -154,7 +154,7 @@ class JsonText {
     const form = this.#isMany ? 'commands, such as [["SET","a",1],["GET","a"]]' : 'a command, such as ["SET","a",1]';
     return new DcacheError(
       'bad-argument',
-      `expected ${what} at byte ${this.at} of the body; nothing was done: send a JSON array with ${form}`,
+      `expected ${what} at byte ${this.at} of the body, so nothing was done; send a JSON array with ${form}`,
     );
   }
 }

@@ -31,7 +31,7 @@ function defineEval(name: 'eval' | 'evalsha', isReadOnly: boolean, all: Table): 
   const described = {
     syntax: `${name}${isReadOnly ? '_ro' : ''} ${name === 'eval' ? 'script' : 'sha1'} numkeys [key ...] [arg ...]`,
     flags: `${isReadOnly ? 'readonly ' : ''}noscript stale skip_monitor no_mandatory_keys movablekeys`,
-    summary: name === 'eval' ? 'Runs a script.' : 'Runs a script that the node knows by its digest.',
+    summary: name === 'eval' ? 'Runs a script.' : 'Runs a cached script by its SHA-1 digest.',
   };
   const run = (args: Arguments, entries: Seen, database: number): RespReply => {
     // As in Redis, a digest of a wrong length is reported first.

@@ -51,7 +51,7 @@ function defineFcall(isReadOnly: boolean, all: Table): Definition {
   const described = {
     syntax: `fcall${isReadOnly ? '_ro' : ''} function numkeys [key ...] [arg ...]`,
     flags: `${isReadOnly ? 'readonly ' : ''}noscript stale skip_monitor no_mandatory_keys movablekeys`,
-    summary: isReadOnly ? 'Runs a function that only reads.' : 'Runs a function.',
+    summary: isReadOnly ? 'Runs a read-only function.' : 'Runs a function.',
   };
   const run = (args: Arguments, entries: Seen, database: number): RespReply => {
     const found = librariesOf(entries).find(textOf(args[1]!));
@@ -243,7 +243,7 @@ export function functionCommands(all: Table): readonly RespCommand[] {
         load: '[REPLACE] function-code',
         restore: 'serialized-value [FLUSH | APPEND | REPLACE]',
       },
-      summary: 'Stores libraries of functions, which FCALL runs.',
+      summary: 'Manages the function libraries that FCALL uses.',
       right: readsOnly('LIST', 'STATS', 'DUMP', 'HELP'),
       asRead: (args) => (reading.has(word(args[1])) ? { read } : undefined),
       change: (args, entries) => {

@@ -137,7 +137,7 @@ export class FunctionLibraries {
     const reader = new ByteReader(bytes);
     const found = reader.u8();
     if (found !== format)
-      throw new Error(`functions of format ${found}; a newer version wrote them: start that version`);
+      throw new Error(`the stored functions have unsupported format ${found}; a newer version wrote them, so run that version`);
 
     const all = reader.many(() => ({
       name: reader.text(),

@@ -8,8 +8,8 @@ const pollIntervalMs = 1_000;
 const maxFailedChecks = 3 * timeoutScale;
 
 /** The error that an isolated node returns for health checks and for requests about other nodes. */
-export function cutOffError(reason = 'it reaches no leader or no engine'): RespError {
-  return new RespError(`CLUSTERDOWN this node cannot serve, because ${reason}; connect to another node`);
+export function cutOffError(reason = 'it cannot reach a leader or its engine'): RespError {
+  return new RespError(`CLUSTERDOWN this node cannot serve requests because ${reason}; connect to another node`);
 }
 
 /**

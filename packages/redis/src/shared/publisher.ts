@@ -109,7 +109,7 @@ export class Publisher {
       if (bytes > 0 && this.#waitingBytes > 4 * this.#context.stream!.backlogBytes)
         throw new DcacheError(
           'busy',
-          `${this.#waitingBytes} bytes of messages wait for the leader; try again in a moment`,
+          `${this.#waitingBytes} bytes of messages are waiting for the leader; try again in a moment`,
         );
       this.#waiting.push({ messages, bytes, lastHold, resolve, reject });
       this.#waitingBytes += bytes;
@@ -241,7 +241,7 @@ export class Publisher {
             'unknown-outcome',
             'the leader has not confirmed the message; subscribers may have received it',
           )
-        : new DcacheError('no-leader', 'no leader took the message in time; nothing was done');
+        : new DcacheError('no-leader', 'no leader accepted the message in time; nothing was done');
     const repeated: Publication[] = [];
     for (const one of this.#sent) {
       if (failure === 'retry' || (failure === 'unknown' && one.bytes === 0)) repeated.push(one);

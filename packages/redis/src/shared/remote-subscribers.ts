@@ -135,7 +135,7 @@ export class RemoteSubscribers {
   /** Asks for the feed. */
   async #fetch(id: number, peer: Peer): Promise<void> {
     const answer = await this.#links.ask(id, [question]);
-    if (!answer) throw new Error('the node has not answered');
+    if (!answer) throw new Error('the node did not respond');
     if (answer.length === 0 && this.#peers.get(id) === peer) this.#replace(peer, [], Number.POSITIVE_INFINITY);
   }
 

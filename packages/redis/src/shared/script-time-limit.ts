@@ -61,7 +61,7 @@ export function timeLimit(
     if (usedMs - uncountedMs > timeoutMs + largestSize() * itemMs)
       throw new DcacheError(
         'timeout',
-        `the script ran for more than ${timeoutMs} ms and was ended; nothing was done. Divide its work, or raise ` +
+        `the script ran for more than ${timeoutMs} ms and was terminated; nothing was done. Split its work, or raise ` +
           `${settingName('script-timeout')}`,
       );
   };

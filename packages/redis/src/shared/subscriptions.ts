@@ -101,7 +101,7 @@ export class Subscriptions {
   #reserve(client: Subscriber, bytes: number): void {
     if (this.#limit.take(client, bytes)) return;
     throw new RespError(
-      `ERR the client would need ${bytes} bytes for its new subscriptions, and all clients together have ${this.#limit.bytes} of ${maxNameBytes}; a client can use as much as is left for the others. Nothing was subscribed`,
+      `ERR the new subscriptions need ${bytes} bytes, but clients are already using ${this.#limit.bytes} of ${maxNameBytes}, and one client may use only as much as it leaves free for others. Nothing was subscribed`,
     );
   }
 

@@ -26,6 +26,6 @@ export class UnknownCommands {
     this.#metrics.failed('resp', 'unknown-command');
     if (this.#names.has(name) || this.#names.size === maxNames) return;
     this.#names.add(name);
-    this.#logger.warn({ command: name }, 'a client sent a command that does not exist here');
+    this.#logger.warn({ command: name }, 'a client sent an unknown command');
   }
 }

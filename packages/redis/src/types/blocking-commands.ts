@@ -144,7 +144,7 @@ function defineMultiPop(
   const about = {
     syntax: `b${name} timeout ${syntax}`,
     flags: 'write blocking movablekeys',
-    summary: `Does the same as ${name.toUpperCase()}, and waits if there is nothing.`,
+    summary: `Like ${name.toUpperCase()}, but blocks until an item is available.`,
     group,
   } as const;
   return [
@@ -174,10 +174,10 @@ function planMove(
 }
 
 export const blockingCommands: readonly RespCommand[] = define('list', [
-  definePop('blpop', 'Removes the first element, and waits if there is none.', list, false),
-  definePop('brpop', 'Removes the last element, and waits if there is none.', list, true),
-  definePop('bzpopmin', 'Removes the member with the lowest score, and waits if there is none.', sortedSet, false),
-  definePop('bzpopmax', 'Removes the member with the highest score, and waits if there is none.', sortedSet, true),
+  definePop('blpop', 'Removes the first element, or blocks until one is available.', list, false),
+  definePop('brpop', 'Removes the last element, or blocks until one is available.', list, true),
+  definePop('bzpopmin', 'Removes the member with the lowest score, or blocks until one is available.', sortedSet, false),
+  definePop('bzpopmax', 'Removes the member with the highest score, or blocks until one is available.', sortedSet, true),
   ...defineMultiPop('lmpop', 'Removes elements from the first list that is not empty.', list, {
     LEFT: false,
     RIGHT: true,
@@ -190,7 +190,7 @@ export const blockingCommands: readonly RespCommand[] = define('list', [
     {
       syntax: 'blmove source destination (LEFT | RIGHT) (LEFT | RIGHT) timeout',
       flags: 'write denyoom noscript blocking',
-      summary: 'Does the same as LMOVE, and waits if there is nothing.',
+      summary: 'Like LMOVE, but blocks until an element is available.',
     },
     undefined,
     (args) => planMove(args, [sideOf(args[3]), sideOf(args[4])], args[5]),
@@ -199,7 +199,7 @@ export const blockingCommands: readonly RespCommand[] = define('list', [
     {
       syntax: 'brpoplpush source destination timeout',
       flags: 'write denyoom noscript blocking',
-      summary: 'Does the same as RPOPLPUSH, and waits if there is nothing.',
+      summary: 'Like RPOPLPUSH, but blocks until an element is available.',
     },
     undefined,
     (args) => planMove(args, [-1, 0], args[3]),

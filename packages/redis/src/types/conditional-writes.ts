@@ -59,13 +59,13 @@ export const conditionalCommands: readonly RespCommand[] = define('string', [
   {
     syntax: 'delex key [IFEQ ifeq-value | IFNE ifne-value]',
     flags: 'write fast',
-    summary: 'Deletes a key if its value is equal or not equal to another one.',
+    summary: 'Deletes a key, optionally depending on its value.',
     change: deleteCompared,
   },
   {
     syntax: 'delifeq key value',
     flags: 'write fast',
-    summary: 'Deletes a key if it has this value.',
+    summary: 'Deletes a key if it has the given value.',
     change: ([, key, value], entries) => {
       const found = entries.find(key!);
       if (found?.collection) throw wrongType();

@@ -81,7 +81,7 @@ export const databaseCommands: readonly RespCommand[] = define('server', [
   {
     syntax: 'select index',
     flags: 'loading stale fast',
-    summary: 'Chooses the database.',
+    summary: 'Selects the database.',
     group: 'connection',
     outlivesClient: true,
     right: 'read',
@@ -94,13 +94,13 @@ export const databaseCommands: readonly RespCommand[] = define('server', [
     syntax: 'dbsize',
     flags: 'readonly fast',
     categories: ['@keyspace'],
-    summary: 'Returns the number of keys of the database.',
+    summary: 'Returns the number of keys in the database.',
     read: (_, entries, database) => entries.sizeOf(database),
   },
   {
     syntax: 'flushdb [ASYNC | SYNC]',
     categories: ['@keyspace', '@dangerous'],
-    summary: 'Deletes the keys of the database.',
+    summary: 'Deletes all keys in the database.',
     toCommand: (args, _, database) => {
       checkMode(args);
       return { type: CommandType.flush, database };
@@ -110,7 +110,7 @@ export const databaseCommands: readonly RespCommand[] = define('server', [
   {
     syntax: 'flushall [ASYNC | SYNC]',
     categories: ['@keyspace', '@dangerous'],
-    summary: 'Deletes the keys of all databases.',
+    summary: 'Deletes all keys in all databases.',
     toCommand: (args) => {
       checkMode(args);
       return { type: CommandType.clear };
@@ -121,7 +121,7 @@ export const databaseCommands: readonly RespCommand[] = define('server', [
     syntax: 'swapdb index1 index2',
     flags: 'write fast',
     categories: ['@keyspace', '@dangerous'],
-    summary: 'Exchanges two databases.',
+    summary: 'Swaps two databases.',
     toCommand: (args) => {
       const databases = [invalidIndex('first', args[1]), invalidIndex('second', args[2])] as const;
       if (databases.some((one) => one < 0n || one >= BigInt(databaseCount))) throw outOfRange();
@@ -132,10 +132,10 @@ export const databaseCommands: readonly RespCommand[] = define('server', [
     },
     toReply: (reply) => {
       if (reply?.type === ReplyType.tooLarge)
-        throw new RespError(`ERR SWAPDB exchanges at most ${maxSwapped} keys, because it blocks all nodes`);
+        throw new RespError(`ERR SWAPDB can swap at most ${maxSwapped} keys, because it blocks all nodes`);
       if (reply?.type === ReplyType.preconditionFailed)
         throw new RespError(
-          `ERR ${describeKey(reply.value!)} would be too long in the other database, or begin like the keys of the databases 1 to 15; rename it first`,
+          `ERR ${describeKey(reply.value!)} would be too long in the other database, or would have a prefix that is reserved for databases 1 to 15; rename it first`,
         );
       if (reply) checkRefused(reply);
       return ok;

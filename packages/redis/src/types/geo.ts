@@ -155,12 +155,12 @@ export const geoCommands: readonly RespCommand[] = define('geo', [
   {
     syntax: 'geoadd key [NX | XX] [CH] (longitude latitude member) ...',
     flags: 'write denyoom',
-    summary: 'Adds places.',
+    summary: 'Adds locations to a geospatial index.',
     toCommand: (args) => changeOf(args[1]!, sortedSet, 'zadd', additions(args)),
   },
   {
     syntax: 'geodist key member1 member2 [M | KM | FT | MI]',
-    summary: 'Returns the distance between two places.',
+    summary: 'Returns the distance between two locations.',
     read: ([, key, from, to, unit, ...more], entries) => {
       const meters = unit ? unitOf(unit) : 1;
       if (more.length > 0) throw syntaxError();
@@ -170,13 +170,13 @@ export const geoCommands: readonly RespCommand[] = define('geo', [
       return (distanceOf(placeOf(one.score), placeOf(other.score)) / meters).toFixed(4);
     },
   },
-  defineLookup('geohash', 'Returns places as geohashes.', (place) => place && geohashOf(place)),
-  defineLookup('geopos', 'Returns the coordinates of places.', (place) => (place ? coordinates(place) : nullArray)),
-  ...defineSearch('georadius', `key longitude latitude radius ${unit}`, 'Returns the places around a point.', 4),
-  ...defineSearch('georadiusbymember', `key member radius ${unit}`, 'Returns the places around another one.', 3),
+  defineLookup('geohash', 'Returns locations as geohashes.', (place) => place && geohashOf(place)),
+  defineLookup('geopos', 'Returns the coordinates of locations.', (place) => (place ? coordinates(place) : nullArray)),
+  ...defineSearch('georadius', `key longitude latitude radius ${unit}`, 'Returns the locations within a radius of a point.', 4),
+  ...defineSearch('georadiusbymember', `key member radius ${unit}`, 'Returns the locations within a radius of a member.', 3),
   {
     syntax: `geosearch key ${area} ${asked}`,
-    summary: 'Returns the places in an area.',
+    summary: 'Returns the locations in an area.',
     ...reading((args, entries) => {
       const [collection, search] = [collectionOf(entries, args[1]!, sortedSet), newSearch()];
       readOptions(search, args, 2, collection, { isSearch: true });
@@ -186,7 +186,7 @@ export const geoCommands: readonly RespCommand[] = define('geo', [
   {
     syntax: `geosearchstore destination source ${area} [COUNT count [ANY]] [ASC | DESC] [STOREDIST]`,
     flags: 'write denyoom',
-    summary: 'Stores the places in an area.',
+    summary: 'Stores the locations in an area.',
     change: (args, entries) => {
       const [collection, search] = [collectionOf(entries, args[2]!, sortedSet), newSearch()];
       readOptions(search, args, 3, collection, { isSearch: true, isStoring: true });

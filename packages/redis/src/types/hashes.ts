@@ -65,7 +65,7 @@ export const hashCommands: readonly RespCommand[] = define('hash', [
   {
     syntax: 'hsetnx key field value',
     flags: 'write denyoom fast',
-    summary: 'Sets a field that is missing.',
+    summary: 'Sets a field if it does not exist.',
     toCommand: ([, key, field, value]) => changeOf(key!, hash, 'hset', put([item(field!, value!)], PutRule.absent)),
   },
   {
@@ -86,7 +86,7 @@ export const hashCommands: readonly RespCommand[] = define('hash', [
   {
     syntax: 'hexists key field',
     flags: 'readonly fast',
-    summary: 'Tells whether a field exists.',
+    summary: 'Returns whether a field exists.',
     read: ([, key, field], entries) => Number(hashOf(entries, key)?.has(field!) ?? false),
   },
   {

@@ -54,7 +54,7 @@ export const setCommands: readonly RespCommand[] = define('set', [
   {
     syntax: 'sadd key member ...',
     flags: 'write denyoom fast',
-    summary: 'Adds members.',
+    summary: 'Adds members to a set.',
     toCommand: ([, key, ...members]) => changeOf(key!, set, 'sadd', put(members.map((member) => item(member)))),
   },
   {
@@ -85,26 +85,26 @@ export const setCommands: readonly RespCommand[] = define('set', [
   {
     syntax: 'sismember key member',
     flags: 'readonly fast',
-    summary: 'Tells whether a set has a member.',
+    summary: 'Returns whether a set contains a member.',
     read: ([, key, member], entries) => Number(setOf(entries, key)?.has(member!) ?? false),
   },
   {
     syntax: 'smismember key member ...',
     flags: 'readonly fast',
-    summary: 'Tells which of several members a set has.',
+    summary: 'Returns whether a set contains each of the given members.',
     ...lookingUp(CollectionType.set, (found, member) => Number(found?.has(member) ?? false)),
   },
   listing({ syntax: 'smembers key', summary: 'Returns all members.' }, ([, key], entries) =>
     listed(setOf(entries, key), 'set', ({ member }) => [member]),
   ),
-  ...defineSetOperation('sinter', 'intersection', 'Returns the members that all sets have.'),
-  ...defineSetOperation('sunion', 'union', 'Returns the members of all sets.'),
-  ...defineSetOperation('sdiff', 'difference', 'Returns the members of the first set that no other set has.'),
+  ...defineSetOperation('sinter', 'intersection', 'Returns the intersection of the given sets.'),
+  ...defineSetOperation('sunion', 'union', 'Returns the union of the given sets.'),
+  ...defineSetOperation('sdiff', 'difference', 'Returns the members of the first set that are in none of the others.'),
   combining(
     {
       syntax: 'sintercard numkeys key ... [LIMIT limit]',
       flags: 'readonly movablekeys',
-      summary: 'Counts the members that all sets have.',
+      summary: 'Counts the members in the intersection of the given sets.',
     },
     countCommon,
   ),

@@ -170,7 +170,7 @@ function storing(args: Arguments): Pick<WriteCommand, 'toCommand' | 'toReply'> |
 
 const syntax = 'key [BY pattern] [LIMIT (offset count)] [GET pattern ...] [ASC | DESC] [ALPHA]';
 const described = {
-  summary: 'Sorts the items of a key.',
+  summary: 'Sorts the items of a list, set or sorted set.',
   keysAt: sortedAt,
   categories: ['@set', '@sortedset', '@dangerous'],
 };

@@ -135,14 +135,14 @@ function countCommon(args: Arguments, entries: Pick<Entries, 'find'>): Combinati
 }
 
 export const algebraCommands: readonly Definition[] = [
-  ...defineSetOperation('zunion', 'union', 'Returns the members of all sorted sets.'),
-  ...defineSetOperation('zinter', 'intersection', 'Returns the members that all sorted sets have.'),
-  ...defineSetOperation('zdiff', 'difference', 'Returns the members of the first sorted set that no other one has.'),
+  ...defineSetOperation('zunion', 'union', 'Returns the union of the given sorted sets.'),
+  ...defineSetOperation('zinter', 'intersection', 'Returns the intersection of the given sorted sets.'),
+  ...defineSetOperation('zdiff', 'difference', 'Returns the members of the first sorted set that are in none of the others.'),
   combining(
     {
       syntax: 'zintercard numkeys key ... [LIMIT limit]',
       flags: 'readonly movablekeys',
-      summary: 'Counts the members that all sorted sets have.',
+      summary: 'Counts the members in the intersection of the given sorted sets.',
     },
     countCommon,
   ),

@@ -83,7 +83,7 @@ export const rangeCommands: readonly Definition[] = [
   defineRange('zrange', `start stop ${options} [WITHSCORES]`, 'Returns members by rank, score or name.', {
     canScore: true,
   }),
-  defineRange('zrevrange', 'start stop [WITHSCORES]', 'Returns members by rank, from the highest score on.', {
+  defineRange('zrevrange', 'start stop [WITHSCORES]', 'Returns members by rank, highest score first.', {
     by: 'rank',
     isReverse: true,
     canScore: true,
@@ -92,16 +92,16 @@ export const rangeCommands: readonly Definition[] = [
     by: 'score',
     canScore: true,
   }),
-  defineRange('zrevrangebyscore', `max min [WITHSCORES] ${limit}`, 'Does the same as ZRANGEBYSCORE in reverse order.', {
+  defineRange('zrevrangebyscore', `max min [WITHSCORES] ${limit}`, 'Like ZRANGEBYSCORE, but in reverse order.', {
     by: 'score',
     isReverse: true,
     canScore: true,
   }),
-  defineRange('zrangebylex', `min max ${limit}`, 'Returns the members between two members.', {
+  defineRange('zrangebylex', `min max ${limit}`, 'Returns the members in a lexicographic range.', {
     by: 'member',
     canScore: false,
   }),
-  defineRange('zrevrangebylex', `max min ${limit}`, 'Does the same as ZRANGEBYLEX in reverse order.', {
+  defineRange('zrevrangebylex', `max min ${limit}`, 'Like ZRANGEBYLEX, but in reverse order.', {
     by: 'member',
     isReverse: true,
     canScore: false,

@@ -185,7 +185,7 @@ export const streamClaimCommands: readonly RespCommand[] = define('stream', [
     syntax:
       'xclaim key group consumer min-idle-time id ... [IDLE ms] [TIME unix-time-milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]',
     flags: 'write fast',
-    summary: 'Gives pending entries to another consumer.',
+    summary: 'Transfers pending entries to another consumer.',
     change: claim,
     divide: (args) => {
       const to = args.findIndex((one, at) => at >= 5 && isOption(one));
@@ -195,7 +195,7 @@ export const streamClaimCommands: readonly RespCommand[] = define('stream', [
   {
     syntax: 'xautoclaim key group consumer min-idle-time start [COUNT count] [JUSTID]',
     flags: 'write fast',
-    summary: 'Claims entries that a consumer has not confirmed in time.',
+    summary: 'Claims entries that a consumer has not acknowledged in time.',
     change: autoClaim,
   },
 ]);

@@ -91,14 +91,14 @@ export const streamDeleteCommands: readonly RespCommand[] = define('stream', [
   {
     syntax: `xdelex key ${idsSyntax}`,
     flags: 'write fast',
-    summary: 'Deletes entries, depending on the groups that need them.',
+    summary: 'Deletes entries, with control over consumer group references.',
     change: ([, key, ...options], entries) => remove(key!, undefined, options, entries),
     divide: dividing(2),
   },
   {
     syntax: `xackdel key group ${idsSyntax}`,
     flags: 'write fast',
-    summary: 'Confirms entries of a consumer group, and deletes them.',
+    summary: 'Acknowledges entries for a consumer group, and deletes them.',
     change: ([, key, group, ...options], entries) => remove(key!, group, options, entries),
     divide: dividing(3),
   },

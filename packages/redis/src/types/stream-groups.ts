@@ -209,13 +209,13 @@ export const streamGroupCommands: readonly RespCommand[] = define('stream', [
   {
     syntax: 'xack key group id ...',
     flags: 'write fast',
-    summary: 'Confirms entries of a consumer group.',
+    summary: 'Acknowledges entries for a consumer group.',
     change: acknowledge,
     divide: (args) => ({ from: 3, to: args.length, check: parseId }),
   },
   {
     syntax: 'xpending key group [[IDLE min-idle-time] start end count [consumer]]',
-    summary: 'Returns the entries that a group has not confirmed.',
+    summary: 'Returns the entries that a group has not acknowledged.',
     read: listPending,
   },
 ]);

@@ -137,7 +137,7 @@ function defineSetWithTtl(name: string, summary: string, unit: 'EX' | 'PX'): Def
 function range(name: string): Definition {
   return {
     syntax: `${name} key start end`,
-    summary: 'Returns a part of the value of a key.',
+    summary: 'Returns a substring of a value.',
     read: ([, key, first, last], { find }) => {
       const [from, to] = [Number(integer(first)), Number(integer(last))];
       const found = find(key!);
@@ -210,7 +210,7 @@ export const stringCommands: readonly RespCommand[] = define('string', [
   {
     syntax: 'setnx key value',
     flags: 'write denyoom fast',
-    summary: 'Sets a key that is missing.',
+    summary: 'Sets a key if it does not exist.',
     toCommand: ([, key, value]) => setCommand(key!, value!, never, ifAbsent),
     toReply: (reply) => Number(withWrite(reply) === ok),
   },
@@ -297,17 +297,17 @@ export const stringCommands: readonly RespCommand[] = define('string', [
   {
     syntax: 'setrange key offset value',
     flags: 'write denyoom',
-    summary: 'Overwrites a part of a value.',
+    summary: 'Overwrites part of a value.',
     toCommand: ([, key, at, bytes], { maxValueBytes }) => {
       const offset = count(at);
       if (offset < 0) throw new RespError('ERR offset is out of range');
       return updateCommand(key!, { type: UpdateType.setRange, offset, bytes: bytes!, maxBytes: maxValueBytes });
     },
   },
-  defineIncrement('incr', 'key', 'Adds one to the number under a key.', () => 1n),
-  defineIncrement('decr', 'key', 'Subtracts one from the number under a key.', () => -1n),
-  defineIncrement('incrby', 'key increment', 'Adds to the number under a key.', (args) => integer(args[2])),
-  defineIncrement('decrby', 'key decrement', 'Subtracts from the number under a key.', (args) => {
+  defineIncrement('incr', 'key', 'Increments an integer value by one.', () => 1n),
+  defineIncrement('decr', 'key', 'Decrements an integer value by one.', () => -1n),
+  defineIncrement('incrby', 'key increment', 'Increments an integer value by the given amount.', (args) => integer(args[2])),
+  defineIncrement('decrby', 'key decrement', 'Decrements an integer value by the given amount.', (args) => {
     const amount = -integer(args[2]);
     if (!isInteger64(amount)) throw new RespError('ERR decrement would overflow');
     return amount;
@@ -315,7 +315,7 @@ export const stringCommands: readonly RespCommand[] = define('string', [
   {
     syntax: 'incrbyfloat key increment',
     flags: 'write denyoom fast',
-    summary: 'Adds a floating-point number.',
+    summary: 'Increments a value by a floating-point amount.',
     change: ([, key, amount], entries) => {
       const found = entries.find(key!);
       const sum = utf8(addDecimals(textOf(found?.value ?? utf8('0')), textOf(amount!)));

@@ -284,7 +284,7 @@ test('an incomplete command waits for memory, and is refused only if its client 
   await passUntil(clock, 'it has room', () => slow.said.includes('y'.repeat(900)), { stepMs: 1_000 });
   const refused = stalled.filter(({ said }) => said !== '');
   assert.ok(refused.length > 0 && refused.length < 4, `${refused.length} were refused`);
-  assert.match(refused[0]!.said, /^-BUSY nothing has arrived of the rest of a command.*--client-memory/);
+  assert.match(refused[0]!.said, /^-BUSY the rest of the command has not arrived.*--client-memory/);
   assert.ok(refused[0]!.socket.writableEnded);
 });
 

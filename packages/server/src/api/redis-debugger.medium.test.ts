@@ -147,7 +147,7 @@ test('the memory of a session, and the length of its output are limited', async 
   const { send, finish } = await debugging(t, 'YES', lines, (one) => one.set('large', 'x'.repeat(1_000_000)));
   await send('m 0');
   for (let count = 0; count < 2; count++) assert.ok((await send('r mget large large large')).length < 1_100_000);
-  assert.match(String(await finish()), /the debugger keeps at most/);
+  assert.match(String(await finish()), /exceeded the debugger's memory limit/);
 });
 
 test('values are shown without running code of the script', async (t) => {

@@ -102,7 +102,7 @@ test('a node whose snapshot has a newer format does not start, reports this in o
     const before = await files();
     await assert.rejects(
       start(),
-      /restore of snapshot \d+ threw: snapshot of format 4; this version reads formats 1 to 3, so/,
+      /failed to restore snapshot \d+: snapshot has format 4, but this version reads formats 1 to 3; a newer/,
     );
     assert.equal(await files(), before);
   });

@@ -15,9 +15,9 @@ test('commands that would block the node are refused with advice, and the connec
     ['COMMAND', ['LIST', 'FILTERBY', 'PATTERN', long], /at most 1024/],
     ['FUNCTION', ['LIST', 'LIBRARYNAME', long], /at most 1024/],
     ['CLIENT', ['TRACKING', 'ON', 'BCAST', 'PREFIX', long.repeat(7)], /at most 131072 bytes/],
-    ['PUBSUB', ['NUMSUB', ...many(200_000)], /at most 200000 arguments.*divide it/],
-    ['SUNION', many(200_001), /at most 200000 keys.*divide it/],
-    ['XREAD', ['STREAMS', ...many(200_002)], /at most 100000 keys.*divide it/],
+    ['PUBSUB', ['NUMSUB', ...many(200_000)], /at most 200000 arguments.*split the command/],
+    ['SUNION', many(200_001), /at most 200000 keys.*split the command/],
+    ['XREAD', ['STREAMS', ...many(200_002)], /at most 100000 keys.*split the command/],
   ] as const)
     await assert.rejects(client.call(name, [...args]), message);
   assert.equal(await client.pfadd('0', 'a'), 1);

@@ -97,9 +97,9 @@ test('SORT takes steps by the work of its patterns, and that work is limited', a
     ['ones', 'BY', 'w*'],
   ])
     for (const store of [[], ['STORE', 'sorted']])
-      await assert.rejects(client.call('sort', [...args, ...store]), /take more than \d+ bytes/);
+      await assert.rejects(client.call('sort', [...args, ...store]), /reads or creates more than \d+ bytes/);
   const itself = Array(200).fill(['GET', '#']).flat();
-  await assert.rejects(client.call('sort', ['ones', ...itself, 'STORE', 'sorted']), /take more than \d+ bytes/);
+  await assert.rejects(client.call('sort', ['ones', ...itself, 'STORE', 'sorted']), /reads or creates more than \d+ bytes/);
   // No key is as long as this name, so it costs nothing.
   await client.rpush('longer', long.repeat(20));
   assert.deepEqual(await client.call('sort_ro', ['longer', 'ALPHA', ...gets(3_000)]), Array(3_000).fill(null));
@@ -112,7 +112,7 @@ test('a command whose later part finds the cache full reports that it was applie
   await client.config('SET', 'maxmemory', '2mb');
   await client.call('hset', ['hash', ...fields.flatMap((field) => [field, 'v'])]);
   await assert.rejects(client.call('hgetex', ['hash', 'EX', 1_000, 'FIELDS', fields.length, ...fields]), {
-    message: /^UNKNOWN .*applied for the first \d+ .*OOM/,
+    message: /^UNKNOWN .*applied to the first \d+ .*OOM/,
   });
 });
 

@@ -104,5 +104,5 @@ test('a follower that starts with an old copy of its data directory explains wha
     follower.folder = copy;
     follower.start();
     await site.until('it stops', 10_000, () => message !== '');
-    assert.match(message, /is an old copy.* Move the directory away/);
+    assert.match(message, /is an old copy.* move the directory away/);
   }, servers));

@@ -119,7 +119,7 @@ export class LogDisk implements LogReader {
   entries(lo: number, hi: number, maxBytes: number): readonly Entry[] | undefined {
     const { baseIndex, entries, lastIndex } = this.#view;
     if (lo <= baseIndex) return undefined;
-    assert(hi <= lastIndex + 1, `entries up to ${hi} were asked for; the last is ${lastIndex}`);
+    assert(hi <= lastIndex + 1, `requested entries up to ${hi}, but the last index is ${lastIndex}`);
     const found: Entry[] = [];
     let bytes = 0;
     for (const entry of entries.slice(lo - baseIndex - 1, hi - baseIndex - 1)) {

@@ -76,7 +76,7 @@ function hasOtherType(entries: EntryTable, key: Uint8Array, type: CollectionType
 /** Stores the result of an update that was computed before. */
 function applyPrepared(keyspace: Keyspace, key: Uint8Array, update: ItemsUpdate, prepared: Prepared): ItemsOutcome {
   const { collection, outcome } = prepared;
-  assert(collection !== undefined && outcome !== undefined, 'a prepared change has a collection and an outcome');
+  assert(collection !== undefined && outcome !== undefined, 'a prepared change must have a collection and an outcome');
   // `edit` is needed even without a change, because it removes an expired entry of the key.
   return edit(keyspace, key, update, (draft) => {
     if ('isChanged' in outcome && outcome.isChanged) draft.become(collection);

@@ -18,7 +18,7 @@ export function asValue(found: Found | undefined): Found | undefined {
   if (collection.bytes > maxJsonBytes)
     throw new DcacheError(
       'too-large',
-      `the key has a collection of ${visibleRanks(collection).count} items, which is too large for one answer; read it in parts with a Redis client`,
+      `the key holds a collection of ${visibleRanks(collection).count} items, which is too large for one response; read it in parts with a Redis client`,
     );
   const { revision, expiresAtMs } = found;
   return { ...typedValue('application/json', utf8(jsonOf(collection))), revision, expiresAtMs };

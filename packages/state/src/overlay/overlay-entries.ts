@@ -269,7 +269,7 @@ export class OverlayEntries implements EntryTable {
     if (usedKeys.count >= usedKeys.max)
       throw new DcacheError(
         'too-large',
-        `this transaction or script reads and writes at most ${usedKeys.max} keys; nothing was done, so divide it`,
+        `this transaction or script may access at most ${usedKeys.max} keys, so nothing was done; split it into smaller ones`,
       );
     if (key.length > maxHashedBytes) this.#countLongKey(key);
     usedKeys.count++;
@@ -285,7 +285,7 @@ export class OverlayEntries implements EntryTable {
     if (this.#longKeyBytes + length > maxLongKeyBytes)
       throw new DcacheError(
         'too-large',
-        `this transaction or script uses more than ${maxLongKeyBytes} bytes of keys that are longer than ${maxHashedBytes} bytes; nothing was done, so divide it`,
+        `this transaction or script uses more than ${maxLongKeyBytes} bytes of keys that are longer than ${maxHashedBytes} bytes, so nothing was done; split it into smaller ones`,
       );
     this.#longKeyBytes += length;
   }

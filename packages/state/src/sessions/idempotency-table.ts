@@ -80,7 +80,7 @@ export class IdempotencyTable {
     const table = new IdempotencyTable();
     const count = reader.varint();
     if (count > maxIdempotencyKeys)
-      throw new BytesError(`${count} idempotency keys; at most ${maxIdempotencyKeys} are kept`);
+      throw new BytesError(`the snapshot has ${count} idempotency keys; the limit is ${maxIdempotencyKeys}`);
     for (let i = 0; i < count; i++) {
       const key = nameOf(reader.raw(idempotencyBytes));
       const fingerprint = nameOf(reader.raw(idempotencyBytes));

@@ -118,7 +118,7 @@ export class SessionTable {
   static read(reader: ByteReader): SessionTable {
     const table = new SessionTable();
     const count = reader.varint();
-    if (count > maxSessions) throw new BytesError(`${count} sessions; at most ${maxSessions} are kept`);
+    if (count > maxSessions) throw new BytesError(`the snapshot has ${count} sessions; the limit is ${maxSessions}`);
     for (let i = 0; i < count; i++) {
       const id = reader.varint();
       const ttlMs = reader.varint();
@@ -126,7 +126,7 @@ export class SessionTable {
       const lowestUnanswered = reader.varint();
       const replies = new SessionReplies();
       const kept = reader.varint();
-      if (kept > maxUnanswered) throw new BytesError(`${kept} replies in a session; at most ${maxUnanswered} are kept`);
+      if (kept > maxUnanswered) throw new BytesError(`a session in the snapshot has ${kept} replies; the limit is ${maxUnanswered}`);
       let bytes = 0;
       for (let j = 0; j < kept; j++) {
         const sequence = reader.varint();

@@ -92,7 +92,7 @@ function readCursor(engine: Engine, cursor: string | undefined, present: number)
   if (cursor === undefined) return [0, 0];
   const [, hash = Number.NaN, id = Number.NaN, engines] = cursor.split('-', 4).map((part) => Number.parseInt(part, 36));
   if (engines === undefined || cursor !== cursorOf(engine, hash, id, engines) || hash >= 2 ** 32 || id >= 2 ** 32)
-    throw new StoreError('bad-cursor', `the scan cursor '${cursor.slice(0, 64)}' was not made by this store`);
+    throw new StoreError('bad-cursor', `the scan cursor '${cursor.slice(0, 64)}' was not issued by this store`);
   // Ids differ between engines. Repeat all keys with this hash: returning one twice is better than missing it.
   return [hash, engines === present ? id : 0];
 }

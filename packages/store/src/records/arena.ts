@@ -222,7 +222,7 @@ export class Arena implements SegmentOwner {
   #nextNumber(): number {
     const segment = this.#freeNumbers.at(-1) ?? this.bytes.length;
     if (segment >= maxSegments(this.segmentBytes))
-      throw new RangeError(`a store has at most ${segment} segments of ${this.segmentBytes} bytes`);
+      throw new RangeError(`a store is limited to ${segment} segments of ${this.segmentBytes} bytes`);
     return segment;
   }
 

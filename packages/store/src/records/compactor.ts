@@ -114,7 +114,7 @@ export class Compactor {
     const arena = this.#arena;
     const from = this.#victim;
     const at = this.#at;
-    if (at >= arena.usedOf(from)) assert(false, `segment ${from} has no more records, but counts live ones`);
+    if (at >= arena.usedOf(from)) assert(false, `segment ${from} has no more records, but its live count is not zero`);
     const bytes = arena.bytes[from]!;
     this.#record.read(bytes, at);
     const length = this.#record.end - at;

@@ -113,7 +113,7 @@ export class SnapshotFrameReader {
   #reserve(): void {
     const bytes = this.#frameBytes();
     if (bytes > HEAD_BYTES + MAX_PAYLOAD_BYTES + TAIL_BYTES)
-      throw corrupt(`a frame before byte ${this.#at} claims ${bytes} bytes, at most 65 MiB are allowed`);
+      throw corrupt(`a frame before byte ${this.#at} claims ${bytes} bytes; the limit is 65 MiB`);
     if (bytes <= this.#held.length) return;
     const grown = new Uint8Array(Math.min(MAX_PAYLOAD_BYTES + HEAD_BYTES + TAIL_BYTES, bytes * 2));
     grown.set(this.#held.subarray(0, HEAD_BYTES));
@@ -123,7 +123,7 @@ export class SnapshotFrameReader {
   #check(): void {
     const end = this.#length - TAIL_BYTES;
     if (new DataView(this.#held.buffer).getUint32(end) !== crc32(this.#held.subarray(4, end)))
-      throw corrupt(`the checksum of the frame that ends at byte ${this.#at} is wrong`);
+      throw corrupt(`checksum mismatch in the frame that ends at byte ${this.#at}`);
   }
 }
 

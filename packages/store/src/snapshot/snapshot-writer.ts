@@ -48,12 +48,12 @@ export class SnapshotWriter implements StoreSnapshot {
 
   *chunks(): Generator<Uint8Array, void, undefined> {
     if (this.#isUsed || this.#isClosed)
-      throw new StoreError('closed', 'the chunks of a snapshot can be read once, and not after close()');
+      throw new StoreError('closed', 'snapshot chunks can be read only once, and not after close()');
     this.#isUsed = true;
     try {
       for (const chunk of this.#frames()) {
         yield chunk;
-        if (this.#isClosed) throw new StoreError('closed', 'the snapshot was closed while its chunks were read');
+        if (this.#isClosed) throw new StoreError('closed', 'the snapshot was closed while its chunks were being read');
       }
     } finally {
       this.close();

@@ -170,16 +170,16 @@ test('an entry with impossible data is refused, and the error says why', () => {
     new Store().restore().write(Buffer.concat([header(policy, entries.length), ...frames]));
   };
   write(2, entry(1));
-  assert.throws(() => write(2, entry(0x80)), /has the bits 0x80/);
-  assert.throws(() => write(2, entry(0, [1, 0x6b, 10, ...new Uint8Array(10)])), /a value of 10/);
-  assert.throws(() => write(2, entry(0x40, [1, 0x6b, 9]), entry(0)), /a value ends in the middle/);
+  assert.throws(() => write(2, entry(0x80)), /has unknown bits 0x80/);
+  assert.throws(() => write(2, entry(0, [1, 0x6b, 10, ...new Uint8Array(10)])), /value length 10/);
+  assert.throws(() => write(2, entry(0x40, [1, 0x6b, 9]), entry(0)), /a value is truncated/);
   const tooLong = Buffer.concat([
     header(2, 1),
     encodeFrame(FrameKind.entries, entry(0x40, [1, 0x6b, 9])),
     encodeFrame(FrameKind.part, new Uint8Array(10)),
   ]);
   assert.throws(() => new Store().restore().write(tooLong), /unexpected part of a value/);
-  assert.throws(() => write(2, Buffer.concat([entry(0x40, [1, 0x6b, 9]), entry(0)])), /whose value is missing/);
+  assert.throws(() => write(2, Buffer.concat([entry(0x40, [1, 0x6b, 9]), entry(0)])), /is missing its value/);
 });
 
 test('a frame that claims 4 GiB is refused before memory is allocated for it', () => {

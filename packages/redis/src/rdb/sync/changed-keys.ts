@@ -21,7 +21,7 @@ export class ChangedKeys {
     else {
       const { size } = this.#names;
       if (this.#names.add(nameOf(key)).size > size) this.#bytes += key.length + overheadBytes;
-      if (this.#bytes > maxBytes) this.#fault = 'the keys change faster than the client reads';
+      if (this.#bytes > maxBytes) this.#fault = 'keys are changing faster than the client can read them';
     }
     this.onChange();
   }

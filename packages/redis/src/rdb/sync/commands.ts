@@ -51,11 +51,11 @@ function sync(_: Arguments, client: RespClient): RespReply {
   const copies = running.get(server) ?? new Map<RespClient, Copy>();
   running.set(server, copies);
   if (copies.has(client)) return noReply;
-  if (server.engine) throw new RespError('ERR the engine has the data of this node; copy it from there');
+  if (server.engine) throw new RespError('ERR this node stores its data in the engine; copy it from there');
   if (server.isLoading) throw new RespError('LOADING dcache is starting: the node has no data to copy yet');
   if (client.transaction) throw new RespError('ERR Command not allowed inside a transaction');
   if (copies.size >= maxCopies)
-    throw new RespError(`ERR this node sends ${maxCopies} copies already; ask another node, or try again later`);
+    throw new RespError(`ERR this node is already sending ${maxCopies} copies; use another node, or try again later`);
   const copy = new Copy(client, { ...options });
   copies.set(client, copy);
   begun.set(server, copiesOf(server) + 1);
@@ -66,7 +66,7 @@ function sync(_: Arguments, client: RespClient): RespReply {
       if (!(error instanceof CopyEnded)) client.push(toError(error));
       const reason = (error as Error).message;
       if (reason !== '')
-        server.logger.warn({ client: client.id, address: client.address, reason }, 'ended a copy of the data');
+        server.logger.warn({ client: client.id, address: client.address, reason }, 'stopped sending a copy of the data');
     })
     .finally(() => {
       copies.delete(client);
@@ -90,7 +90,7 @@ export const syncCommands: readonly RespCommand[] = define('server', [
     syntax: 'replconf [(option value) ...]',
     flags: 'admin noscript loading stale allow_busy',
     categories: ['@admin', '@dangerous'],
-    summary: 'Tells what SYNC shall send.',
+    summary: 'Configures what SYNC sends.',
     right: 'write',
     session: configure,
   },

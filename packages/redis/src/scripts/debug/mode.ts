@@ -17,7 +17,7 @@ export function setDebugMode(args: Arguments, client: EngineUser, all?: Table): 
 }
 
 function notWithEngine(): RespError {
-  return new RespError('ERR SCRIPT DEBUG is not supported with --engine: connect to the engine itself');
+  return new RespError('ERR SCRIPT DEBUG is not supported with --engine; connect to the engine directly');
 }
 
 /** The state of a client after SCRIPT DEBUG. Its next EVAL begins a session, which then gets all of its commands. */
@@ -73,7 +73,7 @@ const [readingRequest, writingRequest] = define(
   'scripting',
   (['read', 'write'] as const).map((right) => ({
     syntax: 'script [argument ...]',
-    summary: 'Controls the script that is debugged.',
+    summary: 'Controls the script being debugged.',
     right,
     session: (args, client) => modeOf(client).session!.execute(args),
   })),

@@ -39,7 +39,7 @@ export class DebugOutput {
 
   /** Returns the collected lines followed by `last`, which is included even if the output was truncated. */
   toReply(...last: readonly string[]): RespSimple[] {
-    const cut = this.#isFull ? [`<hint> The output was cut after ${maxOutputBytes} bytes.`] : [];
+    const cut = this.#isFull ? [`<hint> The output was truncated after ${maxOutputBytes} bytes.`] : [];
     return [...this.#lines, ...[...cut, ...last].map(toLine)];
   }
 
@@ -65,7 +65,7 @@ export class DebugOutput {
     this.add(isCut ? `${text.slice(0, maxLength)} ...` : text);
     if (!isCut || this.#view.knowsMaxLength) return;
     this.#view.knowsMaxLength = true;
-    this.add("<hint> This value was cut. 'maxlen 0' shows whole values.");
+    this.add("<hint> This value was truncated. Use 'maxlen 0' to show complete values.");
   }
 
   /** Adds the lines of the source up to `distance` before and after a line. `current` is the one that runs next. */

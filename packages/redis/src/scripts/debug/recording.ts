@@ -46,7 +46,7 @@ export class Recording {
   /** Throws a `DcacheError` if there is no room for this number of additional bytes. */
   checkRoom(bytes: number): void {
     if (this.bytes + bytes > maxBytes)
-      throw new DcacheError('too-large', `the debugger keeps at most ${maxBytes} bytes for a script; nothing was done`);
+      throw new DcacheError('too-large', `the script exceeded the debugger's memory limit of ${maxBytes} bytes; nothing was done`);
   }
 
   addChecks(checks: readonly Check[]): void {

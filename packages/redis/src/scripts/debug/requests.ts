@@ -8,7 +8,7 @@ const listDistance = 5;
 /** The smallest value of `maxlen`, as in Redis. */
 const minLength = 60;
 
-const help = `Commands of the debugger. The first letter is enough.
+const help = `Debugger commands. You can abbreviate each to its first letter.
 step, next            Runs one line.
 continue              Runs until a breakpoint or the end.
 list [LINE [COUNT]]   Shows COUNT lines before and after LINE. 0 is the current line.
@@ -17,9 +17,9 @@ print [NAME]          Shows a local variable, KEYS or ARGV. Without NAME, all lo
 break [LINE ...]      Sets breakpoints. -LINE removes one, and 0 all. Without LINE, lists them.
 trace                 Shows the functions that are running.
 eval CODE             Runs Lua code. It does not see the local variables.
-redis COMMAND ...     Runs a command as a part of the script.
-maxlen [BYTES]        Sets the length at which values are cut. 0 means no limit.
-abort                 Ends the script. Nothing is written, also in the synchronous mode.
+redis COMMAND ...     Runs a command as part of the script.
+maxlen [BYTES]        Sets the length at which values are truncated. 0 means no limit.
+abort                 Stops the script. Nothing is written, even in synchronous mode.
 help                  Shows this text.
 
 Functions for the script:

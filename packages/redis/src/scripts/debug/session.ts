@@ -43,7 +43,7 @@ export class DebugSession {
     this.#memory = client.server.resources.requests.open(() => {
       client.push(
         new RespError(
-          `BUSY the debugger was ended, because other clients need the memory (${settingName('client-memory')})`,
+          `BUSY the debugger was stopped because other clients need the memory (${settingName('client-memory')})`,
         ),
       );
       client.end();
@@ -107,7 +107,7 @@ export class DebugSession {
     const { replay, error } = await this.#run(goal);
     const { output, line, end } = replay;
     if (error) {
-      if (line > 0) output.add(`<error> The script was ended at line ${line}.`);
+      if (line > 0) output.add(`<error> The script was terminated at line ${line}.`);
       return this.#end(output, error);
     }
     if (end) return this.#end(output, await this.#commit(replay).then(() => end.reply, toError));
@@ -156,7 +156,7 @@ export class DebugSession {
     recording.checkRoom(0);
     if (recording.bytes > this.#memory.bytes && !this.#memory.take(recording.bytes - this.#memory.bytes))
       throw new RespError(
-        `BUSY other clients need the memory of the debugger (${settingName('client-memory')}); nothing was done`,
+        `BUSY other clients need the memory that the debugger is using (${settingName('client-memory')}); nothing was done`,
       );
     for (const report of replay.reports) report();
     return result;

@@ -210,7 +210,7 @@ test('an invalid protobuf message is INTERNAL; an unknown consistency is INVALID
   for (const method of [cacheService.set, cacheServiceV1.getMany]) {
     const error = await failure(callBytes(client, method, '0a05ff'));
     assert.equal(error.code, 13, method.path);
-    assert.match(error.details, /^the request is not a valid message of this method: /);
+    assert.match(error.details, /^the request is not a valid message for this method: /);
   }
   for (const method of [cacheService.get, cacheServiceV1.get, cacheServiceV1.getMany])
     for (const value of ['strong', '', 'LOCAL']) {

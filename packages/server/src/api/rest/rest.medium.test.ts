@@ -89,7 +89,7 @@ test('commands that need a connection or wait get an error in their place of a p
     assert.deepEqual(results[2 * at + 1], { result: at + 1 });
   }
   assert.deepEqual(results.slice(-2), [{ result: null }, { error: 'ERR the command is empty' }]);
-  assert.match(await ask('/blpop/q/0'), /^400 .*'blpop' does not work over HTTP: it waits/);
+  assert.match(await ask('/blpop/q/0'), /^400 .*'blpop' does not work over HTTP: it blocks/);
   assert.equal(await ask('/pipeline', []), '200 []');
   const headers = { 'upstash-response-format': 'resp2' };
   const raw = await ask('/pipeline', [[], ['ECHO', ''], ['MGET', 'turn', 'none']], { headers });
