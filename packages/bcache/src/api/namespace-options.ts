@@ -51,6 +51,6 @@ export function noKey(key: unknown): ArgumentError {
 /** Throws unless `list` is an iterable. Strings are rejected, because they would be split into characters. */
 export function iterable<T>(method: string, of: string, list: Iterable<T>): Iterable<T> {
   if (typeof list === 'string' || typeof (list as Iterable<T> | undefined)?.[Symbol.iterator] !== 'function')
-    throw new ArgumentError(`${method} takes an array or another iterable of ${of}, got ${show(list)}`);
+    throw new ArgumentError(`${method} takes an array or another iterable of ${of}, got ${showRedacted(list)}`);
   return list;
 }

@@ -1,5 +1,5 @@
 import { ArgumentError, type Known, show } from '@dcache/base';
-import { checkKnown, checkWellFormed } from '../arguments/argument.js';
+import { checkKnown, checkWellFormed, showRedacted } from '../arguments/argument.js';
 import type { Duration } from '../arguments/duration.js';
 import { versionMark } from '../arguments/version-mark.js';
 import { type Classes, identityOf, type Loading, textOf } from './identity.js';
@@ -53,7 +53,7 @@ export function wrapFunction<A extends readonly unknown[], V>(
   options: WrapOptions<A, V | undefined>,
 ): Wrapped<A, V | undefined> {
   if (typeof load !== 'function')
-    throw new ArgumentError(`wrap takes a function, got ${show(load)}; for one key, use getOrSet(key, function)`);
+    throw new ArgumentError(`wrap takes a function, got ${showRedacted(load)}; for one key, use getOrSet(key, function)`);
   checkKnown(options, wrapNames, 'wrap');
   const { name, version, key, ttl, tags, ...others } = options;
   const fill: FillOptions = {
@@ -88,7 +88,7 @@ function keysOf<A extends readonly unknown[]>(
   key: ((...args: A) => string) | undefined,
 ): (...args: A) => string {
   if (key !== undefined && typeof key !== 'function')
-    throw new ArgumentError(`key takes a function from the arguments to a key, got ${show(key)}`);
+    throw new ArgumentError(`key takes a function from the arguments to a key, got ${showRedacted(key)}`);
   if (name !== undefined) {
     if (typeof name !== 'string' || name === '' || name.length > longestName)
       throw new ArgumentError(`name takes a string of 1 to ${longestName} characters, got ${show(name)}`);
