@@ -125,3 +125,15 @@ test('a pending TCP connection is given up when no call waits for it, because it
   await assert.rejects(waiting);
   assert.equal(await isDestroyedByCheck(), true);
 });
+
+test('a call whose deadline has passed does not start a TLS probe with a negative timeout', async (t) => {
+  const server = createServer((socket) => socket.on('error', () => {}).once('data', () => socket.end()));
+  const channel = await channelTo(t, server);
+  const { mock } = t.mock.method(globalThis, 'setTimeout');
+  for (let hasFailed = false; !hasFailed; ) {
+    const { fault } = (await channel.connect(0, undefined).catch((error) => error)) as ConnectError;
+    hasFailed = Boolean(fault.isGuess);
+  }
+  const negativeDelays = mock.calls.map((call) => Number(call.arguments[1])).filter((ms) => ms < 0);
+  assert.deepEqual(negativeDelays, []);
+});

@@ -130,9 +130,11 @@ export class Channel {
   }
 
   /** Checks whether only one side uses TLS. The result is cached until a connection succeeds. */
-  #probe(byMs: number, signal: AbortSignal | undefined): Promise<ConnectFault | undefined> {
+  async #probe(byMs: number, signal: AbortSignal | undefined): Promise<ConnectFault | undefined> {
     const { target, tls } = this.#route;
     const ms = Math.min(probeMs, byMs - performance.now());
+    // A probe without any time would fail, and later calls would reuse that result.
+    if (ms <= 0) return this.#probing;
     const ends = signal ? AbortSignal.any([signal, this.#closing.signal]) : this.#closing.signal;
     this.#probing ??= tls
       ? answersHttp2(target, ms, ends).then((does) => (does ? speaksNoTls : undefined))
