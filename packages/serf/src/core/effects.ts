@@ -72,10 +72,10 @@ export interface Effects {
 
 /** Collects the effects of the parts of the core. */
 export class EffectSink {
-  #sends: Send[] = [];
-  #streamPings: StreamPing[] = [];
-  #pushPulls: PushPull[] = [];
-  #events: SerfEvent[] = [];
+  readonly #sends: Send[] = [];
+  readonly #streamPings: StreamPing[] = [];
+  readonly #pushPulls: PushPull[] = [];
+  readonly #events: SerfEvent[] = [];
 
   send(to: Endpoint, messages: readonly SwimMessage[], checksum: boolean): void {
     this.#sends.push({ to, messages, checksum });
@@ -103,17 +103,18 @@ export class EffectSink {
   }
 
   take(): Effects {
-    const taken = {
-      sends: this.#sends,
-      streamPings: this.#streamPings,
-      pushPulls: this.#pushPulls,
-      events: this.#events,
+    return {
+      sends: drain(this.#sends),
+      streamPings: drain(this.#streamPings),
+      pushPulls: drain(this.#pushPulls),
+      events: drain(this.#events),
     };
-    // Most calls have few kinds of effects, so reuse the empty lists.
-    if (taken.sends.length > 0) this.#sends = [];
-    if (taken.streamPings.length > 0) this.#streamPings = [];
-    if (taken.pushPulls.length > 0) this.#pushPulls = [];
-    if (taken.events.length > 0) this.#events = [];
-    return taken;
   }
+}
+
+const none: readonly never[] = [];
+
+/** Removes and returns all items. Most lists are empty, so that case allocates nothing. */
+function drain<Item>(items: Item[]): readonly Item[] {
+  return items.length === 0 ? none : items.splice(0);
 }
