@@ -24,7 +24,7 @@ export function credentialsIn(env: Environment): Credentials | undefined {
   if (accessKeyId && secretAccessKey) return { accessKeyId, secretAccessKey, sessionToken };
   if (!hasOwnKeys) return undefined;
   throw new ArgumentError(
-    'the backup has half a key pair; it takes both DCACHE_BACKUP_ACCESS_KEY_ID and DCACHE_BACKUP_SECRET_ACCESS_KEY',
+    'the backup credentials are incomplete; set both DCACHE_BACKUP_ACCESS_KEY_ID and DCACHE_BACKUP_SECRET_ACCESS_KEY',
   );
 }
 
@@ -40,10 +40,10 @@ export function cachedCredentials(provide: CredentialsProvider, clock: Clock = s
   let asking: Promise<Credentials> | undefined;
   const ask = async (): Promise<Credentials> => {
     renewAtMs = clock.wallMs() + askMs;
-    const late = (): Error => new Error(`the source of the credentials has not answered in ${askMs} ms`);
+    const late = (): Error => new Error(`the credential provider did not respond within ${askMs} ms`);
     const given = await inTime(clock, askMs, (async () => provide())(), late);
     if (typeof given?.accessKeyId !== 'string' || typeof given.secretAccessKey !== 'string')
-      throw new Error('the function for credentials must return accessKeyId and secretAccessKey');
+      throw new Error('the credentials function must return accessKeyId and secretAccessKey');
     known = given;
     renewAtMs = Math.max(renewAtMs, Math.min(clock.wallMs() + renewMs, expiryOf(given) - renewMs));
     return given;

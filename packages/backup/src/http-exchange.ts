@@ -39,8 +39,8 @@ export function proxyAdvice(url: URL): string {
   const variable = [name, name.toUpperCase()].find((one) => process.env[one]);
   if (!variable) return '';
   return proxyEnvOf(url)
-    ? `; check the proxy of ${variable}, and NO_PROXY`
-    : `; the proxy of ${variable} is used only with NODE_USE_ENV_PROXY=1, on Node.js 22.21, 24.5 or later`;
+    ? `; check the proxy settings in ${variable} and NO_PROXY`
+    : `; the proxy in ${variable} is used only with NODE_USE_ENV_PROXY=1, on Node.js 22.21, 24.5 or later`;
 }
 
 /**
@@ -51,7 +51,7 @@ export function exchange(url: URL, { chunks = [], ...options }: HttpRequest): Pr
   return new Promise((resolve, reject) => {
     const sent = moduleOf(url).request(url, { agent: false, ...options, timeout: idleMs });
     sent.on('error', reject);
-    sent.on('timeout', () => sent.destroy(new Error(`nothing has arrived for ${idleMs} ms`)));
+    sent.on('timeout', () => sent.destroy(new Error(`no data received for ${idleMs} ms`)));
     sent.on('response', (response) => {
       bodyOf(response).then((body) => {
         // The server has answered before the end of the request.
@@ -69,7 +69,7 @@ async function bodyOf(response: IncomingMessage): Promise<Buffer> {
   let bytes = 0;
   for await (const chunk of response as AsyncIterable<Buffer>) {
     bytes += chunk.length;
-    if (bytes > maxBodyBytes) throw new Error(`the answer has more than ${maxBodyBytes} bytes`);
+    if (bytes > maxBodyBytes) throw new Error(`the response exceeds ${maxBodyBytes} bytes`);
     chunks.push(chunk);
   }
   return Buffer.concat(chunks, bytes);

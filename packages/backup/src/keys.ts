@@ -32,7 +32,7 @@ export class BackupKeys {
       if (!/^[\w+/-]{43}=?$/.test(word))
         throw new ArgumentError(
           `${option} has an invalid key at position ${index + 1}; ` +
-            'it takes 32 random bytes in base64 (openssl rand -base64 32), or none',
+            'each key must be 32 random bytes in base64 (openssl rand -base64 32) or the word none',
         );
       const bytes = Buffer.from(word, 'base64');
       return {
@@ -60,7 +60,7 @@ export class BackupKeys {
       return `is not encrypted; to read it, add the word none to ${this.#option}, before the key. To encrypt, put the key first once all instances have it`;
     const ids = this.#keys.flatMap((key) => key?.id ?? []);
     const present = ids.length === 0 ? 'no key' : `only ${ids.join(', ')}`;
-    const order = ids.length === 0 ? '' : ', which must be the first key to stay in use';
-    return `is encrypted with the key that has the id ${id}${order}; add that key to ${this.#option}, which has ${present}`;
+    const order = ids.length === 0 ? '' : ', which must be listed first to remain the active key';
+    return `is encrypted with key id ${id}${order}; add that key to ${this.#option}, which contains ${present}`;
   }
 }

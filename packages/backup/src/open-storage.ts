@@ -27,42 +27,42 @@ const forms = 's3://bucket/prefix or file:///absolute/directory';
  */
 export function openStorage(text: string, options: StorageOptions = {}): ObjectStorage {
   const { name = 'the backup', env = process.env, credentials, signal } = options;
-  const wrong = (what: string, takes: string): TypeError => new ArgumentError(`${name} ${what}; it takes ${takes}`);
+  const invalid = (problem: string, advice: string): TypeError => new ArgumentError(`${name} ${problem}; ${advice}`);
   const url = URL.canParse(text) ? new URL(text) : undefined;
-  if (!url || !/^(s3|file):\/\//i.test(text)) throw wrong('is not a supported URL', forms);
+  if (!url || !/^(s3|file):\/\//i.test(text)) throw invalid('is not a supported URL', `use ${forms}`);
   if (url.username || url.password)
-    throw wrong('contains credentials', 'them from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY');
+    throw invalid('contains credentials', 'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY instead');
   const known = url.protocol === 's3:' ? ['endpoint', 'region', 'style'] : [];
   if (url.hash || [...url.searchParams.keys()].some((key) => !known.includes(key)))
-    throw wrong('has an unknown part after ? or #', 'only endpoint, region and style, and only with s3://');
+    throw invalid('has an unsupported query parameter or fragment', 'only endpoint, region and style are supported, and only with s3://');
   if (url.protocol === 'file:') {
-    if (url.host) throw wrong('has a host or a relative path', 'three slashes: file:///absolute/directory');
+    if (url.host) throw invalid('has a host or a relative path', 'use three slashes: file:///absolute/directory');
     return new DirectoryStorage(fileURLToPath(url), signal);
   }
 
   const bucket = url.host;
-  if (!/^[\w][\w.-]*$/.test(bucket)) throw wrong('has no valid name of a bucket', forms);
+  if (!/^[\w][\w.-]*$/.test(bucket)) throw invalid('has an invalid bucket name', `use ${forms}`);
   const folders = url.pathname.split('/').filter((part) => part !== '');
   if (!folders.every((part) => /^[\w.=@-]+$/.test(part)))
-    throw wrong('has a special character in its prefix', 'letters, digits and / _ - . = @');
+    throw invalid('has a special character in its prefix', 'use only letters, digits and / _ - . = @');
   const region = url.searchParams.get('region') || env['AWS_REGION'] || env['AWS_DEFAULT_REGION'] || 'us-east-1';
-  if (!/^[\w-]+$/.test(region)) throw wrong('has an invalid region', 'one such as eu-west-1');
+  if (!/^[\w-]+$/.test(region)) throw invalid('has an invalid region', 'use a name such as eu-west-1');
   const endpoint = url.searchParams.get('endpoint') || env['AWS_ENDPOINT_URL_S3'] || env['AWS_ENDPOINT_URL'];
   const style = url.searchParams.get('style') ?? undefined;
   if (style !== undefined && style !== 'path' && style !== 'virtual')
-    throw wrong('has an invalid style', 'path or virtual');
+    throw invalid('has an invalid style', 'use path or virtual');
   const base = bucketUrl(bucket, region, endpoint, style);
   if (!base)
-    throw wrong(
+    throw invalid(
       'has an invalid endpoint',
-      'https://host or http://host:port, without credentials; style=virtual needs a name as the host',
+      'use https://host or http://host:port, without credentials; style=virtual requires a DNS name',
     );
   const fixed = credentialsIn(env);
   const renewed = credentials ?? (fixed ? undefined : roleIn(env, awsEndpoint('sts', region), signal));
   if (!renewed && !fixed)
-    throw wrong(
+    throw invalid(
       'has no credentials',
-      'them from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or from a role of ECS or EKS',
+      'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or use an ECS or EKS role',
     );
   // Each request in progress listens to it.
   if (signal) setMaxListeners(0, signal);

@@ -62,7 +62,7 @@ export class Replay {
       }
       const time = this.head && formatTime(this.head.timeMs);
       const rest = time
-        ? `The state of ${time} is intact: dcache-client backup-restore --at ${time} restores it`
+        ? `The state at ${time} is intact; restore it with dcache-client backup-restore --at ${time}`
         : 'No earlier state is intact';
       throw new BackupError('damaged', `the backup is damaged: ${error.message}. ${rest}`, { cause: error });
     }
@@ -91,7 +91,7 @@ export class Replay {
     }
     if (damage) throw damage;
     const since = all[0] ? `; it begins at ${formatTime(all[0].timeMs)}` : '';
-    throw new BackupError('not-found', `${this.#archive.url} has no state of ${formatTime(this.#untilMs)}${since}`);
+    throw new BackupError('not-found', `${this.#archive.url} has no state at ${formatTime(this.#untilMs)}${since}`);
   }
 
   async #beginAt({ name, sequence }: Checkpoint): Promise<void> {
@@ -119,7 +119,7 @@ export class Replay {
       count = Math.max(2, Math.min(count + 1, aheadRecords, aheadBytes / (record.entries.length + 1)));
       await this.#apply(record);
       const [done, all] = [sequence - first + 1, last - first + 1];
-      this.#options.onProgress?.(`applied ${done} of ${all} objects of the log`, done / all);
+      this.#options.onProgress?.(`applied ${done} of ${all} log objects`, done / all);
     }
   }
 
@@ -147,7 +147,7 @@ export class Replay {
     if (this.#machine.store.stateHash() !== hash || this.#machine.revision > revision)
       throw new BackupError(
         'damaged',
-        `${this.#archive.url}/${recordName(head.sequence)} does not lead to the state that its writer had`,
+        `replaying ${this.#archive.url}/${recordName(head.sequence)} did not reproduce the state of its writer`,
       );
     this.#machine.continueAfter(revision);
     this.head = head;
@@ -176,7 +176,7 @@ export class Replay {
   }
 
   #foreign(name: string): BackupError {
-    return new BackupError('damaged', `${this.#archive.url}/${name} does not belong to the objects before it`);
+    return new BackupError('damaged', `${this.#archive.url}/${name} is inconsistent with the preceding objects`);
   }
 }
 

@@ -39,7 +39,7 @@ function checkedUrl(text: string, variable: string): URL {
   if (url?.protocol === 'https:' || (url?.protocol === 'http:' && (isLoopback(host) || agents.includes(host))))
     return url;
   throw new ArgumentError(
-    `${variable} must lead to https://, or to http:// on the loopback or at the agent of ECS or EKS`,
+    `${variable} must be an https:// URL, or an http:// URL for a loopback address or the ECS or EKS agent`,
   );
 }
 
@@ -85,5 +85,5 @@ async function ask(
     // Discard the parser's error, which would quote a response that may contain a secret.
   }
   const told = [status, ...elementsOf(String(body), 'Code')].join(' ').slice(0, 80);
-  throw new Error(`${url.origin} answers ${told} without credentials; check the role and its trust policy`);
+  throw new Error(`${url.origin} returned ${told} without credentials; check the role and its trust policy`);
 }

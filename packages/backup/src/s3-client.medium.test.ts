@@ -37,7 +37,7 @@ test('style=virtual puts the bucket into the host name', async (t) => {
   const endpoint = await serve(t, ({ headers, url }) => [200, `${headers.host}${url}`]);
   const storage = open(`${endpoint.replace('127.0.0.1', 'localhost')}&style=virtual`);
   assert.match(String(await storage.get('a')), /^bucket\.localhost:\d+\/p\/a$/);
-  assert.throws(() => open(`${endpoint}&style=virtual`), /needs a name/);
+  assert.throws(() => open(`${endpoint}&style=virtual`), /requires a DNS name/);
   assert.throws(() => open(`${endpoint}&style=host`), /path or virtual/);
 });
 
@@ -53,7 +53,7 @@ test('the probe tells what is wrong with a storage', async (t) => {
   const probe = async (read: Answer, write: Answer): Promise<void> =>
     new Archive(open(await serve(t, ({ method }) => (method === 'GET' ? read : write)))).probe();
   await assert.rejects(probe(failure(404, 'NoSuchKey'), [501]), { code: 'unsupported', message: /If-None-Match/ });
-  await assert.rejects(probe(failure(403, 'AccessDenied'), [200]), /a missing object looks forbidden/);
+  await assert.rejects(probe(failure(403, 'AccessDenied'), [200]), /missing objects are reported as forbidden/);
   await assert.rejects(probe([301, '', { 'x-amz-bucket-region': 'eu-west-1' }], [200]), /add region=eu-west-1/);
 });
 
@@ -117,7 +117,7 @@ for (const source of ['a container', 'a web identity'])
     writeFileSync(file, 'broken');
     await assert.rejects(
       async () => roleIn(env, issuer, undefined)!(),
-      /: http:\S+ answers 200 without credentials; [a-z ]+$/,
+      /: http:\S+ returned 200 without credentials; [a-z ]+$/,
     );
   });
 
@@ -129,7 +129,7 @@ test("the backup's own keys replace those of the application, and are not mixed 
   const half = { ...s3Env, AWS_SESSION_TOKEN: 'application', DCACHE_BACKUP_ACCESS_KEY_ID: 'own' };
   const whole = { ...half, DCACHE_BACKUP_SECRET_ACCESS_KEY: 'key' };
   assert.match(String(await open(endpoint, whole).get('a')), /^undefined .*Credential=own\//);
-  assert.throws(() => open(endpoint, half), /half a key pair/);
+  assert.throws(() => open(endpoint, half), /credentials are incomplete/);
 });
 
 test('a web identity token goes to the most specific endpoint', async (t) => {
@@ -167,5 +167,5 @@ test('the test of atomicity repeats no write that an object store has throttled'
   assert.equal(await hasAtomicCondition(open(endpoint)), true);
   assert.equal(written.length, 12);
   throttlesAll = true;
-  await assert.rejects(hasAtomicCondition(open(endpoint)), /has throttled all writes/);
+  await assert.rejects(hasAtomicCondition(open(endpoint)), /throttled all test writes/);
 });

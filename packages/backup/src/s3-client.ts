@@ -65,7 +65,7 @@ export class S3Client {
         const told = [status, code, elementsOf(text, 'Message')[0]].join(' ').replace(/[\p{C}\s]+/gu, ' ');
         const region = response.headers['x-amz-bucket-region']?.toString() ?? elementsOf(text, 'Region')[0];
         const advice = adviceOf({ status, code, region }, request, this.#options);
-        fault = `${base.origin} answers ${told.trim().slice(0, 200)}${advice ? `; ${advice}` : ''}`;
+        fault = `${base.origin} returned ${told.trim().slice(0, 200)}${advice ? `; ${advice}` : ''}`;
         isFull = status === 507 || /QuotaExceeded/.test(code ?? '');
         // Outdated credentials get one more attempt, with new ones.
         mayPass = isTransient(status, code) || (isOutdated(code) && !refused);
@@ -73,8 +73,8 @@ export class S3Client {
       } catch (error) {
         const { message, code } = error as NodeJS.ErrnoException;
         fault = used
-          ? `${base.origin} gives no answer: ${message || code}${proxyAdvice(base)}`
-          : `got no credentials: ${message || code}`;
+          ? `${base.origin} did not respond: ${message || code}${proxyAdvice(base)}`
+          : `failed to get credentials: ${message || code}`;
       }
       const pauseMs = retryMs[attempt];
       if (!mayPass || pauseMs === undefined || signal?.aborted)
@@ -132,9 +132,9 @@ function adviceOf(
     return `the bucket is in ${region}, so add region=${region} to the URL`;
   if (status >= 300 && status < 400) return 'redirects are not followed, so check the region and the endpoint';
   if (status === 501)
-    return 'a backup needs an object store with the condition If-None-Match for writes (docs/hosts.md)';
-  if (isOutdated(code)) return 'the credentials are unknown or have expired; those in variables are never renewed';
-  if (code === 'RequestTimeTooSkewed') return 'set the clock of this machine';
+    return 'backups require an object store that supports conditional writes with If-None-Match (docs/hosts.md)';
+  if (isOutdated(code)) return 'the credentials are invalid or have expired; credentials from environment variables are never renewed';
+  if (code === 'RequestTimeTooSkewed') return "correct this machine's clock";
   const style =
     own.base.pathname === '/'
       ? ''
@@ -144,9 +144,9 @@ function adviceOf(
   if (status !== 403) return undefined;
   const isRead = method === 'GET' && !path.startsWith('?');
   const rights = isRead
-    ? 'get objects, and to list the whole bucket, or a missing object looks forbidden'
+    ? 'get objects and list the whole bucket; otherwise, missing objects are reported as forbidden'
     : 'get, put, delete and list objects';
-  return `check the credentials: the backup needs to ${rights}${style}`;
+  return `check the credentials: the backup needs permission to ${rights}${style}`;
 }
 
 /**

@@ -50,14 +50,14 @@ export class S3Storage implements ObjectStorage {
   async *list(folder: string, after = ''): AsyncGenerator<string> {
     const prefix = `${this.#prefix}${folder}/`;
     const wrong = (what: string): BackupError =>
-      new BackupError('storage', `${this.url}: cannot list ${folder}: the answer ${what}; check the endpoint`);
+      new BackupError('storage', `${this.url}: cannot list ${folder}: the response ${what}; check the endpoint`);
     let last = prefix + after;
     for (let token: string | undefined; ; ) {
       const from = token ? { 'continuation-token': token } : after ? { 'start-after': prefix + after } : {};
       const query = Object.entries({ 'list-type': '2', prefix, ...from });
       const path = `?${query.map(([name, value]) => `${name}=${encodeURIComponent(value)}`).join('&')}`;
       const xml = (await this.#client.send(`list ${folder}`, { method: 'GET', path })).body.toString();
-      if (!xml.includes('</ListBucketResult>')) throw wrong('is no list of S3');
+      if (!xml.includes('</ListBucketResult>')) throw wrong('is not an S3 object listing');
       for (const key of elementsOf(xml, 'Key')) {
         // Skip the empty object that web consoles create to represent a directory.
         if (key === prefix) continue;
@@ -67,7 +67,7 @@ export class S3Storage implements ObjectStorage {
       }
       if (elementsOf(xml, 'IsTruncated')[0] !== 'true') return;
       const [next] = elementsOf(xml, 'NextContinuationToken');
-      if (!next || next === token) throw wrong('names no next page');
+      if (!next || next === token) throw wrong('is truncated but has no continuation token');
       token = next;
     }
   }

@@ -119,7 +119,7 @@ test('a redirect is not followed, and neither it nor a foreign answer looks like
     await assert.rejects(storage.get('log/1'), { code: 'storage', message: new RegExp(`answers ${status}`) });
   }
   s3.fault = () => 200;
-  await assert.rejects(listed(storage, 'log'), /is no list of S3/);
+  await assert.rejects(listed(storage, 'log'), /is not an S3 object listing/);
   assert.deepEqual([s3.calls.length, other.calls.length], [6, 0]);
 });
 
@@ -128,7 +128,7 @@ test('a storage that ignores conditions gets no record', async (t) => {
   s3.ignoresConditions = true;
   const addition = { cluster: 'a', term: 1, timeMs: 1, position: { index: 1, stampMs: 0, revision: 0, hash: '' } };
   const appending = new Archive(open(s3.url('p'))).append(undefined, addition);
-  await assert.rejects(appending, { code: 'unsupported', message: /ignores the condition If-None-Match/ });
+  await assert.rejects(appending, { code: 'unsupported', message: /ignores If-None-Match/ });
   assert.equal(s3.objects.size, 0);
 });
 
@@ -146,8 +146,8 @@ test('a wrong URL is refused with its cause, and is not repeated', () => {
     '/var/hunter2': /not a supported URL/,
     'file://hunter2/b': /three slashes/,
     's3://key:hunter2@bucket/p': /contains credentials/,
-    's3://bucket/p?secret=hunter2': /unknown part/,
-    's3:///hunter2': /name of a bucket/,
+    's3://bucket/p?secret=hunter2': /unsupported query parameter/,
+    's3:///hunter2': /invalid bucket name/,
     's3://bucket/hunter2 b': /special character/,
     's3://bucket/p?region=hunter2.test/': /invalid region/,
     's3://bucket/p?endpoint=hunter2:9000': /invalid endpoint/,
@@ -175,7 +175,7 @@ test('credentials of a function are renewed before they expire, and a request do
   assert.equal((await get()).accessKeyId, 'key2');
   hangs = true;
   clock.pass(3_600_000);
-  const late = assert.rejects(get(), /has not answered/);
+  const late = assert.rejects(get(), /credential provider did not respond within/);
   clock.pass(10_000);
   await late;
 });

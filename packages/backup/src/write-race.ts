@@ -30,5 +30,5 @@ export async function hasAtomicCondition(storage: ObjectStorage): Promise<boolea
     if (replies.length < 2) await Promise.all(writes);
   }
   if (hasWinner) return true;
-  throw new BackupError('storage', `${storage.url} has throttled all writes of a test; check its rate limits`);
+  throw new BackupError('storage', `${storage.url} throttled all test writes; check its rate limits`);
 }

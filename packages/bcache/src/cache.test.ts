@@ -46,7 +46,7 @@ test('options that are a Date, a Map or an array are refused', async () => {
   for (const options of [new Date(), new Map(), [], /x/])
     assert.throws(() => cache.set('k', 1, options as never), {
       code: 'bad-argument',
-      message: /takes an object of options, got an? /,
+      message: /must be an object, got an? /,
     });
   assert.equal(cache.has('k'), false);
   await cache.close();
@@ -108,21 +108,21 @@ test('namespaces are independent, and invalidating a tag removes its values', as
 
 test('a wrong option is a TypeError that names it', async () => {
   const wrong: readonly (readonly [object, RegExp])[] = [
-    [{ maxKeys: 0 }, /maxKeys takes an integer from 1/],
-    [{ maxBytes: 'much' }, /maxBytes takes bytes/],
-    [{ eviction: 'random' }, /eviction takes lru, sieve/],
-    [{ copy: 'deep' }, /copy takes none, freeze, clone/],
-    [{ listen: 'nowhere' }, /listen takes host:port/],
-    [{ peers: '127.0.0.1:1' }, /peers takes an array/],
+    [{ maxKeys: 0 }, /maxKeys must be an integer from 1/],
+    [{ maxBytes: 'much' }, /maxBytes must be a positive number of bytes/],
+    [{ eviction: 'random' }, /eviction must be one of lru, sieve/],
+    [{ copy: 'deep' }, /copy must be one of none, freeze, clone/],
+    [{ listen: 'nowhere' }, /listen must be host:port/],
+    [{ peers: '127.0.0.1:1' }, /peers must be an array/],
     [{ ttl: 'soon' }, /ttl must be a number of milliseconds or a string/],
-    [{ peerId: '' }, /peerId takes/],
-    [{ deletionDelay: 0 }, /deletionDelay takes 1000 ms or more/],
+    [{ peerId: '' }, /peerId must be/],
+    [{ deletionDelay: 0 }, /deletionDelay must be at least 1000 ms/],
   ];
   for (const [options, message] of wrong) await assert.rejects(createCache(options), { name: 'TypeError', message });
   const { cache } = await local<number>();
   assert.throws(() => cache.set('k', 1, { ttl: 'soon' }), /ttl must be/);
-  assert.throws(() => cache.set(7 as never, 1), /a key is a string, got 7/);
-  await assert.rejects(cache.getOrSet('k', 'no filler' as never), /takes a function as its filler, got a string/);
+  assert.throws(() => cache.set(7 as never, 1), /key must be a string, got 7/);
+  await assert.rejects(cache.getOrSet('k', 'no filler' as never), /filler must be a function, got a string/);
   assert.throws(
     () => cache.set('k', (() => 1) as never),
     (error) => error instanceof CacheError && error.code === 'not-cloneable',

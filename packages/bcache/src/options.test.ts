@@ -113,12 +113,12 @@ test('wrong arguments and options of methods are refused, and nothing changes', 
   const getOrSet = (options: unknown) => cache.getOrSet('none', () => 1, options as never);
   for (const key of [undefined, null, 7, {}, Symbol('s')] as never[]) {
     for (const read of [() => cache.get(key), () => cache.peek(key), () => cache.has(key)])
-      assert.throws(read, refuses('a key is a string'));
+      assert.throws(read, refuses('key must be a string'));
     for (const write of [() => cache.set(key, 1), () => cache.delete(key)])
-      assert.throws(write, refuses('a key is a string'));
+      assert.throws(write, refuses('key must be a string'));
     await assert.rejects(
       cache.getOrSet(key, () => 1),
-      refuses('a key is a string'),
+      refuses('key must be a string'),
     );
   }
   assert.throws(() => cache.set('x'.repeat(16_385), 1), refuses(16_384, 16_385));

@@ -42,7 +42,7 @@ export class ClientStore {
   constructor(client: Client, options: ClientStoreOptions = {}) {
     checkKnown('new ClientStore', options, known);
     const { prefix = '' } = options;
-    checkText('prefix', prefix, 'text that keys begin with');
+    checkText('prefix', prefix, 'a string');
     this.#client = client;
     this.#prefix = prefix;
   }
@@ -102,7 +102,7 @@ export class ClientStore {
   /** Deletes this store's keys. Rejects if no prefix or namespace distinguishes them from other keys in the cluster. */
   async clear(): Promise<void> {
     if (this.#isShared)
-      throw new ArgumentError('clear cannot tell which namespace is meant; give each Keyv its own ClientStore');
+      throw new ArgumentError('clear cannot determine which namespace to clear; give each Keyv its own ClientStore');
     await this.#client.deletePrefix(this.#scopeOf('clear', this.#namespace));
   }
 
@@ -124,7 +124,7 @@ export class ClientStore {
     if (namespace) return `${this.#prefix}${namespace}:`;
     if (this.#prefix !== '') return this.#prefix;
     throw new ArgumentError(
-      `${call} would include all keys of the cluster; give Keyv a namespace, or use new ClientStore(client, { prefix: 'cache:' })`,
+      `${call} would include all keys in the cluster; give Keyv a namespace, or use new ClientStore(client, { prefix: 'cache:' })`,
     );
   }
 

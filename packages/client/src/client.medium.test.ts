@@ -163,7 +163,7 @@ test('if no server has ever answered, a call fails early and names the addresses
   const { address } = gone;
   await gone.stop();
   const client = await connect([address, 'no.such.host.invalid:9200'], { discover: false, timeoutMs: 60_000 });
-  const message = new RegExp(`^no server answers at ${address}, no\\.such\\.host\\.invalid:9200 \\(.+\\)$`);
+  const message = new RegExp(`^cannot reach any server at ${address}, no\\.such\\.host\\.invalid:9200 \\(.+\\)$`);
   const calls = [client.get('k'), client.set('k', 'v'), client.servers()];
   await Promise.all(calls.map((call) => assert.rejects(call, { code: 'unavailable', message })));
 
@@ -173,7 +173,7 @@ test('if no server has ever answered, a call fails early and names the addresses
   await server.stop();
   await assert.rejects(
     known.get('k'),
-    (error: Error) => !message.test(error.message) && !/no server/.test(error.message),
+    (error: Error) => !message.test(error.message) && !/(no|any) server/.test(error.message),
   );
 });
 
@@ -264,7 +264,7 @@ test('a snapshot is requested from a responding server, and one that stops answe
   const { address } = gone;
   await gone.stop();
   const client = await connect([address, address], { discover: false, timeoutMs: 60_000 });
-  const refused = { code: 'unavailable', reason: 'refused', message: /no server answers/ };
+  const refused = { code: 'unavailable', reason: 'refused', message: /cannot reach any server/ };
   await assert.rejects(client.admin.saveSnapshot().next(), refused);
   await assert.rejects(client.admin.restoreSnapshot(nothing()), refused);
 
@@ -356,7 +356,7 @@ test('writes above the limit of concurrent ones wait for their turn', async () =
   const next = client.set('k', 'v');
   await assert.rejects(late, {
     code: 'unavailable',
-    message: /2 calls of this client are under way.*nothing was sent/,
+    message: /2 calls in flight.*nothing was sent/,
   });
   assert.equal(leader.sets.length, 3);
   assert.deepEqual(await Promise.all(waiting), ['unknown-outcome', 'unknown-outcome']);
@@ -444,8 +444,8 @@ test('an error names the invalid option and its valid values', () => {
   const refused = (options: Partial<ClientOptions>, message: RegExp): void => {
     assert.throws(() => new Client({ address: 'h:1', ...options }), { name: 'TypeError', message });
   };
-  refused({ address: [] }, /address is empty; it must be host:port/);
-  refused({ address: 'h' }, /address is "h"; it must be host:port/);
+  refused({ address: [] }, /address is empty; it must be the host:port/);
+  refused({ address: 'h' }, /address is "h"; it must be the host:port/);
   refused({ address: ['h:1', 'h:70000'] }, /"h:70000"/);
   refused({ timeoutMs: 0 }, /timeoutMs is 0; it must be an integer from 1/);
   refused({ maxPendingWrites: 5_000 }, /from 1 to 4000/);

@@ -66,7 +66,7 @@ export class ClientListener {
     const { address } = await lookup(host).catch((error: Error) => {
       throw new StartError(
         'address',
-        `${settingName('host')} ${host} cannot be used: ${error.message}; give an address of this machine`,
+        `cannot use ${settingName('host')} ${host}: ${error.message}; specify an address of this machine`,
       );
     });
     if (wildcards.includes(address)) this.#closePort(formatAddress(loopback, port));
@@ -100,14 +100,14 @@ export class ClientListener {
         if (code === 'EADDRNOTAVAIL')
           throw new StartError(
             'bind-failed',
-            `${settingName('host')} ${host} is no address of this machine; 0.0.0.0 means all of them`,
+            `${settingName('host')} ${host} is not an address of this machine; use 0.0.0.0 for all interfaces`,
           );
         if (code !== 'EADDRINUSE')
           throw new StartError(
             'bind-failed',
-            `port ${port} cannot be used: ${message}; choose another port, from 1024`,
+            `cannot use port ${port}: ${message}; choose another port, 1024 or higher`,
           );
-        const taken = `${address} (${settingName('port')}) is in use; stop the program that has it, or choose another port`;
+        const taken = `${address} (${settingName('port')}) is in use; stop the program that is using it, or choose another port`;
         if (systemClock.monotonicMs() >= untilMs) throw new StartError('address-in-use', taken);
         await pause(systemClock, 5 * pollIntervalMs);
       }

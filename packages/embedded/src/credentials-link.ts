@@ -30,7 +30,7 @@ export class CredentialsLink {
   readonly ask: CredentialsProvider = () =>
     new Promise((resolve, reject) => {
       this.#take = ({ credentials, failure }) =>
-        credentials ? resolve(credentials) : reject(new Error(`backupCredentials has failed: ${failure}`));
+        credentials ? resolve(credentials) : reject(new Error(`backupCredentials failed: ${failure}`));
       this.#report({ kind: 'needs-credentials' });
     });
 

@@ -147,7 +147,7 @@ describe('deployments', { concurrency: 2 }, () => {
         assert.equal(await one.ended(), 3);
         assert.match(
           one.output,
-          isDurable ? /^error superseded .* move \S+ away/m : /^error superseded .* was saved to/m,
+          isDurable ? /^error superseded .* move \S+ elsewhere/m : /^error superseded .* was saved to/m,
         );
       }
       await older.servesAt(older.all[1]);

@@ -7,8 +7,8 @@ test('discovery needs a backup and a secret, but neither listen nor expect', () 
   const resolve = (changes: object) => resolveOptions({ ...valid, ...changes }, false);
   assert.equal(resolve({ advertise: 'web', peers: 'old:7946' }).discovery, 'backup');
   assert.equal(resolve({ discovery: '', backup: '' }).discovery, undefined);
-  assert.throws(() => resolve({ backup: '' }), /discovery needs \S*backup/);
-  assert.throws(() => resolve({ secret: undefined }), /discovery needs a \S*secret/);
-  assert.throws(() => resolve({ discovery: true }), /it takes 'backup'/);
+  assert.throws(() => resolve({ backup: '' }), /discovery requires \S*backup/);
+  assert.throws(() => resolve({ secret: undefined }), /discovery requires a \S*secret/);
+  assert.throws(() => resolve({ discovery: true }), /must be 'backup'/);
   assert.throws(() => resolve({ expect: 3 }), /excludes \S*expect/);
 });

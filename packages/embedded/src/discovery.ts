@@ -5,14 +5,14 @@ import type { EmbeddedOptions } from './options.js';
 export function discoveryOf({ discovery, backup, expect }: EmbeddedOptions, hasSecret: boolean): 'backup' | undefined {
   if (((discovery as unknown) ?? '') === '') return undefined;
   const name = settingName('discovery');
-  if (discovery !== 'backup') throw new ArgumentError(`${name} is ${show(discovery)}; it takes 'backup'`);
+  if (discovery !== 'backup') throw new ArgumentError(`${name} must be 'backup', got ${show(discovery)}`);
   if (!backup)
-    throw new ArgumentError(`${name} needs ${settingName('backup')}: the instances find each other's addresses there`);
+    throw new ArgumentError(`${name} requires ${settingName('backup')}, where instances publish their addresses`);
   if (!hasSecret)
-    throw new ArgumentError(`${name} needs a ${settingName('secret')}, by which the instances recognize each other`);
+    throw new ArgumentError(`${name} requires a ${settingName('secret')}, which instances use to authenticate each other`);
   if (expect !== undefined && Number(expect) !== 1)
     throw new ArgumentError(
-      `${name} excludes ${settingName('expect')}, because the backup decides which instance bootstraps; remove it`,
+      `${name} cannot be used with ${settingName('expect')}, because the backup determines which instance bootstraps; remove ${settingName('expect')}`,
     );
   return discovery;
 }

@@ -47,9 +47,9 @@ test('errors name the options', async () => {
   const wrong: readonly [EmbeddedOptions, RegExp][] = [
     [{ listen: '7946' }, /^listen must be host:port, .* got .7946./],
     [{ listen: '0.0.0.0:7946' }, /give all instances the same secret/],
-    [{ listen: '127.0.0.1:7946', peers: 'localhost' }, /^peers needs expect/],
-    [{ expect: 3 }, /needs peers/],
-    [{ secret: 'short' }, /^secret takes 16/],
+    [{ listen: '127.0.0.1:7946', peers: 'localhost' }, /^peers requires expect/],
+    [{ expect: 3 }, /requires peers/],
+    [{ secret: 'short' }, /^secret must be at least 16/],
     [{ maxBytes: '64 apples' }, /^maxBytes is "64 apples"/],
   ];
   for (const [options, message] of wrong) await assert.rejects(embedRedis(options), { message });
@@ -94,7 +94,7 @@ test('users of one folder share a node, and the next one takes it over', async (
   const second = await start(t, { dataDir, secret });
   await second.client.set('session', 'kept');
   assert.equal(await first.client.get('session'), 'kept');
-  await assert.rejects(embedRedis({ dataDir, secret: `${secret}2` }), /with another secret/);
+  await assert.rejects(embedRedis({ dataDir, secret: `${secret}2` }), /with a different secret/);
   await assert.rejects(embedRedis({ dataDir, secret, listen: '127.0.0.1:0' }), /its own dataDir/);
   await first.redis.stop();
   assert.equal(await second.client.get('session'), 'kept');

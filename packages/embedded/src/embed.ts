@@ -114,7 +114,7 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
         for (let report = nextReport(); report; report = nextReport()) take(report);
       });
       thread.once('exit', () => {
-        const error = withStartCode(failure ?? new Error('the thread of the embedded Redis has ended'));
+        const error = withStartCode(failure ?? new Error('the embedded Redis thread exited'));
         const isExpected = this.#isStopping;
         this.#isStopping = true;
         if (this.port === 0) reject(error);
@@ -159,11 +159,11 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
 
   accelerate<Client extends object>(client: Client): Client {
     if (typeof client !== 'object' || client === null)
-      throw new TypeError(`accelerate takes a client of ioredis or node-redis, got ${typeof client}`);
+      throw new TypeError(`accelerate requires an ioredis or node-redis client, got ${typeof client}`);
     if (typeof (client as Partial<Promise<unknown>>).then === 'function')
-      throw new TypeError('accelerate takes a client, got a promise; await it first');
+      throw new TypeError('accelerate requires a client, got a promise; await it first');
     const warn = (message: string): void => this.#logger.warn({}, message);
-    assert(this.#acceleratorClass !== undefined, 'only embedRedis gives its node to an application');
+    assert(this.#acceleratorClass !== undefined, 'accelerate requires a node started by embedRedis');
     this.#accelerator ??= new this.#acceleratorClass(this.#toNode, `${this.host}:${this.port}`, warn);
     this.#accelerator.accelerate(client);
     return client;
@@ -177,7 +177,7 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
 
   async metrics(): Promise<string> {
     const text = await this.#ask('metrics');
-    if (text === undefined) throw new Error('the embedded Redis has no metrics: it has stopped, or does not answer');
+    if (text === undefined) throw new Error('cannot get metrics: the embedded Redis has stopped or is not responding');
     return text;
   }
 

@@ -120,7 +120,7 @@ export class HostedNode {
         this.#uiPort ??= this.#openPort((socket) => this.#server.acceptRedisClient(socket, true));
         return (await this.#uiPort).address;
       default:
-        throw new Error('the question is from a later version');
+        throw new Error('unknown request, probably from a newer version');
     }
   }
 }

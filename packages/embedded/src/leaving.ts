@@ -36,13 +36,13 @@ export function leaving(config: ResolvedOptions, { expectEnd, abandon, nextRepor
       for (let report = nextReport(); report; report = nextReport()) {
         if (report.kind === 'log') log(report.level, withError(report.fields, report.error), report.message);
         else if (report.kind === 'ended')
-          log('error', { err: unpackError(report.error) }, 'the node has not shut down cleanly');
+          log('error', { err: unpackError(report.error) }, 'failed to stop the node cleanly');
       }
       return hasEnded;
     },
     giveUp(ms) {
-      const loss = config.backup === undefined ? '' : '; the backup may lack the last writes';
-      log('error', {}, `the process ends, although its node has not stopped after ${ms} ms${loss}`);
+      const loss = config.backup === undefined ? '' : '; the backup may be missing the latest writes';
+      log('error', {}, `exiting although the node did not stop within ${ms} ms${loss}`);
     },
   };
 }

@@ -38,7 +38,7 @@ test('a fixed port moves with the node to the next user of its folder', async (t
   for (const { redis } of [first, second]) assert.equal(redis.url, `redis://127.0.0.1:${options.port}`);
   await second.client.set('job', '1');
   await assert.rejects(embedRedis({ port: options.port }), { code: 'address-in-use', message: /\(port\) is in use/ });
-  for (const port of [-1, 65_536, 1.5, Number.NaN]) await assert.rejects(embedRedis({ port }), /^\w+: port is /);
+  for (const port of [-1, 65_536, 1.5, Number.NaN]) await assert.rejects(embedRedis({ port }), /^\w+: port must be /);
   await first.stop();
   assert.equal(await second.client.get('job'), '1');
 });
@@ -68,8 +68,8 @@ test('host opens the port at another address, for clients with the secret', {
       .ping()
       .finally(() => client.disconnect());
   };
-  await assert.rejects(embedRedis({ host: '0.0.0.0', port: options.port }), /needs a secret/);
-  await assert.rejects(embedRedis({ host: '0.0.0.0', secret }), /host needs port/);
+  await assert.rejects(embedRedis({ host: '0.0.0.0', port: options.port }), /set a secret/);
+  await assert.rejects(embedRedis({ host: '0.0.0.0', secret }), /host requires port/);
   await assert.rejects(embedRedis({ ...options, host: '0.0.0.0:6379' }), /without a port/);
   const first = await start(t, options);
   await assert.rejects(ping('127.0.0.2'), /closed/);
@@ -103,7 +103,7 @@ test('each user of a folder gets the status and the metrics of the node, until i
   }
   await users[0]!.stop();
   assert.deepEqual(await users[0]!.redis.status(), { isReady: false });
-  await assert.rejects(users[0]!.redis.metrics(), /it has stopped/);
+  await assert.rejects(users[0]!.redis.metrics(), /has stopped/);
   await eventually('the other one has taken over', async () => (await users[1]!.redis.status()).isReady);
 });
 
@@ -163,9 +163,9 @@ test('an application serves the web UI and the metrics under its own path, with 
 
 test('an application cannot serve the web UI without a secret', async (t) => {
   const [open, plain] = [await start(t, { http: true }), await start(t, { secret })];
-  assert.throws(() => open.redis.nodeHandler('/redis'), /needs the option secret/);
-  assert.throws(() => plain.redis.fetchHandler('/redis'), /needs the option http/);
-  assert.throws(() => plain.redis.nodeHandler('redis'), /the path is "redis"/);
+  assert.throws(() => open.redis.nodeHandler('/redis'), /requires the secret option/);
+  assert.throws(() => plain.redis.fetchHandler('/redis'), /requires http/);
+  assert.throws(() => plain.redis.nodeHandler('redis'), /path must be .*, got "redis"/);
 });
 
 test('three rolling deployments change the secret of instances in memory, and keep the data', async (t) => {

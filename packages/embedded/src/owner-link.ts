@@ -34,7 +34,7 @@ export async function linkTo(owner: Owner, secret: string | undefined): Promise<
   if (/^-(NOAUTH|WRONGPASS|ERR AUTH)/.test(String(answer)))
     throw new StartError(
       'conflict',
-      `process ${owner.pid} uses the same ${settingName('data-dir')} with another secret; stop it first`,
+      `process ${owner.pid} uses the same ${settingName('data-dir')} with a different secret; stop it first`,
     );
   return undefined;
 }
@@ -59,7 +59,7 @@ export async function agreeWith(owner: Owner, config: ResolvedOptions, path: str
   if (!owner.options || !owner.questions)
     throw new StartError(
       'unsupported',
-      `${uses} with a version before 0.6.0; stop it first, or upgrade it to 0.6.0. This version opens its data`,
+      `${uses} with a version before 0.6.0; stop it first, or upgrade it to 0.6.0. This version can read its data`,
     );
   const ask = askOwner(owner.questions);
   if (owner.listen !== listen)
@@ -72,8 +72,8 @@ export async function agreeWith(owner: Owner, config: ResolvedOptions, path: str
   if (differing.length > 0)
     logger.warn(
       {},
-      `${uses} with another value of ${differing.join(', ')}. The process that hosts the node decides, and any ` +
-        'process can become that host, so give all of them the same options',
+      `${uses} with a different value for ${differing.join(', ')}. Only the options of the process that hosts the node apply, and any ` +
+        'process can become the host, so use the same options in all of them',
     );
   if (config.http && (await ask('http').catch(() => undefined)) === undefined) return false;
   // This process opens its fixed port itself, also with TLS.

@@ -35,11 +35,11 @@ export class Routes {
   constructor(path: string, config: ResolvedOptions, port: number) {
     if (typeof path !== 'string' || !/^\/[^?#]*$/.test(path))
       throw new ArgumentError(
-        `the path is ${show(path)}; it takes the whole path of the route, such as '/admin/redis'`,
+        `path must be the full path of the route, such as '/admin/redis', got ${show(path)}`,
       );
-    if (!config.http) throw new ArgumentError('the web UI needs the option http: true');
+    if (!config.http) throw new ArgumentError('the web UI requires http: true');
     if (config.secret === undefined)
-      throw new ArgumentError('the web UI needs the option secret, or every visitor could read and change the data');
+      throw new ArgumentError('the web UI requires the secret option; without it, any visitor could read and change the data');
     this.#base = parse(path)!.pathname.replace(/\/+$/, '');
     this.#port = port;
   }
@@ -73,7 +73,7 @@ export class Routes {
       return Promise.resolve({ status: 302, headers: { location }, body: Readable.from([]) });
     }
     return this.#forward(asked, `/-${path === '/ui' ? '/' : path}${url.search}`).catch((error: Error) =>
-      plain(503, `the embedded Redis does not answer: ${error.message}`),
+      plain(503, `the embedded Redis is not responding: ${error.message}`),
     );
   }
 

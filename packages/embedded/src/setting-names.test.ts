@@ -73,7 +73,7 @@ test('each flag that a runbook recommends exists, and embedded nodes can follow 
 
 test('an error names the settings of its entry point, and leaves the values of the user unchanged', () => {
   for (const [entryPoint, message] of [
-    ['embedRedis', /^host is .maxBytes.*needs a secret as/],
+    ['embedRedis', /^host is .maxBytes.*set a secret, which/],
     ['dcache run', /^--host is .maxBytes.*DCACHE_SECRET/],
   ] as const) {
     const resolve = (): unknown => resolveOptions({ host: 'maxBytes' }, false, entryPoint);

@@ -78,7 +78,7 @@ test('http is merged, other differences are reported, and the connection is loca
     http: true,
     notifyKeyspaceEvents: 'Ex',
   });
-  assert.match(web.warnings.join(), /another value of fsync, notifyKeyspaceEvents\./);
+  assert.match(web.warnings.join(), /a different value for fsync, notifyKeyspaceEvents\./);
   assert.equal((await fetch(`http://127.0.0.1:${web.redis.port}/-/status`, { headers })).status, 200);
 });
 
@@ -108,7 +108,7 @@ test('an empty secret and a wait for another process cause warnings', async (t) 
   const starting = start(t, { dataDir, secret: undefined }, warnings);
   await eventually('it reports the wait', () => warnings.length === 2).finally(release);
   await starting;
-  assert.match(warnings.join(), /^secret is empty.*waits for the process/);
+  assert.match(warnings.join(), /^secret is empty.*waiting for the lock/);
 });
 
 test('an empty backup key causes a warning', async (t) => {

@@ -131,7 +131,7 @@ export class SharedDirectory {
     if (taken !== undefined && !this.isTemporary && !existsSync(join(this.path, 'dcache.json')))
       throw new StartError(
         'foreign',
-        `it contains ${taken}, and the node needs that name; move it away, or use a subdirectory`,
+        `it contains ${taken}, a name reserved by the node; move it elsewhere, or use a subdirectory`,
       );
   }
 

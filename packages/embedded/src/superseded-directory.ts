@@ -10,7 +10,7 @@ import type { SupersededError } from 'dcache/embedding/worker';
 const name = 'superseded';
 
 const advice = (folder: string): string =>
-  `To join the older cluster, move ${folder} away. To continue with this data instead, stop the older cluster and delete ${join(folder, name)}`;
+  `To join the older cluster, move ${folder} elsewhere. To continue with this data instead, stop the older cluster and delete ${join(folder, name)}`;
 
 /** Writes the marker file, and adds advice to the error. Never rejects. */
 export async function markSuperseded(folder: string, error: SupersededError): Promise<void> {
@@ -21,7 +21,7 @@ export async function markSuperseded(folder: string, error: SupersededError): Pr
 export async function checkNotSuperseded(folder: string): Promise<void> {
   if ((await readSmallFile(nodeFileSystem, folder, name)) === undefined) return;
   const message =
-    `${settingName('data-dir')} ${folder} belongs to a cluster that has stopped, because it discovered an older ` +
+    `${settingName('data-dir')} ${folder} belongs to a cluster that stopped because it discovered an older ` +
     `one. ${advice(folder)}`;
   throw new StartError('superseded', message);
 }

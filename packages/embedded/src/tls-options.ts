@@ -19,17 +19,17 @@ export function tlsOptionsOf(options: Pick<EmbeddedOptions, keyof TlsOptions>, h
   const tlsNames = given.flatMap((one) => (typeof one === 'string' ? one.split(/[\s,]+/).filter(Boolean) : [one]));
   if (!tlsNames.every(isName))
     throw new ArgumentError(
-      `${namesOption} has ${show(tlsNames.find((one) => !isName(one)))}; it takes the host names or IP addresses ` +
-        "to which clients connect, without a port, such as 'web'",
+      `${namesOption} contains the invalid name ${show(tlsNames.find((one) => !isName(one)))}; specify the host names or IP addresses ` +
+        "that clients connect to, without a port, such as 'web'",
     );
   if (tlsNames.length > maxNames)
-    throw new ArgumentError(`${namesOption} has ${tlsNames.length} names; it takes ${maxNames}, also with wildcards`);
+    throw new ArgumentError(`${namesOption} has ${tlsNames.length} names; the limit is ${maxNames}, so consider using wildcards`);
   if (typeof tlsOnly !== 'boolean')
-    throw new ArgumentError(`${settingName('tls-only')} is ${show(tlsOnly)}; it takes true or false`);
+    throw new ArgumentError(`${settingName('tls-only')} must be true or false, got ${show(tlsOnly)}`);
   if (tlsNames.length > 0 && !hasSecret)
-    throw new ArgumentError(`${namesOption} needs a ${settingName('secret')}, from which the certificate is derived`);
+    throw new ArgumentError(`${namesOption} requires a ${settingName('secret')}, from which the certificate is derived`);
   if (tlsOnly && tlsNames.length === 0)
-    throw new ArgumentError(`${settingName('tls-only')} needs ${namesOption}: the names to which clients connect`);
+    throw new ArgumentError(`${settingName('tls-only')} requires ${namesOption}: the host names that clients connect to`);
   return { tlsNames, tlsOnly };
 }
 

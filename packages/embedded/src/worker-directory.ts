@@ -23,7 +23,7 @@ export async function workerDirectory(listen: string | undefined): Promise<strin
   if (!found.isDirectory() || (uid !== undefined && found.uid !== uid))
     throw new StartError(
       'foreign',
-      `${parent} belongs to another user, so the workers cannot keep their data there; give a ` +
+      `${parent} belongs to another user, so the workers cannot store their data there; set ` +
         `${settingName('data-dir')}`,
     );
   const namespace = await readlink('/proc/self/ns/pid').catch(() => '');

@@ -67,13 +67,13 @@ export class ConflictVote {
     const { name, mine, tags } = event;
     const place = { name, mine, existing: describe(event.existing), other: describe(event.other) };
     if (this.#isNew(`${name} ${place.other}`))
-      this.#setup.logger.warn(place, 'a name comes from two addresses: its member has moved, or two members use it');
+      this.#setup.logger.warn(place, 'member name seen at two addresses; either the member moved or two members share the name');
     const report = { ...place, tags };
     this.#setup.report(report);
     if (!mine || this.#running || this.#setup.keepsName(report)) return;
     this.#running = true;
     this.#vote(report, event.other)
-      .catch((error: Error) => this.#setup.logger.error({ error: error.message }, 'the vote about the name failed'))
+      .catch((error: Error) => this.#setup.logger.error({ error: error.message }, 'failed to resolve the name conflict'))
       .finally(() => {
         this.#running = false;
       });
@@ -116,13 +116,13 @@ export class ConflictVote {
         if (where !== undefined && sameEndpoint(where, own)) matching++;
       } catch (error) {
         if (!(error instanceof WireError)) throw error;
-        logger.warn({ from: item.from, error: error.message }, 'a vote that cannot be read');
+        logger.warn({ from: item.from, error: error.message }, 'failed to decode a name conflict vote');
       }
     }
     if (answers === 0 ? !isNewcomer : matching >= Math.floor(answers / 2) + 1) {
-      logger.info({ name, matching, answers }, 'the name is kept');
+      logger.info({ name, matching, answers }, 'won the name conflict vote; keeping the name');
       return undefined;
     }
-    return `another live member is called ${name}, and only ${matching} of ${answers} members know the name at this member's address`;
+    return `another live member is named ${name}, and only ${matching} of ${answers} members associate the name with this member's address`;
   }
 }

@@ -53,7 +53,7 @@ test('a member with keepsName keeps its name against a majority, and is informed
   assert.deepEqual([...new Set(asked)], [`three true ${three.address} x`]);
   assert.deepEqual(
     said,
-    ['a name comes from two addresses: its member has moved, or two members use it'],
+    ['member name seen at two addresses; either the member moved or two members share the name'],
     'once, however often it comes up',
   );
   // If it had started a vote, that would have ended before a query of the same length.

@@ -117,7 +117,7 @@ export class Driver {
     } catch (error) {
       this.onFault('packet', error as Error, from);
       // Any host can send packets. An unexpected error is a bug, but must not stop the process.
-      if (!(error instanceof WireError)) this.#setup.logger.error({ err: error }, 'a packet could not be handled');
+      if (!(error instanceof WireError)) this.#setup.logger.error({ err: error }, 'failed to handle a packet');
     }
   }
 
@@ -143,7 +143,7 @@ export class Driver {
         this.run((running, nowMs) => running.step(nowMs, { addr: new Uint8Array(4), port: 0 }, message));
         return undefined;
       default:
-        throw new WireError(`a stream that begins with ${message.type}`);
+        throw new WireError(`unexpected ${message.type} message at the start of a stream`);
     }
   }
 
@@ -151,7 +151,7 @@ export class Driver {
     if (where === 'packet') this.counters.packetFaults++;
     else this.counters.streamFaults++;
     const peer = from === undefined ? {} : { from: describe(from) };
-    this.#setup.logger.debug({ ...peer, error: error.message }, `a ${where} was dropped`);
+    this.#setup.logger.debug({ ...peer, error: error.message }, `dropped a ${where}`);
   }
 
   /** Exchanges the complete state with a member. Rejects with a `SerfError`. */
@@ -172,7 +172,7 @@ export class Driver {
       if (isSent) addressChoice.pendingExchanges--;
     });
     if (answer.type !== 'push-pull')
-      throw new SerfError('protocol', `${describe(to)} answered a push/pull with ${answer.type}`);
+      throw new SerfError('protocol', `unexpected ${answer.type} response to a push/pull with ${describe(to)}`);
     if (this.#stopped) throw new SerfError('not-running', 'the node has stopped');
     this.counters.pushPulls++;
     this.#merge(answer.state, ignoreOldEvents, onAnswer);
@@ -196,7 +196,7 @@ export class Driver {
   /** Starts a push/pull that the application did not request. Never rejects. */
   #contact(to: Endpoint, join: boolean): Promise<void> {
     return this.pushPull(to, join, { checksPool: true }).catch((error: Error) =>
-      this.#setup.logger.debug({ to: describe(to), error: error.message }, 'a push/pull failed'),
+      this.#setup.logger.debug({ to: describe(to), error: error.message }, 'push/pull failed'),
     );
   }
 
@@ -205,7 +205,7 @@ export class Driver {
     const addr = this.#stopped ? undefined : addressChoice?.choose(ends);
     if (addr) {
       this.run((_, nowMs) => core.setAddress(nowMs, addr));
-      logger.info({ address: describe(core.endpoint) }, 'announces the address by which another host is connected');
+      logger.info({ address: describe(core.endpoint) }, 'advertising the local address of a connection with another host');
     }
     return encodePushPull(core.localState(join));
   }
@@ -213,7 +213,7 @@ export class Driver {
   #merge(state: PushPullState, ignoreOldEvents: boolean, onAnswer?: () => void): void {
     const fault = this.#setup.core.incompatible(state);
     if (fault !== undefined) {
-      this.#setup.logger.error({ fault }, 'a push/pull was not merged');
+      this.#setup.logger.error({ fault }, 'failed to merge push/pull state');
       throw new SerfError('incompatible', fault);
     }
     onAnswer?.();
@@ -272,7 +272,7 @@ export class Driver {
         if (answer.type === 'ack' && answer.seqNo === seqNo && !this.#stopped)
           this.run((core, nowMs) => core.streamAck(nowMs, seqNo));
       },
-      (error: Error) => this.#setup.logger.debug({ node, error: error.message }, 'a stream ping failed'),
+      (error: Error) => this.#setup.logger.debug({ node, error: error.message }, 'stream ping failed'),
     );
   }
 

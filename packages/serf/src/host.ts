@@ -26,7 +26,7 @@ export function parseHostPort(text: string, defaultPort?: number): HostPort | un
 export async function resolveEndpoints(text: string, defaultPort: number): Promise<Endpoint[]> {
   const parsed = parseHostPort(text, defaultPort);
   if (parsed === undefined)
-    throw new SerfError('address', `${JSON.stringify(text)} is not an address; it takes host:port or host`);
+    throw new SerfError('address', `address must be host:port or host, got ${JSON.stringify(text)}`);
   const port = parsed.port ?? defaultPort;
   const literal = parseAddress(parsed.host);
   if (literal !== undefined) return [{ addr: literal, port }];
@@ -36,7 +36,7 @@ export async function resolveEndpoints(text: string, defaultPort: number): Promi
     // Several addresses can belong to one machine. Put IPv4 first, because most members announce it.
     return endpoints.sort((a, b) => a.addr.length - b.addr.length);
   } catch (cause) {
-    throw new SerfError('address', `${parsed.host} cannot be resolved: ${(cause as Error).message}`, {
+    throw new SerfError('address', `cannot resolve ${parsed.host}: ${(cause as Error).message}`, {
       cause,
       reason: 'unresolved',
     });
@@ -89,7 +89,7 @@ export function interfaceAddress(bound: Uint8Array): Uint8Array {
   const chosen = announcedAddress(bound.length === 4 ? 'IPv4' : undefined);
   const addr = chosen === undefined ? undefined : parseAddress(chosen);
   if (addr === undefined)
-    throw new SerfError('address', 'no interface has an address to announce; set advertise to host:port');
+    throw new SerfError('address', 'no network interface has an address to advertise; set advertise to host:port');
   return addr;
 }
 

@@ -42,7 +42,7 @@ export function answerInternalQuery(query: IncomingQuery, context: InternalQuery
     case '_serf_list-keys':
       keys.answer(query.name, query.payload).then(
         (response) => respond(query, fit(response, context.responseBytes), logger),
-        (error: Error) => logger.warn({ query: query.name, error: error.message }, 'a key query could not be answered'),
+        (error: Error) => logger.warn({ query: query.name, error: error.message }, 'failed to respond to a key query'),
       );
       break;
     default:
@@ -66,6 +66,6 @@ function respond(query: IncomingQuery, payload: Uint8Array, logger: Logger): voi
   try {
     query.respond(payload);
   } catch (error) {
-    logger.warn({ query: query.name, error: (error as Error).message }, 'an internal query could not be answered');
+    logger.warn({ query: query.name, error: (error as Error).message }, 'failed to respond to an internal query');
   }
 }

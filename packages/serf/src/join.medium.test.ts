@@ -17,8 +17,8 @@ test('a failed join reports the error of each address', async () => {
   await assert.rejects(one.join([`127.0.0.1:${port}`, '[zz]:1', one.address]), (error: SerfError) => {
     assert.equal(error.code, 'join-failed');
     assert.match(error.message, /ECONNREFUSED/);
-    assert.match(error.message, /"\[zz\]:1" is not an address/);
-    assert.match(error.message, /this is the address of the member itself/);
+    assert.match(error.message, /address must be .*, got "\[zz\]:1"/);
+    assert.match(error.message, /this is the member's own address/);
     return true;
   });
   await assert.rejects(one.join([]), { code: 'join-failed' });
@@ -29,10 +29,10 @@ test('a failed join reports each address once, also if the response has another 
   const one = await start('one', { keyring: key(1) });
   const two = await start('two', { keyring: key(2) });
   await assert.rejects(two.join([one.address]), {
-    message: `no address answered: ${one.address} gave a response that cannot be read: no installed key opens the message: the nodes have different Serf keys`,
+    message: `failed to join any address: failed to decode the response from ${one.address}: no installed key can decrypt the message: the nodes have different Serf keys`,
   });
   await assert.rejects(two.join(['127.0.0.1:1']), {
-    message: 'no address answered: 127.0.0.1:1: connect ECONNREFUSED',
+    message: 'failed to join any address: 127.0.0.1:1: connect ECONNREFUSED',
   });
 });
 

@@ -32,7 +32,7 @@ export async function joinAddress(
   try {
     // A DNS lookup cannot be aborted, so the caller stops waiting for it.
     for (const target of await untilAborted(resolveEndpoints(address, endpoint.port), signal)) {
-      if (sameEndpoint(target, endpoint)) faults.push(new Error('this is the address of the member itself'));
+      if (sameEndpoint(target, endpoint)) faults.push(new Error("this is the member's own address"));
       else
         await driver
           .pushPull(target, true, { ignoreOldEvents: !replay, signal, onAnswer, timeoutMs, onConnect, checksPool })

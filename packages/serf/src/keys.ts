@@ -130,7 +130,7 @@ export async function loadKeyring(option: Keyring | undefined, file: string | un
     if ((cause as NodeJS.ErrnoException).code !== 'ENOENT' || option === undefined)
       throw new SerfError(
         'keyring',
-        `the keyring file ${file} cannot be read: ${(cause as Error).message}; ${fileRemedy(cause as Error)}`,
+        `cannot read the keyring file ${file}: ${(cause as Error).message}; ${fileRemedy(cause as Error)}`,
         { cause },
       );
     await writeKeyring(option, file);
@@ -141,10 +141,10 @@ export async function loadKeyring(option: Keyring | undefined, file: string | un
     keys = JSON.parse(text);
   } catch {
     // Do not attach the parser's error as the cause, because it quotes the keys.
-    throw new SerfError('keyring', `the keyring file ${file} is not JSON; it takes an array of keys in base64`);
+    throw new SerfError('keyring', `the keyring file ${file} is not valid JSON; it must contain an array of base64 keys`);
   }
   if (!Array.isArray(keys) || !keys.every((key) => typeof key === 'string'))
-    throw new SerfError('keyring', `the keyring file ${file} holds no array of keys in base64`);
+    throw new SerfError('keyring', `the keyring file ${file} must contain an array of base64 keys`);
   return Keyring.fromBase64(keys);
 }
 
@@ -156,7 +156,7 @@ async function writeKeyring(keyring: Keyring, file: string): Promise<void> {
   } catch (cause) {
     throw new SerfError(
       'keyring',
-      `the keyring file ${file} cannot be written: ${(cause as Error).message}; ${fileRemedy(cause as Error)}`,
+      `cannot write the keyring file ${file}: ${(cause as Error).message}; ${fileRemedy(cause as Error)}`,
       {
         cause,
       },

@@ -250,11 +250,11 @@ test('a snapshot file that cannot be used causes an error at the start', async (
 });
 
 test('an error names the invalid option and its valid values', () => {
-  assert.throws(() => new Serf({ name: '' }), /name takes a string of 1 to 128 characters, got ""/);
-  assert.throws(() => new Serf({ name: 'a', bind: 'nonsense:x' }), /bind takes host:port/);
-  assert.throws(() => new Serf({ name: 'a', probeIntervalMs: 0 }), /probeIntervalMs takes a number from 1, got 0/);
-  assert.throws(() => new Serf({ name: 'a', userEventSizeBytes: 10_000 }), /takes at most 9216/);
-  assert.throws(() => new Serf({ name: 'a', label: 'x'.repeat(300) }), /label takes at most 255 bytes/);
+  assert.throws(() => new Serf({ name: '' }), /name must be a string of 1 to 128 characters, got ""/);
+  assert.throws(() => new Serf({ name: 'a', bind: 'nonsense:x' }), /bind must be host:port/);
+  assert.throws(() => new Serf({ name: 'a', probeIntervalMs: 0 }), /probeIntervalMs must be a number of at least 1, got 0/);
+  assert.throws(() => new Serf({ name: 'a', userEventSizeBytes: 10_000 }), /must be at most 9216/);
+  assert.throws(() => new Serf({ name: 'a', label: 'x'.repeat(300) }), /label must be at most 255 bytes/);
   assert.throws(() => new Serf({ name: 'a', keyring: ['AAAA'] }), { code: 'keyring' });
   assert.throws(() => new Serf({ name: 'a', keyring: ['not base64!'] }), { code: 'keyring' });
 });

@@ -84,7 +84,7 @@ export class Serf extends EventEmitter<SerfEvents> {
    * background. Throws `SerfError` `address-in-use`, `address`, `io` or `keyring`.
    */
   async start(): Promise<void> {
-    if (this.#state !== 'new') throw new SerfError('not-running', `a Serf is started once; this one is ${this.#state}`);
+    if (this.#state !== 'new') throw new SerfError('not-running', `a Serf instance can be started only once; this one is ${this.#state}`);
     this.#state = 'starting';
     try {
       await this.#start();
@@ -103,9 +103,9 @@ export class Serf extends EventEmitter<SerfEvents> {
     const { reached, faults } = await this.#join(addresses, options);
     if (reached === 0) {
       options.signal?.throwIfAborted();
-      throw new SerfError('join-failed', `no address answered: ${joinError(faults).message || 'none was given'}`);
+      throw new SerfError('join-failed', `failed to join any address: ${joinError(faults).message || 'no addresses were specified'}`);
     }
-    for (const { message: fault } of faults) this.#options.logger.warn({ fault }, 'an address could not be joined');
+    for (const { message: fault } of faults) this.#options.logger.warn({ fault }, 'failed to join an address');
     return reached;
   }
 
@@ -198,7 +198,7 @@ export class Serf extends EventEmitter<SerfEvents> {
     const limit = this.#options.timing.userEventSizeBytes;
     const body = { type: 'user-event', lTime: core.clocks.event, name, payload: bytes, coalesce } as const;
     const size = Math.max(utf8(name).length + bytes.length, this.#codec.sizeOf({ type: 'user', body }) - 1);
-    if (size > limit) throw new SerfError('too-large', `event ${name} takes ${size} bytes, allowed are ${limit}`);
+    if (size > limit) throw new SerfError('too-large', `event ${name} is ${size} bytes; the limit is ${limit}`);
     driver.run((_, nowMs) => core.userEvent(nowMs, name, new Uint8Array(bytes), coalesce));
   }
 
@@ -297,7 +297,7 @@ export class Serf extends EventEmitter<SerfEvents> {
       name,
       isRunning: () => this.#state === 'running',
     });
-    logger.info({ name, address: describe(endpoint) }, 'gossip runs');
+    logger.info({ name, address: describe(endpoint) }, 'gossip started');
   }
 
   #onEvent(event: SerfEvent): void {
@@ -330,7 +330,7 @@ export class Serf extends EventEmitter<SerfEvents> {
         this.#vote.onConflict(event);
         break;
       case 'replaced': {
-        const message = `a later instance of member ${this.#options.name} at ${describe(event.by)} has taken over its name`;
+        const message = `a newer instance of member ${this.#options.name} at ${describe(event.by)} has taken over its name`;
         this.#loseName(new SerfError('conflict', message));
         break;
       }
@@ -348,7 +348,7 @@ export class Serf extends EventEmitter<SerfEvents> {
     const incoming = incomingQuery(query, (payload) => {
       const size = core.sizeOfResponse(query, payload);
       if (size > limit)
-        throw new SerfError('too-large', `a response to ${query.name} takes ${size} bytes, allowed are ${limit}`);
+        throw new SerfError('too-large', `the response to ${query.name} is ${size} bytes; the limit is ${limit}`);
       return driver.run((_, nowMs) => core.respond(nowMs, query.lTime, query.id, new Uint8Array(payload)));
     });
     if (!isInternal(query.name)) this.emit('query', incoming);
@@ -369,7 +369,7 @@ export class Serf extends EventEmitter<SerfEvents> {
   #loseName(reason: SerfError): void {
     this.#close('stopped').then(
       () => this.emit('shutdown', reason),
-      (error: Error) => this.#options.logger.error({ error: error.message }, 'the sockets did not close'),
+      (error: Error) => this.#options.logger.error({ error: error.message }, 'failed to close the sockets'),
     );
   }
 
@@ -392,7 +392,7 @@ export class Serf extends EventEmitter<SerfEvents> {
   #checkMeta(tags: ReadonlyMap<string, string>): void {
     const { length } = encodeTags(tags);
     if (length > maxMetaBytes)
-      throw new SerfError('too-large', `the tags take ${length} bytes encoded, allowed are ${maxMetaBytes}`);
+      throw new SerfError('too-large', `the encoded tags are ${length} bytes; the limit is ${maxMetaBytes}`);
   }
 
   /** Returns the node's components. Throws unless the node is running. */
@@ -400,7 +400,7 @@ export class Serf extends EventEmitter<SerfEvents> {
     if (this.#running === undefined || this.#state !== 'running')
       throw new SerfError(
         this.#state === 'left' ? 'left' : 'not-running',
-        `the node is ${this.#state}; it works between start() and leave() or stop()`,
+        `the node is ${this.#state}; call this method after start() and before leave() or stop()`,
       );
     return this.#running;
   }

@@ -20,13 +20,13 @@ export class OpenQueries {
   ask({ core, driver }: RunningNode, name: string, payload: Uint8Array | string, options: QueryOptions): QueryHandle {
     const { filters, timeoutMs = core.defaultQueryTimeoutMs, ack = false, relayFactor = 0 } = options;
     if (!Number.isInteger(relayFactor) || relayFactor < 0 || relayFactor > 255)
-      throw new TypeError(`relayFactor takes an integer from 0 to 255, got ${relayFactor}`);
-    if (!(timeoutMs > 0)) throw new TypeError(`timeoutMs takes a number above 0, got ${timeoutMs}`);
+      throw new TypeError(`relayFactor must be an integer from 0 to 255, got ${relayFactor}`);
+    if (!(timeoutMs > 0)) throw new TypeError(`timeoutMs must be a positive number, got ${timeoutMs}`);
     const bytes = typeof payload === 'string' ? utf8(payload) : new Uint8Array(payload);
     const request = { name, payload: bytes, filters: filtersOf(filters), ack, relayFactor, timeoutMs };
     const size = core.sizeOfQuery(request);
     if (size > this.#maxBytes)
-      throw new SerfError('too-large', `query ${name} takes ${size} bytes, allowed are ${this.#maxBytes}`);
+      throw new SerfError('too-large', `query ${name} is ${size} bytes; the limit is ${this.#maxBytes}`);
     // The handle is registered before the query runs, because this member may answer itself within the call.
     let asked = { lTime: 0, id: 0 };
     const handle = new QueryHandle(() => {

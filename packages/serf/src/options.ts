@@ -148,9 +148,9 @@ export function resolveOptions(options: SerfOptions): ResolvedOptions {
   warnOfUnknownOptions('new Serf', options, { ...names, ...timing });
   const { name, tags = {}, label = '' } = options;
   if (typeof name !== 'string' || name.length < 1 || name.length > 128)
-    throw new TypeError(`name takes a string of 1 to 128 characters, got ${JSON.stringify(name)}`);
+    throw new TypeError(`name must be a string of 1 to 128 characters, got ${JSON.stringify(name)}`);
   const labelBytes = utf8(label);
-  if (labelBytes.length > 255) throw new TypeError(`label takes at most 255 bytes, got ${labelBytes.length}`);
+  if (labelBytes.length > 255) throw new TypeError(`label must be at most 255 bytes, got ${labelBytes.length}`);
   const defaultPort = 7946;
   const bind = readAddress('bind', options.bind ?? `0.0.0.0:${defaultPort}`, defaultPort);
   const advertise =
@@ -184,7 +184,7 @@ export function checkTags(tags: Readonly<Record<string, string>> | ReadonlyMap<s
   const copy = new Map(tags instanceof Map ? tags : Object.entries(tags));
   for (const [key, value] of copy)
     if (typeof key !== 'string' || typeof value !== 'string')
-      throw new TypeError(`tags takes strings, got ${typeof value} for ${String(key)}`);
+      throw new TypeError(`tag values must be strings, got ${typeof value} for ${String(key)}`);
   return copy;
 }
 
@@ -195,16 +195,16 @@ function resolveTiming(options: SerfOptions): Timing {
     const value = options[key] ?? defaults[key];
     const min = minimum[key] ?? 1;
     if (typeof value !== 'number' || !Number.isFinite(value) || value < min)
-      throw new TypeError(`${key} takes a number from ${min}, got ${String(value)}`);
+      throw new TypeError(`${key} must be a number of at least ${min}, got ${String(value)}`);
     timing[key] = value;
   }
   const resolved = timing as unknown as Timing;
   if (resolved.userEventSizeBytes > userEventHardLimitBytes)
     throw new TypeError(
-      `userEventSizeBytes takes at most ${userEventHardLimitBytes}, got ${resolved.userEventSizeBytes}`,
+      `userEventSizeBytes must be at most ${userEventHardLimitBytes}, got ${resolved.userEventSizeBytes}`,
     );
   if (resolved.packetBytes > 65_000)
-    throw new TypeError(`packetBytes takes at most 65000, got ${resolved.packetBytes}`);
+    throw new TypeError(`packetBytes must be at most 65000, got ${resolved.packetBytes}`);
   return resolved;
 }
 
@@ -216,6 +216,6 @@ function readKeyring(keyring: SerfOptions['keyring']): Keyring | undefined {
 function readAddress(option: string, text: string, defaultPort: number | undefined): HostPort {
   const address = parseHostPort(text, defaultPort);
   if (address === undefined)
-    throw new TypeError(`${option} takes host:port, such as 127.0.0.1:7946 or [::1]:7946, got ${JSON.stringify(text)}`);
+    throw new TypeError(`${option} must be host:port, such as 127.0.0.1:7946 or [::1]:7946, got ${JSON.stringify(text)}`);
   return address;
 }

@@ -149,7 +149,7 @@ export class Seeker {
     const cancelTimeout = this.#limit(place, abort, connected);
     place.cancel = () => {
       cancelTimeout();
-      abort.abort(new Error('the search was stopped'));
+      abort.abort(new Error('peer discovery was stopped'));
     };
     const error = await this.#reach(place, abort.signal, connected);
     const fault = error?.message;
@@ -187,7 +187,7 @@ export class Seeker {
         if (isSlow && totalMs < slowMs) cancel = wait(totalMs + tryMs);
         else
           abort.abort(
-            new SerfError('timeout', `${address} did not answer within ${totalMs} ms`, { reason: 'no-answer' }),
+            new SerfError('timeout', `${address} did not respond within ${totalMs} ms`, { reason: 'no-answer' }),
           );
       });
     };

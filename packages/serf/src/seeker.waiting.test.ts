@@ -210,7 +210,7 @@ test('a response from one address does not wait for a silent one, which is tried
   };
   assert.deepEqual(await world.start('b', ['silent', 'a'], { join }), []);
   await world.pass(3_500);
-  assert.deepEqual([asked, world.faults], [2, ['b silent: silent did not answer within 2000 ms']]);
+  assert.deepEqual([asked, world.faults], [2, ['b silent: silent did not respond within 2000 ms']]);
   world.seekers.get('b')!.stop();
   await world.pass(20_000);
   assert.equal(asked, 2);

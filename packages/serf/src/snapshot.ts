@@ -72,7 +72,7 @@ export class Snapshot {
       await inheritOwnership(path);
       return new Snapshot(path, logger, file, Buffer.byteLength(text), replay(text, rejoinAfterLeave));
     } catch (cause) {
-      throw new SerfError('io', `the snapshot ${path} cannot be used: ${(cause as Error).message}`, { cause });
+      throw new SerfError('io', `cannot use the snapshot ${path}: ${(cause as Error).message}`, { cause });
     }
   }
 
@@ -84,7 +84,7 @@ export class Snapshot {
       life.clock.every(flushMs, () => this.#flush()),
     ];
     this.#rejoin(life).catch((error: Error) =>
-      this.#logger.warn({ error: error.message }, 'the attempts to rejoin failed'),
+      this.#logger.warn({ error: error.message }, 'failed to rejoin the previous pool'),
     );
   }
 
@@ -114,12 +114,12 @@ export class Snapshot {
       if (name === life.name) continue;
       try {
         await life.rejoin(address);
-        this.#logger.info({ name, address }, 'rejoined the pool of the last run');
+        this.#logger.info({ name, address }, 'rejoined the previous pool');
         return;
       } catch (error) {
         this.#logger.info(
           { name, address, error: (error as Error).message },
-          'a member of the last run does not answer',
+          'failed to reach a previously known member',
         );
       }
     }
@@ -152,7 +152,7 @@ export class Snapshot {
     this.#writing = this.#writing
       .then(() => this.#write(text))
       .catch((error: Error) => {
-        this.#logger.error({ path: this.#path, error: error.message }, 'the snapshot could not be written');
+        this.#logger.error({ path: this.#path, error: error.message }, 'failed to write the snapshot');
       });
   }
 

@@ -106,7 +106,7 @@ export class Transport {
       };
       const fail = (error: Error): void => settle(() => reject(error));
       const cancel = this.#setup.clock.after(timeoutMs, () =>
-        fail(new SerfError('timeout', `${where} did not answer within ${timeoutMs} ms`, { reason: 'no-answer' })),
+        fail(new SerfError('timeout', `${where} did not respond within ${timeoutMs} ms`, { reason: 'no-answer' })),
       );
       const onAbort = (): void => fail(signal!.reason as Error);
       if (signal?.aborted) return onAbort();
@@ -132,12 +132,12 @@ export class Transport {
           if (answer === undefined) return;
           if (answer.type === 'error')
             fail(
-              new SerfError('refused', `${where} refuses: ${answer.error}`, { reason: refusalReason(answer.error) }),
+              new SerfError('refused', `${where} rejected the request: ${answer.error}`, { reason: refusalReason(answer.error) }),
             );
           else settle(() => resolve(answer));
         } catch (cause) {
           fail(
-            new SerfError('protocol', `${where} gave a response that cannot be read: ${(cause as Error).message}`, {
+            new SerfError('protocol', `failed to decode the response from ${where}: ${(cause as Error).message}`, {
               cause,
               reason: cause instanceof MismatchError ? cause.reason : undefined,
             }),
@@ -223,7 +223,7 @@ export class Transport {
       this.#inboundBytes += chunk.length;
       try {
         if (this.#inboundBytes > maxInboundBytes)
-          throw new WireError(`all streams together hold more than ${maxInboundBytes} bytes`);
+          throw new WireError(`inbound streams exceed the total buffer limit of ${maxInboundBytes} bytes`);
         const message = reader.push(chunk);
         if (message === undefined) return;
         socket.removeAllListeners('data');

@@ -62,7 +62,7 @@ describe('a node with a backup', { concurrency: 3 }, () => {
     const object = Buffer.concat([content, createHash('sha256').update(content).digest()]);
     site.s3.objects.set(`p/log/${String(site.count('log') + 1).padStart(16, '0')}`, object).set('p/handover', object);
     await assertUnavailable(/another cluster has taken over/);
-    await eventually('it names the cause', () => /has format 9.*is entering standby/.test(node.log));
+    await eventually('it names the cause', () => /newer version \(format 9.*is entering standby/.test(node.log));
   });
 
   test('passes the leadership on if it alone has lost the object store', async (t) => {

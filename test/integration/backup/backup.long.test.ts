@@ -55,10 +55,10 @@ test('a node does not start if the storage refuses, ignores conditions or is dam
   site.cutOff('refused');
   await assert.rejects(site.start('refused'), /cannot start from the backup: .*403/);
   site.s3.ignoresConditions = true;
-  await assert.rejects(site.start('careless'), /ignores the condition/);
+  await assert.rejects(site.start('careless'), /ignores If-None-Match/);
   site.s3.ignoresConditions = false;
   site.s3.objects.set('p/log/0000000000000002', Buffer.from('cut'));
-  await assert.rejects(site.start('damaged'), /log\/0+2 is cut or changed.*The state of \S+ is intact/);
+  await assert.rejects(site.start('damaged'), /log\/0+2 is truncated or corrupt.*The state at \S+ is intact/);
   assert.equal(await old.redis.set('k', 'w'), 'OK');
 });
 
@@ -257,7 +257,7 @@ test('dcache-client lists and checks a backup, and restores the state before a F
   assert.match(list.stdout, /^\S+Z {2}snapshot .*\n\S+Z {2}latest .*is running or has crashed\n$/);
   assert.deepEqual([JSON.parse(check.stdout).entries, check.code], [1, 0]);
   assert.deepEqual([nothing.code, vague.code, kept.code, keptPlace.code], [3, 2, 4, 4]);
-  assert.match((await cli('backup-restore', url, '--at', at, '--replace')).stdout, /^the state of \S+: restored/);
+  assert.match((await cli('backup-restore', url, '--at', at, '--replace')).stdout, /^the state at \S+: restored/);
   assert.deepEqual([await node.redis.hget('user', 'name'), await node.redis.get('later')], ['Ada', null]);
 
   // Without a port for the client, the restore goes through the storage. It also leads around damage.
@@ -266,7 +266,7 @@ test('dcache-client lists and checks a backup, and restores the state before a F
   await node.stop();
   site.s3.objects.set([...site.s3.objects.keys()].findLast((key) => key.includes('/log/'))!, Buffer.from('cut'));
   const damaged = await cli('backup-check', url);
-  assert.match(damaged.stderr, /is cut or changed.*--at \S+ restores it/);
+  assert.match(damaged.stderr, /is truncated or corrupt.*backup-restore --at \S+/);
   assert.equal(damaged.code, 1);
   const folder = pathToFileURL(join(site.folder, 'restored')).href;
   assert.equal((await cli('backup-restore', url, '--at', at, '--to', folder)).code, 0);

@@ -26,8 +26,8 @@ test('the bucket shows no data, and a wrong or missing key changes nothing', asy
   await node.stop();
 
   const before = new Map(site.s3.objects);
-  await assert.rejects(site.start('missing'), /the id [\da-f]{16}; add that key to backupKey, which has no key/);
-  await assert.rejects(site.start('node', { ...disk, backupKey: newKey }), /which has only [\da-f]{16}$/);
+  await assert.rejects(site.start('missing'), /id [\da-f]{16}; add that key to backupKey, which contains no key/);
+  await assert.rejects(site.start('node', { ...disk, backupKey: newKey }), /which contains only [\da-f]{16}$/);
   await assert.rejects(site.start('short', { backupKey: 'hunter2' }), /^(?!.*hunter2).*32 random bytes/);
   for (const args of [['backup-list'], ['backup-check'], ['backup-restore', '--to', url, '--replace']]) {
     const { code, stderr } = await client(newKey, ...args, url);
@@ -127,9 +127,9 @@ test('a cut, forged or renamed object is damage', async (t) => {
   const content = Buffer.from(site.s3.objects.get(name)!).subarray(0, -32);
   content[60]! ^= 1;
   for (const [bytes, expected] of [
-    [content, /damaged.*checksum is wrong/],
-    [Buffer.concat([content, createHash('sha256').update(content).digest()]), /damaged.*authentication fails/],
-    [site.s3.objects.get('p/log/0000000000000001')!, /damaged.*authentication fails/],
+    [content, /damaged.*checksum mismatch/],
+    [Buffer.concat([content, createHash('sha256').update(content).digest()]), /damaged.*authentication failed/],
+    [site.s3.objects.get('p/log/0000000000000001')!, /damaged.*authentication failed/],
   ] as const) {
     site.s3.objects.set(name, bytes);
     await assert.rejects(site.start('next', { backupKey: oldKey }), expected);

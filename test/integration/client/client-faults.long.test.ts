@@ -249,7 +249,7 @@ test('SIGINT while a snapshot is saved leaves the old file unchanged, and no tem
   child.kill('SIGINT');
   const [, signal] = await ended;
   assert.equal(signal, 'SIGINT');
-  assert.match(stderr, /^dcache-client: ended by SIGINT: .*saved\.dcache is as it was\n$/);
+  assert.match(stderr, /^dcache-client: interrupted by SIGINT: .*saved\.dcache is unchanged\n$/);
   assert.deepEqual(beside(), ['saved.dcache']);
   assert.equal(readFileSync(file, 'utf8'), 'as it was');
 });

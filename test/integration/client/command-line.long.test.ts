@@ -37,7 +37,7 @@ test('the exit codes of set, get and delete report the result', async () => {
   assert.equal((await cli(['set', 'k', '--if-revision', String(revision), '--json'], 'from a pipe'))[0], 0);
   assert.equal((await cli(['get', 'k']))[1], 'from a pipe');
   assert.deepEqual(await cli(['delete', 'k']), [0, '', '']);
-  const none = 'dcache-client: there is no key "k" [not-found]\n';
+  const none = 'dcache-client: key "k" does not exist [not-found]\n';
   assert.deepEqual(await cli(['delete', 'k']), [3, '', none]);
   assert.deepEqual(await cli(['get', 'k']), [3, '', none]);
   assert.deepEqual(await cli(['get', 'k', '--json']), [3, '{"key":"k","found":false}\n', '']);
@@ -47,7 +47,7 @@ test('empty standard input does not overwrite a value, unless this is requested 
   await cli(['set', 'full', 'value']);
   const [code, stdout, stderr] = await cli(['set', 'full'], '');
   assert.deepEqual([code, stdout], [2, '']);
-  assert.match(stderr, /^dcache-client: there is no value: .*\n$/);
+  assert.match(stderr, /^dcache-client: no value was specified .*\n$/);
   assert.equal((await cli(['get', 'full']))[1], 'value');
   // These commands request an empty value explicitly. `--key` is the old syntax, where an empty file is an empty value.
   for (const args of [
@@ -81,7 +81,7 @@ test('servers and status show the members and the state of each node', ofCluster
 
 test('leadership can be transferred to a node by name', ofCluster, async () => {
   const [next] = (await cluster.followers()) as [Node];
-  assert.deepEqual(await cli(['transfer-leadership', next.name]), [0, `${next.name} leads\n`, '']);
+  assert.deepEqual(await cli(['transfer-leadership', next.name]), [0, `${next.name} is now the leader\n`, '']);
   const [code, , stderr] = await cli(['transfer-leadership', 'nobody']);
   assert.equal(code, 3);
   assert.match(stderr, /no voter is named nobody \[not-found\]\n$/);
@@ -130,7 +130,7 @@ test(
       await three.nodes[1]!.kill();
       const { code, stderr } = await status();
       assert.equal(code, 5);
-      assert.match(stderr, /^dcache-client: 1 of 3 voters answer/);
+      assert.match(stderr, /^dcache-client: only 1 of 3 voters responded/);
     } finally {
       await three.destroy();
     }

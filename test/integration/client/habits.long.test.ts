@@ -88,7 +88,7 @@ test('ordinary words are no flags, and a key cannot turn the text of an error ar
   assert.equal((await client('redis HGET size h')).stdout.trim(), '480');
   assert.equal((await client('--key -name')).code, 0);
   assert.equal((await client('get -- -name')).code, 0);
-  assert.match((await client('get a\u202eb')).stderr, /there is no key "a\\u202eb"/);
+  assert.match((await client('get a\u202eb')).stderr, /key "a\\u202eb" does not exist/);
   assert.match((await client('--timeout 900 status')).stderr, /--timeout has no unit, so it means 900 milliseconds/);
 });
 

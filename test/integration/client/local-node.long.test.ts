@@ -46,7 +46,7 @@ test('the client finds the node of its secret, and never guesses between two', a
     assert.match(await client(`${flags}status`), /^0 .*memory: .* of 64.0 MiB \(0%\)\nbackup lag: [\d.]+ s/s);
   assert.match(await client('backup-list'), /^0 .*latest/s);
   assert.equal((await fetch((await client('ui')).slice(2))).status, 200);
-  assert.match(await client('ui', { DCACHE_SECRET: 'of-another-application' }), /^5 .*found no embedded node/);
+  assert.match(await client('ui', { DCACHE_SECRET: 'of-another-application' }), /^5 .*no embedded node found/);
   await start({});
   const refusal = await client('scan');
   assert.match(refusal, /^1 .*several embedded nodes.*--addr/);
@@ -64,7 +64,7 @@ test('the client sends Redis commands, in any database', async (t) => {
   assert.equal(await client('scan a[ --db 2'), '0 a[1]\n');
   assert.match(await client('--db 2 get missing'), /^3 /);
   assert.match(await client('--db 2 redis GET a[1]'), /^1 dcache-client: WRONGTYPE/);
-  assert.match(await client('--db 2 delete-prefix a', {}, '.'), /^2 .*--db does not apply/s);
+  assert.match(await client('--db 2 delete-prefix a', {}, '.'), /^2 .*--db applies only to/s);
 });
 
 test('the metrics token reads only the metrics, which count each kind of refused write', async (t) => {
@@ -100,7 +100,7 @@ test('the client ignores a node with other data than its variables name', async 
   const { start, client, backup } = application(t);
   await start({ backup });
   for (const env of [{ DCACHE_BACKUP: `${backup}-staging` }, { DCACHE_DATA_DIR: 'staging' }])
-    assert.match(await client('ui', env), /^5 .*ignores the embedded node at --addr/);
+    assert.match(await client('ui', env), /^5 .*ignoring the embedded node at --addr/);
 });
 
 test('a write needs proof that the node belongs to this application, and a bulk command names it', async (t) => {
@@ -123,7 +123,7 @@ test('a write needs proof that the node belongs to this application, and a bulk 
   assert.equal(await client('redis GET k'), '0 v\n');
   assert.match(
     await client('delete-prefix k', { DCACHE_BACKUP: backup }),
-    /^0 .*delete-prefix uses 127.*data in .*backup to/s,
+    /^0 .*delete-prefix against 127.*data in .*backup to/s,
   );
 });
 

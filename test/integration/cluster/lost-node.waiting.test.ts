@@ -34,7 +34,7 @@ test('a dead node stays in the status until it is replaced or forgotten, and one
   await shows([leader, follower], 2, 0, [dead.name]);
   const { code, stdout } = await client('status');
   assert.equal(code, 0);
-  assert.match(stdout, new RegExp(`${dead.name} has failed and was removed.*\\n.*the next failure of a voter stops`));
+  assert.match(stdout, new RegExp(`${dead.name} failed and was removed.*\\n.*one more voter failure will stop`));
 
   await (await join('replacement')).kill();
   await shows([leader, follower], 2, 0, ['replacement']);

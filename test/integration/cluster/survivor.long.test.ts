@@ -105,7 +105,7 @@ test('in memory, all data of the last of three nodes can be saved and restored i
     const text = await cli(survivor, 'snapshot-save', '--consistency', 'local', file);
     assert.match(
       text.stdout,
-      new RegExp(`as ${id} alone has them: applied index ${appliedIndex}, term ${appliedTerm},`),
+      new RegExp(`from the local state of ${id}: applied index ${appliedIndex}, term ${appliedTerm},`),
     );
     assert.match(text.stdout, /the last acknowledged writes may be missing/);
   } finally {
@@ -180,7 +180,7 @@ test('in memory, the client reports that a majority has restarted without its da
       return true;
     });
     const { cluster: id } = await survivor.status();
-    const lost = `node1 and node2 answer as others than the members of cluster ${id}`;
+    const lost = `node1 and node2 are no longer members of cluster ${id}`;
     const others = cluster.nodes.map(addressOf).join(',');
     // If the client asks a node that knows no members, it continues with the other addresses.
     for (const address of [addressOf(survivor), `${addressOf(first)},${addressOf(survivor)}`, others]) {
@@ -191,7 +191,7 @@ test('in memory, the client reports that a majority has restarted without its da
     const { code, stdout, stderr } = await cli(first, 'status');
     assert.equal(code, 5);
     assert.match(stdout, /\nnode1 .* follower .* no /, 'its own view is shown');
-    assert.match(stderr, /node1 belongs to no cluster yet, .*--addr.*Lost quorum/);
+    assert.match(stderr, /node1 has not joined a cluster yet\. .*--addr.*Lost quorum/);
   } finally {
     await cluster.destroy();
   }

@@ -54,7 +54,7 @@ describe('a snapshot with an engine', { skip: noRedis }, () => {
   const move = async (from: Node, to: Node): Promise<void> => {
     assert.equal((await cli(from, 'snapshot-save', file)).code, 0);
     const { stdout, stderr } = await cli(to, 'snapshot-restore', '--replace', file);
-    assert.match(stdout, /restored 24 entries; 0 had expired, 0 were left out/, stderr);
+    assert.match(stdout, /restored 24 entries; 0 had expired, 0 were skipped/, stderr);
   };
 
   before(async () => {

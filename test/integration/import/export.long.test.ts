@@ -59,10 +59,10 @@ test('an export copies all types, times, groups, functions and databases', { ski
     const { url, target } = await managed(t, [], program);
     const [hasFieldTimes] = (await target.command('INFO', 'HPEXPIREAT')) as unknown[];
     if (!hasFieldTimes) {
-      assert.match(await exportTo(url), /^7 .*left out: 3 keys.*HPEXPIREAT/s);
+      assert.match(await exportTo(url), /^7 .*skipped: 3 keys.*HPEXPIREAT/s);
       await source.del('hash:0', 'hash:1', 'hash:2');
     }
-    assert.match(await exportTo(url, '--replace'), /^0 exported \d+ keys and 1 library.*both sides are equal/s);
+    assert.match(await exportTo(url, '--replace'), /^0 exported \d+ keys and 1 function library.*both sides are equal/s);
     assert.deepEqual(await contentOf(target), await contentOf(source));
     assert.equal(await target.call('FCALL', 'answer', 0), 42);
   }
@@ -72,11 +72,11 @@ test('an export changes no unsuitable target, and needs no RESTORE', { skip: noR
   const { url, target } = await managed(t, ['--databases', '2', '--rename-command', 'RESTORE', '']);
   await source.pipeline().flushall().select(5).set('k', 'v').select(0).xadd('stream', '1-1', 'f', 'v').exec();
   await target.set('own', 'v');
-  assert.match(await exportTo(url), /^4 .*the target has 1 key: --replace/);
-  assert.match(await exportTo(url, '--replace'), /^1 .*refuses SELECT 5/);
+  assert.match(await exportTo(url), /^4 .*the target has 1 key; use --replace/);
+  assert.match(await exportTo(url, '--replace'), /^1 .*rejected SELECT 5/);
   assert.match(
     await exportTo(`redis://127.0.0.1:${cluster.nodes[0]!.rpcPort}`, '--replace'),
-    /^1 .*is a node of dcache/,
+    /^1 .*is a dcache node/,
   );
   await source.swapdb(5, 1);
   assert.match(await exportTo(url, '--merge'), /^0 exported 2 keys/);
@@ -105,8 +105,8 @@ test('--replace deletes nothing if the target cannot take the data', { skip: noR
   await emptySource();
   await source.pipeline().xadd('s', '1-1', 'f', 'v').setrange('large', 3_000_000, 'v').function('LOAD', library).exec();
   for (const [flags, refusal] of [
-    [without('XADD', 'RESTORE'), /has streams, which the target refuses/],
-    [without('FUNCTION'), /has functions, which the target refuses/],
+    [without('XADD', 'RESTORE'), /has streams, which the target rejects/],
+    [without('FUNCTION'), /has functions, which the target rejects/],
     [without('PEXPIRETIME'), /a command that the export needs.*PEXPIRETIME/],
     [['--user', 'default', 'on', 'nopass', '+@all', '~own'], /NOPERM/],
     [['--maxmemory', '2500kb'], /exceeds the target's maxmemory/],
@@ -136,7 +136,7 @@ test('an export needs no transactions, databases or XSETID', { skip: noRedis }, 
   }
   await source.xgroup('CREATE', 'unused', 'g', 0, 'MKSTREAM');
   await target.set('own', 'v');
-  assert.match(await exportTo(url, '--replace'), /^0 exported 4 keys.*both sides are equal.*counters of streams/s);
+  assert.match(await exportTo(url, '--replace'), /^0 exported 4 keys.*both sides are equal.*stream counters/s);
   for (const key of Object.keys(streams)) {
     assert.deepEqual(await target.xrange(key, '-', '+'), await source.xrange(key, '-', '+'));
     await assert.rejects(target.xadd(key, '2-1', 'f', 'v'), /equal or smaller/);
@@ -197,7 +197,7 @@ test('an export fills a Redis Cluster with three shards, also while a slot moves
   await emptySource();
   await fill(source);
   await source.del('hash:0', 'hash:1', 'hash:2');
-  assert.match(await exportTo(url), /^1 .*refuses SELECT 15.*SWAPDB/);
+  assert.match(await exportTo(url), /^1 .*rejected SELECT 15.*SWAPDB/);
   await source.pipeline().select(15).flushdb().select(0).exec();
   const exporter = await follow(t, url);
 

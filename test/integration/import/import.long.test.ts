@@ -80,7 +80,7 @@ describe('an import', { skip: noRedis }, () => {
 
       const plan = JSON.parse(await ends(start(t, engine.file, '--dry-run', '--json'), 0));
       assert.deepEqual([plan.keys, plan.libraries, await ours.dbsize()], [22, 1, 0]);
-      assert.match(await ends(start(t, engine.file), 0), /^imported 22 keys and 1 library/);
+      assert.match(await ends(start(t, engine.file), 0), /^imported 22 keys and 1 function library/);
       assert.deepEqual(await contentOf(ours), content);
       assert.equal(await ours.fcall('answer', 0), 42);
       const share = plan.neededBytes / Number(/used_memory:(\d+)/.exec(await ours.info('memory'))![1]);
@@ -103,7 +103,7 @@ describe('an import', { skip: noRedis }, () => {
       await theirs.pipeline().xack('stream:5', 'group', '1-1').rename('set:1', 'renamed').set('number', 'next').exec();
       await has('number', 'next');
       assert.match(await ends(importer, 0, 'SIGINT'), /compared 22 keys: both sides are equal/);
-      assert.doesNotMatch(importer.stderr, /does not accept a replica/);
+      assert.doesNotMatch(importer.stderr, /does not accept replicas/);
       assert.deepEqual(await contentOf(ours), await contentOf(theirs));
     });
 
@@ -127,7 +127,7 @@ describe('an import', { skip: noRedis }, () => {
       const text = await ends(start(t, ...args), 7);
       assert.match(text, new RegExp(`import(ed)? 1 key .*(leave|left) out: ${4 + foreign} keys`, 's'));
       assert.match(text, /db 0 "large\\n": the value has 1048577 bytes.*--max-value-bytes/);
-      for (const line of [/db 0 partly: /, /db 0 : the key is empty/, /db 16 beyond: there are only/])
+      for (const line of [/db 0 partly: /, /db 0 : the key is empty/, /db 16 beyond: only databases/])
         assert.match(text, line);
       if (foreign > 0) assert.match(text, /vectors: it is a value of the module type vectorset/);
       assert.deepEqual(await ours.keys('*'), args.includes('--dry-run') ? [] : ['good']);
@@ -143,7 +143,7 @@ describe('an import', { skip: noRedis }, () => {
     }
     await theirs.pipeline().xack('whole', 'g', '2-0').xdel('whole', '2-0').xdel('deleted', '2-0').save().exec();
     assert.match(await ends(start(t, engine.file, '--dry-run'), 7), /db 0 deleted: .* no longer pending/);
-    assert.match(await ends(start(t, engine.file), 7), /in part: 1 key\n {2}db 0 deleted: .* no longer pending/);
+    assert.match(await ends(start(t, engine.file), 7), /partially imported: 1 key\n {2}db 0 deleted: .* no longer pending/);
 
     const importer = start(t, engine.url, '--follow', '--replace', '--no-sync');
     await importer.says(/all keys are copied/);
@@ -165,14 +165,14 @@ describe('an import', { skip: noRedis }, () => {
     const importer = start(t, url, '--follow', '--no-sync');
     await importer.says(/all keys are copied/);
     await theirs.function('LOAD', "#!lua name=library\nredis.register_function('answer', function() return 42 end)");
-    assert.match(await ends(importer, 7, 'SIGINT'), /problem: functions cannot be read/);
+    assert.match(await ends(importer, 7, 'SIGINT'), /problem: cannot read functions/);
 
     const [bytes, file] = [readFileSync(engine.file), join(folder, 'module.rdb')];
     writeFileSync(file, Buffer.concat([bytes.subarray(0, 9), Buffer.of(0xf7, 1, 0), bytes.subarray(9)]));
     assert.match(await ends(start(t, file), 7), /problem: auxiliary data of module/);
 
     const searching = await proxy(t, engine, (text) => text.replace(/^-ERR unknown command .FT.*/, '*1\r\n+books'));
-    assert.match(await ends(start(t, searching), 7), /problem: the index "books" is left out/);
+    assert.match(await ends(start(t, searching), 7), /problem: skipped the index "books"/);
   });
 
   test('finds the keys of a source whose INFO names no database', async (t) => {
@@ -187,7 +187,7 @@ describe('an import', { skip: noRedis }, () => {
     const { engine, theirs } = await source(t);
     await theirs.pipeline().set('a', 'theirs').save().exec();
     await ours.mset('a', 'ours', 'b', 'ours');
-    assert.match(await ends(start(t, engine.file), 4), /has 2 keys: --replace/);
+    assert.match(await ends(start(t, engine.file), 4), /has 2 keys; use --replace/);
     const damaged = join(folder, 'damaged.rdb');
     writeFileSync(damaged, readFileSync(engine.file, 'latin1').replace('theirs', 'Theirs'), 'latin1');
     assert.match(await ends(start(t, engine.file, damaged, '--replace'), 1), /damaged.rdb .*checksum mismatch/);
@@ -212,8 +212,8 @@ describe('an import', { skip: noRedis }, () => {
     await theirs.eval("for at = 1, 600 do redis.call('SET', at, string.rep('x', 20000)) end", 0);
     await theirs.save();
     await ours.config('SET', 'maxmemory', '8mb');
-    assert.match(await ends(start(t, engine.file, '--dry-run'), 7), /about 11.5 MiB.*room for only 8.0 MiB/s);
-    assert.match(await ends(start(t, engine.file), 7), /has evicted \d+ keys/);
+    assert.match(await ends(start(t, engine.file, '--dry-run'), 7), /about 11.5 MiB.*only 8.0 MiB/s);
+    assert.match(await ends(start(t, engine.file), 7), /evicted \d+ keys/);
   });
 
   test('deletes nothing for a copy that cannot fit, or beyond the database of its URL', async (t) => {
@@ -232,8 +232,8 @@ describe('an import', { skip: noRedis }, () => {
   const forbidden = (...names: string[]): string[] => names.flatMap((name) => ['--rename-command', name, '']);
   for (const [way, flags, told] of [
     ['as a replica', ['--repl-diskless-sync', 'no'], /^(?!.*following with)/s],
-    ['with tracking', forbidden('PSYNC', 'SYNC', 'CONFIG', 'REPLCONF'), /does not report consumer groups/],
-    ['with SCAN', forbidden('PSYNC', 'SYNC', 'CONFIG', 'CLIENT', 'PEXPIRETIME'), /with SCAN alone/],
+    ['with tracking', forbidden('PSYNC', 'SYNC', 'CONFIG', 'REPLCONF'), /does not report changes to consumer groups/],
+    ['with SCAN', forbidden('PSYNC', 'SYNC', 'CONFIG', 'CLIENT', 'PEXPIRETIME'), /with SCAN only/],
   ] as const)
     test(`follows ${way}, also through a restart of the source`, async (t) => {
       const { engine, theirs } = await source(t, flags);
@@ -258,7 +258,7 @@ describe('an import', { skip: noRedis }, () => {
       await Promise.all([has('d', null), has('e', '1')]);
       await theirs.pipeline().xgroup('CREATE', 's', 'g', '0').xreadgroup('GROUP', 'g', 'c', 'STREAMS', 's', '>').exec();
       assert.match(await ends(importer, 0, 'SIGINT'), /compared 2 keys: both sides are equal/);
-      assert.match(importer.stdout, /note: \S+ has restarted/);
+      assert.match(importer.stdout, /note: \S+ restarted/);
       assert.equal((await ours.xpending('s', 'g'))[0], 1);
     });
 
@@ -288,7 +288,7 @@ describe('an import', { skip: noRedis }, () => {
     const importer = start(t, engine.url, '--follow', '--no-sync');
     await importer.says(/all keys are copied/);
     engine.nodes[0]!.child.kill('SIGKILL');
-    await importer.says(/trying the source again/);
+    await importer.says(/reconnecting to the source/);
     await engine.restart(0);
     assert.match(await ends(importer, 4), /restarted with 0 keys/);
     assert.equal(await ours.get('a'), '1');
@@ -322,7 +322,7 @@ describe('an import', { skip: noRedis }, () => {
     );
     // Redis loses the writes that the former primary accepts until it learns of the failover.
     await engine.settled();
-    await importer.says(/connected to the source again/);
+    await importer.says(/reconnected to the source/);
     await Promise.all(Array.from({ length: 300 }, (_, at) => theirs.del(`key:${at}`)));
     await eventually('two keys are left', async () => (await ours.dbsize()) === 2);
     assert.match(await ends(importer, 0, 'SIGINT'), /compared 2 keys: both sides are equal/);
@@ -405,10 +405,10 @@ describe('an import', { skip: noRedis }, () => {
     const library = (name: string, result: number): string =>
       `#!lua name=${name}\nredis.register_function('${name}', function() return ${result} end)`;
     await Promise.all([from.function('LOAD', library('one', 1)), to.function('LOAD', library('two', 2))]);
-    assert.match(await ends(start(t, engine.url, '--replace'), 0), /2 libraries.*compared 2 keys/s);
+    assert.match(await ends(start(t, engine.url, '--replace'), 0), /2 function libraries.*compared 2 keys/s);
     assert.deepEqual([await ours.fcall('one', 0), await ours.fcall('two', 0)], [1, 2]);
     await to.function('LOAD', library('one', 3));
-    assert.match(await ends(start(t, engine.url, '--replace'), 7), /different code for the library one/);
+    assert.match(await ends(start(t, engine.url, '--replace'), 7), /skipped the library one because its code differs/);
   });
 
   test('deletes nothing for a replica that has never synchronized', async (t) => {
@@ -429,7 +429,7 @@ describe('an import', { skip: noRedis }, () => {
     const importer = start(t, await proxy(t, engine, (text) => text.replace('rdb_changes', 'xxx_changes')));
     await eventually('the primary was asked', async () => !/connections_received:0/.test(await top.info('stats')));
     await theirs.call('CLIENT', 'UNPAUSE');
-    assert.match(await ends(importer, 7), /has changed during the comparison|has not caught up/);
+    assert.match(await ends(importer, 7), /changed during the comparison|has not caught up/);
   });
 
   test('continues when the source closes idle connections', async (t) => {
@@ -450,7 +450,7 @@ describe('an import', { skip: noRedis }, () => {
   test('is no replica for min-replicas-to-write or for a Sentinel, and leaves a source that shuts down', async (t) => {
     const { engine, theirs } = await source(t, ['--min-replicas-to-write', '1', '--shutdown-timeout', '3600']);
     const importer = start(t, engine.url, '--follow');
-    await importer.says(/count the import for min-replicas-to-write.*all keys are copied/s);
+    await importer.says(/count toward min-replicas-to-write.*all keys are copied/s);
     await assert.rejects(theirs.set('a', '1'), /NOREPLICAS/);
     await ends(importer, 0, 'SIGINT');
 
@@ -459,7 +459,7 @@ describe('an import', { skip: noRedis }, () => {
     t.after(() => sentinel.disconnect());
     await sentinel.subscribe('__sentinel__:hello');
     const second = start(t, engine.url, '--follow');
-    await second.says(/Sentinels would remember the import.*all keys are copied/s);
+    await second.says(/Sentinels would register the import as a replica.*all keys are copied/s);
     assert.match(await theirs.info('replication'), /connected_slaves:0/);
     await Promise.all([ends(second, 0, 'SIGINT'), sentinel.unsubscribe()]);
 
@@ -474,7 +474,7 @@ describe('an import', { skip: noRedis }, () => {
     await theirs.acl('SETUSER', 'shop', 'on', '>p', '~shop:*', '&*', '+@all');
     await theirs.acl('SETUSER', 'careful', 'on', '>p', '~*', '&*', '+@all', '-flushall');
     await theirs.acl('SETUSER', 'admin', 'on', '>p', '~*', '&*', '+@all');
-    assert.match(await ends(start(t, engine.url, '--dry-run'), 0), /commands: careful, shop\. A token/);
+    assert.match(await ends(start(t, engine.url, '--dry-run'), 0), /commands: careful, shop\. dcache tokens/);
   });
 
   test('reads a source with TLS, a user and a password', async (t) => {
@@ -507,7 +507,7 @@ describe('an import', { skip: noRedis }, () => {
       /WRONGPASS.*DCACHE_SOURCE_PASSWORD/,
     );
     const importer = start(t, `rediss://mover:p%40ss@127.0.0.1:${port}`, '--follow', ...tls);
-    await importer.says(/does not accept a replica: NOPERM.*all keys are copied/s);
+    await importer.says(/does not accept replicas: NOPERM.*all keys are copied/s);
     await ends(importer, 0, 'SIGINT');
     assert.equal(await ours.get('a'), '1');
   });

@@ -218,13 +218,13 @@ test('the client reports errors in one line', async () => {
   assert.equal(nobody.code, 5, 'unavailable');
   assert.match(
     nobody.stderr,
-    /^dcache-client: no server answers at 127\.0\.0\.1:\d+ \(it refuses connections, ECONNREFUSED\); is a server running there\? --addr must be a server's RPC port .* \[refused\]\n$/,
+    /^dcache-client: cannot reach any server at 127\.0\.0\.1:\d+ \(it refused the connection: ECONNREFUSED\); is a server running there\? --addr must be a server's RPC port .* \[refused\]\n$/,
   );
   const empty = await client('--addr', `127.0.0.1:${node.rpcPort}`, '--key', '');
   assert.equal(empty.code, 1);
   assert.match(empty.stderr, /^dcache-client: the key is empty; a key must be 1 to 65536 bytes \[bad-argument\]\n$/);
   const address = await client('--addr', 'nonsense', '--get-servers');
-  assert.match(address.stderr, /^dcache-client: --addr is "nonsense"; it must be host:port of a server/);
+  assert.match(address.stderr, /^dcache-client: --addr is "nonsense"; it must be the host:port of a server/);
   assert.match((await client()).stderr, /either --get-servers or --key KEY/);
 });
 

@@ -229,8 +229,8 @@ test('unusable files, and unprotected listening on all addresses, are refused wi
       /--server-tls-cert-file .* is not for this node: it has the names x, localhost, but .* must match --id y\b/,
     ],
     [['--peer-tls-ca-file', nodesCa.cert], /TLS needs --server-tls-cert-file/],
-    [['--encrypt', 'short'], /--encrypt cannot be used: .*a key is 16, 24 or 32 bytes in base64/],
-    [['--encrypt', 'YWI='], /--encrypt cannot be used: it has 2 bytes; a key is 16, 24 or 32 bytes in base64\n$/],
+    [['--encrypt', 'short'], /--encrypt cannot be used: .*it must be 16, 24 or 32 bytes in base64/],
+    [['--encrypt', 'YWI='], /--encrypt cannot be used: the key is 2 bytes; it must be 16, 24 or 32 bytes in base64\n$/],
     [['--auth-token-file', join(folder, 'nothing')], /--auth-token-file .*nothing cannot be read/],
     [['--addr', '0.0.0.0:0'], /binds to 0\.0\.0\.0, which other machines can reach, without TLS or tokens; .*--insecure/],
   ];

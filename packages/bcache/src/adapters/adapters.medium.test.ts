@@ -54,7 +54,7 @@ test('the Fastify plugin has a name for dependencies, and opens no cache if its 
   const server = fastify();
   server.decorate('cache', 'taken' as never);
   const address = `127.0.0.1:${await freePort()}`;
-  await assert.rejects(async () => server.register(fastifyBcache, { listen: address }), /has a 'cache' already/);
+  await assert.rejects(async () => server.register(fastifyBcache, { listen: address }), /has a 'cache' decorator/);
   const again = await createCache({ listen: address });
   await again.close({ timeout: 100 });
   const dependent = Object.assign(async () => {}, {

@@ -30,8 +30,8 @@ export class KeyvBcache extends EventEmitter {
   constructor(cache: Namespace<unknown>) {
     super();
     if (typeof (cache as Partial<Namespace<unknown>> | undefined)?.getOrSet !== 'function') {
-      const got = cache instanceof Promise ? 'a promise: await createCache first' : show(cache);
-      throw new ArgumentError(`KeyvBcache takes a cache or one of its namespaces, got ${got}`);
+      const got = cache instanceof Promise ? 'a promise; await createCache first' : show(cache);
+      throw new ArgumentError(`KeyvBcache requires a cache or one of its namespaces, got ${got}`);
     }
     this.#cache = cache;
   }

@@ -193,5 +193,5 @@ test('Fastify: clients that continue are banned, a count can be read and decreme
   await assert.rejects(async () => serveFastify(cache, { exponentialBackoff: true } as never), { code: 'closed' });
   const other = await createCache<string>();
   const refused = async () => serveFastify(other, { continueExceeding: true });
-  await assert.rejects(refused, { code: 'bad-argument', message: /leave out continueExceeding/ });
+  await assert.rejects(refused, { code: 'bad-argument', message: /; remove continueExceeding/ });
 });

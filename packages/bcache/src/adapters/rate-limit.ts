@@ -119,7 +119,7 @@ export function fastifyRateLimitStore(
       const { ban = -1, continueExceeding, exponentialBackoff, routeInfo } = options;
       if (continueExceeding === true || exponentialBackoff === true)
         throw new ArgumentError(
-          'fastifyRateLimitStore has windows of a fixed length: leave out continueExceeding and exponentialBackoff',
+          'fastifyRateLimitStore supports only fixed-length windows; remove continueExceeding and exponentialBackoff',
         );
       this.#counters = routeInfo === undefined ? shared : new RateCounters(cache, `${name}:${limiterOf(options)}`);
       this.#isBanning = ban >= 0;

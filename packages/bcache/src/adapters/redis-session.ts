@@ -130,7 +130,7 @@ export class Session {
 
   #stepAside(): void {
     const { own, handlers } = this.#setup;
-    const message = `another node uses the id '${own.id}'. This node works alone until it is gone; give each node its own peerId`;
+    const message = `another node uses the id '${own.id}'. This node runs standalone until that node stops; give each node its own peerId`;
     if (this.#replacedTicks === 0) handlers.error(new CacheError('duplicate-id', message));
     this.#replacedTicks = maxSilentTicks;
     this.dropPeers();

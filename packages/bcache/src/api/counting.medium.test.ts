@@ -32,14 +32,14 @@ test('a value that is not a number cannot be incremented, and does not change', 
   const refused = (call: () => unknown, message: RegExp): void =>
     assert.throws(call, { code: 'bad-argument', message });
   refused(() => cache.increment('text'), /'text' holds a string/);
-  refused(() => cache.increment('much'), /safe numbers; 'much' holds a number/);
+  refused(() => cache.increment('much'), /'much', which holds a number.*safe range/);
   for (const by of ['1', Number.NaN, Number.POSITIVE_INFINITY, null])
-    refused(() => cache.increment('n', by as never), /adds a finite number/);
-  refused(() => cache.increment('n', 1, { ttl: 0 }), /ttl above 0/);
+    refused(() => cache.increment('n', by as never), /must be a finite number/);
+  refused(() => cache.increment('n', 1, { ttl: 0 }), /ttl greater than 0/);
   refused(() => cache.increment('n', 1, { tags: ['t'] } as never), /increment has no option "tags"/);
   refused(() => cache.namespace('here', { mode: 'invalidate' }).increment('n'), /replicated values/);
   cache.increment('n');
-  refused(() => cache.touch('n', 10), /touch does not accept a counter/);
+  refused(() => cache.touch('n', 10), /cannot touch '.*' because it is a counter/);
   assert.deepEqual([cache.get('text'), cache.get('much'), cache.get('n')], ['a', Number.MAX_SAFE_INTEGER, 1]);
 });
 

@@ -65,6 +65,6 @@ test('during a deployment, processes with another version do not read the values
   wrapped[1]!.delete(7);
   assert.deepEqual([...after!.keys()].sort(), ['7', 'v2.0:7']);
   for (const version of ['', 'a b', 'x'.repeat(65), {} as never, 'a:b'])
-    assert.throws(() => after!.namespace('users', { version }), { code: 'bad-argument', message: /version takes/ });
+    assert.throws(() => after!.namespace('users', { version }), { code: 'bad-argument', message: /version must be/ });
   await Promise.all([before!.close(), after!.close()]);
 });

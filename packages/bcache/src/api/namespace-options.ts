@@ -1,4 +1,5 @@
 import { ArgumentError, type Known, show } from '@dcache/base';
+import { showRedacted } from '../arguments/argument.js';
 import type { Duration } from '../arguments/duration.js';
 import type { SpaceMode } from '../core/memory/space.js';
 import { defaultNames, type FillOptions, type SetOptions } from '../fill/options.js';
@@ -45,12 +46,12 @@ export function fillOptions<O extends object>(given: O | Duration | undefined): 
 }
 
 export function noKey(key: unknown): ArgumentError {
-  return new ArgumentError(`a key is a string, got ${show(key)}`);
+  return new ArgumentError(`key must be a string, got ${show(key)}`);
 }
 
 /** Throws unless `list` is an iterable. Strings are rejected, because they would be split into characters. */
 export function iterable<T>(method: string, of: string, list: Iterable<T>): Iterable<T> {
   if (typeof list === 'string' || typeof (list as Iterable<T> | undefined)?.[Symbol.iterator] !== 'function')
-    throw new ArgumentError(`${method} takes an array or another iterable of ${of}, got ${showRedacted(list)}`);
+    throw new ArgumentError(`${method} requires an array or other iterable of ${of}, got ${showRedacted(list)}`);
   return list;
 }

@@ -78,7 +78,7 @@ test('if one of two objects for a namespace is closed, the other still works wit
   assert.deepEqual([other.get('a'), other.has('a')], [undefined, false]);
   other.set('a', 2);
   assert.deepEqual([other.get('a'), cache.namespace('n').get('a')], [2, 2]);
-  assert.throws(() => other.increment('c'), /stay on their node/);
+  assert.throws(() => other.increment('c'), /does not replicate its values/);
   await cache.close();
 });
 
@@ -131,7 +131,7 @@ test('the number of namespaces with values is limited, and the error says what t
   const { cache } = await local<number>();
   const all = Array.from({ length: 4_097 }, (_, i) => cache.namespace<number>(`n${i}`));
   for (const one of all.slice(1)) one.set('k', 1);
-  assert.throws(() => all[0]!.set('k', 1), { code: 'bad-argument', message: /close those that are not needed/ });
+  assert.throws(() => all[0]!.set('k', 1), { code: 'bad-argument', message: /close or clear unused namespaces/ });
   assert.equal(all[0]!.has('k'), false);
   await all[7]!.close();
   all[0]!.set('k', 1);

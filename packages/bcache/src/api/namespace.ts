@@ -55,7 +55,7 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
   async update(key: string, updater: Updater<V>, given: UpdateOptions | Duration = {}): Promise<V | undefined> {
     this.check(key);
     if (typeof updater !== 'function')
-      throw new ArgumentError(`update takes a function from the old value to the new one, got ${kindOf(updater)}`);
+      throw new ArgumentError(`updater must be a function that returns the new value, got ${kindOf(updater)}`);
     this.checkReplicated('update');
     const options = typeof given === 'object' ? given : { ttl: given };
     const { ttlMs, graceMs, tags, hardTimeoutMs } = resolveFill(options, this.defaults, updateNames, 'update');
@@ -76,7 +76,7 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
     const counted = await this.driver.parts.coordinator.count(this.name, key, change);
     if (counted === undefined)
       throw new ArgumentError(
-        `a rate limit needs a key that holds a number; '${redactKey(key)}' holds ${kindOf(this.peek(key))}`,
+        `a rate limit key must hold a number, but '${redactKey(key)}' holds ${kindOf(this.peek(key))}`,
       );
     return counted;
   }
@@ -132,7 +132,7 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
     const all = [...new Set(iterable('getOrSetMany', 'keys', keys))];
     for (const key of all) this.check(key);
     if (typeof filler !== 'function')
-      throw new ArgumentError(`getOrSetMany takes a function as its filler, got ${kindOf(filler)}`);
+      throw new ArgumentError(`the getOrSetMany filler must be a function, got ${kindOf(filler)}`);
     const fill = resolveFill(options, this.defaults, fillNames, 'getOrSetMany');
     const found = this.getMany(all);
     const missing = all.filter((key) => !found.has(key));
@@ -186,7 +186,7 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
    */
   namespace<T = V>(name: string, options: NamespaceOptions = {}): Namespace<T> {
     if (typeof name !== 'string' || name === '' || name.length > 1024)
-      throw new ArgumentError(`namespace takes a name of 1 to 1024 characters, got ${show(name)}`);
+      throw new ArgumentError(`namespace name must be 1 to 1024 characters, got ${show(name)}`);
     checkWellFormed('namespace', name);
     this.checkOpen();
     const defaults = resolveDefaults(options, this.defaults, namespaceNames, 'namespace');
@@ -211,7 +211,7 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
     try {
       this.check(key);
       if (typeof filler !== 'function')
-        throw new ArgumentError(`getOrSet takes a function as its filler, got ${kindOf(filler)}`);
+        throw new ArgumentError(`the getOrSet filler must be a function, got ${kindOf(filler)}`);
       const fill = resolveFill(options, this.defaults, fillNames, 'getOrSet');
       if (value === undefined) return this.driver.parts.loader.load(this.space, key, filler, fill, options?.signal);
       if (fill.refreshAhead > 0) this.driver.parts.loader.refreshAhead(this.space, key, filler, fill);

@@ -5,7 +5,7 @@ export function versionMark(version: number | string | undefined): string {
   if (version === undefined) return '';
   if ((typeof version !== 'number' && typeof version !== 'string') || !/^[\w.-]{1,64}$/.test(String(version)))
     throw new ArgumentError(
-      `version takes a number, or up to 64 letters, digits, '.', '-' and '_', got ${show(version)}`,
+      `version must be a number or a string of up to 64 letters, digits, '.', '-' and '_', got ${show(version)}`,
     );
   return `@v${version}`;
 }

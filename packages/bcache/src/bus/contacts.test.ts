@@ -23,7 +23,7 @@ test('a member that never answers is reported once, although it has failed and r
   assert.deepEqual(said, []);
   assert.match(all.fault!.message, /connection refused/);
   clock.pass(1_000);
-  assert.match(said.join(), /^unreachable: peer 'b' at b:2 .*: connection refused\. Correct its option advertise/);
+  assert.match(said.join(), /^unreachable: peer 'b' at b:2 .*: connection refused\. Check the peer's advertise option/);
   clock.pass(60_000);
   all.joined(member);
   clock.pass(60_000);
@@ -36,10 +36,10 @@ test('if a member can be reached, the message names the address of this node; a 
   all.failed('b', new CacheError('unreachable', 'not yet'));
   all.reached('b');
   all.joined({ id: 'c', address: '' });
-  all.failed('c', new CacheError('handshake-refused', 'it has another key'));
+  all.failed('c', new CacheError('handshake-refused', 'the peer has a different key'));
   clock.pass(10_000);
-  assert.match(said[0]!, /cannot reach this node, which announces the address a:2: correct the option advertise/);
-  assert.match(said[1]!, /^handshake-refused: peer 'c' is a member.*another key.*cluster, keyring and tls/);
+  assert.match(said[0]!, /cannot reach this node, which advertises a:2; check the advertise option/);
+  assert.match(said[1]!, /^handshake-refused: peer 'c' is a member.*a different key.*cluster, keyring and tls/);
 });
 
 test('a member that answers or leaves is not reported, and close ends the timers', () => {

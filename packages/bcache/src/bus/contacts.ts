@@ -94,14 +94,14 @@ export class Contacts {
       const own = streams ?? address;
       return new CacheError(
         code,
-        `${who}. It probably cannot reach this node${own === '' ? '' : `, which announces the address ${own}`}: correct the option advertise, or open this TCP port in the firewall; the option streamPort sets it`,
+        `${who}. It probably cannot reach this node${own === '' ? '' : `, which advertises ${own}`}; check the advertise option, or open that TCP port (streamPort) in the firewall`,
         cause,
       );
     }
     const remedy =
       code === 'handshake-refused'
-        ? 'Give all nodes the same options cluster, keyring and tls'
-        : 'Correct its option advertise, or open this TCP port in the firewall; the option streamPort sets it';
+        ? 'Use the same cluster, keyring and tls options on all nodes'
+        : "Check the peer's advertise option, or open that TCP port (streamPort) in the firewall";
     const reason = fault.cause instanceof Error ? fault.cause.message : fault.message;
     return new CacheError(code, `${who}: ${reason}. ${remedy}`, cause);
   }

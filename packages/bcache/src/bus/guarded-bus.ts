@@ -26,7 +26,7 @@ export function guardBus(bus: Bus, onFault: (error: Error) => void): Bus {
             try {
               handlers.message(from, bytes);
             } catch (cause) {
-              const message = `a message of peer '${from}' was ignored: ${toError(cause).message}`;
+              const message = `ignored a message from peer '${from}': ${toError(cause).message}`;
               onFault(new CacheError('nonsense', message, { cause }));
             }
           },

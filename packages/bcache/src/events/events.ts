@@ -121,7 +121,7 @@ export class Events extends EventEmitter<CacheEvents> {
     this.#isEmitting = false;
     this.#updateWatchesReads();
     if (this.#mayCause >= 0 || last === undefined) return;
-    const message = `listeners of '${last.type}' change the cache endlessly; further events are dropped`;
+    const message = `'${last.type}' listeners are modifying the cache in an infinite loop; dropping further events`;
     // Reported as an error of an `error` listener, so that it is logged and no listener is called again.
     this.#onFault(new CacheError('endless-events', message), 'error');
   }

@@ -157,7 +157,7 @@ test('a filler that requests its own key gets an error, immediately, after a wai
     error instanceof CacheError && error.code === 'recursive-fill' && named.test(error.message);
   await assert.rejects(
     cache.getOrSet('k', () => cache.getOrSet('k', () => 1)),
-    isRecursive(/'k' asks for its own key/),
+    isRecursive(/'k' requested its own key/),
   );
   const later = async (): Promise<number> => {
     await turn(1);
@@ -165,7 +165,7 @@ test('a filler that requests its own key gets an error, immediately, after a wai
   };
   await assert.rejects(cache.getOrSet('k', later), isRecursive(/'k'/));
   const circle = cache.getOrSet('a', () => cache.getOrSet('b', () => cache.getOrSet('a', () => 1)));
-  await assert.rejects(circle, isRecursive(/'a' asks for 'b', whose filler waits for 'a'/));
+  await assert.rejects(circle, isRecursive(/'a' requested 'b', whose filler waits for 'a'/));
   await until('all have ended', () => cache.stats().fillsInFlight === 0);
   assert.equal(await cache.getOrSet('a', () => cache.getOrSet('b', () => 2)), 2);
 });

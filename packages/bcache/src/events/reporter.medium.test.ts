@@ -42,7 +42,7 @@ test('a node that finds no peer warns once, with each address and its reason, an
   const [{ code, message }] = warnings as [Warning];
   assert.equal(code, 'join-failed');
   assert.match(message, new RegExp(`127\\.0\\.0\\.1:${port}.*ECONNREFUSED`));
-  assert.match(message, /no-such-host\.invalid cannot be resolved/);
+  assert.match(message, /cannot resolve no-such-host\.invalid/);
   const other = await start({ listen: `127.0.0.1:${port}` });
   await until('it says that it found the other', () => warnings.length > 1, 20_000);
   assert.deepEqual(
@@ -99,15 +99,15 @@ test('the message for each reason why a peer does not answer says what to do', a
   const said: { code: string; error: string }[] = [];
   const logger = { debug() {}, info() {}, error() {}, warn: (fields: object) => said.push(fields as never) };
   const cache = await start({ peers: [`127.0.0.1:${port}`], logger });
-  assert.match(said[0]!.error, /the port must be that of listen of another node/);
+  assert.match(said[0]!.error, /the listen port of another node/);
   await cache.close();
   silent.close();
   const remedy = (reason: JoinReason): string => joinFault(new Map([['a:1', { text: 'any text', reason }]]));
   assert.match(remedy('unresolved'), /host name/);
   assert.match(remedy('no-answer'), /firewall/);
-  assert.match(remedy('not-listening'), /first node, there is nothing to do/);
+  assert.match(remedy('not-listening'), /first node, you can ignore this message/);
   assert.doesNotMatch(remedy('key'), /first node/);
-  assert.match(remedy('label'), /option cluster/);
+  assert.match(remedy('label'), /same cluster option/);
 });
 
 test('if a program stores the frozen object that it has read, a single warning says that changes to it are lost', async (context) => {

@@ -78,8 +78,8 @@ export class Reporter {
   joined({ id, address }: BusMember): void {
     if (this.joinFault === undefined) return;
     this.joinFault = undefined;
-    this.#options.logger.info({ peer: id, address }, 'another node was found');
-    if (this.#warned.delete('join-failed')) warn('peer-found', `another node was found: '${id}' at ${address}`);
+    this.#options.logger.info({ peer: id, address }, 'discovered another node');
+    if (this.#warned.delete('join-failed')) warn('peer-found', `discovered another node: '${id}' at ${address}`);
   }
 
   /** Warns once that the application stored the same frozen object that it read, possibly after trying to modify it. */
@@ -87,7 +87,7 @@ export class Reporter {
     const code = 'unchanged-value';
     if (this.#warned.has(code)) return;
     this.#warned.add(code);
-    const message = `set(${show(redactKey(key))}) got the frozen object that the cache has returned. Changes to it have no effect: store a copy such as { ...value }, or use the option copy: 'clone'. To extend only the TTL, use touch`;
+    const message = `set(${show(redactKey(key))}) received a frozen object returned by the cache. Changes to it have no effect; store a copy such as { ...value }, or set copy: 'clone'. To extend only the TTL, use touch`;
     advise(this.#options.logger, code, message);
   }
 
@@ -106,12 +106,12 @@ export class Reporter {
     advise(
       this.#options.logger,
       'no-keyring',
-      `the cache listens on ${address} without a key, so any host that reaches this address can ${risk}. Give all nodes the option keyring; \`openssl rand -base64 32\` generates a key`,
+      `the cache is listening on ${address} without a key, so any host that reaches this address can ${risk}. Set the keyring option on all nodes; \`openssl rand -base64 32\` generates a key`,
     );
   }
 
   notHandedOver(limitMs: number): void {
-    const message = `the peers did not confirm within ${Math.round(limitMs)} ms that they have the data of this closing node. If they are slow or the cache is large, give close a longer timeout`;
+    const message = `peers did not confirm receipt of this node's data within ${Math.round(limitMs)} ms of closing. If they are slow or the cache is large, pass a longer timeout to close()`;
     advise(this.#options.logger, 'handover-incomplete', message);
   }
 

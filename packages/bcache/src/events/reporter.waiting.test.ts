@@ -48,7 +48,7 @@ test('a node with a wrong advertise and its peers report that they do not exchan
   assert.match(said['peer']!, /'wrong' at 127\.0\.0\.9:\d+ .*ECONNREFUSED.*advertise/);
   assert.match(
     said['wrong']!,
-    /'peer' .*cannot reach this node, which announces the address 127\.0\.0\.9:\d+.*advertise/,
+    /'peer' .*cannot reach this node, which advertises 127\.0\.0\.9:\d+.*advertise/,
   );
   await assert.rejects(wrong.ready({ members: 2, timeout: 1 }), { code: 'join-failed', message: /advertise/ });
   await Promise.all([peer.close(), wrong.close()]);
@@ -65,7 +65,7 @@ test('a member with an unsupported build is rejected, with the way to upgrade', 
   await earlier.join([cache.members()[0]!.address]);
   await until('it is refused', () => errors.length > 0, 30_000);
   assert.equal((errors[0] as { code?: string }).code, 'handshake-refused');
-  assert.match(errors[0]!.message, /'earlier' .*unsupported build of 0\.1\.0; stop it, and start it with this version/);
+  assert.match(errors[0]!.message, /'earlier' .*unsupported build of 0\.1\.0; upgrade it to this version/);
   assert.equal(cache.members().length, 1);
   await cache.close();
   await earlier.stop();

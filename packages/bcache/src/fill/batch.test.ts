@@ -79,7 +79,7 @@ test('all callers that wait for keys of a batch get the error of its filler; an 
   for (const wrong of [undefined, { a: 1 }, 'ab', ['a'], [['a', 1], null]])
     await assert.rejects(
       cache.getOrSetMany(['a'], () => wrong as never),
-      /returns a Map or pairs \[key, value\]/,
+      /must return a Map or \[key, value\]/,
     );
   const recursive = cache.getOrSetMany(['a', 'b', 'c'], async () => [['a', await cache.getOrSet('c', () => 'c')]]);
   await assert.rejects(recursive, { code: 'recursive-fill' });

@@ -18,7 +18,7 @@ export type ManyFiller<V> = (
 ) => Iterable<readonly [key: string, value: V]> | Promise<Iterable<readonly [key: string, value: V]>>;
 
 const unrequestedKeys =
-  'the filler of getOrSetMany returned keys that were not requested, and their values are discarded. Return each key as the string that the filler received, and store other keys with setMany';
+  'the getOrSetMany filler returned keys that were not requested, and their values are discarded. Return each key as the string that the filler received, and store other keys with setMany';
 
 interface Taken {
   readonly key: string;
@@ -99,7 +99,7 @@ function valuesOf<V>(given: Iterable<readonly [string, V]>): ReadonlyMap<string,
   const pairs: unknown[] = isList ? Array.from(given as Iterable<unknown>) : [];
   const wrong = isList ? pairs.find((pair) => !Array.isArray(pair) || typeof pair[0] !== 'string') : given;
   if (!isList || wrong !== undefined)
-    throw new ArgumentError(`the filler of getOrSetMany returns a Map or pairs [key, value], got ${kindOf(wrong)}`);
+    throw new ArgumentError(`the getOrSetMany filler must return a Map or [key, value] pairs, got ${kindOf(wrong)}`);
   return new Map(pairs as [string, V][]);
 }
 

@@ -15,7 +15,7 @@ const privateState =
 export function hiddenProperty(value: object): string | undefined {
   for (const key of Reflect.ownKeys(value)) {
     if (typeof key === 'symbol') return `a property with the key ${String(key)}`;
-    if (!Object.prototype.propertyIsEnumerable.call(value, key)) return `the property ${key} that is not enumerable`;
+    if (!Object.prototype.propertyIsEnumerable.call(value, key)) return `the non-enumerable property ${key}`;
   }
   return undefined;
 }
@@ -31,12 +31,12 @@ export function extraProperty(value: object): string | undefined {
       new kind(buffer as ArrayBuffer, byteOffset, length),
       Object.getPrototypeOf(value),
     );
-    return isDeepStrictEqual(value, bare) ? undefined : 'a typed array with properties of its own';
+    return isDeepStrictEqual(value, bare) ? undefined : 'a typed array with extra properties';
   }
   const keys = Reflect.ownKeys(value);
   if (!Array.isArray(value)) {
     const extra = keys.find((key) => !(key === 'lastIndex' && value instanceof RegExp));
-    return extra === undefined ? undefined : `the property ${String(extra)} beside its content`;
+    return extra === undefined ? undefined : `the extra property ${String(extra)}`;
   }
   // The indexes come first, then `length`, then all others.
   if (keys.at(-1) !== 'length') return `an array with the property ${String(keys.at(-1))}`;
@@ -83,7 +83,7 @@ export function omittedField(value: object, json: unknown, text: string): string
         ? text.includes(JSON.stringify(field).slice(1, -1))
         : !isRecord ||
           (typeof field === 'object' ? field === json || isDeepStrictEqual(field, json) : text.includes(String(field)));
-    if (!isContained) return `the field ${key} that toJSON leaves out`;
+    if (!isContained) return `the field ${key} that toJSON omits`;
   }
   return undefined;
 }

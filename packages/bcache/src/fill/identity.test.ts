@@ -19,7 +19,7 @@ test('functions with the same name have separate keys, and two with the same sou
     };
   assert.equal(await cache.wrap(reader('users'))(1), 'users 1');
   const other = reader('orders');
-  assert.throws(() => cache.wrap(other), { name: 'TypeError', message: /needs the option key for 'read'/ });
+  assert.throws(() => cache.wrap(other), { name: 'TypeError', message: /requires the key or name option for 'read'/ });
   assert.equal(await cache.wrap(other, { key: (id) => `orders:${id}` })(1), 'orders 1');
   assert.equal(await cache.namespace<string>('orders').wrap(other)(1), 'orders 1');
 });
@@ -85,7 +85,7 @@ test('an argument without a unique text is refused, and the error says where it 
   for (const argument of [() => 1, Symbol('s'), new Secret(), { deep: [new WeakMap()] }, Promise.resolve(), circle])
     assert.throws(
       () => textOf('find', [1, argument]),
-      (error) => error instanceof ArgumentError && /option key for 'find': argument 2 is or holds/.test(error.message),
+      (error) => error instanceof ArgumentError && /key option for 'find': argument 2 is or contains/.test(error.message),
     );
 });
 
@@ -142,7 +142,7 @@ test('an argument with data that its key would not contain is refused', () => {
     'a used regular expression': Object.assign(/a/g, { lastIndex: 1 }),
   };
   for (const [name, argument] of Object.entries(hidden))
-    assert.throws(() => textOf('find', [argument]), /wrap needs the option key for 'find': argument 1/, name);
+    assert.throws(() => textOf('find', [argument]), /wrap requires the key option for 'find': argument 1/, name);
 });
 
 test('a second class with the same name is refused', () => {

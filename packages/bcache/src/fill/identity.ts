@@ -16,12 +16,12 @@ const maxDepth = 100;
  */
 export function identityOf(load: Loading, wrapped: Map<string, Loading>): string {
   if (load.name === '')
-    throw new ArgumentError('wrap needs the option key for a function without a name, or the option name');
+    throw new ArgumentError('wrap requires the key or name option for an anonymous function');
   const identity = `${load.name}#${digest(Function.prototype.toString.call(load)).slice(0, 10)}`;
   const known = wrapped.get(identity);
   if (known !== undefined && known !== load)
     throw new ArgumentError(
-      `wrap needs the option key for '${load.name}', or the option name: another function with the same name and source is wrapped already, and they would share their values`,
+      `wrap requires the key or name option for '${load.name}': a function with the same name and source is already wrapped, and the two would share cached values`,
     );
   wrapped.set(identity, load);
   return identity;
@@ -70,8 +70,8 @@ function write(value: unknown, place: Place): string {
 
 function writeObject(value: object, place: Place): string {
   const { above } = place;
-  if (above.includes(value)) throw refusal(place, 'an object that holds itself');
-  if (above.length > maxDepth) throw refusal(place, `an object nested more than ${maxDepth} deep`);
+  if (above.includes(value)) throw refusal(place, 'a circular reference');
+  if (above.length > maxDepth) throw refusal(place, `an object nested more than ${maxDepth} levels deep`);
   const inner: Place = { ...place, above: [...above, value] };
   const list = (values: Iterable<unknown>): string => Array.from(values, (one) => write(one, inner)).join();
   const refuse = (what: string | undefined): void => {
@@ -135,7 +135,7 @@ function otherClass(type: string, prototype: object, classes: Classes): string |
 
 function refusal({ name, index }: Place, what: string): ArgumentError {
   return new ArgumentError(
-    `wrap needs the option key for '${name}': argument ${index + 1} is or holds ${what}, which cannot be part of a unique key`,
+    `wrap requires the key option for '${name}': argument ${index + 1} is or contains ${what}, which cannot be part of a unique key`,
   );
 }
 

@@ -53,7 +53,7 @@ export function wrapFunction<A extends readonly unknown[], V>(
   options: WrapOptions<A, V | undefined>,
 ): Wrapped<A, V | undefined> {
   if (typeof load !== 'function')
-    throw new ArgumentError(`wrap takes a function, got ${showRedacted(load)}; for one key, use getOrSet(key, function)`);
+    throw new ArgumentError(`wrap requires a function, got ${showRedacted(load)}; for a single key, use getOrSet(key, function)`);
   checkKnown(options, wrapNames, 'wrap');
   const { name, version, key, ttl, tags, ...others } = options;
   const fill: FillOptions = {
@@ -88,10 +88,10 @@ function keysOf<A extends readonly unknown[]>(
   key: ((...args: A) => string) | undefined,
 ): (...args: A) => string {
   if (key !== undefined && typeof key !== 'function')
-    throw new ArgumentError(`key takes a function from the arguments to a key, got ${showRedacted(key)}`);
+    throw new ArgumentError(`key must be a function that maps the arguments to a key, got ${showRedacted(key)}`);
   if (name !== undefined) {
     if (typeof name !== 'string' || name === '' || name.length > longestName)
-      throw new ArgumentError(`name takes a string of 1 to ${longestName} characters, got ${show(name)}`);
+      throw new ArgumentError(`name must be a string of 1 to ${longestName} characters, got ${show(name)}`);
     checkWellFormed('name', name);
   }
   if (key !== undefined) return name === undefined ? key : (...args) => `${name}:${key(...args)}`;

@@ -46,14 +46,14 @@ export class FrameSeal {
   }
 
   open(sealed: Uint8Array): Uint8Array {
-    if (sealed.length < tagBytes) throw new CacheError('nonsense', `a sealed frame of ${sealed.length} bytes`);
+    if (sealed.length < tagBytes) throw new CacheError('nonsense', `encrypted frame is too short: ${sealed.length} bytes`);
     const decipher: DecipherGCM = createDecipheriv('aes-256-gcm', this.#key, this.#nonce());
     decipher.setAuthTag(sealed.subarray(sealed.length - tagBytes));
     const body = decipher.update(sealed.subarray(0, sealed.length - tagBytes));
     try {
       decipher.final();
     } catch (error) {
-      throw new CacheError('nonsense', 'a frame cannot be decrypted with the stream key', { cause: error });
+      throw new CacheError('nonsense', 'failed to decrypt a frame with the stream key', { cause: error });
     }
     return new Uint8Array(body);
   }

@@ -257,7 +257,7 @@ export class GossipBus implements Bus {
     });
     serf.on('shutdown', (cause) => {
       const { node } = this.#options;
-      const message = `another node uses the id '${node}': ${cause.message}. This node works alone and tries again; give each node its own peerId`;
+      const message = `another node uses the id '${node}': ${cause.message}. This node runs standalone and keeps retrying; give each node its own peerId`;
       this.#report('conflict', new CacheError('duplicate-id', message, { cause }));
       this.#seeker?.stop();
       for (const name of [...this.#links.keys()]) this.#unlink(name);
@@ -312,7 +312,7 @@ export class GossipBus implements Bus {
   #refuse({ name, address }: Member): void {
     this.#unlink(name);
     this.#refused.add(name);
-    const message = `peer '${name}' at ${address} runs an unsupported build of 0.1.0; stop it, and start it with this version`;
+    const message = `peer '${name}' at ${address} runs an unsupported build of 0.1.0; upgrade it to this version`;
     this.#report(name, new CacheError('handshake-refused', message), name);
   }
 
@@ -357,7 +357,7 @@ export class GossipBus implements Bus {
       },
       onFound: (address, found) => {
         if (found === 'self' && !own.has(address))
-          logger.info({ address }, 'a peer address leads to this node itself; the search continues');
+          logger.info({ address }, 'peer address points to this node; still looking for other peers');
         if (found === 'self') own.add(address);
         else own.delete(address);
       },
@@ -365,7 +365,7 @@ export class GossipBus implements Bus {
         // Most ports of a range are unused.
         if (reason === 'not-listening' && !peers.includes(address)) return;
         faults.set(address, { text: fault, reason });
-        logger.info({ address, fault }, 'a peer did not answer; the node tries again');
+        logger.info({ address, fault }, 'failed to reach a peer; retrying');
       },
     });
     if ((await withTimeout(this.#clock, startMs, this.#seeker.start())) !== undefined || this.#links.size > 0) return;
@@ -373,7 +373,7 @@ export class GossipBus implements Bus {
     const reasons = new Map<string, PeerFault>(
       silent.map((address) => [
         address,
-        faults.get(address) ?? { text: `${address} did not answer within ${startMs} ms`, reason: 'no-answer' },
+        faults.get(address) ?? { text: `${address} did not respond within ${startMs} ms`, reason: 'no-answer' },
       ]),
     );
     if (reasons.size > 0) this.#report('join', new CacheError('join-failed', joinFault(reasons)));

@@ -92,7 +92,7 @@ test('the error for a listen address of another machine says so', { timeout: 60_
     (error) =>
       error instanceof CacheError &&
       error.code === 'cannot-listen' &&
-      /192\.0\.2\.1:0: no address of this/.test(error.message),
+      /192\.0\.2\.1:0: the address does not belong to this/.test(error.message),
   );
 });
 

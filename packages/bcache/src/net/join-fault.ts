@@ -7,13 +7,13 @@ export interface PeerFault {
 }
 
 const remedies: Readonly<Record<JoinReason, string>> = {
-  'same-name': 'The option peerId sets it.',
+  'same-name': 'Set it with the peerId option.',
   unresolved: 'Correct the host name in peers.',
-  'not-listening': 'Nothing listens there: start the other node, or correct peers.',
-  label: 'Those nodes belong to another cluster: give all nodes the same option cluster.',
+  'not-listening': 'Nothing is listening there; start the other node, or correct peers.',
+  label: 'Those nodes belong to another cluster; use the same cluster option on all nodes.',
   key: 'Give all nodes the same keyring.',
   'no-answer': 'Correct peers, or open the port for TCP and UDP in the firewall.',
-  closed: 'Correct peers: the port must be that of listen of another node.',
+  closed: 'Each address in peers must use the listen port of another node.',
 };
 
 /** Failures that are normal for the first node of a cluster. */
@@ -28,6 +28,6 @@ export function joinFault(faults: ReadonlyMap<string, PeerFault>): string {
   const reasons = [...faults].map(([address, { text }]) => (text.includes(address) ? text : `${address}: ${text}`));
   if (reasons.length > maxReasons) reasons.push(`and ${reasons.splice(maxReasons).length} more addresses`);
   const isExpected = [...faults.values()].every(({ reason }) => expected.includes(reason));
-  if (isExpected) found.push('If this is the first node, there is nothing to do.');
-  return `no other node was found, so this one works alone and continues to search. Tried ${reasons.join('; ')}. ${[...new Set(found)].join(' ')}`;
+  if (isExpected) found.push('If this is the first node, you can ignore this message.');
+  return `no other node was found; running standalone and still looking for peers. Tried ${reasons.join('; ')}. ${[...new Set(found)].join(' ')}`;
 }

@@ -132,8 +132,8 @@ export class Listener {
     if (!stream.isProved && isTheirs) socket.end(frame(writeRefusal(error.message)), () => socket.destroy());
     else socket.destroy();
     const code = error instanceof CacheError ? error.code : isTheirs ? 'nonsense' : undefined;
-    const who = stream.peer === '' ? `a peer from ${socket.remoteAddress}` : `peer '${stream.peer}'`;
-    const message = `${who} was dropped: ${error.message}`;
+    const who = stream.peer === '' ? `a peer at ${socket.remoteAddress}` : `peer '${stream.peer}'`;
+    const message = `dropped the connection from ${who}: ${error.message}`;
     this.#options.onError(code === undefined ? error : new CacheError(code, message, { cause: error }));
   }
 }

@@ -88,7 +88,7 @@ test('encrypted frames can be decrypted only in order and unchanged', () => {
   assert.throws(() => opener.open(sealed[0]!), CacheError);
   const changed = new FrameSeal(key);
   sealed[0]![0]! ^= 1;
-  assert.throws(() => changed.open(sealed[0]!), /cannot be decrypted/);
+  assert.throws(() => changed.open(sealed[0]!), /failed to decrypt/);
   assert.throws(() => new FrameSeal(key).open(new Uint8Array(3)), CacheError);
 });
 
@@ -116,16 +116,16 @@ test('a peer with the key is accepted and gets the same stream key; proofs from 
   };
   const [one, other] = [shake(), shake()];
   assert.equal(one.same, true);
-  assert.throws(() => one.accept(other.proof), /does not match the key/);
-  assert.throws(() => one.accept(new Uint8Array(0)), /does not match the key/);
+  assert.throws(() => one.accept(other.proof), /the peer failed to prove that it has the key/);
+  assert.throws(() => one.accept(new Uint8Array(0)), /the peer failed to prove that it has the key/);
 });
 
 test('another cluster, another key, no key, the same id and invalid messages are refused, each with its reason', () => {
   const key = randomBytes(32);
   const hello = (own: Identity): Uint8Array => writeHello(own, randomBytes(16)).bytes;
   const server = identity('b', key);
-  assert.throws(() => readHello(server, hello(identity('a', key, 'other'))), /cluster 'other', this node to 'c'/);
-  assert.throws(() => readHello(server, hello(identity('a', randomBytes(32)))), /another key/);
+  assert.throws(() => readHello(server, hello(identity('a', key, 'other'))), /cluster 'other', but this node belongs to 'c'/);
+  assert.throws(() => readHello(server, hello(identity('a', randomBytes(32)))), /a different key/);
   assert.throws(() => readHello(server, hello(identity('a'))), /has no key/);
   assert.throws(() => readHello(identity('b'), hello(identity('a', key))), /this node has none/);
   assert.throws(() => readHello(server, hello(identity('b', key))), { code: 'duplicate-id' });

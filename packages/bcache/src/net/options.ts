@@ -75,12 +75,12 @@ export function resolveNetwork(options: NetworkOptions, hasBus: boolean): Resolv
   const peers = options.peers ?? [];
   if (listenAddr !== undefined && listenAddr !== listen)
     throw new ArgumentError(
-      `listen is ${show(listen)}, listenAddr ${show(listenAddr)}: these are two names of one option, give one`,
+      `listen (${show(listen)}) and listenAddr (${show(listenAddr)}) are aliases; set only one of them`,
     );
   if (hasBus && listen !== undefined)
-    throw new ArgumentError('listen and bus are both given; with a bus nothing listens, so give one of them');
+    throw new ArgumentError('listen and bus cannot be used together, because a bus makes its own connections');
   const checked = listen === undefined ? undefined : checkListen(listen);
-  if (!Array.isArray(peers)) throw new ArgumentError(`peers takes an array of host:port, got ${show(peers)}`);
+  if (!Array.isArray(peers)) throw new ArgumentError(`peers must be an array of host:port, got ${show(peers)}`);
   const ports = checked === undefined ? [] : readListen(checked).ports;
   const resolved = {
     listen: checked,
@@ -97,8 +97,8 @@ export function resolveNetwork(options: NetworkOptions, hasBus: boolean): Resolv
     if (options[name] === undefined || (name === 'peers' && peers.length === 0)) continue;
     throw new ArgumentError(
       hasBus
-        ? `${name} and bus are both given; a bus makes and secures its own connections, so give one of them`
-        : `${name} needs listen: this node's own host:port, such as '192.168.0.1:12345' ('192.168.0.1:0' takes a free port)`,
+        ? `${name} and bus cannot be used together, because a bus makes and secures its own connections`
+        : `${name} requires listen: this node's own host:port, such as '192.168.0.1:12345' (port 0 selects a free port)`,
     );
   }
   return resolved;
@@ -111,10 +111,10 @@ export function resolveNetwork(options: NetworkOptions, hasBus: boolean): Resolv
 function checkListen(listen: unknown): string {
   const parsed = typeof listen === 'string' ? readHostPort(expandRange('listen', listen)[0]!) : undefined;
   if (parsed?.port === undefined)
-    throw new ArgumentError(`listen takes host:port such as '192.168.0.1:12345' or '[::1]:12345', got ${show(listen)}`);
+    throw new ArgumentError(`listen must be host:port such as '192.168.0.1:12345' or '[::1]:12345', got ${show(listen)}`);
   if (parsed.host === '')
     throw new ArgumentError(
-      `listen takes host:port, got ${show(listen)}: '127.0.0.1:${parsed.port}' is this machine alone, '0.0.0.0:${parsed.port}' all its addresses`,
+      `listen must be host:port, got ${show(listen)}; use '127.0.0.1:${parsed.port}' for this machine only, or '0.0.0.0:${parsed.port}' for all interfaces`,
     );
   return listen as string;
 }
@@ -142,7 +142,7 @@ function checkAddress(option: string, value: unknown, mayLackPort: boolean): str
   const { host = '', port } = parsed ?? {};
   if (host === '' || port === 0 || (port === undefined && !mayLackPort))
     throw new ArgumentError(
-      `${option} takes host:port such as '192.168.0.2:12345' or '[::1]:12345', got ${show(value)}`,
+      `${option} must be host:port such as '192.168.0.2:12345' or '[::1]:12345', got ${show(value)}`,
     );
   return value as string;
 }
@@ -151,7 +151,7 @@ function checkCluster(cluster: unknown): string {
   const isText = typeof cluster === 'string' && cluster.length >= 1 && cluster.length <= longestCluster;
   if (!isText || Buffer.byteLength(cluster) > maxClusterBytes)
     throw new ArgumentError(
-      `cluster takes 1 to ${longestCluster} characters in at most ${maxClusterBytes} bytes, got ${show(cluster)}`,
+      `cluster must be 1 to ${longestCluster} characters and at most ${maxClusterBytes} bytes, got ${show(cluster)}`,
     );
   checkWellFormed('cluster', cluster);
   return cluster;
@@ -160,20 +160,20 @@ function checkCluster(cluster: unknown): string {
 /** Validates the keys without revealing them in error messages. */
 function checkKeyring(keyring: unknown): Keyring {
   if (keyring instanceof Keyring) return keyring;
-  const takes = 'keyring takes an array of keys of 16, 24 or 32 bytes in base64, or a Keyring';
+  const requirement = 'keyring must be a Keyring or an array of base64 keys of 16, 24 or 32 bytes';
   if (!Array.isArray(keyring) || keyring.length === 0 || !keyring.every((key) => typeof key === 'string'))
-    throw new ArgumentError(`${takes}; got ${kindOf(keyring)}`);
+    throw new ArgumentError(`${requirement}, got ${kindOf(keyring)}`);
   try {
     return Keyring.fromBase64(keyring);
   } catch (cause) {
-    throw new ArgumentError(`${takes}: ${(cause as Error).message}`, { cause });
+    throw new ArgumentError(`${requirement}: ${(cause as Error).message}`, { cause });
   }
 }
 
 function kindOf(keyring: unknown): string {
   if (!Array.isArray(keyring)) return `a ${typeof keyring}`;
   const at = keyring.findIndex((key) => typeof key !== 'string');
-  return at === -1 ? '[]' : `an array whose element ${at + 1} is of the type ${typeof keyring[at]}`;
+  return at === -1 ? '[]' : `an array whose element ${at + 1} has type ${typeof keyring[at]}`;
 }
 
 const tlsNames: Known<TlsMaterial> = { key: true, cert: true, ca: true };
@@ -182,11 +182,11 @@ function checkTls(tls: TlsMaterial): TlsMaterial {
   checkKnown(tls, tlsNames, 'tls');
   for (const name of ['key', 'cert', 'ca'] as const)
     if (!((typeof tls[name] === 'string' || Buffer.isBuffer(tls[name])) && tls[name].length > 0))
-      throw new ArgumentError(`tls takes key, cert and ca in PEM; ${name} is ${show(tls[name] && typeof tls[name])}`);
+      throw new ArgumentError(`tls must contain key, cert and ca in PEM format; ${name} is ${show(tls[name] && typeof tls[name])}`);
   try {
     createSecureContext(tls);
   } catch (cause) {
-    throw new ArgumentError(`tls takes key, cert and ca in PEM: ${(cause as Error).message}`, { cause });
+    throw new ArgumentError(`tls must contain key, cert and ca in PEM format: ${(cause as Error).message}`, { cause });
   }
   return tls;
 }

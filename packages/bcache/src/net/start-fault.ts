@@ -3,14 +3,14 @@ import { readListen } from './port-range.js';
 
 /** Reasons why a node cannot listen, and what to do. */
 const remedies: Readonly<Record<string, string>> = {
-  EADDRINUSE: 'another process uses the port; stop it, or choose another port',
-  EADDRNOTAVAIL: 'no address of this machine; its own are allowed, and 0.0.0.0 for all',
-  EACCES: 'this process may not use the port; choose one from 1024',
-  address: 'the host has to be an address of this machine, or 0.0.0.0 for all',
+  EADDRINUSE: 'another process is using the port; stop it, or choose another port',
+  EADDRNOTAVAIL: 'the address does not belong to this machine; use a local address, or 0.0.0.0 for all interfaces',
+  EACCES: 'this process is not allowed to use the port; choose port 1024 or higher',
+  address: 'the host must be a local address, or 0.0.0.0 for all interfaces',
 };
 
 const reloadAdvice =
-  '. If a development server has reloaded your module, the earlier cache still has the address: see "Vite and other development servers" in docs/recipes.md';
+  '. If a development server has reloaded your module, the previous cache is still using the address; see "Vite and other development servers" in docs/recipes.md';
 
 /** Converts a socket error to the error that `createCache` rejects with. Other errors are returned unchanged. */
 export function startFault(

@@ -128,7 +128,7 @@ export class Network {
   reportSilent(peer: string): void {
     const member = this.members().find(({ id }) => id === peer);
     const address = member?.streams ?? member?.address;
-    const message = `peer '${peer}' does not answer on ${address}; fillers run without it. Check that it runs, and that this port can be reached`;
+    const message = `peer '${peer}' is not responding on ${address}; running fillers without it. Check that it is running and that the port is reachable`;
     this.#host.options.logger.warn({ peer, address }, message);
   }
 

@@ -59,11 +59,11 @@ export class Parts {
       },
       onWrite: tier && ((change) => tier.write(change)),
       onUnreadable: (namespace, key, cause) => {
-        const message = `the codec of this node cannot decode the value of ${show(redactKey(key))} from another node, which may run other code. The key has no value here`;
+        const message = `this node's codec cannot decode the value of ${show(redactKey(key))} from another node, which may be running different code. The key is treated as missing on this node`;
         reporter.report(new CacheError('unreadable', message, { cause }), { namespace, key });
       },
       onTooLarge: (namespace, key, bytes) => {
-        const message = `the value of ${show(redactKey(key))} takes ${bytes} bytes of memory and would empty the cache, so this node does not keep it. Raise maxBytes of the cache or its namespace, or store a smaller value`;
+        const message = `the value of ${show(redactKey(key))} needs ${bytes} bytes of memory and would evict everything else, so this node did not store it. Increase maxBytes for the cache or namespace, or store a smaller value`;
         // Listeners must not run during the write.
         afterThisCall(() => reporter.report(new CacheError('too-large', message), { namespace, key }));
       },

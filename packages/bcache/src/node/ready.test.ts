@@ -56,7 +56,7 @@ test('the error for a wrong option of ready names it', async () => {
   const cache = await createCache();
   await cache.ready({ members: 1 });
   await assert.rejects(cache.ready({ members: 2 }), { code: 'bad-argument', message: /without listen/ });
-  await assert.rejects(cache.ready({ members: 0 }), { code: 'bad-argument', message: /members takes/ });
+  await assert.rejects(cache.ready({ members: 0 }), { code: 'bad-argument', message: /members must be/ });
   await assert.rejects(cache.ready({ timeout: 'soon' }), { code: 'bad-argument', message: /timeout must be/ });
   await assert.rejects(cache.ready({ count: 2 } as object), { code: 'bad-argument', message: /no option "count"/ });
   await cache.close();

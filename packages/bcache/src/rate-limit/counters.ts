@@ -17,7 +17,7 @@ export class RateCounters {
   /** Counters with the same name are shared across all nodes. */
   constructor(cache: Namespace<unknown>, name: string) {
     if (typeof name !== 'string' || name === '')
-      throw new ArgumentError(`a rate limit takes a name, got ${show(name)}; limits with the same name count together`);
+      throw new ArgumentError(`a rate limit requires a name, got ${show(name)}; limits with the same name share their counters`);
     this.name = name;
     this.#cache = cache.namespace<number>('rate-limit');
   }
@@ -51,7 +51,7 @@ export class RateCounters {
   #nameOf(key: unknown): string {
     if (typeof key !== 'string' && typeof key !== 'number')
       throw new ArgumentError(
-        `the rate limit '${this.name}' takes a string or a number as the key of a client, got ${show(key)}`,
+        `the client key for rate limit '${this.name}' must be a string or a number, got ${show(key)}`,
       );
     const text = String(key);
     const isPlain = text.length <= maxCharacters && text.isWellFormed();

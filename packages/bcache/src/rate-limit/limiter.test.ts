@@ -108,12 +108,12 @@ test('wrong arguments of a rate limiter are refused', async () => {
   const { cache } = await local<string>();
   const refused = (given: object, message: RegExp): void =>
     assert.throws(() => new RateLimiter(cache, { ...options, ...given }), { code: 'bad-argument', message });
-  refused({ name: '' }, /takes a name/);
-  refused({ limit: 1.5 }, /limit takes an integer/);
+  refused({ name: '' }, /requires a name/);
+  refused({ limit: 1.5 }, /limit must be an integer/);
   refused({ window: 'soon' }, /window must be/);
-  refused({ window: 0 }, /window takes 1/);
+  refused({ window: 0 }, /window must be (from|at least) 1/);
   refused({ max: 5 }, /no option "max"/);
   const limiter = new RateLimiter(cache, options);
-  await assert.rejects(limiter.take(undefined as never), { code: 'bad-argument', message: /'api' takes a string/ });
-  await assert.rejects(limiter.take('k', 0), /cost takes an integer/);
+  await assert.rejects(limiter.take(undefined as never), { code: 'bad-argument', message: /'api' must be a string/ });
+  await assert.rejects(limiter.take('k', 0), /cost must be an integer/);
 });

@@ -100,7 +100,7 @@ test('deletePrefix deletes the keys with a prefix on all nodes, even if this nod
   assert.deepEqual([b.has('users'), users.has('user:1')], [true, true]);
   a.set('user:1', 2);
   await until('a later one comes', () => b.get('user:1') === 2);
-  assert.throws(() => a.deletePrefix(''), { code: 'bad-argument', message: /one character or more/ });
+  assert.throws(() => a.deletePrefix(''), { code: 'bad-argument', message: /non-empty string/ });
   assert.throws(() => a.deletePrefix(1 as never), { code: 'bad-argument' });
   assert.throws(() => a.invalidateTags('\0prefix:user'), { code: 'bad-argument' });
   await Promise.all([a.close(), b.close()]);

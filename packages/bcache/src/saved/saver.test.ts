@@ -76,12 +76,12 @@ test('a file that is incomplete, damaged, of a later format or not a saved file 
   const later = Buffer.from(whole);
   later[7] = 2;
   const cases: [string, Buffer, RegExp][] = [
-    ['cut', whole.subarray(0, -20), /it ends at \d+, but \d+ bytes are expected/],
-    ['without an end', whole.subarray(0, -8), /it ends at/],
-    ['changed', changed, /the checksum of \d+ bytes at offset \d+ is wrong/],
-    ['later', later, /the format 2; this version reads 1/],
-    ['other', Buffer.from('{"a": "something else"}'), /not a file that a cache has saved/],
-    ['empty', Buffer.alloc(0), /it ends at 0/],
+    ['cut', whole.subarray(0, -20), /the file is truncated at offset \d+: expected \d+ bytes/],
+    ['without an end', whole.subarray(0, -8), /the file is truncated at/],
+    ['changed', changed, /checksum mismatch in \d+ bytes at offset \d+/],
+    ['later', later, /format 2, but this version supports format 1/],
+    ['other', Buffer.from('{"a": "something else"}'), /not a saved cache file/],
+    ['empty', Buffer.alloc(0), /the file is truncated at offset 0/],
   ];
   for (const [name, bytes, message] of cases) {
     await writeFile(join(path, name), bytes);

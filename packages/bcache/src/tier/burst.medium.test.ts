@@ -71,7 +71,7 @@ test('values that are evicted before the store takes them are lost only above ma
     else {
       await assert.rejects(cache.flush(), (error: CacheError) => {
         assert.equal(error.code, 'writes-lost');
-        assert.match(error.message, /values were evicted before the store had taken them, and are lost: "k0", "k1"/);
+        assert.match(error.message, /values were evicted before they reached the store and were lost: "k0", "k1"/);
         assert.ok(error.keys!.some(({ key }) => key === 'k0'));
         return true;
       });

@@ -23,7 +23,7 @@ async function underLoad(makeStore: () => KeyvStore, disturb: (down: Down) => Pr
   const make = (id: string, maxKeys: number, storeTimeout: number) => {
     const log = (_: object, message: string): void => {
       if (message.includes('is down')) down.add(id);
-      if (message.includes('is back')) down.delete(id);
+      if (message.includes('recovered')) down.delete(id);
     };
     const logger = { debug: log, info: log, warn: log, error: log };
     return createCache<number>({ bus: hub.bus(id), peerId: id, maxKeys, store: makeStore(), storeTimeout, logger });

@@ -61,7 +61,7 @@ for (const throws of [true, false]) {
         i % 4 === 0 ? 'filled' : `${i}`,
       );
     const messages = new Set(lines.map(([, message]) => message));
-    assert.deepEqual([...messages], ['the store refuses this value; only the memory of the nodes holds it']);
+    assert.deepEqual([...messages], ['the store rejected a value; it is cached only in memory']);
     assert.deepEqual(lines[0]![0], { namespace: '', key: 'k0', bytes: 2_004, error: 'Data too long' });
     await cache.close();
   });

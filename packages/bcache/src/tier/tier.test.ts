@@ -108,14 +108,14 @@ test('while the store is down, the cache continues, reports this once, and write
   cache.set('k', 'new');
   assert.equal(await cache.getOrSet('none', () => 'filled'), 'filled');
   await passUntil(clock, 'the store counts as down', () => lines.length > 0);
-  assert.deepEqual(lines, ['the store of the cache is down; the cache continues without it']);
+  assert.deepEqual(lines, ['the second-tier store is down; continuing without it']);
   const calls = store.asked.length;
   assert.equal(await cache.getOrSet('other', () => 'filled'), 'filled');
   assert.equal(store.asked.length, calls);
-  await assert.rejects(cache.flush(), { code: 'store-unavailable', message: /writes wait for it/ });
+  await assert.rejects(cache.flush(), { code: 'store-unavailable', message: /writes are pending/ });
   store.isDown = false;
   await passUntil(clock, 'the store is back', () => cache.stats().storePending === 0);
-  assert.deepEqual(lines.slice(1), ['the store of the cache is back']);
+  assert.deepEqual(lines.slice(1), ['the second-tier store recovered']);
   for (let i = 0; i < 20; i++) assert.equal(await cache.getOrSet(`k${i}`, fails), `${i}`);
   assert.equal(await cache.getOrSet('k', fails), 'new');
   await cache.close();
@@ -179,8 +179,8 @@ test('with writeThrough, a result of getOrSet is in the store when the call retu
 test('a store without its methods, and options that need one, are refused', async () => {
   await assert.rejects(createCache({ store: {} as never }), { code: 'bad-argument', message: /get, set, delete/ });
   await assert.rejects(createCache({ store: new Map() as never, writeThrough: 1 as never }), /true or false/);
-  await assert.rejects(createCache({ writeThrough: true }), /writeThrough needs a store/);
-  await assert.rejects(createCache({ storeTimeout: 5 }), /storeTimeout needs a store/);
+  await assert.rejects(createCache({ writeThrough: true }), /writeThrough requires the store option/);
+  await assert.rejects(createCache({ storeTimeout: 5 }), /storeTimeout requires the store option/);
 });
 
 test('what has expired during a suspension does not return from the store', async () => {

@@ -43,7 +43,7 @@ test('a damaged message about updates is refused', () => {
   }
   assert.throws(() => decodeUpdate(new Uint8Array([99, 1])), /unknown message type 99/);
   const late = Buffer.from('30010173016bffffffffffffff0f01', 'hex');
-  assert.throws(() => decodeUpdate(late), /is no stamp/);
+  assert.throws(() => decodeUpdate(late), /invalid stamp/);
   const text = Buffer.from('34010173016b034e614e0101', 'hex');
-  assert.throws(() => decodeUpdate(text), /'NaN' is no number/);
+  assert.throws(() => decodeUpdate(text), /invalid number 'NaN'/);
 });

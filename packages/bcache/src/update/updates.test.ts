@@ -65,7 +65,7 @@ test('the function gets a copy that it may change; undefined deletes the key, nu
       old!.views++;
       return undefined;
     }),
-    { code: 'bad-argument', message: /return the changed value/ },
+    { code: 'bad-argument', message: /return the modified value/ },
   );
   assert.equal(cache.get('s')!.views, 2);
   assert.equal(await cache.update('s', () => null), null);
@@ -154,7 +154,7 @@ test('a function that takes too long loses its lock, and what it returns later h
   await until('it runs', () => finish !== undefined);
   const next = caches[2]!.update('k', (old) => `${old} and next`);
   clock.pass(2_000);
-  await assert.rejects(slow, { code: 'update-timeout', message: /'k' did not end within 2000 ms/ });
+  await assert.rejects(slow, { code: 'update-timeout', message: /'k' timed out after 2000 ms/ });
   finish('late');
   assert.equal(await next, 'undefined and next');
   await closeAll(caches);
@@ -226,7 +226,7 @@ test('during a partition both sides update, and the later value wins afterwards'
 test('a function that updates its own key is refused, instead of waiting for itself', async () => {
   const { cache } = await local<number>();
   const own = cache.update('k', async () => (await cache.update('k', addOne)) + 1);
-  await assert.rejects(own, { code: 'recursive-update', message: /updates 'k' itself/ });
+  await assert.rejects(own, { code: 'recursive-update', message: /'k' tried to update the same key/ });
   const inner = cache.update('k', async () =>
     cache.update('other', async () => cache.getOrSet('x', async () => cache.update('k', addOne))),
   );
@@ -300,8 +300,8 @@ test('updates work over a bus that reports only the ids of its members', async (
 test('wrong arguments of update are refused', async () => {
   const { cache } = await local<number>();
   const refused = (call: Promise<unknown>, message: RegExp) => assert.rejects(call, { code: 'bad-argument', message });
-  await refused(cache.update(1 as never, addOne), /a key is a string/);
-  await refused(cache.update('k', 5 as never), /function from the old value/);
+  await refused(cache.update(1 as never, addOne), /key must be a string/);
+  await refused(cache.update('k', 5 as never), /function that returns/);
   await refused(cache.update('k', addOne, { timeout: 5 } as never), /update has no option "timeout"/);
   await refused(cache.update('k', addOne, 'soon'), /ttl must be/);
   await refused(cache.namespace<number>('here', { mode: 'invalidate' }).update('k', addOne), /replicated values/);

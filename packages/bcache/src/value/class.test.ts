@@ -134,7 +134,7 @@ test('with a codec, all nodes return instances, and each reader has a copy', asy
   assert.equal(b!.touch('k', '1h'), true);
   assert.equal((b!.get('k') as Money).euros, 2.5);
   await Promise.all([a!.close(), b!.close()]);
-  await assert.rejects(createCache({ codec: { encode: String } as never }), /codec takes an object with the methods/);
+  await assert.rejects(createCache({ codec: { encode: String } as never }), /codec must be an object with the methods/);
 });
 
 test('a value that the codec of a node cannot decode counts as missing there, replaces the old one, and is reported', async () => {
@@ -154,7 +154,7 @@ test('a value that the codec of a node cannot decode counts as missing there, re
   a.set('k', 'new shape').set('last', 1);
   await until('b has the later values', () => b.has('last'));
   assert.deepEqual([b.get('k'), a.get('k'), b.get('other')], [undefined, 'new shape', 1]);
-  assert.match(errors.join(), /^unreadable the codec of this node cannot decode the value of "k"/);
+  assert.match(errors.join(), /^unreadable this node's codec cannot decode the value of "k"/);
   // b coordinates some of these keys.
   for (let i = 0; i < 10; i++) assert.equal(await a.update(`u${i}`, () => 'new shape'), 'new shape');
   assert.equal(await b.getOrSet('k', () => 'own'), 'own');

@@ -71,7 +71,7 @@ function codecCopier(mode: CopyMode, codec: Codec): Omit<Copier, 'measure'> {
       const value = codec.decode(stored);
       return { value, cloneOnGet: mode !== 'none' && mode !== 'share' && isObject(value) };
     } catch (cause) {
-      throw new UnreadableValue('the codec of this node cannot decode a value', { cause });
+      throw new UnreadableValue("this node's codec cannot decode a value", { cause });
     }
   };
   const clone = (value: unknown): unknown => decode(encode(value)).value;

@@ -89,7 +89,7 @@ test('a function, a symbol, a promise or shared memory is refused, and the error
   isRefused(new Uint8Array(new SharedArrayBuffer(8)), /shared memory/);
   let deep: unknown = 1;
   for (let i = 0; i < 100_000; i++) deep = [deep];
-  isRefused(deep, /^the value at .{1,101} is an object nested more than 500 deep; it cannot be cached$/);
+  isRefused(deep, /^the value at .{1,101} is an object nested more than 500 levels deep; it cannot be cached$/);
   // The next value is encoded correctly.
   assert.deepEqual(roundTrip({ a: 1 }), { a: 1 });
 });

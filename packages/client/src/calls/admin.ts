@@ -81,7 +81,7 @@ export class Admin {
       );
     const limit = this.#caller.limit(options, false);
     const response = await this.#caller.call(adminService.status, request, 'any', 'read', limit);
-    assert(response !== again, 'a read has no session');
+    assert(response !== again, 'a read must not use a session');
     return fromGrpcStatus(response);
   }
 
@@ -101,7 +101,7 @@ export class Admin {
         limit,
       );
     });
-    assert(response !== again, 'this call has no session');
+    assert(response !== again, 'this call must not use a session');
     void this.#caller.refresh();
     return response.leader;
   }
@@ -203,7 +203,7 @@ export class Admin {
       const { kind, error: cause } = error.failure;
       // The server writes nothing before it has the end of the file.
       if (isWhole && leavesDoubt(error.failure))
-        throw new ClientError('unknown-outcome', `${cause.message}; a part of the snapshot may have been restored`, {
+        throw new ClientError('unknown-outcome', `${cause.message}; part of the snapshot may have been restored`, {
           cause,
         });
       const told = finalError(error.failure, 'prepare', false, link.address);
@@ -237,7 +237,7 @@ async function* inPieces(
   yield v1SnapshotRestoreRequest(new Uint8Array(), replace);
   for await (const chunk of file) {
     // A stream with an encoding returns strings, which may have lost bytes.
-    checkBytes('a piece of file', chunk);
+    checkBytes('a chunk of file', chunk);
     for (let at = 0; at < chunk.length; at += pieceBytes)
       yield v1SnapshotRestoreRequest(chunk.subarray(at, at + pieceBytes), replace);
   }

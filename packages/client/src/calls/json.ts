@@ -10,7 +10,7 @@ export function toJson(value: unknown): string {
     text = JSON.stringify(value);
   } catch (error) {
     throw new ArgumentError(
-      `value cannot be JSON: ${(error as Error).message}; it must be serializable with JSON.stringify`,
+      `cannot serialize value as JSON: ${(error as Error).message}`,
     );
   }
   if (text === undefined) throw new ArgumentError(`value is ${show(value)}; it must be serializable as JSON`);

@@ -65,7 +65,7 @@ export function watch(
 ): AsyncGenerator<Change, void, undefined> {
   checkCall('watch', options, known);
   const { prefix, keys, position, onStart, signal } = options;
-  if (prefix !== undefined && keys !== undefined) throw new ArgumentError('prefix and keys are both given; give one');
+  if (prefix !== undefined && keys !== undefined) throw new ArgumentError('prefix and keys cannot be used together');
   if (keys) checkArray('keys', keys, 'keys');
   if (position !== undefined) checkText('position', position, 'a position from an earlier watch');
   if (onStart !== undefined && typeof onStart !== 'function') throw new ArgumentError('onStart must be a function');

@@ -3,22 +3,22 @@ import { test } from 'node:test';
 import { ClientError } from '../errors/errors.js';
 import { explain } from './advice.js';
 
-const late = new ClientError('unavailable', 'h:1 does not answer in time', { reason: 'no-answer' });
+const late = new ClientError('unavailable', 'h:1 did not respond in time', { reason: 'no-answer' });
 
 test('after a call with a very short timeout, the message names the timeout and does not suggest another address', () => {
   assert.equal(
     explain(late, 5),
-    'h:1 does not answer in time; --timeout gives it 5 ms; a time without a unit counts milliseconds [no-answer]',
+    'h:1 did not respond in time; --timeout is only 5 ms; durations without a unit are in milliseconds [no-answer]',
   );
   assert.match(
     explain(late, 10_000),
-    /^h:1 does not answer in time; --addr must be a server's RPC port[^;]* \[no-answer\]$/,
+    /^h:1 did not respond in time; --addr must be a server's RPC port[^;]* \[no-answer\]$/,
   );
   assert.match(
     explain(new ClientError('timeout', 'h:1: no response in time'), 5),
-    /--timeout gives it 5 ms.*\[timeout\]$/,
+    /--timeout is only 5 ms.*\[timeout\]$/,
   );
-  const refused = new ClientError('unavailable', 'h:1 refuses connections', { reason: 'refused' });
+  const refused = new ClientError('unavailable', 'h:1 refused the connection', { reason: 'refused' });
   assert.doesNotMatch(explain(refused, 5), /--timeout/);
 });
 

@@ -8,22 +8,22 @@ const byReason: Readonly<Record<ClientErrorReason, string>> = {
   'unknown-host': '--addr must be host:port',
   unreachable: '--addr must be host:port',
   'no-answer': `--addr must be ${rpcPort}`,
-  closed: `--addr must be ${rpcPort}, and the server runs with --grpc`,
-  'wants-tls': "give --tls-ca-file FILE, or --tls to trust the system's authorities",
-  'no-tls': `--addr must be ${rpcPort}; if it is right, leave the --tls flags out`,
-  'certificate-untrusted': "give the certificate of the servers' authority as --tls-ca-file FILE",
+  closed: `--addr must be ${rpcPort}, and the server must run with --grpc`,
+  'wants-tls': "use --tls-ca-file FILE, or --tls to trust the system's certificate authorities",
+  'no-tls': `--addr must be ${rpcPort}; if it is correct, remove the --tls flags`,
+  'certificate-untrusted': "pass the servers' CA certificate with --tls-ca-file FILE",
   'certificate-wrong-name': 'connect to a name in the certificate, or set --tls-server-name NAME',
-  'certificate-expired': 'the server needs a new one',
-  'certificate-wanted': 'give --tls-cert-file FILE and --tls-key-file FILE',
+  'certificate-expired': "renew the server's certificate",
+  'certificate-wanted': 'use --tls-cert-file FILE and --tls-key-file FILE',
   'certificate-refused': "--tls-cert-file must be signed by an authority in the server's --server-tls-ca-file",
   'tls-failed': 'TLS 1.2 or later is required',
   'not-grpc': `--addr must be ${rpcPort}, not the Serf port (9000)`,
-  'grpc-disabled': 'or give another node as --addr',
+  'grpc-disabled': 'or use --addr to select another node',
   'no-leader': 'dcache-client status shows which voters respond',
 };
 
 const byCode: Partial<Readonly<Record<ClientErrorCode, string>>> = {
-  unauthenticated: 'give it as --token-file FILE, --token TOKEN or DCACHE_TOKEN',
+  unauthenticated: 'pass the token as --token-file FILE, --token TOKEN or DCACHE_TOKEN',
   forbidden: 'pass a token with this permission as --token-file FILE, --token TOKEN or DCACHE_TOKEN',
 };
 
@@ -36,7 +36,7 @@ export function explain(error: ClientError, timeoutMs: number): string {
   const parts = [message];
   const advice = reason === undefined ? byCode[code] : byReason[reason];
   if (timeoutMs < shortMs && isOfTime(error)) {
-    parts.push(`--timeout gives it ${timeoutMs} ms; a time without a unit counts milliseconds`);
+    parts.push(`--timeout is only ${timeoutMs} ms; durations without a unit are in milliseconds`);
     // After such a short time, the missing response does not indicate a wrong address.
     if (advice !== undefined && reason !== 'no-answer') parts.push(advice);
   } else if (advice !== undefined) parts.push(advice);

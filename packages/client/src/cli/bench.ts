@@ -104,10 +104,10 @@ export function formatBench(result: BenchResult): string[] {
   if (result.reads.operations + result.writes.operations === 0) lines.push('nothing was measured');
   if (result.reads.operations > 0) lines.push(row('reads', result.reads));
   if (result.writes.operations > 0) lines.push(row('writes', result.writes));
-  if (result.misses > 0) lines.push(`${result.misses} reads found no value: the cache evicts`);
+  if (result.misses > 0) lines.push(`${result.misses} reads missed because the cache is evicting keys`);
   for (const [code, times] of Object.entries(result.errors)) lines.push(`${times} operations failed: ${code}`);
   lines.push(
-    `its keys, dcache-bench-0 to dcache-bench-${result.keys - 1}, expire within ${Math.ceil(result.ttlMs / 60_000)} minutes`,
+    `the benchmark keys, dcache-bench-0 to dcache-bench-${result.keys - 1}, expire within ${Math.ceil(result.ttlMs / 60_000)} minutes`,
   );
   return lines;
 }

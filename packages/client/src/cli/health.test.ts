@@ -34,15 +34,15 @@ test('a cluster is healthy while a leader and a majority of the voters answer', 
 });
 
 test('it is unhealthy without a majority, and servers without a vote do not count', () => {
-  faulty(faultOf(three, [leader('a'), down('b'), down('c')]), /^1 of 3 voters answer/);
-  faulty(faultOf(three, [down('a'), down('b'), down('c')]), /^0 of 3 voters answer/);
-  faulty(faultOf([voter('a'), voter('b')], [leader('a'), down('b')]), /^1 of 2 voters answer/);
+  faulty(faultOf(three, [leader('a'), down('b'), down('c')]), /^only 1 of 3 voters responded/);
+  faulty(faultOf(three, [down('a'), down('b'), down('c')]), /^only 0 of 3 voters responded/);
+  faulty(faultOf([voter('a'), voter('b')], [leader('a'), down('b')]), /^only 1 of 2 voters responded/);
   const watched = [...three, { id: 'd', voteStatus: 'Nonvoter' as const }];
-  faulty(faultOf(watched, [leader('a'), down('b'), down('c'), follower('d')]), /^1 of 3 voters answer/);
+  faulty(faultOf(watched, [leader('a'), down('b'), down('c'), follower('d')]), /^only 1 of 3 voters responded/);
 });
 
 test('it is unhealthy if no responding server is the leader, even if others still name one', () => {
-  faulty(faultOf(three, [down('a'), follower('b'), follower('c')]), /^2 of 3 voters answer and none leads/);
+  faulty(faultOf(three, [down('a'), follower('b'), follower('c')]), /^2 of 3 voters responded, but there is no leader/);
 });
 
 test("the leader's assessment decides, even if the other servers cannot be asked", () => {
@@ -56,21 +56,21 @@ test("the leader's assessment decides, even if the other servers cannot be asked
 test('if a majority was restarted without its data, no leader can be elected, and the message says so', () => {
   const one = follower('c');
   const fault = faultOf(three, [anew('a'), anew('b'), one]);
-  faulty(fault, /^a and b answer as others than the members of cluster c0ffee: they were restarted without their data/);
+  faulty(fault, /^a and b are no longer members of cluster c0ffee: they were restarted without their data/);
   faulty(
     fault,
-    /the others are no majority of the 3 voters, and no leader can be elected unless they are started with the data that they had \(docs\/operations\.md, Lost quorum\)$/,
+    /the remaining nodes are not a majority of the 3 voters, so no leader can be elected until the lost voters restart with their original data \(docs\/operations\.md, Lost quorum\)$/,
   );
   faulty(
     faultOf([voter('a'), voter('c')], [anew('a'), one]),
-    /^a answers as another than the member .* no majority of the 2 voters/,
+    /^a is no longer a member .* not a majority of the 2 voters/,
   );
 });
 
 test('one of three servers that was restarted without its data does not count as the member, and the cluster remains healthy', () => {
   assert.equal(faultOf(three, [anew('a'), follower('b'), leader('c')]), undefined);
   const fault = faultOf(three, [anew('a'), down('b'), follower('c')]);
-  faulty(fault, /^1 of 3 voters answer, which is no majority; .*; a answers as another than the member/);
+  faulty(fault, /^only 1 of 3 voters responded, which is not a majority; .*; a is no longer a member/);
   assert.doesNotMatch(fault?.message ?? '', /can be elected/);
 });
 
@@ -89,13 +89,13 @@ test('the server with the highest applied index decides who is a member; missing
   );
   const silent = three.map(({ id }) => ({ id, rpcAddr: '', isLeader: false, voteStatus: 'Voter' as const }));
   const untold = ['a', 'b', 'c'].map((id) => ({ ...follower(id), servers: silent }) as View);
-  faulty(faultOf(three, untold), /^3 of 3 voters answer and none leads/);
+  faulty(faultOf(three, untold), /^3 of 3 voters responded, but there is no leader/);
 });
 
 test('a message names a server that knows no members, and what to do', () => {
-  faulty(faultOf([], [anew('a')]), /^a belongs to no cluster yet, and knows no members\. .*--addr.*Lost quorum/);
-  faulty(faultOf([], [anew('a'), anew('b'), down('c')]), /^a and b belong to no cluster yet, and know no members/);
-  faulty(faultOf([], [down('-')]), /^no server tells who the members/);
+  faulty(faultOf([], [anew('a')]), /^a has not joined a cluster yet\. .*--addr.*Lost quorum/);
+  faulty(faultOf([], [anew('a'), anew('b'), down('c')]), /^a and b have not joined a cluster yet/);
+  faulty(faultOf([], [down('-')]), /^no server reported/);
 });
 
 test('if only one node can be asked, it must know a leader', () => {
@@ -109,8 +109,8 @@ test('under a leader of an earlier version, full disks and a lost majority are s
   for (const version of ['0.9.0', '0.10.0']) {
     const old = { ...leader('a'), version, faultTolerance };
     assert.equal(faultOf(three, [old, full('b'), follower('c')]), undefined);
-    faulty(faultOf(three, [old, full('b'), full('c')]), /^1 of 3 voters have room/, 'disk-full');
-    faulty(faultOf(three, [old, down('b'), down('c')]), /^1 of 3 voters answer/);
+    faulty(faultOf(three, [old, full('b'), full('c')]), /^only 1 of 3 voters have free disk space/, 'disk-full');
+    faulty(faultOf(three, [old, down('b'), down('c')]), /^only 1 of 3 voters responded/);
   }
   const current = { ...leader('a'), version: '0.11.0', faultTolerance };
   assert.equal(faultOf(three, [current, full('b'), down('c')]), undefined);

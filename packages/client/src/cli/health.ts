@@ -54,18 +54,18 @@ function missingQuorum(
   // Waiting does not help: a node without its data never votes again under its old id. (Raft §5.2)
   if (lost.length * 2 >= voters.length)
     return noLeader(
-      `${restarted(lost, strangers)}; the others are no majority of the ${voters.length} voters, and no leader can be elected unless they are started with the data that they had (docs/operations.md, Lost quorum)`,
+      `${restarted(lost, strangers)}; the remaining nodes are not a majority of the ${voters.length} voters, so no leader can be elected until the lost voters restart with their original data (docs/operations.md, Lost quorum)`,
     );
   if (present.length * 2 <= voters.length) {
     const also = lost.length === 0 ? '' : `; ${restarted(lost, strangers)}`;
     return noLeader(
-      `${present.length} of ${voters.length} voters answer, which is no majority; the cluster takes no writes${also}`,
+      `only ${present.length} of ${voters.length} voters responded, which is not a majority; the cluster cannot accept writes${also}`,
     );
   }
   // Do not use the leader that a follower names, because it may be down.
   if (!voters.some((id) => takesWrites.has(answering.get(id)?.role ?? '')))
     return noLeader(
-      `${present.length} of ${voters.length} voters answer and none leads; the cluster takes no writes until one is elected`,
+      `${present.length} of ${voters.length} voters responded, but there is no leader; the cluster cannot accept writes until one is elected`,
     );
   return undefined;
 }
@@ -81,7 +81,7 @@ function missingSpace(
     ({ id }) => !strangers.has(id) && answers.some((view) => view.id === id && !view.isDiskFull),
   );
   if (length * 2 > voters.length) return undefined;
-  const message = `${length} of ${voters.length} voters have room on their disks, so the cluster rejects writes; free up space or expand the volumes`;
+  const message = `only ${length} of ${voters.length} voters have free disk space, so the cluster rejects writes; free up space or expand the volumes`;
   return { code: 'disk-full', reason: undefined, message };
 }
 
@@ -95,7 +95,7 @@ function outageOf({ faultTolerance }: Pick<NodeStatus, 'faultTolerance'>): Clust
 export function faultSeenBy(view: Pick<NodeStatus, 'id' | 'leader' | 'faultTolerance'>): ClusterFault | undefined {
   if (view.leader !== undefined) return outageOf(view);
   return noLeader(
-    `${view.id} knows no leader, and takes no writes; a majority of the voters must run and reach each other`,
+    `${view.id} has no known leader and cannot accept writes; a majority of the voters must be running and able to reach each other`,
   );
 }
 
@@ -123,16 +123,16 @@ function restarted(names: readonly string[], strangers: ReadonlyMap<string, stri
   const cluster = strangers.get(names[0]!);
   const of = cluster === undefined ? 'the cluster' : `cluster ${cluster}`;
   return names.length === 1
-    ? `${names[0]} answers as another than the member of ${of}: it was restarted without its data`
-    : `${listed(names)} answer as others than the members of ${of}: they were restarted without their data`;
+    ? `${names[0]} is no longer a member of ${of}: it was restarted without its data`
+    : `${listed(names)} are no longer members of ${of}: they were restarted without their data`;
 }
 
 /** A server that is not in a cluster yet, or has just started, does not know the members. */
 function noMembers(answers: readonly Answer[]): ClusterFault {
-  if (answers.length === 0) return noLeader('no server tells who the members of the cluster are');
+  if (answers.length === 0) return noLeader("no server reported the cluster's members");
   const one = answers.length === 1;
   return noLeader(
-    `${listed(answers.map((view) => view.id))} ${one ? 'belongs' : 'belong'} to no cluster yet, and ${one ? 'knows' : 'know'} no members. For one that is joining, its log says what it waits for (docs/troubleshooting.md); to see a cluster, ask one of its members with --addr; if all were restarted without their data, the cluster is lost (docs/operations.md, Lost quorum)`,
+    `${listed(answers.map((view) => view.id))} ${one ? 'has' : 'have'} not joined a cluster yet. If a node is still joining, its log shows what it is waiting for (docs/troubleshooting.md). To inspect a cluster, point --addr at one of its members. If all nodes were restarted without their data, the cluster is lost (docs/operations.md, Lost quorum)`,
   );
 }
 

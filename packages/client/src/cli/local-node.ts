@@ -33,7 +33,7 @@ export async function withLocalNode(given: Connection, action: Action): Promise<
   if (doubt && (effect === 'write' || effect === 'bulk')) throw doubt;
   const isImplicit = given.isDefaultAddress || process.env['DCACHE_CLIENT_ADDR'] === addresses.join();
   if (effect === 'bulk' && isImplicit && !given.isJson)
-    hint(`${action.kind} uses ${addresses.join()}${description ? ` (${description})` : ''}`);
+    hint(`running ${action.kind} against ${addresses.join()}${description ? ` (${description})` : ''}`);
   return destination;
 }
 
@@ -48,7 +48,7 @@ async function destinationOf(given: Connection, purpose: 'clients' | 'ui', isBul
   const enclosing = process.env['DCACHE_RUN_NODE'];
   if (maySearch && enclosing && purpose === 'clients') {
     const { address, password } = parseSourceUrl(enclosing);
-    return { ...at(address, password || undefined), description: 'the node of dcache run' };
+    return { ...at(address, password || undefined), description: 'the node started by dcache run' };
   }
   const candidates = maySearch || purpose === 'ui' ? await matchingNodes(given) : [];
   // Scripts rely on the default address, so a server there has priority.
@@ -57,16 +57,16 @@ async function destinationOf(given: Connection, purpose: 'clients' | 'ui', isBul
     if (isBulk && (shell.dataDir || shell.backup) && !doubtOf(candidates[0]!, given))
       throw new ClientError(
         'bad-argument',
-        `a server listens at the default address, but the variables name an embedded node; choose --addr ${given.addresses[0]} or --addr ${candidates[0]!.address}`,
+        `a server is listening at the default address, but the environment variables refer to an embedded node; choose --addr ${given.addresses[0]} or --addr ${candidates[0]!.address}`,
       );
-    hint(`uses ${given.addresses[0]}; the embedded node of this machine is at --addr ${candidates[0]!.address}`);
+    hint(`using ${given.addresses[0]}; the local embedded node is at --addr ${candidates[0]!.address}`);
     return given;
   }
   const node = dataDir === undefined ? chosenNode(candidates) : await nodeIn(dataDir);
   if (node && purpose === 'ui' && isInOtherContainer(node))
     throw new ClientError(
       'unavailable',
-      `another container hosts the node of ${node.dataDir}; run ui in that container`,
+      `the node for ${node.dataDir} runs in another container; run ui in that container`,
     );
   if (node && purpose === 'ui') return at(await askAt(node.questions, 'ui'));
   if (node)
@@ -78,7 +78,7 @@ async function destinationOf(given: Connection, purpose: 'clients' | 'ui', isBul
   if (purpose === 'ui')
     throw new ClientError(
       'unavailable',
-      'found no embedded node; run ui with the DCACHE_SECRET of the application, in its working directory, or with ' +
+      "no embedded node found; run ui with the application's DCACHE_SECRET, in its working directory, or with " +
         '--data-dir. A server with --http has its web UI at /-/',
     );
   // The secret must not cross a network as plain text.
@@ -105,8 +105,8 @@ function doubtOf(node: LocalNodeEntry, given: Connection): ClientError | undefin
   if (evidenceFor(node, shellOf(given)) === 'proven') return undefined;
   return new ClientError(
     'bad-argument',
-    `the embedded node that was found (${describe(node)}) may belong to another application, so nothing was changed; ` +
-      `if it is the right one, give ${node.dataDir ? `--data-dir ${node.dataDir}` : `--addr ${node.address}`}`,
+    `the discovered embedded node (${describe(node)}) may belong to another application, so nothing was changed; ` +
+      `if it is the right one, pass ${node.dataDir ? `--data-dir ${node.dataDir}` : `--addr ${node.address}`}`,
   );
 }
 
@@ -156,7 +156,7 @@ async function matchingNodes(given: Connection): Promise<RunningNode[]> {
     nodes = nodes.filter((node) => evidenceFor(node, shell) !== 'other');
     if (first && nodes.length === 0 && !given.isJson)
       hint(
-        `ignores the embedded node at --addr ${first.address}, which has another ${dataDir ? 'data directory' : 'backup location'}`,
+        `ignoring the embedded node at --addr ${first.address}, which has a different ${dataDir ? 'data directory' : 'backup location'}`,
       );
   }
   for (const fits of criteria) if (nodes.some(fits)) nodes = nodes.filter(fits);
@@ -168,7 +168,7 @@ function chosenNode(nodes: readonly RunningNode[]): RunningNode | undefined {
     const choices = nodes.map(({ address, pid }) => `--addr ${address} (process ${pid})`).join(', ');
     throw new ClientError(
       'bad-argument',
-      `several embedded nodes with different data run here; choose one: ${choices}`,
+      `several embedded nodes with different data are running; choose one: ${choices}`,
     );
   }
   const ready = nodes.filter(({ status }) => status.isReady);

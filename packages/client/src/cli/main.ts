@@ -71,7 +71,7 @@ export async function main(args: readonly string[]): Promise<number> {
     return endings.by?.exitCode ?? code;
   } catch (error) {
     if (endings.by && error instanceof ClientError) {
-      const message = `ended by ${endings.by.name}: ${error.message}`;
+      const message = `interrupted by ${endings.by.name}: ${error.message}`;
       reportError(isJson, message, { code: error.code, message });
       return endings.by.exitCode;
     }
@@ -100,7 +100,7 @@ async function checkEncoding(args: readonly string[]): Promise<void> {
   const bytes = await readFile('/proc/self/cmdline').catch(() => undefined);
   if (bytes && isUtf8(bytes)) return;
   throw new ArgumentError(
-    `the argument ${JSON.stringify(doubtful)} is not valid UTF-8; it must be text (for a key of other bytes, use HTTP with percent-encoding)`,
+    `the argument ${JSON.stringify(doubtful)} is not valid UTF-8; it must be text (for a binary key, use HTTP with percent-encoding)`,
   );
 }
 
@@ -179,7 +179,7 @@ function withFlags<Result>({ caFile, certFile, keyFile }: TlsFiles, side: string
 function strayAddress({ code }: ClientError): string {
   const { DCACHE_ADDR: servers, DCACHE_CLIENT_ADDR: own } = process.env;
   if (code !== 'unavailable' || servers === undefined || own !== undefined) return '';
-  return " (DCACHE_ADDR, the servers' Serf address, is not read here; DCACHE_CLIENT_ADDR is)";
+  return " (the client reads DCACHE_CLIENT_ADDR and ignores DCACHE_ADDR, which is the servers' Serf address)";
 }
 
 /** Reads a file with a single token. */
@@ -192,9 +192,9 @@ function tokenIn(file: string): string {
   const wrong = first && /^[!-~]+$/.test(first.text) ? second : first;
   if (!first || wrong)
     throw new ArgumentError(
-      `${name} does not contain a single token; it must contain exactly one, unlike --auth-token-file of a server${wrong ? ` (see line ${wrong.number})` : ''}`,
+      `${name} must contain exactly one token, unlike a server's --auth-token-file${wrong ? ` (see line ${wrong.number})` : ''}`,
     );
   const mistake = tokenMistake(first.text);
-  if (mistake) throw new ArgumentError(`${name} line ${first.number} ${mistake}; it must be the token alone`);
+  if (mistake) throw new ArgumentError(`${name} line ${first.number} ${mistake}; the line must contain only the token`);
   return first.text;
 }

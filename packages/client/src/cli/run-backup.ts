@@ -77,7 +77,7 @@ class BackupRun {
     if (this.#surroundings.isJson) return json(states.map((state) => ({ time: formatTime(state.timeMs), ...state })));
     for (const { kind, timeMs, cluster, bytes = 0, isReleased, keyId } of states) {
       const key = keyId === undefined ? '' : `key ${keyId}, `;
-      const writer = isReleased ? 'which has shut down cleanly' : 'which is running or has crashed';
+      const writer = isReleased ? 'which shut down cleanly' : 'which is running or has crashed';
       line(
         `${formatTime(timeMs)}  ${kind.padEnd(8)}  ${key}cluster ${cluster}, ${kind === 'latest' ? writer : formatBytes(bytes)}`,
       );
@@ -91,7 +91,7 @@ class BackupRun {
     const all = objects === undefined ? '' : `; ${this.damage.size || 'none'} of ${objects} objects damaged`;
     const withUnknownKey = this.#locked.length;
     const locked = withUnknownKey === 0 ? '' : `; ${withUnknownKey} older objects require a missing backup key`;
-    const text = `the state of ${formatTime(timeMs)} is intact and has ${counted(entries)}${all}${locked}`;
+    const text = `the state at ${formatTime(timeMs)} is intact and has ${counted(entries)}${all}${locked}`;
     this.#print({ time: formatTime(timeMs), entries, objects, damaged: this.damage.size, withUnknownKey }, text);
   }
 
@@ -100,19 +100,19 @@ class BackupRun {
     const state = await this.#rebuild(atMs);
     const time = formatTime(state.timeMs);
     const result = await restore(state.file(), replace);
-    this.#print({ time, ...result }, `the state of ${time}: ${describe(result)}`);
+    this.#print({ time, ...result }, `the state at ${time}: ${describe(result)}`);
   }
 
   async restoreTo(url: string, atMs: number | undefined, replace: boolean): Promise<void> {
     const target = new Archive(openStorage(url, { name: '--to', signal: this.#surroundings.signal }), this.#keys);
     if (!replace && (await target.lastSequence()) > 0)
-      throw new BackupError('foreign', `${target.url} has a backup; --replace continues it with the restored state`);
+      throw new BackupError('foreign', `${target.url} already contains a backup; use --replace to make the restored state its latest state`);
     const { machine, timeMs, entries } = await this.#rebuild(atMs);
     await rewind(target, machine, {
-      onWait: (writer) => this.progress.show(`requests a handover from cluster ${writer}`),
+      onWait: (writer) => this.progress.show(`requesting a handover from cluster ${writer}`),
     });
     const time = formatTime(timeMs);
-    const text = `the next cluster that starts from ${target.url} has the state of ${time}, with ${counted(entries)}`;
+    const text = `the next cluster that starts from ${target.url} will restore the state at ${time}, with ${counted(entries)}`;
     this.#print({ time, entries, to: target.url }, text);
   }
 

@@ -30,7 +30,7 @@ export async function runRedis(
 ): Promise<ExitCode> {
   if (action.kind !== 'redis' && ((action.kind !== 'get' && action.kind !== 'scan') || action.level))
     throw new ArgumentError(
-      `--db does not apply here; use it with get or scan without --consistency, or redis, as in --db ${database} redis DEL key`,
+      `--db applies only to redis, and to get and scan without --consistency; for example: --db ${database} redis DEL key`,
     );
   const wire = await openWire(settings);
   const close = (): void => wire.close();
@@ -71,7 +71,7 @@ function send(wire: Wire, words: readonly string[], { isJson, timeoutMs }: Clust
   const isStreaming = streaming.test(words[0]!);
   if (!isStreaming && !blocking.test(words[0]!))
     setTimeout(
-      () => wire.close(`no reply within --timeout, ${timeoutMs} ms`),
+      () => wire.close(`no reply within --timeout (${timeoutMs} ms)`),
       Math.min(timeoutMs, 2 ** 31 - 1),
     ).unref();
   return new Promise((resolve, reject) => {

@@ -80,7 +80,7 @@ export async function run(
     case 'transfer-leadership': {
       const leader = await client.admin.transferLeadership(action.to, { signal });
       if (isJson) json({ leader });
-      else line(`${leader} leads`);
+      else line(`${leader} is now the leader`);
       return ExitCode.ok;
     }
     case 'leave':
@@ -133,7 +133,7 @@ export async function printEntry(
     await write(process.stdout, Buffer.from(text), signal);
     if (escaped > 0)
       process.stderr.write(
-        `dcache-client: ${escaped} bytes are not text and are shown as \\xNN; a file or a pipe receives them unchanged\n`,
+        `dcache-client: ${escaped} bytes are not text and are shown as \\xNN; redirect to a file or pipe for the raw bytes\n`,
       );
   } else await write(process.stdout, value, signal);
   return ExitCode.ok;
@@ -190,7 +190,7 @@ async function save(client: Client, action: Of<'snapshot-save'>, surroundings: S
     else await replaceFile(file, copyTo);
   } catch (error) {
     if (!(error instanceof ClientError)) throw error;
-    const left = kind === 'file' ? `${file} is as it was` : 'the written snapshot is incomplete';
+    const left = kind === 'file' ? `${file} is unchanged` : 'the written snapshot is incomplete';
     throw new ClientError(error.code, `${error.message}; ${left}`, { cause: error, reason: error.reason });
   } finally {
     progress.clear();
@@ -239,12 +239,12 @@ async function restore(client: Client, action: Of<'snapshot-restore'>, surroundi
 }
 
 function withReplace({ code, message }: ClientError, replace: boolean): string {
-  return code === 'precondition-failed' && !replace ? `${message}: --replace does that` : message;
+  return code === 'precondition-failed' && !replace ? `${message} (use --replace)` : message;
 }
 
 function formatRestored({ restored, expired, skipped, evicted }: RestoreResult): string {
-  const gone = evicted === 0 ? '' : `, ${evicted} were evicted again, because the cache is smaller than what was saved`;
-  return `restored ${counted(restored)}; ${expired} had expired, ${skipped} were left out${gone}`;
+  const gone = evicted === 0 ? '' : `, ${evicted} were evicted because the cache is smaller than the snapshot`;
+  return `restored ${counted(restored)}; ${expired} had expired, ${skipped} were skipped${gone}`;
 }
 
 /** Waits for the promise. `toText` converts the message of a `ClientError` for the command line. */

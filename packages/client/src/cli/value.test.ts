@@ -21,7 +21,7 @@ test('empty standard input is refused as a value, unless it was requested explic
   const refused = {
     name: 'TypeError',
     code: 'bad-argument',
-    message: /^there is no value: .*; pass .*''.*--file -/,
+    message: /^no value was specified .*; pass .*''.*--file -/,
   };
   await assert.rejects(readValue(undefined, signal, input(false)), refused);
   await assert.rejects(

@@ -28,7 +28,7 @@ export async function readValue(
     throw new ArgumentError('standard input is a directory; it must be a file or a pipe');
   // Tell the user that the program waits for input.
   if (!isFile && input.isTTY)
-    tell('dcache-client: the value is read from standard input, to its end (Ctrl-D at the beginning of a line)\n');
+    tell('dcache-client: reading the value from standard input; press Ctrl-D on an empty line to finish\n');
   const parts: Buffer[] = [];
   let bytes = 0;
   try {
@@ -39,7 +39,7 @@ export async function readValue(
         if (bytes > maxValueBytes)
           throw new ClientError(
             'too-large',
-            `the value in ${name} has more than ${maxValueBytes} bytes; no server accepts more (--max-value-bytes)`,
+            `the value in ${name} exceeds ${maxValueBytes} bytes, the highest possible --max-value-bytes`,
           );
         parts.push(part);
       }
@@ -51,7 +51,7 @@ export async function readValue(
   }
   if (bytes === 0 && file === undefined)
     throw new ArgumentError(
-      "there is no value: none was given, and standard input is empty; pass a value after the key, in --file or on standard input, and '' or --file - for an empty one",
+      "no value was specified and standard input is empty; pass a value after the key, with --file or on standard input. For an empty value, use '' or --file -",
     );
   return Buffer.concat(parts);
 }

@@ -17,5 +17,5 @@ test('a point in time is a time with its zone, or an age with its unit', () => {
   ])
     assert.equal(pointInTime(text, nowMs), nowMs - 600_000, text);
   for (const text of ['', '10', '-10m', '2030-01-31', '2030-01-31T14:05', '2030-02-30T00:00Z', '2030-13-01T00:00Z'])
-    assert.throws(() => pointInTime(text, nowMs), /it must be a time with its zone/, text);
+    assert.throws(() => pointInTime(text, nowMs), /it must be a timestamp with a time zone/, text);
 });

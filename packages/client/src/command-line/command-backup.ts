@@ -61,6 +61,6 @@ export function pointInTime(text: string, nowMs: number): number {
   const agoMs = /^\d.*[a-z]$/.test(age) ? durationMs(age) : undefined;
   if (agoMs !== undefined) return Math.max(0, nowMs - agoMs);
   throw new InvalidArgumentError(
-    'it must be a time with its zone, such as 2030-01-31T14:05:00Z or 2030-01-31T15:05+01:00, or an age such as 10m.',
+    'it must be a timestamp with a time zone, such as 2030-01-31T14:05:00Z or 2030-01-31T15:05+01:00, or an age such as 10m.',
   );
 }

@@ -53,7 +53,7 @@ export function addImportCommand(
   addCopyOptions(importing, 'source').action((sources: string[], flags: Flags, self: Command) => {
     const given = sources.find(isUrl);
     const url = given === undefined ? undefined : parseSourceUrl(given);
-    if (url && sources.length > 1) self.error('error: give files or one URL; any node of a cluster names the others');
+    if (url && sources.length > 1) self.error('error: specify either files or a single URL; for a cluster, the URL of any node is enough');
     if (flags.follow && !url) self.error('error: --follow needs a running server, such as redis://old-host:6379');
     act({
       kind: 'import',
@@ -76,7 +76,7 @@ export function addExportCommand(
   ).option('--follow', 'keep copying changes until you press Ctrl-C, then compare source and target');
   addCopyOptions(exporting, 'target').action((text: string) => {
     const url = parseSourceUrl(text, 'the target');
-    if (url.database) exporting.error('error: each key keeps its database, so give the URL without a database');
+    if (url.database) exporting.error('error: the URL must not include a database, because keys are exported to their original databases');
     act({ kind: 'export', url, ...copyOptionsOf(exporting, 'target', url) });
   });
 }
@@ -109,7 +109,7 @@ function copyOptionsOf(command: Command, side: Side, url: SourceUrl | undefined)
     serverName: flags[`${side}ServerName`],
   };
   if (!url?.isTls && Object.values(urlTls).some((value) => value !== undefined))
-    command.error(`error: the flags for the TLS of the ${side} need a URL with rediss://`);
+    command.error(`error: the ${side} TLS flags require a rediss:// URL`);
   if ((urlTls.certFile === undefined) !== (urlTls.keyFile === undefined))
     command.error(`error: --${side}-cert-file and --${side}-key-file must be used together`);
   return {

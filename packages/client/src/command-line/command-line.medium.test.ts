@@ -137,11 +137,11 @@ test('an error of the command line starts like any other, and names its reason',
     [['gett', 'k'], /^dcache-client: unknown command 'gett'; did you mean get\?\n$/],
     [['del', 'k'], /^dcache-client: unknown command 'del'; did you mean delete\?\n$/],
     [['zebra'], /^dcache-client: unknown command 'zebra'; see --help; to run a Redis command, prefix it with redis.*\n$/],
-    [['set', 'k', 'v', 'more', 'still'], /^dcache-client: 'more' is one argument too many; usage: dcache-client set /],
-    [['servers', 'x'], /^dcache-client: 'x' is one argument too many; usage: dcache-client servers/],
+    [['set', 'k', 'v', 'more', 'still'], /^dcache-client: unexpected argument 'more'; usage: dcache-client set /],
+    [['servers', 'x'], /^dcache-client: unexpected argument 'x'; usage: dcache-client servers/],
     [['get'], /^dcache-client: missing required argument 'key'/],
     [['get', 'k', '--jsom'], /^dcache-client: unknown option '--jsom' \(Did you mean --json\?\)\n$/],
-    [['bench', '--duration', '1'], /^dcache-client: .* from 100ms .* without a unit it counts milliseconds/],
+    [['bench', '--duration', '1'], /^dcache-client: .* default ms\), at least 100ms /],
   ];
   for (const [args, message] of faults) {
     const before = said.mock.callCount();

@@ -148,7 +148,7 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
       if (command === program || excess === undefined) return;
       const flag = flagForWord(excess, command);
       const advice = flag ? `use ${flag}` : `usage: dcache-client ${command.name()} ${command.usage()}`;
-      program.error(`error: '${excess}' is one argument too many; ${advice}`);
+      program.error(`error: unexpected argument '${excess}'; ${advice}`);
     })
     .action(() => {
       const [unknown] = program.args;
@@ -157,7 +157,7 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
       if (getServers && key === undefined) action = { kind: 'servers' };
       else if (!getServers && key !== undefined)
         action = { kind: 'set', key, value: undefined, file: '-', ttlMs: undefined, conditions: {} };
-      else program.error('error: give a command, or either --get-servers or --key KEY; see --help');
+      else program.error('error: specify a command, or either --get-servers or --key KEY; see --help');
     });
   const command = (name: string, description: string): Command =>
     program.command(name).description(description).allowExcessArguments(true);
@@ -178,9 +178,9 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
     .option('--if-revision <revision>', 'only if the key has this revision (compare-and-swap)', revision)
     .action((key: string, value: string | undefined, options: ConditionOptions & { ttl?: number; file?: string }) => {
       const { ttl, file, ...conditions } = options;
-      if (value !== undefined && file !== undefined) program.error('error: give a value or --file, not both');
+      if (value !== undefined && file !== undefined) program.error('error: specify a value or --file, not both');
       if (Object.keys(conditions).length > 1)
-        program.error('error: give one of --if-absent, --if-present and --if-revision');
+        program.error('error: specify only one of --if-absent, --if-present and --if-revision');
       action = { kind: 'set', key, value, file, ttlMs: ttl, conditions: conditions as ConditionOptions };
     });
   command('delete <key>', 'delete a key; exits with code 3 if the key does not exist')
@@ -231,7 +231,7 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
       // After a disaster, the snapshots of the remaining servers are compared, so it must be clear from which one each
       // comes.
       if (consistency === ReadLevel.local && program.opts<{ addr: string }>().addr.includes(','))
-        program.error('error: --consistency local saves the data of one server: give only one address in --addr');
+        program.error('error: --consistency local saves the data of one server; specify only one address in --addr');
       action = { kind: 'snapshot-save', file, level: consistency };
     });
   command('snapshot-restore <file>', 'restore a snapshot file to the cluster; - for standard input')
@@ -262,7 +262,7 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
 
   command('completion <shell>', `print a shell completion script: ${completionShells.join(', ')}`).action(
     (shell: string) => {
-      if (!completionShells.includes(shell)) program.error(`error: completion takes ${completionShells.join(', ')}`);
+      if (!completionShells.includes(shell)) program.error(`error: the shell must be one of ${completionShells.join(', ')}`);
       action = { kind: 'completion', script: completionScript(shell, completed(program)) };
     },
   );
@@ -301,10 +301,10 @@ function toConnection(program: Command): Connection {
     program.error('error: --tls-cert-file and --tls-key-file must be used together');
   const isTokenInEnvironment = program.getOptionValueSource('token') === 'env';
   if (token !== undefined && tokenFile !== undefined && !isTokenInEnvironment)
-    program.error('error: give --token or --token-file, not both');
+    program.error('error: specify --token or --token-file, not both');
   const dataDir = options['dataDir'];
   if (dataDir !== undefined && program.getOptionValueSource('addr') === 'cli')
-    program.error('error: give --addr or --data-dir, not both');
+    program.error('error: specify --addr or --data-dir, not both');
   return {
     ...(dataDir !== undefined && { dataDir }),
     ...(program.getOptionValueSource('addr') === 'default' && { isDefaultAddress: true }),

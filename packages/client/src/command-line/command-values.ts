@@ -35,7 +35,7 @@ export function size(maxBytes: number): (text: string) => number {
 }
 
 export function duration(minMs = 1): (text: string) => number {
-  const min = minMs === 1 ? 'above 0' : `from ${minMs}ms`;
+  const min = minMs === 1 ? 'above 0' : `at least ${minMs}ms`;
   return (text) => {
     try {
       const ms = parseDuration(text, 'it');
@@ -44,7 +44,7 @@ export function duration(minMs = 1): (text: string) => number {
       if (!(error instanceof DcacheError)) throw error;
     }
     throw new InvalidArgumentError(
-      `it must be a number with ms, s, m, h, d or w, such as 30s, ${min} and up to ${maxDurationMs / 86_400_000}d; without a unit it counts milliseconds.`,
+      `it must be a duration such as 30s (units: ms, s, m, h, d, w; default ms), ${min} and at most ${maxDurationMs / 86_400_000}d.`,
     );
   };
 }

@@ -58,7 +58,7 @@ test('a waiting call is not sent after its signal, its timeout or the client has
   await assert.rejects(call(5, limit({ timeoutMs: 1 })), {
     code: 'unavailable',
     reason: 'no-answer',
-    message: /timed out in the queue, because 2 calls .* are under way; nothing was sent: .*raise timeoutMs/,
+    message: /timed out in the queue .* 2 calls in flight; nothing was sent\. .*raise timeoutMs/,
   });
   const closed = assert.rejects(call(6), { code: 'closed' });
   closing.abort();

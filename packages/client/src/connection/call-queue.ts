@@ -16,7 +16,7 @@ export class CallQueue {
     this.#maxRunning = maxRunning;
     this.#waiting = new WaitingCalls(
       closing,
-      `the call timed out in the queue, because ${maxRunning} calls of this client are under way; nothing was sent: make fewer concurrent calls, or raise timeoutMs`,
+      `the call timed out in the queue because this client already has ${maxRunning} calls in flight; nothing was sent. Make fewer concurrent calls, or raise timeoutMs`,
     );
   }
 

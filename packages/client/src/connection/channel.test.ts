@@ -103,7 +103,7 @@ test('a connection attempt leaves no listener at the signal of its channel', asy
     });
   (await attempt()).close();
   server.close();
-  await assert.rejects(attempt(), /refuses connections/);
+  await assert.rejects(attempt(), /refused the connection:/);
   assert.deepEqual(getEventListeners(signal, 'abort'), []);
 });
 

@@ -62,17 +62,17 @@ async function refused(reason: ClientErrorReason, options: ClientOptions, messag
 test('if only one side uses TLS, the error names it', async () => {
   const plain = await fake();
   const secure = await fake(ServerCredentials.createSsl(null, [keyPair()]));
-  await refused('no-tls', { address: plain, tls: true }, new RegExp(`^${plain} does not speak TLS`));
-  await refused('wants-tls', { address: secure }, new RegExp(`^${secure} speaks TLS`));
+  await refused('no-tls', { address: plain, tls: true }, new RegExp(`^${plain} does not use TLS`));
+  await refused('wants-tls', { address: secure }, new RegExp(`^${secure} uses TLS`));
 });
 
 test('the error for an untrusted certificate, or one with another name, names the reason and the names in the certificate', async () => {
   const address = await listenTls();
-  await refused('certificate-untrusted', { address, tls: true }, /^127\.0\.0\.1:\d+ .*not trusted.*self-signed/);
+  await refused('certificate-untrusted', { address, tls: true }, /^127\.0\.0\.1:\d+ .*untrusted.*self-signed/);
   const tls = { ca: certificate };
-  await refused('certificate-wrong-name', { address, tls }, /not for 127\.0\.0\.1, but for DNS:dcache\.test/);
+  await refused('certificate-wrong-name', { address, tls }, /not valid for 127\.0\.0\.1, only for DNS:dcache\.test/);
   const named = { address, tls: { ...tls, serverName: 'other.test' } };
-  await refused('certificate-wrong-name', named, /not for other\.test, but for DNS:dcache\.test/);
+  await refused('certificate-wrong-name', named, /not valid for other\.test, only for DNS:dcache\.test/);
 });
 
 test('the error for a missing client certificate differs from that of an unreachable server', async () => {
@@ -88,9 +88,9 @@ test('a server without gRPC is detected, whether it answers or closes the connec
     createServer((socket) => socket.once('data', () => socket.end('HTTP/1.1 400 Bad Request\r\n\r\n'))),
   );
   await refused('not-grpc', { address: talks }, /does not speak gRPC/);
-  await refused('no-tls', { address: talks, tls: true }, /does not speak TLS/);
+  await refused('no-tls', { address: talks, tls: true }, /does not use TLS/);
   const closes = await listen(createServer((socket) => socket.once('data', () => socket.destroy())));
-  await refused('closed', { address: closes }, /closes connections without responding/);
+  await refused('closed', { address: closes }, /closed the connection without responding/);
 });
 
 test('an HTTP/2 server without gRPC is detected, whatever it answers', async () => {
@@ -106,9 +106,9 @@ test('an HTTP/2 server without gRPC is detected, whatever it answers', async () 
       }),
     );
   const web = await answering(200, 'text/html');
-  await refused('not-grpc', { address: web }, /answers, but does not speak gRPC/);
+  await refused('not-grpc', { address: web }, /responded, but does not speak gRPC/);
   const strict = await answering(404, 'text/html');
-  await refused('not-grpc', { address: strict }, /answers with HTTP status 404, and does not speak gRPC/);
+  await refused('not-grpc', { address: strict }, /returned HTTP status 404 and does not speak gRPC/);
   const refusal = { code: 'unavailable', reason: 'not-grpc' };
   const others = [web, strict, await answering(200, 'text/plain', ''), await answering(302), await answering(200)];
   for (const address of others) {
@@ -153,10 +153,10 @@ test('for an IP address, the client sends no server name (RFC 6066 §3), but che
         done(null);
       },
     });
-    await refused('certificate-wrong-name', { address, tls: { ca: certificate } }, /not for 127\.0\.0\.1/);
+    await refused('certificate-wrong-name', { address, tls: { ca: certificate } }, /not valid for 127\.0\.0\.1/);
     assert.deepEqual(names, []);
     const byName = { address, tls: { ca: certificate, serverName: 'other.test' } };
-    await refused('certificate-wrong-name', byName, /not for other\.test/);
+    await refused('certificate-wrong-name', byName, /not valid for other\.test/);
     assert.equal(names[0], 'other.test');
     await turn(1);
     assert.deepEqual(warnings, []);
@@ -169,10 +169,10 @@ test('an invalid certificate or key is refused by name before any connection', (
   const refusedOption = (tls: ClientOptions['tls'], message: RegExp): void => {
     assert.throws(() => new Client({ address: 'h:1', tls }), { name: 'TypeError', message });
   };
-  refusedOption({ ca: 'no PEM' }, /^tls\.ca holds no certificate; it must be PEM/);
-  refusedOption({ ca: key }, /^tls\.ca holds no certificate/);
-  refusedOption({ cert: 'no PEM', key }, /^tls\.cert holds no certificate/);
-  refusedOption({ cert: certificate, key: certificate }, /^tls\.key holds no private key/);
+  refusedOption({ ca: 'no PEM' }, /^tls\.ca contains no certificate; it must be PEM/);
+  refusedOption({ ca: key }, /^tls\.ca contains no certificate/);
+  refusedOption({ cert: 'no PEM', key }, /^tls\.cert contains no certificate/);
+  refusedOption({ cert: certificate, key: certificate }, /^tls\.key contains no private key/);
   refusedOption({ cert: certificate.replaceAll(/^MII.*$/gm, 'AAAA'), key }, /^tls\.cert cannot be used/);
 });
 

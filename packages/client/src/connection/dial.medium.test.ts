@@ -114,13 +114,13 @@ test('every failure behind a proxy names its variable, and never its password', 
   const replying = (text: string) => listen(t, (socket) => socket.once('data', () => socket.end(text)));
   const lookup = t.mock.method(dns, 'lookup');
   const cases: [port: number, message: RegExp][] = [
-    [await freePort(), /the proxy refuses connections/],
-    [await replying('HTTP/1.1 407 No\r\n\r\n'), /the proxy answers with HTTP status 407/],
-    [await replying('x'.repeat(20_000)), /the proxy does not answer with HTTP/],
-    [await replying(''), /the proxy closes the connection/],
-    [await replying('HTTP/1.1 200 OK\r\n\r\n'), /closes connections/],
+    [await freePort(), /the proxy refused the connection:/],
+    [await replying('HTTP/1.1 407 No\r\n\r\n'), /the proxy returned HTTP status 407/],
+    [await replying('x'.repeat(20_000)), /the proxy did not send an HTTP response/],
+    [await replying(''), /the proxy closed the connection/],
+    [await replying('HTTP/1.1 200 OK\r\n\r\n'), /closed the connection/],
     [await replying('HTTP/1.1 200 OK\r\n\r\nSSH-2.0-server\r\n'), /does not speak gRPC/],
-    [await listen(t, (socket) => socket.resume()), /does not answer in time/],
+    [await listen(t, (socket) => socket.resume()), /did not respond in time/],
   ];
   await Promise.all(
     cases.map(async ([port, expected]) => {

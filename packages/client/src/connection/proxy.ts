@@ -53,15 +53,15 @@ export function openTunnel(socket: Socket, { credentials }: HttpProxy, target: A
   return new Promise((resolve, reject) => {
     let received = Buffer.alloc(0);
     const fail = (what: string): void => reject(new ConnectError(proxyFault(what)));
-    const onClose = (): void => fail('closes the connection');
+    const onClose = (): void => fail('closed the connection');
     const onData = (chunk: Buffer): void => {
       received = Buffer.concat([received, chunk]);
       const end = received.indexOf('\r\n\r\n');
       if (end === -1 && received.length <= maxHeadBytes) return;
       socket.pause().off('data', onData).off('close', onClose);
       const status = /^HTTP\/1\.[01] (\d{3})\b/.exec(received.toString('latin1', 0, 16))?.[1];
-      if (end === -1 || status === undefined) return fail('does not answer with HTTP');
-      if (!status.startsWith('2')) return fail(`answers with HTTP status ${status}`);
+      if (end === -1 || status === undefined) return fail('did not send an HTTP response');
+      if (!status.startsWith('2')) return fail(`returned HTTP status ${status}`);
       // A server may send its settings first.
       if (end + 4 < received.length) socket.unshift(received.subarray(end + 4));
       resolve();

@@ -32,7 +32,7 @@ for (const discover of [true, false])
     const { seed, leader, client } = await start(context, discover);
     leader.cluster = 'another';
     await client.servers();
-    await assert.rejects(client.admin.status(leader.address), /does not lead to the cluster/);
+    await assert.rejects(client.admin.status(leader.address), /does not reach the same cluster/);
     await Promise.all([client.set('k', 'v'), client.get('k'), client.get('k'), client.admin.transferLeadership()]);
     await client.admin.leave('leader');
     assert.equal(leader.sets.length + leader.gets + leader.sessions + leader.leaves + leader.transfers, 0);
@@ -45,7 +45,7 @@ for (const refusal of ['unimplemented', 'unauthenticated'] as const) {
     const { leader, client, writesToLeader } = await start(context);
     leader.identifyStatus = Status[refusal];
     await client.servers();
-    await assert.rejects(client.admin.status(leader.address), /does not name its cluster without a token/);
+    await assert.rejects(client.admin.status(leader.address), /did not identify its cluster without a token/);
     assert.equal(await writesToLeader(), false);
     assert.deepEqual(new Set(leader.identifyTokens), new Set([undefined]));
   });
@@ -55,7 +55,7 @@ for (const refusal of ['unimplemented', 'unauthenticated'] as const) {
     for (const server of [seed, leader]) server.identifyStatus = Status[refusal];
     leader.cluster = 'another';
     await client.servers();
-    await assert.rejects(client.admin.status(leader.address), /does not lead to the cluster/);
+    await assert.rejects(client.admin.status(leader.address), /does not reach the same cluster/);
     leader.cluster = seed.cluster;
     await until('the leader is used', writesToLeader);
   });

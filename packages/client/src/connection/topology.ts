@@ -181,11 +181,11 @@ export class Topology {
       // If the seed runs an old version, its members can only be identified with the token.
       if (this.#seed?.isFromStatus) identity ??= await identifyWithToken(link);
       if (!identity) {
-        const message = `${address} does not name its cluster without a token: it is another program, or runs a version up to 0.6.0; to use it, add it to the client's addresses`;
+        const message = `${address} did not identify its cluster without a token, so it is either another program or dcache 0.6.0 or earlier; to use it, add it to the client's addresses`;
         return new ClientError('unavailable', message);
       }
       if (identity.cluster === '' || identity.cluster !== this.#seed?.cluster) {
-        const message = `${address} does not lead to the cluster of ${this.#options.seeds.join(', ')} from here; give the client an address at which it can reach this member`;
+        const message = `from this client, ${address} does not reach the same cluster as ${this.#options.seeds.join(', ')}; configure an address at which the client can reach this member`;
         return new ClientError('unavailable', message);
       }
       discovered.identity = identity;

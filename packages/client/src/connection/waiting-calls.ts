@@ -38,7 +38,7 @@ export class WaitingCalls {
       if (this.#waiting.size >= maxWaiting || this.#bytes >= maxWaitingBytes)
         throw new ClientError(
           'busy',
-          `too many calls: ${this.#waiting.size} calls of this client are already waiting${this.#bytes > 0 ? ` with ${this.#bytes} bytes` : ''}; await some of them first`,
+          `too many calls: this client already has ${this.#waiting.size} calls waiting${this.#bytes > 0 ? ` with ${this.#bytes} bytes` : ''}; await some of them first`,
         );
       const settle = (error?: ClientError): void => {
         clearTimeout(timer);

@@ -67,8 +67,8 @@ export class ConnectError extends Error {
 
 /** Converts an error of `net.connect`. */
 export function socketFault({ code, message }: NodeJS.ErrnoException): ConnectFault {
-  if (code === 'ECONNREFUSED') return temporary('refused', `refuses connections, ${code}`);
-  return temporary('unreachable', `cannot be reached, ${code ?? message}`);
+  if (code === 'ECONNREFUSED') return temporary('refused', `refused the connection: ${code}`);
+  return temporary('unreachable', `cannot be reached: ${code ?? message}`);
 }
 
 /** The proxy did not open a tunnel. `what` describes its response. */
@@ -94,17 +94,17 @@ export function throughProxy(fault: ConnectFault, proxy: Address & { readonly va
 export function tlsFault(error: NodeJS.ErrnoException, name: string, hasCertificate: boolean): ConnectFault {
   const code = error.code ?? '';
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID')
-    return lasting('certificate-wrong-name', `shows a certificate that is not for ${name}${namesOf(error)}`);
+    return lasting('certificate-wrong-name', `presented a certificate that is not valid for ${name}${namesOf(error)}`);
   if (code === 'CERT_HAS_EXPIRED') return lasting('certificate-expired', 'presented an expired certificate');
   if (untrusted.has(code))
-    return lasting('certificate-untrusted', `shows a certificate that is not trusted here: ${error.message}`);
+    return lasting('certificate-untrusted', `presented an untrusted certificate: ${error.message}`);
   if (/ALERT_CERTIFICATE_REQUIRED/.test(code) && !hasCertificate)
     return lasting('certificate-wanted', 'requires a client certificate, but none is configured');
   if (/ALERT_(BAD_CERTIFICATE|UNKNOWN_CA|CERTIFICATE_\w+|UNSUPPORTED_CERTIFICATE|ACCESS_DENIED)/.test(code))
     return lasting('certificate-refused', `rejected the client certificate: ${reasonOf(error)}`);
   // The received data is not a TLS record.
   if (/WRONG_VERSION_NUMBER|HTTP_REQUEST|PACKET_LENGTH_TOO_LONG|RECORD_LENGTH_MISMATCH/.test(code))
-    return lasting('no-tls', 'does not speak TLS, and this client does');
+    return lasting('no-tls', 'does not use TLS, but this client does');
   if (code === 'ECONNRESET' || code === 'EPIPE') return { ...silence, isGuess: true };
   return temporary('tls-failed', `failed the TLS handshake: ${reasonOf(error)}`);
 }
@@ -112,7 +112,7 @@ export function tlsFault(error: NodeJS.ErrnoException, name: string, hasCertific
 /** The server accepted the connection and closed it. */
 export const silence: ConnectFault = {
   reason: 'closed',
-  text: 'closes connections without responding',
+  text: 'closed the connection without responding',
   isLasting: false,
 };
 
@@ -125,11 +125,11 @@ export const silenceAtCertificate: ConnectFault = {
   text: `${silence.text} after the handshake: it may have rejected the client certificate`,
 };
 
-export const wantsTls: ConnectFault = lasting('wants-tls', 'speaks TLS, and this client does not');
-export const speaksNoTls: ConnectFault = lasting('no-tls', 'does not speak TLS, and this client does');
-export const notGrpc: ConnectFault = lasting('not-grpc', 'answers, but does not speak gRPC');
+export const wantsTls: ConnectFault = lasting('wants-tls', 'uses TLS, but this client does not');
+export const speaksNoTls: ConnectFault = lasting('no-tls', 'does not use TLS, but this client does');
+export const notGrpc: ConnectFault = lasting('not-grpc', 'responded, but does not speak gRPC');
 export const unknownHost: ConnectFault = temporary('unknown-host', 'has a host name that cannot be resolved');
-export const noAnswer: ConnectFault = temporary('no-answer', 'does not answer in time');
+export const noAnswer: ConnectFault = temporary('no-answer', 'did not respond in time');
 
 /** OpenSSL's error codes for untrusted certificates, as named by Node. (`X509_V_ERR_…`) */
 const untrusted: ReadonlySet<string> = new Set([
@@ -156,5 +156,5 @@ function reasonOf(error: Error & { readonly reason?: string }): string {
 function namesOf(error: Error & { readonly cert?: PeerCertificate }): string {
   const { cert } = error;
   const names = cert?.subjectaltname ?? (cert?.subject?.CN ? [cert.subject.CN].flat().join(', ') : '');
-  return names === '' ? '' : `, but for ${names}`;
+  return names === '' ? '' : `, only for ${names}`;
 }

@@ -155,14 +155,14 @@ export function batchedError({ code, message }: { code: string; message: string 
 function unknownMethod(details: string): string {
   const name = /\/dcache\.v1\.\w+\/(\w+)/.exec(details)?.[1];
   if (name === undefined) return details;
-  return `this server does not know the call ${name}, because it runs an earlier version; upgrade every node of the cluster, then try again`;
+  return `this server does not support ${name} because it runs an earlier version; upgrade every node in the cluster, then try again`;
 }
 
 /** Detects an HTTP/2 server without gRPC, by a status that gRPC servers never send, or by a page. */
 function nonGrpcFault({ status }: NonNullable<CallFailure['http']>): ConnectFault | undefined {
   // 408 and 429 mean "try again later". They come from a proxy and concern a server behind it.
   if (status >= 300 && status < 500 && status !== 408 && status !== 429)
-    return { ...notGrpc, text: `answers with HTTP status ${status}, and does not speak gRPC` };
+    return { ...notGrpc, text: `returned HTTP status ${status} and does not speak gRPC` };
   return status === 200 ? notGrpc : undefined;
 }
 

@@ -15,7 +15,7 @@ const vague: ReadonlySet<ClientErrorCode> = new Set(['timeout', 'unknown-outcome
 
 const doubts = {
   stamped: 'the write may or may not have been applied',
-  once: 'it may or may not have been done',
+  once: 'the operation may or may not have been performed',
 } as const;
 
 export function isChange(repeat: Repeat): repeat is 'stamped' | 'once' {

@@ -8,7 +8,7 @@ export function noServer(addresses: readonly string[], unreached: readonly Failu
   const { error, fault } = mostUseful;
   if (fault?.isLasting && addresses.length === 1) return error;
   const why = addresses.length === 1 && fault ? `it ${fault.text}` : error.message;
-  const message = `no server answers at ${addresses.join(', ')} (${why})`;
+  const message = `cannot reach any server at ${addresses.join(', ')} (${why})`;
   return new ClientError('unavailable', message, { cause: error, reason: error.reason });
 }
 
@@ -23,7 +23,7 @@ export function noLeader(
   const whose = voters.length > 0 ? ` (${voters.join(', ')})` : '';
   return new ClientError(
     'unavailable',
-    `${addresses.join(', ')}: the cluster has no leader; a majority of its voters${whose} must run and reach each other. Nothing was done`,
+    `${addresses.join(', ')}: the cluster has no leader; a majority of its voters${whose} must be running and able to reach each other. Nothing was changed`,
     { cause, reason: 'no-leader' },
   );
 }

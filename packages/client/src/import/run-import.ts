@@ -99,7 +99,7 @@ function planOf(action: ImportAction | ExportAction, settings: CopySettings): Co
 }
 
 export function clusterAccess({ token, tls, timeoutMs }: ClusterSettings): Access {
-  const passwordAdvice = 'give a valid token with --token or --token-file, or the secret in DCACHE_SECRET';
+  const passwordAdvice = 'pass a valid token with --token or --token-file, or set DCACHE_SECRET';
   return { tls, tlsFlags: clusterTlsFlags, timeoutMs, credentials: token === undefined ? [] : [token], passwordAdvice };
 }
 
@@ -111,7 +111,7 @@ function endpointOf(
   const variable = `DCACHE_${side.toUpperCase()}_PASSWORD`;
   // If the URL has only a user name, as in redis://secret@host, Redis clients treat it as the password.
   const credentials = [user, password || (process.env[variable] ?? '')].filter((word) => word !== '');
-  const passwordAdvice = `give the password as in redis://user:password@host, or in ${variable}`;
+  const passwordAdvice = `specify the password in the URL (redis://user:password@host) or in ${variable}`;
   return {
     addresses: [address],
     database,
@@ -201,7 +201,7 @@ class Copy {
     else if (source.info.has('dcache_version') && existing === 'replace')
       throw new ClientError(
         'bad-argument',
-        `${addresses[0]} is a node of dcache, so --replace might delete the source`,
+        `${addresses[0]} is a dcache node, so --replace might delete the source`,
       );
     // Check that the source is readable before deleting anything.
     for (const primary of source.primaries) {
@@ -250,12 +250,12 @@ class Copy {
     const maxBytes = Number(before.get('maxmemory'));
     const freeBytes = maxBytes - (this.#action.existing === 'merge' ? Number(before.get('used_memory')) : 0);
     if (isDryRun && maxBytes > 0 && neededBytes > freeBytes)
-      problems.add(`${this.#report.direction.target} has room for only ${formatBytes(freeBytes)}; raise --max-bytes`);
+      problems.add(`${this.#report.direction.target} has only ${formatBytes(freeBytes)} free; raise --max-bytes`);
     if (isDryRun) return;
     const evicted = Number((await this.#target!.info()).get('evicted_keys')) - Number(before.get('evicted_keys'));
     if (evicted > 0)
       problems.add(
-        `${this.#report.direction.target} has evicted ${amount(evicted, 'key')} meanwhile; ${this.#report.direction.memoryAdvice}`,
+        `${this.#report.direction.target} evicted ${amount(evicted, 'key')} during the copy; ${this.#report.direction.memoryAdvice}`,
       );
   }
 }

@@ -36,7 +36,7 @@ async function refused(call: Promise<unknown>, message: RegExp): Promise<void> {
 
 test('a missing value, or one of another type, is refused and nothing is sent', async () => {
   const { fake, client } = await connected();
-  await refused(client.set('k'), /^value is undefined; it must be bytes .* or text$/);
+  await refused(client.set('k'), /^value is undefined; it must be a string or a Uint8Array$/);
   await refused(client.set('k', undefined), /^value is undefined;/);
   await refused(client.set('k', null), /^value is null;/);
   await refused(client.set('k', { a: 1 }), /^value is an object;/);
@@ -69,7 +69,7 @@ test('every call refuses a key of another type', async () => {
   await refused(client.getMany([, 'a']), /^keys\[0\] is undefined/);
   await refused(client.getMany('abc'), /^keys is "abc"; it must be an array of keys$/);
   await refused(client.setMany({ a: 1 }), /^entries is an object; it must be an array/);
-  await refused(client.setMany([5]), /entries\[0\] .*5; they must be an object/);
+  await refused(client.setMany([5]), /entries\[0\] must be an object, got 5/);
   assert.equal(fake.gets + fake.sets.length + fake.sessions, 0);
 });
 
@@ -78,9 +78,9 @@ test('text with half of a surrogate pair is refused as a key and as a value, and
   for (const half of ['\ud800', 'a\udfff', '\udc00\ud800']) {
     await refused(
       client.set(half, 'x'),
-      /^key is text with half of a surrogate pair at index \d+; it must be text .*UTF-8/,
+      /^key contains a lone surrogate at index \d+; it must be well-formed Unicode/,
     );
-    await refused(client.set('k', half), /^value is .*surrogate/);
+    await refused(client.set('k', half), /^value .*surrogate/);
     await refused(client.get(half), /^key is .*surrogate/);
     await refused(client.getEntry(half), /^key is .*surrogate/);
     await refused(client.delete(half), /^key is .*surrogate/);
@@ -111,7 +111,7 @@ test('an unknown option is refused, with a list of the valid ones', async () => 
   await refused(client.delete('k', { ifAbsent: true }), /^delete has no option "ifAbsent"/);
   await refused(client.set('k', 'x', { toString: 1 }), /^set has no option "toString"/);
   await refused(client.servers({ level: 'local' }), /^servers has no option "level"/);
-  for (const options of [null, 5, 'local', []]) await refused(client.get('k', options), /options of get .*an object/);
+  for (const options of [null, 5, 'local', []]) await refused(client.get('k', options), /options for get .*an object/);
   assert.equal(fake.gets + fake.sets.length + fake.sessions, 0);
 });
 
@@ -139,8 +139,8 @@ test('an option with an invalid value is refused', async () => {
 
 test('the operations for administrators check their arguments in the same way', async () => {
   const { admin } = (await connected()).client;
-  await refused(admin.status(5), /^address is 5; it must be host:port/);
-  await refused(admin.status('h'), /^address is "h"; it must be host:port/);
+  await refused(admin.status(5), /^address is 5; it must be the host:port/);
+  await refused(admin.status('h'), /^address is "h"; it must be the host:port/);
   await refused(admin.transferLeadership({ to: 'n' }), /^to is an object;/);
   await refused(admin.leave(), /^name is undefined;/);
   await refused(admin.saveSnapshot({ consistency: 'local' }).next(), /^admin\.saveSnapshot .*did you mean level/);
@@ -152,11 +152,11 @@ test('the operations for administrators check their arguments in the same way', 
 
 test('invalid options of the client are refused', () => {
   const made: [Untyped, RegExp][] = [
-    [undefined, /^the options of new Client are undefined; they must be an object/],
-    ['localhost:9200', /^the options of new Client are "localhost:9200"; they must be an object/],
-    [{}, /^address is undefined; it must be host:port of a server, such as localhost:9200/],
+    [undefined, /^options for new Client must be an object, got undefined/],
+    ['localhost:9200', /^options for new Client must be an object, got "localhost:9200"/],
+    [{}, /^address is undefined; it must be the host:port of a server, such as localhost:9200/],
     [{ address: 5 }, /^address is 5;/],
-    [{ address: [5] }, /^address is 5; it must be host:port/],
+    [{ address: [5] }, /^address is 5; it must be the host:port/],
     [{ adress: 'h:1' }, /^new Client has no option "adress"; valid options are address, .*; did you mean address\?/],
     [{ address: 'h:1', timeout: 5 }, /did you mean timeoutMs/],
     [{ address: 'h:1', level: 'foo' }, /^level is "foo"; it must be one of local,/],
@@ -164,7 +164,7 @@ test('invalid options of the client are refused', () => {
     [{ address: 'h:1', tls: { CA: 'x' } }, /^tls has no option "CA"; valid options are ca, cert/],
     [{ address: 'h:1', tls: { ca: 5 } }, /^tls\.ca is 5;/],
     [{ address: 'h:1', tls: { serverName: 5 } }, /^tls\.serverName is 5;/],
-    [{ address: 'h:1', token: 5 }, /^token is not a string; it must be/],
+    [{ address: 'h:1', token: 5 }, /^token must be a string of/],
     [{ address: 'h:1', discover: 'no' }, /^discover is "no"; it must be true or false/],
     [{ address: 'h:1', timeoutMs: '5' }, /^timeoutMs is "5"; it must be an integer/],
     [{ address: 'h:1', refreshMs: Number.NaN }, /^refreshMs is NaN;/],
@@ -201,7 +201,7 @@ test('a time to live can be given as in bcache, in ttl or ttlMs but not in both'
     fake.sets.map(({ ttlMs, noTtl }) => noTtl || Number(ttlMs)),
     [3_600_000, 90_000, 250, 1, true],
   );
-  await refused(client.set('k', 'v', { ttl: '1h', ttlMs: 5 }), /^both ttl and ttlMs are given/);
+  await refused(client.set('k', 'v', { ttl: '1h', ttlMs: 5 }), /^ttl and ttlMs cannot be used together/);
   await refused(client.set('k', 'v', { ttl: '60' }), /^ttl must be a number of milliseconds or a string with a unit/);
   await refused(client.increment('k', 1, { ttl: 'soon' }), /^ttl must be a number of milliseconds or a string such as/);
   await refused(client.touch('k', '-1s'), /^ttl is "-1s"; it must be a duration above 0/);

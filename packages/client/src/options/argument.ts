@@ -21,7 +21,7 @@ const aliases: Readonly<Record<string, string>> = { consistency: 'level', adress
  */
 export function checkKnown(of: string, options: unknown, known: Readonly<Record<string, true>>): void {
   if (options === null || typeof options !== 'object' || Array.isArray(options))
-    throw new ArgumentError(`the options of ${of} are ${show(options)}; they must be an object`);
+    throw new ArgumentError(`options for ${of} must be an object, got ${show(options)}`);
   const fault = unknownOption(of, options, known, aliases);
   if (fault !== undefined) throw new ArgumentError(fault);
 }
@@ -83,7 +83,7 @@ export function checkArray(name: string, value: unknown, of: string): void {
 
 /** Also accepts arrays of another realm, for example of a test runner. */
 export function checkBytes(name: string, value: unknown): void {
-  if (!types.isUint8Array(value)) throw new ArgumentError(`${name} is ${show(value)}; it must be bytes (a Uint8Array)`);
+  if (!types.isUint8Array(value)) throw new ArgumentError(`${name} is ${show(value)}; it must be a Uint8Array`);
 }
 
 /** Converts a key or a value to bytes. `undefined` and `null` are refused, and do not count as empty. */
@@ -92,12 +92,12 @@ export function toBytes(name: string, value: unknown): Uint8Array {
     // Encoding would replace each half by U+FFFD. Different keys would become the same one, and a value would change.
     if (!value.isWellFormed())
       throw new ArgumentError(
-        `${name} is text with half of a surrogate pair at index ${value.search(/\p{Surrogate}/u)}; ` +
-          'it must be text that is valid in UTF-8, or bytes',
+        `${name} contains a lone surrogate at index ${value.search(/\p{Surrogate}/u)}; ` +
+          'it must be well-formed Unicode or a Uint8Array',
       );
     // `Buffer` takes a longer text from its pool, which is much faster than memory of its own.
     return value.length > 64 ? Buffer.from(value) : utf8(value);
   }
   if (types.isUint8Array(value)) return value;
-  throw new ArgumentError(`${name} is ${show(value)}; it must be bytes (a Uint8Array) or text`);
+  throw new ArgumentError(`${name} is ${show(value)}; it must be a string or a Uint8Array`);
 }

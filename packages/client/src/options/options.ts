@@ -124,9 +124,9 @@ function resolveAddresses(address: ClientOptions['address']): string[] {
   const addresses = typeof address === 'string' ? [address] : address;
   if (!Array.isArray(addresses))
     throw new ArgumentError(
-      `address is ${show(address)}; it must be host:port of a server, such as localhost:9200, or an array of several`,
+      `address is ${show(address)}; it must be the host:port of a server, such as localhost:9200, or an array of addresses`,
     );
-  if (addresses.length === 0) throw new ArgumentError('address is empty; it must be host:port of at least one server');
+  if (addresses.length === 0) throw new ArgumentError('address is empty; it must be the host:port of at least one server');
   const copy = Array.from<string>(addresses);
   for (const one of copy) checkAddress(one);
   return copy;
@@ -135,7 +135,7 @@ function resolveAddresses(address: ClientOptions['address']): string[] {
 /** The message does not contain the value, because it may be a mistyped secret. */
 function resolveToken(token: string | undefined): string | undefined {
   if (token === undefined) return undefined;
-  if (typeof token !== 'string') throw new ArgumentError(`token is not a string; it must be visible ASCII characters`);
+  if (typeof token !== 'string') throw new ArgumentError('token must be a string of visible ASCII characters');
   if (!/^[\x21-\x7e]+$/.test(token))
     throw new ArgumentError(
       'token is empty or has invalid characters; it must be visible ASCII characters without spaces',
@@ -158,8 +158,8 @@ function resolveNear(near: ClientOptions['near']): NearOptions | undefined {
   const { prefix, level = 'local' } = near;
   const maxBytes = typeof near.maxBytes === 'string' ? parseSize(near.maxBytes) : near.maxBytes;
   if (maxBytes === undefined)
-    throw new ArgumentError(`near.maxBytes is ${show(near.maxBytes)}; it must be bytes, or a size such as '64mb'`);
-  if (prefix !== undefined) checkText('near.prefix', prefix, 'text that keys begin with');
+    throw new ArgumentError(`near.maxBytes is ${show(near.maxBytes)}; it must be a number of bytes or a size such as '64mb'`);
+  if (prefix !== undefined) checkText('near.prefix', prefix, 'a string');
   if (level !== 'local' && level !== 'lease')
     throw new ArgumentError(`near.level is ${show(level)}; it must be local or lease`);
   return { maxBytes: integer('near.maxBytes', maxBytes, 1_024, Number.MAX_SAFE_INTEGER), prefix, level };

@@ -29,19 +29,19 @@ export function checkTls(tls: TlsOptions): void {
   checkKnown('tls', tls, known);
   const { ca, cert, key, serverName } = tls;
   for (const [name, pem] of Object.entries({ ca, cert, key })) if (pem !== undefined) toBytes(`tls.${name}`, pem);
-  if (serverName !== undefined) checkText('tls.serverName', serverName, "a name of the server's certificate");
+  if (serverName !== undefined) checkText('tls.serverName', serverName, "a name in the server's certificate");
   if ((cert === undefined) !== (key === undefined))
     throw new ArgumentError('tls has only one of cert and key; set both or neither');
   // OpenSSL ignores unknown content in the list of authorities.
   if (ca !== undefined && !/-----BEGIN (TRUSTED |X509 )?CERTIFICATE-----/.test(text(ca)))
-    throw new ArgumentError('tls.ca holds no certificate; it must be PEM, -----BEGIN CERTIFICATE-----');
+    throw new ArgumentError('tls.ca contains no certificate; it must be PEM, -----BEGIN CERTIFICATE-----');
   if (cert !== undefined && !/-----BEGIN (TRUSTED |X509 )?CERTIFICATE-----/.test(text(cert)))
-    throw new ArgumentError('tls.cert holds no certificate; it must be PEM, -----BEGIN CERTIFICATE-----');
+    throw new ArgumentError('tls.cert contains no certificate; it must be PEM, -----BEGIN CERTIFICATE-----');
   if (key !== undefined && !/-----BEGIN [A-Z ]*PRIVATE KEY-----/.test(text(key)))
-    throw new ArgumentError('tls.key holds no private key; it must be PEM, -----BEGIN PRIVATE KEY-----');
-  tryContext('tls.ca', 'certificates in PEM', { ca });
-  tryContext('tls.cert', 'a certificate in PEM', { cert });
-  tryContext('tls.key', 'a private key in PEM without a passphrase', { key });
+    throw new ArgumentError('tls.key contains no private key; it must be PEM, -----BEGIN PRIVATE KEY-----');
+  tryContext('tls.ca', 'certificates in PEM format', { ca });
+  tryContext('tls.cert', 'a certificate in PEM format', { cert });
+  tryContext('tls.key', 'a private key in PEM format without a passphrase', { key });
   tryContext('tls.key', 'the private key that belongs to the certificate', { cert, key });
 }
 

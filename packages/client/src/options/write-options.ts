@@ -83,7 +83,7 @@ export function toCondition({ ifAbsent, ifPresent, ifRevision }: ConditionOption
 /** Converts to the value of the protocol: 0 for the default of the server, `noTtl` for no limit. */
 export function toTtl({ ttl, ttlMs }: TtlOptions, of = ''): number {
   if (ttl !== undefined && ttlMs !== undefined)
-    throw new ArgumentError(`both ${of}ttl and ${of}ttlMs are given; use only one of them`);
+    throw new ArgumentError(`${of}ttl and ${of}ttlMs cannot be used together`);
   if (ttl === Number.POSITIVE_INFINITY || ttlMs === Number.POSITIVE_INFINITY) return noTtl;
   if (ttl === undefined) {
     checkInteger(`${of}ttlMs`, ttlMs, 1, maxDurationMs);

@@ -115,6 +115,6 @@ function overtakenReads(members: readonly QueuedCall[], outcomes: readonly Batch
 }
 
 function lostRead(): ClientError {
-  const message = 'the result of this read was lost, and a later write of this client may have changed its key';
+  const message = 'the result of this read was lost, and a later write from this client may have changed the key';
   return new ClientError('unavailable', `${message}; read the key again`, { reason: 'no-answer' });
 }

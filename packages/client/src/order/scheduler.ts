@@ -31,7 +31,7 @@ export class Scheduler {
     this.#sender = sender;
     this.#waiting = new WaitingCalls(
       closing,
-      'earlier calls of this client on the same key did not complete in time; nothing was written: check the cluster, or raise timeoutMs',
+      "this client's earlier calls on the same key did not complete in time; nothing was written. Check the cluster, or raise timeoutMs",
     );
   }
 

@@ -140,11 +140,11 @@ test('a snapshot cannot be written to a terminal or read from it, under any name
   const refused = (name: string, purpose: string, instead: string): unknown[] => [
     ...[1, `dcache-client: ${name} cannot be ${purpose}: it is a terminal; ${instead}`],
   ];
-  const [toOne, oneTo] = ['name a file, or redirect it to one', 'name a file, or redirect one to it'];
+  const [toOne, oneTo] = ['specify a file, or redirect the output to a file', 'specify a file, or redirect the input from a file'];
   for (const name of ['-', '/dev/stdout'])
     assert.deepEqual(atTerminal(`snapshot-save ${name}`), refused('standard output', 'written', toOne), name);
   assert.deepEqual(atTerminal('snapshot-save /dev/tty'), refused('/dev/tty', 'written', toOne));
   assert.deepEqual(atTerminal('snapshot-restore -'), refused('standard input', 'read', oneTo));
   assert.deepEqual(atTerminal('snapshot-restore /dev/tty'), refused('/dev/tty', 'read', oneTo));
-  assert.match(`${atTerminal('snapshot-save - | cat')[1]}`, /refuses connections/, 'a pipe may have it');
+  assert.match(`${atTerminal('snapshot-save - | cat')[1]}`, /refused the connection:/, 'a pipe may have it');
 });

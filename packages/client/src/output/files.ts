@@ -39,7 +39,7 @@ function ownOutput(): 'stdout' {
 /** Throws a `FileError` if `name` is a terminal, because a snapshot is binary data. */
 export function refuseTerminal(fd: number, name: string, purpose: 'read' | 'written'): void {
   if (!isatty(fd)) return;
-  const instead = purpose === 'read' ? 'name a file, or redirect one to it' : 'name a file, or redirect it to one';
+  const instead = purpose === 'read' ? 'specify a file, or redirect the input from a file' : 'specify a file, or redirect the output to a file';
   throw new FileError(name, purpose, new Error(`it is a terminal; ${instead}`));
 }
 

@@ -81,8 +81,8 @@ test('for a snapshot of a single server, the output contains its log position an
   };
   assert.equal(formatSaved(2_048, 'linearizable', moment), 'saved 1 entry, 2.0 KiB');
   assert.deepEqual(formatSaved(2_048, 'local', moment).split('\n'), [
-    'saved 1 entry, 2.0 KiB, as node3 alone has them: applied index 4711, term 7, log time 2023-11-14T22:13:20.000Z',
-    'the last acknowledged writes may be missing; of several survivors take the highest applied index',
+    'saved 1 entry, 2.0 KiB, from the local state of node3: applied index 4711, term 7, log time 2023-11-14T22:13:20.000Z',
+    'the last acknowledged writes may be missing; if several nodes survived, use the snapshot with the highest applied index',
   ]);
 });
 
@@ -132,7 +132,7 @@ test('the summary has the lost nodes of all views, and a fault tolerance only wh
     ({ role, leader, faultTolerance: { toleratedFailures, lostNodes } }) as never;
   assert.match(
     formatSummary([view('follower', 'a', 0, ['c']), view('leader', 'a', 1)]).join('\n'),
-    /^c has failed and was removed.*\nfault tolerance: the cluster survives 1 more failure$/,
+    /^c failed and was removed.*\nfault tolerance: the cluster survives 1 more failure$/,
   );
   assert.deepEqual(formatSummary([view('follower', undefined, 1)]), []);
 });

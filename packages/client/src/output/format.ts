@@ -41,7 +41,7 @@ export function formatStatus(
     ...views.flatMap((view) =>
       'error' in view || !view.unencryptedPeers
         ? []
-        : `the connections of ${view.id} to ${view.unencryptedPeers.join(', ')} are not encrypted: upgrade these nodes`,
+        : `connections from ${view.id} to ${view.unencryptedPeers.join(', ')} are not encrypted; upgrade these nodes`,
     ),
     ...disks.map(
       ({ id }) =>
@@ -62,7 +62,7 @@ export function formatSummary(views: readonly NodeStatus[]): string[] {
   const lost = new Set(views.flatMap((view) => view.faultTolerance?.lostNodes ?? []));
   const lines = [...lost].map(
     (name) =>
-      `${name} has failed and was removed: start it again with an empty data directory, add another node, or forget it with: dcache-client leave ${name}`,
+      `${name} failed and was removed; restart it with an empty data directory, add another node, or forget it with: dcache-client leave ${name}`,
   );
   // The error of the backup has its own line, and so does a full disk that a node reports itself.
   const isShown = (text: string): boolean =>
@@ -71,7 +71,7 @@ export function formatSummary(views: readonly NodeStatus[]): string[] {
   lines.push(...(faultTolerance?.warnings ?? []).filter((text) => !isShown(text)));
   const takesWrites = views.some(({ leader }) => leader !== undefined) && !faultTolerance?.outage;
   const tolerated = takesWrites ? faultTolerance?.toleratedFailures : undefined;
-  if (tolerated === 0) lines.push('fault tolerance: none; the next failure of a voter stops the cluster');
+  if (tolerated === 0) lines.push('fault tolerance: none; one more voter failure will stop the cluster');
   else if (tolerated !== undefined)
     lines.push(`fault tolerance: the cluster survives ${tolerated} more ${tolerated === 1 ? 'failure' : 'failures'}`);
   if (maxBytes)
@@ -80,7 +80,7 @@ export function formatSummary(views: readonly NodeStatus[]): string[] {
     );
   if (backup)
     lines.push(`backup lag: ${backup.lagMs === undefined ? 'unknown' : `${(backup.lagMs / 1_000).toFixed(1)} s`}`);
-  if (backup?.error) lines.push(`the backup fails: ${backup.error}`);
+  if (backup?.error) lines.push(`the backup is failing: ${backup.error}`);
   return lines.map(escapeLine);
 }
 
@@ -161,7 +161,7 @@ export function formatSaved(bytes: number, level: SaveLevel, moment: SavedMoment
   if (level !== 'local') return saved;
   const { id, appliedIndex, appliedTerm, stampMs } = moment;
   const place = `applied index ${appliedIndex}, term ${appliedTerm}, log time ${new Date(stampMs).toISOString()}`;
-  return `${saved}, as ${id} alone has them: ${place}\nthe last acknowledged writes may be missing; of several survivors take the highest applied index`;
+  return `${saved}, from the local state of ${id}: ${place}\nthe last acknowledged writes may be missing; if several nodes survived, use the snapshot with the highest applied index`;
 }
 
 export function counted(entries: number): string {

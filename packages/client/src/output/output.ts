@@ -5,7 +5,7 @@ import { reportError } from './error-report.js';
 
 /** Prints a message, so that people can distinguish a missing value from an empty one. */
 export function tellMissing(key: string): void {
-  reportError(false, `there is no key ${show(key)} [not-found]`, { code: 'not-found', message: '' });
+  reportError(false, `key ${show(key)} does not exist [not-found]`, { code: 'not-found', message: '' });
 }
 
 export function line(text: string): void {
@@ -23,7 +23,7 @@ export async function write(target: NodeJS.WritableStream, chunk: Uint8Array, si
     await once(target, 'drain', { signal });
   } catch (error) {
     if (!signal.aborted) throw error;
-    throw new ClientError('aborted', 'the reader closed the output before its end', { cause: error });
+    throw new ClientError('aborted', 'the output pipe was closed early', { cause: error });
   }
 }
 

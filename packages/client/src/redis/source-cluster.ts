@@ -64,13 +64,13 @@ export function unreadKeys(
       ),
     );
     if (Number(/cluster_known_nodes:(\d+)/.exec(textOf(info))?.[1]) <= listed.size) return undefined;
-    return 'the source refuses CLUSTER NODES, so nodes without slots were not read; they have keys while a slot moves to them';
+    return 'the source rejected CLUSTER NODES, so nodes without slots were not read; such nodes can hold keys during a slot migration';
   }
   const members = membersIn(nodes);
   for (const text of members.find(({ flags }) => flags.includes('myself'))?.slots ?? []) {
     const [, slot, id] = /^\[(\d+)-[<>]-(\w+)\]$/.exec(text) ?? [];
     if (id && !members.some((one) => one.id === id && isPrimary(one)))
-      return `the slot ${slot} is moving between ${address} and the node ${id}, which cannot be read; repair it with redis-cli --cluster fix`;
+      return `slot ${slot} is migrating between ${address} and node ${id}, which cannot be read; repair it with redis-cli --cluster fix`;
   }
   return undefined;
 }

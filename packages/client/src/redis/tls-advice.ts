@@ -14,7 +14,7 @@ export const urlTlsFlags = (side: string): TlsFlags => ({
 export const clusterTlsFlags: TlsFlags = {
   prefix: '--tls',
   turnOn: 'add --tls',
-  turnOff: 'leave out the flags for TLS',
+  turnOff: 'remove the TLS flags',
 };
 
 /** The stage at which a connection failed before its first reply. */
@@ -24,11 +24,11 @@ export type Stage = 'connecting' | 'plain' | 'handshake' | 'secured';
 export function tlsAdvice(stage: Stage, code: string, { prefix, turnOn, turnOff }: TlsFlags): string | undefined {
   if (stage === 'connecting') return undefined;
   if (stage === 'plain') return `if this port needs TLS, ${turnOn}`;
-  if (code.includes('ALTNAME')) return `give a name of its certificate with ${prefix}-server-name`;
-  if (/CERT_(HAS_EXPIRED|NOT_YET_VALID)/.test(code)) return 'renew its certificate, or set the clock of this machine';
+  if (code.includes('ALTNAME')) return `specify a name from its certificate with ${prefix}-server-name`;
+  if (/CERT_(HAS_EXPIRED|NOT_YET_VALID)/.test(code)) return "renew its certificate, or correct this machine's clock";
   if (/SELF_SIGNED|UNABLE_TO_|UNTRUSTED|CERT_SIGNATURE/.test(code))
-    return `give the authority of its certificate with ${prefix}-ca-file`;
+    return `specify its CA certificate with ${prefix}-ca-file`;
   if (stage === 'secured' || code.includes('ALERT'))
-    return `if it needs a client certificate, give one that it trusts with ${prefix}-cert-file and ${prefix}-key-file`;
+    return `if it requires a client certificate, specify one that it trusts with ${prefix}-cert-file and ${prefix}-key-file`;
   return `if this port has no TLS, ${turnOff}`;
 }

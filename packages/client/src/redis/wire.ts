@@ -58,7 +58,7 @@ export class Wire {
       if (reply instanceof ServerError && !/^NOPERM|without any password|no password is set/.test(reply.message)) {
         // The reply of an unknown command repeats its arguments.
         const text = reply.message.replace(/, with args.*/s, '');
-        throw new ClientError('unauthenticated', `${address} says "${text}"; ${passwordAdvice}`);
+        throw new ClientError('unauthenticated', `${address} replied "${text}"; ${passwordAdvice}`);
       }
       wire.#socket.setTimeout(Math.max(timeoutMs, minSilenceMs));
       return wire;
@@ -91,7 +91,7 @@ export class Wire {
     this.#socket.on('secureConnect', () => {
       this.#stage = 'secured';
     });
-    this.#socket.on('timeout', () => this.#waiting.length > 0 && this.close('it does not respond'));
+    this.#socket.on('timeout', () => this.#waiting.length > 0 && this.close('the server is not responding'));
     this.#socket.on('error', (error: NodeJS.ErrnoException & { reason?: string }) =>
       this.close(error.reason ?? (error.message || error.code), error.code),
     );
@@ -150,7 +150,7 @@ export class Wire {
       this.#stage = undefined;
       if (this.takeMessage?.(reply)) continue;
       const first = this.#waiting[0];
-      if (!first) throw new Error(reply instanceof ServerError ? reply.message : 'it sent a reply without a command');
+      if (!first) throw new Error(reply instanceof ServerError ? reply.message : 'the server sent an unsolicited reply');
       if (first.replies.push(reply) === first.count) this.#waiting.shift()!.settle();
     }
   }
@@ -158,7 +158,7 @@ export class Wire {
 
 export function refusal(address: string, command: string, { message }: ServerError): ClientError {
   const codes: Record<string, ClientError['code']> = { NOPERM: 'forbidden', OOM: 'full', MISCONF: 'disk-full' };
-  return new ClientError(codes[message.split(' ')[0]!] ?? 'unsupported', `${address} refuses ${command}: ${message}`);
+  return new ClientError(codes[message.split(' ')[0]!] ?? 'unsupported', `${address} rejected ${command}: ${message}`);
 }
 
 /** A string or number of a reply, with one character for each byte. */

@@ -234,8 +234,8 @@ test('other clients work as before, and the application is told once', async (t)
   for (const unknown of [{}, {}]) assert.equal(redis.accelerate(unknown), unknown);
   assert.equal(await redis.accelerate(connect({ enableAutoPipelining: true })).get('key'), null);
   assert.deepEqual(
-    warnings.map((one) => /redis\.url|99\.0\.0|neither|enableAutoPipelining/.exec(one)?.[0]),
-    ['redis.url', '99.0.0', 'neither', 'enableAutoPipelining'],
+    warnings.map((one) => /redis\.url|99\.0\.0|standalone|enableAutoPipelining/.exec(one)?.[0]),
+    ['redis.url', '99.0.0', 'standalone', 'enableAutoPipelining'],
   );
   const old = connect({ dropBufferSupport: false } as RedisOptions);
   const { sendCommand } = old;

@@ -43,12 +43,12 @@ export class Accelerator implements Acceleration {
     this.#clients.add(base);
     if (isNodeRedis(base)) accelerateNodeRedis(base, this);
     else if (isIoredis(base)) accelerateIoredis(base, this);
-    else this.refuse('is neither a Redis of ioredis 5 or 6 nor a client of node-redis 5 or 6');
+    else this.refuse('is not a standalone ioredis 5 or 6 or node-redis 5 or 6 client');
   }
 
   refuse(why: string): void {
     if (!this.#said.has(why))
-      this.#warn(`a client that was given to accelerate() ${why}; it works, but its reads are not faster`);
+      this.#warn(`the client passed to accelerate() ${why}; it still works, but its reads are not accelerated`);
     this.#said.add(why);
   }
 

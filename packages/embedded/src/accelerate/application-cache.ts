@@ -22,7 +22,7 @@ const maxBytes = 1_048_576;
 const rarerCollections = 4;
 
 /** Returned when a command must be sent to the node. */
-export const unknown: unique symbol = Symbol('the node has to answer');
+export const unknown: unique symbol = Symbol('this read must be served by the node');
 
 /** The application thread's view of the cache. It reads the shared store under the node's lease. */
 export class ApplicationCache {

@@ -42,7 +42,7 @@ export function isIoredis(client: object): client is Ioredis {
 
 export function accelerateIoredis(client: Ioredis, shared: Acceleration): void {
   if (client.options.enableAutoPipelining)
-    return shared.refuse('has enableAutoPipelining, and the node runs all pipelines');
+    return shared.refuse('uses enableAutoPipelining, and pipelines always go to the node');
   const { sendCommand, duplicate } = client;
   let isAsking = false;
   const ask = (args: readonly string[]): Promise<unknown> => {

@@ -61,7 +61,7 @@ function rootsFor(args: readonly string[]): string {
   const secretFile = given.get('secret-file')?.toString() ?? environment['DCACHE_SECRET_FILE'];
   const secrets = secretsOf(environment['DCACHE_SECRET'], secretFile, say).filter(Boolean);
   if (secrets.length === 0)
-    throw new TypeError('the secret is missing; give that of the node in DCACHE_SECRET or --secret-file');
+    throw new TypeError("the secret is missing; provide the node's secret in DCACHE_SECRET or --secret-file");
   const { tlsNames } = tlsOptionsOf({ tlsNames: given.get('tls-names') ?? environment['DCACHE_TLS_NAMES'] }, true);
   const permitted = tlsNames.length > 0 ? [...loopbackNames, ...tlsNames] : undefined;
   return secrets.map((secret) => deriveRoot(secret, 'client', permitted)).join('');

@@ -88,8 +88,8 @@ export async function runChild(
   const remaining = await tree.settle();
   if (remaining.length > 0)
     say(
-      `${file} has ended, so Redis stops, but it has left processes in the background: ${namesOf(remaining)}. ` +
-        'If they need Redis, run them in the foreground and not as a daemon, such as pm2-runtime instead of pm2 start',
+      `stopping Redis because ${file} exited, although it left background processes running: ${namesOf(remaining)}. ` +
+        'If they need Redis, run them in the foreground, for example with pm2-runtime instead of pm2 start',
     );
   watcher?.stop();
   watcher = undefined;

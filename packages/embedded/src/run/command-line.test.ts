@@ -28,7 +28,7 @@ test('a mistake is an error that names its place', () => {
   assert.throws(() => parse('--env-file no-such-file x'), /--env-file no-such-file cannot be read/);
   assert.throws(() => parse('--secret=abc -- x'), /DCACHE_SECRET or --secret-file$/);
   assert.throws(() => parse('--secret-file no-such-file -- x'), /--secret-file no-such-file cannot be read/);
-  assert.throws(() => parse('--env REDIS={uri} -- x'), /--env takes/);
+  assert.throws(() => parse('--env REDIS={uri} -- x'), /--env must be/);
   assert.throws(() => parse('-- x', { DCACHE_PORT: 'six' }), /\(DCACHE_PORT\)/);
   assert.throws(() => parse('-- x', { DCACHE_DATADIR: 'd' }), /did you mean DCACHE_DATA_DIR/);
 });

@@ -48,7 +48,7 @@ export function parseRunLine(args: readonly string[], inherited: NodeJS.ProcessE
   const [file, ...rest] = command;
   if (own.some((arg) => /^--?(secret|password)(=|$)/.test(arg)))
     throw new TypeError(
-      'every user of the machine can read arguments; give the secret in DCACHE_SECRET or --secret-file',
+      'command-line arguments are visible to all users of this machine; provide the secret in DCACHE_SECRET or --secret-file',
     );
   const program = newProgram('dcache run', epilogue)
     .description('Starts a Redis-compatible node and runs a command that uses it.')
@@ -59,7 +59,7 @@ export function parseRunLine(args: readonly string[], inherited: NodeJS.ProcessE
   parseArguments(program, own.some((arg) => /^-(h|-help)$/.test(arg)) ? [...own, ...command] : own);
   if (!file || program.args.length > 0)
     throw new TypeError(
-      'the command is missing; give it after the options, as in: dcache run --data-dir ./data -- node server.js',
+      'the command is missing; specify it after the options, as in: dcache run --data-dir ./data -- node server.js',
     );
 
   const given = flagValues(program, flags);
@@ -119,7 +119,7 @@ function splitArguments(args: readonly string[]): { own: string[]; command: stri
     const takesValue = flags.some(({ name, kind }) => flag === `--${name}` && kind !== 'boolean');
     own.push(flag, ...command.splice(0, takesValue && command[0] !== '--' ? 1 : 0));
     if (/^(true|false)$/.test(command[0] ?? '') && command.includes('--'))
-      throw new TypeError(`${command[0]} follows a space; a flag takes it after =, as in --http=${command[0]}`);
+      throw new TypeError(`unexpected argument ${command[0]}; use = to set a boolean flag, as in --http=${command[0]}`);
   }
   return { own, command };
 }
@@ -135,7 +135,7 @@ function environmentWarnings(environment: NodeJS.ProcessEnv, given: ReadonlyMap<
   if (unused.length > 0)
     warnings.push(`.env is not loaded, so the node ignores ${unused.join(', ')}; add --dotenv .env`);
   if (overridden.length > 0)
-    warnings.push(`the command uses this Redis, and does not inherit your ${overridden.join(', ')}`);
+    warnings.push(`overriding ${overridden.join(', ')} so that the command uses this Redis`);
   if (environment['DCACHE_SECRET'] === '' && !hasFlag('DCACHE_SECRET') && !environment['DCACHE_SECRET_FILE'])
     warnings.push(
       'DCACHE_SECRET is empty, so every user of this machine can read and change the data; set or unset it',

@@ -42,7 +42,7 @@ test('--env-file exports other variables unchanged, and keeps a secret and direc
     [`\${A}`, [`${secret}\${A}`], literal, `file://${literal}`],
   );
   assert.match(line.warnings, /line 2.*\n.*line 3.*\n.*line 4/);
-  assert.match(parse('--env-file', `DCACHE_SECRET=\${A}`, { A: secret }).warnings, /line 1.*took it literally/);
+  assert.match(parse('--env-file', `DCACHE_SECRET=\${A}`, { A: secret }).warnings, /line 1.*used it literally/);
 });
 
 test('a doubtful line is an error of --dotenv and a warning of --env-file', () => {

@@ -100,9 +100,9 @@ function assignmentsIn(file: string, flag: FileFlag, warn: Warn): [name: string,
     const place = `${file} line ${index + 1}`;
     const invisible = invisibleCharacterIn(text);
     if (invisible) refuse(invisible.replace('line 1', () => place));
-    else if (name === undefined) refuse(`${place} is not NAME=value; correct it, or begin it with #`);
+    else if (name === undefined) refuse(`${place} is not NAME=value; correct it, or comment it out with #`);
     else if (places.has(name)) refuse(`${place} sets ${name} again; remove one of the lines`);
-    else if (variables[name]?.includes('\ufffd')) refuse(`${place} is not in UTF-8; save the file as UTF-8`);
+    else if (variables[name]?.includes('\ufffd')) refuse(`${place} is not valid UTF-8; save the file as UTF-8`);
     places.set(name, place);
     if (name === undefined) rejectedLines.push(`${place}:`);
   }
@@ -161,11 +161,11 @@ function directValues(given: Expanded['direct'], environment: NodeJS.ProcessEnv)
 function checkLoaded(name: string, { text, place, flag }: Assignment, value: string, warn: Warn): void {
   for (const secret of name === 'DCACHE_SECRET' ? (value.match(/\S+/g) ?? []) : []) {
     const mistake = !secret.includes('${') && tokenMistake(secret);
-    if (mistake) warn(`${name} (${place}) is used as it is written, but ${mistake}`);
+    if (mistake) warn(`${name} (${place}) is used literally, but ${mistake}`);
   }
   if (value !== text.trim().replace(/\s+/g, ' ') && value !== text && flag === 'env-file' && identifying.includes(name))
     warn(
-      `${name} (${place}) has a placeholder, which is replaced; versions before 0.7.0 took it literally. ` +
+      `${name} (${place}) contains a placeholder that is now expanded; versions before 0.7.0 used it literally. ` +
         `To keep the literal text, set ${name} in the environment. To confirm the change, use --dotenv`,
     );
 }

@@ -24,7 +24,7 @@ export function parseVariables(list: string): [name: string, text: string][] {
   for (const part of list.split(/,(?=[\w.:-]+=)/)) {
     const [, name, text = ''] = /^([\w.:-]+)=(.*)$/s.exec(part) ?? [];
     if (!name || /\{\w+\}/.test(text.replace(placeholders, '')))
-      throw new TypeError("--env takes NAME=text with {url}, {host}, {port} or {password}, such as 'REDIS={url}'");
+      throw new TypeError("--env must be NAME=text, where text may contain {url}, {host}, {port} or {password}, such as 'REDIS={url}'");
     const last = variables.at(-1);
     if (last && /[A-Z]/.test(last[0]) && /^[A-Z]?[a-z][A-Za-z]*$/.test(name)) last[1] += `,${part}`;
     else variables.push([name, text]);
@@ -61,7 +61,7 @@ export function checkNotNested(options: EmbeddedOptions, environment: NodeJS.Pro
   if (options.discovery && outerDiscovery) return;
   if (backup !== outerBackup || (options.dataDir && directory === outerDirectory)) return;
   throw new TypeError(
-    'this command already runs under a dcache run with the same backup, and would take the data away from it; ' +
+    'this command is already running under dcache run with the same backup, and would take over that backup; ' +
       'remove the inner dcache run, or give both the same --data-dir',
   );
 }

@@ -103,7 +103,7 @@ describe('dcache run', { concurrency: 3, skip: process.platform === 'win32' }, (
     writeFileSync(join(cwd, 'failing/dcache.json'), 'damaged');
     holder.child.kill('SIGKILL');
     assert.equal(await one.ended, 125);
-    assert.match(one.err, /because its Redis has failed: .*dcache\.json/);
+    assert.match(one.err, /because its Redis failed: .*dcache\.json/);
   });
 
   test('a mistake ends it before the command starts', async (t) => {
@@ -130,7 +130,7 @@ describe('dcache run', { concurrency: 3, skip: process.platform === 'win32' }, (
     const command = ['--quiet', 'sh', '-c', 'echo $REDIS_PASSWORD $A $B $REDIS_USERNAME'];
     const loaded = run(t, ['--env-file', '.env', ...command], { B: 'environment' }, directory);
     assert.deepEqual([await loaded.ended, loaded.out], [0, 'a-secret-from-the#file file environment\n']);
-    assert.match(loaded.err, /^dcache: .* does not inherit your REDIS_USERNAME\n$/);
+    assert.match(loaded.err, /^dcache: overriding REDIS_USERNAME so that .*\n$/);
     const ignored = run(t, command, {}, directory);
     await ignored.ended;
     assert.match(ignored.err, /^dcache: \.env is not loaded, so the node ignores DCACHE_SECRET; add --dotenv \.env\n$/);
@@ -166,7 +166,7 @@ describe('dcache run', { concurrency: 3, skip: process.platform === 'win32' }, (
     const DCACHE_BACKUP = pathToFileURL(join(cwd, 'nested')).href;
     const one = run(t, [process.execPath, dcacheBin, 'run', 'echo', 'started'], { DCACHE_BACKUP });
     assert.deepEqual([await one.ended, one.out], [125, '']);
-    assert.match(one.err, /already runs under a dcache run/);
+    assert.match(one.err, /already running under dcache run/);
   });
 
   test('a command that daemonizes gets a message', async (t) => {
@@ -174,7 +174,7 @@ describe('dcache run', { concurrency: 3, skip: process.platform === 'win32' }, (
     assert.equal(await one.ended, 0);
     const pid = Number.parseInt(one.out, 10);
     process.kill(pid);
-    assert.ok(one.err.includes(`in the background: sleep (pid ${pid})`), one.err);
+    assert.ok(one.err.includes(`running: sleep (pid ${pid})`), one.err);
   });
 
   test('the health check of the image passes only while the node runs', async (t) => {

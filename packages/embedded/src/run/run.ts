@@ -64,7 +64,7 @@ async function runWithNode(line: RunLine): Promise<Ending> {
 
   const failure = new AbortController();
   redis.on('error', (error) => {
-    say(`stops ${command[0]}, because its Redis has failed: ${error.message}`);
+    say(`stopping ${command[0]} because its Redis failed: ${error.message}`);
     failure.abort();
   });
   if (!line.isQuiet) say(startupLine(options, redis, (await redis.status()).maxBytes));
@@ -80,7 +80,7 @@ async function runWithNode(line: RunLine): Promise<Ending> {
     return ending;
   };
   const ending = await ended.then(noteCrash).finally(() => redis.stop());
-  if (redis.hasLostWrites) say(`acknowledged writes of ${command[0]} may be lost; see the messages above`);
+  if (redis.hasLostWrites) say(`acknowledged writes from ${command[0]} may be lost; see the messages above`);
   return failure.signal.aborted || redis.hasLostWrites ? ownFault : ending;
 }
 
@@ -88,7 +88,7 @@ async function runWithNode(line: RunLine): Promise<Ending> {
 function checkLauncher({ options }: RunLine): void {
   if (cluster.isWorker)
     say(
-      "PM2's cluster mode and node:cluster cannot share a port with the command; put dcache run outside, as in: " +
+      "PM2's cluster mode and node:cluster cannot share a port with the command; start the process manager from dcache run, as in: " +
         'dcache run --data-dir ./data -- pm2-runtime start server.js -i 4',
     );
   const launcher = outerLauncher();

@@ -101,7 +101,7 @@ class Parser {
   }
 
   #choices(): Pattern {
-    if (++this.#depth > maxDepth) throw new PatternError(`groups nest deeper than ${maxDepth}`);
+    if (++this.#depth > maxDepth) throw new PatternError(`groups are nested more than ${maxDepth} levels deep`);
     const choices = [this.#sequence()];
     while (this.#take('|')) choices.push(this.#sequence());
     this.#depth--;
@@ -122,7 +122,7 @@ class Parser {
       const counts = this.#counts();
       if (counts === undefined) return part;
       // RE2 rejects `a**`. `a*?` only prefers a shorter match, which does not matter here.
-      if (times > 0) throw new PatternError('a repetition of a repetition');
+      if (times > 0) throw new PatternError('invalid nested repetition');
       this.#take('?');
       part = { kind: 'repeat', part, min: counts[0], max: counts[1] };
     }
@@ -138,7 +138,7 @@ class Parser {
     const min = Number(counts[1]);
     const max = counts[2] === undefined ? min : counts[3] === '' ? Number.POSITIVE_INFINITY : Number(counts[3]);
     if (min > maxRepeat || (max !== Number.POSITIVE_INFINITY && max > maxRepeat) || max < min)
-      throw new PatternError(`a repetition ${counts[0]}`);
+      throw new PatternError(`invalid repeat count ${counts[0]}`);
     return [min, max];
   }
 
@@ -171,12 +171,12 @@ class Parser {
     const outer = this.#flags;
     if (this.#take('?')) {
       if (this.#take('P') || this.#peek() === '<') {
-        if (!this.#take('<')) throw new PatternError('a group (?P without a name');
+        if (!this.#take('<')) throw new PatternError('missing group name after (?P');
         while (this.#next() !== '>');
       } else if (this.#setFlags()) return undefined;
     }
     const inner = this.#choices();
-    if (!this.#take(')')) throw new PatternError('a ( without its )');
+    if (!this.#take(')')) throw new PatternError('missing closing )');
     this.#flags = outer;
     return inner;
   }
@@ -235,13 +235,13 @@ class Parser {
       const digits = /^(?:\{([0-9a-fA-F]{1,6})\}|([0-9a-fA-F]{2}))/.exec(
         this.#text.slice(this.#at, this.#at + 8).join(''),
       );
-      if (digits === null) throw new PatternError('\\x without a number');
+      if (digits === null) throw new PatternError('missing hexadecimal digits after \\x');
       this.#at += digits[0].length;
       return Number.parseInt(digits[1] ?? digits[2]!, 16);
     }
     if (character === '0') return 0;
     // An unknown escape of a letter or digit is an error. This includes backreferences such as \1.
-    if (/[0-9A-Za-z]/.test(character)) throw new PatternError(`\\${character} has no meaning`);
+    if (/[0-9A-Za-z]/.test(character)) throw new PatternError(`invalid escape sequence \\${character}`);
     return character.codePointAt(0)!;
   }
 
@@ -259,7 +259,7 @@ class Parser {
     if (character === '[' && this.#peek() === ':') {
       const name = /^:(\^?)([a-z]+):\]/.exec(this.#text.slice(this.#at, this.#at + 12).join(''));
       const ranges = name !== null && Object.hasOwn(posix, name[2]!) ? posix[name[2]!]! : undefined;
-      if (name === null || ranges === undefined) throw new PatternError('a class [: that has no such name');
+      if (name === null || ranges === undefined) throw new PatternError('unknown character class name after [:');
       this.#at += name[0].length;
       const pairs = Array.from({ length: ranges.length / 2 }, (_, i) =>
         within(ranges.charCodeAt(2 * i), ranges.charCodeAt(2 * i + 1)),
@@ -277,7 +277,7 @@ class Parser {
     this.#at++;
     const end = this.#next();
     const high = end === '\\' ? this.#escapedCode(this.#next()) : end.codePointAt(0)!;
-    if (high < low) throw new PatternError('a range that ends before it begins');
+    if (high < low) throw new PatternError('character range is out of order');
     return within(low, high);
   }
 
@@ -301,7 +301,7 @@ class Parser {
 
   #next(): string {
     const character = this.#text[this.#at++];
-    if (character === undefined) throw new PatternError('the expression ends too early');
+    if (character === undefined) throw new PatternError('unexpected end of expression');
     return character;
   }
 
@@ -317,7 +317,7 @@ class Parser {
  * time.
  */
 function propertyTest(name: string): Takes {
-  if (!/^[A-Za-z_]{1,32}$/.test(name)) throw new PatternError(`a property ${name}`);
+  if (!/^[A-Za-z_]{1,32}$/.test(name)) throw new PatternError(`unknown Unicode property ${name}`);
   for (const property of [`\\p{${name}}`, `\\p{Script=${name}}`]) {
     try {
       const expression = new RegExp(property, 'u');
@@ -326,5 +326,5 @@ function propertyTest(name: string): Takes {
       // Not a category, but it may be a script.
     }
   }
-  throw new PatternError(`a property ${name}`);
+  throw new PatternError(`unknown Unicode property ${name}`);
 }

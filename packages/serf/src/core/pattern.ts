@@ -39,7 +39,7 @@ function compile(expression: string): Program {
   if (expression.length > maxExpressionLength) throw new PatternError('the expression is too long');
   const steps: Step[] = [{ kind: 'match' }];
   const add = (step: Step): number => {
-    if (steps.length >= maxSteps) throw new PatternError('the expression becomes too large');
+    if (steps.length >= maxSteps) throw new PatternError('the compiled expression is too large');
     steps.push(step);
     return steps.length - 1;
   };

@@ -48,7 +48,7 @@ export class RequestReader {
   push(chunk: Uint8Array): RpcRequest[] {
     this.#buffer = this.#buffer.length === 0 ? chunk : Buffer.concat([this.#buffer, chunk]);
     if (this.#buffer.length > maxRequestBytes)
-      throw new WireError(`requests of ${this.#buffer.length} bytes at once, allowed are ${maxRequestBytes}`);
+      throw new WireError(`buffered requests total ${this.#buffer.length} bytes; the limit is ${maxRequestBytes}`);
     const requests: RpcRequest[] = [];
     let at = 0;
     while (at < this.#buffer.length) {
@@ -191,6 +191,6 @@ function readTextMap(reader: MsgpackReader): Map<string, string> {
 }
 
 function bounded(length: number): number {
-  if (length > maxElements) throw new WireError(`${length} elements in a request, allowed are ${maxElements}`);
+  if (length > maxElements) throw new WireError(`request has ${length} elements; the limit is ${maxElements}`);
   return length;
 }

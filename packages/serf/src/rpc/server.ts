@@ -31,7 +31,7 @@ const maxClients = 256;
 export async function startAgentRpc(serf: Serf, options: AgentRpcOptions = {}): Promise<AgentRpc> {
   const text = options.bind ?? `127.0.0.1:${defaultPort}`;
   const bind = parseHostPort(text, defaultPort);
-  if (bind === undefined) throw new TypeError(`bind takes host:port, got ${JSON.stringify(text)}`);
+  if (bind === undefined) throw new TypeError(`bind must be host:port, got ${JSON.stringify(text)}`);
   const sockets = new Set<Socket>();
   const queries = new QueryRegister();
   const server = createServer({ noDelay: true }, (socket) => {
@@ -61,7 +61,7 @@ function listen(server: Server, host: string, port: number): Promise<void> {
   return new Promise((resolve, reject) => {
     server.once('error', (cause: NodeJS.ErrnoException) => {
       const code = cause.code === 'EADDRINUSE' ? 'address-in-use' : 'io';
-      reject(new SerfError(code, `the RPC cannot listen on ${formatAddress(host, port)}: ${cause.message}`, { cause }));
+      reject(new SerfError(code, `the RPC server cannot listen on ${formatAddress(host, port)}: ${cause.message}`, { cause }));
     });
     server.listen({ host, port, exclusive: true }, () => {
       server.removeAllListeners('error');

@@ -58,7 +58,7 @@ export class RpcSession {
   #onRequest(request: RpcRequest): void {
     const { seq } = request;
     if (this.#waiting >= maxWaiting) {
-      this.#send(header(seq, 'Too many requests wait for their responses'));
+      this.#send(header(seq, 'Too many pending requests'));
       return;
     }
     this.#waiting++;
@@ -188,7 +188,7 @@ export class RpcSession {
 
   #open(seq: number, make: () => RpcStream): void {
     if (this.#streams.has(seq)) throw new Error('Stream with given sequence exists');
-    if (this.#streams.size >= maxStreams) throw new Error(`One client opens at most ${maxStreams} streams`);
+    if (this.#streams.size >= maxStreams) throw new Error(`A client can open at most ${maxStreams} streams`);
     this.#send(header(seq));
     this.#streams.set(seq, make());
   }
@@ -197,7 +197,7 @@ export class RpcSession {
     const isComplete = report.errors === 0 && report.answers === report.nodes;
     const error = isComplete
       ? ''
-      : `${report.errors} of ${report.nodes} members reported a failure, ${report.answers} answered`;
+      : `${report.errors} of ${report.nodes} members reported a failure, ${report.answers} responded`;
     this.#send(writeKeyReport(header(seq, error), report));
   }
 

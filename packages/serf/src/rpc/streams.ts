@@ -57,7 +57,7 @@ export class LogStream implements RpcStream {
     for (const kind of memberEvents)
       this.#subscriptions.add(kind, ({ name, address }: Member) => line(`${kind}: ${name} ${address}`));
     this.#subscriptions.add('user', (event: UserEvent) => line(`user event: ${event.name}`));
-    this.#subscriptions.add('query', (query: IncomingQuery) => line(`query: ${query.name} of ${query.from}`));
+    this.#subscriptions.add('query', (query: IncomingQuery) => line(`query: ${query.name} from ${query.from}`));
   }
 
   stop(): void {

@@ -39,7 +39,7 @@ function readCoordinate(reader: MsgpackReader): Coordinate {
     else if (key === 'Height') height = reader.float();
     else if (key === 'Vec') {
       const length = reader.array();
-      if (length > maxDimensions) throw new WireError(`a coordinate of ${length} components`);
+      if (length > maxDimensions) throw new WireError(`coordinate has too many components: ${length}`);
       vec = Array.from({ length }, () => reader.float());
     } else return false;
     return true;

@@ -24,7 +24,7 @@ export function encodeKeyRequest(key: Uint8Array): Uint8Array {
 }
 
 export function decodeKeyRequest(payload: Uint8Array): Uint8Array {
-  if (payload[0] !== SerfType.keyRequest) throw new WireError(`a key request of type ${payload[0]}`);
+  if (payload[0] !== SerfType.keyRequest) throw new WireError(`expected a key request, got message type ${payload[0]}`);
   const reader = new MsgpackReader(payload, 1);
   let key: Uint8Array = new Uint8Array(0);
   reader.struct((name) => {
@@ -46,7 +46,7 @@ export function encodeKeyResponse(response: KeyResponse): Uint8Array {
 }
 
 export function decodeKeyResponse(payload: Uint8Array): KeyResponse {
-  if (payload[0] !== SerfType.keyResponse) throw new WireError(`a key response of type ${payload[0]}`);
+  if (payload[0] !== SerfType.keyResponse) throw new WireError(`expected a key response, got message type ${payload[0]}`);
   const reader = new MsgpackReader(payload, 1);
   let [ok, message, primary] = [false, '', ''];
   const keys: string[] = [];
@@ -56,7 +56,7 @@ export function decodeKeyResponse(payload: Uint8Array): KeyResponse {
     else if (name === 'PrimaryKey') primary = reader.text();
     else if (name === 'Keys') {
       const length = reader.array();
-      if (length > maxListedKeys) throw new WireError(`a list of ${length} keys`);
+      if (length > maxListedKeys) throw new WireError(`key list is too long: ${length} keys`);
       for (let left = length; left > 0; left--) keys.push(reader.text());
     } else return false;
     return true;
@@ -80,7 +80,7 @@ export function encodeConflictResponse(member: Member | undefined, endpoint: End
 
 /** The address at which the responding member knows the name. Undefined if it does not know the name. */
 export function decodeConflictResponse(payload: Uint8Array): Endpoint | undefined {
-  if (payload[0] !== SerfType.conflictResponse) throw new WireError(`a conflict response of type ${payload[0]}`);
+  if (payload[0] !== SerfType.conflictResponse) throw new WireError(`expected a conflict response, got message type ${payload[0]}`);
   const reader = new MsgpackReader(payload, 1);
   if (reader.nil()) return undefined;
   let addr: Uint8Array = new Uint8Array(0);

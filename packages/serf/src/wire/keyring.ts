@@ -58,9 +58,9 @@ export class Keyring {
   /** Adds a key at the end. Has no effect if it is installed. */
   install(key: Uint8Array): void {
     if (!isKeyLength(key.length))
-      throw new SerfError('keyring', `it has ${key.length} bytes; a key is 16, 24 or 32 bytes`);
+      throw new SerfError('keyring', `key must be 16, 24 or 32 bytes, got ${key.length}`);
     if (this.has(key)) return;
-    if (this.#keys.length >= maxKeys) throw new SerfError('keyring', `the keyring is full with ${maxKeys} keys`);
+    if (this.#keys.length >= maxKeys) throw new SerfError('keyring', `the keyring is full; the limit is ${maxKeys} keys`);
     this.#keys.push(new Uint8Array(key));
   }
 
@@ -87,13 +87,13 @@ export class Keyring {
   decrypt(sealed: Uint8Array, aad: Uint8Array = noAad): Uint8Array {
     const version = sealed[0];
     if (version === undefined || sealed.length < encryptionOverheadBytes)
-      throw new MismatchError('key', `${sealed.length} bytes are too few to be encrypted`);
-    if (version > 1) throw new MismatchError('key', `encryption version ${version}, allowed are 0 and 1`);
+      throw new MismatchError('key', `encrypted message is too short: ${sealed.length} bytes`);
+    if (version > 1) throw new MismatchError('key', `encryption version must be 0 or 1, got ${version}`);
     for (const key of this.#keys) {
       const plain = open(key, sealed, aad);
       if (plain !== undefined) return version === 0 ? unpad(plain) : plain;
     }
-    throw new MismatchError('key', 'no installed key opens the message: the nodes have different Serf keys');
+    throw new MismatchError('key', 'no installed key can decrypt the message: the nodes have different Serf keys');
   }
 }
 
@@ -101,12 +101,12 @@ export class Keyring {
 export function parseKey(text: string): Uint8Array {
   const key = Buffer.from(text, 'base64');
   if (withoutPadding(key.toString('base64')) !== withoutPadding(text.trim()))
-    throw new SerfError('keyring', `it is not base64; ${keyForm}`);
-  if (!isKeyLength(key.length)) throw new SerfError('keyring', `it has ${key.length} bytes; ${keyForm}`);
+    throw new SerfError('keyring', `the key is not valid base64; ${keyForm}`);
+  if (!isKeyLength(key.length)) throw new SerfError('keyring', `the key is ${key.length} bytes; ${keyForm}`);
   return new Uint8Array(key);
 }
 
-const keyForm = 'a key is 16, 24 or 32 bytes in base64';
+const keyForm = 'it must be 16, 24 or 32 bytes in base64';
 
 function isKeyLength(bytes: number): boolean {
   return bytes === 16 || bytes === 24 || bytes === 32;
@@ -129,7 +129,7 @@ function open(key: Uint8Array, sealed: Uint8Array, aad: Uint8Array): Uint8Array 
 function unpad(plain: Uint8Array): Uint8Array {
   const padding = plain[plain.length - 1] ?? 0;
   if (padding < 1 || padding > blockBytes || padding > plain.length)
-    throw new WireError(`padding of ${padding} bytes, allowed are 1 to ${blockBytes}`);
+    throw new WireError(`padding must be 1 to ${blockBytes} bytes, got ${padding}`);
   return plain.subarray(0, plain.length - padding);
 }
 

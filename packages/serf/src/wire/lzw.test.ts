@@ -35,7 +35,7 @@ test('a full table is cleared and filled again, with text and with random data',
 test('output above the limit is refused as soon as it is reached', () => {
   const bomb = lzwEncode(new Uint8Array(5_000_000));
   assert.ok(bomb.length < 30_000, `${bomb.length} bytes`);
-  assert.throws(() => lzwDecode(bomb, 100_000), /more than the 100000 bytes allowed/);
+  assert.throws(() => lzwDecode(bomb, 100_000), /limit of 100000 bytes/);
 });
 
 test('a stream without an initial clear code is accepted', () => {

@@ -77,7 +77,7 @@ export function lzwDecode(input: Uint8Array, maxBytes: number): Uint8Array {
   let bitCount = 0;
   for (let at = 0; ; ) {
     while (bitCount < width) {
-      if (at >= input.length) throw new WireError(`the compressed bytes end at ${at} without an end code`);
+      if (at >= input.length) throw new WireError(`compressed data ends at offset ${at} without an end code`);
       bitBuffer |= input[at++]! << bitCount;
       bitCount += 8;
     }
@@ -93,7 +93,7 @@ export function lzwDecode(input: Uint8Array, maxBytes: number): Uint8Array {
       continue;
     }
     if (code === endCode) return out.copy();
-    if (code > high) throw new WireError(`code ${code} at offset ${at} is not in the table of ${high}`);
+    if (code > high) throw new WireError(`invalid code ${code} at offset ${at}; the table ends at ${high}`);
 
     // Writes the string backwards from its end.
     let start = expanded.length;
@@ -108,7 +108,7 @@ export function lzwDecode(input: Uint8Array, maxBytes: number): Uint8Array {
     const first = walk;
     const length = expanded.length - start + (usesEntryToCome ? 1 : 0);
     if (out.length + length > maxBytes)
-      throw new WireError(`the compressed bytes hold more than the ${maxBytes} bytes allowed`);
+      throw new WireError(`decompressed data exceeds the limit of ${maxBytes} bytes`);
     out.raw(expanded.subarray(start));
     if (usesEntryToCome) out.u8(first);
     if (last >= 0) {

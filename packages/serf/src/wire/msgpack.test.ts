@@ -69,9 +69,9 @@ test('a value of the wrong type or out of range is refused', () => {
   assert.throws(() => reader('cb3ff0000000000000').int(), WireError);
   assert.throws(() => reader('a161').int(), WireError);
   assert.throws(() => reader('01').text(), WireError);
-  assert.throws(() => reader('cf0020000000000000').int(), /beyond 2\^53/);
-  assert.throws(() => reader('ce00010000').uint(0xffff), /allowed is 0 to 65535/);
-  assert.throws(() => reader('ff').uint(10), /allowed is 0 to 10/);
+  assert.throws(() => reader('cf0020000000000000').int(), /outside the safe integer range/);
+  assert.throws(() => reader('ce00010000').uint(0xffff), /must be from 0 to 65535/);
+  assert.throws(() => reader('ff').uint(10), /must be from 0 to 10/);
 });
 
 test('a struct skips unknown values of every type', () => {
@@ -91,11 +91,11 @@ test('a struct skips unknown values of every type', () => {
 });
 
 test('deep nesting, huge structs and too many unknown values are refused', () => {
-  assert.throws(() => reader('91'.repeat(100)).skip(), /nest deeper/);
-  assert.throws(() => reader('deffff').struct(() => false), /allowed are 256/);
+  assert.throws(() => reader('91'.repeat(100)).skip(), /are nested more/);
+  assert.throws(() => reader('deffff').struct(() => false), /; the limit is 256/);
   const flood = new MsgpackWriter().map(1).text('x').array(40_000);
   for (let i = 0; i < 40_000; i++) flood.int(1);
-  assert.throws(() => new MsgpackReader(flood.copy()).struct(() => false), /nobody asked for/);
+  assert.throws(() => new MsgpackReader(flood.copy()).struct(() => false), /unrecognized values/);
 });
 
 test('an incomplete value gives another error than an invalid one', () => {

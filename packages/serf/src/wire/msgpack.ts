@@ -89,7 +89,7 @@ export class MsgpackWriter {
     else if (value >= -0x80) out.u8(0xd0).u8(value & 0xff);
     else if (value >= -0x8000) out.u8(0xd1).u16(value & 0xffff);
     else if (value >= -0x8000_0000) out.u8(0xd2).u32(value >>> 0);
-    else throw new WireError(`${value} is below what is written here`);
+    else throw new WireError(`integer ${value} is too small to encode`);
     return this;
   }
 
@@ -199,7 +199,7 @@ export class MsgpackReader {
         const at = this.#advance(8);
         const value = type === 0xcf ? this.#view.getBigUint64(at) : this.#view.getBigInt64(at);
         const number = Number(value);
-        if (!Number.isSafeInteger(number)) throw new WireError(`the integer at offset ${at - 1} is beyond 2^53`);
+        if (!Number.isSafeInteger(number)) throw new WireError(`the integer at offset ${at - 1} is outside the safe integer range`);
         return number;
       }
       case 0xd0:
@@ -217,7 +217,7 @@ export class MsgpackReader {
   uint(max: number): number {
     const value = this.int();
     if (value < 0 || value > max)
-      throw new WireError(`the integer before offset ${this.#at} is ${value}, allowed is 0 to ${max}`);
+      throw new WireError(`the integer before offset ${this.#at} must be from 0 to ${max}, got ${value}`);
     return value;
   }
 
@@ -276,14 +276,14 @@ export class MsgpackReader {
   /** Reads a struct. For each key, `field` reads the value and returns true, or returns false to skip it. */
   struct(field: (key: string) => boolean): void {
     const size = this.map();
-    if (size > maxKeys) throw new WireError(`a struct of ${size} keys, allowed are ${maxKeys}`);
+    if (size > maxKeys) throw new WireError(`struct has ${size} keys; the limit is ${maxKeys}`);
     for (let i = 0; i < size; i++) if (!field(this.text())) this.skip();
   }
 
   /** Skips one value of any type. */
   skip(depth = 0): void {
-    if (depth > maxDepth) throw new WireError(`values nest deeper than ${maxDepth} at offset ${this.#at}`);
-    if (++this.#skipped > maxSkipped) throw new WireError(`more than ${maxSkipped} values that nobody asked for`);
+    if (depth > maxDepth) throw new WireError(`values are nested more than ${maxDepth} levels deep at offset ${this.#at}`);
+    if (++this.#skipped > maxSkipped) throw new WireError(`message has more than ${maxSkipped} unrecognized values`);
     const type = this.#peek();
     if (type < 0x80 || type >= 0xe0) this.#at++;
     else if (type <= 0x8f || type === 0xde || type === 0xdf) {
@@ -301,14 +301,14 @@ export class MsgpackReader {
 
   #peek(): number {
     if (this.#at >= this.#bytes.length)
-      throw new TruncatedError(`the bytes end at offset ${this.#at}, inside a value`, this.#at + 1);
+      throw new TruncatedError(`unexpected end of data at offset ${this.#at}`, this.#at + 1);
     return this.#bytes[this.#at]!;
   }
 
   #advance(length: number): number {
     if (this.#bytes.length - this.#at < length)
       throw new TruncatedError(
-        `wanted ${length} bytes at offset ${this.#at}, but only ${this.#bytes.length - this.#at} are left`,
+        `expected ${length} bytes at offset ${this.#at}, but only ${this.#bytes.length - this.#at} are left`,
         this.#at + length,
       );
     const at = this.#at;
@@ -317,7 +317,7 @@ export class MsgpackReader {
   }
 
   #unexpected(wanted: string, type: number): WireError {
-    return new WireError(`wanted ${wanted} at offset ${this.#at - 1}, found type ${hex(type)}`);
+    return new WireError(`expected ${wanted} at offset ${this.#at - 1}, got type ${hex(type)}`);
   }
 }
 

@@ -71,13 +71,13 @@ test('an empty part, an unknown type and a part with a false length are separate
   // A part that is shorter than its stated length is invalid.
   const lie = decodePacket(Uint8Array.of(7, 1, 0, nack.length + 1, ...nack), open);
   assert.equal(lie.messages.length, 0);
-  assert.match(lie.faults[0]!.message, /a compound is cut/);
+  assert.match(lie.faults[0]!.message, /compound message is truncated/);
 });
 
 test('a compound has at most 127 parts', () => {
   const full = Array.from({ length: 127 }, () => nack);
   assert.equal(types(encodePacket(full, plain)).length, 127);
-  assert.throws(() => encodePacket([...full, nack], plain), /allowed are 1 to 127/);
+  assert.throws(() => encodePacket([...full, nack], plain), /must have 1 to 127 parts/);
 });
 
 test('deeply nested messages are refused', () => {
@@ -85,7 +85,7 @@ test('deeply nested messages are refused', () => {
   for (let depth = 0; depth < 50; depth++) nest = Uint8Array.of(7, 1, nest.length >> 8, nest.length & 0xff, ...nest);
   const { messages, faults } = decodePacket(nest, open);
   assert.equal(messages.length, 0);
-  assert.match(faults[0]!.message, /nest deeper/);
+  assert.match(faults[0]!.message, /are nested more/);
 });
 
 test('a compressed message that expands too much is refused without using memory', () => {
@@ -93,7 +93,7 @@ test('a compressed message that expands too much is refused without using memory
   const before = process.memoryUsage().arrayBuffers;
   const { messages, faults } = decodePacket(bomb, open);
   assert.equal(messages.length, 0);
-  assert.match(faults[0]!.message, /bytes allowed/);
+  assert.match(faults[0]!.message, /exceeds the limit/);
   assert.ok(process.memoryUsage().arrayBuffers - before < 8_000_000);
 });
 
@@ -105,12 +105,12 @@ test('all compressed messages of a datagram share one limit', () => {
   );
   const { faults } = decodePacket(datagram, open);
   assert.equal(faults.length, 8);
-  assert.ok(faults.slice(2).every((fault) => /bytes allowed/.test(fault.message)));
+  assert.ok(faults.slice(2).every((fault) => /exceeds the limit/.test(fault.message)));
 });
 
 test('with a keyring, packets without encryption or with other keys are dropped', () => {
   const ring = { ...open, keyring: new Keyring([keyA]) };
-  assert.throws(() => decodePacket(nack, ring), /too few/);
+  assert.throws(() => decodePacket(nack, ring), /too short/);
   assert.throws(() => decodePacket(encodePacket([suspect, suspect], plain), ring));
   const other = encodePacket([nack], { ...plain, keyring: new Keyring([keyB]) });
   assert.throws(() => decodePacket(other, ring), /no installed key/);
@@ -148,5 +148,5 @@ test('padding of version 0 is removed, and invalid padding refused', () => {
     assert.throws(() => decodePacket(sealed(Uint8Array.from(wrong)), ring), /padding/);
   const unknown = sealed(nack);
   unknown[0] = 2;
-  assert.throws(() => decodePacket(unknown, ring), /version 2, allowed are 0 and 1/);
+  assert.throws(() => decodePacket(unknown, ring), /version must be 0 or 1, got 2/);
 });

@@ -66,7 +66,7 @@ export function decodePacket(datagram: Uint8Array, options: PacketOptions): Deco
     const stated = new DataView(packet.buffer, packet.byteOffset).getUint32(1);
     packet = packet.subarray(5);
     const actual = crc32(packet);
-    if (stated !== actual) throw new WireError(`checksum ${stated} is stated, ${actual} is that of the bytes`);
+    if (stated !== actual) throw new WireError(`checksum mismatch: expected ${stated}, got ${actual}`);
   }
   const unfolding = { messages: [] as SwimMessage[], faults: [] as WireError[], leftBytes: maxUnfoldedBytes };
   unfold(packet, 0, unfolding);
@@ -97,7 +97,7 @@ interface Unfolding {
 
 function unfold(bytes: Uint8Array, depth: number, into: Unfolding): void {
   try {
-    if (depth > maxDepth) throw new WireError(`messages nest deeper than ${maxDepth}`);
+    if (depth > maxDepth) throw new WireError(`messages are nested more than ${maxDepth} levels deep`);
     if (bytes[0] === MessageType.compound) unfoldCompound(bytes, depth, into);
     else if (bytes[0] === MessageType.compress) {
       const { message } = decompressMessage(bytes, into.leftBytes);
@@ -114,12 +114,12 @@ function unfold(bytes: Uint8Array, depth: number, into: Unfolding): void {
 function unfoldCompound(bytes: Uint8Array, depth: number, into: Unfolding): void {
   const parts = bytes[1];
   if (parts === undefined || bytes.length < 2 + 2 * parts)
-    throw new WireError(`a compound of ${parts ?? 'no'} parts in ${bytes.length} bytes`);
+    throw new WireError(`compound message header is truncated: ${parts ?? 'no'} parts in ${bytes.length} bytes`);
   let at = 2 + 2 * parts;
   for (let part = 0; part < parts; part++) {
     const length = (bytes[2 + 2 * part]! << 8) | bytes[3 + 2 * part]!;
     if (at + length > bytes.length)
-      throw new WireError(`a compound is cut: ${parts - part} of ${parts} parts are missing`);
+      throw new WireError(`compound message is truncated: ${parts - part} of ${parts} parts are missing`);
     unfold(bytes.subarray(at, at + length), depth + 1, into);
     at += length;
   }
@@ -127,7 +127,7 @@ function unfoldCompound(bytes: Uint8Array, depth: number, into: Unfolding): void
 
 function encodeCompound(messages: readonly Uint8Array[]): Uint8Array {
   if (messages.length === 0 || messages.length > maxParts)
-    throw new WireError(`a compound of ${messages.length} parts, allowed are 1 to ${maxParts}`);
+    throw new WireError(`compound message must have 1 to ${maxParts} parts, got ${messages.length}`);
   const out = new ByteWriter(1500).u8(MessageType.compound).u8(messages.length);
   for (const message of messages) out.u16(message.length);
   for (const message of messages) out.raw(message);

@@ -104,7 +104,7 @@ function encodeSerfState(state: SerfState): Uint8Array {
 /** The result contains views of `bytes`. */
 export function decodeSerfState(bytes: Uint8Array): SerfState {
   if (bytes[0] !== SerfType.pushPull)
-    throw new WireError(`the user state of a push/pull has type ${bytes[0]}, wanted ${SerfType.pushPull}`);
+    throw new WireError(`push/pull user state must have type ${SerfType.pushPull}, got ${bytes[0]}`);
   const reader = new MsgpackReader(bytes, 1);
   let [lTime, eventLTime, queryLTime] = [0, 0, 0];
   const statusLTimes = new Map<string, number>();
@@ -119,7 +119,7 @@ export function decodeSerfState(bytes: Uint8Array): SerfState {
       for (let left = reader.map(); left > 0; left--) statusLTimes.set(reader.text(), reader.uint(maxLamportTime));
     else if (key === 'Events') {
       const length = reader.array();
-      if (length > maxEventSlots) throw new WireError(`a push/pull with ${length} event slots`);
+      if (length > maxEventSlots) throw new WireError(`push/pull has too many event slots: ${length}`);
       for (let left = length; left > 0; left--) events.push(reader.nil() ? undefined : readSlot(reader));
     } else return false;
     return true;

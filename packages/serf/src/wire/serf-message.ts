@@ -73,7 +73,7 @@ export function decodeSerf(bytes: Uint8Array): SerfMessage {
         return true;
       });
       if (node === '' || node.length > maxNameBytes)
-        throw new WireError(`an intent about a name of ${node.length} characters`);
+        throw new WireError(`intent has an invalid member name of ${node.length} characters`);
       return type === SerfType.join ? { type: 'join', lTime, node } : { type: 'leave', lTime, node, prune };
     }
     case SerfType.userEvent: {
@@ -95,7 +95,7 @@ export function decodeSerf(bytes: Uint8Array): SerfMessage {
     case SerfType.relay:
       return decodeRelay(reader, bytes);
     default:
-      throw new WireError(type === undefined ? 'an empty Serf message' : `unknown Serf message type ${type}`);
+      throw new WireError(type === undefined ? 'empty Serf message' : `unknown Serf message type ${type}`);
   }
 }
 
@@ -152,13 +152,13 @@ function encodeFilter(filter: QueryFilter): Uint8Array {
     for (const name of filter.names) out.text(name);
   } else if (filter.kind === 'tag') {
     out.u8(1).map(2).text('Expr').text(filter.expression).text('Tag').text(filter.tag);
-  } else throw new WireError('a filter of unknown type cannot be encoded, only passed on');
+  } else throw new WireError('a filter of unknown type cannot be encoded, only forwarded');
   return out.copy();
 }
 
 function decodeFilters(reader: MsgpackReader): QueryFilter[] {
   const length = reader.array();
-  if (length > maxFilters) throw new WireError(`a query with ${length} filters, allowed are ${maxFilters}`);
+  if (length > maxFilters) throw new WireError(`query has ${length} filters; the limit is ${maxFilters}`);
   return Array.from({ length }, () => decodeFilter(reader.raw()));
 }
 
@@ -166,7 +166,7 @@ function decodeFilter(bytes: Uint8Array): QueryFilter {
   const reader = new MsgpackReader(bytes, 1);
   if (bytes[0] === 0) {
     const length = reader.array();
-    if (length > maxFilterNames) throw new WireError(`a filter of ${length} names, allowed are ${maxFilterNames}`);
+    if (length > maxFilterNames) throw new WireError(`filter has ${length} names; the limit is ${maxFilterNames}`);
     return { kind: 'nodes', names: Array.from({ length }, () => reader.text()) };
   }
   if (bytes[0] !== 1) return { kind: 'unknown' };
@@ -225,7 +225,7 @@ function decodeRelay(reader: MsgpackReader, bytes: Uint8Array): Relay {
   const destination = checkEndpoint({ addr, port }, 'the destination of a relay');
   const inner = bytes.subarray(reader.offset);
   if (inner[0] !== SerfType.queryResponse)
-    throw new WireError(`a relay of message type ${inner[0]}, allowed is a query response`);
+    throw new WireError(`relayed message must be a query response, got type ${inner[0]}`);
   return {
     type: 'relay',
     destination,
@@ -237,6 +237,6 @@ function decodeRelay(reader: MsgpackReader, bytes: Uint8Array): Relay {
 
 function checkEndpoint(endpoint: Endpoint, what: string): Endpoint {
   if (endpoint.addr.length !== 4 && endpoint.addr.length !== 16)
-    throw new WireError(`${what} has an address of ${endpoint.addr.length} bytes, allowed are 4 and 16`);
+    throw new WireError(`${what} must have an address of 4 or 16 bytes, got ${endpoint.addr.length}`);
   return endpoint;
 }

@@ -106,7 +106,7 @@ test('a stream in another format than the configured one is refused at once', ()
 });
 
 test('false lengths are refused before memory is allocated', () => {
-  assert.throws(() => read(Uint8Array.of(10, 0xff, 0xff, 0xff, 0xff), 5, { keyring, label: none }), /allowed are/);
+  assert.throws(() => read(Uint8Array.of(10, 0xff, 0xff, 0xff, 0xff), 5, { keyring, label: none }), /; the limit is/);
   const nodes = new MsgpackWriter()
     .u8(6)
     .map(2)
@@ -115,17 +115,17 @@ test('false lengths are refused before memory is allocated', () => {
     .text('UserStateLen')
     .int(0)
     .copy();
-  assert.throws(() => read(nodes, 100), /allowed is 0 to/);
+  assert.throws(() => read(nodes, 100), /must be from 0 to/);
   const user = new MsgpackWriter()
     .u8(6)
     .map(1)
     .text('UserStateLen')
     .int(2 ** 30)
     .copy();
-  assert.throws(() => read(user, 100), /allowed is 0 to/);
+  assert.throws(() => read(user, 100), /must be from 0 to/);
   assert.throws(() => read(Uint8Array.of(99), 1), /type 99/);
   const flood = new StreamReader(open, 1000);
-  assert.throws(() => flood.push(new Uint8Array(1001)), /more than the 1000 bytes/);
+  assert.throws(() => flood.push(new Uint8Array(1001)), /limit of 1000 bytes/);
 });
 
 test('a small message that never ends is refused', () => {

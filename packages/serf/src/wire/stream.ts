@@ -84,7 +84,7 @@ export class StreamReader {
   /** Returns the message when it is complete. Throws a `WireError` as soon as the bytes are invalid. */
   push(chunk: Uint8Array): StreamMessage | undefined {
     if (this.#length + chunk.length > this.#maxBytes)
-      throw new WireError(`a stream of more than the ${this.#maxBytes} bytes allowed`);
+      throw new WireError(`stream exceeds the limit of ${this.#maxBytes} bytes`);
     if (this.#length + chunk.length > this.#buffer.length) {
       const grown = new Uint8Array(Math.max(2 * this.#buffer.length, this.#length + chunk.length));
       grown.set(this.#buffer.subarray(0, this.#length));
@@ -107,7 +107,7 @@ export class StreamReader {
       if (bytes.length < 5) return undefined;
       const sealedBytes = new DataView(bytes.buffer, bytes.byteOffset).getUint32(1);
       if (sealedBytes > maxSealedBytes)
-        throw new WireError(`an encrypted message of ${sealedBytes} bytes, allowed are ${maxSealedBytes}`);
+        throw new WireError(`encrypted message is ${sealedBytes} bytes; the limit is ${maxSealedBytes}`);
       if (bytes.length < 5 + sealedBytes) return undefined;
       const aad = Buffer.concat([bytes.subarray(0, 5), label]);
       return readWhole(keyring.decrypt(bytes.subarray(5, 5 + sealedBytes), aad));
@@ -156,7 +156,7 @@ function readWhole(bytes: Uint8Array): StreamMessage {
   switch (bytes[0]) {
     case MessageType.compress: {
       const { message } = decompressMessage(bytes, maxUnfoldedBytes);
-      if (message[0] === MessageType.compress) throw new WireError('a compressed message inside a compressed one');
+      if (message[0] === MessageType.compress) throw new WireError('nested compression is not allowed');
       try {
         return readWhole(message);
       } catch (error) {
@@ -167,7 +167,7 @@ function readWhole(bytes: Uint8Array): StreamMessage {
     }
     case MessageType.pushPull: {
       const read = new PushPullReader().read(bytes);
-      if (read === undefined) throw new WireError('the push/pull is cut');
+      if (read === undefined) throw new WireError('push/pull message is truncated');
       return { type: 'push-pull', state: read.state };
     }
     case MessageType.ping:
@@ -195,6 +195,6 @@ function readWhole(bytes: Uint8Array): StreamMessage {
       return { type: 'error', error };
     }
     default:
-      throw new WireError(`message type ${bytes[0]} is not taken over a stream`);
+      throw new WireError(`message type ${bytes[0]} is not allowed on a stream`);
   }
 }

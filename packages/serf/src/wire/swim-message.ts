@@ -102,7 +102,7 @@ export function decodeSwim(bytes: Uint8Array): Simple {
       return { type: 'alive', node, ...row };
     }
     default:
-      throw new WireError(type === undefined ? 'a message without a type' : `unknown message type ${type}`);
+      throw new WireError(type === undefined ? 'message has no type' : `unknown message type ${type}`);
   }
 }
 
@@ -124,7 +124,7 @@ export function decodeRow(reader: MsgpackReader): NodeRow {
   });
   checkName(name);
   if (addr.length !== 4 && addr.length !== 16)
-    throw new WireError(`the address of member ${name} has ${addr.length} bytes, allowed are 4 and 16`);
+    throw new WireError(`the address of member ${name} must be 4 or 16 bytes, got ${addr.length}`);
   return { name, addr, port, incarnation, meta, state: state as NodeState, vsn };
 }
 
@@ -159,7 +159,7 @@ function decodeIndirectPing(reader: MsgpackReader): Simple {
     return true;
   });
   if (addr.length !== 4 && addr.length !== 16)
-    throw new WireError(`the target of an indirect ping has ${addr.length} bytes, allowed are 4 and 16`);
+    throw new WireError(`the target address of an indirect ping must be 4 or 16 bytes, got ${addr.length}`);
   return { type: 'indirect-ping', seqNo, node, nack, target: { addr, port }, ...source.fields() };
 }
 
@@ -191,7 +191,7 @@ function decodeAccusation(reader: MsgpackReader, type: 'suspect' | 'dead'): Clai
 
 function checkName(name: string): void {
   if (name === '' || name.length > maxNameBytes)
-    throw new WireError(`a member's name has ${name.length} characters, allowed are 1 to ${maxNameBytes}`);
+    throw new WireError(`member name must be 1 to ${maxNameBytes} characters, got ${name.length}`);
 }
 
 /**

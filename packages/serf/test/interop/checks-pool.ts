@@ -88,7 +88,7 @@ export async function checkPool(check: Check, options: LabOptions = {}): Promise
     const [event] = await until('the event', () => some(ts1.events('user', 'big')));
     assert.equal(event!.payload?.length, 470);
     assert.notEqual((await alpha.cli('event', 'big', 'x'.repeat(600))).code, 0);
-    await assert.rejects(ts1.ask('event', { name: 'big', payload: 'x'.repeat(600) }), /allowed are 512/);
+    await assert.rejects(ts1.ask('event', { name: 'big', payload: 'x'.repeat(600) }), /; the limit is 512/);
   });
   await check(13, 'all members acknowledge a query, and our node answers it', async () => {
     const { code, out } = await alpha.cli('query', '-format', 'json', 'hello', 'x');

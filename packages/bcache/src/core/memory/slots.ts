@@ -61,7 +61,7 @@ export class Slots {
       return slot;
     }
     if (this.#fresh === this.capacity) {
-      if (this.capacity === this.#limit) throw new RangeError(`all ${this.#limit} slots are taken`);
+      if (this.capacity === this.#limit) throw new RangeError(`all ${this.#limit} slots are in use`);
       this.#resize(Math.min(this.#limit, this.capacity * 2));
     }
     return this.#fresh++;

@@ -85,7 +85,7 @@ export class ClusterTime {
   /** Issues a stamp that is higher than all before it. */
   stamp(): number {
     this.#last = Math.max(this.#last + 1, stampOf(this.#wallMs + this.#offsetMs));
-    assert(Number.isSafeInteger(this.#last), 'a stamp has 53 bits');
+    assert(Number.isSafeInteger(this.#last), 'a stamp must fit in 53 bits');
     return this.#last;
   }
 

@@ -183,5 +183,5 @@ function integer(written: string | undefined, tag: string): number {
 }
 
 function nonsense(tag: string): BytesError {
-  return new BytesError(`a counter has the part ${JSON.stringify(tag.slice(0, 100))}, which is invalid`);
+  return new BytesError(`invalid counter part ${JSON.stringify(tag.slice(0, 100))}`);
 }

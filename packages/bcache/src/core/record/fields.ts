@@ -70,7 +70,7 @@ export const stamp: Field<number> = {
 };
 
 function checkedStamp(value: number): number {
-  if (value > latestStamp) throw new BytesError(`${value} is no stamp`);
+  if (value > latestStamp) throw new BytesError(`invalid stamp ${value}`);
   return value;
 }
 
@@ -86,14 +86,14 @@ export const span: Field<number> = {
  */
 export const decimal: Field<number> = {
   write: (writer, value) => {
-    if (Number.isNaN(value)) throw new BytesError("'NaN' is no number");
+    if (Number.isNaN(value)) throw new BytesError("invalid number 'NaN'");
     writer.text(String(Math.max(Number.MIN_SAFE_INTEGER, Math.min(Number.MAX_SAFE_INTEGER, value))));
   },
   read: (reader) => {
     const written = reader.text();
     const value = Number(written);
     if (written === '' || !(Math.abs(value) <= Number.MAX_SAFE_INTEGER))
-      throw new BytesError(`'${written}' is no number`);
+      throw new BytesError(`invalid number '${written}'`);
     return value;
   },
 };

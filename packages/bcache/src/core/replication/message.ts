@@ -112,7 +112,7 @@ const ms: Field<number> = {
 
 const entries: Field<readonly PositionEntry[]> = {
   write: (writer, list) => {
-    if (list.length > maxEntries) throw new BytesError(`${list.length} positions; at most ${maxEntries} are allowed`);
+    if (list.length > maxEntries) throw new BytesError(`message has ${list.length} positions; the limit is ${maxEntries}`);
     writer.varint(list.length);
     for (const { origin, seen, dot, reach, readiness = Readiness.ready } of list)
       writer.text(origin).varint(seen).varint(dot).varint(reach).varint(readiness);
@@ -120,7 +120,7 @@ const entries: Field<readonly PositionEntry[]> = {
   read: (reader) => {
     const count = reader.varint();
     if (count > maxEntries || count * 5 > reader.remaining)
-      throw new BytesError(`${count} positions in ${reader.remaining} bytes; at most ${maxEntries} are allowed`);
+      throw new BytesError(`invalid position count ${count} with ${reader.remaining} bytes remaining; the limit is ${maxEntries}`);
     return Array.from({ length: count }, () => {
       const entry = { origin: reader.text(), seen: reader.varint(), dot: reader.varint(), reach: reader.varint() };
       const readiness = reader.varint();
@@ -172,6 +172,6 @@ export function readBatch(bytes: Uint8Array): Batch {
   const first = reader.varint();
   const count = reader.varint();
   if (first < 1 || count < 1 || count > reader.remaining)
-    throw new BytesError(`a batch from number ${first} of ${count} changes in ${reader.remaining} bytes`);
+    throw new BytesError(`invalid batch: first sequence number ${first}, ${count} changes, ${reader.remaining} bytes remaining`);
   return { origin, first, count, bytes, runAt: reader.offset };
 }

@@ -170,7 +170,7 @@ export class StateReceiver {
         this.records++;
         take(change);
         this.#name(change);
-      } else throw new BytesError(`a full state contains a part of the unknown kind ${kind}`);
+      } else throw new BytesError(`state transfer contains unknown part kind ${kind}`);
     }
   }
 
@@ -212,7 +212,7 @@ export class StateReceiver {
     const index = reader.varint();
     if (index < this.#origins.length) return this.#origins[index]!;
     if (index !== this.#origins.length || index >= maxOrigins)
-      throw new BytesError(`a full state names origin ${index} after ${this.#origins.length} others`);
+      throw new BytesError(`state transfer refers to origin ${index}, but has defined only ${this.#origins.length} origins`);
     const origin = reader.text();
     this.#origins.push(origin);
     return origin;
@@ -221,6 +221,6 @@ export class StateReceiver {
 
 function readTombstone(reader: ByteReader): HashedTombstone {
   const [hash, stamp, rank] = [reader.f64(), reader.varint(), reader.u32()];
-  if (stamp > latestStamp) throw new BytesError(`a full state contains the stamp ${stamp}`);
+  if (stamp > latestStamp) throw new BytesError(`state transfer contains invalid stamp ${stamp}`);
   return [hash, stamp, rank];
 }

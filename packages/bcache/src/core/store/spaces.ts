@@ -73,7 +73,7 @@ export class Spaces {
     if (space.id >= 0) return;
     if (!this.hasRoom(space))
       throw new ArgumentError(
-        `${maxNumbers} namespaces hold values, and no more can; close those that are not needed, or clear them`,
+        `reached the limit of ${maxNumbers} non-empty namespaces; close or clear unused namespaces`,
       );
     space.id = this.#free.pop() ?? this.#numbered.length;
     this.#numbered[space.id] = space;

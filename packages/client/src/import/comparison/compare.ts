@@ -70,7 +70,7 @@ export async function confirmTarget(target: Target, report: Report, losses: numb
   const missing = report.lasting - (await target.size('lasting'));
   if (missing > 0 && report.isComplete)
     report.problems.add(
-      `${amount(missing, 'key')} left ${target.direction.target} during the comparison; no client may use it before the end`,
+      `${amount(missing, 'key')} disappeared from ${target.direction.target} during the comparison; keep clients disconnected until it finishes`,
     );
   await target.check();
   if (target.losses > losses)
@@ -114,7 +114,7 @@ function digestOf(dump: ServerReply, like: Digest): Digest | Error | ServerError
   const digest = new Digest(like.horizonMs);
   try {
     const isIntact = !(dump instanceof Uint8Array) || visitDump(dump, (part) => digest.add(part));
-    return isIntact ? digest : new Error('its checksum is wrong');
+    return isIntact ? digest : new Error('checksum mismatch');
   } catch (error) {
     if (error instanceof PayloadError) return error;
     throw error;

@@ -140,7 +140,7 @@ export class KeyWriter implements FileVisitor {
   restore(head: SourceKey, payload: Uint8Array): boolean {
     this.begin(head);
     try {
-      if (!visitShifted(payload, head.shiftMs, (part) => this.add(part))) this.#drop('its checksum is wrong');
+      if (!visitShifted(payload, head.shiftMs, (part) => this.add(part))) this.#drop('checksum mismatch');
     } catch (error) {
       if (!(error instanceof PayloadError)) throw error;
       this.#drop(error.message);
@@ -200,7 +200,7 @@ export class KeyWriter implements FileVisitor {
       const [reply] = this.#batches ? await this.#target!.write([{ database: 0, args }]) : [title];
       const name = textOf(reply);
       if (reply instanceof ServerError)
-        report.problems.add(`the library ${JSON.stringify(title)} is left out: ${reply.message}`);
+        report.problems.add(`skipped the library ${JSON.stringify(title)}: ${reply.message}`);
       else if (this.loaded.has(name))
         report.problems.add(`several files have the library ${name}, and only the last version is kept`);
       if (!(reply instanceof ServerError)) this.loaded.set(name, code);
@@ -210,7 +210,7 @@ export class KeyWriter implements FileVisitor {
 
   #nameFault({ database, key }: KeyName): string | undefined {
     if (this.#target?.isFence({ database, key })) return 'this name is reserved for the import';
-    if (database >= databaseCount) return `there are only the databases 0 to ${databaseCount - 1}`;
+    if (database >= databaseCount) return `only databases 0 to ${databaseCount - 1} are supported`;
     try {
       if (key.length === 0) checkKey(key, this.#limits);
       return keySizeFault(keyIn(database, key).length, this.#limits);
@@ -283,7 +283,7 @@ export class KeyWriter implements FileVisitor {
     const { key, nodes, memory } = current;
     current.type = CollectionType.stream;
     memory.addGroups(end.groups);
-    if (end.hasProducers) this.#report.partial.add(current, 'the ids of XADD … IDMP are left out');
+    if (end.hasProducers) this.#report.partial.add(current, 'the idempotency IDs of XADD … IDMP are not copied');
     if (this.#isWhole(raw)) {
       const payload = sealed([Uint8Array.of(type), lengthBytes(nodes.length), ...nodes, raw]);
       this.#write([{ args: ['RESTORE', key, '0', payload, 'REPLACE'] }]);
@@ -294,7 +294,7 @@ export class KeyWriter implements FileVisitor {
     for (const write of streamEndWrites(key, end, current, canSetCounters)) this.#write([write]);
     if (!canSetCounters)
       this.#report.notes.add(
-        'the target cannot set the counters of streams, so entries-added and lag in XINFO may differ',
+        'the target cannot set stream counters, so entries-added and lag in XINFO may differ',
       );
     if (end.groups.some(({ consumers }) => consumers.length > 0))
       this.#report.notes.add('in large streams, the idle times of consumers are reset');
@@ -305,7 +305,7 @@ export class KeyWriter implements FileVisitor {
     if (ids.some((id) => firstId === undefined || id < firstId || id === highestDeletedId))
       this.#report.partial.add(current, deletedPending);
     else if (ids.some((id) => id < highestDeletedId))
-      this.#report.notes.add('large streams may have pending entries that were deleted; only the import finds these');
+      this.#report.notes.add('large streams may have pending entries that were deleted; a dry run cannot detect these');
   }
 
   #write(writes: Write[]): void {

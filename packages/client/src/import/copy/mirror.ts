@@ -118,7 +118,7 @@ export class Mirror {
     await writer.flush();
     if (total === 0 && read > 0 && this.hasAllDatabases) await this.#noteHiddenDatabases(source, source.primaries[0]!);
     if (read < lasting && read < (await this.#countLasting(source)))
-      report.problems.add(`SCAN has returned ${amount(read, 'key')}, but the source counts ${lasting} without a TTL`);
+      report.problems.add(`SCAN returned ${amount(read, 'key')}, but the source reports ${lasting} without a TTL`);
     if (this.#copied.hasUnseen) await this.#deleteGone(source);
     await this.copyLibraries(source);
   }
@@ -163,7 +163,7 @@ export class Mirror {
         if (!this.#copied.has({ database, key }) && !this.#options.target!.isFence({ database, key }))
           this.#options.report.different.add(
             { database, key },
-            `only ${this.#options.report.direction.product} has it`,
+            `it exists only in ${this.#options.report.direction.product}`,
           );
   }
 
@@ -184,7 +184,7 @@ export class Mirror {
   async #noteHiddenDatabases(source: Source, address: string): Promise<void> {
     if ((await source.keyCounts(address)).size > 0) return;
     this.#options.report.notes.add(
-      `INFO of ${address} names no database, so only database 0 is imported; import each other one with --merge and a URL that ends with its number`,
+      `INFO on ${address} lists no databases, so only database 0 is imported; to import another database, use --merge and append its number to the URL`,
     );
   }
 

@@ -37,7 +37,7 @@ const maxIntegerDigits = 20;
 export async function prepareExport(check: ExportCheck): Promise<void> {
   const { source, target, existing, report } = check;
   if (!source.info.has('dcache_version'))
-    throw new ClientError('bad-argument', `${source.primaries[0]} is not a dcache node; --addr names the source`);
+    throw new ClientError('bad-argument', `${source.primaries[0]} is not a dcache node; --addr must point to the source cluster`);
   target.isMerging = existing === 'merge';
   for (const database of keyCounts(source.info).keys()) {
     target.databases.add(database);
@@ -47,28 +47,28 @@ export async function prepareExport(check: ExportCheck): Promise<void> {
     if (keys > 0 && existing === 'replace' && database !== (check.database ?? database))
       throw new ClientError(
         'precondition-failed',
-        `the URL names database 0, but --replace would also delete ${amount(keys, 'key')} in database ${database}; to confirm that, remove /0`,
+        `the URL selects database 0, but --replace would also delete ${amount(keys, 'key')} in database ${database}; to confirm that, remove /0`,
       );
   }
   const hasLibraries = await target.hasLibraries();
   if (hasLibraries && existing === 'refuse')
     throw new ClientError(
       'precondition-failed',
-      'the target has functions: --replace deletes them, and --merge keeps them',
+      'the target already has functions; use --replace to delete them, or --merge to keep them',
     );
 
   const missing = await missingAbilities(target, (await readLibraries(source)).libraries.size > 0);
   if (missing.has('keys'))
     throw new ClientError(
       missing.get('keys')!.startsWith('NOPERM') ? 'forbidden' : 'unsupported',
-      `the target refuses a command that the export needs: ${missing.get('keys')}; nothing was changed`,
+      `the target rejected a command that the export needs: ${missing.get('keys')}; nothing was changed`,
     );
   target.canRestore = !missing.has('stream payloads');
   target.canSetCounters = !missing.has('stream counters');
   if (existing === 'replace' && (hasLibraries || (await target.size()) > 0)) await checkReplacement(check, missing);
 
   for (const database of await target.otherDatabases())
-    report.notes.add(`the target keeps its keys in database ${database}, in which the source had none`);
+    report.notes.add(`the target keeps its keys in database ${database}, which is empty in the source`);
   const policy = (await target.info()).get('maxmemory_policy') ?? 'noeviction';
   if (policy !== 'noeviction' && source.info.get('maxmemory_policy') === 'noeviction')
     report.notes.add(`the target evicts keys (${policy}), unlike the source; queues and sessions need noeviction`);
@@ -82,7 +82,7 @@ async function checkReplacement(check: ExportCheck, missing: ReadonlyMap<Ability
     if (missing.has(ability))
       throw new ClientError(
         'unsupported',
-        `the source has ${ability}, which the target refuses: ${missing.get(ability)}; ${advice}`,
+        `the source has ${ability}, which the target rejects: ${missing.get(ability)}; ${advice}`,
       );
   };
   need('functions');

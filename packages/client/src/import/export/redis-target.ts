@@ -220,9 +220,9 @@ function checkKind(address: string, info: Info): void {
     throw new ClientError('bad-argument', `${address} ${fault}; nothing was written`);
   };
   if (info.has('dcache_version'))
-    refuse('is a node of dcache, and might be the source; import copies between clusters');
+    refuse('is a dcache node and might be the source; use import to copy between dcache clusters');
   if (mode === 'sentinel' || (info.get('role') === 'slave' && !isInClusterMode(info)))
-    refuse('is a Sentinel or a replica; give its primary');
+    refuse('is a Sentinel or a replica; specify its primary instead');
   // Other products report the version that they imitate, so the probe judges them.
   if (Number.parseInt(version, 10) < 7 && !info.has('dragonfly_version') && !info.has('upstash_version'))
     refuse(`runs Redis ${version}; export needs Redis 7.0 or later, or Valkey`);

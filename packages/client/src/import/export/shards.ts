@@ -71,7 +71,7 @@ export class Shards {
       if (reply instanceof ServerError)
         throw new ClientError(
           'unsupported',
-          `${address} refuses SELECT ${database}: ${reply.message}; move these keys of the source to database 0 with MOVE or SWAPDB`,
+          `${address} rejected SELECT ${database}: ${reply.message}; on the source, move these keys to database 0 with MOVE or SWAPDB`,
         );
     }
     connection.database = database;
@@ -96,7 +96,7 @@ export class Shards {
     const replies = new Array<ServerReply>(commands.length);
     let routes = [...byKey.values()];
     for (let round = 0; routes.length > 0; round++) {
-      if (round > maxRedirections) throw new LostError('the servers of the target disagree about their slots');
+      if (round > maxRedirections) throw new LostError("the target's servers disagree about slot ownership");
       for (const address of new Set(routes.map((route) => route.address))) {
         // A position of -1 stands for ASKING.
         const positions = routes
@@ -146,7 +146,7 @@ export class Shards {
     for (const [first, last, primary] of slots.map(listOf))
       owners.fill(addressInSlots(listOf(primary), address), Number(first), Number(last) + 1);
     if (owners.includes(''))
-      throw new LostError(`no server in the cluster of ${address} has the slot ${owners.indexOf('')}`);
+      throw new LostError(`no server in the cluster at ${address} owns slot ${owners.indexOf('')}`);
     const primaries = primariesIn(slots, nodes!, address);
     // Behind a tunnel, the address that the only primary announces is unreachable.
     const isAlone = primaries.length === 1 && info.get('role') !== 'slave';

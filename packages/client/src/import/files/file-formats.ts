@@ -40,5 +40,5 @@ export function directoryAdvice(names: readonly string[]): string {
   if (names.some((name) => /\.aof(\.manifest)?$|^appendonlydir$/.test(name)))
     return `it is a directory with append-only files (AOF); ${aofAdvice}`;
   const file = names.find((name) => /\.rdb(\.gz)?$/.test(name));
-  return `it is a directory; name the RDB files in it${file ? `, such as ${file}` : ''}`;
+  return `it is a directory; specify the RDB files in it${file ? `, such as ${file}` : ''}`;
 }

@@ -65,12 +65,12 @@ export async function importFiles({
   await compareLibraries(target, writer.loaded, report);
   const others = existing === 'merge' ? 0 : (await target.size()) - report.keys;
   if (others > 0)
-    report.problems.add(`the cluster has ${amount(others, 'key')} more than the files, so clients write to it`);
+    report.problems.add(`the cluster has ${amount(others, 'key')} more than the files, which means that clients are writing to it`);
   await confirmTarget(target, report, 0);
   const aheadMs = target.nowMs - Date.now();
   if (report.expired > 0 && aheadMs > maxAheadMs)
     report.problems.add(
-      `the clock of the cluster is ${Math.round(aheadMs / 1_000)} s ahead of this machine, so keys may have expired too early; set both clocks`,
+      `the cluster's clock is ${Math.round(aheadMs / 1_000)} s ahead of this machine's, so keys may have expired too early; synchronize the clocks`,
     );
 }
 

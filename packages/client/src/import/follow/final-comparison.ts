@@ -23,7 +23,7 @@ export interface FinalComparison {
 
 /** The maximum number of passes that search for a write that the source has counted. */
 const maxPasses = 3;
-const stillWriting = 'so clients still write to it; stop them before the comparison, which --follow begins at Ctrl-C';
+const stillWriting = 'so clients are still writing to it; stop them before the comparison (with --follow, before you press Ctrl-C)';
 
 /**
  * Compares every key. Then it makes sure that neither side has changed meanwhile, because a key that was equal early in
@@ -56,21 +56,21 @@ async function confirmSource(options: FinalComparison): Promise<void> {
       hasSeenAll = await copyChanges();
       if (!hasSeenAll) await mirror.pass(source, { between: progress(options, 'checked') });
     });
-    if (changes > 0) report.problems.add(`the source has changed during the comparison, ${stillWriting}`);
+    if (changes > 0) report.problems.add(`the source changed during the comparison, ${stillWriting}`);
     for (const address of source.primaries) await awaitPrimary(source, address, report);
     if (changes > 0) return;
     // A pass misses the change of a key that it has read already.
     const after = await source.counters();
     if (!hasSeenAll && !after)
-      report.notes.add('the source does not count its writes, so one during the last pass may be missing');
+      report.notes.add('the source does not report a write count, so writes during the last pass may be missing');
     if (!before || !after || before.writes === after.writes) return;
     if (passes < maxPasses) continue;
-    const text = 'the source has counted writes during the comparison';
+    const text = 'the source reported writes during the comparison';
     // The counters also include writes to other databases, expired fields, and keys that expire on a replica.
     if (mirror.hasAllDatabases && !after.countsExpiries && before.expiredFields === after.expiredFields)
       report.problems.add(`${text}, ${stillWriting}`);
     else if (!hasSeenAll)
-      report.notes.add(`${text}. No imported key was seen to change, but a write during the last pass may be missing`);
+      report.notes.add(`${text}. No changes to imported keys were detected, but a write during the last pass may be missing`);
     return;
   }
 }

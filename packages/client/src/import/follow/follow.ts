@@ -48,12 +48,12 @@ const maxReconnects = 20;
 const checkMs = 2_000;
 
 const asReplica =
-  'the source lists the import as a replica without a port. A Sentinel that starts to watch it remembers that until SENTINEL RESET; --no-sync avoids it';
+  'the source lists the import as a replica without a port. A Sentinel that starts monitoring the source remembers this replica until SENTINEL RESET; use --no-sync to avoid this';
 
 const blindSpots = {
   tracking:
-    'following with CLIENT TRACKING. It does not report consumer groups, functions and SWAPDB: these are copied at the end, so end this command before clients use the copy',
-  scan: 'following with SCAN alone. A change is seen only in the next pass over all keys, and a key that lives shorter than a pass may never be seen',
+    'following with CLIENT TRACKING, which does not report changes to consumer groups or functions, or SWAPDB. These are copied at the end, so finish this command before clients use the copy',
+  scan: 'following with SCAN only. Changes are detected in the next pass over all keys, so short-lived keys may be missed',
 } as const;
 
 /** Copies a running server and then its changes, until the user ends it. Then compares both sides. */
@@ -90,7 +90,7 @@ export class Follower {
         if (!source) {
           source = await reconnect(last.primaries);
           await this.#checkSame(source, last);
-          display.tell('connected to the source again');
+          display.tell('reconnected to the source');
           last = source;
         }
         if (isFollowing) await this.#openFeeds(source);
@@ -103,7 +103,7 @@ export class Follower {
             'unknown-outcome',
             `${error.message}; the last changes may be missing, and nothing was compared`,
           );
-        display.tell(`${error.message}; trying the source again`);
+        display.tell(`${error.message}; reconnecting to the source`);
         this.#showLag();
         await delay(reconnectMs);
       } finally {
@@ -126,13 +126,13 @@ export class Follower {
     const restarted = source.restartedSince(last);
     if (restarted.length === 0 && source.info.get('run_id') === last.info.get('run_id')) return;
     for (const address of restarted)
-      this.#options.report.notes.add(`${address} has restarted; writes that it has lost are gone from the copy, too`);
+      this.#options.report.notes.add(`${address} restarted; any writes that it lost are also removed from the copy`);
     const keys = await sizeOf(source);
     const size = this.#currentAtMs === undefined ? this.#firstSize : this.#options.mirror.size;
     if (keys < size / 2)
       throw new ClientError(
         'precondition-failed',
-        `the source has restarted with ${amount(keys, 'key')} instead of ${size}; ${this.#options.report.direction.target} keeps what was copied, and --replace starts over`,
+        `the source restarted with ${amount(keys, 'key')} instead of ${size}; ${this.#options.report.direction.target} keeps the data copied so far. Use --replace to start over`,
       );
   }
 
@@ -140,7 +140,7 @@ export class Follower {
     const { display, maySync } = this.#options;
     [this.#seesChanges, this.#seesAll] = [true, true];
     for (const address of source.primaries) {
-      display.progress(`asking ${address} for its changes`);
+      display.progress(`requesting changes from ${address}`);
       const harm = maySync ? await replicaHarm(source, address) : undefined;
       if (harm) display.tellOnce(`not connecting as a replica of ${address}, because ${harm}`);
       const replica =
@@ -154,7 +154,7 @@ export class Follower {
         continue;
       }
       this.#seesAll = false;
-      if (replica) display.tellOnce(`${address} does not accept a replica: ${shortened(replica)}`);
+      if (replica) display.tellOnce(`${address} does not accept replicas: ${shortened(replica)}`);
       const feed = await trackingFeed(source, address, this.#changes);
       if (feed instanceof ServerError) {
         display.tellOnce(`${address} does not support key tracking: ${shortened(feed)}`);
@@ -172,7 +172,7 @@ export class Follower {
       await this.#copyChanges(source);
       if (this.#changes.needsPass || !this.#seesChanges) await this.#pass(source);
       if (this.#currentAtMs === undefined)
-        display.tell('all keys are copied. Stop the clients of the source, then press Ctrl-C to compare both sides');
+        display.tell('all keys are copied. Stop all clients that use the source, then press Ctrl-C to compare both sides');
       if (this.#currentAtMs === undefined || performance.now() - checkedAtMs > checkMs) {
         this.#currentAtMs ??= startMs;
         await this.#check(source);
@@ -236,7 +236,7 @@ export class Follower {
 
   async #finish(source: Source): Promise<void> {
     const { display, isFollowing } = this.#options;
-    if (isFollowing) display.tell('copying the last changes, and comparing both sides');
+    if (isFollowing) display.tell('copying the last changes and comparing both sides');
     const copyChanges = async (): Promise<boolean> => {
       await this.#copyChanges(source);
       const hasSeenAll = this.#seesAll && !this.#changes.needsPass;

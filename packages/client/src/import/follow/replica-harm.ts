@@ -9,8 +9,8 @@ export function needsGoodReplicas(info: Info): boolean {
 /** Explains how a replica that stores nothing would mislead this server. Undefined if there is no known risk. */
 export async function replicaHarm(source: Source, address: string): Promise<string | undefined> {
   if (needsGoodReplicas(await source.infoOf(address, 'replication')))
-    return 'it would count the import for min-replicas-to-write';
+    return 'the import would count toward min-replicas-to-write';
   // Each Sentinel subscribes to this channel on the servers that it watches.
   const [reply] = await source.send(address, 0, [['PUBSUB', 'NUMSUB', '__sentinel__:hello']]);
-  return Number(listOf(reply)[1]) > 0 ? 'its Sentinels would remember the import' : undefined;
+  return Number(listOf(reply)[1]) > 0 ? 'its Sentinels would register the import as a replica' : undefined;
 }

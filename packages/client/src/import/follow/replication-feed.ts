@@ -96,7 +96,7 @@ export class ReplicationFeed implements Feed {
 
   async catchUp(): Promise<void> {
     const info = await this.#source.infoOf(this.#wire.address, 'replication');
-    if (needsGoodReplicas(info)) this.#wire.close('it has min-replicas-to-write now');
+    if (needsGoodReplicas(info)) this.#wire.close('min-replicas-to-write is now enabled');
     const offset = Number(info.get('master_repl_offset'));
     await this.#until(() => !(this.position.offset < offset));
   }
@@ -115,7 +115,7 @@ export class ReplicationFeed implements Feed {
     // If the server is unreachable, the next request reports that.
     if (this.#isAsked) this.#leaveAtShutdown().catch(() => {});
     this.#isAsked = false;
-    if (performance.now() - this.#heardAtMs > maxSilenceMs) this.#wire.close('its replication stream is silent');
+    if (performance.now() - this.#heardAtMs > maxSilenceMs) this.#wire.close('its replication stream timed out');
     // With the offset 0, WAIT never counts this connection as a copy of a write.
     else if (this.#state === 'commands') this.#wire.tell('REPLCONF', 'ACK', '0');
   }

@@ -15,15 +15,15 @@ export const directions: Readonly<Record<Direction['verb'], Direction>> = {
     target: 'the cluster',
     product: 'dcache',
     memoryAdvice: '--dry-run shows how much memory it needs',
-    accessAdvice: 'give a token that may write',
-    addressAdvice: 'import speaks Redis, so --addr must be the --redis-port of a node, or its --rpc-port with --resp',
+    accessAdvice: 'use a token with write permission',
+    addressAdvice: 'import uses the Redis protocol, so --addr must be the --redis-port of a node, or its --rpc-port with --resp',
   },
   export: {
     verb: 'export',
     target: 'the target',
     product: 'Redis',
     memoryAdvice: 'give the target more memory, and repeat the export with --replace',
-    accessAdvice: 'give a user that may write all keys',
+    accessAdvice: 'connect as a user with write access to all keys',
     addressAdvice: 'check the URL of the target',
   },
 };

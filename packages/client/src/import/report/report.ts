@@ -62,10 +62,10 @@ export function amount(count: number, noun: string, plural = `${noun}s`): string
 }
 
 export const lossText = ({ target }: Direction): string =>
-  `${target} has lost keys meanwhile: it has restarted without its data, or they were flushed or evicted`;
+  `${target} lost keys during the copy: it restarted without its data, or the keys were flushed or evicted`;
 
 export const notEmptyText = ({ target }: Direction, keys: number): string =>
-  `${target} has ${amount(keys, 'key')}: --replace deletes them first, and --merge keeps those that the source does not have`;
+  `${target} has ${amount(keys, 'key')}; use --replace to delete existing keys first, or --merge to keep those that are not in the source`;
 
 /** The result of an import or an export. */
 export class Report {
@@ -123,20 +123,20 @@ export class Report {
 
   lines(): string[] {
     const { isDryRun, compared, different, neededBytes } = this;
-    const content = `${amount(this.keys, 'key')} and ${amount(this.libraries, 'library', 'libraries')} of functions`;
+    const content = `${amount(this.keys, 'key')} and ${amount(this.libraries, 'function library', 'function libraries')}`;
     const expired = this.expired > 0 ? `; ${amount(this.expired, 'key')} had expired` : '';
     const outcome = this.isComplete
       ? 'both sides are equal'
       : different.size > 0
-        ? 'the sides differ'
+        ? 'source and target differ'
         : `the ${this.direction.verb} is incomplete`;
     return [
       `${isDryRun ? 'would import' : `${this.direction.verb}ed`} ${content}${expired}`,
       ...(isDryRun ? [`memory needed: about ${formatBytes(neededBytes)} of --max-bytes`] : []),
       ...(compared === undefined ? [] : [`compared ${amount(compared, 'key')}: ${outcome}`]),
       ...Array.from(this.notes, (text) => `note: ${text}`),
-      ...this.skipped.lines(isDryRun ? 'would leave out' : 'left out'),
-      ...this.partial.lines(isDryRun ? 'would import in part' : `${this.direction.verb}ed in part`),
+      ...this.skipped.lines(isDryRun ? 'would skip' : 'skipped'),
+      ...this.partial.lines(isDryRun ? 'would partially import' : `partially ${this.direction.verb}ed`),
       ...different.lines('different'),
       ...Array.from(this.problems, (text) => `problem: ${text}`),
     ];

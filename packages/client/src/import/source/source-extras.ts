@@ -19,12 +19,12 @@ export async function readLibraries(source: Source): Promise<SourceLibraries> {
   for (const address of source.primaries) {
     const [reply] = await source.send(address, 0, [['FUNCTION', 'LIST', 'WITHCODE']]);
     if (reply instanceof ServerError && (await mayHaveLibraries(source, address)))
-      faults.push(`functions cannot be read, and are left out if there are any: ${reply.message}`);
+      faults.push(`cannot read functions, so none are copied: ${reply.message}`);
     for (const [name, code] of librariesIn(reply))
       if (!libraries.has(name)) libraries.set(name, code);
       else if (Buffer.compare(code, libraries.get(name)!) !== 0)
         faults.push(
-          `${address} has different code for the library ${name}, which is left out; load the same on all primaries`,
+          `skipped the library ${name} because its code differs on ${address}; load the same version on all primaries`,
         );
   }
   return { libraries, faults };
@@ -38,7 +38,7 @@ export async function leftOut(source: Source): Promise<string[]> {
   for (const address of source.primaries) {
     // The search module's indexes are not keys.
     const [names] = await source.send(address, 0, [['FT._LIST']]);
-    for (const name of listOf(names)) texts.push(`the index ${JSON.stringify(textOf(name))} is left out`);
+    for (const name of listOf(names)) texts.push(`skipped the index ${JSON.stringify(textOf(name))}`);
   }
   return texts;
 }

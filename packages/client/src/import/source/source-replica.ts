@@ -26,7 +26,7 @@ export function linkFault(address: string, info: Info): string | undefined {
   const isUp = info.get('master_link_status') === 'up';
   if (!isReplica(info) || (isUp && !(1_000 * Number(info.get('master_last_io_seconds_ago')) > maxSilenceMs)))
     return undefined;
-  return `${address} is a replica that ${isUp ? 'hears nothing from' : 'has no link to'} its primary ${primaryOf(info)}, so it may lack writes; import the primary, or make this one a primary with REPLICAOF NO ONE`;
+  return `${address} is a replica that ${isUp ? 'is receiving no data from' : 'has no link to'} its primary ${primaryOf(info)}, so it may be missing writes; import from the primary, or promote this replica with REPLICAOF NO ONE`;
 }
 
 /** Whether a replica has never connected to its primary since it started. */
@@ -49,7 +49,7 @@ export async function awaitPrimary(source: Source, address: string, report: Repo
     const fault =
       linkFault(address, info) ??
       (isLate
-        ? `${address} is a replica that has not caught up with its primary ${primaryOf(info)}; import the primary`
+        ? `${address} is a replica that has not caught up with its primary ${primaryOf(info)}; import from the primary`
         : undefined);
     if (fault) report.problems.add(fault);
     if (fault || isOfDcache) return;
@@ -58,7 +58,7 @@ export async function awaitPrimary(source: Source, address: string, report: Repo
   }
   if (isReplica(info) && known === undefined)
     report.notes.add(
-      `${address} is a replica. Its link works, but its primary ${primaryOf(info)} cannot be queried for pending writes`,
+      `${address} is a replica. Its replication link is up, but its primary ${primaryOf(info)} cannot be queried for pending writes`,
     );
 }
 

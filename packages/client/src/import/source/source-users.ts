@@ -9,17 +9,17 @@ const neutral = /^(on|nopass|[#>].*|(skip-)?sanitize-payload|~\*|%RW~\*|&\*|all(
 /** Lists the source's users who would gain permissions with a token, because tokens apply to all keys. */
 export async function narrowUsers(source: Source): Promise<string | undefined> {
   const [reply] = await source.send(source.primaries[0]!, 0, [['ACL', 'LIST']]);
-  const tokens = 'A token may read all keys, or also write all keys';
+  const tokens = 'dcache tokens grant either read-only or read-write access to all keys';
   if (reply instanceof ServerError) {
     const hasUsers = Number.parseInt(source.info.get('redis_version')!, 10) >= 6;
-    return hasUsers ? `the source refuses ACL LIST, so the permissions of its users are unknown. ${tokens}` : undefined;
+    return hasUsers ? `the source rejected ACL LIST, so its users' permissions are unknown. ${tokens}` : undefined;
   }
   const users = listOf(reply).map((line) => textOf(line).split(' ').slice(1));
   const names = users.flatMap(([name, ...rules]) =>
     isNarrow(rules) ? [formatKey(Buffer.from(name!, 'latin1'), true)] : [],
   );
   if (names.length === 0) return undefined;
-  return `these users of the source are limited to some keys, channels or commands: ${names.join(', ')}. ${tokens}`;
+  return `these source users are restricted to certain keys, channels or commands: ${names.join(', ')}. ${tokens}`;
 }
 
 function isNarrow(rules: readonly string[]): boolean {

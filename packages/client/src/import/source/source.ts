@@ -107,7 +107,7 @@ export class Source {
   /** Reads the clocks again. Rejects with a `LostError` if the cluster has other primaries now. */
   async check(): Promise<void> {
     const now = await this.#primariesOf(this.primaries[0]!);
-    if (now.join() !== this.primaries.join()) throw new LostError('the primaries of the source have changed');
+    if (now.join() !== this.primaries.join()) throw new LostError("the source's primaries have changed");
     await this.#readClocks();
   }
 
@@ -198,7 +198,7 @@ export class Source {
   async #learn(seed: string): Promise<void> {
     this.info = await this.infoOf(seed);
     if ((this.info.get('redis_mode') ?? this.info.get('server_mode')) === 'sentinel')
-      throw new ClientError('bad-argument', `${seed} is a Sentinel; give the address of its primary`);
+      throw new ClientError('bad-argument', `${seed} is a Sentinel; specify the address of its primary`);
     this.#isCluster = this.info.get('cluster_enabled') === '1' && !this.info.has('dcache_version');
     this.primaries = await this.#agreedPrimaries(seed);
     const [time] = await this.send(seed, 0, [['PEXPIRETIME', 'dcache-import']]);
@@ -277,7 +277,7 @@ export class Source {
     isAsking: boolean,
     redirections: number,
   ): Promise<SourceKey[]> {
-    if (redirections > maxRedirections) throw new LostError(`${address} and its cluster disagree about their slots`);
+    if (redirections > maxRedirections) throw new LostError(`${address} and its cluster disagree about slot ownership`);
     const isExact = this.hasExactTimes(address);
     const names = ['DUMP', isExact ? 'PEXPIRETIME' : 'PTTL'];
     const commands = keys.flatMap((key) =>

@@ -116,7 +116,7 @@ function toEach(owners: readonly Outgoing[], command: string): Batch {
 
 function faultOf({ expects, repeated }: Write, reply: ServerReply): string | undefined {
   if (reply instanceof ServerError) return repeated?.test(reply.message) ? undefined : reply.message;
-  return expects === undefined || reply === expects ? undefined : `it had ${String(reply)} items instead of ${expects}`;
+  return expects === undefined || reply === expects ? undefined : `expected ${expects} items, got ${String(reply)}`;
 }
 
 /** Throws if the error would also affect all remaining keys. */
@@ -125,6 +125,6 @@ function checkFatal({ message }: ServerError, direction: Direction): void {
     throw new ClientError(code, `the ${direction.verb} is incomplete: ${message}; ${advice}`);
   };
   if (message.startsWith('OOM')) stop('full', direction.memoryAdvice);
-  if (message.startsWith('MISCONF')) stop('disk-full', 'make room, and repeat it with --replace');
+  if (message.startsWith('MISCONF')) stop('disk-full', 'free up disk space, then retry with --replace');
   if (message.startsWith('NOPERM')) stop('forbidden', direction.accessAdvice);
 }

@@ -20,14 +20,14 @@ export async function checkImportReplacement(
   const refusal = (code: ClientError['code'], fault: string): ClientError =>
     new ClientError(
       code,
-      `${fault}; nothing was deleted. To import anyway, use --merge, after FLUSHDB or FLUSHALL if you need it`,
+      `${fault}; nothing was deleted. To import anyway, use --merge, after FLUSHDB or FLUSHALL if necessary`,
     );
   const info = await target.info();
   for (const [other, keys] of keyCounts(info))
     if (other !== (database ?? other))
       throw refusal(
         'precondition-failed',
-        `the URL names database ${database}, but --replace would also delete ${amount(keys, 'key')} in database ${other}`,
+        `the URL selects database ${database}, but --replace would also delete ${amount(keys, 'key')} in database ${other}`,
       );
   const maxBytes = Number(info.get('maxmemory'));
   // A cache that evicts still gets a useful part.
@@ -36,6 +36,6 @@ export async function checkImportReplacement(
   if (neededBytes > maxOverestimate * maxBytes)
     throw refusal(
       'full',
-      `the data needs about ${formatBytes(neededBytes)}, and the memory limit is ${formatBytes(maxBytes)}`,
+      `the data needs about ${formatBytes(neededBytes)}, but the memory limit is ${formatBytes(maxBytes)}`,
     );
 }

@@ -72,7 +72,7 @@ export class NodeTarget extends Target {
       if (database > this.#fence.database)
         throw new ClientError(
           'unsupported',
-          `the import is incomplete: --addr must be a port with the database ${database}`,
+          `the import is incomplete: --addr must be a port that supports database ${database}`,
         );
       if (at > 0 && database !== writes[at - 1]!.database) commands.push(['SELECT', String(database)]);
       return commands.push(args) - 2;
@@ -173,7 +173,7 @@ export class NodeTarget extends Target {
     if (!infoOf(await wire.call('INFO', 'server')).has('dcache_version'))
       throw new ClientError(
         'bad-argument',
-        `${wire.address} is not a dcache node; --addr names the new cluster, and export copies to Redis`,
+        `${wire.address} is not a dcache node; --addr must point to the new cluster. To copy to Redis, use export`,
       );
     await this.readClock(wire);
     this.#fence = await Fence.open(wire);

@@ -91,7 +91,7 @@ export abstract class Target {
         } catch (error) {
           if (!(error instanceof LostError)) throw error;
           this[Symbol.dispose]();
-          if (failedAtMs === undefined) this.#tell(`${error.message}; trying ${this.direction.target} again`);
+          if (failedAtMs === undefined) this.#tell(`${error.message}; reconnecting to ${this.direction.target}`);
           failedAtMs ??= performance.now();
           if (maxAttempts ? count >= maxAttempts : this.signal?.aborted || performance.now() - failedAtMs > patienceMs)
             throw new ClientError('unknown-outcome', `${error.message}; the ${this.direction.verb} is incomplete`, {

@@ -67,6 +67,6 @@ export class Clocks {
     if (isSame) return;
     this.changes++;
     const difference = `${Math.round(Math.abs(shiftMs) / 1_000)} s ${shiftMs > 0 ? 'behind' : 'ahead'}`;
-    this.#note(`the clock of ${wire.address} is ${difference}; keys and fields keep their remaining time`);
+    this.#note(`the clock on ${wire.address} is ${difference}; keys and fields keep their remaining TTL`);
   }
 }
