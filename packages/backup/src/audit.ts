@@ -39,12 +39,12 @@ export async function audit(archive: Archive, head: Head): Promise<Audit> {
 /** `names` are in ascending order. */
 async function firstMissing(
   { storage }: Archive,
-  folder: string,
+  directory: string,
   after: string,
   names: readonly string[],
 ): Promise<string | undefined> {
   let found = 0;
-  for await (const file of storage.list(folder, after))
-    if (`${folder}/${file}` === names[found] && ++found === names.length) break;
+  for await (const file of storage.list(directory, after))
+    if (`${directory}/${file}` === names[found] && ++found === names.length) break;
   return names[found];
 }

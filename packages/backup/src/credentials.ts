@@ -6,7 +6,7 @@ export type Environment = Readonly<Record<string, string | undefined>>;
 /** Credentials are renewed this long before they expire, or after this time if they do not. In milliseconds. */
 const renewMs = 300_000;
 /** Timeout for the credentials provider, and the minimum interval between renewals. */
-const askMs = 10_000;
+const providerTimeoutMs = 10_000;
 
 /**
  * Reads the `DCACHE_BACKUP_*` credentials, or else the `AWS_*` credentials shared with the application. The two sets
@@ -28,8 +28,8 @@ export function credentialsIn(env: Environment): Credentials | undefined {
   );
 }
 
-/** Returns valid credentials. Pass `refused` if the object store has just rejected those credentials as expired. */
-export type CredentialsCache = (refused?: Credentials) => Promise<Credentials>;
+/** Returns valid credentials. Pass `rejected` if the object store has just rejected those credentials as expired. */
+export type CredentialsCache = (rejected?: Credentials) => Promise<Credentials>;
 
 /**
  * Caches credentials, and renews them in the background before they expire, as an exiting application cannot respond.
@@ -37,28 +37,28 @@ export type CredentialsCache = (refused?: Credentials) => Promise<Credentials>;
 export function cachedCredentials(provide: CredentialsProvider, clock: Clock = systemClock): CredentialsCache {
   let known: Credentials | undefined;
   let renewAtMs = 0;
-  let asking: Promise<Credentials> | undefined;
-  const ask = async (): Promise<Credentials> => {
-    renewAtMs = clock.wallMs() + askMs;
-    const late = (): Error => new Error(`the credential provider did not respond within ${askMs} ms`);
-    const given = await inTime(clock, askMs, (async () => provide())(), late);
+  let renewal: Promise<Credentials> | undefined;
+  const renew = async (): Promise<Credentials> => {
+    renewAtMs = clock.wallMs() + providerTimeoutMs;
+    const late = (): Error => new Error(`the credential provider did not respond within ${providerTimeoutMs} ms`);
+    const given = await inTime(clock, providerTimeoutMs, (async () => provide())(), late);
     if (typeof given?.accessKeyId !== 'string' || typeof given.secretAccessKey !== 'string')
       throw new Error('the credentials function must return accessKeyId and secretAccessKey');
     known = given;
     renewAtMs = Math.max(renewAtMs, Math.min(clock.wallMs() + renewMs, expiryOf(given) - renewMs));
     return given;
   };
-  return (refused) => {
-    if (refused === known) known = undefined;
+  return (rejected) => {
+    if (rejected === known) known = undefined;
     const valid = known && expiryOf(known) > clock.wallMs() ? known : undefined;
-    if (!asking && (!valid || clock.wallMs() >= renewAtMs)) {
-      asking = ask();
+    if (!renewal && (!valid || clock.wallMs() >= renewAtMs)) {
+      renewal = renew();
       const done = (): void => {
-        asking = undefined;
+        renewal = undefined;
       };
-      asking.then(done, done);
+      renewal.then(done, done);
     }
-    return valid ? Promise.resolve(valid) : asking!;
+    return valid ? Promise.resolve(valid) : renewal!;
   };
 }
 

@@ -16,9 +16,9 @@ type Place = Pick<Position, 'index' | 'stampMs'> & Partial<Pick<Position, 'hash'
 interface Block {
   readonly writer: ByteWriter;
   /** The bytes that can still be added. */
-  room: number;
+  freeBytes: number;
   /** Whether the block has the standard size. An oversized entry gets its own block. */
-  readonly isUsual: boolean;
+  readonly hasStandardSize: boolean;
   /** Whether an upload may still be reading the block, so that it must not be reused. */
   isLent: boolean;
   lastIndex: number;
@@ -62,15 +62,15 @@ export class EntryBuffer {
   add(index: number, data: Uint8Array): void {
     const bytes = frameBytes + data.length;
     let block = this.#blocks.at(-1);
-    if (!block || block.room < bytes) {
-      const isUsual = bytes <= this.#blockBytes;
-      const room = isUsual ? this.#blockBytes : bytes;
-      const writer = (isUsual && this.#spare.pop()) || new ByteWriter(room);
-      block = { writer, room, isUsual, isLent: false, lastIndex: 0, lastStampMs: 0 };
+    if (!block || block.freeBytes < bytes) {
+      const hasStandardSize = bytes <= this.#blockBytes;
+      const freeBytes = hasStandardSize ? this.#blockBytes : bytes;
+      const writer = (hasStandardSize && this.#spare.pop()) || new ByteWriter(freeBytes);
+      block = { writer, freeBytes, hasStandardSize, isLent: false, lastIndex: 0, lastStampMs: 0 };
       this.#blocks.push(block);
     }
     block.writer.u64(index).u32(data.length).raw(data);
-    block.room -= bytes;
+    block.freeBytes -= bytes;
     block.lastIndex = index;
     block.lastStampMs = stampOfEntry(data);
     this.#bytes += bytes;
@@ -125,9 +125,9 @@ export class EntryBuffer {
   }
 
   #dropFirst(): void {
-    const { writer, isUsual, isLent, lastIndex, lastStampMs } = this.#blocks.shift()!;
+    const { writer, hasStandardSize, isLent, lastIndex, lastStampMs } = this.#blocks.shift()!;
     this.#bytes -= writer.length;
-    if (isUsual && !isLent && this.#spare.length < maxSpare) {
+    if (hasStandardSize && !isLent && this.#spare.length < maxSpare) {
       writer.reset();
       this.#spare.push(writer);
     }

@@ -55,9 +55,9 @@ export function hedged(storage: ObjectStorage, { clock, stalledMs, isUrgent, isR
     create: (name, content) => hedge(() => storage.create(name, content), sizeOf(content.chunks), delayOf(name)),
     delete: (name) => hedge(() => storage.delete(name), 0, delayOf(name)),
     // Hedge only the first page, which is nearly always the only page.
-    async *list(folder, after) {
+    async *list(directory, after) {
       const { files, first } = await hedge(async () => {
-        const opened = storage.list(folder, after)[Symbol.asyncIterator]();
+        const opened = storage.list(directory, after)[Symbol.asyncIterator]();
         return { files: opened, first: await opened.next() };
       });
       for (let next = first; !next.done; next = await files.next()) yield next.value;

@@ -42,8 +42,8 @@ export function openStorage(text: string, options: StorageOptions = {}): ObjectS
 
   const bucket = url.host;
   if (!/^[\w][\w.-]*$/.test(bucket)) throw invalid('has an invalid bucket name', `use ${forms}`);
-  const folders = url.pathname.split('/').filter((part) => part !== '');
-  if (!folders.every((part) => /^[\w.=@-]+$/.test(part)))
+  const segments = url.pathname.split('/').filter((part) => part !== '');
+  if (!segments.every((part) => /^[\w.=@-]+$/.test(part)))
     throw invalid('has a special character in its prefix', 'use only letters, digits and / _ - . = @');
   const region = url.searchParams.get('region') || env['AWS_REGION'] || env['AWS_DEFAULT_REGION'] || 'us-east-1';
   if (!/^[\w-]+$/.test(region)) throw invalid('has an invalid region', 'use a name such as eu-west-1');
@@ -66,10 +66,10 @@ export function openStorage(text: string, options: StorageOptions = {}): ObjectS
     );
   // Each request in progress listens to it.
   if (signal) setMaxListeners(0, signal);
-  const place = `s3://${[bucket, ...folders].join('/')}`;
+  const place = `s3://${[bucket, ...segments].join('/')}`;
   const provide = renewed ? cachedCredentials(renewed) : async () => fixed!;
   const client = new S3Client({ place, base, region, credentials: provide, signal });
-  return new S3Storage(client, place, folders.map((part) => `${part}/`).join(''));
+  return new S3Storage(client, place, segments.map((part) => `${part}/`).join(''));
 }
 
 /**

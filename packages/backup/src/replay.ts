@@ -118,7 +118,8 @@ export class Replay {
       if (!record || (mayEnd && record.header.previous !== this.head!.hash)) return;
       count = Math.max(2, Math.min(count + 1, aheadRecords, aheadBytes / (record.entries.length + 1)));
       await this.#apply(record);
-      const [done, all] = [sequence - first + 1, last - first + 1];
+      const done = sequence - first + 1;
+      const all = last - first + 1;
       this.#options.onProgress?.(`applied ${done} of ${all} log objects`, done / all);
     }
   }

@@ -119,7 +119,8 @@ async function deleteBefore(archive: Archive, checkpoints: readonly Checkpoint[]
     checkpoints.filter(({ sequence }) => padded(sequence) >= first === isKept).map(({ id }) => id);
   // IDs start with the upload time. Unreferenced parts may belong to a running upload, unless they predate all kept
   // snapshots.
-  const [oldest, dropped] = [ids(true).sort()[0]!, new Set(ids(false))];
+  const oldest = ids(true).sort()[0]!;
+  const dropped = new Set(ids(false));
   const isUnused = (file: string): boolean => file < oldest || dropped.has(file.slice(0, file.lastIndexOf('-')));
   // In this order, an interruption leaves no snapshot that lacks its parts or its records.
   return (
@@ -132,18 +133,18 @@ async function deleteBefore(archive: Archive, checkpoints: readonly Checkpoint[]
 /** Deletes the matching objects whose names sort before `end`. Ignores files that are not part of the backup. */
 async function deleteIn(
   { storage }: Archive,
-  folder: string,
+  directory: string,
   end: string | undefined,
   matches: (file: string) => boolean = () => true,
 ): Promise<number> {
   let deleted = 0;
   const batch: string[] = [];
   const flush = (): Promise<unknown> => Promise.all(batch.splice(0).map((name) => storage.delete(name)));
-  for await (const file of storage.list(folder)) {
+  for await (const file of storage.list(directory)) {
     if (!/^\d{16}(-\w+)*$/.test(file) || !matches(file)) continue;
     if (end !== undefined && file >= end) break;
     deleted++;
-    if (batch.push(`${folder}/${file}`) === concurrentDeletes) await flush();
+    if (batch.push(`${directory}/${file}`) === concurrentDeletes) await flush();
   }
   await flush();
   return deleted;

@@ -23,14 +23,14 @@ export function roleIn(
   if (env['AWS_ROLE_ARN'] && env['AWS_WEB_IDENTITY_TOKEN_FILE']) {
     const variable = env['AWS_ENDPOINT_URL_STS'] ? 'AWS_ENDPOINT_URL_STS' : 'AWS_ENDPOINT_URL';
     const url = checkedUrl(env[variable] || sts, variable);
-    return () => ofWebIdentity(url, env, signal);
+    return () => fetchWebIdentityCredentials(url, env, signal);
   }
   // As in the AWS SDK, the relative URI has priority over the full one, and the token file over the token.
   const path = env['AWS_CONTAINER_CREDENTIALS_RELATIVE_URI'];
   const address = path ? `http://${ecsAgent}${path}` : env['AWS_CONTAINER_CREDENTIALS_FULL_URI'];
   if (!address) return undefined;
   const url = checkedUrl(address, `AWS_CONTAINER_CREDENTIALS_${path ? 'RELATIVE' : 'FULL'}_URI`);
-  return () => ofContainer(url, env, signal);
+  return () => fetchContainerCredentials(url, env, signal);
 }
 
 function checkedUrl(text: string, variable: string): URL {
@@ -46,7 +46,7 @@ function checkedUrl(text: string, variable: string): URL {
 /**
  * Fetches credentials for an ECS task role or EKS Pod Identity. Rereads the token file, because the host rotates it.
  */
-async function ofContainer(url: URL, env: Environment, signal: AbortSignal | undefined): Promise<Credentials> {
+async function fetchContainerCredentials(url: URL, env: Environment, signal: AbortSignal | undefined): Promise<Credentials> {
   const file = env['AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE'];
   const token = (file ? await readFile(file, 'utf8') : env['AWS_CONTAINER_AUTHORIZATION_TOKEN'])?.trim();
   return ask(url, { method: 'GET', headers: token ? { authorization: token } : {}, signal }, (text) => {
@@ -56,7 +56,7 @@ async function ofContainer(url: URL, env: Environment, signal: AbortSignal | und
 }
 
 /** Fetches credentials for a Kubernetes service account's role. The request needs no signature. */
-async function ofWebIdentity(url: URL, env: Environment, signal: AbortSignal | undefined): Promise<Credentials> {
+async function fetchWebIdentityCredentials(url: URL, env: Environment, signal: AbortSignal | undefined): Promise<Credentials> {
   const form = new URLSearchParams({
     Action: 'AssumeRoleWithWebIdentity',
     Version: '2011-06-15',
@@ -84,6 +84,6 @@ async function ask(
   } catch {
     // Discard the parser's error, which would quote a response that may contain a secret.
   }
-  const told = [status, ...elementsOf(String(body), 'Code')].join(' ').slice(0, 80);
-  throw new Error(`${url.origin} returned ${told} without credentials; check the role and its trust policy`);
+  const summary = [status, ...elementsOf(String(body), 'Code')].join(' ').slice(0, 80);
+  throw new Error(`${url.origin} returned ${summary} without credentials; check the role and its trust policy`);
 }

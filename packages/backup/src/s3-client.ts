@@ -47,29 +47,29 @@ export class S3Client {
   async send(what: string, request: S3Request): Promise<HttpResponse> {
     const { place, base, signal, credentials } = this.#options;
     const headers = { ...request.headers, ...(request.content && (await checksumOf(request.content))) };
-    let refused: Credentials | undefined;
+    let rejected: Credentials | undefined;
     for (let attempt = 0; ; attempt++) {
       let used: Credentials | undefined;
       let fault: string;
       let status = 0;
-      let mayPass = true;
+      let isRetryable = true;
       let isFull = false;
       try {
-        used = await credentials(refused);
+        used = await credentials(rejected);
         const response = await this.#sendOnce({ ...request, headers }, used);
         status = response.status;
         if (status >= 200 && status < 300) return response;
         const text = response.body.toString('utf8', 0, 4_096);
         const [code] = elementsOf(text, 'Code');
         if (request.accepts?.(status, code)) return response;
-        const told = [status, code, elementsOf(text, 'Message')[0]].join(' ').replace(/[\p{C}\s]+/gu, ' ');
+        const summary = [status, code, elementsOf(text, 'Message')[0]].join(' ').replace(/[\p{C}\s]+/gu, ' ');
         const region = response.headers['x-amz-bucket-region']?.toString() ?? elementsOf(text, 'Region')[0];
         const advice = adviceOf({ status, code, region }, request, this.#options);
-        fault = `${base.origin} returned ${told.trim().slice(0, 200)}${advice ? `; ${advice}` : ''}`;
+        fault = `${base.origin} returned ${summary.trim().slice(0, 200)}${advice ? `; ${advice}` : ''}`;
         isFull = status === 507 || /QuotaExceeded/.test(code ?? '');
         // Outdated credentials get one more attempt, with new ones.
-        mayPass = isTransient(status, code) || (isOutdated(code) && !refused);
-        if (isOutdated(code)) refused = used;
+        isRetryable = isTransient(status, code) || (isOutdated(code) && !rejected);
+        if (isOutdated(code)) rejected = used;
       } catch (error) {
         const { message, code } = error as NodeJS.ErrnoException;
         fault = used
@@ -77,12 +77,12 @@ export class S3Client {
           : `failed to get credentials: ${message || code}`;
       }
       const pauseMs = retryMs[attempt];
-      if (!mayPass || pauseMs === undefined || signal?.aborted)
+      if (!isRetryable || pauseMs === undefined || signal?.aborted)
         throw new BackupError(status === 501 ? 'unsupported' : 'storage', `${place}: cannot ${what}: ${fault}`, {
           isFull,
         });
-      const leastMs = status === 429 ? throttledMs : 0;
-      await sleep(leastMs + (pauseMs * (1 + Math.random())) / 2, undefined, { signal }).catch(() => {});
+      const minPauseMs = status === 429 ? throttledMs : 0;
+      await sleep(minPauseMs + (pauseMs * (1 + Math.random())) / 2, undefined, { signal }).catch(() => {});
     }
   }
 
@@ -143,10 +143,10 @@ function adviceOf(
   if (status === 404) return `check the endpoint, and create the bucket${style}`;
   if (status !== 403) return undefined;
   const isRead = method === 'GET' && !path.startsWith('?');
-  const rights = isRead
+  const permissions = isRead
     ? 'get objects and list the whole bucket; otherwise, missing objects are reported as forbidden'
     : 'get, put, delete and list objects';
-  return `check the credentials: the backup needs permission to ${rights}${style}`;
+  return `check the credentials: the backup needs permission to ${permissions}${style}`;
 }
 
 /**

@@ -47,27 +47,27 @@ export class S3Storage implements ObjectStorage {
   }
 
   /** Lists all pages. A page may be empty, so only `IsTruncated` shows whether it is the last. */
-  async *list(folder: string, after = ''): AsyncGenerator<string> {
-    const prefix = `${this.#prefix}${folder}/`;
-    const wrong = (what: string): BackupError =>
-      new BackupError('storage', `${this.url}: cannot list ${folder}: the response ${what}; check the endpoint`);
+  async *list(directory: string, after = ''): AsyncGenerator<string> {
+    const prefix = `${this.#prefix}${directory}/`;
+    const invalidListing = (what: string): BackupError =>
+      new BackupError('storage', `${this.url}: cannot list ${directory}: the response ${what}; check the endpoint`);
     let last = prefix + after;
     for (let token: string | undefined; ; ) {
       const from = token ? { 'continuation-token': token } : after ? { 'start-after': prefix + after } : {};
       const query = Object.entries({ 'list-type': '2', prefix, ...from });
       const path = `?${query.map(([name, value]) => `${name}=${encodeURIComponent(value)}`).join('&')}`;
-      const xml = (await this.#client.send(`list ${folder}`, { method: 'GET', path })).body.toString();
-      if (!xml.includes('</ListBucketResult>')) throw wrong('is not an S3 object listing');
+      const xml = (await this.#client.send(`list ${directory}`, { method: 'GET', path })).body.toString();
+      if (!xml.includes('</ListBucketResult>')) throw invalidListing('is not an S3 object listing');
       for (const key of elementsOf(xml, 'Key')) {
         // Skip the empty object that web consoles create to represent a directory.
         if (key === prefix) continue;
-        if (key <= last || !key.startsWith(prefix)) throw wrong('is not sorted');
+        if (key <= last || !key.startsWith(prefix)) throw invalidListing('is not sorted');
         last = key;
         yield key.slice(prefix.length);
       }
       if (elementsOf(xml, 'IsTruncated')[0] !== 'true') return;
       const [next] = elementsOf(xml, 'NextContinuationToken');
-      if (!next || next === token) throw wrong('is truncated but has no continuation token');
+      if (!next || next === token) throw invalidListing('is truncated but has no continuation token');
       token = next;
     }
   }

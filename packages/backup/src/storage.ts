@@ -26,7 +26,7 @@ export interface ObjectStorage {
   /** Deletes an object. Succeeds if it does not exist. */
   delete(name: string): Promise<void>;
   /** Lists a directory's file names in ascending order, without the directory prefix. */
-  list(folder: string, after?: string): AsyncIterable<string>;
+  list(directory: string, after?: string): AsyncIterable<string>;
 }
 
 /** S3 credentials, in the format returned by AWS SDK credential providers. */

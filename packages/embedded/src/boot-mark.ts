@@ -11,17 +11,17 @@ const markFile = 'boot';
  *
  * Returns false if the system has no boot ID. Uptime is not a substitute, because a clock step would delete live data.
  */
-export async function limitToThisBoot(folder: string): Promise<boolean> {
+export async function limitToThisBoot(directory: string): Promise<boolean> {
   const boot = await readFile('/proc/sys/kernel/random/boot_id', 'utf8').catch(() => '');
   if (boot === '') return false;
-  const mark = await readSmallFile(nodeFileSystem, folder, markFile);
+  const mark = await readSmallFile(nodeFileSystem, directory, markFile);
   if (mark !== undefined && fromUtf8(mark) === boot) return true;
   // Without a mark, the directory is new, or its data was synced by a 0.4.0 worker.
   if (mark !== undefined) {
-    for (const name of await readdir(folder))
-      if (name !== markFile && !name.startsWith('lock')) await rm(join(folder, name), { recursive: true, force: true });
+    for (const name of await readdir(directory))
+      if (name !== markFile && !name.startsWith('lock')) await rm(join(directory, name), { recursive: true, force: true });
   }
   // Write the mark last, so that an interrupted removal is repeated. Sync it, so that unsynced data always has a mark.
-  await replaceFile(nodeFileSystem, folder, markFile, utf8(boot));
+  await replaceFile(nodeFileSystem, directory, markFile, utf8(boot));
   return true;
 }

@@ -13,7 +13,7 @@ const maxWaiting = 1_024;
 const maxConnections = 10_000;
 const pollIntervalMs = 10;
 /** How long to retry a fixed port that is in use, because a restarted process can overlap with its predecessor. */
-const takenMs = 2_000;
+const portRetryMs = 2_000;
 /** Idle time before TCP keepalive probes start. */
 const keepAliveMs = 30_000;
 const loopback = '127.0.0.1';
@@ -77,7 +77,7 @@ export class ClientListener {
     return opened;
   }
 
-  async #listen(host: string, port: number, signal: AbortSignal, waitMs = takenMs): Promise<number> {
+  async #listen(host: string, port: number, signal: AbortSignal, waitMs = portRetryMs): Promise<number> {
     const address = formatAddress(host, port);
     const untilMs = systemClock.monotonicMs() + waitMs;
     const options = { noDelay: true, allowHalfOpen: true, pauseOnConnect: true };
@@ -140,7 +140,7 @@ export class ClientListener {
   }
 
   /** Passes waiting and new connections to `serve`. With undefined, new connections wait. */
-  leadTo(serve: ((socket: Socket) => void) | undefined): void {
+  routeTo(serve: ((socket: Socket) => void) | undefined): void {
     this.#serve = serve;
     if (!serve) return;
     for (const socket of this.#waiting) serve(socket);

@@ -2,13 +2,13 @@ import type { Logger } from '@dcache/base';
 import { fieldsAsText, printable } from 'dcache/embedding/application';
 
 /** How long warnings with the field `waitsForPeers` are held back, because instances never start at the same moment. */
-const patienceMs = 10_000;
+const holdMs = 10_000;
 
 /** Prints each warning and error as one line, with its fields and the time. */
 export class ConsoleLogger implements Logger {
   /** The warnings being held back. Undefined once startup has finished or has taken too long. */
   #held: string[] | undefined = [];
-  readonly #timer = setTimeout(() => this.release(), patienceMs).unref();
+  readonly #timer = setTimeout(() => this.release(), holdMs).unref();
 
   debug(): void {}
   info(): void {}

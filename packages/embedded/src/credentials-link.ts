@@ -3,12 +3,12 @@ import type { FromWorker, ToWorker } from './resolved-options.js';
 
 /* Passes backup credentials from the provider in the application's thread to the node in the worker thread. */
 
-type Answer = Extract<ToWorker, { readonly kind: 'credentials' }>;
+type CredentialsReply = Extract<ToWorker, { readonly kind: 'credentials' }>;
 
 /**
  * Calls the provider in the application's thread. Copies only the known fields, because others may not be cloneable.
  */
-export async function answerCredentials(provide: CredentialsProvider | undefined): Promise<Answer> {
+export async function provideCredentials(provide: CredentialsProvider | undefined): Promise<CredentialsReply> {
   try {
     const { accessKeyId, secretAccessKey, sessionToken, expiration } = (await provide?.()) ?? {};
     const credentials = structuredClone({ accessKeyId, secretAccessKey, sessionToken, expiration }) as Credentials;
@@ -21,7 +21,7 @@ export async function answerCredentials(provide: CredentialsProvider | undefined
 /** Requests credentials from within the worker thread. Any response settles the most recent request. */
 export class CredentialsLink {
   readonly #report: (report: FromWorker) => void;
-  #take: ((answer: Answer) => void) | undefined;
+  #take: ((reply: CredentialsReply) => void) | undefined;
 
   constructor(report: (report: FromWorker) => void) {
     this.#report = report;
@@ -34,7 +34,7 @@ export class CredentialsLink {
       this.#report({ kind: 'needs-credentials' });
     });
 
-  receive(answer: Answer): void {
-    this.#take?.(answer);
+  receive(reply: CredentialsReply): void {
+    this.#take?.(reply);
   }
 }

@@ -5,7 +5,7 @@ import { assert, hostLimits, type Logger, silentLogger, withSettingNames, withSt
 import type { Accelerator } from './accelerate/accelerator.js';
 import type { CallSite } from './call-site.js';
 import { ConsoleLogger } from './console-logger.js';
-import { answerCredentials } from './credentials-link.js';
+import { provideCredentials } from './credentials-link.js';
 import { addExitHook } from './exit-hooks.js';
 import { leaving } from './leaving.js';
 import type { EmbeddedOptions, EmbeddedRedis, EmbeddedStatus, FetchHandler, NodeHandler } from './options.js';
@@ -27,7 +27,7 @@ import { threadEnvironment } from './thread-environment.js';
 const resourceLimits = { maxYoungGenerationSizeMb: hostLimits().youngHeapBytes / 1_048_576 };
 
 /** Time limit for the status and the metrics, in milliseconds. */
-const answerMs = 2_000;
+const responseTimeoutMs = 2_000;
 
 const emptyKeyWarning =
   'backupKey is empty, so the backup is not encrypted; check its environment variable, or omit the option';
@@ -49,7 +49,7 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
   /** Resolves when the thread has ended, with its error if there is one. */
   readonly #ended: Promise<Error | undefined>;
   /** Callbacks for pending requests to the worker thread, keyed by request ID. */
-  readonly #asked = new Map<number, (text: string | undefined) => void>();
+  readonly #pendingRequests = new Map<number, (text: string | undefined) => void>();
   /** The `Accelerator`'s port to the node. */
   readonly #toNode: MessagePort;
   readonly #acceleratorClass: typeof Accelerator | undefined;
@@ -57,6 +57,7 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
   #lastId = 0;
   #logger: Logger = silentLogger;
   #credentials: EmbeddedOptions['backupCredentials'];
+  #failure: Error | undefined;
   #isStopping = false;
   #hasLostWrites = false;
 
@@ -72,9 +73,8 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
     // Unlike the worker's own port, this channel can be read while the event loop is blocked.
     const { port1: fromNode, port2: reports } = new MessageChannel();
     const nextReport = (): FromWorker | undefined => receiveMessageOnPort(fromNode)?.message;
-    const given = { workerData: { config, application, reports }, transferList: [application, reports] };
     // The thread does not need the flags of the process, and some would break it.
-    const thread = startThread({ name: 'dcache', ...given, execArgv: [], env: threadEnvironment(), resourceLimits });
+    const thread = startThread({ name: 'dcache', workerData: { config, application, reports }, transferList: [application, reports], execArgv: [], env: threadEnvironment(), resourceLimits });
     this.#thread = thread;
     // An exit hook is needed only if there is a cluster to leave or a backup to upload.
     if (config.listen !== undefined || config.backup !== undefined) {
@@ -87,40 +87,45 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
       });
       thread.once('exit', addExitHook(hook));
     }
-    let failure: Error | undefined;
     thread.on('error', (error: Error) => {
-      failure ??= error;
+      this.#failure ??= error;
     });
-    this.#ended = new Promise((resolve) => thread.once('exit', () => resolve(failure)));
-    this.#started = new Promise((resolve, reject) => {
-      const take = (report: FromWorker): void => {
-        if (report.kind === 'log') this.#logger[report.level](withError(report.fields, report.error), report.message);
-        else if (report.kind === 'data-lost' || report.kind === 'handed-over' || report.kind === 'resumed')
-          this.emit(report.kind);
-        else if (report.kind === 'writes-lost') this.#hasLostWrites = true;
-        else if (report.kind === 'backup') this.emit('backup', report.status);
-        else if (report.kind === 'needs-credentials')
-          void answerCredentials(this.#credentials).then((answer) => thread.postMessage(answer));
-        else if (report.kind === 'answer') this.#asked.get(report.id)?.(report.text);
-        else if (report.kind === 'ended') failure ??= unpackError(report.error);
-        else if (report.kind === 'ready') {
-          this.port = report.port;
-          resolve();
-        }
-      };
-      fromNode.on('message', take);
+    this.#ended = new Promise((resolve) => thread.once('exit', () => resolve(this.#failure)));
+    this.#started = this.#watchThread(fromNode, nextReport);
+  }
+
+  /** Handles the thread's reports and its exit. Resolves when the node is ready, and rejects if it exits first. */
+  #watchThread(fromNode: MessagePort, nextReport: () => FromWorker | undefined): Promise<void> {
+    return new Promise((resolve, reject) => {
+      fromNode.on('message', (report: FromWorker) => this.#onReport(report, resolve));
       // The `exit` event can overtake the thread's last reports, which explain why it exited.
-      thread.prependOnceListener('exit', () => {
-        for (let report = nextReport(); report; report = nextReport()) take(report);
+      this.#thread.prependOnceListener('exit', () => {
+        for (let report = nextReport(); report; report = nextReport()) this.#onReport(report, resolve);
       });
-      thread.once('exit', () => {
-        const error = withStartCode(failure ?? new Error('the embedded Redis thread exited'));
+      this.#thread.once('exit', () => {
+        const error = withStartCode(this.#failure ?? new Error('the embedded Redis thread exited'));
         const isExpected = this.#isStopping;
         this.#isStopping = true;
         if (this.port === 0) reject(error);
         else if (!isExpected) this.emit('error', error);
       });
     });
+  }
+
+  #onReport(report: FromWorker, onReady: () => void): void {
+        if (report.kind === 'log') this.#logger[report.level](withError(report.fields, report.error), report.message);
+        else if (report.kind === 'data-lost' || report.kind === 'handed-over' || report.kind === 'resumed')
+          this.emit(report.kind);
+        else if (report.kind === 'writes-lost') this.#hasLostWrites = true;
+        else if (report.kind === 'backup') this.emit('backup', report.status);
+        else if (report.kind === 'needs-credentials')
+          void provideCredentials(this.#credentials).then((reply) => this.#thread.postMessage(reply));
+        else if (report.kind === 'answer') this.#pendingRequests.get(report.id)?.(report.text);
+        else if (report.kind === 'ended') this.#failure ??= unpackError(report.error);
+        else if (report.kind === 'ready') {
+          this.port = report.port;
+          onReady();
+        }
   }
 
   get isStopping(): boolean {
@@ -195,13 +200,13 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
     const id = ++this.#lastId;
     let timer: NodeJS.Timeout | undefined;
     const text = await new Promise<string | undefined>((resolve) => {
-      this.#asked.set(id, resolve);
+      this.#pendingRequests.set(id, resolve);
       // Wait one more turn, because after the application has blocked, the timer fires before the response is read.
-      timer = setTimeout(() => setImmediate(resolve, undefined), answerMs);
+      timer = setTimeout(() => setImmediate(resolve, undefined), responseTimeoutMs);
       this.#thread.postMessage({ kind: 'ask', id, question } satisfies ToWorker);
     });
     clearTimeout(timer);
-    this.#asked.delete(id);
+    this.#pendingRequests.delete(id);
     return text;
   }
 

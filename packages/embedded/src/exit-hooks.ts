@@ -48,7 +48,7 @@ Object.assign(onSignal, { [mark]: true });
 export function addExitHook(hook: ExitHook): () => void {
   // Prepend `onRemoved`, or Node.js's own listener would restore the default signal action before ours is re-added.
   if (hooks.add(hook).size === 1)
-    emitter.on('exit', fulfil).on('newListener', onAdded).prependListener('removeListener', onRemoved);
+    emitter.on('exit', runHooks).on('newListener', onAdded).prependListener('removeListener', onRemoved);
   for (const signal of signals) listenFirst(signal);
   return () => {
     if (hooks.delete(hook) && hooks.size === 0) stopListening();
@@ -56,7 +56,7 @@ export function addExitHook(hook: ExitHook): () => void {
 }
 
 function stopListening(): void {
-  emitter.off('exit', fulfil).off('newListener', onAdded).off('removeListener', onRemoved);
+  emitter.off('exit', runHooks).off('newListener', onAdded).off('removeListener', onRemoved);
   for (const signal of signals) emitter.off(signal, onSignal);
 }
 
@@ -78,7 +78,7 @@ function listenFirst(event: string | symbol): void {
  * Runs all hooks and blocks until they finish. The signal listeners stay installed, so that a repeated signal cannot
  * abort the final upload. Only a later Ctrl-C ends the wait.
  */
-function fulfil(): void {
+function runHooks(): void {
   const all = [...hooks];
   hooks.clear();
   for (const hook of all) hook.begin();
@@ -99,7 +99,7 @@ function onSignal(signal: NodeJS.Signals): void {
     return;
   }
   resetTerminal();
-  fulfil();
+  runHooks();
   // PID 1 ignores signals for which it has no handler, so it would keep running without its node.
   if (process.pid === 1) process.exit(128 + constants.signals[signal]);
   process.kill(process.pid, signal);

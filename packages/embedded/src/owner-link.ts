@@ -15,7 +15,7 @@ export interface OwnerLink {
 }
 
 /** Time limit for the first answer, in milliseconds. */
-const answerMs = 5_000;
+const responseTimeoutMs = 5_000;
 
 /** Connects to the owner's node. Resolves to undefined if it does not respond, and rejects if its secret differs. */
 export async function linkTo(owner: Owner, secret: string | undefined): Promise<OwnerLink | undefined> {
@@ -24,7 +24,7 @@ export async function linkTo(owner: Owner, secret: string | undefined): Promise<
   const closed = new Promise<void>((resolve) => watch.once('close', () => resolve()));
   const words = secret === undefined ? ['PING'] : ['AUTH', secret];
   watch.write(`*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`);
-  watch.setTimeout(answerMs, () => watch.destroy());
+  watch.setTimeout(responseTimeoutMs, () => watch.destroy());
   const answer = await Promise.race([closed, new Promise<Buffer>((resolve) => watch.on('data', resolve))]);
   watch.setTimeout(0);
   // A node without a leader is still the node of this host.
@@ -53,7 +53,7 @@ function localAddressOf({ address, listen = '', options }: Owner): Address {
  * Checks that the node of `owner` can serve this process, and lets it open the fixed port of this one. Returns false if
  * the owner has gone meanwhile. Throws if their options exclude each other.
  */
-export async function agreeWith(owner: Owner, config: ResolvedOptions, path: string, logger: Logger): Promise<boolean> {
+export async function negotiateWith(owner: Owner, config: ResolvedOptions, path: string, logger: Logger): Promise<boolean> {
   const { listen, port, host } = config;
   const uses = `process ${owner.pid} uses ${settingName('data-dir')} ${path}`;
   if (!owner.options || !owner.questions)

@@ -35,7 +35,8 @@ export async function keepOrStart<Node extends Reloadable>(
   const holder = globalThis as { [registry]?: Set<Started<Node>> };
   holder[registry] ??= new Set();
   const all = holder[registry];
-  const [options, needs] = [JSON.stringify({ ...config, hasEnded: undefined }), needsOf(config)];
+  const options = JSON.stringify({ ...config, hasEnded: undefined });
+  const needs = needsOf(config);
   for (;;) {
     const earlier = [...all].filter((one) => isEarlierRun(one.site, site));
     const kept = earlier.find((one) => one.options === options && !one.node.isStopping);

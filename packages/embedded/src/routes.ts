@@ -11,7 +11,7 @@ import type { ResolvedOptions } from './resolved-options.js';
  */
 
 /** A request that the application has received. */
-interface Asked {
+interface IncomingRequest {
   readonly method: string;
   readonly url: string;
   header(name: string): string | null | undefined;
@@ -45,26 +45,26 @@ export class Routes {
   }
 
   readonly forNode: NodeHandler = (request, response, next) => {
-    const answering = this.#answer(askedOf(request));
-    if (!answering && next) return next();
-    void Promise.resolve(answering ?? notFound()).then((answer) => send(answer, response));
+    const responding = this.#answer(toIncomingRequest(request));
+    if (!responding && next) return next();
+    void Promise.resolve(responding ?? notFound()).then((reply) => send(reply, response));
   };
 
   readonly forFetch: FetchHandler = async (request) => {
     const { method, url } = request;
     const body = (): Readable => Readable.from(request.body ?? []);
-    const answer = await (this.#answer({ method, url, header: (name) => request.headers.get(name), body }) ??
+    const reply = await (this.#answer({ method, url, header: (name) => request.headers.get(name), body }) ??
       notFound());
-    const { status, headers } = answer;
+    const { status, headers } = reply;
     if (status !== 204 && status !== 304)
-      return new Response(Readable.toWeb(answer.body) as ReadableStream, { status, headers });
-    answer.body.resume();
+      return new Response(Readable.toWeb(reply.body) as ReadableStream, { status, headers });
+    reply.body.resume();
     return new Response(null, { status, headers });
   };
 
   /** Handles a request, or returns undefined if its path is outside this route. Never rejects. */
-  #answer(asked: Asked): Promise<Answer> | undefined {
-    const url = parse(asked.url);
+  #answer(incoming: IncomingRequest): Promise<Answer> | undefined {
+    const url = parse(incoming.url);
     if (!url || !`${url.pathname}/`.startsWith(`${this.#base}/`)) return undefined;
     const path = url.pathname.slice(this.#base.length);
     // Redirect to `ui`, because the web UI uses relative links and some frameworks strip a trailing slash.
@@ -72,15 +72,15 @@ export class Routes {
       const location = path === '' ? `./${this.#base.split('/').at(-1)}/ui` : 'ui';
       return Promise.resolve({ status: 302, headers: { location }, body: Readable.from([]) });
     }
-    return this.#forward(asked, `/-${path === '/ui' ? '/' : path}${url.search}`).catch((error: Error) =>
+    return this.#forward(incoming, `/-${path === '/ui' ? '/' : path}${url.search}`).catch((error: Error) =>
       plain(503, `the embedded Redis is not responding: ${error.message}`),
     );
   }
 
   /** Proxies a request to the node on a new connection. An idle pooled connection would delay `stop`. */
-  #forward(asked: Asked, path: string): Promise<Answer> {
-    const { method } = asked;
-    const given = passedHeaders.flatMap((name) => (asked.header(name) ? [[name, asked.header(name)!] as const] : []));
+  #forward(incoming: IncomingRequest, path: string): Promise<Answer> {
+    const { method } = incoming;
+    const given = passedHeaders.flatMap((name) => (incoming.header(name) ? [[name, incoming.header(name)!] as const] : []));
     const target = {
       host: '127.0.0.1',
       port: this.#port,
@@ -100,7 +100,7 @@ export class Routes {
         .on('error', reject);
       if (method !== 'POST' && method !== 'PUT') return void request.end();
       // Avoid `pipeline`, which would close the visitor's connection if the node rejects the request early.
-      asked
+      incoming
         .body()
         .on('error', (error) => request.destroy(error))
         .pipe(request);
@@ -115,7 +115,7 @@ function parse(url: string): URL | undefined {
 }
 
 /** Adapts a Node.js request. Express strips the mount path from `url`, and its parsers may have consumed the body. */
-function askedOf(request: IncomingMessage & { readonly originalUrl?: string; readonly body?: unknown }): Asked {
+function toIncomingRequest(request: IncomingMessage & { readonly originalUrl?: string; readonly body?: unknown }): IncomingRequest {
   const { method = 'GET', originalUrl, url = '', headers, body = '' } = request;
   const parsed = (): string | Buffer =>
     typeof body === 'string' || Buffer.isBuffer(body) ? body : JSON.stringify(body);

@@ -9,19 +9,19 @@ import type { SupersededError } from 'dcache/embedding/worker';
  */
 const name = 'superseded';
 
-const advice = (folder: string): string =>
-  `To join the older cluster, move ${folder} elsewhere. To continue with this data instead, stop the older cluster and delete ${join(folder, name)}`;
+const advice = (directory: string): string =>
+  `To join the older cluster, move ${directory} elsewhere. To continue with this data instead, stop the older cluster and delete ${join(directory, name)}`;
 
 /** Writes the marker file, and adds advice to the error. Never rejects. */
-export async function markSuperseded(folder: string, error: SupersededError): Promise<void> {
-  await replaceFile(nodeFileSystem, folder, name, utf8(`${error.message}\n`)).catch(() => {});
-  error.message += `. ${advice(folder)}`;
+export async function markSuperseded(directory: string, error: SupersededError): Promise<void> {
+  await replaceFile(nodeFileSystem, directory, name, utf8(`${error.message}\n`)).catch(() => {});
+  error.message += `. ${advice(directory)}`;
 }
 
-export async function checkNotSuperseded(folder: string): Promise<void> {
-  if ((await readSmallFile(nodeFileSystem, folder, name)) === undefined) return;
+export async function checkNotSuperseded(directory: string): Promise<void> {
+  if ((await readSmallFile(nodeFileSystem, directory, name)) === undefined) return;
   const message =
-    `${settingName('data-dir')} ${folder} belongs to a cluster that stopped because it discovered an older ` +
-    `one. ${advice(folder)}`;
+    `${settingName('data-dir')} ${directory} belongs to a cluster that stopped because it discovered an older ` +
+    `one. ${advice(directory)}`;
   throw new StartError('superseded', message);
 }

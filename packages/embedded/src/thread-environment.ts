@@ -1,5 +1,5 @@
 /** The Node.js flags that affect a thread's network connections. */
-const ofNetwork = /--dns-result-order[= ]+\w+|--no-network-family-autoselection|--tls-m(in|ax)-v[\d.]+/g;
+const networkFlags = /--dns-result-order[= ]+\w+|--no-network-family-autoselection|--tls-m(in|ax)-v[\d.]+/g;
 
 /**
  * Returns the worker thread's environment, with most of `NODE_OPTIONS` removed. Node.js applies those options to every
@@ -10,7 +10,7 @@ export function threadEnvironment(): NodeJS.ProcessEnv {
   const flags = [process.env['NODE_OPTIONS'], ...process.execArgv].join(' ');
   return {
     ...process.env,
-    NODE_OPTIONS: flags.match(ofNetwork)?.join(' ') ?? '',
+    NODE_OPTIONS: flags.match(networkFlags)?.join(' ') ?? '',
     // Some versions refuse this flag for a thread, so it is passed as a variable.
     ...(flags.includes('--use-system-ca') && { NODE_USE_SYSTEM_CA: '1' }),
     ...(flags.includes('--use-env-proxy') && { NODE_USE_ENV_PROXY: '1' }),

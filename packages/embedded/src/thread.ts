@@ -40,14 +40,14 @@ const logger: Logger = {
 
 const credentials = new CredentialsLink(report);
 const instance = new Instance(config, logger, report, application, config.hasCredentials ? credentials.ask : undefined);
-parentPort!.on('message', (order: ToWorker | null) => {
-  if (order?.kind === 'stop') instance.stop(config.drainMs);
-  else if (order?.kind === 'leave-now') instance.stop(0);
-  else if (order?.kind === 'expect-end') instance.expectEnd();
-  else if (order?.kind === 'crashed') instance.noteCrash();
-  else if (order?.kind === 'credentials') credentials.receive(order);
-  else if (order?.kind === 'ask')
-    void instance.answer(order.question).then((text) => report({ kind: 'answer', id: order.id, text }));
+parentPort!.on('message', (command: ToWorker | null) => {
+  if (command?.kind === 'stop') instance.stop(config.drainMs);
+  else if (command?.kind === 'leave-now') instance.stop(0);
+  else if (command?.kind === 'expect-end') instance.expectEnd();
+  else if (command?.kind === 'crashed') instance.noteCrash();
+  else if (command?.kind === 'credentials') credentials.receive(command);
+  else if (command?.kind === 'ask')
+    void instance.answer(command.question).then((text) => report({ kind: 'answer', id: command.id, text }));
 });
 process.on('exit', () => {
   Atomics.store(config.hasEnded, 0, 1);

@@ -38,13 +38,13 @@ export interface ConflictVoteSetup {
  * A known conflict is logged again after this time, in milliseconds. The second constant limits how many are
  * remembered.
  */
-const sayAgainMs = 300_000;
-const maxSaid = 64;
+const logAgainMs = 300_000;
+const maxLogged = 64;
 /**
  * How long all members may take to notice a dead member, in milliseconds. A member that restarted at a new address
  * keeps repeating the vote for this long, because the others still know its old address.
  */
-const patienceMs = 60_000;
+const detectionMs = 60_000;
 
 /**
  * Decides which of two live members keeps a name. Each asks the pool which address it has for that name, and gives up
@@ -56,7 +56,7 @@ const patienceMs = 60_000;
 export class ConflictVote {
   readonly #setup: ConflictVoteSetup;
   /** When each conflict was last logged. */
-  readonly #saidMs = new Map<string, number>();
+  readonly #loggedAtMs = new Map<string, number>();
   #running = false;
 
   constructor(setup: ConflictVoteSetup) {
@@ -82,9 +82,9 @@ export class ConflictVote {
   /** Whether to log this conflict now. If both members stay, it is reported again with every push/pull. */
   #isNew(line: string): boolean {
     const nowMs = this.#setup.nowMs();
-    for (const [old, atMs] of this.#saidMs) if (nowMs - atMs >= sayAgainMs) this.#saidMs.delete(old);
-    if (this.#saidMs.has(line) || this.#saidMs.size >= maxSaid) return false;
-    this.#saidMs.set(line, nowMs);
+    for (const [old, atMs] of this.#loggedAtMs) if (nowMs - atMs >= logAgainMs) this.#loggedAtMs.delete(old);
+    if (this.#loggedAtMs.has(line) || this.#loggedAtMs.size >= maxLogged) return false;
+    this.#loggedAtMs.set(line, nowMs);
     return true;
   }
 
@@ -93,21 +93,22 @@ export class ConflictVote {
     const { keepsName, lost, answers, nowMs } = this.#setup;
     const sinceMs = nowMs();
     for (;;) {
-      const fault = await this.#ask(name);
+      const fault = await this.#collectVotes(name);
       // Check `keepsName` again, because its result may have changed during the vote.
       if (fault === undefined || keepsName(report)) return;
       // The loop needs no delay, because each vote takes a few seconds.
-      if ((await answers(other, name)) || nowMs() - sinceMs >= patienceMs)
+      if ((await answers(other, name)) || nowMs() - sinceMs >= detectionMs)
         return lost(new SerfError('conflict', fault));
     }
   }
 
   /** Returns why this member loses its name, or undefined if it keeps it. */
-  async #ask(name: string): Promise<string | undefined> {
+  async #collectVotes(name: string): Promise<string | undefined> {
     const { ask, endpoint, logger } = this.#setup;
     const own = endpoint();
     const isNewcomer = this.#setup.isNewcomer();
-    let [answers, matching] = [0, 0];
+    let answers = 0;
+    let matching = 0;
     for await (const item of ask('_serf_conflict', utf8(name))) {
       if (item.type !== 'response') continue;
       try {

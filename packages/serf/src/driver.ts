@@ -52,7 +52,7 @@ export interface DriverCounters {
 /** If a timer is late by more than this, there may be unread packets. */
 const lateMs = 50;
 /** Timeout for pinging a member that uses this member's name, in milliseconds. */
-const answerMs = 1_000;
+const pingTimeoutMs = 1_000;
 /** libuv reads at most this many datagrams in one turn. After that many, more may be waiting. */
 const burst = 16;
 const maxDrainTurns = 64;
@@ -168,14 +168,14 @@ export class Driver {
       addressChoice.pendingExchanges++;
       return state;
     };
-    const answer = await transport.exchange(to, request, timeoutMs ?? 2 * streamTimeoutMs, signal).finally(() => {
+    const response = await transport.exchange(to, request, timeoutMs ?? 2 * streamTimeoutMs, signal).finally(() => {
       if (isSent) addressChoice.pendingExchanges--;
     });
-    if (answer.type !== 'push-pull')
-      throw new SerfError('protocol', `unexpected ${answer.type} response to a push/pull with ${describe(to)}`);
+    if (response.type !== 'push-pull')
+      throw new SerfError('protocol', `unexpected ${response.type} response to a push/pull with ${describe(to)}`);
     if (this.#stopped) throw new SerfError('not-running', 'the node has stopped');
     this.counters.pushPulls++;
-    this.#merge(answer.state, ignoreOldEvents, onAnswer);
+    this.#merge(response.state, ignoreOldEvents, onAnswer);
   }
 
   /** Reads a node's member list by sending an empty list, so that the node does not learn about this pool. */
@@ -257,7 +257,7 @@ export class Driver {
   async answers(to: Endpoint, node: string): Promise<boolean> {
     const ping = encodeMessage({ type: 'ping', seqNo: 0, node, ...this.#source() });
     this.counters.streamsOut++;
-    return this.#setup.transport.exchange(to, ping, answerMs).then(
+    return this.#setup.transport.exchange(to, ping, pingTimeoutMs).then(
       ({ type }) => type === 'ack',
       () => false,
     );
@@ -268,8 +268,8 @@ export class Driver {
     const ping = encodeMessage({ type: 'ping', seqNo, node, ...this.#source() });
     this.counters.streamsOut++;
     transport.exchange(to, ping, timeoutMs).then(
-      (answer) => {
-        if (answer.type === 'ack' && answer.seqNo === seqNo && !this.#stopped)
+      (response) => {
+        if (response.type === 'ack' && response.seqNo === seqNo && !this.#stopped)
           this.run((core, nowMs) => core.streamAck(nowMs, seqNo));
       },
       (error: Error) => this.#setup.logger.debug({ node, error: error.message }, 'stream ping failed'),

@@ -48,6 +48,6 @@ export async function joinAddress(
     faults.push(error as Error);
   }
   if (isReached) return undefined;
-  const told = faults.map(({ message }) => message).join(', ');
-  return joinError(faults, told.startsWith(address) ? told : `${address}: ${told}`);
+  const details = faults.map(({ message }) => message).join(', ');
+  return joinError(faults, details.startsWith(address) ? details : `${address}: ${details}`);
 }

@@ -97,7 +97,8 @@ export class KeyManager {
     const messages = new Map<string, string>();
     const keys = new Map<string, number>();
     const primaryKeys = new Map<string, number>();
-    let [answers, errors] = [0, 0];
+    let answers = 0;
+    let errors = 0;
     const handle = this.#setup.query(name, encodeKeyRequest(key));
     for await (const item of handle) {
       if (item.type !== 'response') continue;

@@ -68,9 +68,9 @@ export class Serf extends EventEmitter<SerfEvents> {
     this.#checkMeta(this.#tags);
     this.#vote = new ConflictVote({
       ask: (name, payload) => this.query(name, payload),
-      endpoint: () => this.#use().endpoint,
+      endpoint: () => this.#requireRunning().endpoint,
       isNewcomer: () => this.#options.clock.monotonicMs() - this.#joinedMs < newcomerMs,
-      answers: (to, name) => this.#use().driver.answers(to, name),
+      answers: (to, name) => this.#requireRunning().driver.answers(to, name),
       keepsName: this.#options.keepsName,
       report: (report) => this.emit('conflict', report),
       lost: (reason) => this.#loseName(reason),
@@ -115,7 +115,7 @@ export class Serf extends EventEmitter<SerfEvents> {
    * seconds, until it or this member is stopped. `join` tries only once.
    */
   seek(addresses: readonly string[], options: SeekOptions = {}): Seeker {
-    const { core, endpoint } = this.#use();
+    const { core, endpoint } = this.#requireRunning();
     const { clock, random } = this.#options;
     const { slowMs: timeoutMs, checksPool } = options;
     const seeker: Seeker = new Seeker({
@@ -139,7 +139,7 @@ export class Serf extends EventEmitter<SerfEvents> {
       // Never contact this member's alternative addresses. A pending exchange with itself would prevent a concurrent
       // first contact from correcting its guessed address.
       isSelf: (target) => target === describe(endpoint) || this.otherAddresses.includes(target),
-      isMember: (target) => core.roster.withStatus('alive').some((member) => placeOf(member) === target),
+      isMember: (target) => core.roster.withStatus('alive').some((member) => addressOf(member) === target),
     });
     this.#seekers.add(seeker);
     return seeker;
@@ -147,20 +147,20 @@ export class Serf extends EventEmitter<SerfEvents> {
 
   /** All known members, including this one, whatever their status. */
   members(): readonly Member[] {
-    return this.#used().core.roster.members();
+    return this.#requireStarted().core.roster.members();
   }
 
   member(name: string): Member | undefined {
-    return this.#used().core.roster.get(name);
+    return this.#requireStarted().core.roster.get(name);
   }
 
   localMember(): Member {
-    return this.#used().core.self;
+    return this.#requireStarted().core.self;
   }
 
   /** `host:port` at which other members reach this one. */
   get address(): string {
-    return describe(this.#used().endpoint);
+    return describe(this.#requireStarted().endpoint);
   }
 
   /**
@@ -168,7 +168,7 @@ export class Serf extends EventEmitter<SerfEvents> {
    * that its first contact uses.
    */
   get otherAddresses(): readonly string[] {
-    const { addressChoice, endpoint } = this.#used();
+    const { addressChoice, endpoint } = this.#requireStarted();
     return (addressChoice?.candidates ?? []).map(
       (host) => `${host.includes(':') ? `[${host}]` : host}:${endpoint.port}`,
     );
@@ -176,7 +176,7 @@ export class Serf extends EventEmitter<SerfEvents> {
 
   /** Replaces this member's tags. Resolves when they have been gossiped, or after `broadcastTimeoutMs`. */
   async setTags(tags: Readonly<Record<string, string>> | ReadonlyMap<string, string>): Promise<void> {
-    const { driver, core } = this.#use();
+    const { driver, core } = this.#requireRunning();
     const checked = checkTags(tags);
     this.#checkMeta(checked);
     this.#tags = checked;
@@ -192,7 +192,7 @@ export class Serf extends EventEmitter<SerfEvents> {
    * `SerfError` `too-large`.
    */
   userEvent(name: string, payload: Uint8Array | string = '', options: { readonly coalesce?: boolean } = {}): void {
-    const { driver, core } = this.#use();
+    const { driver, core } = this.#requireRunning();
     const { coalesce = true } = options;
     const bytes = typeof payload === 'string' ? utf8(payload) : payload;
     const limit = this.#options.timing.userEventSizeBytes;
@@ -204,12 +204,12 @@ export class Serf extends EventEmitter<SerfEvents> {
 
   /** Sends a query. Iterate over the result for acks and answers. Throws `SerfError` `too-large`. */
   query(name: string, payload: Uint8Array | string = '', options: QueryOptions = {}): QueryHandle {
-    return this.#queries.ask(this.#use(), name, payload, options);
+    return this.#queries.ask(this.#requireRunning(), name, payload, options);
   }
 
   /** Marks a failed member as left, so that no member waits for it. `prune` removes it immediately. */
   async forceLeave(name: string, options: { readonly prune?: boolean } = {}): Promise<void> {
-    const { driver, core } = this.#use();
+    const { driver, core } = this.#requireRunning();
     await this.#gossiped((done) =>
       driver.run((_, nowMs) => core.forceLeave(nowMs, name, options.prune === true, done)),
     );
@@ -220,7 +220,7 @@ export class Serf extends EventEmitter<SerfEvents> {
    * the node has stopped.
    */
   async leave(): Promise<void> {
-    const { driver, core } = this.#use();
+    const { driver, core } = this.#requireRunning();
     this.#state = 'leaving';
     this.#stopSeekers();
     await new Promise<void>((resolve) => {
@@ -242,18 +242,18 @@ export class Serf extends EventEmitter<SerfEvents> {
 
   /** Current counters and clocks. */
   stats(): SerfStats {
-    const { core, driver, keys } = this.#used();
+    const { core, driver, keys } = this.#requireStarted();
     return collectStats(core, driver.counters, keys.isEncrypted);
   }
 
   /** Lists and changes the keys of all members. */
   get keys(): KeyManager {
-    return this.#use().keys;
+    return this.#requireRunning().keys;
   }
 
   /** The network coordinate of a member that this one has probed. `estimateRttSeconds` computes the distance. */
   coordinate(name: string): Coordinate | undefined {
-    const { core } = this.#used();
+    const { core } = this.#requireStarted();
     return name === core.self.name ? core.coordinate : this.#coordinates.get(name);
   }
 
@@ -261,7 +261,7 @@ export class Serf extends EventEmitter<SerfEvents> {
     addresses: readonly string[],
     options: JoinOptions,
   ): Promise<{ readonly reached: number; readonly faults: readonly Error[] }> {
-    const node = this.#use();
+    const node = this.#requireRunning();
     const { driver, core } = node;
     const onAnswer = (): void => {
       // Called before the answer is merged, because the answer may contain a conflict over this member's name. A member
@@ -301,7 +301,7 @@ export class Serf extends EventEmitter<SerfEvents> {
   }
 
   #onEvent(event: SerfEvent): void {
-    const { snapshot } = this.#used();
+    const { snapshot } = this.#requireStarted();
     switch (event.type) {
       case 'member-join':
       case 'member-leave':
@@ -310,7 +310,7 @@ export class Serf extends EventEmitter<SerfEvents> {
       case 'member-reap':
         snapshot?.memberChanged(event.type, event.member);
         if (event.type === 'member-leave' || event.type === 'member-failed')
-          for (const seeker of this.#seekers) seeker.lost(placeOf(event.member));
+          for (const seeker of this.#seekers) seeker.lost(addressOf(event.member));
         if (event.type === 'member-reap') this.#coordinates.delete(event.member.name);
         this.emit(event.type, event.member);
         break;
@@ -343,7 +343,7 @@ export class Serf extends EventEmitter<SerfEvents> {
   }
 
   #onQuery({ query }: Extract<SerfEvent, { type: 'query' }>): void {
-    const { core, driver, keys } = this.#used();
+    const { core, driver, keys } = this.#requireStarted();
     const limit = this.#options.timing.queryResponseSizeBytes;
     const incoming = incomingQuery(query, (payload) => {
       const size = core.sizeOfResponse(query, payload);
@@ -396,7 +396,7 @@ export class Serf extends EventEmitter<SerfEvents> {
   }
 
   /** Returns the node's components. Throws unless the node is running. */
-  #use(): RunningNode {
+  #requireRunning(): RunningNode {
     if (this.#running === undefined || this.#state !== 'running')
       throw new SerfError(
         this.#state === 'left' ? 'left' : 'not-running',
@@ -405,14 +405,14 @@ export class Serf extends EventEmitter<SerfEvents> {
     return this.#running;
   }
 
-  /** Like `#use`, but also works after the node has stopped, so that its last state stays readable. */
-  #used(): RunningNode {
+  /** Like `#requireRunning`, but also works after the node has stopped, so that its last state stays readable. */
+  #requireStarted(): RunningNode {
     if (this.#running === undefined) throw new SerfError('not-running', 'the node was never started');
     return this.#running;
   }
 }
 
 /** `ip:port` of a member. */
-function placeOf({ address, port }: Member): string {
+function addressOf({ address, port }: Member): string {
   return describe({ addr: parseAddress(address)!, port });
 }

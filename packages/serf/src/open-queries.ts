@@ -5,7 +5,7 @@ import { filtersOf, QueryHandle, type QueryOptions } from './query.js';
 import type { RunningNode } from './running-node.js';
 
 /** An event for a query's handle: an ack, a response, or the end of the query. */
-type QueryNews = Extract<SerfEvent, { type: 'query-ack' | 'query-response' | 'query-done' }>;
+type QueryEvent = Extract<SerfEvent, { type: 'query-ack' | 'query-response' | 'query-done' }>;
 
 /** The queries of this member that still wait for answers. */
 export class OpenQueries {
@@ -40,7 +40,7 @@ export class OpenQueries {
     return handle;
   }
 
-  onNews(news: QueryNews): void {
+  onNews(news: QueryEvent): void {
     const handle = this.#handles.get(keyOf(news));
     switch (news.type) {
       case 'query-ack':

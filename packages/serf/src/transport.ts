@@ -128,13 +128,13 @@ export class Transport {
       );
       socket.on('data', (chunk) => {
         try {
-          const answer = reader.push(chunk);
-          if (answer === undefined) return;
-          if (answer.type === 'error')
+          const response = reader.push(chunk);
+          if (response === undefined) return;
+          if (response.type === 'error')
             fail(
-              new SerfError('refused', `${where} rejected the request: ${answer.error}`, { reason: refusalReason(answer.error) }),
+              new SerfError('refused', `${where} rejected the request: ${response.error}`, { reason: refusalReason(response.error) }),
             );
-          else settle(() => resolve(answer));
+          else settle(() => resolve(response));
         } catch (cause) {
           fail(
             new SerfError('protocol', `failed to decode the response from ${where}: ${(cause as Error).message}`, {

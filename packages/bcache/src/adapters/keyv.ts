@@ -25,7 +25,7 @@ export class KeyvBcache extends EventEmitter {
    * Whether this store must prefix keys with the namespace. Keyv passes unprefixed keys in version 6, and in version 5
    * with `useKeyPrefix: false`.
    */
-  #prefixes = false;
+  #addsPrefix = false;
 
   constructor(cache: Namespace<unknown>) {
     super();
@@ -42,7 +42,7 @@ export class KeyvBcache extends EventEmitter {
    */
   get capabilities(): undefined {
     this.#isVersion6 = true;
-    this.#prefixes = true;
+    this.#addsPrefix = true;
     return undefined;
   }
 
@@ -94,7 +94,7 @@ export class KeyvBcache extends EventEmitter {
 
   /** Iterates over key-value pairs. Keys do not include the prefix that this store adds. */
   async *iterator(): AsyncGenerator<[key: string, value: unknown]> {
-    const start = this.#prefixes && this.namespace !== undefined ? this.namespace.length + 1 : 0;
+    const start = this.#addsPrefix && this.namespace !== undefined ? this.namespace.length + 1 : 0;
     for (const key of this.#keys()) {
       const value = this.#cache.peek(key);
       if (value !== undefined) yield [key.slice(start), value];
@@ -112,7 +112,7 @@ export class KeyvBcache extends EventEmitter {
   #keyOf(key: string): string {
     if (this.namespace === undefined) return key;
     const prefix = `${this.namespace}:`;
-    if (!key.startsWith(prefix)) this.#prefixes = true;
-    return this.#prefixes ? prefix + key : key;
+    if (!key.startsWith(prefix)) this.#addsPrefix = true;
+    return this.#addsPrefix ? prefix + key : key;
   }
 }

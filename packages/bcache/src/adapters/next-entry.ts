@@ -24,7 +24,7 @@ export interface NextContext {
   readonly cacheControl?: CacheControl;
 }
 
-export interface Kept {
+export interface StoredEntry {
   readonly lastModified: number;
   /** For a prerendered page, the time of its build. Copying its file can advance `lastModified`. */
   readonly builtMs?: number;
@@ -36,7 +36,7 @@ export interface Kept {
 /** The header in which Next.js stores the tags of a page. */
 const tagsHeader = 'x-next-cache-tags';
 
-export function toKept(value: NextValue | null, { tags = [], cacheControl }: NextContext, lastModified: number): Kept {
+export function toStoredEntry(value: NextValue | null, { tags = [], cacheControl }: NextContext, lastModified: number): StoredEntry {
   const header = value?.headers?.[tagsHeader];
   const all = [...tags, ...(value?.tags ?? []), ...(typeof header === 'string' ? header.split(',') : [])];
   return { lastModified, value, tags: all, ...(cacheControl && { cacheControl }) };

@@ -2,7 +2,7 @@ import { createRequire } from 'node:module';
 import { exactMs } from '../arguments/duration.js';
 import { NextBuild, type NextSetup } from './next-build.js';
 import { type NextCache, type NextCacheSource, openNextCache } from './next-cache.js';
-import { type CacheControl, type Kept, type NextContext, type NextValue, toKept } from './next-entry.js';
+import { type CacheControl, type StoredEntry, type NextContext, type NextValue, toStoredEntry } from './next-entry.js';
 import { NextPages, pageTag } from './next-pages.js';
 import { toNextMs } from './next-time.js';
 
@@ -33,7 +33,7 @@ export interface NextIsrCacheHandler {
  * Next.js creates one instance per request. All instances share the same cache.
  */
 export function nextIsrCacheHandler(source: NextCacheSource): new (context?: NextSetup) => NextIsrCacheHandler {
-  const stores = openNextCache(source).then((next) => ({ ...next, entries: next.cache.namespace<Kept>('isr') }));
+  const stores = openNextCache(source).then((next) => ({ ...next, entries: next.cache.namespace<StoredEntry>('isr') }));
   stores.catch(() => {});
   const builds = new Map<string | undefined, NextPages>();
   const pagesOf = (next: NextCache, setup: NextSetup): NextPages => {
@@ -52,23 +52,23 @@ export function nextIsrCacheHandler(source: NextCacheSource): new (context?: Nex
       const next = await stores;
       // The kind is optional. Only the keys of pages start with a slash.
       const isPage = context.kind === undefined ? cacheKey.startsWith('/') : !isData(context.kind);
-      const kept = isPage
+      const stored = isPage
         ? await pagesOf(next, this.#setup).get(this.#setup, cacheKey, context)
         : next.entries.get(cacheKey);
-      if (kept === undefined) return null;
-      const all = [...kept.tags, ...(context.tags ?? []), ...(context.softTags ?? [])];
+      if (stored === undefined) return null;
+      const all = [...stored.tags, ...(context.tags ?? []), ...(context.softTags ?? [])];
       if (isPage) all.push(pageTag(cacheKey));
-      const state = next.tags.judge(all, kept.builtMs ?? kept.lastModified);
+      const state = next.tags.judge(all, stored.builtMs ?? stored.lastModified);
       if (state === 'expired' || all.some((tag) => this.#setup.revalidatedTags?.includes(tag))) return null;
-      return state === 'stale' ? aged(kept) : entryOf(kept);
+      return state === 'stale' ? aged(stored) : entryOf(stored);
     }
 
     async set(cacheKey: string, data: unknown, context: NextContext = {}): Promise<void> {
       const next = await stores;
-      const kept = toKept(data as NextValue | null, context, Date.now());
-      if (!isData(kept.value?.kind)) return pagesOf(next, this.#setup).set(this.#setup, cacheKey, kept);
+      const stored = toStoredEntry(data as NextValue | null, context, Date.now());
+      if (!isData(stored.value?.kind)) return pagesOf(next, this.#setup).set(this.#setup, cacheKey, stored);
       const expire = context.cacheControl?.expire;
-      next.entries.set(cacheKey, kept, expire === undefined ? {} : { ttl: exactMs(expire * 1000) });
+      next.entries.set(cacheKey, stored, expire === undefined ? {} : { ttl: exactMs(expire * 1000) });
     }
 
     async revalidateTag(tags: string | string[], durations?: { expire?: number }): Promise<void> {
@@ -86,7 +86,7 @@ function isData(kind: string | undefined): boolean {
 }
 
 /** Returns a copy, because Next.js changes the entry. */
-function entryOf({ lastModified: wallMs, value, cacheControl }: Kept): NextIsrEntry {
+function entryOf({ lastModified: wallMs, value, cacheControl }: StoredEntry): NextIsrEntry {
   // The image optimizer uses the wall clock.
   const lastModified = value?.kind === 'IMAGE' ? wallMs : toNextMs(wallMs);
   const own = value === null ? null : { ...value, ...(value.headers && { headers: { ...value.headers } }) };
@@ -97,11 +97,11 @@ function entryOf({ lastModified: wallMs, value, cacheControl }: Kept): NextIsrEn
  * Backdates an entry so that its age exceeds its lifetime. Next.js then treats it as stale: it serves the entry and
  * renders it again.
  */
-function aged(kept: Kept): NextIsrEntry {
-  const entry = entryOf(kept);
+function aged(stored: StoredEntry): NextIsrEntry {
+  const entry = entryOf(stored);
   // A fetch may use another route's lifetime, which can be as long as a hundred years.
-  if (kept.value?.kind === 'FETCH') return { ...entry, lastModified: beforeAllMs };
-  const { revalidate, expire } = kept.cacheControl ?? {};
+  if (stored.value?.kind === 'FETCH') return { ...entry, lastModified: beforeAllMs };
+  const { revalidate, expire } = stored.cacheControl ?? {};
   // A static page has no lifetime. A `lastModified` of -1 makes Next.js render it again before responding.
   if (typeof revalidate !== 'number' && !usesLifetimeOfEntry()) return { ...entry, lastModified: -1 };
   const seconds = revalidate || 1;

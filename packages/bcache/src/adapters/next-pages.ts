@@ -1,9 +1,9 @@
 import type { Namespace } from '../api/namespace.js';
 import type { NextBuild, NextSetup } from './next-build.js';
 import { idleTtl, type NextCache, renew, shortKey } from './next-cache.js';
-import { type Kept, type NextContext, toKept } from './next-entry.js';
+import { type StoredEntry, type NextContext, toStoredEntry } from './next-entry.js';
 
-const expiresAtMs = ({ lastModified, cacheControl }: Kept): number =>
+const expiresAtMs = ({ lastModified, cacheControl }: StoredEntry): number =>
   lastModified + (cacheControl?.expire ?? Number.POSITIVE_INFINITY) * 1000;
 
 /** `res.revalidate()` renders a page without revalidating a tag. This tag carries that to the other builds. */
@@ -16,9 +16,9 @@ export const pageTag = (cacheKey: string): string => `_bcache_${shortKey(cacheKe
 export class NextPages {
   readonly #build: NextBuild;
   readonly #next: NextCache;
-  readonly #rendered: Namespace<Kept>;
+  readonly #rendered: Namespace<StoredEntry>;
   /** Copies of files. They have their own namespace, so that a slow read cannot overwrite a newer page. */
-  readonly #copies: Namespace<Kept>;
+  readonly #copies: Namespace<StoredEntry>;
   /** The keys for which this process has seen a prerendered page. */
   readonly #prerendered = new Set<string>();
 
@@ -29,15 +29,15 @@ export class NextPages {
     this.#copies = next.cache.namespace('isr-prerendered');
   }
 
-  async get(setup: NextSetup, cacheKey: string, context: NextContext): Promise<Kept | undefined> {
+  async get(setup: NextSetup, cacheKey: string, context: NextContext): Promise<StoredEntry | undefined> {
     const key = this.#keyOf(cacheKey);
     // The files must not be used before this server knows what has been revalidated.
     if (this.#rendered.ttl(key) === undefined) await this.#next.synced;
     const isReplaced = this.#next.tags.markedAt(`replaced:${key}`) !== undefined;
     if (isReplaced) await this.#build.setReplaced(setup, key);
-    const kept = this.#rendered.get(key);
-    if (kept !== undefined) renew(this.#rendered, key, expiresAtMs(kept));
-    if (kept !== undefined || isReplaced) return kept;
+    const stored = this.#rendered.get(key);
+    if (stored !== undefined) renew(this.#rendered, key, expiresAtMs(stored));
+    if (stored !== undefined || isReplaced) return stored;
     // Next.js reads fewer files for a fallback.
     const copyKey = context.isFallback ? `fallback:${key}` : key;
     const copy = this.#copies.get(copyKey) ?? (await this.#load(setup, cacheKey, context, copyKey));
@@ -46,25 +46,25 @@ export class NextPages {
     return copy;
   }
 
-  async set(setup: NextSetup, cacheKey: string, kept: Kept): Promise<void> {
+  async set(setup: NextSetup, cacheKey: string, stored: StoredEntry): Promise<void> {
     const { tags } = this.#next;
     const key = this.#keyOf(cacheKey);
-    if (this.#build.isOnDemand(setup)) tags.revalidate([pageTag(cacheKey)], undefined, kept.lastModified - 1);
-    this.#rendered.set(key, kept, { ttl: idleTtl(expiresAtMs(kept)) });
+    if (this.#build.isOnDemand(setup)) tags.revalidate([pageTag(cacheKey)], undefined, stored.lastModified - 1);
+    this.#rendered.set(key, stored, { ttl: idleTtl(expiresAtMs(stored)) });
     if (!this.#prerendered.delete(key)) return;
-    tags.mark(`replaced:${key}`, kept.lastModified);
+    tags.mark(`replaced:${key}`, stored.lastModified);
     this.#copies.deleteMany([key, `fallback:${key}`]);
     await this.#build.setReplaced(setup, key);
   }
 
-  async #load(setup: NextSetup, cacheKey: string, context: NextContext, copyKey: string): Promise<Kept | undefined> {
-    const found = (await this.#build.readPage(setup, cacheKey, context)) as Omit<Kept, 'tags'> | null | undefined;
+  async #load(setup: NextSetup, cacheKey: string, context: NextContext, copyKey: string): Promise<StoredEntry | undefined> {
+    const found = (await this.#build.readPage(setup, cacheKey, context)) as Omit<StoredEntry, 'tags'> | null | undefined;
     if (!found) return undefined;
     const key = this.#keyOf(cacheKey);
     const builtMs = this.#builtMs();
     this.#prerendered.add(key);
     if (this.#build.isReplaced(key) || !this.#next.tags.remembers(builtMs)) return undefined;
-    const copy = { ...toKept(found.value, found, found.lastModified), builtMs };
+    const copy = { ...toStoredEntry(found.value, found, found.lastModified), builtMs };
     try {
       this.#copies.set(copyKey, copy, { ttl: '1d' });
     } catch {

@@ -28,11 +28,11 @@ export interface NextCacheHandler {
   updateTags(tags: string[], durations?: { expire?: number }): Promise<void>;
 }
 
-interface Kept extends Omit<NextCacheEntry, 'value'> {
+interface StoredEntry extends Omit<NextCacheEntry, 'value'> {
   readonly bytes: Uint8Array;
 }
 
-const expiresAtMs = ({ timestamp, expire }: Kept): number => timestamp + expire * 1000;
+const expiresAtMs = ({ timestamp, expire }: StoredEntry): number => timestamp + expire * 1000;
 
 /**
  * Returns a handler for `cacheHandlers` in next.config.js. All servers share the rendered entries, and revalidating a
@@ -47,7 +47,7 @@ const expiresAtMs = ({ timestamp, expire }: Kept): number => timestamp + expire 
  */
 export function nextCacheHandler(source: NextCacheSource): NextCacheHandler {
   const stores = openNextCache(source).then(({ cache, tags }) => ({
-    entries: cache.namespace<Kept>('entries'),
+    entries: cache.namespace<StoredEntry>('entries'),
     tags,
   }));
   stores.catch(() => {});
@@ -58,15 +58,15 @@ export function nextCacheHandler(source: NextCacheSource): NextCacheHandler {
       await pending.get(cacheKey);
       const { entries, tags } = await stores;
       const key = shortKey(cacheKey);
-      const kept = entries.get(key);
+      const stored = entries.get(key);
       // After `revalidate`, Next.js serves the entry and refreshes it in the background.
-      if (kept === undefined || Date.now() >= expiresAtMs(kept)) return undefined;
-      const state = tags.judge([...kept.tags, ...softTags], kept.timestamp);
+      if (stored === undefined || Date.now() >= expiresAtMs(stored)) return undefined;
+      const state = tags.judge([...stored.tags, ...softTags], stored.timestamp);
       if (state === 'expired') return undefined;
-      renew(entries, key, expiresAtMs(kept));
-      const { bytes, ...rest } = kept;
-      const revalidate = state === 'stale' ? -1 : kept.revalidate;
-      return { ...rest, timestamp: toNextMs(kept.timestamp), revalidate, tags: [...kept.tags], value: streamOf(bytes) };
+      renew(entries, key, expiresAtMs(stored));
+      const { bytes, ...rest } = stored;
+      const revalidate = state === 'stale' ? -1 : stored.revalidate;
+      return { ...rest, timestamp: toNextMs(stored.timestamp), revalidate, tags: [...stored.tags], value: streamOf(bytes) };
     },
 
     async set(cacheKey, pendingEntry) {
@@ -94,12 +94,12 @@ export function nextCacheHandler(source: NextCacheSource): NextCacheHandler {
 }
 
 /** Reads a stream and stores the entry. If the stream fails, the previous entry stays. */
-async function keep(entries: Namespace<Kept>, cacheKey: string, pendingEntry: Promise<NextCacheEntry>): Promise<void> {
+async function keep(entries: Namespace<StoredEntry>, cacheKey: string, pendingEntry: Promise<NextCacheEntry>): Promise<void> {
   try {
     const { value, ...rest } = await pendingEntry;
     const bytes = new Uint8Array(await new Response(value).arrayBuffer());
-    const kept = { ...rest, timestamp: toWallMs(rest.timestamp), tags: [...rest.tags], bytes };
-    entries.set(shortKey(cacheKey), kept, { ttl: idleTtl(expiresAtMs(kept)) });
+    const stored = { ...rest, timestamp: toWallMs(rest.timestamp), tags: [...rest.tags], bytes };
+    entries.set(shortKey(cacheKey), stored, { ttl: idleTtl(expiresAtMs(stored)) });
   } catch {
     // Next.js renders the entry again when it is needed.
   }

@@ -43,8 +43,8 @@ export class ExpressRateLimitStore {
     this.#windowMs = windowMs;
     // The library decrements the count for skipped requests, even rejected ones. In that case, rejected requests must
     // be counted too.
-    const givesBack = skipFailedRequests === true || skipSuccessfulRequests === true;
-    if (typeof limit === 'number' && !givesBack) this.#limit = limit;
+    const refundsRequests = skipFailedRequests === true || skipSuccessfulRequests === true;
+    if (typeof limit === 'number' && !refundsRequests) this.#limit = limit;
   }
 
   async get(key: string): Promise<Hits | undefined> {
@@ -127,15 +127,15 @@ export function fastifyRateLimitStore(
 
     incr(key: string, callback: Callback, timeWindow: number, max: number): void {
       const limit = this.#isBanning ? Number.MAX_SAFE_INTEGER : max;
-      answer(callback, () => take(this.#counters, key, timeWindow, limit));
+      respond(callback, () => take(this.#counters, key, timeWindow, limit));
     }
 
     read(key: string, callback: Callback): void {
-      answer(callback, async () => this.#counters.get(key) ?? { total: 0, leftMs: 0 });
+      respond(callback, async () => this.#counters.get(key) ?? { total: 0, leftMs: 0 });
     }
 
     decr(key: string, callback: Callback): void {
-      answer(callback, () => this.#counters.giveBack(key));
+      respond(callback, () => this.#counters.giveBack(key));
     }
 
     child(options: object): FastifyRateLimitStore {
@@ -195,9 +195,9 @@ function hits({ total, leftMs }: Total): Hits {
   return { totalHits: total, resetTime: new Date(Date.now() + leftMs) };
 }
 
-function answer(callback: Callback, ask: () => Promise<Total>): void {
+function respond(callback: Callback, count: () => Promise<Total>): void {
   // Do not use `catch` here, because an exception from the callback is not a store error.
-  void (async () => ask())().then(
+  void (async () => count())().then(
     ({ total, leftMs }) => callback(null, { current: total, ttl: leftMs }),
     (error: Error) => callback(error),
   );

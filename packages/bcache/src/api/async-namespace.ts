@@ -18,18 +18,18 @@ export type Recover<V> = (keys: readonly string[]) => Promise<ReadonlyMap<string
  * ```
  */
 export class AsyncNamespace<V> {
-  readonly #held: MemoryNamespace<V>;
+  readonly #memory: MemoryNamespace<V>;
   readonly #recover: Recover<V>;
 
   /** @internal */
   constructor(held: MemoryNamespace<V>, recover: Recover<V>) {
-    this.#held = held;
+    this.#memory = held;
     this.#recover = recover;
   }
 
   /** Returns the value, or undefined if the key is missing or expired. */
   async get<T extends V = V>(key: string): Promise<T | undefined> {
-    const held = this.#held.get(key);
+    const held = this.#memory.get(key);
     if (isComplete(held)) return held as T;
     const found = await this.#recover([key]);
     return (found.has(key) ? found.get(key) : held) as T | undefined;
@@ -38,7 +38,7 @@ export class AsyncNamespace<V> {
   /** Returns a Map of keys to values. Missing keys are omitted. */
   async getMany(keys: Iterable<string>): Promise<Map<string, V>> {
     const all = typeof keys === 'string' ? keys : [...new Set(keys)];
-    const held = this.#held.getMany(all);
+    const held = this.#memory.getMany(all);
     const found = await this.#recover([...all].filter((key) => !isComplete(held.get(key))));
     const present = [...all].filter((key) => found.has(key) || held.has(key));
     return new Map(present.map((key) => [key, (found.has(key) ? found : held).get(key)!]));
@@ -46,7 +46,7 @@ export class AsyncNamespace<V> {
 
   /** Returns whether the key has an unexpired value. */
   async has(key: string): Promise<boolean> {
-    return (await this.#recover([key])).has(key) || this.#held.has(key);
+    return (await this.#recover([key])).has(key) || this.#memory.has(key);
   }
 
   /**
@@ -54,19 +54,19 @@ export class AsyncNamespace<V> {
    */
   async ttl(key: string): Promise<number | undefined> {
     await this.#recover([key]);
-    return this.#held.ttl(key);
+    return this.#memory.ttl(key);
   }
 
   /** Sets a new TTL. Returns whether the key had an unexpired value. */
   async touch(key: string, ttl?: Duration): Promise<boolean> {
     await this.#recover([key]);
-    return this.#held.touch(key, ttl);
+    return this.#memory.touch(key, ttl);
   }
 
   /** Increments a counter and returns its new value. */
   async increment(key: string, by = 1, options?: CounterOptions | Duration): Promise<number> {
     await this.#recover([key]);
-    return this.#held.increment(key, by, options);
+    return this.#memory.increment(key, by, options);
   }
 }
 

@@ -45,13 +45,13 @@ export function fillOptions<O extends object>(given: O | Duration | undefined): 
   return typeof given === 'string' || typeof given === 'number' ? ({ ttl: given } as unknown as O) : given;
 }
 
-export function noKey(key: unknown): ArgumentError {
+export function invalidKeyError(key: unknown): ArgumentError {
   return new ArgumentError(`key must be a string, got ${show(key)}`);
 }
 
 /** Throws unless `list` is an iterable. Strings are rejected, because they would be split into characters. */
-export function iterable<T>(method: string, of: string, list: Iterable<T>): Iterable<T> {
+export function iterable<T>(method: string, subject: string, list: Iterable<T>): Iterable<T> {
   if (typeof list === 'string' || typeof (list as Iterable<T> | undefined)?.[Symbol.iterator] !== 'function')
-    throw new ArgumentError(`${method} requires an array or other iterable of ${of}, got ${showRedacted(list)}`);
+    throw new ArgumentError(`${method} requires an array or other iterable of ${subject}, got ${showRedacted(list)}`);
   return list;
 }

@@ -39,7 +39,7 @@ export class Contacts {
   joined(member: BusMember): void {
     if (this.#silent.has(member.id)) return;
     const cancel = this.#options.clock.after(silentMs, () => {
-      const fault = this.#faultOf(member.id);
+      const fault = this.#errorFor(member.id);
       if (fault !== undefined) this.#options.onSilent(fault);
     });
     this.#silent.set(member.id, { member, cancel, isReached: false, fault: undefined });
@@ -69,7 +69,7 @@ export class Contacts {
   /** An error that explains why the first unresponsive member has not responded, if there is such a member. */
   get fault(): CacheError | undefined {
     const [id] = this.#silent.keys();
-    return id === undefined ? undefined : this.#faultOf(id);
+    return id === undefined ? undefined : this.#errorFor(id);
   }
 
   close(): void {
@@ -81,20 +81,20 @@ export class Contacts {
     this.#silent.delete(id);
   }
 
-  #faultOf(id: string): CacheError | undefined {
+  #errorFor(id: string): CacheError | undefined {
     const contact = this.#silent.get(id);
     if (contact === undefined) return undefined;
     const { member, isReached, fault } = contact;
-    const place = member.streams ?? member.address;
+    const location = member.streams ?? member.address;
     const code = fault instanceof CacheError ? fault.code : 'unreachable';
     const cause = fault === undefined ? {} : { cause: fault };
-    const who = `peer '${id}'${place === '' ? '' : ` at ${place}`} is a member, but does not exchange data with this node`;
+    const summary = `peer '${id}'${location === '' ? '' : ` at ${location}`} is a member, but does not exchange data with this node`;
     if (isReached || fault === undefined) {
       const { streams, address } = this.#options.own();
       const own = streams ?? address;
       return new CacheError(
         code,
-        `${who}. It probably cannot reach this node${own === '' ? '' : `, which advertises ${own}`}; check the advertise option, or open that TCP port (streamPort) in the firewall`,
+        `${summary}. It probably cannot reach this node${own === '' ? '' : `, which advertises ${own}`}; check the advertise option, or open that TCP port (streamPort) in the firewall`,
         cause,
       );
     }
@@ -103,6 +103,6 @@ export class Contacts {
         ? 'Use the same cluster, keyring and tls options on all nodes'
         : "Check the peer's advertise option, or open that TCP port (streamPort) in the firewall";
     const reason = fault.cause instanceof Error ? fault.cause.message : fault.message;
-    return new CacheError(code, `${who}: ${reason}. ${remedy}`, cause);
+    return new CacheError(code, `${summary}: ${reason}. ${remedy}`, cause);
   }
 }

@@ -20,7 +20,7 @@ export interface ReportFields {
 }
 
 /** How long startup errors are held back, so that the application can add a listener and other nodes can appear. */
-const patienceMs = 2_000;
+const startupDelayMs = 2_000;
 const maxEarly = 100;
 /** Errors that the application's developer can fix, and that therefore deserve a process warning. */
 const warnedCodes: ReadonlySet<unknown> = new Set<CacheErrorCode>([
@@ -71,7 +71,7 @@ export class Reporter {
 
   started(): void {
     this.#isStarted = true;
-    this.#cancel = this.#options.clock.after(patienceMs, () => this.#emitEarly());
+    this.#cancel = this.#options.clock.after(startupDelayMs, () => this.#emitEarly());
   }
 
   /** Reports that another node was found, if `join-failed` was reported before. */

@@ -97,9 +97,9 @@ function valuesOf<V>(given: Iterable<readonly [string, V]>): ReadonlyMap<string,
   if (given instanceof Map) return given as Map<string, V>;
   const isList = typeof given === 'object' && typeof given?.[Symbol.iterator] === 'function';
   const pairs: unknown[] = isList ? Array.from(given as Iterable<unknown>) : [];
-  const wrong = isList ? pairs.find((pair) => !Array.isArray(pair) || typeof pair[0] !== 'string') : given;
-  if (!isList || wrong !== undefined)
-    throw new ArgumentError(`the getOrSetMany filler must return a Map or [key, value] pairs, got ${kindOf(wrong)}`);
+  const invalid = isList ? pairs.find((pair) => !Array.isArray(pair) || typeof pair[0] !== 'string') : given;
+  if (!isList || invalid !== undefined)
+    throw new ArgumentError(`the getOrSetMany filler must return a Map or [key, value] pairs, got ${kindOf(invalid)}`);
   return new Map(pairs as [string, V][]);
 }
 

@@ -43,10 +43,10 @@ class Coordinators {
   }
 
   live(names: readonly string[]): void {
-    for (const [name, desk] of this.desks) {
+    for (const [name, leases] of this.desks) {
       const others = names.filter((other) => other !== name);
       this.#watches.get(name)!.setPeers(others);
-      desk.setPeers(others);
+      leases.setPeers(others);
     }
   }
 

@@ -64,18 +64,18 @@ function write(value: unknown, place: Place): string {
     case 'object':
       return value === null ? 'null' : writeObject(value, place);
     default:
-      throw refusal(place, `a ${typeof value}`);
+      throw unsupportedArgumentError(place, `a ${typeof value}`);
   }
 }
 
 function writeObject(value: object, place: Place): string {
   const { above } = place;
-  if (above.includes(value)) throw refusal(place, 'a circular reference');
-  if (above.length > maxDepth) throw refusal(place, `an object nested more than ${maxDepth} levels deep`);
+  if (above.includes(value)) throw unsupportedArgumentError(place, 'a circular reference');
+  if (above.length > maxDepth) throw unsupportedArgumentError(place, `an object nested more than ${maxDepth} levels deep`);
   const inner: Place = { ...place, above: [...above, value] };
   const list = (values: Iterable<unknown>): string => Array.from(values, (one) => write(one, inner)).join();
   const refuse = (what: string | undefined): void => {
-    if (what !== undefined) throw refusal(place, what);
+    if (what !== undefined) throw unsupportedArgumentError(place, what);
   };
   const prototype = Object.getPrototypeOf(value) as object | null;
   const fields = (): string => {
@@ -133,7 +133,7 @@ function otherClass(type: string, prototype: object, classes: Classes): string |
   return known === undefined || known === own ? undefined : `an instance of a second class with the name '${type}'`;
 }
 
-function refusal({ name, index }: Place, what: string): ArgumentError {
+function unsupportedArgumentError({ name, index }: Place, what: string): ArgumentError {
   return new ArgumentError(
     `wrap requires the key option for '${name}': argument ${index + 1} is or contains ${what}, which cannot be part of a unique key`,
   );

@@ -23,7 +23,7 @@ const pingMs = 50;
 export class PeerWatch {
   readonly #options: PeerWatchOptions;
   /** Number of replies received from each peer. */
-  readonly #answers = new Map<string, number>();
+  readonly #replyCounts = new Map<string, number>();
   readonly #silent = new Set<string>();
   /** Monotonic time of the last ping of each peer. Many watches of one peer share its pings. */
   readonly #pingedAtMs = new Map<string, number>();
@@ -38,24 +38,24 @@ export class PeerWatch {
 
   /** Records a reply from a peer. */
   answered(peer: string): void {
-    this.#answers.set(peer, (this.#answers.get(peer) ?? 0) + 1);
+    this.#replyCounts.set(peer, (this.#replyCounts.get(peer) ?? 0) + 1);
     this.#silent.delete(peer);
   }
 
   /** Forgets the peers that have left. */
   setPeers(peers: readonly string[]): void {
-    for (const known of [this.#answers, this.#silent, this.#pingedAtMs])
+    for (const known of [this.#replyCounts, this.#silent, this.#pingedAtMs])
       for (const peer of known.keys()) if (!peers.includes(peer)) known.delete(peer);
   }
 
   /** Calls `onSilent` if the peer sends no reply for `limitMs`. Returns a function that cancels the watch. */
   watch(peer: string, limitMs: number, onSilent: () => void): () => void {
     const { clock } = this.#options;
-    let answers = this.#answers.get(peer);
+    let replyCount = this.#replyCounts.get(peer);
     let missed = 0;
     const check = (): void => {
-      missed = answers === this.#answers.get(peer) ? missed + 1 : 0;
-      answers = this.#answers.get(peer);
+      missed = replyCount === this.#replyCounts.get(peer) ? missed + 1 : 0;
+      replyCount = this.#replyCounts.get(peer);
       if (missed < checks) {
         cancel = clock.after(limitMs / checks, check);
         this.#ping(peer);

@@ -60,7 +60,7 @@ export class GossipBus implements Bus {
   #bytesSent = 0;
   readonly #reported = new Map<string, string>();
   /** Members whose version is too old. */
-  readonly #refused = new Set<string>();
+  readonly #rejected = new Set<string>();
 
   constructor(options: GossipBusOptions) {
     this.#options = options;
@@ -74,7 +74,7 @@ export class GossipBus implements Bus {
       clock: this.#clock,
       onMessage: (from, message) => {
         // Do not require membership here, because a peer's stream can open before it joins or outlive its departure.
-        if (!this.#isStopped && !this.#refused.has(from)) this.#handlers.message(from, message);
+        if (!this.#isStopped && !this.#rejected.has(from)) this.#handlers.message(from, message);
       },
       onError: (error) => this.#report('listener', error),
     });
@@ -147,13 +147,13 @@ export class GossipBus implements Bus {
   }
 
   /** Restarts gossip after an ID conflict, in case the other node has left. */
-  async #startAgain(port: number): Promise<void> {
+  async #restartGossip(port: number): Promise<void> {
     if (this.#isStopped) return;
     try {
       this.#running = await this.#gossip(port);
     } catch (error) {
       this.#report('restart', error as Error);
-      this.#clock.after(restartMs, () => void this.#startAgain(port));
+      this.#clock.after(restartMs, () => void this.#restartGossip(port));
       return;
     }
     // `stop` was called while the sockets opened.
@@ -262,7 +262,7 @@ export class GossipBus implements Bus {
       this.#seeker?.stop();
       for (const name of [...this.#links.keys()]) this.#unlink(name);
       if (!this.#isStopped) this.#handlers.alone();
-      this.#clock.after(restartMs, () => void this.#startAgain(port));
+      this.#clock.after(restartMs, () => void this.#restartGossip(port));
     });
   }
 
@@ -274,10 +274,10 @@ export class GossipBus implements Bus {
     if (held?.place === place) return;
     const protocol = Number(member.tags.get(protocolTag) ?? 1);
     if (protocol < minProtocol) {
-      this.#refuse(member);
+      this.#rejectMember(member);
       return;
     }
-    this.#refused.delete(member.name);
+    this.#rejected.delete(member.name);
     this.#unlink(member.name);
     const link = new Link({
       own: this.#own,
@@ -309,9 +309,9 @@ export class GossipBus implements Bus {
   }
 
   /** Rejects a member whose protocol is too old, because its data could be inconsistent with the cluster's. */
-  #refuse({ name, address }: Member): void {
+  #rejectMember({ name, address }: Member): void {
     this.#unlink(name);
-    this.#refused.add(name);
+    this.#rejected.add(name);
     const message = `peer '${name}' at ${address} runs an unsupported build of 0.1.0; upgrade it to this version`;
     this.#report(name, new CacheError('handshake-refused', message), name);
   }
@@ -380,9 +380,9 @@ export class GossipBus implements Bus {
   }
 
   /** Reports an error, unless it repeats the previous error for the same subject. */
-  #report(about: string, error: Error, peer?: string): void {
-    if (this.#isStopped || this.#reported.get(about) === error.message) return;
-    this.#reported.set(about, error.message);
+  #report(subject: string, error: Error, peer?: string): void {
+    if (this.#isStopped || this.#reported.get(subject) === error.message) return;
+    this.#reported.set(subject, error.message);
     this.#handlers.error(error, peer);
   }
 }

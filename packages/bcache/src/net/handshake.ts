@@ -75,17 +75,17 @@ export function readHello(own: Identity, bytes: Uint8Array): Hello {
   return { node, incarnation, bytes, nonce, key };
 }
 
-export function writeAnswer(own: Identity, hello: Hello, nonce: Uint8Array): Uint8Array {
+export function writeReply(own: Identity, hello: Hello, nonce: Uint8Array): Uint8Array {
   const proof = hello.key === undefined ? noProof : prove(hello.key, 'server', hello.bytes, own.node, nonce);
   return new ByteWriter().u8(0).text(own.node).text(own.incarnation).bytes(nonce).bytes(proof).copy();
 }
 
-export function writeRefusal(reason: string): Uint8Array {
+export function writeRejection(reason: string): Uint8Array {
   return new ByteWriter().u8(1).text(reason).copy();
 }
 
 /** Checks the server's reply. Returns the proof to send and the key of the stream. Throws a `CacheError`. */
-export function readAnswer(
+export function readReply(
   expectedNode: string,
   hello: { readonly bytes: Uint8Array; readonly key: Uint8Array | undefined; readonly nonce: Uint8Array },
   bytes: Uint8Array,

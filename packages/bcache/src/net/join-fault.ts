@@ -24,10 +24,10 @@ const maxReasons = 8;
 
 /** The message of `join-failed`. `faults` has the reason for each address of `peers`. */
 export function joinFault(faults: ReadonlyMap<string, PeerFault>): string {
-  const found = [...faults.values()].map(({ reason }) => remedies[reason ?? 'closed']);
+  const advice = [...faults.values()].map(({ reason }) => remedies[reason ?? 'closed']);
   const reasons = [...faults].map(([address, { text }]) => (text.includes(address) ? text : `${address}: ${text}`));
   if (reasons.length > maxReasons) reasons.push(`and ${reasons.splice(maxReasons).length} more addresses`);
   const isExpected = [...faults.values()].every(({ reason }) => expected.includes(reason));
-  if (isExpected) found.push('If this is the first node, you can ignore this message.');
-  return `no other node was found; running standalone and still looking for peers. Tried ${reasons.join('; ')}. ${[...new Set(found)].join(' ')}`;
+  if (isExpected) advice.push('If this is the first node, you can ignore this message.');
+  return `no other node was found; running standalone and still looking for peers. Tried ${reasons.join('; ')}. ${[...new Set(advice)].join(' ')}`;
 }

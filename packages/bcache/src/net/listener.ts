@@ -4,7 +4,7 @@ import { createServer as createTlsServer } from 'node:tls';
 import { BytesError, type Clock } from '@dcache/base';
 import { CacheError } from '../errors.js';
 import { FrameSeal, frame, maxHandshakeBytes, maxMessageBytes, messageReader } from './frame.js';
-import { type Hello, type Identity, readHello, readProof, writeAnswer, writeRefusal } from './handshake.js';
+import { type Hello, type Identity, readHello, readProof, writeReply, writeRejection } from './handshake.js';
 
 /** Options for `node:tls`, in PEM format. Both sides must present a certificate signed by `ca` (mTLS). */
 export interface TlsMaterial {
@@ -24,7 +24,7 @@ export interface ListenerOptions {
 
 const handshakeMs = 5_000;
 /** Maximum number of streams that have not authenticated. */
-const maxStrangers = 64;
+const maxUnauthenticated = 64;
 
 /** Accepts the streams of peers. On each one, a peer sends its messages. */
 export class Listener {
@@ -33,7 +33,7 @@ export class Listener {
   readonly #sockets = new Set<Socket>();
   /** The stream of each peer. A new stream replaces the old one. */
   readonly #peers = new Map<string, Socket>();
-  #strangers = 0;
+  #unauthenticated = 0;
   refusals = 0;
   bytesReceived = 0;
 
@@ -85,12 +85,12 @@ export class Listener {
   }
 
   #accept(socket: Socket): void {
-    if (this.#strangers >= maxStrangers) {
+    if (this.#unauthenticated >= maxUnauthenticated) {
       this.refusals++;
       socket.destroy();
       return;
     }
-    this.#strangers++;
+    this.#unauthenticated++;
     this.#sockets.add(socket);
     socket.setKeepAlive(true, 10_000);
     const stream: Incoming = new Incoming(
@@ -103,10 +103,10 @@ export class Listener {
       },
       (message) => this.#options.onMessage(stream.peer, message),
     );
-    let isStranger = true;
+    let isUnauthenticated = true;
     const known = (): void => {
-      if (isStranger) this.#strangers--;
-      isStranger = false;
+      if (isUnauthenticated) this.#unauthenticated--;
+      isUnauthenticated = false;
       cancelTimeout();
     };
     const cancelTimeout = this.#options.clock.after(handshakeMs, () => socket.destroy());
@@ -129,7 +129,7 @@ export class Listener {
   #refuse(socket: Socket, stream: Incoming, error: Error): void {
     this.refusals++;
     const isTheirs = error instanceof CacheError || error instanceof BytesError;
-    if (!stream.isProved && isTheirs) socket.end(frame(writeRefusal(error.message)), () => socket.destroy());
+    if (!stream.isProved && isTheirs) socket.end(frame(writeRejection(error.message)), () => socket.destroy());
     else socket.destroy();
     const code = error instanceof CacheError ? error.code : isTheirs ? 'nonsense' : undefined;
     const who = stream.peer === '' ? `a peer at ${socket.remoteAddress}` : `peer '${stream.peer}'`;
@@ -169,7 +169,7 @@ class Incoming {
     if (this.isProved) this.#onMessage(this.#seal === undefined ? bytes : this.#seal.open(bytes));
     else if (this.#hello === undefined) {
       this.#hello = readHello(this.#own, bytes);
-      this.#socket.write(frame(writeAnswer(this.#own, this.#hello, this.#nonce)));
+      this.#socket.write(frame(writeReply(this.#own, this.#hello, this.#nonce)));
     } else {
       const key = readProof(this.#own, this.#hello, this.#nonce, bytes);
       this.#seal = key === undefined ? undefined : new FrameSeal(key);

@@ -13,7 +13,7 @@ import { decodeLease, encodeLease, LeaseType, LeaseWait } from '../fill/lease.js
 import { ownerOf } from '../locks/owner.js';
 import { FrameSeal, frame, maxMessageBytes, messageReader } from './frame.js';
 import { GossipBus } from './gossip-bus.js';
-import { type Identity, readAnswer, readHello, readProof, writeAnswer, writeHello } from './handshake.js';
+import { type Identity, readReply, readHello, readProof, writeReply, writeHello } from './handshake.js';
 import { Link } from './link.js';
 import { Listener } from './listener.js';
 import { resolveNetwork } from './options.js';
@@ -106,10 +106,10 @@ test('a peer with the key is accepted and gets the same stream key; proofs from 
     const [clientNonce, serverNonce] = [randomBytes(16), randomBytes(16)];
     const hello = writeHello(client, clientNonce);
     const read = readHello(server, hello.bytes);
-    const { proof, streamKey } = readAnswer(
+    const { proof, streamKey } = readReply(
       'b',
       { ...hello, nonce: clientNonce },
-      writeAnswer(server, read, serverNonce),
+      writeReply(server, read, serverNonce),
     );
     const accept = (given: Uint8Array): Buffer | undefined => readProof(server, read, serverNonce, given);
     return { proof, accept, same: streamKey!.equals(accept(proof)!) };
@@ -144,7 +144,7 @@ test('an invalid message is a BytesError, whatever its bytes', () => {
     encodeMessage({ type: MessageType.pull, origin: 'a/1', from: 1, to: 9 }),
     encodeMessage({
       type: MessageType.positions,
-      wantsAnswer: true,
+      wantsReply: true,
       nowMs: 5,
       echoMs: 0,
       entries: [{ origin: 'a/1', seen: 3, dot: 9, reach: 1 }],

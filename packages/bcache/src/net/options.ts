@@ -136,11 +136,11 @@ function checkSharedOptions({ streamPort, advertise }: ResolvedNetwork): void {
     throw new ArgumentError(`advertise must be a host without a port ${reason}; got ${show(advertise)}`);
 }
 
-/** Validates a node's address. With `mayLackPort`, the port is optional and defaults to the `listen` port. */
-function checkAddress(option: string, value: unknown, mayLackPort: boolean): string {
+/** Validates a node's address. With `isPortOptional`, the port is optional and defaults to the `listen` port. */
+function checkAddress(option: string, value: unknown, isPortOptional: boolean): string {
   const parsed = typeof value === 'string' ? readHostPort(value) : undefined;
   const { host = '', port } = parsed ?? {};
-  if (host === '' || port === 0 || (port === undefined && !mayLackPort))
+  if (host === '' || port === 0 || (port === undefined && !isPortOptional))
     throw new ArgumentError(
       `${option} must be host:port such as '192.168.0.2:12345' or '[::1]:12345', got ${show(value)}`,
     );

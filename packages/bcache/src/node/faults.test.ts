@@ -1,4 +1,5 @@
-// Known faults of the original library, with numbers. Each has a test that this library does not have it.
+// Replication under conflicting writes, late or lost messages, partitions and wrong clocks. Many of these scenarios
+// are known bugs in the original Go library.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -7,7 +8,7 @@ import { connected, pair } from '#test/local.js';
 import { Pool } from '#test/pool.js';
 import { createCache } from '../cache.js';
 
-test('fault 1: a newer set with a shorter ttl wins on every node', () => {
+test('a newer set with a shorter ttl wins on every node', () => {
   const pool = new Pool(['a', 'b', 'c']);
   pool.set('a', 'k', 'old', 3_600_000);
   pool.deliver();
@@ -19,7 +20,7 @@ test('fault 1: a newer set with a shorter ttl wins on every node', () => {
   assert.deepEqual(pool.values('k'), [undefined, undefined, undefined]);
 });
 
-test('fault 2: of a set and a delete, the newer one wins, in any order of arrival', () => {
+test('of a set and a delete, the newer one wins, in any order of arrival', () => {
   for (const deleteFirst of [true, false]) {
     const pool = new Pool(['a', 'b', 'c']);
     pool.set('a', 'k', 'before');
@@ -37,7 +38,7 @@ test('fault 2: of a set and a delete, the newer one wins, in any order of arriva
   }
 });
 
-test('fault 3: deleting a key that this node does not have deletes it on the others', () => {
+test('deleting a key that this node does not have deletes it on the others', () => {
   const pool = new Pool(['a', 'b']);
   pool.get('b').store.space('');
   pool.loses = () => true;
@@ -51,7 +52,7 @@ test('fault 3: deleting a key that this node does not have deletes it on the oth
   assert.deepEqual(pool.values('k'), [undefined, undefined]);
 });
 
-test('fault 4: neither eviction nor reads drop a deletion', () => {
+test('neither eviction nor reads drop a deletion', () => {
   const pool = new Pool(['a', 'b'], { maxKeys: 10 });
   pool.set('a', 'k', 'old');
   pool.collect();
@@ -69,7 +70,7 @@ test('fault 4: neither eviction nor reads drop a deletion', () => {
   assert.deepEqual(pool.values('k'), [undefined, undefined]);
 });
 
-test('fault 4: a deleted, evicted or expired value does not return when an older version arrives late', () => {
+test('a deleted, evicted or expired value does not return when an older version arrives late', () => {
   for (const end of ['evict', 'expire'] as const) {
     const pool = new Pool(['a', 'b'], { maxKeys: 10 });
     pool.set('a', 'k', 'older');
@@ -86,7 +87,7 @@ test('fault 4: a deleted, evicted or expired value does not return when an older
   }
 });
 
-test('fault 5: repair never sends the whole cache in one message', () => {
+test('repair never sends the whole cache in one message', () => {
   const pool = new Pool(['a'], { maxKeys: 20_000, logBytes: 10_000 });
   for (let i = 0; i < 5_000; i++) pool.set('a', `k${i}`, 'x'.repeat(200));
   pool.collect();
@@ -99,18 +100,19 @@ test('fault 5: repair never sends the whole cache in one message', () => {
   assert.ok(pool.largestBytes < 72 * 1024, `${pool.largestBytes} bytes in one message`);
 });
 
-test('fault 6: values keep their structure, and each process has its own id', async () => {
+test('values keep their structure, and each process has its own id', async () => {
   const value = { at: new Date(5), tags: new Set(['a']), big: 2n ** 70n, bytes: new Uint8Array([1, 2]) };
   const [a, b] = await pair();
   a.set('k', value);
   await until('it arrived', () => b.has('k'));
   assert.deepEqual(b.get('k'), value);
-  const [one, other] = [await createCache(), await createCache()];
+  const one = await createCache();
+  const other = await createCache();
   assert.notEqual(one.peerId, other.peerId);
   for (const cache of [a, b, one, other]) await cache.close();
 });
 
-test('fault 6: a clock that is an hour ahead does not block later writes of a key', () => {
+test('a clock that is an hour ahead does not block later writes of a key', () => {
   const pool = new Pool(['a', 'b', 'c']);
   pool.skewMs.set('a', 3_600_000);
   pool.set('a', 'k', 'from the future');
@@ -122,7 +124,7 @@ test('fault 6: a clock that is an hour ahead does not block later writes of a ke
   assert.deepEqual(pool.values('k'), ['written later', 'written later', 'written later']);
 });
 
-test('fault 7: a filler runs once in the cluster, not once on each node', async () => {
+test('a filler runs once in the cluster, not once on each node', async () => {
   const caches = await connected<number>(Array.from({ length: 10 }, (_, i) => `n${i}`));
   let runs = 0;
   const filler = async (): Promise<number> => {
@@ -192,7 +194,6 @@ test('a lost update shows as a gap, and is fetched from another peer if its orig
 
 test('eviction is local: an evicted value is not sent to the node again', () => {
   const pool = new Pool(['a', 'b'], { maxKeys: 100 });
-  pool.get('a');
   for (let i = 0; i < 1000; i++) pool.set('a', `k${i}`, i);
   pool.deliver();
   const before = pool.get('b').replicator.stats.received;

@@ -31,17 +31,85 @@ export class Parts {
   readonly updates: Updates;
   readonly watch: PeerWatch;
   readonly #host: Host;
-  readonly #desk: FillLeases;
+  readonly #leases: FillLeases;
   readonly #activities = new Activities();
   readonly #waits: Waits;
 
   constructor(host: Host) {
-    const { options, events, reporter, network, peerId: node } = host;
+    const { options, network, peerId: node } = host;
     const { clock, store: tierStore } = options;
     this.#host = host;
-    this.tier = tierStore && new Tier(host, tierStore, () => this.#desk);
+    this.tier = tierStore && new Tier(host, tierStore, () => this.#leases);
     const { tier } = this;
-    this.replica = new Replica({
+    this.replica = this.#createReplica();
+    const { replicator, store } = this.replica;
+    this.watch = new PeerWatch({
+      clock,
+      ping: (peer) => host.run(() => replicator.connected(peer)),
+      onSilent: (peer) => network.reportSilent(peer),
+    });
+    const send = (to: string, bytes: Uint8Array): void => network.send(to, bytes);
+    const expiredOf = (name: string, key: string): Expired => this.#expiredOf(name, key);
+    this.#leases = new FillLeases({
+      node,
+      clock,
+      watch: this.watch,
+      send,
+      expiredOf,
+      // A node that is still syncing must not serve values to peers, because they may have been deleted.
+      recordOf: (space, key) =>
+        replicator.isSyncing || space.startsWith(storedMark) ? undefined : store.recordOf(store.space(space), key),
+      take: (record) => replicator.takeOutOfSequence(record),
+    });
+    this.#waits = new Waits({
+      node,
+      send: (to, message) => {
+        const member = network.members().find(({ id }) => id === to);
+        if ((member?.protocol ?? minProtocol) >= waitProtocol) send(to, encodeWait(message));
+      },
+      holderOf: ({ isFill, space, key }) => (isFill ? this.#leases : this.coordinator).holderOf(space, key),
+    });
+    const calls = { host, activities: this.#activities, waits: this.#waits };
+    this.loader = new Loader({ ...calls, tier, clock, leases: this.#leases, expiredOf });
+    this.coordinator = new Coordinator({ host, tier, watch: this.watch, loader: this.loader });
+    this.updates = new Updates({ ...calls, coordinator: this.coordinator, loader: this.loader });
+  }
+
+  /** Routes a peer's message to the responsible component. Throws a `BytesError` if it is invalid. */
+  step(from: string, bytes: Uint8Array): void {
+    const host = this.#host;
+    const type = bytes[0] ?? 0;
+    if (type >= firstWaitType) {
+      const message = decodeWait(bytes);
+      host.run(() => this.#waits.step(message));
+    } else if (type >= firstUpdateType) {
+      const message = decodeUpdate(bytes);
+      if (host.isClosed) this.coordinator.step(from, message);
+      else host.run(() => this.coordinator.step(from, message));
+    } else if (type >= firstLeaseType) {
+      const message = decodeLease(bytes);
+      host.run(() => this.#leases.step(from, message));
+    } else host.run(() => this.replica.replicator.step(from, bytes));
+  }
+
+  /** Reports the live members other than this node. */
+  setPeers(ids: readonly string[]): void {
+    for (const part of [this.replica.replicator, this.watch, this.#leases, this.coordinator]) part.setPeers(ids);
+  }
+
+  /** Ends all fills, updates and locks. */
+  close(): void {
+    this.loader.close();
+    this.#activities.close(new CacheError('closed', 'the cache was closed'));
+    this.coordinator.close();
+    this.#leases.close();
+  }
+
+  #createReplica(): Replica {
+    const host = this.#host;
+    const { options, events, reporter, network, peerId: node } = host;
+    const { tier } = this;
+    return new Replica({
       ...options,
       node,
       incarnation: host.incarnation,
@@ -49,7 +117,7 @@ export class Parts {
       isShared: network.isShared,
       now: host.now,
       onSet: (namespace, key, change) => {
-        if (change !== undefined) this.#desk.stored(namespace, key);
+        if (change !== undefined) this.#leases.stored(namespace, key);
         if (events.listenerCount('set') > 0) events.note('set', { namespace, key, isLocal: change === undefined });
       },
       onRemove: (namespace, key, reason, cause) => {
@@ -70,75 +138,16 @@ export class Parts {
       onEvict: tier && ((space, key, record) => tier.evicting(space, key, record)),
       onMark: (change) => {
         this.loader.invalidated();
-        tier?.mark(change, change.origin === replica.replicator.origin);
+        tier?.mark(change, change.origin === this.replica.replicator.origin);
       },
     });
-    const { replica } = this;
-    const { replicator, store } = replica;
-    this.watch = new PeerWatch({
-      clock,
-      ping: (peer) => host.run(() => replicator.connected(peer)),
-      onSilent: (peer) => network.reportSilent(peer),
-    });
-    const send = (to: string, bytes: Uint8Array): void => network.send(to, bytes);
-    const expiredOf = (name: string, key: string): Expired => {
+  }
+
+  #expiredOf(name: string, key: string): Expired {
+    const { store } = this.replica;
       const slot = store.entries.find(store.space(name), key);
       return slot < 0
         ? { stamp: 0, graceMs: 0 }
         : { stamp: store.entries.stampAt(slot), graceMs: store.entries.extraAt(slot).graceMs };
-    };
-    this.#desk = new FillLeases({
-      node,
-      clock,
-      watch: this.watch,
-      send,
-      expiredOf,
-      // A node that is still syncing must not serve values to peers, because they may have been deleted.
-      recordOf: (space, key) =>
-        replicator.isSyncing || space.startsWith(storedMark) ? undefined : store.recordOf(store.space(space), key),
-      take: (record) => replicator.takeOutOfSequence(record),
-    });
-    this.#waits = new Waits({
-      node,
-      send: (to, message) => {
-        const member = network.members().find(({ id }) => id === to);
-        if ((member?.protocol ?? minProtocol) >= waitProtocol) send(to, encodeWait(message));
-      },
-      holderOf: ({ isFill, space, key }) => (isFill ? this.#desk : this.coordinator).holderOf(space, key),
-    });
-    const calls = { host, activities: this.#activities, waits: this.#waits };
-    this.loader = new Loader({ ...calls, tier, clock, desk: this.#desk, expiredOf });
-    this.coordinator = new Coordinator({ host, tier, watch: this.watch, loader: this.loader });
-    this.updates = new Updates({ ...calls, coordinator: this.coordinator, loader: this.loader });
-  }
-
-  /** Routes a peer's message to the responsible component. Throws a `BytesError` if it is invalid. */
-  step(from: string, bytes: Uint8Array): void {
-    const host = this.#host;
-    const type = bytes[0] ?? 0;
-    if (type >= firstWaitType) {
-      const message = decodeWait(bytes);
-      host.run(() => this.#waits.step(message));
-    } else if (type >= firstUpdateType) {
-      const message = decodeUpdate(bytes);
-      if (host.isClosed) this.coordinator.step(from, message);
-      else host.run(() => this.coordinator.step(from, message));
-    } else if (type >= firstLeaseType) {
-      const message = decodeLease(bytes);
-      host.run(() => this.#desk.step(from, message));
-    } else host.run(() => this.replica.replicator.step(from, bytes));
-  }
-
-  /** Reports the live members other than this node. */
-  setPeers(ids: readonly string[]): void {
-    for (const part of [this.replica.replicator, this.watch, this.#desk, this.coordinator]) part.setPeers(ids);
-  }
-
-  /** Ends all fills, updates and locks. */
-  close(): void {
-    this.loader.close();
-    this.#activities.close(new CacheError('closed', 'the cache was closed'));
-    this.coordinator.close();
-    this.#desk.close();
-  }
+    }
 }

@@ -40,7 +40,7 @@ export async function waitUntilReady(source: ReadySource, options: ReadyOptions)
     throw new ArgumentError(`ready cannot wait for ${show(members)} members, because a cache without listen has no peers`);
   signal?.throwIfAborted();
   let isOver = false;
-  const late = (): Promise<never> => Promise.reject(lateFault(source, wanted, timeoutMs));
+  const late = (): Promise<never> => Promise.reject(timeoutError(source, wanted, timeoutMs));
   const isJoined = async (): Promise<void> => {
     await source.ready;
     for (;;) {
@@ -56,7 +56,7 @@ export async function waitUntilReady(source: ReadySource, options: ReadyOptions)
   }
 }
 
-function lateFault({ joined, network }: ReadySource, wanted: number, timeoutMs: number): CacheError {
+function timeoutError({ joined, network }: ReadySource, wanted: number, timeoutMs: number): CacheError {
   const { joinFault } = network;
   const reason = joinFault?.message ?? 'check that the other nodes are running and that peers lists at least one of them';
   const message = `synchronized with only ${joined} of ${wanted} members after ${timeoutMs} ms: ${reason}`;

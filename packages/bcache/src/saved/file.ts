@@ -35,13 +35,13 @@ const writesByPath = new Map<string, Writes>();
  * later write has already replaced the file, it is kept.
  */
 export async function writeChunks(path: string, chunks: AsyncIterable<Uint8Array>): Promise<void> {
-  const beside = `${path}.${randomInt(2 ** 40).toString(36)}.tmp`;
+  const temporaryPath = `${path}.${randomInt(2 ** 40).toString(36)}.tmp`;
   const absolute = resolve(path);
   const writes = writesByPath.get(absolute) ?? { started: 0, ended: 0, newest: Promise.resolve(0) };
   writesByPath.set(absolute, writes);
   const number = ++writes.started;
   try {
-    const file = await open(beside, 'wx', 0o600);
+    const file = await open(temporaryPath, 'wx', 0o600);
     try {
       await file.appendFile(magic);
       let count = 0;
@@ -57,13 +57,13 @@ export async function writeChunks(path: string, chunks: AsyncIterable<Uint8Array
     }
     const before = writes.newest;
     const renamed = before.then(async (newest) => {
-      await (newest > number ? rm(beside) : rename(beside, path));
+      await (newest > number ? rm(temporaryPath) : rename(temporaryPath, path));
       return Math.max(newest, number);
     });
     writes.newest = renamed.catch(() => before);
     await renamed;
   } catch (error) {
-    await rm(beside, { force: true });
+    await rm(temporaryPath, { force: true });
     throw error;
   } finally {
     if (++writes.ended === writes.started) writesByPath.delete(absolute);

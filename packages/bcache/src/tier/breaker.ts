@@ -56,10 +56,10 @@ export class Breaker {
     this.#options.onClose();
   }
 
-  /** `as` is the result of `admits` for this call. `count` is the number of failures that it stands for. */
-  failed(cause: Error, as: 'call' | 'trial', count = 1): void {
+  /** `admission` is the result of `admits` for this call. `count` is the number of failures that it stands for. */
+  failed(cause: Error, admission: 'call' | 'trial', count = 1): void {
     // A lost connection fails all pending calls. Ignore those failures once the breaker is open.
-    if (as === 'call' && this.isOpen) return;
+    if (admission === 'call' && this.isOpen) return;
     this.#isTrying = false;
     this.#failures += count;
     if (!this.isOpen && this.#failures < maxFailures) return;

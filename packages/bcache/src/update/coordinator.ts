@@ -39,7 +39,7 @@ interface UpdateClaim extends Claim {
   readonly known: number;
 }
 
-type Answer = Extract<UpdateMessage, { type: 49 | 51 | 53 }>;
+type Reply = Extract<UpdateMessage, { type: 49 | 51 | 53 }>;
 
 /** Delay before retrying a failed lock request, which gives the nodes time to agree on the membership. */
 const disagreementMs = 50;
@@ -66,7 +66,7 @@ export class Coordinator {
   readonly #options: CoordinatorOptions;
   readonly #host: Host;
   readonly #locks: Locks<UpdateClaim>;
-  readonly #requests: Requests<Answer>;
+  readonly #requests: Requests<Reply>;
   /** IDs of the locks that this node has requested or holds. */
   readonly #used = new Set<number>();
   readonly #written = new QueueSet<string>();
@@ -118,16 +118,16 @@ export class Coordinator {
     const known = slot < 0 ? 0 : store.entries.stampAt(slot);
     this.#used.add(id);
     const message = { type: UpdateType.lock, id, space, key, known, leaseMs } as const;
-    const answer = await this.#ask(owner, message, UpdateType.locked, leaseMs);
-    if (answer?.type !== UpdateType.locked) {
+    const reply = await this.#ask(owner, message, UpdateType.locked, leaseMs);
+    if (reply?.type !== UpdateType.locked) {
       this.release({ owner, id, space, key });
       await pause(this.#host.options.clock, disagreementMs);
       return undefined;
     }
-    if (answer.record !== undefined) replicator.takeOutOfSequence(answer.record);
+    if (reply.record !== undefined) replicator.takeOutOfSequence(reply.record);
     // A later write of this node wins over the update.
-    replicator.observe(answer.stamp);
-    return { owner, id, space, key, stamp: answer.stamp, floor: answer.floor };
+    replicator.observe(reply.stamp);
+    return { owner, id, space, key, stamp: reply.stamp, floor: reply.floor };
   }
 
   /**
@@ -136,9 +136,9 @@ export class Coordinator {
    */
   async write({ owner, id, space, key }: Lock, record: Change, limitMs: number): Promise<boolean | undefined> {
     const message = { type: UpdateType.write, id, space, key, record } as const;
-    const answer = await this.#ask(owner, message, UpdateType.written, limitMs);
+    const reply = await this.#ask(owner, message, UpdateType.written, limitMs);
     this.#used.delete(id);
-    return answer?.type === UpdateType.written ? answer.isWritten : undefined;
+    return reply?.type === UpdateType.written ? reply.isWritten : undefined;
   }
 
   /** The node that has the lock of a key, if this node coordinates it. */
@@ -164,8 +164,8 @@ export class Coordinator {
     const owner = this.ownerOf(name, key);
     if (owner !== peerId && !this.#options.watch.isSilent(owner)) {
       const message = { type: UpdateType.count, id: this.#nextId++, space: name, key, ...change } as const;
-      const answer = await this.#ask(owner, message, UpdateType.counted, countMs);
-      if (answer?.type === UpdateType.counted) return answer.leftMs > 0 ? answer : undefined;
+      const reply = await this.#ask(owner, message, UpdateType.counted, countMs);
+      if (reply?.type === UpdateType.counted) return reply.leftMs > 0 ? reply : undefined;
     }
     return this.#count(name, key, change);
   }
@@ -216,7 +216,7 @@ export class Coordinator {
     this.#locks.close();
   }
 
-  #ask(owner: string, message: UpdateMessage, wants: Answer['type'], limitMs: number): Promise<Answer | undefined> {
+  #ask(owner: string, message: UpdateMessage, wants: Reply['type'], limitMs: number): Promise<Reply | undefined> {
     const isCount = message.type === UpdateType.count;
     return this.#requests.ask({
       owner,

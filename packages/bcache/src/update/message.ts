@@ -16,7 +16,7 @@ import type { Count } from './count.js';
 /** First byte of a message about updates. Lease messages use types below 48. Append only. */
 export const UpdateType = { lock: 48, locked: 49, write: 50, written: 51, count: 52, counted: 53 } as const;
 
-interface OfKey {
+interface KeyedMessage {
   /** The sender's request ID. */
   readonly id: number;
   readonly space: string;
@@ -25,14 +25,14 @@ interface OfKey {
 
 /** Messages between a node that changes a key and the coordinator of the key. */
 export type UpdateMessage =
-  | (OfKey & {
+  | (KeyedMessage & {
       readonly type: typeof UpdateType.lock;
       /** Stamp of the value that the sender holds; 0 for none. */
       readonly known: number;
       /** How long the change may take. After that the next node gets the lock. */
       readonly leaseMs: number;
     })
-  | (OfKey & {
+  | (KeyedMessage & {
       readonly type: typeof UpdateType.locked;
       /** The change gets this stamp. */
       readonly stamp: number;
@@ -41,14 +41,14 @@ export type UpdateMessage =
       /** The present value, unless the sender of `lock` holds it. */
       readonly record: Change | undefined;
     })
-  | (OfKey & {
+  | (KeyedMessage & {
       readonly type: typeof UpdateType.write;
       /** The new value, or a deletion. Undefined to end the lock without a change. */
       readonly record: Change | undefined;
     })
   /** False if the sender of `write` no longer had the lock. Then nothing was written. */
   | { readonly type: typeof UpdateType.written; readonly id: number; readonly isWritten: boolean }
-  | (OfKey & Count & { readonly type: typeof UpdateType.count })
+  | (KeyedMessage & Count & { readonly type: typeof UpdateType.count })
   | {
       readonly type: typeof UpdateType.counted;
       readonly id: number;

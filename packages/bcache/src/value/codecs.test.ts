@@ -5,7 +5,7 @@ import { boundaryIntegers, boundaryTexts } from '@dcache/testing';
 import fc from 'fast-check';
 import { type Change, ChangeKind, maxTags } from '../core/record/change.js';
 import { latestStamp } from '../core/record/cluster-time.js';
-import { decodeMessage, encodeMessage, MessageType } from '../core/replication/message.js';
+import { decodeMessage, encodeMessage, MessageType, statusEntry } from '../core/replication/message.js';
 import { decodeLease, encodeLease, LeaseOutcome, LeaseType, LeaseWait } from '../fill/lease.js';
 import { decodeWait, encodeWait, WaitType } from '../locks/wait-message.js';
 import { readRecord, writeRecord } from '../tier/record.js';
@@ -60,9 +60,12 @@ function checkCodec<Message extends { readonly type: number }>(
 }
 
 test('messages between replicators are decoded as they were encoded', () => {
-  const entries = fc.array(fc.record({ origin: text, seen: integer, dot: integer, reach: integer }, plain));
+  const origin = text.filter((name) => name !== '');
+  const position = fc.record({ origin, seen: integer, dot: integer, reach: integer }, plain);
+  const status = fc.record({ keys: fc.nat(), isPartial: flag, isClosing: flag }, plain).map(statusEntry);
+  const entries = fc.array(fc.oneof(position, status));
   checkCodec(encodeMessage, decodeMessage, {
-    [MessageType.positions]: { wantsAnswer: flag, nowMs: integer, echoMs: integer, entries },
+    [MessageType.positions]: { wantsReply: flag, nowMs: integer, echoMs: integer, entries },
     [MessageType.pull]: { origin: text, from: integer, to: integer },
     [MessageType.tooOld]: { origin: text, reach: integer },
     [MessageType.stateRequest]: { id: integer, isStale: flag },
@@ -133,4 +136,12 @@ test('the encoders refuse what the decoders would refuse', () => {
 test('a total above the largest safe integer is sent as that integer', () => {
   const counted = { type: UpdateType.counted, id: 1, total: 2 ** 54, leftMs: 1, isCounted: false };
   assert.deepEqual(decodeUpdate(encodeUpdate(counted)), { ...counted, total: Number.MAX_SAFE_INTEGER });
+});
+
+test('a status is encoded as the position of a nameless origin', () => {
+  const entries = [statusEntry({ keys: 5, isPartial: true, isClosing: false, vouchesSince: 9 })];
+  const message = { type: MessageType.stateBegin, id: 3, entries };
+  const encoded = encodeMessage(message);
+  assert.deepEqual([...encoded], [7, 3, 1, 0, 0, 9, 1, 22]);
+  assert.deepEqual(decodeMessage(encoded), message);
 });

@@ -47,7 +47,7 @@ export function createCopier(mode: CopyMode, codec?: Codec): Copier {
 function plainCopier(mode: CopyMode): Omit<Copier, 'measure'> {
   const freeze = mode === 'freeze' ? 'immutable' : mode === 'share';
   const withReferences = new WeakSet<object>();
-  const refusesClasses = mode !== 'none';
+  const rejectsClasses = mode !== 'none';
   const decode = (bytes: Uint8Array): Stored => {
     const { value, hasMutable, hasReferences } = decodeValue(bytes, freeze);
     const cloneOnGet = mode === 'clone' ? isObject(value) : mode === 'freeze' && hasMutable;
@@ -55,7 +55,7 @@ function plainCopier(mode: CopyMode): Omit<Copier, 'measure'> {
     return { value, cloneOnGet };
   };
   return {
-    encode: (value) => encodeValue(value, refusesClasses),
+    encode: (value) => encodeValue(value, rejectsClasses),
     decode,
     store: (value, bytes) => (mode === 'none' || !isObject(value) ? storePlain(value) : decode(bytes)),
     clone: (value) => cloneValue(value, mode === 'freeze', withReferences.has(value as object)),

@@ -1,7 +1,7 @@
 import { classesOf, hasMembers } from './class.js';
 
 /** Classes whose data is never in their properties. */
-const refusedClasses = [
+const unsupportedClasses = [
   Promise,
   WeakMap,
   WeakSet,
@@ -20,7 +20,7 @@ const refusedClasses = [
  * iterator, or an instance with only private fields. Undefined for other objects.
  */
 export function hiddenData(value: object): string | undefined {
-  const refused = refusedClasses.find((type) => value instanceof type);
+  const refused = unsupportedClasses.find((type) => value instanceof type);
   if (refused !== undefined) return `a ${refused.name}`;
   // If an object has methods or accessors but no visible properties, its data must be hidden.
   if (Object.keys(value).length > 0 || !classesOf(value, 1).some(hasMembers)) return undefined;

@@ -46,8 +46,8 @@ export interface RestoreOptions extends CallOptions {
   readonly timeoutMs?: number | undefined;
 }
 
-const knownOfSave: Known<SaveOptions> = { signal: true, level: true, address: true, onMoment: true };
-const knownOfRestore: Known<RestoreOptions> = { ...callOptions, replace: true };
+const saveOptionNames: Known<SaveOptions> = { signal: true, level: true, address: true, onMoment: true };
+const restoreOptionNames: Known<RestoreOptions> = { ...callOptions, replace: true };
 
 /** Size of a message to the server. */
 const pieceBytes = 256 * 1024;
@@ -118,13 +118,13 @@ export class Admin {
 
   async #leave(name: string, options: TracedOptions): Promise<void> {
     const limit = this.#caller.limit(options, true);
-    const isMeant = (server: ServerInfo): boolean => server.id === name;
+    const isTarget = (server: ServerInfo): boolean => server.id === name;
     // Any server may answer first. If it has just joined, it may not know all members yet, but the leader does.
     let servers = await this.#caller.servers(options);
-    if (!servers.some(isMeant)) servers = await this.#caller.leaderServers(limit);
+    if (!servers.some(isTarget)) servers = await this.#caller.leaderServers(limit);
     if (servers.length === 0)
       throw new ClientError('unavailable', 'the server has not joined a cluster yet; try another server');
-    const member = servers.find(isMeant);
+    const member = servers.find(isTarget);
     const request = v1LeaveRequest(name);
     try {
       if (member && member.rpcAddr !== '') {
@@ -141,7 +141,7 @@ export class Admin {
 
   /** Streams a consistent snapshot of all entries. You must read the stream to the end. */
   async *saveSnapshot(options: SaveOptions = {}): AsyncGenerator<Uint8Array, void, undefined> {
-    checkCall('admin.saveSnapshot', options, knownOfSave);
+    checkCall('admin.saveSnapshot', options, saveOptionNames);
     const { address } = options;
     if (address !== undefined) checkAddress(address);
     if (options.onMoment !== undefined && typeof options.onMoment !== 'function')
@@ -171,7 +171,7 @@ export class Admin {
 
   /** Restores a snapshot file to the cluster. The server reads the whole file before it writes any entries. */
   async restoreSnapshot(file: AsyncIterable<Uint8Array>, options: RestoreOptions = {}): Promise<RestoreResult> {
-    checkCall('admin.restoreSnapshot', options, knownOfRestore);
+    checkCall('admin.restoreSnapshot', options, restoreOptionNames);
     checkBoolean('replace', options.replace);
     if (typeof (Object(file) as Partial<typeof file>)[Symbol.asyncIterator] !== 'function')
       throw new ArgumentError(
@@ -185,10 +185,10 @@ export class Admin {
   async #restore(file: AsyncIterable<Uint8Array>, replace: boolean, options: TracedOptions): Promise<RestoreResult> {
     const limit = this.#caller.limit({ ...options, timeoutMs: options.timeoutMs ?? 3_600_000 }, true);
     const link = await this.#caller.reach({ ...options, timeoutMs: undefined });
-    let isWhole = false;
-    const requests = async function* (): ReturnType<typeof inPieces> {
-      yield* inPieces(file, replace);
-      isWhole = true;
+    let isComplete = false;
+    const requests = async function* (): ReturnType<typeof toRequests> {
+      yield* toRequests(file, replace);
+      isComplete = true;
     };
     try {
       const response = await link.upload(adminService.snapshotRestore, requests(), limit);
@@ -202,13 +202,13 @@ export class Admin {
       if (!(error instanceof AttemptError)) throw error;
       const { kind, error: cause } = error.failure;
       // The server writes nothing before it has the end of the file.
-      if (isWhole && leavesDoubt(error.failure))
+      if (isComplete && leavesDoubt(error.failure))
         throw new ClientError('unknown-outcome', `${cause.message}; part of the snapshot may have been restored`, {
           cause,
         });
-      const told = finalError(error.failure, 'prepare', false, link.address);
-      if (kind !== 'unknown') throw told;
-      throw new ClientError(told.code, `${cause.message}; nothing was restored`, { cause, reason: told.reason });
+      const explained = finalError(error.failure, 'prepare', false, link.address);
+      if (kind !== 'unknown') throw explained;
+      throw new ClientError(explained.code, `${cause.message}; nothing was restored`, { cause, reason: explained.reason });
     }
   }
 
@@ -230,7 +230,7 @@ export class Admin {
 }
 
 /** Splits the file into messages of limited size. The first one contains `replace`, even if the file is empty. */
-async function* inPieces(
+async function* toRequests(
   file: AsyncIterable<Uint8Array>,
   replace: boolean,
 ): AsyncGenerator<ReturnType<typeof v1SnapshotRestoreRequest>> {

@@ -55,7 +55,7 @@ const lastWaitMs = 1_000;
 /** How many `unsupported` errors to tolerate. During a rolling upgrade, another server may support watches. */
 const maxUnsupported = 10;
 /** Temporary errors, after which a watch continues. */
-const passing: ReadonlySet<ClientErrorCode> = new Set(['unavailable', 'timeout', 'busy', 'not-leader']);
+const transientCodes: ReadonlySet<ClientErrorCode> = new Set(['unavailable', 'timeout', 'busy', 'not-leader']);
 
 /** Throws an `ArgumentError`. */
 export function watch(
@@ -126,18 +126,18 @@ export async function* watchNews(
     } catch (error) {
       const isOver = signal?.aborted || caller.isClosed;
       if (error instanceof ClientError) {
-        if (isOver || !hasBegun || !passing.has(error.code)) throw error;
+        if (isOver || !hasBegun || !transientCodes.has(error.code)) throw error;
       } else if (!(error instanceof AttemptError)) throw error;
       else {
         const { failure } = error;
         const { code } = failure.error;
         // The position belongs to an earlier cluster, and a new cluster now uses these addresses.
-        const isOfBefore = hasBegun && code === 'bad-argument';
+        const isFromEarlierCluster = hasBegun && code === 'bad-argument';
         const isUpgrading = code === 'unsupported' && ++unsupported < maxUnsupported;
-        const isPassing = hasBegun && passing.has(code);
-        if (isOver || (failure.kind === 'final' && !isOfBefore && !isUpgrading && !isPassing))
+        const isTransient = hasBegun && transientCodes.has(code);
+        if (isOver || (failure.kind === 'final' && !isFromEarlierCluster && !isUpgrading && !isTransient))
           throw finalError(failure, 'read', false, link!.address);
-        if (isOfBefore) {
+        if (isFromEarlierCluster) {
           position = '';
           isNewCluster = true;
           yield { changes: [], position, isCompacted: true };

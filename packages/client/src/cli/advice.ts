@@ -35,7 +35,7 @@ export function explain(error: ClientError, timeoutMs: number): string {
   const { code, reason, message } = error;
   const parts = [message];
   const advice = reason === undefined ? byCode[code] : byReason[reason];
-  if (timeoutMs < shortMs && isOfTime(error)) {
+  if (timeoutMs < shortMs && isTimeout(error)) {
     parts.push(`--timeout is only ${timeoutMs} ms; durations without a unit are in milliseconds`);
     // After such a short time, the missing response does not indicate a wrong address.
     if (advice !== undefined && reason !== 'no-answer') parts.push(advice);
@@ -44,7 +44,7 @@ export function explain(error: ClientError, timeoutMs: number): string {
 }
 
 /** Whether a longer timeout could have helped. */
-function isOfTime({ code, reason }: ClientError): boolean {
+function isTimeout({ code, reason }: ClientError): boolean {
   if (reason !== undefined) return reason === 'no-answer' || reason === 'no-leader';
   return code === 'timeout' || code === 'unavailable' || code === 'unknown-outcome';
 }

@@ -2,7 +2,7 @@ import type { NodeStatus, ServerInfo } from '@dcache/protocol';
 import { escapeLine } from '../output/format.js';
 
 /** The roles of nodes that accept writes: the leader of a cluster, and every node with an engine. */
-const takesWrites: ReadonlySet<string> = new Set(['leader', 'engine']);
+const writableRoles: ReadonlySet<string> = new Set(['leader', 'engine']);
 
 /** Before version 0.11.0, a leader's assessment covers neither full disks nor lost connections. */
 const partialAssessmentVersions = /^0\.(\d|10)\./;
@@ -14,7 +14,7 @@ export type View =
       readonly version?: string;
     })
   | { readonly id: string; readonly error: string };
-type Answer = Exclude<View, { readonly error: string }>;
+type StatusReply = Exclude<View, { readonly error: string }>;
 
 /** Why a cluster accepts no writes. */
 export interface ClusterFault {
@@ -31,39 +31,39 @@ export function faultOf(
   servers: readonly Pick<ServerInfo, 'id' | 'voteStatus'>[],
   views: readonly View[],
 ): ClusterFault | undefined {
-  const answers = views.filter((view): view is Answer => !('error' in view));
+  const responses = views.filter((view): view is StatusReply => !('error' in view));
   // An isolated leader may not know of its successor yet.
-  const [leader] = answers.filter(({ role }) => role === 'leader').sort((a, b) => b.appliedIndex - a.appliedIndex);
+  const [leader] = responses.filter(({ role }) => role === 'leader').sort((a, b) => b.appliedIndex - a.appliedIndex);
   if (!leader?.faultTolerance || partialAssessmentVersions.test(leader.version ?? ''))
-    return missingQuorum(servers, answers) ?? missingSpace(servers, answers) ?? outageOf(leader ?? {});
+    return missingQuorum(servers, responses) ?? missingSpace(servers, responses) ?? outageOf(leader ?? {});
   const outage = outageOf(leader);
-  return outage?.code === 'unavailable' ? (missingQuorum(servers, answers) ?? outage) : outage;
+  return outage?.code === 'unavailable' ? (missingQuorum(servers, responses) ?? outage) : outage;
 }
 
 /** Undefined if a leader and a majority of the voters respond. */
 function missingQuorum(
   servers: readonly Pick<ServerInfo, 'id' | 'voteStatus'>[],
-  answers: readonly Answer[],
+  responses: readonly StatusReply[],
 ): ClusterFault | undefined {
   const voters = servers.filter((server) => server.voteStatus === 'Voter').map((server) => server.id);
-  if (voters.length === 0) return noMembers(answers);
-  const strangers = strangersAmong(answers);
-  const answering = new Map(answers.map((view) => [view.id, view] as const));
-  const present = voters.filter((id) => answering.has(id) && !strangers.has(id));
-  const lost = voters.filter((id) => strangers.has(id));
+  if (voters.length === 0) return noMembers(responses);
+  const restartedNodes = findRestarted(responses);
+  const responding = new Map(responses.map((view) => [view.id, view] as const));
+  const present = voters.filter((id) => responding.has(id) && !restartedNodes.has(id));
+  const lost = voters.filter((id) => restartedNodes.has(id));
   // Waiting does not help: a node without its data never votes again under its old id. (Raft §5.2)
   if (lost.length * 2 >= voters.length)
     return noLeader(
-      `${restarted(lost, strangers)}; the remaining nodes are not a majority of the ${voters.length} voters, so no leader can be elected until the lost voters restart with their original data (docs/operations.md, Lost quorum)`,
+      `${describeRestarted(lost, restartedNodes)}; the remaining nodes are not a majority of the ${voters.length} voters, so no leader can be elected until the lost voters restart with their original data (docs/operations.md, Lost quorum)`,
     );
   if (present.length * 2 <= voters.length) {
-    const also = lost.length === 0 ? '' : `; ${restarted(lost, strangers)}`;
+    const restartNote = lost.length === 0 ? '' : `; ${describeRestarted(lost, restartedNodes)}`;
     return noLeader(
-      `only ${present.length} of ${voters.length} voters responded, which is not a majority; the cluster cannot accept writes${also}`,
+      `only ${present.length} of ${voters.length} voters responded, which is not a majority; the cluster cannot accept writes${restartNote}`,
     );
   }
   // Do not use the leader that a follower names, because it may be down.
-  if (!voters.some((id) => takesWrites.has(answering.get(id)?.role ?? '')))
+  if (!voters.some((id) => writableRoles.has(responding.get(id)?.role ?? '')))
     return noLeader(
       `${present.length} of ${voters.length} voters responded, but there is no leader; the cluster cannot accept writes until one is elected`,
     );
@@ -73,12 +73,12 @@ function missingQuorum(
 /** Undefined if a majority of the voters reports free disk space. */
 function missingSpace(
   servers: readonly Pick<ServerInfo, 'id' | 'voteStatus'>[],
-  answers: readonly Answer[],
+  responses: readonly StatusReply[],
 ): ClusterFault | undefined {
   const voters = servers.filter(({ voteStatus }) => voteStatus === 'Voter');
-  const strangers = strangersAmong(answers);
+  const restartedNodes = findRestarted(responses);
   const { length } = voters.filter(
-    ({ id }) => !strangers.has(id) && answers.some((view) => view.id === id && !view.isDiskFull),
+    ({ id }) => !restartedNodes.has(id) && responses.some((view) => view.id === id && !view.isDiskFull),
   );
   if (length * 2 > voters.length) return undefined;
   const message = `only ${length} of ${voters.length} voters have free disk space, so the cluster rejects writes; free up space or expand the volumes`;
@@ -103,9 +103,9 @@ export function faultSeenBy(view: Pick<NodeStatus, 'id' | 'leader' | 'faultToler
  * Nodes that answer under the name of a voter but have another Raft id. The node with the highest applied index knows
  * the correct ids. Older servers report no ids; then no node counts as a stranger.
  */
-function strangersAmong(answers: readonly Answer[]): ReadonlyMap<string, string | undefined> {
-  const told = answers.filter((view) => view.servers.length > 0);
-  const furthest = told.reduce<Answer | undefined>(
+function findRestarted(responses: readonly StatusReply[]): ReadonlyMap<string, string | undefined> {
+  const told = responses.filter((view) => view.servers.length > 0);
+  const furthest = told.reduce<StatusReply | undefined>(
     (best, view) => (best === undefined || view.appliedIndex > best.appliedIndex ? view : best),
     undefined,
   );
@@ -113,31 +113,31 @@ function strangersAmong(answers: readonly Answer[]): ReadonlyMap<string, string 
     furthest?.servers.flatMap(({ id, voteStatus, raftId }) => (voteStatus === 'Voter' ? [[id, raftId] as const] : [])),
   );
   return new Map(
-    answers
+    responses
       .filter(({ id, raftId }) => members.get(id) !== undefined && members.get(id) !== raftId)
       .map(({ id }) => [id, furthest?.cluster]),
   );
 }
 
-function restarted(names: readonly string[], strangers: ReadonlyMap<string, string | undefined>): string {
-  const cluster = strangers.get(names[0]!);
-  const of = cluster === undefined ? 'the cluster' : `cluster ${cluster}`;
+function describeRestarted(names: readonly string[], restartedNodes: ReadonlyMap<string, string | undefined>): string {
+  const cluster = restartedNodes.get(names[0]!);
+  const clusterName = cluster === undefined ? 'the cluster' : `cluster ${cluster}`;
   return names.length === 1
-    ? `${names[0]} is no longer a member of ${of}: it was restarted without its data`
-    : `${listed(names)} are no longer members of ${of}: they were restarted without their data`;
+    ? `${names[0]} is no longer a member of ${clusterName}: it was restarted without its data`
+    : `${formatList(names)} are no longer members of ${clusterName}: they were restarted without their data`;
 }
 
 /** A server that is not in a cluster yet, or has just started, does not know the members. */
-function noMembers(answers: readonly Answer[]): ClusterFault {
-  if (answers.length === 0) return noLeader("no server reported the cluster's members");
-  const one = answers.length === 1;
+function noMembers(responses: readonly StatusReply[]): ClusterFault {
+  if (responses.length === 0) return noLeader("no server reported the cluster's members");
+  const one = responses.length === 1;
   return noLeader(
-    `${listed(answers.map((view) => view.id))} ${one ? 'has' : 'have'} not joined a cluster yet. If a node is still joining, its log shows what it is waiting for (docs/troubleshooting.md). To inspect a cluster, point --addr at one of its members. If all nodes were restarted without their data, the cluster is lost (docs/operations.md, Lost quorum)`,
+    `${formatList(responses.map((view) => view.id))} ${one ? 'has' : 'have'} not joined a cluster yet. If a node is still joining, its log shows what it is waiting for (docs/troubleshooting.md). To inspect a cluster, point --addr at one of its members. If all nodes were restarted without their data, the cluster is lost (docs/operations.md, Lost quorum)`,
   );
 }
 
 /** Formats a list, such as `a`, `a and b` or `a, b and c`. */
-function listed(names: readonly string[]): string {
+function formatList(names: readonly string[]): string {
   return names.length < 2 ? names.join('') : `${names.slice(0, -1).join(', ')} and ${names.at(-1)}`;
 }
 

@@ -11,7 +11,7 @@ import { type ClusterSettings, runCopy } from '../import/run-import.js';
 import { checkAddress } from '../options/address.js';
 import { checkTls, type TlsOptions } from '../options/tls.js';
 import { reportError } from '../output/error-report.js';
-import { FileError, isOfDisk } from '../output/file-error.js';
+import { FileError, isSystemError } from '../output/file-error.js';
 import { version } from '../version.js';
 import { explain } from './advice.js';
 import { EndSignals } from './end-signals.js';
@@ -34,7 +34,7 @@ const exitCodes: Partial<Record<ClientErrorCode, ExitCode>> = {
 export async function main(args: readonly string[]): Promise<number> {
   // The reader of the output may stop early, such as `head`. This is not an error.
   process.stdout.on('error', (error: NodeJS.ErrnoException) => process.exit(error.code === 'EPIPE' ? 0 : 1));
-  using endings = new EndSignals();
+  using signals = new EndSignals();
   let isJson = false;
   /** The commands that speak Redis have their own advice for errors. */
   let speaksRedis = false;
@@ -48,7 +48,7 @@ export async function main(args: readonly string[]): Promise<number> {
     const { connection: given, action } = parseCommandLine(args, version);
     ({ isJson, timeoutMs } = given);
     const connection: Destination = needsNode(action) ? await withLocalNode(given, action) : given;
-    const { signal } = endings;
+    const { signal } = signals;
     const { database = 0 } = connection;
     speaksRedis = database !== 0 || ['redis', 'import', 'export'].includes(action.kind);
     if (action.kind === 'redis' || database !== 0)
@@ -68,12 +68,12 @@ export async function main(args: readonly string[]): Promise<number> {
       progress: process.stderr,
       localBackup: () => localBackup(given, action),
     });
-    return endings.by?.exitCode ?? code;
+    return signals.by?.exitCode ?? code;
   } catch (error) {
-    if (endings.by && error instanceof ClientError) {
-      const message = `interrupted by ${endings.by.name}: ${error.message}`;
+    if (signals.by && error instanceof ClientError) {
+      const message = `interrupted by ${signals.by.name}: ${error.message}`;
       reportError(isJson, message, { code: error.code, message });
-      return endings.by.exitCode;
+      return signals.by.exitCode;
     }
     // Commander has printed its message. It also throws for the help, with exit code 0.
     if (error instanceof CommanderError) return error.exitCode === 0 ? ExitCode.ok : ExitCode.usage;
@@ -85,7 +85,7 @@ export async function main(args: readonly string[]): Promise<number> {
         exitCodes[error.code] ?? ExitCode.error,
         speaksRedis ? `${error.message} [${error.code}]` : explain(error, timeoutMs) + strayAddress(error),
       );
-    if (error instanceof FileError || isOfDisk(error)) return fail('file', error, ExitCode.error);
+    if (error instanceof FileError || isSystemError(error)) return fail('file', error, ExitCode.error);
     throw error;
   }
 }
@@ -95,12 +95,12 @@ export async function main(args: readonly string[]): Promise<number> {
  * one. If the system does not provide the bytes, any argument with this character is refused.
  */
 async function checkEncoding(args: readonly string[]): Promise<void> {
-  const doubtful = args.find((arg) => arg.includes('\ufffd'));
-  if (doubtful === undefined) return;
+  const invalidArgument = args.find((arg) => arg.includes('\ufffd'));
+  if (invalidArgument === undefined) return;
   const bytes = await readFile('/proc/self/cmdline').catch(() => undefined);
   if (bytes && isUtf8(bytes)) return;
   throw new ArgumentError(
-    `the argument ${JSON.stringify(doubtful)} is not valid UTF-8; it must be text (for a binary key, use HTTP with percent-encoding)`,
+    `the argument ${JSON.stringify(invalidArgument)} is not valid UTF-8; it must be text (for a binary key, use HTTP with percent-encoding)`,
   );
 }
 
@@ -148,13 +148,13 @@ function readFlag(flag: string, file: string | undefined): string | undefined {
   return file === undefined ? undefined : readText(flag, file, 'PEM');
 }
 
-function readText(flag: string, file: string, takes: string): string {
+function readText(flag: string, file: string, expected: string): string {
   try {
     return readTextFile(file, file);
   } catch (error) {
     const { cause } = error as Error;
     const { message } = cause ? new FileError(file, 'read', cause as NodeJS.ErrnoException) : (error as Error);
-    throw new ArgumentError(`${flag} ${message}; it must be a file with ${takes}`, { cause: error });
+    throw new ArgumentError(`${flag} ${message}; it must be a file with ${expected}`, { cause: error });
   }
 }
 
@@ -189,10 +189,10 @@ function tokenIn(file: string): string {
   const [first, second] = lines
     .filter(({ isComment }) => !isComment || lines.length === 1)
     .map(({ number, words }) => ({ number, text: words.join(' ') }));
-  const wrong = first && /^[!-~]+$/.test(first.text) ? second : first;
-  if (!first || wrong)
+  const invalidLine = first && /^[!-~]+$/.test(first.text) ? second : first;
+  if (!first || invalidLine)
     throw new ArgumentError(
-      `${name} must contain exactly one token, unlike a server's --auth-token-file${wrong ? ` (see line ${wrong.number})` : ''}`,
+      `${name} must contain exactly one token, unlike a server's --auth-token-file${invalidLine ? ` (see line ${invalidLine.number})` : ''}`,
     );
   const mistake = tokenMistake(first.text);
   if (mistake) throw new ArgumentError(`${name} line ${first.number} ${mistake}; the line must contain only the token`);

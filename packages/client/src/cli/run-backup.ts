@@ -19,7 +19,7 @@ import { counted, formatBytes } from '../output/format.js';
 import { json, line } from '../output/output.js';
 import { Progress } from '../output/progress.js';
 
-export interface BackupSurroundings {
+export interface BackupEnvironment {
   readonly isJson: boolean;
   readonly signal: AbortSignal;
   readonly progress: NodeJS.WriteStream;
@@ -36,8 +36,8 @@ const exitCodes: Partial<Record<BackupErrorCode, ExitCode>> = {
 };
 
 /** Runs a backup command and prints backup errors. Rejects with cluster errors. */
-export async function runBackup(action: BackupAction, surroundings: BackupSurroundings): Promise<ExitCode> {
-  const run = new BackupRun(action.url ?? (await surroundings.localBackup()), surroundings);
+export async function runBackup(action: BackupAction, environment: BackupEnvironment): Promise<ExitCode> {
+  const run = new BackupRun(action.url ?? (await environment.localBackup()), environment);
   try {
     if (action.kind === 'backup-list') await run.list();
     else if (action.kind === 'backup-check') await run.check(action.atMs);
@@ -60,12 +60,12 @@ class BackupRun {
   readonly #locked: BackupError[] = [];
   readonly #keys = new BackupKeys([process.env['DCACHE_BACKUP_KEY']], 'DCACHE_BACKUP_KEY');
   readonly #archive: Archive;
-  readonly #surroundings: BackupSurroundings;
+  readonly #environment: BackupEnvironment;
 
-  constructor(url: string, surroundings: BackupSurroundings) {
-    this.#archive = new Archive(openStorage(url, { signal: surroundings.signal }), this.#keys);
-    this.#surroundings = surroundings;
-    this.progress = new Progress(surroundings.progress);
+  constructor(url: string, environment: BackupEnvironment) {
+    this.#archive = new Archive(openStorage(url, { signal: environment.signal }), this.#keys);
+    this.#environment = environment;
+    this.progress = new Progress(environment.progress);
   }
 
   async list(): Promise<void> {
@@ -74,7 +74,7 @@ class BackupRun {
     for (const error of this.#locked) this.report(error);
     if (states.length === 0 && this.damage.size === 0)
       throw new BackupError('not-found', `${this.#archive.url} has no backup`);
-    if (this.#surroundings.isJson) return json(states.map((state) => ({ time: formatTime(state.timeMs), ...state })));
+    if (this.#environment.isJson) return json(states.map((state) => ({ time: formatTime(state.timeMs), ...state })));
     for (const { kind, timeMs, cluster, bytes = 0, isReleased, keyId } of states) {
       const key = keyId === undefined ? '' : `key ${keyId}, `;
       const writer = isReleased ? 'which shut down cleanly' : 'which is running or has crashed';
@@ -96,7 +96,7 @@ class BackupRun {
   }
 
   async restore(atMs: number | undefined, replace: boolean): Promise<void> {
-    const { restore, describe } = this.#surroundings;
+    const { restore, describe } = this.#environment;
     const state = await this.#rebuild(atMs);
     const time = formatTime(state.timeMs);
     const result = await restore(state.file(), replace);
@@ -104,7 +104,7 @@ class BackupRun {
   }
 
   async restoreTo(url: string, atMs: number | undefined, replace: boolean): Promise<void> {
-    const target = new Archive(openStorage(url, { name: '--to', signal: this.#surroundings.signal }), this.#keys);
+    const target = new Archive(openStorage(url, { name: '--to', signal: this.#environment.signal }), this.#keys);
     if (!replace && (await target.lastSequence()) > 0)
       throw new BackupError('foreign', `${target.url} already contains a backup; use --replace to make the restored state its latest state`);
     const { machine, timeMs, entries } = await this.#rebuild(atMs);
@@ -118,7 +118,7 @@ class BackupRun {
 
   report({ code, message }: BackupError): void {
     this.progress.clear();
-    reportError(this.#surroundings.isJson, `${message} [${code}]`, { code, message });
+    reportError(this.#environment.isJson, `${message} [${code}]`, { code, message });
   }
 
   #rebuild(untilMs: number | undefined): Promise<Rebuilt> {
@@ -127,7 +127,7 @@ class BackupRun {
 
   #print(fields: object, text: string): void {
     this.progress.clear();
-    if (this.#surroundings.isJson) json(fields);
+    if (this.#environment.isJson) json(fields);
     else line(text);
   }
 

@@ -5,7 +5,7 @@ import type { KeyAction } from '../command-line/command-keys.js';
 import { ExitCode } from '../command-line/command-line.js';
 import { ClientError } from '../errors/errors.js';
 import { formatKey } from '../output/format.js';
-import { hint, json, line, tellMissing, write } from '../output/output.js';
+import { hint, json, line, reportMissing, write } from '../output/output.js';
 
 /** Runs the commands that increment, touch, scan, watch and delete keys. Resolves with the exit code. */
 export async function runKeys(
@@ -26,7 +26,7 @@ export async function runKeys(
       const { key, ttlMs } = action;
       const touched = await client.touch(key, ttlMs, { signal });
       if (isJson) json({ key, touched });
-      else if (!touched) tellMissing(key);
+      else if (!touched) reportMissing(key);
       return touched ? ExitCode.ok : ExitCode.notFound;
     }
     case 'scan':
@@ -40,12 +40,12 @@ export async function runKeys(
       })) {
         const ofAll = kind === 'clear' || kind === 'compacted';
         const about = { kind, ...(ofAll ? {} : nameOf(key)), revision, position };
-        if (isJson) await tell(JSON.stringify(about), '\n', signal);
+        if (isJson) await print(JSON.stringify(about), '\n', signal);
         else {
           const text = ofAll
             ? kind
             : Buffer.concat([Buffer.from(`${kind} `), Buffer.from(keyText(key, action.isNull))]);
-          await tell(text, endOf(action.isNull), signal);
+          await print(text, endOf(action.isNull), signal);
         }
       }
       return ExitCode.ok;
@@ -68,8 +68,8 @@ export async function printKeys(
   let isEmpty = true;
   for await (const { key, revision, ttlMs } of keys) {
     isEmpty = false;
-    if (isJson) await tell(JSON.stringify({ ...nameOf(key), revision, ttlMs }), '\n', signal);
-    else await tell(keyText(key, isNull), endOf(isNull), signal);
+    if (isJson) await print(JSON.stringify({ ...nameOf(key), revision, ttlMs }), '\n', signal);
+    else await print(keyText(key, isNull), endOf(isNull), signal);
   }
   if (isEmpty && !isJson) explainPattern(prefix);
   return ExitCode.ok;
@@ -87,7 +87,7 @@ function endOf(isNull: boolean): '\0' | '\n' {
   return isNull ? '\0' : '\n';
 }
 
-function tell(text: string | Uint8Array, end: '\0' | '\n', signal: AbortSignal): Promise<void> {
+function print(text: string | Uint8Array, end: '\0' | '\n', signal: AbortSignal): Promise<void> {
   return write(process.stdout, Buffer.concat([Buffer.from(text as string), Buffer.from(end)]), signal);
 }
 

@@ -3,8 +3,8 @@ import type { Client } from '../client.js';
 import { type Action, ExitCode } from '../command-line/command-line.js';
 import { ClientError } from '../errors/errors.js';
 import { reportError } from '../output/error-report.js';
-import { FileError, isOfDisk } from '../output/file-error.js';
-import { openFor, refuseTerminal, replaceFile, targetKind, writeThrough } from '../output/files.js';
+import { FileError, isSystemError } from '../output/file-error.js';
+import { openFor, rejectTerminal, replaceFile, targetKind, writeThrough } from '../output/files.js';
 import {
   counted,
   formatBytes,
@@ -14,14 +14,14 @@ import {
   formatSummary,
   formatValue,
 } from '../output/format.js';
-import { json, line, tellMissing, write } from '../output/output.js';
+import { json, line, reportMissing, write } from '../output/output.js';
 import { Progress } from '../output/progress.js';
 import { bench, formatBench } from './bench.js';
 import { runKeys } from './run-keys.js';
 import { statusOf } from './status.js';
 import { readValue } from './value.js';
 
-export interface Surroundings {
+export interface RunEnvironment {
   /** The addresses from --addr. Never empty. */
   readonly addresses: readonly string[];
   readonly isJson: boolean;
@@ -33,25 +33,25 @@ export interface Surroundings {
   readonly localBackup: () => Promise<string>;
 }
 
-type Of<Kind extends Action['kind']> = Action & { readonly kind: Kind };
+type ActionOf<Kind extends Action['kind']> = Action & { readonly kind: Kind };
 
 /** Runs an action of the command line. Resolves with the exit code, and rejects with a `ClientError`. */
 export async function run(
   client: Client,
   action: Exclude<Action, { readonly kind: 'import' | 'export' | 'redis' }>,
-  surroundings: Surroundings,
+  environment: RunEnvironment,
 ): Promise<ExitCode> {
-  const { isJson, signal } = surroundings;
+  const { isJson, signal } = environment;
   switch (action.kind) {
     case 'get':
-      return printEntry(action.key, await client.getEntry(action.key, { level: action.level, signal }), surroundings);
+      return printEntry(action.key, await client.getEntry(action.key, { level: action.level, signal }), environment);
     case 'set':
-      return set(client, action, surroundings);
+      return set(client, action, environment);
     case 'delete': {
       const { key, ifRevision } = action;
-      const deleted = await inWords(client.delete(key, { ifRevision, signal }), notDone('nothing was deleted'));
+      const deleted = await withCliMessage(client.delete(key, { ifRevision, signal }), explainCondition('nothing was deleted'));
       if (isJson) json({ key, deleted });
-      else if (!deleted) tellMissing(key);
+      else if (!deleted) reportMissing(key);
       return deleted ? ExitCode.ok : ExitCode.notFound;
     }
     case 'increment':
@@ -59,7 +59,7 @@ export async function run(
     case 'scan':
     case 'delete-prefix':
     case 'watch':
-      return runKeys(client, action, surroundings);
+      return runKeys(client, action, environment);
     case 'completion':
       process.stdout.write(action.script);
       return ExitCode.ok;
@@ -70,13 +70,13 @@ export async function run(
       return ExitCode.ok;
     }
     case 'ui': {
-      const url = `http://${surroundings.addresses[0]}/-/`;
+      const url = `http://${environment.addresses[0]}/-/`;
       if (isJson) json({ url });
       else line(url);
       return ExitCode.ok;
     }
     case 'status':
-      return status(client, surroundings);
+      return status(client, environment);
     case 'transfer-leadership': {
       const leader = await client.admin.transferLeadership(action.to, { signal });
       if (isJson) json({ leader });
@@ -89,23 +89,23 @@ export async function run(
       else line(`${action.id} left`);
       return ExitCode.ok;
     case 'snapshot-save':
-      return save(client, action, surroundings);
+      return save(client, action, environment);
     case 'snapshot-restore':
-      return restore(client, action, surroundings);
+      return restore(client, action, environment);
     case 'backup-list':
     case 'backup-check':
     case 'backup-restore': {
       // It loads the state machine, which no other command needs.
       const { runBackup } = await import('./run-backup.js');
       return runBackup(action, {
-        ...surroundings,
+        ...environment,
         restore: (chunks, replace) =>
-          inWords(client.admin.restoreSnapshot(chunks, { replace, signal }), (error) => withReplace(error, replace)),
+          withCliMessage(client.admin.restoreSnapshot(chunks, { replace, signal }), (error) => withReplace(error, replace)),
         describe: formatRestored,
       });
     }
     case 'bench': {
-      const progress = new Progress(surroundings.progress);
+      const progress = new Progress(environment.progress);
       const result = await bench(client, { ...action, signal }, (share, text) => progress.show(text, share)).finally(
         () => progress.clear(),
       );
@@ -119,11 +119,11 @@ export async function run(
 export async function printEntry(
   key: string,
   entry: { readonly value: Uint8Array; readonly revision?: number; readonly ttlMs?: number | undefined } | undefined,
-  { isJson, signal }: Pick<Surroundings, 'isJson' | 'signal'>,
+  { isJson, signal }: Pick<RunEnvironment, 'isJson' | 'signal'>,
 ): Promise<ExitCode> {
   if (!entry) {
     if (isJson) json({ key, found: false });
-    else tellMissing(key);
+    else reportMissing(key);
     return ExitCode.notFound;
   }
   const { value, revision, ttlMs } = entry;
@@ -139,17 +139,17 @@ export async function printEntry(
   return ExitCode.ok;
 }
 
-async function set(client: Client, action: Of<'set'>, { isJson, signal }: Surroundings): Promise<ExitCode> {
+async function set(client: Client, action: ActionOf<'set'>, { isJson, signal }: RunEnvironment): Promise<ExitCode> {
   const { key, file, ttlMs, conditions } = action;
   const value = action.value ?? (await readValue(file, signal));
   const writing = client.set(key, value, { ttlMs, signal, ...conditions });
-  const revision = await inWords(writing, notDone('nothing was written'));
+  const revision = await withCliMessage(writing, explainCondition('nothing was written'));
   if (isJson) json({ key, revision });
   return ExitCode.ok;
 }
 
 /** Prints the status of every server, and why the cluster accepts no writes, if that is the case. */
-async function status(client: Client, { addresses, isJson, signal }: Surroundings): Promise<ExitCode> {
+async function status(client: Client, { addresses, isJson, signal }: RunEnvironment): Promise<ExitCode> {
   const { views, unasked, fault } = await statusOf(client, addresses, signal);
   if (isJson) json(views.map((view) => ('error' in view ? view : { ...view, servers: undefined })));
   else for (const text of formatStatus(views)) line(text);
@@ -160,16 +160,16 @@ async function status(client: Client, { addresses, isJson, signal }: Surrounding
   return fault.code === 'unavailable' ? ExitCode.unavailable : ExitCode.error;
 }
 
-async function save(client: Client, action: Of<'snapshot-save'>, surroundings: Surroundings): Promise<ExitCode> {
+async function save(client: Client, action: ActionOf<'snapshot-save'>, environment: RunEnvironment): Promise<ExitCode> {
   const { file, level } = action;
-  const progress = new Progress(surroundings.progress);
+  const progress = new Progress(environment.progress);
   let moment: SavedMoment | undefined;
   let bytes = 0;
   const chunks = client.admin.saveSnapshot({
     level,
-    signal: surroundings.signal,
+    signal: environment.signal,
     // Use exactly this server, because each server may have different data.
-    ...(level === 'local' ? { address: surroundings.addresses[0] } : {}),
+    ...(level === 'local' ? { address: environment.addresses[0] } : {}),
     onMoment: (known) => {
       moment = known;
     },
@@ -182,7 +182,7 @@ async function save(client: Client, action: Of<'snapshot-save'>, surroundings: S
       progress.show(`saved ${formatBytes(bytes)} of about ${formatBytes(expected)}`, bytes / Math.max(expected, 1));
     }
   };
-  const { signal } = surroundings;
+  const { signal } = environment;
   const kind = await targetKind(file);
   try {
     if (kind === 'stdout') await copyTo((chunk) => write(process.stdout, chunk, signal));
@@ -196,17 +196,17 @@ async function save(client: Client, action: Of<'snapshot-save'>, surroundings: S
     progress.clear();
   }
   // Standard output may contain the snapshot.
-  const text = surroundings.isJson
+  const text = environment.isJson
     ? JSON.stringify({ file, bytes, level, ...moment })
     : formatSaved(bytes, level, moment!);
   (kind === 'stdout' ? process.stderr : process.stdout).write(`${text}\n`);
   return ExitCode.ok;
 }
 
-async function restore(client: Client, action: Of<'snapshot-restore'>, surroundings: Surroundings): Promise<ExitCode> {
+async function restore(client: Client, action: ActionOf<'snapshot-restore'>, environment: RunEnvironment): Promise<ExitCode> {
   const { file, replace } = action;
-  const progress = new Progress(surroundings.progress);
-  const { signal } = surroundings;
+  const progress = new Progress(environment.progress);
+  const { signal } = environment;
   const handle = file === '-' ? undefined : await openFor('read', file, 'r', { signal });
   const source = handle ? handle.createReadStream({ highWaterMark: 262_144 }) : process.stdin;
   const watched = async function* (): AsyncGenerator<Uint8Array> {
@@ -219,19 +219,19 @@ async function restore(client: Client, action: Of<'snapshot-restore'>, surroundi
     progress.show(`sent ${formatBytes(bytes)}; the cluster is restoring it`);
   };
   try {
-    refuseTerminal(handle?.fd ?? process.stdin.fd, handle ? file : 'standard input', 'read');
+    rejectTerminal(handle?.fd ?? process.stdin.fd, handle ? file : 'standard input', 'read');
     const restoring = client.admin.restoreSnapshot(watched(), { replace, signal });
-    const result = await inWords(restoring, (error) =>
+    const result = await withCliMessage(restoring, (error) =>
       error.code === 'bad-argument'
         ? `${handle ? file : 'standard input'}: ${error.message}`
         : withReplace(error, replace),
     );
     progress.clear();
-    if (surroundings.isJson) json(result);
+    if (environment.isJson) json(result);
     else line(formatRestored(result));
     return ExitCode.ok;
   } catch (error) {
-    throw isOfDisk(error) ? new FileError(file, 'read', error) : error;
+    throw isSystemError(error) ? new FileError(file, 'read', error) : error;
   } finally {
     progress.clear();
     source.destroy();
@@ -243,12 +243,12 @@ function withReplace({ code, message }: ClientError, replace: boolean): string {
 }
 
 function formatRestored({ restored, expired, skipped, evicted }: RestoreResult): string {
-  const gone = evicted === 0 ? '' : `, ${evicted} were evicted because the cache is smaller than the snapshot`;
-  return `restored ${counted(restored)}; ${expired} had expired, ${skipped} were skipped${gone}`;
+  const evictionNote = evicted === 0 ? '' : `, ${evicted} were evicted because the cache is smaller than the snapshot`;
+  return `restored ${counted(restored)}; ${expired} had expired, ${skipped} were skipped${evictionNote}`;
 }
 
 /** Waits for the promise. `toText` converts the message of a `ClientError` for the command line. */
-async function inWords<T>(promise: Promise<T>, toText: (error: ClientError) => string): Promise<T> {
+async function withCliMessage<T>(promise: Promise<T>, toText: (error: ClientError) => string): Promise<T> {
   try {
     return await promise;
   } catch (error) {
@@ -258,6 +258,6 @@ async function inWords<T>(promise: Promise<T>, toText: (error: ClientError) => s
 }
 
 /** Explains a failed condition. */
-function notDone(outcome: string): (error: ClientError) => string {
+function explainCondition(outcome: string): (error: ClientError) => string {
   return ({ code, message }) => (code === 'precondition-failed' ? `${outcome}: ${message}` : message);
 }

@@ -4,8 +4,8 @@ import type { ClientError } from '../errors/errors.js';
 import { type ClusterFault, faultOf, faultSeenBy } from './health.js';
 
 /** The status of a server, or why there is none. */
-type ToldView = (NodeStatus & { readonly version: string }) | Unanswered;
-interface Unanswered {
+type ReportedView = (NodeStatus & { readonly version: string }) | UnresponsiveServer;
+interface UnresponsiveServer {
   readonly id: string;
   readonly rpcAddr: string;
   readonly error: string;
@@ -17,7 +17,7 @@ const unknownName = '-';
 
 /** The output of `dcache-client status`. */
 export interface ClusterStatus {
-  readonly views: readonly ToldView[];
+  readonly views: readonly ReportedView[];
   /** The members that were not asked, because the node does not tell their addresses. */
   readonly unasked?: readonly string[];
   /** Why the cluster accepts no writes. Undefined if it does. */
@@ -38,7 +38,7 @@ export async function statusOf(
       ? { views: [view], fault: faultOf(servers, [view]) }
       : { views: [view], unasked, fault: faultSeenBy(view) };
   }
-  let asked: readonly ToldView[] | undefined;
+  let asked: readonly ReportedView[] | undefined;
   if (servers.length === 0) {
     // The server that answered knows no members. Another of the given addresses may know them.
     asked = await viewsOf(
@@ -47,7 +47,7 @@ export async function statusOf(
       signal,
     );
     if (addresses.length > 1)
-      servers = asked.flatMap((view) => ('error' in view ? [] : [view.servers])).find((told) => told.length > 0) ?? [];
+      servers = asked.flatMap((view) => ('error' in view ? [] : [view.servers])).find((reported) => reported.length > 0) ?? [];
   }
   const views = servers.length === 0 && asked ? asked : await viewsOf(client, servers, signal);
   const fault = faultOf(servers, views);
@@ -62,7 +62,7 @@ function viewsOf(
   client: Client,
   servers: readonly { readonly id: string; readonly rpcAddr: string }[],
   signal: AbortSignal,
-): Promise<ToldView[]> {
+): Promise<ReportedView[]> {
   return Promise.all(
     servers.map(async ({ id, rpcAddr }) => {
       try {

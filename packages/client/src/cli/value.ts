@@ -1,7 +1,7 @@
 import { fstatSync } from 'node:fs';
 import { ArgumentError } from '@dcache/base';
 import { ClientError } from '../errors/errors.js';
-import { FileError, isOfDisk } from '../output/file-error.js';
+import { FileError, isSystemError } from '../output/file-error.js';
 import { openFor, unlessAborted } from '../output/files.js';
 
 /** Maximum value size that a server can be configured for. */
@@ -24,7 +24,7 @@ export async function readValue(
   const isFile = file !== undefined && file !== '-';
   const name = isFile ? file : 'standard input';
   // Reading a directory as standard input returns nothing, or fails on Windows.
-  if (!isFile && input === process.stdin && isFolder(0))
+  if (!isFile && input === process.stdin && isDirectory(0))
     throw new ArgumentError('standard input is a directory; it must be a file or a pipe');
   // Tell the user that the program waits for input.
   if (!isFile && input.isTTY)
@@ -47,7 +47,7 @@ export async function readValue(
     await unlessAborted(reading, signal);
   } catch (error) {
     if (signal.aborted) throw new ClientError('aborted', 'nothing was written', { cause: error });
-    throw isOfDisk(error) ? new FileError(name, 'read', error) : error;
+    throw isSystemError(error) ? new FileError(name, 'read', error) : error;
   }
   if (bytes === 0 && file === undefined)
     throw new ArgumentError(
@@ -56,7 +56,7 @@ export async function readValue(
   return Buffer.concat(parts);
 }
 
-function isFolder(fd: number): boolean {
+function isDirectory(fd: number): boolean {
   try {
     return fstatSync(fd).isDirectory();
   } catch {

@@ -20,7 +20,7 @@ function withLiteralRedisCommand(args: readonly string[], program: Command): rea
     if (options.some(({ long, required }) => required && (long === arg || long === `-${arg}`))) index++;
     else if (arg.startsWith('-')) continue;
     else if (isRedis) {
-      refuseFlags(args.slice(index), program);
+      rejectFlags(args.slice(index), program);
       return args.toSpliced(index, 0, '--');
     } else if (arg === 'redis') isRedis = true;
     else break;
@@ -29,7 +29,7 @@ function withLiteralRedisCommand(args: readonly string[], program: Command): rea
 }
 
 /** In `redis DEL key --db 1`, the flag may as well be a key. */
-function refuseFlags(words: readonly string[], program: Command): void {
+function rejectFlags(words: readonly string[], program: Command): void {
   const flags = ['--help', '-h', ...program.options.map(({ long }) => long)];
   const flag = words
     .map((word) => word.split('=')[0])

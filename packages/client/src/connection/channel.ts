@@ -11,7 +11,7 @@ import { splitAddress } from '../options/address.js';
 import { secureContext, type TlsOptions } from '../options/tls.js';
 import { dial } from './dial.js';
 import type { Dialer, Route } from './handshake.js';
-import { answersHttp2, answersTls } from './probe.js';
+import { speaksHttp2, speaksTls } from './probe.js';
 import { proxyFor } from './proxy.js';
 import { Resolver } from './resolver.js';
 
@@ -137,8 +137,8 @@ export class Channel {
     if (ms <= 0) return this.#probing;
     const ends = signal ? AbortSignal.any([signal, this.#closing.signal]) : this.#closing.signal;
     this.#probing ??= tls
-      ? answersHttp2(target, ms, ends).then((does) => (does ? speaksNoTls : undefined))
-      : answersTls(target, ms, ends).then((does) => (does ? wantsTls : undefined));
+      ? speaksHttp2(target, ms, ends).then((isSupported) => (isSupported ? speaksNoTls : undefined))
+      : speaksTls(target, ms, ends).then((isSupported) => (isSupported ? wantsTls : undefined));
     return this.#probing;
   }
 }

@@ -16,7 +16,7 @@ const hello = Buffer.concat([
  * Whether a server answers a TLS handshake. Used only to explain a failure, so it sends no request and checks no
  * certificate.
  */
-export function answersTls(target: Target, ms: number, signal: AbortSignal): Promise<boolean> {
+export function speaksTls(target: Target, ms: number, signal: AbortSignal): Promise<boolean> {
   return probe(ms, signal, (settle) => {
     const socket = tlsConnect({ ...target, rejectUnauthorized: false }, () => settle(true));
     // A TLS alert is an answer too.
@@ -26,26 +26,26 @@ export function answersTls(target: Target, ms: number, signal: AbortSignal): Pro
 }
 
 /** Whether a server uses HTTP/2 without TLS. Its first frame must be SETTINGS. */
-export function answersHttp2(target: Target, ms: number, signal: AbortSignal): Promise<boolean> {
+export function speaksHttp2(target: Target, ms: number, signal: AbortSignal): Promise<boolean> {
   return probe(ms, signal, (settle) => {
     const socket = connect(target, () => socket.write(hello));
-    let begin = Buffer.alloc(0);
-    socket.on('data', (more) => {
-      begin = Buffer.concat([begin, more]);
-      if (begin.length >= 4) settle(begin[3] === 4 && begin[0] === 0);
+    let received = Buffer.alloc(0);
+    socket.on('data', (chunk) => {
+      received = Buffer.concat([received, chunk]);
+      if (received.length >= 4) settle(received[3] === 4 && received[0] === 0);
     });
     socket.on('error', () => settle(false));
     return socket;
   });
 }
 
-function probe(ms: number, signal: AbortSignal, start: (settle: (is: boolean) => void) => Socket): Promise<boolean> {
+function probe(ms: number, signal: AbortSignal, start: (settle: (result: boolean) => void) => Socket): Promise<boolean> {
   return new Promise((resolve) => {
-    const settle = (is: boolean): void => {
+    const settle = (result: boolean): void => {
       clearTimeout(timer);
       signal.removeEventListener('abort', stop);
       socket.destroy();
-      resolve(is);
+      resolve(result);
     };
     const stop = (): void => settle(false);
     const timer = setTimeout(stop, ms);

@@ -2,7 +2,7 @@ import dns from 'node:dns';
 import { isIP } from 'node:net';
 
 /** How long a connection waits for a lookup before it tries the last addresses, in milliseconds. */
-const patienceMs = 50;
+const slowLookupMs = 50;
 
 type Listener = (addresses: readonly string[], error?: Error) => void;
 
@@ -26,7 +26,7 @@ export class Resolver {
     const isRunning = this.#listener !== undefined;
     this.#listener = listener;
     if (isRunning) return useLast();
-    const timer = setTimeout(useLast, patienceMs).unref();
+    const timer = setTimeout(useLast, slowLookupMs).unref();
     dns.lookup(this.#host, { all: true }, (error, addresses) => {
       clearTimeout(timer);
       if (!error && addresses.length > 0) this.#last = alternateFamilies(addresses);

@@ -51,7 +51,7 @@ export function decideRetry(facts: RetryFacts): RetryAction {
   }
   if (repeat === 'once' && (isInDoubt || leftMs < facts.attemptMs * 1.5)) return 'fail';
   // A server that has room again, or one that is already upgraded, can report the outcome of the earlier attempt.
-  const mayPass = failure.error.code === 'busy' || (failure.error.code === 'unsupported' && !failure.isForeign);
-  if (failure.kind === 'final' && !(isInDoubt && mayPass)) return 'fail';
+  const isTransient = failure.error.code === 'busy' || (failure.error.code === 'unsupported' && !failure.isForeign);
+  if (failure.kind === 'final' && !(isInDoubt && isTransient)) return 'fail';
   return leftMs < (mayBeApplied ? 1 : minMs[repeat]) ? 'fail' : 'retry';
 }

@@ -45,7 +45,7 @@ export interface ConnectFault {
   /** What the server does, as a phrase after its address, such as `refuses connections`. */
   readonly text: string;
   /** Whether trying again is useless, because the configuration must be changed. */
-  readonly isLasting: boolean;
+  readonly isPermanent: boolean;
   /** Whether a test connection could tell more. */
   readonly isGuess?: boolean;
 }
@@ -78,15 +78,15 @@ export function proxyFault(what: string): ConnectFault {
 
 /** `details` is the message of the node, which names the setting that it needs. */
 export function grpcDisabled(details: string): ConnectFault {
-  return lasting('grpc-disabled', details.replace(/^this node /, ''));
+  return permanent('grpc-disabled', details.replace(/^this node /, ''));
 }
 
 /** Adds the proxy to a fault, because few users know that a variable of their environment applies here. */
 export function throughProxy(fault: ConnectFault, proxy: Address & { readonly variable: string }): ConnectFault {
   const where = `the proxy ${formatAddress(proxy.host, proxy.port)} from the environment variable ${proxy.variable}`;
   // Only the proxy is resolved and connected to.
-  const isOfProxy = fault.reason === 'unknown-host' || fault.reason === 'refused';
-  const what = isOfProxy ? proxyFault(fault.text).text : fault.text;
+  const isProxyFault = fault.reason === 'unknown-host' || fault.reason === 'refused';
+  const what = isProxyFault ? proxyFault(fault.text).text : fault.text;
   return { ...fault, text: `${what}; the client uses ${where}, unless no_proxy lists the host` };
 }
 
@@ -94,17 +94,17 @@ export function throughProxy(fault: ConnectFault, proxy: Address & { readonly va
 export function tlsFault(error: NodeJS.ErrnoException, name: string, hasCertificate: boolean): ConnectFault {
   const code = error.code ?? '';
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID')
-    return lasting('certificate-wrong-name', `presented a certificate that is not valid for ${name}${namesOf(error)}`);
-  if (code === 'CERT_HAS_EXPIRED') return lasting('certificate-expired', 'presented an expired certificate');
+    return permanent('certificate-wrong-name', `presented a certificate that is not valid for ${name}${namesOf(error)}`);
+  if (code === 'CERT_HAS_EXPIRED') return permanent('certificate-expired', 'presented an expired certificate');
   if (untrusted.has(code))
-    return lasting('certificate-untrusted', `presented an untrusted certificate: ${error.message}`);
+    return permanent('certificate-untrusted', `presented an untrusted certificate: ${error.message}`);
   if (/ALERT_CERTIFICATE_REQUIRED/.test(code) && !hasCertificate)
-    return lasting('certificate-wanted', 'requires a client certificate, but none is configured');
+    return permanent('certificate-wanted', 'requires a client certificate, but none is configured');
   if (/ALERT_(BAD_CERTIFICATE|UNKNOWN_CA|CERTIFICATE_\w+|UNSUPPORTED_CERTIFICATE|ACCESS_DENIED)/.test(code))
-    return lasting('certificate-refused', `rejected the client certificate: ${reasonOf(error)}`);
+    return permanent('certificate-refused', `rejected the client certificate: ${reasonOf(error)}`);
   // The received data is not a TLS record.
   if (/WRONG_VERSION_NUMBER|HTTP_REQUEST|PACKET_LENGTH_TOO_LONG|RECORD_LENGTH_MISMATCH/.test(code))
-    return lasting('no-tls', 'does not use TLS, but this client does');
+    return permanent('no-tls', 'does not use TLS, but this client does');
   if (code === 'ECONNRESET' || code === 'EPIPE') return { ...silence, isGuess: true };
   return temporary('tls-failed', `failed the TLS handshake: ${reasonOf(error)}`);
 }
@@ -113,7 +113,7 @@ export function tlsFault(error: NodeJS.ErrnoException, name: string, hasCertific
 export const silence: ConnectFault = {
   reason: 'closed',
   text: 'closed the connection without responding',
-  isLasting: false,
+  isPermanent: false,
 };
 
 /**
@@ -125,26 +125,26 @@ export const silenceAtCertificate: ConnectFault = {
   text: `${silence.text} after the handshake: it may have rejected the client certificate`,
 };
 
-export const wantsTls: ConnectFault = lasting('wants-tls', 'uses TLS, but this client does not');
-export const speaksNoTls: ConnectFault = lasting('no-tls', 'does not use TLS, but this client does');
-export const notGrpc: ConnectFault = lasting('not-grpc', 'responded, but does not speak gRPC');
+export const wantsTls: ConnectFault = permanent('wants-tls', 'uses TLS, but this client does not');
+export const speaksNoTls: ConnectFault = permanent('no-tls', 'does not use TLS, but this client does');
+export const notGrpc: ConnectFault = permanent('not-grpc', 'responded, but does not speak gRPC');
 export const unknownHost: ConnectFault = temporary('unknown-host', 'has a host name that cannot be resolved');
 export const noAnswer: ConnectFault = temporary('no-answer', 'did not respond in time');
 
 /** OpenSSL's error codes for untrusted certificates, as named by Node. (`X509_V_ERR_…`) */
 const untrusted: ReadonlySet<string> = new Set([
-  ...['SELF_SIGNED_CERT_IN_CHAIN', 'DEPTH_ZERO_SELF_SIGNED_CERT', 'UNABLE_TO_GET_ISSUER_CERT'],
-  ...['UNABLE_TO_GET_ISSUER_CERT_LOCALLY', 'UNABLE_TO_VERIFY_LEAF_SIGNATURE', 'CERT_UNTRUSTED', 'CERT_REJECTED'],
-  ...['CERT_NOT_YET_VALID', 'CERT_REVOKED', 'CERT_SIGNATURE_FAILURE', 'INVALID_CA', 'INVALID_PURPOSE'],
-  ...['PATH_LENGTH_EXCEEDED', 'CERT_CHAIN_TOO_LONG'],
+  'SELF_SIGNED_CERT_IN_CHAIN', 'DEPTH_ZERO_SELF_SIGNED_CERT', 'UNABLE_TO_GET_ISSUER_CERT',
+  'UNABLE_TO_GET_ISSUER_CERT_LOCALLY', 'UNABLE_TO_VERIFY_LEAF_SIGNATURE', 'CERT_UNTRUSTED', 'CERT_REJECTED',
+  'CERT_NOT_YET_VALID', 'CERT_REVOKED', 'CERT_SIGNATURE_FAILURE', 'INVALID_CA', 'INVALID_PURPOSE',
+  'PATH_LENGTH_EXCEEDED', 'CERT_CHAIN_TOO_LONG',
 ]);
 
-function lasting(reason: ClientErrorReason, text: string): ConnectFault {
-  return { reason, text, isLasting: true };
+function permanent(reason: ClientErrorReason, text: string): ConnectFault {
+  return { reason, text, isPermanent: true };
 }
 
 function temporary(reason: ClientErrorReason, text: string): ConnectFault {
-  return { reason, text, isLasting: false };
+  return { reason, text, isPermanent: false };
 }
 
 /** Removes the memory addresses and source positions at the start of OpenSSL's messages. */

@@ -31,7 +31,7 @@ test('a response that no gRPC server would send has the reason not-grpc, but tem
   const reason = (httpStatus: number, code = status.UNKNOWN, contentType?: string): unknown[] => {
     const error: CallFailure = { code, details: 'x', http: { status: httpStatus, contentType } };
     const { kind, isUnreached, fault } = toFailure(error, 'h:1');
-    return [kind, isUnreached ?? false, fault?.reason, fault?.isLasting];
+    return [kind, isUnreached ?? false, fault?.reason, fault?.isPermanent];
   };
   assert.deepEqual(reason(404, status.UNIMPLEMENTED), ['unknown', true, 'not-grpc', true]);
   assert.deepEqual(reason(401, status.UNAUTHENTICATED), ['unknown', true, 'not-grpc', true]);
@@ -116,7 +116,7 @@ test('a node without gRPC counts as unreachable for good, so that a call does no
   metadata.set('dcache-reason', 'grpc-disabled');
   const refusal = { code: status.UNAVAILABLE, details: 'this node does not serve gRPC', metadata };
   const { kind, isUnreached, fault, error } = toFailure(refusal as ServiceError, 'h:1');
-  assert.deepEqual([kind, isUnreached, fault?.isLasting], ['undone', true, true]);
+  assert.deepEqual([kind, isUnreached, fault?.isPermanent], ['undone', true, true]);
   assert.deepEqual([error.reason, error.message], ['grpc-disabled', 'h:1 does not serve gRPC']);
 });
 

@@ -11,9 +11,9 @@ export type Repeat = 'read' | 'prepare' | 'stamped' | 'once';
 const answers: ReadonlySet<ClientErrorCode> = new Set(['precondition-failed', 'full'] as const);
 
 /** Codes that concern a single attempt and do not tell whether the write was applied. */
-const vague: ReadonlySet<ClientErrorCode> = new Set(['timeout', 'unknown-outcome', 'internal'] as const);
+const inconclusiveCodes: ReadonlySet<ClientErrorCode> = new Set(['timeout', 'unknown-outcome', 'internal'] as const);
 
-const doubts = {
+const unknownOutcomeTexts = {
   stamped: 'the write may or may not have been applied',
   once: 'the operation may or may not have been performed',
 } as const;
@@ -34,7 +34,7 @@ export function leavesDoubt({ kind, isForeign, error }: Failure): boolean {
 
 /** The error of a call that ends with `cause` after an attempt that may have been applied. */
 export function unknownOutcome(cause: Error, repeat: 'stamped' | 'once'): ClientError {
-  return new ClientError('unknown-outcome', `${cause.message}; ${doubts[repeat]}`, { cause });
+  return new ClientError('unknown-outcome', `${cause.message}; ${unknownOutcomeTexts[repeat]}`, { cause });
 }
 
 /**
@@ -48,12 +48,12 @@ export function finalError(failure: Failure, repeat: Repeat, mayBeApplied: boole
     if (stated !== 'unknown') return unknownOutcome(error, repeat);
     return new ClientError('unknown-outcome', error.message, { cause: error });
   }
-  if (!vague.has(error.code)) return error;
-  const isOfTime = error.code !== 'internal';
+  if (!inconclusiveCodes.has(error.code)) return error;
+  const isTimeout = error.code !== 'internal';
   // The server's message is about a write, but this is a read.
   const message = error.code === 'unknown-outcome' ? `${address}: no response in time` : error.message;
-  if (repeat === 'read') return isOfTime ? new ClientError('timeout', message, { cause: error }) : error;
+  if (repeat === 'read') return isTimeout ? new ClientError('timeout', message, { cause: error }) : error;
   const nothing = stated === 'undone' ? message : `${message}; nothing was written`;
-  const reason = error.reason ?? (isOfTime ? 'no-answer' : undefined);
+  const reason = error.reason ?? (isTimeout ? 'no-answer' : undefined);
   return new ClientError('unavailable', repeat === 'once' ? message : nothing, { cause: error, reason });
 }

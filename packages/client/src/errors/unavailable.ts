@@ -4,9 +4,9 @@ import { ClientError, type Failure } from './errors.js';
 /** The error if no server can be reached. Fails early, because the address is probably wrong or no server runs. */
 export function noServer(addresses: readonly string[], unreached: readonly Failure[], last: Failure): ClientError {
   // Prefer an error that persists until the configuration is changed.
-  const mostUseful = unreached.find((one) => one.fault?.isLasting) ?? last;
+  const mostUseful = unreached.find((one) => one.fault?.isPermanent) ?? last;
   const { error, fault } = mostUseful;
-  if (fault?.isLasting && addresses.length === 1) return error;
+  if (fault?.isPermanent && addresses.length === 1) return error;
   const why = addresses.length === 1 && fault ? `it ${fault.text}` : error.message;
   const message = `cannot reach any server at ${addresses.join(', ')} (${why})`;
   return new ClientError('unavailable', message, { cause: error, reason: error.reason });
@@ -20,10 +20,10 @@ export function noLeader(
   const voters = servers.filter((server) => server.voteStatus === 'Voter').map((server) => server.id);
   // A node without a cluster has no voters, and its own message names the remedy.
   if (voters.length === 0 && cause?.reason === 'no-leader') return cause;
-  const whose = voters.length > 0 ? ` (${voters.join(', ')})` : '';
+  const voterList = voters.length > 0 ? ` (${voters.join(', ')})` : '';
   return new ClientError(
     'unavailable',
-    `${addresses.join(', ')}: the cluster has no leader; a majority of its voters${whose} must be running and able to reach each other. Nothing was changed`,
+    `${addresses.join(', ')}: the cluster has no leader; a majority of its voters${voterList} must be running and able to reach each other. Nothing was changed`,
     { cause, reason: 'no-leader' },
   );
 }

@@ -19,7 +19,7 @@ import { amount, notEmptyText, Report } from './report/report.js';
 import { Source } from './source/source.js';
 import { leftOut } from './source/source-extras.js';
 import { hasNeverSynchronized, linkFault } from './source/source-replica.js';
-import { narrowUsers } from './source/source-users.js';
+import { restrictedUsers } from './source/source-users.js';
 import { checkImportReplacement } from './target/import-checks.js';
 import { NodeTarget } from './target/node-target.js';
 import type { Target } from './target/target.js';
@@ -65,7 +65,7 @@ export async function runCopy(action: ImportAction | ExportAction, settings: Cop
   const { isJson, signal } = settings;
   const plan = planOf(action, settings);
   const report = new Report(directions[action.kind], plan.isDryRun);
-  ignoreRepetition(signal);
+  ignoreRepeatedSignal(signal);
   try {
     using display = new Display(process.stderr, isJson);
     using target = await openTarget(plan, report, display);
@@ -119,7 +119,7 @@ function endpointOf(
   };
 }
 
-function ignoreRepetition(signal: AbortSignal): void {
+function ignoreRepeatedSignal(signal: AbortSignal): void {
   const ignore = (): void => {};
   for (const name of ['SIGINT', 'SIGTERM'] as const) {
     process.on(name, ignore);
@@ -174,7 +174,10 @@ class Copy {
     }
     if (source) await this.#fromServer(source);
     else {
-      const [writer, report, display, { signal }] = [this.#writer, this.#report, this.#display, this.#settings];
+      const writer = this.#writer;
+      const report = this.#report;
+      const display = this.#display;
+      const { signal } = this.#settings;
       await importFiles({
         files,
         writer,
@@ -189,7 +192,10 @@ class Copy {
   }
 
   async #fromServer({ addresses, access, database }: NonNullable<CopyPlan['source']>): Promise<void> {
-    const [display, report, writer, target] = [this.#display, this.#report, this.#writer, this.#target];
+    const display = this.#display;
+    const report = this.#report;
+    const writer = this.#writer;
+    const target = this.#target;
     const { signal } = this.#settings;
     const { isFollowing, isDryRun, maySync, existing } = this.#action;
     const clocks = new Clocks(target, (text) => report.notes.add(text));
@@ -241,7 +247,7 @@ class Copy {
   async #plan(source: Source, mirror: Mirror): Promise<void> {
     await this.#readAll(source, mirror);
     for (const text of await leftOut(source)) this.#report.problems.add(text);
-    const users = await narrowUsers(source);
+    const users = await restrictedUsers(source);
     if (users) this.#report.notes.add(users);
   }
 

@@ -16,7 +16,7 @@ import type { ClockReading, Near, Read } from './near.js';
 import { nameOf } from './near-store.js';
 
 /** Interval of lease requests in milliseconds. The longest lease lasts 375 ms. */
-const askMs = 100;
+const requestIntervalMs = 100;
 /** A server that does not answer for this time is replaced, in milliseconds. */
 const silenceMs = 2_000;
 /**
@@ -48,7 +48,7 @@ export class NearLease {
     try {
       await leader.duplexStream(cacheServiceV1.near, ends, (send) => {
         const requests = new LeaseRequests(near, (ask, forgotten) => send(v1NearRequest({ ask, forgotten })));
-        stop = this.#clock.every(askMs, () => {
+        stop = this.#clock.every(requestIntervalMs, () => {
           if (!requests.ask()) silence.abort(new Error('the server stopped responding'));
         });
         requests.ask();

@@ -26,7 +26,7 @@ const spanMs = 50;
 export class NearStore {
   readonly #maxBytes: number;
   readonly #entries = new QueueMap<string, NearEntry>();
-  readonly #answers = new Map<string, Promise<Uint8Array>>();
+  readonly #promises = new Map<string, Promise<Uint8Array>>();
   /** The names by the time span in which they expire. */
   readonly #expiring = new Map<number, Set<string>>();
   /** All earlier spans are empty. */
@@ -52,7 +52,7 @@ export class NearStore {
 
   /** The value for a read. */
   answer(name: string): Promise<Uint8Array> | undefined {
-    const answer = this.#answers.get(name);
+    const answer = this.#promises.get(name);
     if (answer !== undefined && (++this.#hits & 3) === 0) this.#entries.get(name)!.isUsed = true;
     return answer;
   }
@@ -63,7 +63,7 @@ export class NearStore {
     if (bytes > this.#maxBytes) return;
     while (this.#bytes + bytes > this.#maxBytes) this.#evict();
     this.#entries.set(name, entry);
-    this.#answers.set(name, Promise.resolve(entry.value));
+    this.#promises.set(name, Promise.resolve(entry.value));
     this.#bytes += bytes;
     if (entry.expiresAtMs === Number.POSITIVE_INFINITY) return;
     const span = spanOf(entry);
@@ -75,7 +75,7 @@ export class NearStore {
     const entry = this.#entries.get(name);
     if (!entry) return;
     this.#entries.delete(name);
-    this.#answers.delete(name);
+    this.#promises.delete(name);
     this.#bytes -= bytesOf(name, entry);
     if (entry.expiresAtMs === Number.POSITIVE_INFINITY) return;
     const span = spanOf(entry);
@@ -94,7 +94,7 @@ export class NearStore {
 
   clear(): void {
     this.#entries.clear();
-    this.#answers.clear();
+    this.#promises.clear();
     this.#expiring.clear();
     this.#bytes = 0;
   }

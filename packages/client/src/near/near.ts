@@ -145,7 +145,7 @@ export class Near {
     this.#lose();
   }
 
-  // ------------------------------------------------------------------------------------------ for the connection
+  // The following members are for the watch or lease that reports changes.
 
   /** The current time for `extend`. */
   now(): ClockReading {

@@ -17,18 +17,18 @@ const aliases: Readonly<Record<string, string>> = { consistency: 'level', adress
 
 /**
  * Throws unless `options` is an object whose members are all in `known`. An unknown option would have no effect. The
- * message starts with `of`, such as `set` or `new Client`.
+ * message starts with `subject`, such as `set` or `new Client`.
  */
-export function checkKnown(of: string, options: unknown, known: Readonly<Record<string, true>>): void {
+export function checkKnown(subject: string, options: unknown, known: Readonly<Record<string, true>>): void {
   if (options === null || typeof options !== 'object' || Array.isArray(options))
-    throw new ArgumentError(`options for ${of} must be an object, got ${show(options)}`);
-  const fault = unknownOption(of, options, known, aliases);
+    throw new ArgumentError(`options for ${subject} must be an object, got ${show(options)}`);
+  const fault = unknownOption(subject, options, known, aliases);
   if (fault !== undefined) throw new ArgumentError(fault);
 }
 
 /** Checks the options of every call. `known` must include them. */
 export function checkCall(
-  of: string,
+  subject: string,
   options: {
     readonly signal?: unknown;
     readonly timeoutMs?: unknown;
@@ -37,7 +37,7 @@ export function checkCall(
   },
   known: Readonly<Record<string, true>> = callOptions,
 ): void {
-  checkKnown(of, options, known);
+  checkKnown(subject, options, known);
   const { signal, timeoutMs, level } = options;
   checkTimeout(timeoutMs);
   checkLevel(level);
@@ -71,12 +71,12 @@ export function checkInteger(name: string, value: unknown, min: number, max: num
     throw new ArgumentError(`${name} is ${show(value)}; it must be an integer from ${min} to ${max}`);
 }
 
-export function checkText(name: string, value: unknown, takes: string): void {
-  if (typeof value !== 'string') throw new ArgumentError(`${name} is ${show(value)}; it must be ${takes}`);
+export function checkText(name: string, value: unknown, expected: string): void {
+  if (typeof value !== 'string') throw new ArgumentError(`${name} is ${show(value)}; it must be ${expected}`);
 }
 
-export function checkArray(name: string, value: unknown, of: string): void {
-  if (!Array.isArray(value)) throw new ArgumentError(`${name} is ${show(value)}; it must be an array of ${of}`);
+export function checkArray(name: string, value: unknown, subject: string): void {
+  if (!Array.isArray(value)) throw new ArgumentError(`${name} is ${show(value)}; it must be an array of ${subject}`);
   if (value.length > maxManyKeys)
     throw new ArgumentError(`${name} has ${value.length} elements; the limit is ${maxManyKeys}, so use several calls`);
 }

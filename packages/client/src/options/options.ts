@@ -91,7 +91,7 @@ const known: Known<ClientOptions> = {
   near: true,
 };
 
-const knownOfNear: Known<NearOptions> = { maxBytes: true, prefix: true, level: true };
+const nearOptionNames: Known<NearOptions> = { maxBytes: true, prefix: true, level: true };
 
 /**
  * Returns all options with defaults. Throws an `ArgumentError` with the name, the value and the valid values of an
@@ -154,7 +154,7 @@ function resolveTls(tls: ClientOptions['tls']): TlsOptions | undefined {
 
 function resolveNear(near: ClientOptions['near']): NearOptions | undefined {
   if (near === undefined) return undefined;
-  checkKnown('near', near, knownOfNear);
+  checkKnown('near', near, nearOptionNames);
   const { prefix, level = 'local' } = near;
   const maxBytes = typeof near.maxBytes === 'string' ? parseSize(near.maxBytes) : near.maxBytes;
   if (maxBytes === undefined)

@@ -45,11 +45,11 @@ export function checkTls(tls: TlsOptions): void {
   tryContext('tls.key', 'the private key that belongs to the certificate', { cert, key });
 }
 
-function tryContext(name: string, takes: string, tls: TlsOptions): void {
+function tryContext(name: string, expected: string, tls: TlsOptions): void {
   try {
     secureContext(tls);
   } catch (error) {
-    throw new ArgumentError(`${name} cannot be used (${(error as Error).message}); it must be ${takes}`, {
+    throw new ArgumentError(`${name} cannot be used (${(error as Error).message}); it must be ${expected}`, {
       cause: error,
     });
   }

@@ -50,7 +50,7 @@ export type SetManyEntry = EntryOptions & {
 
 export const conditionOptions = { ifPresent: true, ifRevision: true } as const;
 export const ttlOptions = { ttl: true, ttlMs: true } as const;
-export const knownOfEntry: Known<SetManyEntry> = {
+export const entryOptionNames: Known<SetManyEntry> = {
   key: true,
   value: true,
   ...ttlOptions,
@@ -58,20 +58,20 @@ export const knownOfEntry: Known<SetManyEntry> = {
   ...conditionOptions,
 };
 
-/** `of` is a prefix for the option names in error messages. */
-export function toInit(key: Bytes, value: Bytes, options: EntryOptions, of = ''): WriteInit {
+/** `prefix` is a prefix for the option names in error messages. */
+export function toInit(key: Bytes, value: Bytes, options: EntryOptions, prefix = ''): WriteInit {
   return {
-    key: toBytes(`${of}key`, key),
-    value: toBytes(`${of}value`, value),
-    ttlMs: toTtl(options, of),
-    condition: toCondition(options, of),
+    key: toBytes(`${prefix}key`, key),
+    value: toBytes(`${prefix}value`, value),
+    ttlMs: toTtl(options, prefix),
+    condition: toCondition(options, prefix),
   };
 }
 
-export function toCondition({ ifAbsent, ifPresent, ifRevision }: ConditionOptions, of = ''): Condition | undefined {
-  checkBoolean(`${of}ifAbsent`, ifAbsent);
-  checkBoolean(`${of}ifPresent`, ifPresent);
-  checkInteger(`${of}ifRevision`, ifRevision, 0, Number.MAX_SAFE_INTEGER);
+export function toCondition({ ifAbsent, ifPresent, ifRevision }: ConditionOptions, prefix = ''): Condition | undefined {
+  checkBoolean(`${prefix}ifAbsent`, ifAbsent);
+  checkBoolean(`${prefix}ifPresent`, ifPresent);
+  checkInteger(`${prefix}ifRevision`, ifRevision, 0, Number.MAX_SAFE_INTEGER);
   if (Number(ifAbsent ?? false) + Number(ifPresent ?? false) + Number(ifRevision !== undefined) > 1)
     throw new ArgumentError('a write has several conditions; use only one of ifAbsent, ifPresent and ifRevision');
   if (ifAbsent) return { type: ConditionType.absent, revision: 0 };
@@ -81,18 +81,18 @@ export function toCondition({ ifAbsent, ifPresent, ifRevision }: ConditionOption
 }
 
 /** Converts to the value of the protocol: 0 for the default of the server, `noTtl` for no limit. */
-export function toTtl({ ttl, ttlMs }: TtlOptions, of = ''): number {
+export function toTtl({ ttl, ttlMs }: TtlOptions, prefix = ''): number {
   if (ttl !== undefined && ttlMs !== undefined)
-    throw new ArgumentError(`${of}ttl and ${of}ttlMs cannot be used together`);
+    throw new ArgumentError(`${prefix}ttl and ${prefix}ttlMs cannot be used together`);
   if (ttl === Number.POSITIVE_INFINITY || ttlMs === Number.POSITIVE_INFINITY) return noTtl;
   if (ttl === undefined) {
-    checkInteger(`${of}ttlMs`, ttlMs, 1, maxDurationMs);
+    checkInteger(`${prefix}ttlMs`, ttlMs, 1, maxDurationMs);
     return ttlMs ?? 0;
   }
-  const ms = toDurationMs(ttl, `${of}ttl`);
+  const ms = toDurationMs(ttl, `${prefix}ttl`);
   if (!(ms > 0 && ms <= maxDurationMs))
     throw new ArgumentError(
-      `${of}ttl is ${show(ttl)}; it must be a duration above 0 and up to ${maxDurationMs / 86_400_000}d, or Infinity`,
+      `${prefix}ttl is ${show(ttl)}; it must be a duration above 0 and up to ${maxDurationMs / 86_400_000}d, or Infinity`,
     );
   if (looksLikeSeconds(ttl)) warnOfSeconds(ttl);
   // Rounding down could give 0, which means the default of the server.

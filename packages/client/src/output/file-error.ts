@@ -9,6 +9,6 @@ export class FileError extends Error {
 }
 
 /** Whether the error is from a system call, and not from a server. */
-export function isOfDisk(error: unknown): error is NodeJS.ErrnoException {
+export function isSystemError(error: unknown): error is NodeJS.ErrnoException {
   return error instanceof Error && typeof (error as NodeJS.ErrnoException).syscall === 'string';
 }

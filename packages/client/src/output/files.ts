@@ -6,7 +6,7 @@ import { isatty } from 'node:tty';
 import { untilAborted } from '@dcache/base';
 import { syncFile } from '@dcache/base/sync-file';
 import { stopped } from '../connection/link.js';
-import { FileError, isOfDisk } from './file-error.js';
+import { FileError, isSystemError } from './file-error.js';
 
 /** Mode of a new file. Only its owner may read it, because it contains all values. */
 const privateMode = 0o600;
@@ -32,12 +32,12 @@ export async function targetKind(file: string): Promise<'file' | 'stream' | 'std
 }
 
 function ownOutput(): 'stdout' {
-  refuseTerminal(process.stdout.fd, 'standard output', 'written');
+  rejectTerminal(process.stdout.fd, 'standard output', 'written');
   return 'stdout';
 }
 
 /** Throws a `FileError` if `name` is a terminal, because a snapshot is binary data. */
-export function refuseTerminal(fd: number, name: string, purpose: 'read' | 'written'): void {
+export function rejectTerminal(fd: number, name: string, purpose: 'read' | 'written'): void {
   if (!isatty(fd)) return;
   const instead = purpose === 'read' ? 'specify a file, or redirect the input from a file' : 'specify a file, or redirect the output to a file';
   throw new FileError(name, purpose, new Error(`it is a terminal; ${instead}`));
@@ -57,10 +57,10 @@ function isStandardOutput({ dev, ino, rdev }: Stats): boolean {
 export async function writeThrough(file: string, fill: Fill, signal: AbortSignal): Promise<void> {
   const handle = await openFor('written', file, constants.O_WRONLY, { signal });
   try {
-    refuseTerminal(handle.fd, file, 'written');
+    rejectTerminal(handle.fd, file, 'written');
     await fill((chunk) => unlessAborted(handle.writeFile(chunk), signal));
   } catch (error) {
-    throw isOfDisk(error) ? new FileError(file, 'written', error) : error;
+    throw isSystemError(error) ? new FileError(file, 'written', error) : error;
   } finally {
     // Closing would wait for a write that may never complete.
     if (!signal.aborted) await handle.close();
@@ -82,11 +82,11 @@ export async function replaceFile(file: string, fill: Fill): Promise<void> {
     await syncFile(handle);
     await handle.close();
     await rename(partial, target);
-    await syncFolder(dirname(target));
+    await syncDirectory(dirname(target));
   } catch (error) {
     await handle.close().catch(() => {});
     await rm(partial, { force: true });
-    throw isOfDisk(error) ? new FileError(file, 'written', error) : error;
+    throw isSystemError(error) ? new FileError(file, 'written', error) : error;
   }
 }
 
@@ -97,12 +97,13 @@ const abandonedMs = 24 * 3_600_000;
 
 /** Removes incomplete files for `target` that killed processes have left. They may be as large as the cache. */
 async function removeAbandoned(target: string): Promise<void> {
-  const [folder, start] = [dirname(target), `${basename(target)}${partialMark}`];
+  const directory = dirname(target);
+  const start = `${basename(target)}${partialMark}`;
   // The directory may be writable but not readable. Then the incomplete files remain.
-  const names = await readdir(folder).catch(() => []);
+  const names = await readdir(directory).catch(() => []);
   for (const name of names) {
     if (!name.startsWith(start)) continue;
-    const path = join(folder, name);
+    const path = join(directory, name);
     const [, host, pid] = /^(.*)-(\d+)$/.exec(name.slice(start.length)) ?? [];
     // Ignore other files with this prefix, such as the output of `split`.
     if (pid === undefined) continue;
@@ -144,7 +145,7 @@ export async function openFor(
       throw error;
     });
   } catch (error) {
-    throw isOfDisk(error) ? new FileError(file, purpose, error) : error;
+    throw isSystemError(error) ? new FileError(file, purpose, error) : error;
   }
 }
 
@@ -168,7 +169,7 @@ async function targetOf(file: string): Promise<{ readonly target: string; readon
 }
 
 /** Makes the new name durable, if the directory can be opened and the file system supports it. */
-async function syncFolder(path: string): Promise<void> {
+async function syncDirectory(path: string): Promise<void> {
   const handle = await open(path, 'r').catch(() => undefined);
   if (handle) await syncFile(handle).catch(() => {});
   await handle?.close();

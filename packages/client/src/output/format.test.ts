@@ -99,8 +99,8 @@ test('on a terminal, a value ends with a line break, and its control characters 
 });
 
 test('each key is on one line, and different keys give different lines', () => {
-  const line = (key: string | Uint8Array, forPeople = false): string =>
-    Buffer.from(formatKey(Buffer.from(key as string), forPeople) as string).toString('latin1');
+  const line = (key: string | Uint8Array, isForDisplay = false): string =>
+    Buffer.from(formatKey(Buffer.from(key as string), isForDisplay) as string).toString('latin1');
   for (const [key, text] of [
     ['plain key', 'plain key'],
     ['a\nb', '"a\\nb"'],

@@ -69,8 +69,8 @@ export function formatSummary(views: readonly NodeStatus[]): string[] {
     Boolean(backup?.error && text.endsWith(backup.error)) ||
     views.some(({ id, isDiskFull }) => isDiskFull && text.startsWith(`the disk of ${id} is full`));
   lines.push(...(faultTolerance?.warnings ?? []).filter((text) => !isShown(text)));
-  const takesWrites = views.some(({ leader }) => leader !== undefined) && !faultTolerance?.outage;
-  const tolerated = takesWrites ? faultTolerance?.toleratedFailures : undefined;
+  const writableRoles = views.some(({ leader }) => leader !== undefined) && !faultTolerance?.outage;
+  const tolerated = writableRoles ? faultTolerance?.toleratedFailures : undefined;
   if (tolerated === 0) lines.push('fault tolerance: none; one more voter failure will stop the cluster');
   else if (tolerated !== undefined)
     lines.push(`fault tolerance: the cluster survives ${tolerated} more ${tolerated === 1 ? 'failure' : 'failures'}`);
@@ -121,13 +121,13 @@ export function formatValue(value: Uint8Array): { readonly text: string; readonl
 
 /**
  * Formats a key for one line. A key with control characters, or with a quote at the start, is quoted and escaped, so
- * that no two keys look alike. `forPeople` also escapes bytes that are not text, and characters that change its direction.
+ * that no two keys look alike. `isForDisplay` also escapes bytes that are not text, and characters that change its direction.
  */
-export function formatKey(key: Uint8Array, forPeople: boolean): string | Uint8Array {
+export function formatKey(key: Uint8Array, isForDisplay: boolean): string | Uint8Array {
   const text = isUtf8(key) ? Buffer.from(key).toString() : undefined;
-  const hidden = forPeople ? /[\p{Cc}\p{Bidi_Control}]/u : /\p{Cc}/u;
+  const hidden = isForDisplay ? /[\p{Cc}\p{Bidi_Control}]/u : /\p{Cc}/u;
   const hasControl = text === undefined ? key.some((byte) => byte < 32 || byte === 127) : hidden.test(text);
-  if (!hasControl && key[0] !== 34 && (text !== undefined || !forPeople)) return text ?? key;
+  if (!hasControl && key[0] !== 34 && (text !== undefined || !isForDisplay)) return text ?? key;
   const toEscapes = (bytes: Uint8Array): string =>
     Array.from(bytes, (byte) => escapes[byte] ?? `\\x${byte.toString(16).padStart(2, '0')}`).join('');
   const quoted =

@@ -4,7 +4,7 @@ import { ClientError } from '../errors/errors.js';
 import { reportError } from './error-report.js';
 
 /** Prints a message, so that people can distinguish a missing value from an empty one. */
-export function tellMissing(key: string): void {
+export function reportMissing(key: string): void {
   reportError(false, `key ${show(key)} does not exist [not-found]`, { code: 'not-found', message: '' });
 }
 

@@ -58,7 +58,7 @@ export class AcceleratedClient {
    * `failed` that the query failed.
    */
   #state: Connection | Promise<unknown> | 'unknown' | 'unfit' | 'failed' = 'unknown';
-  #readsSinceAsked = 0;
+  #readsSinceQuery = 0;
   #isInTransaction = false;
 
   constructor(shared: Acceleration, library: Library) {
@@ -81,14 +81,14 @@ export class AcceleratedClient {
     const read = reads.get(name);
     if (!read || !cache || this.#isInTransaction) return unknown;
     const state = this.#state;
-    if (state === 'unknown' || (state === 'failed' && ++this.#readsSinceAsked > readsUntilRetry)) this.#ask();
+    if (state === 'unknown' || (state === 'failed' && ++this.#readsSinceQuery > readsUntilRetry)) this.#queryState();
     // A read must see the earlier writes of its client, and nothing older than its earlier reads.
     if (typeof state !== 'string' && !(state instanceof Promise) && this.#library.isIdle())
       try {
         const reply = cache.read(read, given, from, state.database);
         if (reply !== unknown) {
           const value = shaped(reply, shapeOf(state));
-          cache.countAnswered(read);
+          cache.countServed(read);
           return value;
         }
       } catch {
@@ -117,21 +117,21 @@ export class AcceleratedClient {
     this.#isInTransaction = false;
   }
 
-  #ask(): void {
+  #queryState(): void {
     const library = this.#library;
     // Send the query after the caller's commands, so that it does not displace them from a bounded queue.
-    const asking: Promise<void> = Promise.resolve()
+    const query: Promise<void> = Promise.resolve()
       .then(async () => {
-        if (this.#state !== asking || this.#isInTransaction) return 'unknown' as const;
+        if (this.#state !== query || this.#isInTransaction) return 'unknown' as const;
         const [hello, info] = await Promise.all([library.ask(['HELLO']), library.ask(['CLIENT', 'INFO'])]);
         return this.#connectionOf(hello, String(info));
       })
       .catch(() => 'failed' as const)
       .then((state) => {
-        if (this.#state === asking) this.#state = state;
+        if (this.#state === query) this.#state = state;
       });
-    this.#state = asking;
-    this.#readsSinceAsked = 0;
+    this.#state = query;
+    this.#readsSinceQuery = 0;
   }
 
   #connectionOf(hello: unknown, info: string): Connection | 'unfit' {

@@ -20,7 +20,7 @@ export class Accelerator implements Acceleration {
   readonly #warn: (message: string) => void;
   readonly clock: Pick<Clock, 'monotonicMs' | 'wallMs'> = realClock();
   readonly #clients = new WeakSet<object>();
-  readonly #said = new Set<string>();
+  readonly #warned = new Set<string>();
 
   /**
    * `node` connects to the `ApplicationLink`. If another process hosts the node, the link exists only after a takeover.
@@ -46,10 +46,10 @@ export class Accelerator implements Acceleration {
     else this.refuse('is not a standalone ioredis 5 or 6 or node-redis 5 or 6 client');
   }
 
-  refuse(why: string): void {
-    if (!this.#said.has(why))
-      this.#warn(`the client passed to accelerate() ${why}; it still works, but its reads are not accelerated`);
-    this.#said.add(why);
+  refuse(reason: string): void {
+    if (!this.#warned.has(reason))
+      this.#warn(`the client passed to accelerate() ${reason}; it still works, but its reads are not accelerated`);
+    this.#warned.add(reason);
   }
 
   #take(message: ToApplication): void {

@@ -19,7 +19,7 @@ import {
 /** Maximum value bytes that a command may read in this thread. Larger replies use the node's memory limits. */
 const maxBytes = 1_048_576;
 /** Multiplier for the usual garbage collection threshold, because a collection here pauses the application. */
-const rarerCollections = 4;
+const gcThresholdFactor = 4;
 
 /** Returned when a command must be sent to the node. */
 export const unknown: unique symbol = Symbol('this read must be served by the node');
@@ -65,7 +65,7 @@ export class ApplicationCache {
     this.#onMessage = (message) => {
       this.#arrived = message;
       this.#reader.update();
-      memory.dropped(this.#reader.droppedBytes / rarerCollections);
+      memory.dropped(this.#reader.droppedBytes / gcThresholdFactor);
     };
     this.#storePort = storePort.on('message', this.#onMessage);
     storePort.unref();
@@ -95,7 +95,7 @@ export class ApplicationCache {
   }
 
   /** Counts the last `read` as served in this thread. */
-  countAnswered({ name, isInspection }: ApplicationRead): void {
+  countServed({ name, isInspection }: ApplicationRead): void {
     const counts = this.#counts ?? this.#beginCounts();
     const { keys, hits } = this.#access;
     counts.calls.set(name, (counts.calls.get(name) ?? 0) + 1);

@@ -44,13 +44,13 @@ export function accelerateIoredis(client: Ioredis, shared: Acceleration): void {
   if (client.options.enableAutoPipelining)
     return shared.refuse('uses enableAutoPipelining, and pipelines always go to the node');
   const { sendCommand, duplicate } = client;
-  let isAsking = false;
+  let isQuerying = false;
   const ask = (args: readonly string[]): Promise<unknown> => {
-    isAsking = true;
+    isQuerying = true;
     try {
       return client.call(...args);
     } finally {
-      isAsking = false;
+      isQuerying = false;
     }
   };
   const isIdle = (): boolean => client.commandQueue.length === 0;
@@ -67,7 +67,7 @@ export function accelerateIoredis(client: Ioredis, shared: Acceleration): void {
   });
 
   client.sendCommand = (command, stream, ...rest) => {
-    if (isAsking) return sendCommand.call(client, command);
+    if (isQuerying) return sendCommand.call(client, command);
     if (client.stream !== socket) {
       socket = client.stream;
       accelerated.reset();
@@ -83,8 +83,8 @@ export function accelerateIoredis(client: Ioredis, shared: Acceleration): void {
   };
   client.on('close', () => accelerated.reset());
   client.duplicate = (...args) => {
-    const twin = duplicate.apply(client, args);
-    shared.accelerate(twin);
-    return twin;
+    const copy = duplicate.apply(client, args);
+    shared.accelerate(copy);
+    return copy;
   };
 }

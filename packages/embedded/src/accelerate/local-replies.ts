@@ -18,15 +18,15 @@ export class LocalReplies {
     this.#nowMs = nowMs;
   }
 
-  add(give: () => void): void {
+  add(deliver: () => void): void {
     const nowMs = this.#nowMs();
     if (this.#sinceMs === undefined) {
       this.#sinceMs = nowMs;
       // Unlike `setImmediate`, this is not replaced by fake timers.
       void scheduler.yield().then(this.#endTurn);
     }
-    if (nowMs - this.#sinceMs < sliceMs) give();
-    else this.#waiting.push(give);
+    if (nowMs - this.#sinceMs < sliceMs) deliver();
+    else this.#waiting.push(deliver);
   }
 
   /** Delivers all waiting replies. Call this before sending a command to the node, whose reply could overtake them. */
@@ -34,7 +34,7 @@ export class LocalReplies {
     if (this.#waiting.length === 0) return;
     const waiting = this.#waiting;
     this.#waiting = [];
-    for (const give of waiting) give();
+    for (const deliver of waiting) deliver();
   }
 
   readonly #endTurn = (): void => {

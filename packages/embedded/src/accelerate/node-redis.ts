@@ -39,13 +39,10 @@ const bypassing: Readonly<Record<string, string>> = {
   sSubscribe: 'subscribe',
   SUNSUBSCRIBE: 'unsubscribe',
   sUnsubscribe: 'unsubscribe',
-  ...{
     UNSUBSCRIBE: 'unsubscribe',
     unsubscribe: 'unsubscribe',
     PUNSUBSCRIBE: 'unsubscribe',
     pUnsubscribe: 'unsubscribe',
-  },
-  ...{
     MONITOR: 'monitor',
     monitor: 'monitor',
     reset: 'reset',
@@ -53,7 +50,6 @@ const bypassing: Readonly<Record<string, string>> = {
     quit: 'quit',
     close: 'quit',
     destroy: 'quit',
-  },
 };
 
 /** The key of bulk strings in a `typeMapping`. */

@@ -12,7 +12,7 @@ import { tlsOptionsOf } from '../tls-options.js';
 import { secretsOf } from './command-line.js';
 import { expandSettings } from './env-files.js';
 import { flags as runFlags } from './flags.js';
-import { say } from './output.js';
+import { printNotice } from './output.js';
 
 const flags: readonly Setting[] = [
   ...runFlags.filter(({ name }) => ['secret-file', 'dotenv', 'env-file'].includes(name)),
@@ -57,9 +57,9 @@ function rootsFor(args: readonly string[]): string {
   const given = flagValues(program, flags);
   // The node may run elsewhere, so use a secret from the environment without checking it for placeholders.
   const hasFiles = ['dotenv', 'env-file'].some((flag) => given.has(flag) || process.env[variableName(flag)]);
-  const environment = { ...process.env, ...(hasFiles && expandSettings(given, process.env, say).loaded) };
+  const environment = { ...process.env, ...(hasFiles && expandSettings(given, process.env, printNotice).loaded) };
   const secretFile = given.get('secret-file')?.toString() ?? environment['DCACHE_SECRET_FILE'];
-  const secrets = secretsOf(environment['DCACHE_SECRET'], secretFile, say).filter(Boolean);
+  const secrets = secretsOf(environment['DCACHE_SECRET'], secretFile, printNotice).filter(Boolean);
   if (secrets.length === 0)
     throw new TypeError("the secret is missing; provide the node's secret in DCACHE_SECRET or --secret-file");
   const { tlsNames } = tlsOptionsOf({ tlsNames: given.get('tls-names') ?? environment['DCACHE_TLS_NAMES'] }, true);

@@ -4,13 +4,13 @@ import spawn from 'cross-spawn';
 import { repeatedSignalMs } from 'dcache/embedding/application';
 import type { RunLine } from './command-line.js';
 import { GroupWatcher } from './group-watcher.js';
-import { say } from './output.js';
+import { printNotice } from './output.js';
 import { namesOf, ProcessTree } from './process-tree.js';
 
 /** An exit code, or the signal that has ended a process. */
 export type Ending = number | NodeJS.Signals;
 
-const passedOn: readonly NodeJS.Signals[] =
+const forwardedSignals: readonly NodeJS.Signals[] =
   process.platform === 'win32'
     ? ['SIGINT', 'SIGBREAK', 'SIGHUP']
     : ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2', 'SIGALRM', 'SIGWINCH'];
@@ -37,7 +37,7 @@ export class CommandError extends Error {
 export function checkCommand(file: string, path: string | undefined): void {
   // In these cases, the system has additional lookup rules, so only spawning the command can tell.
   if (process.platform === 'win32' || path === undefined) return;
-  const places = file.includes('/') ? [file] : path.split(delimiter).map((folder) => join(folder, file));
+  const places = file.includes('/') ? [file] : path.split(delimiter).map((directory) => join(directory, file));
   if (!places.some(isExecutable)) throw new CommandError(file, !places.some(existsSync));
 }
 
@@ -61,18 +61,18 @@ export async function runChild(
 ): Promise<Ending> {
   const tree = new ProcessTree();
   const pending = new Set<NodeJS.Signals>();
-  const passOn = async (signal: NodeJS.Signals): Promise<void> => {
+  const forwardSignal = async (signal: NodeJS.Signals): Promise<void> => {
     if (!watcher || pending.has(signal)) return;
     pending.add(signal);
     tree.deliver(signal, await watcher.wasSentToGroup(signal));
     pending.delete(signal);
   };
   // The listeners outlast the command, so that a repeated signal changes neither the shutdown nor the exit code.
-  for (const signal of passedOn) process.on(signal, passOn);
+  for (const signal of forwardedSignals) process.on(signal, forwardSignal);
   const DCACHE_RUN_ID = [env['DCACHE_RUN_ID'] ?? [], tree.mark].flat().join();
   const child = spawn(file, args, { stdio: 'inherit', env: { ...env, DCACHE_RUN_ID } });
   tree.root = child.pid;
-  let watcher = child.pid === undefined ? undefined : new GroupWatcher(child.pid, tree.mark, passedOn);
+  let watcher = child.pid === undefined ? undefined : new GroupWatcher(child.pid, tree.mark, forwardedSignals);
   stop.addEventListener('abort', () => {
     // Windows has no signals, and ending `cmd.exe` would leave the application running.
     if (process.platform !== 'win32') tree.deliver('SIGTERM', false);
@@ -87,13 +87,13 @@ export async function runChild(
   watcher?.forgetCommand();
   const remaining = await tree.settle();
   if (remaining.length > 0)
-    say(
+    printNotice(
       `stopping Redis because ${file} exited, although it left background processes running: ${namesOf(remaining)}. ` +
         'If they need Redis, run them in the foreground, for example with pm2-runtime instead of pm2 start',
     );
   watcher?.stop();
   watcher = undefined;
   // Let the user interrupt a long shutdown with Ctrl-C.
-  setTimeout(() => process.off('SIGINT', passOn), repeatedSignalMs).unref();
+  setTimeout(() => process.off('SIGINT', forwardSignal), repeatedSignalMs).unref();
   return ending;
 }

@@ -55,8 +55,8 @@ export function expandSettings(
   const file = Object.fromEntries(all.map(([name, { text }]) => [name, text]));
   const overridden = new Set([...given.keys()].map(variableName));
   const own = [...assignments].filter(([name]) => isOwn(name) && !overridden.has(name));
-  const ofFiles = own.flatMap(([name, found]) => valuesOf(name, found));
-  const { effective, warnings } = withoutPlaceholders([...ofFiles, ...directValues(given, environment)], {
+  const fileSettings = own.flatMap(([name, found]) => valuesOf(name, found));
+  const { effective, warnings } = withoutPlaceholders([...fileSettings, ...directValues(given, environment)], {
     environment: Object.fromEntries(Object.entries(environment).filter(([name]) => !Object.hasOwn(file, name))),
     file,
     quoted: new Set(all.flatMap(([name, { isQuoted }]) => (isQuoted ? name : []))),
@@ -69,7 +69,7 @@ export function expandSettings(
   }
   return {
     loaded,
-    direct: new Map(effective.slice(ofFiles.length).map(({ setting, written }) => [setting.name, written!])),
+    direct: new Map(effective.slice(fileSettings.length).map(({ setting, written }) => [setting.name, written!])),
   };
 }
 

@@ -9,7 +9,7 @@ import { hasOwnProc } from './process-table.js';
  */
 const spreadMs = 100;
 /** Time limit for an answer of the shell, in milliseconds. */
-const answerMs = 1_000;
+const responseTimeoutMs = 1_000;
 
 /**
  * The watcher's shell script. It prints the name of each signal that it receives, and echoes empty lines. Any other
@@ -80,10 +80,10 @@ export class GroupWatcher {
       // The shell runs its traps before it answers, however busy the machine is.
       const answered = new Promise<void>((resolve) => this.#waiting.push(resolve));
       shell.stdin.write('\n');
-      await inTime(systemClock, answerMs, answered, () => new Error('late')).catch(() => {});
+      await inTime(systemClock, responseTimeoutMs, answered, () => new Error('late')).catch(() => {});
     }
     if ((this.#seenMs.get(signal) ?? Number.NEGATIVE_INFINITY) >= sinceMs) return true;
-    return !shell && isLikelyOfTerminal(signal);
+    return !shell && isLikelyFromTerminal(signal);
   }
 
   /** Stops tracking the command's PID. Call this as soon as the command exits, because the PID can be reused. */
@@ -97,6 +97,6 @@ export class GroupWatcher {
 }
 
 /** Guesses whether a signal came from the terminal. On Windows, all do, and the console sends them to every process. */
-function isLikelyOfTerminal(signal: NodeJS.Signals): boolean {
+function isLikelyFromTerminal(signal: NodeJS.Signals): boolean {
   return process.platform === 'win32' || (['SIGINT', 'SIGQUIT', 'SIGWINCH'].includes(signal) && [0, 1, 2].some(isatty));
 }

@@ -3,7 +3,7 @@ import { formatAddress, withoutSecrets } from '@dcache/base';
 import type { EmbeddedOptions, EmbeddedRedis } from '../options.js';
 
 /** Prints a message to standard error, because standard output belongs to the command. */
-export function say(text: string): void {
+export function printNotice(text: string): void {
   console.error(`dcache: ${withoutSecrets(text)}`);
 }
 

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { basename } from 'node:path';
 import { pause, systemClock } from '@dcache/base';
 import { applicationsBelow, isPackageManager, scriptsAbove } from './launchers.js';
-import { say } from './output.js';
+import { printNotice } from './output.js';
 import { hasSignal, listProcesses, type ProcessInfo } from './process-table.js';
 
 const pollMs = 100;
@@ -67,7 +67,7 @@ export class ProcessTree {
       const all = this.#list();
       const awaited = this.#awaited(all);
       if (all.length === 0 || (awaited.length === 0 && waitedMs >= settleMs)) return all;
-      if (waitedMs === reportAfterMs) say(`keeping Redis running until these processes exit: ${namesOf(awaited)}`);
+      if (waitedMs === reportAfterMs) printNotice(`keeping Redis running until these processes exit: ${namesOf(awaited)}`);
       await pause(systemClock, pollMs);
     }
   }
@@ -142,6 +142,6 @@ function send(pid: number, signal: NodeJS.Signals): void {
   } catch (error) {
     // A process that has changed its user may refuse the signal. It still needs its node.
     const { code, message } = error as NodeJS.ErrnoException;
-    if (code !== 'ESRCH') say(`cannot send ${signal} to process ${pid}: ${message}`);
+    if (code !== 'ESRCH') printNotice(`cannot send ${signal} to process ${pid}: ${message}`);
   }
 }

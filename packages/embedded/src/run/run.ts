@@ -13,10 +13,10 @@ import { CommandError, checkCommand, type Ending, runChild } from './child.js';
 import { parseRunLine, type RunLine } from './command-line.js';
 import { checkNotNested, commandEnvironment } from './environment.js';
 import { outerLauncher } from './launchers.js';
-import { say, startupLine } from './output.js';
+import { printNotice, startupLine } from './output.js';
 
 /** The exit code for a fault of the wrapper, as with `env`, `timeout` and `docker run`. */
-const ownFault = 125;
+const wrapperFailureCode = 125;
 const parentCheckMs = 200;
 const endingSignals = ['SIGTERM', 'SIGINT', 'SIGHUP'] as const;
 /**
@@ -32,7 +32,7 @@ export async function run(args: readonly string[]): Promise<number> {
     const line = parseRunLine(args, process.env);
     Object.assign(process.env, line.loaded);
     checkNotNested(line.options, process.env);
-    for (const warning of line.warnings) say(warning);
+    for (const warning of line.warnings) printNotice(warning);
     checkCommand(line.command[0], line.variables['PATH'] ?? process.env['PATH']);
     checkLauncher(line);
     const ending = await runWithNode(line);
@@ -45,9 +45,9 @@ export async function run(args: readonly string[]): Promise<number> {
   } catch (error) {
     const { exitCode, message } = error as Error & { readonly exitCode?: number };
     // Commander has printed its message. It also throws for the help, with exit code 0.
-    if (exitCode !== undefined) return exitCode === 0 ? 0 : ownFault;
-    say(message);
-    return error instanceof CommandError ? error.status : ownFault;
+    if (exitCode !== undefined) return exitCode === 0 ? 0 : wrapperFailureCode;
+    printNotice(message);
+    return error instanceof CommandError ? error.status : wrapperFailureCode;
   }
 }
 
@@ -64,13 +64,13 @@ async function runWithNode(line: RunLine): Promise<Ending> {
 
   const failure = new AbortController();
   redis.on('error', (error) => {
-    say(`stopping ${command[0]} because its Redis failed: ${error.message}`);
+    printNotice(`stopping ${command[0]} because its Redis failed: ${error.message}`);
     failure.abort();
   });
-  if (!line.isQuiet) say(startupLine(options, redis, (await redis.status()).maxBytes));
+  if (!line.isQuiet) printNotice(startupLine(options, redis, (await redis.status()).maxBytes));
   if (signal.aborted || failure.signal.aborted) {
     await redis.stop();
-    return signal.aborted ? (signal.reason as NodeJS.Signals) : ownFault;
+    return signal.aborted ? (signal.reason as NodeJS.Signals) : wrapperFailureCode;
   }
   const ended = runChild(command, commandEnvironment(line.variables, options, redis), failure.signal);
   // Remove these only after `runChild` has added its own, so that the process always has a listener.
@@ -80,20 +80,20 @@ async function runWithNode(line: RunLine): Promise<Ending> {
     return ending;
   };
   const ending = await ended.then(noteCrash).finally(() => redis.stop());
-  if (redis.hasLostWrites) say(`acknowledged writes from ${command[0]} may be lost; see the messages above`);
-  return failure.signal.aborted || redis.hasLostWrites ? ownFault : ending;
+  if (redis.hasLostWrites) printNotice(`acknowledged writes from ${command[0]} may be lost; see the messages above`);
+  return failure.signal.aborted || redis.hasLostWrites ? wrapperFailureCode : ending;
 }
 
 /** Warns if this process was started by a launcher with which it cannot work properly. */
 function checkLauncher({ options }: RunLine): void {
   if (cluster.isWorker)
-    say(
+    printNotice(
       "PM2's cluster mode and node:cluster cannot share a port with the command; start the process manager from dcache run, as in: " +
         'dcache run --data-dir ./data -- pm2-runtime start server.js -i 4',
     );
   const launcher = outerLauncher();
   if (launcher && (options.backup || (options.listen && !options.dataDir)))
-    say(
+    printNotice(
       `started by ${launcher.name}, which does not forward SIGTERM, so a shutdown can lose the last writes; ` +
         'in production, start it directly: exec node_modules/.bin/dcache run [options] -- COMMAND',
     );

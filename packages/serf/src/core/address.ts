@@ -6,7 +6,8 @@ export function formatAddress(addr: Uint8Array): string {
   const groups: number[] = [];
   for (let i = 0; i < 16; i += 2) groups.push((addr[i]! << 8) | addr[i + 1]!);
   // "::" replaces the longest run of at least two zero groups, and the first one if several are equal (RFC 5952 §4.2).
-  let [start, length] = [-1, 1];
+  let start = -1;
+  let length = 1;
   for (let i = 0; i < 8; i++) {
     let run = 0;
     while (i + run < 8 && groups[i + run] === 0) run++;

@@ -115,7 +115,7 @@ export class Claims {
   #subject(claim: Suspect | Dead): NodeRecord | undefined {
     const record = this.#context.table.get(claim.node);
     if (record === undefined || claim.incarnation >= record.incarnation) return record;
-    this.#answerStale(record);
+    this.#repeatRefutation(record);
     return undefined;
   }
 
@@ -269,7 +269,7 @@ export class Claims {
    * Resends this member's refutation when another member repeats an already refuted claim. That member missed the
    * refutation, and the others may have stopped retransmitting it.
    */
-  #answerStale(record: NodeRecord): void {
+  #repeatRefutation(record: NodeRecord): void {
     const { self, leaving, queue } = this.#context;
     if (record !== self || leaving || self.state !== NodeState.alive) return;
     if (!queue.holds(self.name)) this.#broadcastSelf();
@@ -314,6 +314,6 @@ export function claimLimit(context: SwimContext): number {
 }
 
 /** Whether packets to this member can have a checksum. */
-export function takesChecksum(record: NodeRecord | undefined): boolean {
+export function supportsChecksum(record: NodeRecord | undefined): boolean {
   return record !== undefined && protocolMax(record) >= 5;
 }

@@ -72,10 +72,10 @@ export class CoordinateClient {
 
   #pull(own: Coordinate, other: Coordinate, rtt: number): Coordinate {
     const estimate = estimateRttSeconds(own, other);
-    const wrongness = Math.abs(estimate - rtt) / rtt;
+    const relativeError = Math.abs(estimate - rtt) / rtt;
     const totalError = Math.max(own.error + other.error, smallest);
     const weight = own.error / totalError;
-    const error = Math.min(maxError, errorWeight * weight * wrongness + own.error * (1 - errorWeight * weight));
+    const error = Math.min(maxError, errorWeight * weight * relativeError + own.error * (1 - errorWeight * weight));
     return this.#push({ ...own, error }, other, forceWeight * weight * (rtt - estimate));
   }
 
@@ -94,9 +94,9 @@ export class CoordinateClient {
     const difference = from.map((component, i) => component - to[i]!);
     const magnitude = length(difference);
     if (magnitude > smallest) return { unit: difference.map((component) => component / magnitude), magnitude };
-    const anywhere = difference.map(() => this.#random.next() - 0.5);
-    const size = length(anywhere);
-    if (size > smallest) return { unit: anywhere.map((component) => component / size), magnitude: 0 };
+    const randomVector = difference.map(() => this.#random.next() - 0.5);
+    const size = length(randomVector);
+    if (size > smallest) return { unit: randomVector.map((component) => component / size), magnitude: 0 };
     return { unit: difference.map((_, i) => (i === 0 ? 1 : 0)), magnitude: 0 };
   }
 

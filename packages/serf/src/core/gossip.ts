@@ -1,4 +1,4 @@
-import { claimLimit, takesChecksum } from './claims.js';
+import { claimLimit, supportsChecksum } from './claims.js';
 import {
   checksumBytes,
   compoundHeaderBytes,
@@ -61,7 +61,7 @@ export class Gossip {
   sendToPeers(message: SwimMessage): void {
     const { self, table, effects } = this.#context;
     for (const record of table.draw(maxDirectReceivers, (other) => other !== self && isUp(other)))
-      effects.send(record, [message], takesChecksum(record));
+      effects.send(record, [message], supportsChecksum(record));
   }
 
   /** Space for messages in a packet. Serf agents do not count the checksum, so they sometimes send 1405 bytes. */
@@ -97,7 +97,7 @@ export class Gossip {
       const messages: SwimMessage[] = [];
       this.#take(messages, this.#budgetBytes);
       if (messages.length === 0) return;
-      effects.send(record, messages, takesChecksum(record));
+      effects.send(record, messages, supportsChecksum(record));
     }
   }
 

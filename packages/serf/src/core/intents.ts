@@ -43,9 +43,9 @@ export class Intents {
       if (intent.lTime >= roster.statusLTime(intent.node)) this.#announceJoin(this.clock.time);
       return false;
     }
-    const isNews = roster.leave(intent, timers.nowMs);
-    if (isNews && intent.prune) this.#prune(intent.node);
-    return isNews;
+    const isNew = roster.leave(intent, timers.nowMs);
+    if (isNew && intent.prune) this.#prune(intent.node);
+    return isNew;
   }
 
   /** Call it after a join. The merged clock is higher than all known times for this name. */

@@ -14,7 +14,7 @@ export type Pattern =
 /** A position in the text. It matches without consuming a character. */
 export type Place = 'text-start' | 'text-end' | 'line-start' | 'line-end' | 'word-edge' | 'no-word-edge';
 
-type Takes = (code: number) => boolean;
+type CharacterTest = (code: number) => boolean;
 
 /** Higher repetition counts are rejected, as in RE2. */
 const maxRepeat = 1000;
@@ -41,22 +41,22 @@ export function isWord(code: number | undefined): boolean {
   return (code >= 48 && code <= 57) || (code >= 65 && code <= 90) || code === 95 || (code >= 97 && code <= 122);
 }
 
-const isDigit: Takes = (code) => code >= 48 && code <= 57;
-const isSpace: Takes = (code) => code === 32 || (code >= 9 && code <= 13 && code !== 11);
+const isDigit: CharacterTest = (code) => code >= 48 && code <= 57;
+const isSpace: CharacterTest = (code) => code === 32 || (code >= 9 && code <= 13 && code !== 11);
 const not =
-  (takes: Takes): Takes =>
+  (takes: CharacterTest): CharacterTest =>
   (code) =>
     !takes(code);
 const within =
-  (low: number, high: number): Takes =>
+  (low: number, high: number): CharacterTest =>
   (code) =>
     code >= low && code <= high;
 const either =
-  (choices: readonly Takes[]): Takes =>
+  (choices: readonly CharacterTest[]): CharacterTest =>
   (code) =>
     choices.some((takes) => takes(code));
 
-const classes: Readonly<Record<string, Takes>> = {
+const classes: Readonly<Record<string, CharacterTest>> = {
   d: isDigit,
   D: not(isDigit),
   w: isWord,
@@ -215,7 +215,7 @@ class Parser {
     return { kind: 'then', parts };
   }
 
-  #escapedSet(character: string): Takes | undefined {
+  #escapedSet(character: string): CharacterTest | undefined {
     const known = Object.hasOwn(classes, character) ? classes[character] : undefined;
     if (known !== undefined) return known;
     if (character !== 'p' && character !== 'P') return undefined;
@@ -245,16 +245,16 @@ class Parser {
     return character.codePointAt(0)!;
   }
 
-  #set(): Takes {
+  #set(): CharacterTest {
     const isNegated = this.#take('^');
-    const choices: Takes[] = [];
+    const choices: CharacterTest[] = [];
     for (let isFirst = true; isFirst || this.#peek() !== ']'; isFirst = false) choices.push(this.#setMember());
     this.#at++;
     const folded = this.#folded(either(choices));
     return isNegated ? not(folded) : folded;
   }
 
-  #setMember(): Takes {
+  #setMember(): CharacterTest {
     const character = this.#next();
     if (character === '[' && this.#peek() === ':') {
       const name = /^:(\^?)([a-z]+):\]/.exec(this.#text.slice(this.#at, this.#at + 12).join(''));
@@ -285,7 +285,7 @@ class Parser {
     return { kind: 'one', takes: this.#folded(within(code, code)) };
   }
 
-  #folded(takes: Takes): Takes {
+  #folded(takes: CharacterTest): CharacterTest {
     if (!this.#flags.ignoreCase) return takes;
     return (code) => {
       const character = String.fromCodePoint(code);
@@ -316,7 +316,7 @@ class Parser {
  * Tests whether a code point has a Unicode property. Uses the regular expressions of the engine, one character at a
  * time.
  */
-function propertyTest(name: string): Takes {
+function propertyTest(name: string): CharacterTest {
   if (!/^[A-Za-z_]{1,32}$/.test(name)) throw new PatternError(`unknown Unicode property ${name}`);
   for (const property of [`\\p{${name}}`, `\\p{Script=${name}}`]) {
     try {

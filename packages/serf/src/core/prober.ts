@@ -1,5 +1,5 @@
 import type { Claims } from './claims.js';
-import { takesChecksum } from './claims.js';
+import { supportsChecksum } from './claims.js';
 import type { SwimContext } from './context.js';
 import { endpointOf, type Gossip } from './gossip.js';
 import type { Suspicion } from './lifeguard.js';
@@ -22,14 +22,14 @@ interface Probe {
 }
 
 /** An indirect probe for another member. */
-interface Errand {
+interface RelayedProbe {
   readonly seqNo: number;
   readonly replyTo: Endpoint;
   readonly timer: Timer;
 }
 
 /** A ping to a member whose suspicion is about to expire. */
-interface Question {
+interface SuspectPing {
   readonly record: NodeRecord;
   readonly suspicion: Suspicion;
 }
@@ -37,7 +37,7 @@ interface Question {
 /**
  * Maximum number of concurrent indirect probes. Further requests are ignored, because their senders also asked others.
  */
-const maxErrands = 4096;
+const maxRelayedProbes = 4096;
 
 /**
  * Failure detection. Pings one member at each interval. Without an ack, asks some other members to ping it, and also
@@ -52,8 +52,8 @@ export class Prober {
   /** Whether pings to the suspected members are scheduled. */
   #isPlanned = false;
   readonly #strangers: Strangers;
-  readonly #errands = new Map<number, Errand>();
-  readonly #questions = new Map<number, Question>();
+  readonly #relayedProbes = new Map<number, RelayedProbe>();
+  readonly #suspectPings = new Map<number, SuspectPing>();
   #seqNo = 0;
   #roundMs = Number.POSITIVE_INFINITY;
   #probe: Probe | undefined;
@@ -105,33 +105,33 @@ export class Prober {
   }
 
   onIndirectPing(request: IndirectPing, from: Endpoint): void {
-    if (this.#stopped || this.#errands.size >= maxErrands) return;
+    if (this.#stopped || this.#relayedProbes.size >= maxRelayedProbes) return;
     const { timers, timing, nowMs } = this.#context;
     const { node, nack } = request;
     const own = this.#nextSeqNo();
     const replyTo = request.source ?? from;
     const timer = timers.at(nowMs + timing.probeTimeoutMs, () => {
-      this.#errands.delete(own);
+      this.#relayedProbes.delete(own);
       if (!nack) return;
       this.#context.counters.nacks++;
       this.#gossip.sendDirect(replyTo, { type: 'nack', seqNo: request.seqNo });
     });
-    this.#errands.set(own, { seqNo: request.seqNo, replyTo, timer });
+    this.#relayedProbes.set(own, { seqNo: request.seqNo, replyTo, timer });
     this.#gossip.sendDirect(request.target, this.#ping(own, node));
   }
 
   onAck(ack: Ack): void {
-    const errand = this.#errands.get(ack.seqNo);
-    if (errand !== undefined) {
-      this.#context.timers.cancel(errand.timer);
-      this.#errands.delete(ack.seqNo);
-      this.#gossip.sendDirect(errand.replyTo, { type: 'ack', seqNo: errand.seqNo });
+    const relayed = this.#relayedProbes.get(ack.seqNo);
+    if (relayed !== undefined) {
+      this.#context.timers.cancel(relayed.timer);
+      this.#relayedProbes.delete(ack.seqNo);
+      this.#gossip.sendDirect(relayed.replyTo, { type: 'ack', seqNo: relayed.seqNo });
       return;
     }
-    const question = this.#questions.get(ack.seqNo);
-    if (question !== undefined) {
-      this.#questions.delete(ack.seqNo);
-      this.#claims.heardFrom(question.suspicion, question.record);
+    const suspectPing = this.#suspectPings.get(ack.seqNo);
+    if (suspectPing !== undefined) {
+      this.#suspectPings.delete(ack.seqNo);
+      this.#claims.heardFrom(suspectPing.suspicion, suspectPing.record);
       return;
     }
     const probe = this.#probe;
@@ -171,7 +171,7 @@ export class Prober {
     const { timers, timing, nowMs, suspects } = this.#context;
     if (this.#isPlanned || this.#stopped || suspects.size === 0) return;
     this.#isPlanned = true;
-    timers.at(nowMs + timing.probeTimeoutMs, () => this.#questionSuspects());
+    timers.at(nowMs + timing.probeTimeoutMs, () => this.#pingSuspects());
   }
 
   /**
@@ -179,7 +179,7 @@ export class Prober {
    * gossip reaches each member only with high probability. The ping contains the suspicion, so that the member can
    * refute it. This does not delay the detection of dead members.
    */
-  #questionSuspects(): void {
+  #pingSuspects(): void {
     this.#isPlanned = false;
     if (this.#stopped) return;
     const { timers, timing, nowMs, suspects, effects, self } = this.#context;
@@ -187,13 +187,13 @@ export class Prober {
       const suspicion = record.suspicion!;
       if (!suspicion.isOverdue(nowMs)) continue;
       const seqNo = this.#nextSeqNo();
-      this.#questions.set(seqNo, { record, suspicion });
-      timers.at(nowMs + timing.probeIntervalMs, () => this.#questions.delete(seqNo));
+      this.#suspectPings.set(seqNo, { record, suspicion });
+      timers.at(nowMs + timing.probeIntervalMs, () => this.#suspectPings.delete(seqNo));
       const { incarnation, name: node } = record;
       effects.send(
         endpointOf(record),
         [this.#ping(seqNo, node), { type: 'suspect', incarnation, node, from: self.name }],
-        takesChecksum(record),
+        supportsChecksum(record),
       );
     }
   }
@@ -220,7 +220,7 @@ export class Prober {
     };
     this.#probe = probe;
     if (timing.probeTimeoutMs < durationMs)
-      probe.timers.push(timers.at(nowMs + timing.probeTimeoutMs, () => this.#askOthers(probe, nowMs + durationMs)));
+      probe.timers.push(timers.at(nowMs + timing.probeTimeoutMs, () => this.#probeIndirectly(probe, nowMs + durationMs)));
     probe.timers.push(timers.at(nowMs + durationMs, () => this.#fail(probe)));
     if (target.state === NodeState.alive) this.#gossip.sendDirect(endpointOf(target), ping);
     else {
@@ -229,12 +229,12 @@ export class Prober {
       effects.send(
         endpointOf(target),
         [ping, { type: 'suspect', incarnation, node, from: self.name }],
-        takesChecksum(target),
+        supportsChecksum(target),
       );
     }
   }
 
-  #askOthers(probe: Probe, deadlineMs: number): void {
+  #probeIndirectly(probe: Probe, deadlineMs: number): void {
     const { table, self, timing, nowMs, effects } = this.#context;
     const { seqNo, target } = probe;
     probe.indirect = true;

@@ -61,7 +61,8 @@ export class Reports implements SwimDelegate {
 
   compareStarts(other: Alive, existing: NodeRecord): number {
     const { codec, startOf } = this.#setup;
-    const [later, earlier] = [startOf(codec.decodeTags(other.meta)), startOf(codec.decodeTags(existing.meta))];
+    const later = startOf(codec.decodeTags(other.meta));
+    const earlier = startOf(codec.decodeTags(existing.meta));
     return later === undefined || earlier === undefined ? 0 : later - earlier;
   }
 
@@ -96,7 +97,7 @@ export class Reports implements SwimDelegate {
         queries().receiveResponse(body);
         break;
       case 'relay':
-        this.#passOn(body);
+        this.#relay(body);
     }
   }
 
@@ -110,7 +111,7 @@ export class Reports implements SwimDelegate {
   }
 
   /** Relays a response to its receiver. Uses the received bytes if they are available. */
-  #passOn({ destination, response, inner }: Relay): void {
+  #relay({ destination, response, inner }: Relay): void {
     this.relays++;
     const message =
       inner === undefined

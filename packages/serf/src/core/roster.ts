@@ -106,7 +106,7 @@ export class Roster {
         if (intent.kind === 'leave') status = 'leaving';
       }
     }
-    if (row === undefined && this.#rows.size >= 2 * this.#timing.maxMembers) this.#makeRoom();
+    if (row === undefined && this.#rows.size >= 2 * this.#timing.maxMembers) this.#evictDeparted();
     const member = makeMember(record, tags, status);
     this.#rows.set(record.name, { member, endpoint: endpointOf(record), statusLTime, goneMs: 0 });
     this.#emit({ type: 'member-join', member });
@@ -182,7 +182,7 @@ export class Roster {
    * Removes the quarter of the members that left or failed first, because new names can arrive faster than old ones
    * expire.
    */
-  #makeRoom(): void {
+  #evictDeparted(): void {
     const gone = Array.from(this.#rows).filter(
       ([, { member }]) => member.status === 'failed' || member.status === 'left',
     );

@@ -82,43 +82,9 @@ export class SerfCore {
     });
     this.#events = new UserEvents(timing, this.#queues, this.#effects);
     this.#coordinates = new CoordinateClient(random);
-    this.#reports = new Reports({
-      name: setup.name,
-      timers: this.#timers,
-      codec,
-      effects: this.#effects,
-      queues: this.#queues,
-      roster: this.#roster,
-      intents: this.#intents,
-      events: this.#events,
-      queries: () => this.#queries,
-      coordinates: setup.coordinates === false ? undefined : this.#coordinates,
-      startOf: setup.startOf ?? (() => undefined),
-    });
-    this.#swim = new Swim({
-      name: setup.name,
-      endpoint: setup.endpoint,
-      meta: codec.encodeTags(setup.tags),
-      vsn: versions,
-      timing,
-      codec,
-      random,
-      delegate: this.#reports,
-      effects: this.#effects,
-      timers: this.#timers,
-      packetOverheadBytes: setup.packetOverheadBytes ?? (() => 0),
-    });
-    this.#queries = new QueryHandler({
-      timing,
-      random,
-      codec,
-      queues: this.#queues,
-      effects: this.#effects,
-      timers: this.#timers,
-      roster: this.#roster,
-      swim: this.#swim,
-      tags: () => this.#tags,
-    });
+    this.#reports = this.#createReports(setup);
+    this.#swim = this.#createSwim(setup);
+    this.#queries = this.#createQueryHandler(setup);
     this.#leaving = new Leaving({
       timing,
       timers: this.#timers,
@@ -136,6 +102,52 @@ export class SerfCore {
       coordinates: this.#coordinates,
       effects: this.#effects,
       isLeaving: () => this.#leaving.hasStarted,
+    });
+  }
+
+  #createReports(setup: SerfCoreSetup): Reports {
+    return new Reports({
+      name: setup.name,
+      timers: this.#timers,
+      codec: setup.codec,
+      effects: this.#effects,
+      queues: this.#queues,
+      roster: this.#roster,
+      intents: this.#intents,
+      events: this.#events,
+      queries: () => this.#queries,
+      coordinates: setup.coordinates === false ? undefined : this.#coordinates,
+      startOf: setup.startOf ?? (() => undefined),
+    });
+  }
+
+  #createSwim(setup: SerfCoreSetup): Swim {
+    return new Swim({
+      name: setup.name,
+      endpoint: setup.endpoint,
+      meta: codec.encodeTags(setup.tags),
+      vsn: versions,
+      timing: setup.timing,
+      codec: setup.codec,
+      random: setup.random,
+      delegate: this.#reports,
+      effects: this.#effects,
+      timers: this.#timers,
+      packetOverheadBytes: setup.packetOverheadBytes ?? (() => 0),
+    });
+  }
+
+  #createQueryHandler(setup: SerfCoreSetup): QueryHandler {
+    return new QueryHandler({
+      timing: setup.timing,
+      random: setup.random,
+      codec: setup.codec,
+      queues: this.#queues,
+      effects: this.#effects,
+      timers: this.#timers,
+      roster: this.#roster,
+      swim: this.#swim,
+      tags: () => this.#tags,
     });
   }
 

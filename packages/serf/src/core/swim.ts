@@ -183,7 +183,10 @@ export class Swim {
   /** Describes the member of a push/pull that uses an incompatible protocol version. Undefined if there is none. */
   incompatible(rows: readonly NodeRow[]): string | undefined {
     const mine = this.table.rows();
-    let [maxPMin, minPMax, maxDMin, minDMax] = [0, 255, 0, 255];
+    let maxPMin = 0;
+    let minPMax = 255;
+    let maxDMin = 0;
+    let minDMax = 255;
     for (const row of [...mine, ...rows]) {
       if (row.state !== NodeState.alive || row.vsn.length !== 6) continue;
       const versions = readVersions(row.vsn);

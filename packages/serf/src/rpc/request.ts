@@ -67,7 +67,8 @@ export class RequestReader {
 }
 
 function readRequest(reader: MsgpackReader): RpcRequest {
-  let [command, seq] = ['', 0];
+  let command = '';
+  let seq = 0;
   reader.struct((key) => {
     if (key === 'Command') command = reader.text();
     else if (key === 'Seq') seq = reader.int();

@@ -31,7 +31,9 @@ export function writeCoordinate(out: MsgpackWriter, coordinate: Coordinate): voi
 }
 
 function readCoordinate(reader: MsgpackReader): Coordinate {
-  let [adjustment, error, height] = [0, 0, 0];
+  let adjustment = 0;
+  let error = 0;
+  let height = 0;
   let vec: number[] = [];
   reader.struct((key) => {
     if (key === 'Adjustment') adjustment = reader.float();

@@ -48,7 +48,9 @@ export function encodeKeyResponse(response: KeyResponse): Uint8Array {
 export function decodeKeyResponse(payload: Uint8Array): KeyResponse {
   if (payload[0] !== SerfType.keyResponse) throw new WireError(`expected a key response, got message type ${payload[0]}`);
   const reader = new MsgpackReader(payload, 1);
-  let [ok, message, primary] = [false, '', ''];
+  let ok = false;
+  let message = '';
+  let primary = '';
   const keys: string[] = [];
   reader.struct((name) => {
     if (name === 'Result') ok = reader.bool();

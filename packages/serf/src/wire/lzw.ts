@@ -98,19 +98,19 @@ export function lzwDecode(input: Uint8Array, maxBytes: number): Uint8Array {
     // Writes the string backwards from its end.
     let start = expanded.length;
     let walk = code;
-    const usesEntryToCome = code === high && last >= 0;
-    if (usesEntryToCome) walk = last;
+    const usesNextEntry = code === high && last >= 0;
+    if (usesNextEntry) walk = last;
     while (walk > endCode) {
       expanded[--start] = suffix[walk]!;
       walk = prefix[walk]!;
     }
     expanded[--start] = walk;
     const first = walk;
-    const length = expanded.length - start + (usesEntryToCome ? 1 : 0);
+    const length = expanded.length - start + (usesNextEntry ? 1 : 0);
     if (out.length + length > maxBytes)
       throw new WireError(`decompressed data exceeds the limit of ${maxBytes} bytes`);
     out.raw(expanded.subarray(start));
-    if (usesEntryToCome) out.u8(first);
+    if (usesNextEntry) out.u8(first);
     if (last >= 0) {
       prefix[high] = last;
       suffix[high] = first;

@@ -70,7 +70,9 @@ export class PushPullReader {
 }
 
 function readHeader(reader: MsgpackReader): { join: boolean; nodes: number; userBytes: number } {
-  let [join, nodes, userBytes] = [false, 0, 0];
+  let join = false;
+  let nodes = 0;
+  let userBytes = 0;
   reader.struct((key) => {
     if (key === 'Join') join = reader.bool();
     else if (key === 'Nodes') nodes = reader.uint(maxNodes);
@@ -106,7 +108,9 @@ export function decodeSerfState(bytes: Uint8Array): SerfState {
   if (bytes[0] !== SerfType.pushPull)
     throw new WireError(`push/pull user state must have type ${SerfType.pushPull}, got ${bytes[0]}`);
   const reader = new MsgpackReader(bytes, 1);
-  let [lTime, eventLTime, queryLTime] = [0, 0, 0];
+  let lTime = 0;
+  let eventLTime = 0;
+  let queryLTime = 0;
   const statusLTimes = new Map<string, number>();
   const leftMembers: string[] = [];
   const events: (EventSlot | undefined)[] = [];
@@ -134,7 +138,8 @@ function readSlot(reader: MsgpackReader): EventSlot {
     if (key === 'LTime') lTime = reader.uint(maxLamportTime);
     else if (key === 'Events')
       for (let left = reader.array(); left > 0; left--) {
-        let [name, payload] = ['', new Uint8Array(0)];
+        let name = '';
+        let payload = new Uint8Array(0);
         reader.struct((part) => {
           if (part === 'Name') name = reader.text();
           else if (part === 'Payload') payload = new Uint8Array(reader.raw());

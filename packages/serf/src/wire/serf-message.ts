@@ -64,7 +64,9 @@ export function decodeSerf(bytes: Uint8Array): SerfMessage {
   switch (type) {
     case SerfType.leave:
     case SerfType.join: {
-      let [lTime, node, prune] = [0, '', false];
+      let lTime = 0;
+      let node = '';
+      let prune = false;
       reader.struct((key) => {
         if (key === 'LTime') lTime = reader.uint(maxLamportTime);
         else if (key === 'Node') node = reader.text();
@@ -77,7 +79,10 @@ export function decodeSerf(bytes: Uint8Array): SerfMessage {
       return type === SerfType.join ? { type: 'join', lTime, node } : { type: 'leave', lTime, node, prune };
     }
     case SerfType.userEvent: {
-      let [lTime, name, payload, coalesce] = [0, '', noBytes, false];
+      let lTime = 0;
+      let name = '';
+      let payload = noBytes;
+      let coalesce = false;
       reader.struct((key) => {
         if (key === 'LTime') lTime = reader.uint(maxLamportTime);
         else if (key === 'Name') name = reader.text();
@@ -111,8 +116,16 @@ function encodeQuery(out: MsgpackWriter, query: QueryMessage): void {
 }
 
 function decodeQuery(reader: MsgpackReader): QueryMessage {
-  let [addr, port, sourceNode, name, payload] = [noBytes, 0, '', '', noBytes];
-  let [flags, id, lTime, relayFactor, timeoutMs] = [0, 0, 0, 0, 0];
+  let addr = noBytes;
+  let port = 0;
+  let sourceNode = '';
+  let name = '';
+  let payload = noBytes;
+  let flags = 0;
+  let id = 0;
+  let lTime = 0;
+  let relayFactor = 0;
+  let timeoutMs = 0;
   let filters: QueryFilter[] = [];
   reader.struct((key) => {
     if (key === 'Addr') addr = reader.raw();
@@ -170,7 +183,8 @@ function decodeFilter(bytes: Uint8Array): QueryFilter {
     return { kind: 'nodes', names: Array.from({ length }, () => reader.text()) };
   }
   if (bytes[0] !== 1) return { kind: 'unknown' };
-  let [tag, expression] = ['', ''];
+  let tag = '';
+  let expression = '';
   reader.struct((key) => {
     if (key === 'Tag') tag = reader.text();
     else if (key === 'Expr') expression = reader.text();
@@ -186,7 +200,11 @@ function encodeResponse(out: MsgpackWriter, response: QueryResponse): void {
 }
 
 function decodeResponse(reader: MsgpackReader): QueryResponse {
-  let [flags, from, id, lTime, payload] = [0, '', 0, 0, noBytes];
+  let flags = 0;
+  let from = '';
+  let id = 0;
+  let lTime = 0;
+  let payload = noBytes;
   reader.struct((key) => {
     if (key === 'Flags') flags = reader.uint(u32);
     else if (key === 'From') from = reader.text();
@@ -209,7 +227,9 @@ function encodeRelay(out: MsgpackWriter, relay: Relay): void {
 }
 
 function decodeRelay(reader: MsgpackReader, bytes: Uint8Array): Relay {
-  let [addr, port, destinationName] = [noBytes, 0, ''];
+  let addr = noBytes;
+  let port = 0;
+  let destinationName = '';
   reader.struct((key) => {
     if (key === 'DestAddr')
       reader.struct((part) => {

@@ -109,8 +109,12 @@ export function decodeSwim(bytes: Uint8Array): Simple {
 /** Reads a row of a push/pull, or an alive message, in which the name has another key. */
 export function decodeRow(reader: MsgpackReader): NodeRow {
   let name = '';
-  let [addr, meta, vsn] = [noBytes, noBytes, noBytes];
-  let [port, incarnation, state] = [0, 0, 0];
+  let addr = noBytes;
+  let meta = noBytes;
+  let vsn = noBytes;
+  let port = 0;
+  let incarnation = 0;
+  let state = 0;
   reader.struct((key) => {
     if (key === 'Node' || key === 'Name') name = reader.text();
     else if (key === 'Addr') addr = new Uint8Array(reader.raw());
@@ -135,7 +139,8 @@ export function encodeRow(out: MsgpackWriter, row: NodeRow): void {
 }
 
 function decodePing(reader: MsgpackReader): Simple {
-  let [node, seqNo] = ['', 0];
+  let node = '';
+  let seqNo = 0;
   const source = new SourceReader(reader);
   reader.struct((key) => {
     if (key === 'Node') node = reader.text();
@@ -147,7 +152,11 @@ function decodePing(reader: MsgpackReader): Simple {
 }
 
 function decodeIndirectPing(reader: MsgpackReader): Simple {
-  let [node, seqNo, nack, port, addr] = ['', 0, false, 0, noBytes];
+  let node = '';
+  let seqNo = 0;
+  let nack = false;
+  let port = 0;
+  let addr = noBytes;
   const source = new SourceReader(reader);
   reader.struct((key) => {
     if (key === 'Node') node = reader.text();
@@ -177,7 +186,9 @@ function decodeAck(reader: MsgpackReader): Simple {
 }
 
 function decodeAccusation(reader: MsgpackReader, type: 'suspect' | 'dead'): Claim {
-  let [node, from, incarnation] = ['', '', 0];
+  let node = '';
+  let from = '';
+  let incarnation = 0;
   reader.struct((key) => {
     if (key === 'Node') node = reader.text();
     else if (key === 'From') from = reader.text();

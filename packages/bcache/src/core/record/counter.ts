@@ -75,9 +75,9 @@ export function totalOf(counter: Counter): number {
 
 /** The counter without the parts that have expired. Each part expires independently. */
 export function freshCounter(counter: Counter, nowMs: number): Counter {
-  const isOver = ({ expiresAtMs }: Part): boolean => expiresAtMs !== 0 && expiresAtMs <= nowMs;
-  if (![...counter.parts.values()].some(isOver)) return counter;
-  return { floor: counter.floor, parts: new Map([...counter.parts].filter(([, part]) => !isOver(part))) };
+  const isExpired = ({ expiresAtMs }: Part): boolean => expiresAtMs !== 0 && expiresAtMs <= nowMs;
+  if (![...counter.parts.values()].some(isExpired)) return counter;
+  return { floor: counter.floor, parts: new Map([...counter.parts].filter(([, part]) => !isExpired(part))) };
 }
 
 /** Returns the start stamp of the newest part, or 0 if there is none. Ignores parts created by `set`. */
@@ -159,7 +159,7 @@ export function readCounter(tags: readonly string[]): Counter {
     else if (tag.startsWith(rankMark)) rank = integer(tag.slice(rankMark.length), tag);
     else if (tag.startsWith(partMark)) {
       const [id = '', began, since, amount = '', expires] = tag.slice(partMark.length).split(':');
-      if (amount === '' || !Number.isFinite(Number(amount))) throw nonsense(tag);
+      if (amount === '' || !Number.isFinite(Number(amount))) throw invalidPartError(tag);
       const born = integer(began, tag);
       parts.set(id, {
         born,
@@ -178,10 +178,10 @@ function text(integer: number): string {
 
 function integer(written: string | undefined, tag: string): number {
   const value = written === undefined ? -1 : Number.parseInt(written, 36);
-  if (!Number.isSafeInteger(value) || value < 0) throw nonsense(tag);
+  if (!Number.isSafeInteger(value) || value < 0) throw invalidPartError(tag);
   return value;
 }
 
-function nonsense(tag: string): BytesError {
+function invalidPartError(tag: string): BytesError {
   return new BytesError(`invalid counter part ${JSON.stringify(tag.slice(0, 100))}`);
 }

@@ -5,7 +5,7 @@
 
 import type { PeerReport, ReplicatorContext } from './context.js';
 import { covers } from './positions.js';
-import { askAllPositions } from './send.js';
+import { requestAllPositions } from './send.js';
 
 export function beginHandover(context: ReplicatorContext): void {
   const living = Array.from(context.positions.all(), ({ origin, seen, dot }) => ({ origin, seen, dot, reach: 0 }));
@@ -13,7 +13,7 @@ export function beginHandover(context: ReplicatorContext): void {
   // A peer may have crashed since its last report.
   for (const [peer, { status }] of context.peerReports)
     if (status?.isClosing !== true) context.peerReports.delete(peer);
-  askAllPositions(context);
+  requestAllPositions(context);
 }
 
 /**

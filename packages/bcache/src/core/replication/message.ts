@@ -38,8 +38,10 @@ export interface PositionEntry {
   readonly dot: number;
   /** The sender can send all updates from this number to `seen`. */
   readonly reach: number;
-  /** In the sender's own entry: its `Readiness`. Default `ready`. See also `statusEntry`. */
+  /** In the sender's own entry: its `Readiness`. Default `ready`. */
   readonly readiness?: number;
+  /** Set only in the entry that `statusEntry` creates. */
+  readonly status?: Status;
 }
 
 /** The status that a node reports along with its positions. Version 0.7.0 sends none. */
@@ -55,32 +57,19 @@ export interface Status {
   readonly vouchesSince?: number;
 }
 
-/**
- * Encodes a status as the position of a nameless departed origin with no updates, which version 0.7.0 ignores. The
- * `readiness` field carries the key count and both flags, and `dot` carries `vouchesSince`.
- */
-export function statusEntry({ keys, isPartial, isClosing, vouchesSince = 0 }: Status): PositionEntry {
-  return {
-    origin: '',
-    seen: 0,
-    dot: vouchesSince,
-    reach: 1,
-    readiness: keys * 4 + Number(isPartial) * 2 + Number(isClosing),
-  };
+/** Wraps a status as the position of a nameless departed origin with no updates, which version 0.7.0 ignores. */
+export function statusEntry(status: Status): PositionEntry {
+  return { origin: '', seen: 0, dot: status.vouchesSince ?? 0, reach: 1, status };
 }
 
 export function statusOf(entries: readonly PositionEntry[]): Status | undefined {
-  const last = entries.at(-1);
-  if (last?.origin !== '') return undefined;
-  const bits = last.readiness ?? 0;
-  const status = { keys: Math.floor(bits / 4), isPartial: (bits & 2) !== 0, isClosing: (bits & 1) !== 0 };
-  return last.dot === 0 ? status : { ...status, vouchesSince: last.dot };
+  return entries.at(-1)?.status;
 }
 
 export type Message =
   | {
       readonly type: typeof MessageType.positions;
-      readonly wantsAnswer: boolean;
+      readonly wantsReply: boolean;
       /** The sender's cluster time. */
       readonly nowMs: number;
       /** In a reply, the request's `nowMs`. Otherwise 0. */
@@ -110,12 +99,23 @@ const ms: Field<number> = {
   read: varint.read,
 };
 
+/** Packs a status into one integer: bit 0 is `isClosing`, bit 1 is `isPartial`, and the rest is the key count. */
+function packStatus({ keys, isPartial, isClosing }: Status): number {
+  return keys * 4 + Number(isPartial) * 2 + Number(isClosing);
+}
+
+function unpackStatus(bits: number, vouchesSince: number): Status {
+  const status = { keys: Math.floor(bits / 4), isPartial: (bits & 2) !== 0, isClosing: (bits & 1) !== 0 };
+  return vouchesSince === 0 ? status : { ...status, vouchesSince };
+}
+
+/** Each entry ends with its readiness or, if its origin is empty, with the packed status. */
 const entries: Field<readonly PositionEntry[]> = {
   write: (writer, list) => {
     if (list.length > maxEntries) throw new BytesError(`message has ${list.length} positions; the limit is ${maxEntries}`);
     writer.varint(list.length);
-    for (const { origin, seen, dot, reach, readiness = Readiness.ready } of list)
-      writer.text(origin).varint(seen).varint(dot).varint(reach).varint(readiness);
+    for (const { origin, seen, dot, reach, readiness = Readiness.ready, status } of list)
+      writer.text(origin).varint(seen).varint(dot).varint(reach).varint(status ? packStatus(status) : readiness);
   },
   read: (reader) => {
     const count = reader.varint();
@@ -123,6 +123,7 @@ const entries: Field<readonly PositionEntry[]> = {
       throw new BytesError(`invalid position count ${count} with ${reader.remaining} bytes remaining; the limit is ${maxEntries}`);
     return Array.from({ length: count }, () => {
       const entry = { origin: reader.text(), seen: reader.varint(), dot: reader.varint(), reach: reader.varint() };
+      if (entry.origin === '') return { ...entry, status: unpackStatus(reader.varint(), entry.dot) };
       const readiness = reader.varint();
       return readiness === Readiness.ready ? entry : { ...entry, readiness };
     });
@@ -136,7 +137,7 @@ const rest: Field<Uint8Array> = {
 };
 
 const formats: Formats<Message> = {
-  [MessageType.positions]: { wantsAnswer: flag, nowMs: ms, echoMs: ms, entries },
+  [MessageType.positions]: { wantsReply: flag, nowMs: ms, echoMs: ms, entries },
   [MessageType.pull]: { origin: text, from: varint, to: varint },
   [MessageType.tooOld]: { origin: text, reach: varint },
   [MessageType.stateRequest]: { id: varint, isStale: flag },

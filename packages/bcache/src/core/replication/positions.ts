@@ -187,7 +187,8 @@ export class Positions {
   #keep(origin: string, last: LastPosition): void {
     this.#last.set(origin, last);
     if (this.#last.size <= this.#maxLast) return;
-    let [oldest, lowestDot] = ['', Infinity];
+    let oldest = '';
+    let lowestDot = Infinity;
     for (const [name, { dot }] of this.#last) if (dot < lowestDot) [oldest, lowestDot] = [name, dot];
     this.#last.delete(oldest);
     this.#droppedDot = Math.max(this.#droppedDot, lowestDot);

@@ -5,7 +5,7 @@
 
 import type { ReplicatorContext } from './context.js';
 import { Readiness } from './message.js';
-import { askAllPositions, requestState } from './send.js';
+import { requestAllPositions, requestState } from './send.js';
 import { awaitsTopUp } from './top-up.js';
 
 /** Moves a starting node towards readiness. Call it whenever the peers, their reports or the search status change. */
@@ -16,7 +16,7 @@ export function advanceReadiness(context: ReplicatorContext): void {
   const hadNoSource = context.hasNoSource;
   context.hasNoSource = !context.isSearching && peers.every((peer) => peerReports.get(peer)?.isSource === false);
   if (!context.hasNoSource) return;
-  if (!hadNoSource) askAllPositions(context);
+  if (!hadNoSource) requestAllPositions(context);
   // A waiting peer may know a node that this one has not met yet.
   if (peers.some((peer) => peerReports.get(peer)!.readiness === Readiness.waiting)) return;
   // New nodes can have writes of their own, or a part of the state of a node that is gone.

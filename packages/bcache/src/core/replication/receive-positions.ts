@@ -17,7 +17,7 @@ export type PositionsMessage = Extract<Message, { readonly type: typeof MessageT
  * reply, plus a third message if the reply shows that the peer is behind.
  */
 export function receivePositions(context: ReplicatorContext, from: string, message: PositionsMessage): void {
-  const { entries, nowMs, echoMs, wantsAnswer } = message;
+  const { entries, nowMs, echoMs, wantsReply } = message;
   const isNewPeer = entries.every(({ dot }) => dot === 0);
   adjustTime(context, message, isNewPeer);
   if (echoMs > 0) context.emit({ type: 'answered', peer: from });
@@ -38,7 +38,7 @@ export function receivePositions(context: ReplicatorContext, from: string, messa
   if (needsState) requestState(context, from);
   else if (mayTopUpFrom(context, from, entries)) requestState(context, from, true);
   advanceReadiness(context);
-  if (wantsAnswer) sendPositions(context, from, false, nowMs);
+  if (wantsReply) sendPositions(context, from, false, nowMs);
   else if (echoMs > 0 && isPeerBehind(context, entries)) sendPositions(context, from, false, 0);
 }
 

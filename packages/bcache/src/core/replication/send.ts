@@ -33,12 +33,12 @@ export function flush(context: ReplicatorContext): void {
 }
 
 /** Sends this node's positions to a peer, and requests the peer's positions. */
-export function askPositions(context: ReplicatorContext, peer: string): void {
+export function requestPositions(context: ReplicatorContext, peer: string): void {
   sendPositions(context, peer, true, 0);
 }
 
-export function askAllPositions(context: ReplicatorContext): void {
-  for (const peer of context.peers) askPositions(context, peer);
+export function requestAllPositions(context: ReplicatorContext): void {
+  for (const peer of context.peers) requestPositions(context, peer);
 }
 
 /**
@@ -49,8 +49,8 @@ export function askAllPositions(context: ReplicatorContext): void {
  * table rows, one row in 100 million has dropped a tombstone for one of these updates.
  */
 export function vouch(context: ReplicatorContext, updatesBefore: number): void {
-  const many = context.store.deletions.hashedTombstones.rows / 16;
-  if (context.updates - Math.max(updatesBefore, context.vouchedAt) < many) return;
+  const threshold = context.store.deletions.hashedTombstones.rows / 16;
+  if (context.updates - Math.max(updatesBefore, context.vouchedAt) < threshold) return;
   context.vouchedAt = context.updates;
   for (const peer of context.peers) sendPositions(context, peer, false, 0, true);
 }
@@ -59,7 +59,7 @@ export function vouch(context: ReplicatorContext, updatesBefore: number): void {
 export function sendPositions(
   context: ReplicatorContext,
   to: string,
-  wantsAnswer: boolean,
+  wantsReply: boolean,
   echoMs: number,
   vouches = false,
 ): void {
@@ -76,8 +76,8 @@ export function sendPositions(
   const readiness = mayNeed(context, to) ? Readiness.waiting : context.readiness;
   entries[0] = { ...entries[0]!, dot, readiness };
   const status = vouches ? { ...context.status, vouchesSince: context.receivedSince } : context.status;
-  entries.push(...someLastPositions(context), statusEntry(status));
-  context.send(to, { type: MessageType.positions, wantsAnswer, nowMs: time.nowMs, echoMs, entries });
+  entries.push(...sampleLastPositions(context), statusEntry(status));
+  context.send(to, { type: MessageType.positions, wantsReply, nowMs: time.nowMs, echoMs, entries });
 }
 
 /** Maximum number of departed origins per message. */
@@ -87,7 +87,7 @@ const maxLast = 64;
  * Returns the positions of departed origins, or a random subset if there are too many. Their updates are no longer in
  * any log, so a node that missed some needs a full state.
  */
-function someLastPositions({ positions, random }: ReplicatorContext): PositionEntry[] {
+function sampleLastPositions({ positions, random }: ReplicatorContext): PositionEntry[] {
   const all = [...positions.last()].filter(([, { seen }]) => seen > 0);
   const start = all.length > maxLast ? random.below(all.length) : 0;
   return [...all.slice(start), ...all.slice(0, start)].slice(0, maxLast).map(([origin, { seen, dot }]) =>
@@ -126,7 +126,7 @@ function lowestOf(numbers: Iterable<number>): number {
 
 /** Asks a peer for its full state, unless this node is already receiving one. */
 export function requestState(context: ReplicatorContext, peer: string, isTopUp = false): void {
-  if (context.receiver !== undefined || (!isTopUp && putsOff(context, peer))) return;
+  if (context.receiver !== undefined || (!isTopUp && shouldPostpone(context, peer))) return;
   const id = context.nextRequest++;
   context.receiver = new StateReceiver(id, peer, context.monotonicMs, isTopUp);
   context.store.deletions.hashedTombstones.keepOverflow();
@@ -136,19 +136,19 @@ export function requestState(context: ReplicatorContext, peer: string, isTopUp =
 }
 
 /** How long a node looks for missing updates elsewhere before it requests a smaller peer's state. */
-const putOffMs = 5_000;
+const postponeMs = 5_000;
 
 /**
  * Whether to postpone a state request to a smaller peer. Its state is a last resort, because adopting it removes the
  * values that the peer has evicted.
  */
-function putsOff(context: ReplicatorContext, peer: string): boolean {
+function shouldPostpone(context: ReplicatorContext, peer: string): boolean {
   const status = context.peerReports.get(peer)?.status;
-  const isSmaller = status?.isPartial === true && isClearlyMore(context.lastingKeys, status.keys);
+  const isSmaller = status?.isPartial === true && isClearlyMore(context.countLastingKeys(), status.keys);
   if (!isSmaller || !context.isReady || context.peers.length < 2) return false;
-  if (context.monotonicMs - context.putOffAtMs > putOffMs * 12) {
-    context.putOffAtMs = context.monotonicMs;
-    askAllPositions(context);
+  if (context.monotonicMs - context.postponedAtMs > postponeMs * 12) {
+    context.postponedAtMs = context.monotonicMs;
+    requestAllPositions(context);
   }
-  return context.monotonicMs - context.putOffAtMs < putOffMs;
+  return context.monotonicMs - context.postponedAtMs < postponeMs;
 }

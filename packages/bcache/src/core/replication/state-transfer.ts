@@ -49,7 +49,7 @@ export class StateDonor {
     this.heardAtMs = nowMs;
   }
 
-  get mayGive(): boolean {
+  get canSend(): boolean {
     return this.#credit > 0;
   }
 
@@ -118,7 +118,7 @@ export class StateReceiver {
   #hasNewTombstones = false;
   readonly #origins: string[] = [];
   /** 1 for each slot that was in use when the transfer started and whose key has not appeared in the state yet. */
-  #unnamed = new Uint8Array(0);
+  #unseenSlots = new Uint8Array(0);
   /** Number of the next part. Later parts wait for it. */
   #next = 0;
   readonly #early = new Map<number, StatePart>();
@@ -151,8 +151,8 @@ export class StateReceiver {
     if (deletions.hashedTombstones.forgotten > 0) voucher?.(latestStamp);
     if (this.isTopUp) return;
     this.#store = store;
-    this.#unnamed = new Uint8Array(entries.slots.highWater);
-    for (const slot of entries.all()) this.#unnamed[slot] = 1;
+    this.#unseenSlots = new Uint8Array(entries.slots.highWater);
+    for (const slot of entries.all()) this.#unseenSlots[slot] = 1;
   }
 
   /** Passes each record of a chunk to `take`, and each hashed tombstone to `takeTombstone`. */
@@ -175,9 +175,9 @@ export class StateReceiver {
   }
 
   #name({ space, key }: Change): void {
-    if (this.#store === undefined || this.#unnamed.length === 0) return;
+    if (this.#store === undefined || this.#unseenSlots.length === 0) return;
     const slot = this.#store.space(space).index.find(key);
-    if (slot >= 0 && slot < this.#unnamed.length) this.#unnamed[slot] = 0;
+    if (slot >= 0 && slot < this.#unseenSlots.length) this.#unseenSlots[slot] = 0;
   }
 
   /**
@@ -198,7 +198,7 @@ export class StateReceiver {
     const seen = new Map(this.positions.map(({ origin, dot }) => [origin, dot]));
     this.#applyTombstones();
     removeLocal(store);
-    for (let slot = this.#unnamed.indexOf(1); slot >= 0; slot = this.#unnamed.indexOf(1, slot + 1)) {
+    for (let slot = this.#unseenSlots.indexOf(1); slot >= 0; slot = this.#unseenSlots.indexOf(1, slot + 1)) {
       // For a counter, the deletions that the sender has sent determine what remains.
       if (entries.slots.keyAt(slot) === undefined || counters.has(slot)) continue;
       const { stamp, origin, dot } = entries.versionAt(slot);
@@ -220,7 +220,9 @@ export class StateReceiver {
 }
 
 function readTombstone(reader: ByteReader): HashedTombstone {
-  const [hash, stamp, rank] = [reader.f64(), reader.varint(), reader.u32()];
+  const hash = reader.f64();
+  const stamp = reader.varint();
+  const rank = reader.u32();
   if (stamp > latestStamp) throw new BytesError(`state transfer contains invalid stamp ${stamp}`);
   return [hash, stamp, rank];
 }

@@ -208,7 +208,9 @@ export class Counters {
    */
   keepFloorAt(slot: number): void {
     const { entries } = this.#options;
-    const [space, key, counter] = [entries.spaceAt(slot), entries.slots.keyAt(slot)!, stateOf(this.#at(slot))];
+    const space = entries.spaceAt(slot);
+    const key = entries.slots.keyAt(slot)!;
+    const counter = stateOf(this.#at(slot));
     this.#keepFloor(space, key, counter.floor);
     this.#keepCounts(space, key, counter);
   }
@@ -325,7 +327,8 @@ function isBelow({ stamp, origin }: Version, floor: Floor): boolean {
 }
 
 function isSame(counter: Counter, other: Counter): boolean {
-  const [floor, otherFloor] = [counter.floor, other.floor];
+  const floor = counter.floor;
+  const otherFloor = other.floor;
   if (floor.stamp !== otherFloor.stamp || floor.rank !== otherFloor.rank) return false;
   if (counter.parts.size !== other.parts.size) return false;
   for (const [id, { changed, born, expiresAtMs }] of counter.parts) {

@@ -26,7 +26,7 @@ export class Spaces {
   readonly #hashed: HashedTombstones;
   readonly #createIndex: () => KeyIndex;
   /** The counters of the namespaces that were freed. */
-  readonly #gone: SpaceCounters = { hits: 0, misses: 0, evictions: 0, expirations: 0 };
+  readonly #freedCounters: SpaceCounters = { hits: 0, misses: 0, evictions: 0, expirations: 0 };
 
   constructor(hashed: HashedTombstones, createIndex: () => KeyIndex) {
     this.#hashed = hashed;
@@ -101,7 +101,7 @@ export class Spaces {
   }
 
   #remove(space: Space): void {
-    for (const name of figureNames) this.#gone[name] += space[name];
+    for (const name of counterNames) this.#freedCounters[name] += space[name];
     space.isFreed = true;
     this.#byName.delete(space.name);
   }
@@ -130,10 +130,10 @@ export class Spaces {
 
   /** Returns the statistics since startup, summed over all namespaces. */
   counters(): SpaceCounters {
-    const sum = { ...this.#gone };
-    for (const space of this.all()) for (const name of figureNames) sum[name] += space[name];
+    const sum = { ...this.#freedCounters };
+    for (const space of this.all()) for (const name of counterNames) sum[name] += space[name];
     return sum;
   }
 }
 
-const figureNames = ['hits', 'misses', 'evictions', 'expirations'] as const;
+const counterNames = ['hits', 'misses', 'evictions', 'expirations'] as const;

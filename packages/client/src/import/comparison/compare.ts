@@ -58,8 +58,8 @@ export async function compareLibraries(
 }
 
 /** Whether a key exists until it is deleted. */
-export function isLasting({ expiresAtMs, digest }: Expected): boolean {
-  return expiresAtMs === 0 && digest.isLasting;
+export function isPermanent({ expiresAtMs, digest }: Expected): boolean {
+  return expiresAtMs === 0 && digest.isPermanent;
 }
 
 /**

@@ -22,7 +22,7 @@ export class Digest {
   firstExpiryMs: number = Number.POSITIVE_INFINITY;
   hasTimedFields = false;
   /** Whether it has an item that never expires. */
-  isLasting = false;
+  isPermanent = false;
   #sumHigh = 0;
   #sumLow = 0;
   #high = 0;
@@ -89,7 +89,7 @@ export class Digest {
   }
 
   #addItem(number: number, parts: readonly Uint8Array[], isTimed = false): void {
-    this.isLasting ||= !isTimed;
+    this.isPermanent ||= !isTimed;
     // The addition converts -0 to 0.
     score[0] = number + 0;
     this.#high = 0x243f_6a88;

@@ -58,7 +58,8 @@ export class CopiedKeys {
    */
   note(name: KeyName, sum: number, expiresAtMs: number, toleranceMs: number): boolean {
     if (this.#usedSlots * slotWords >= this.#words.length * maxLoad) this.#rebuild();
-    const [at, words] = [this.#find(name), this.#words];
+    const at = this.#find(name);
+    const words = this.#words;
     const pass = words[at + Word.pass]!;
     if (pass === free) this.#usedSlots++;
     if (pass <= removed) this.#size++;

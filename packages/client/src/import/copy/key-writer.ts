@@ -176,7 +176,7 @@ export class KeyWriter implements FileVisitor {
     this.#report.neededBytes += code.length;
   }
 
-  leaveOut(text: string): void {
+  skipKey(text: string): void {
     this.#report.problems.add(text);
   }
 
@@ -300,7 +300,8 @@ export class KeyWriter implements FileVisitor {
       this.#report.notes.add('in large streams, the idle times of consumers are reset');
     if (this.#batches) return;
     // The ids of the entries are not kept, so a dry run cannot find all that are missing.
-    const [{ firstId }, { highestDeletedId }] = [current, end.about];
+    const { firstId } = current;
+    const { highestDeletedId } = end.about;
     const ids = end.groups.flatMap(({ pending }) => pending.map(({ id }) => id));
     if (ids.some((id) => firstId === undefined || id < firstId || id === highestDeletedId))
       this.#report.partial.add(current, deletedPending);

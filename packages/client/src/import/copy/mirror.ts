@@ -4,7 +4,7 @@ import {
   compareLibraries,
   differences,
   type Expected,
-  isLasting,
+  isPermanent,
   newDigest,
   toleranceMs,
 } from '../comparison/compare.js';
@@ -94,7 +94,8 @@ export class Mirror {
   async pass(source: Source, { between, isComparing = false }: PassOptions): Promise<void> {
     const { report, writer } = this.#options;
     const parts: { address: string; database: number }[] = [];
-    let [read, total] = [0, 0];
+    let read = 0;
+    let total = 0;
     for (const address of source.primaries)
       for (const [database, count] of await this.#countsOf(source, address)) {
         parts.push({ address, database });
@@ -248,14 +249,14 @@ export class Mirror {
     const { report } = this.#options;
     const results = await this.#compared(keys.filter(({ payload }) => payload));
     const doubtful = results.filter(([, fault]) => fault).map(([{ key }]) => key);
-    report.lasting += results.filter(([one, fault]) => !fault && isLasting(one)).length;
+    report.lasting += results.filter(([one, fault]) => !fault && isPermanent(one)).length;
     report.compared! += keys.filter((one) => one.payload && !report.skipped.has(one)).length;
     // A key can have changed between the reads of the two sides.
     for await (const again of source.read(address, keys[0]?.database ?? 0, doubtful)) {
       await this.#copy(again, toleranceMs / 2);
       for (const [one, fault] of await this.#compared(again))
         if (fault) report.different.add(one, fault);
-        else if (isLasting(one)) report.lasting++;
+        else if (isPermanent(one)) report.lasting++;
     }
   }
 

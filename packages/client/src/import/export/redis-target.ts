@@ -36,8 +36,8 @@ export class RedisTarget extends Target {
   isMerging = false;
 
   /** Rejects with a `ClientError` unless this kind of server can receive an export. */
-  static async open(address: string, access: Access, tell: (text: string) => void): Promise<RedisTarget> {
-    const target = new RedisTarget(new Shards(address, access), tell);
+  static async open(address: string, access: Access, notify: (text: string) => void): Promise<RedisTarget> {
+    const target = new RedisTarget(new Shards(address, access), notify);
     try {
       await target.#connect((info) => checkKind(address, info));
       return target;
@@ -48,8 +48,8 @@ export class RedisTarget extends Target {
     }
   }
 
-  private constructor(shards: Shards, tell: (text: string) => void) {
-    super(directions.export, tell);
+  private constructor(shards: Shards, notify: (text: string) => void) {
+    super(directions.export, notify);
     this.#shards = shards;
     // Managed services hide CONFIG. A value that they refuse is listed in the report.
     this.limits = { ...maxLimits, maxValueBytes: Number.MAX_SAFE_INTEGER };

@@ -32,7 +32,7 @@ export type Ability = keyof typeof probes | 'functions';
  * Errors to ignore: a full target supports the command, and `--replace` frees memory. The other errors are consequences
  * of that failure.
  */
-const ofFullTarget = /^(OOM|NOGROUP) |no such key|requires the key to exist/;
+const outOfMemoryErrors = /^(OOM|NOGROUP) |no such key|requires the key to exist/;
 /** If the target refuses `DEL`, the key expires after this time. */
 const probeTtlMs = 60_000;
 
@@ -41,7 +41,7 @@ export async function missingAbilities(target: RedisTarget, needsFunctions: bool
   const missing = new Map<Ability, string>();
   const note = (ability: Ability, replies: readonly ServerReply[]): void => {
     for (const reply of replies)
-      if (reply instanceof ServerError && !ofFullTarget.test(reply.message) && !missing.has(ability))
+      if (reply instanceof ServerError && !outOfMemoryErrors.test(reply.message) && !missing.has(ability))
         missing.set(ability, reply.message.replace(/, with args.*/s, ''));
   };
   const [database = 0] = target.databases;

@@ -1,9 +1,9 @@
 import type { FileVisitor, KeyHead, ValuePart } from '@dcache/protocol';
-import { differences, type Expected, isLasting, newDigest, toleranceMs } from '../comparison/compare.js';
+import { differences, type Expected, isPermanent, newDigest, toleranceMs } from '../comparison/compare.js';
 import type { Report } from '../report/report.js';
 import type { Target } from '../target/target.js';
 
-const portionKeys = 4_000;
+const batchKeys = 4_000;
 
 /** Compares the keys in files with the target. Buffers each key's name and digest until it is compared. */
 export class FileComparison implements FileVisitor {
@@ -32,17 +32,17 @@ export class FileComparison implements FileVisitor {
 
   library(): void {}
 
-  leaveOut(): void {}
+  skipKey(): void {}
 
   async advance(): Promise<void> {
-    if (this.#held.length >= portionKeys) await this.flush();
+    if (this.#held.length >= batchKeys) await this.flush();
   }
 
   /** Compares the buffered keys. */
   async flush(): Promise<void> {
     const report = this.#report;
     while (this.#held.length > 0) {
-      const keys = this.#held.splice(-portionKeys).filter((one) => this.#isComparable(one));
+      const keys = this.#held.splice(-batchKeys).filter((one) => this.#isComparable(one));
       keys.sort((one, other) => one.database - other.database);
       const faults = await differences(this.#target, keys);
       for (const [at, one] of keys.entries()) {
@@ -52,7 +52,7 @@ export class FileComparison implements FileVisitor {
           continue;
         }
         if (fault) report.different.add(one, fault);
-        if (isLasting(one)) report.lasting++;
+        if (isPermanent(one)) report.lasting++;
         report.compared!++;
       }
     }

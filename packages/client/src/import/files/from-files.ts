@@ -88,7 +88,7 @@ function both(writer: KeyWriter, comparison: FileComparison): FileConsumer {
       for (const one of each) one.end();
     },
     library: (code) => writer.library(code),
-    leaveOut: (text) => writer.leaveOut(text),
+    skipKey: (text) => writer.skipKey(text),
     advance: () => writer.advance(),
   };
 }

@@ -2,8 +2,8 @@ import { readdir } from 'node:fs/promises';
 import { addAbortSignal } from 'node:stream';
 import { type FileVisitor, PayloadError, RdbFileReader } from '@dcache/protocol';
 import { ClientError } from '../../errors/errors.js';
-import { FileError, isOfDisk } from '../../output/file-error.js';
-import { openFor, refuseTerminal } from '../../output/files.js';
+import { FileError, isSystemError } from '../../output/file-error.js';
+import { openFor, rejectTerminal } from '../../output/files.js';
 import { formatBytes } from '../../output/format.js';
 import type { Display } from '../report/display.js';
 import { directoryAdvice, headBytes, isGzip, otherFormat } from './file-formats.js';
@@ -33,7 +33,7 @@ export async function readFile(
   addAbortSignal(signal, stream).on('error', () => {});
   const reader = new RdbFileReader(consumer);
   try {
-    refuseTerminal(handle?.fd ?? process.stdin.fd, name, 'read');
+    rejectTerminal(handle?.fd ?? process.stdin.fd, name, 'read');
     const size = (await handle?.stat())?.size;
     for await (const chunk of contentOf(stream)) {
       reader.push(chunk);
@@ -45,11 +45,11 @@ export async function readFile(
     }
     reader.finish();
   } catch (error) {
-    const isOfGzip = String((error as NodeJS.ErrnoException).code).startsWith('Z_');
-    if (!isOfGzip && isOfDisk(error)) throw new FileError(file, 'read', error);
-    if (!isOfGzip && !(error instanceof PayloadError)) throw error;
+    const isGzipError = String((error as NodeJS.ErrnoException).code).startsWith('Z_');
+    if (!isGzipError && isSystemError(error)) throw new FileError(file, 'read', error);
+    if (!isGzipError && !(error instanceof PayloadError)) throw error;
     const place = reader.position > 9 ? ` at byte ${reader.position}` : '';
-    const reason = `${isOfGzip ? 'its gzip data is corrupt: ' : ''}${(error as Error).message}`;
+    const reason = `${isGzipError ? 'its gzip data is corrupt: ' : ''}${(error as Error).message}`;
     throw new ClientError('bad-argument', `${name} cannot be imported${place}: ${reason}`, { cause: error });
   } finally {
     stream.destroy();

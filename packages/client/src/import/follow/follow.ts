@@ -142,7 +142,7 @@ export class Follower {
     for (const address of source.primaries) {
       display.progress(`requesting changes from ${address}`);
       const harm = maySync ? await replicaHarm(source, address) : undefined;
-      if (harm) display.tellOnce(`not connecting as a replica of ${address}, because ${harm}`);
+      if (harm) display.printOnce(`not connecting as a replica of ${address}, because ${harm}`);
       const replica =
         maySync && !harm
           ? await ReplicationFeed.open(source, address, this.#changes, this.#positions.get(address), this.#ending)
@@ -150,17 +150,17 @@ export class Follower {
       if (replica instanceof ReplicationFeed) {
         this.#positions.set(address, replica.position);
         this.#feeds.push(replica);
-        display.tellOnce(asReplica);
+        display.printOnce(asReplica);
         continue;
       }
       this.#seesAll = false;
-      if (replica) display.tellOnce(`${address} does not accept replicas: ${shortened(replica)}`);
+      if (replica) display.printOnce(`${address} does not accept replicas: ${shortened(replica)}`);
       const feed = await trackingFeed(source, address, this.#changes);
       if (feed instanceof ServerError) {
-        display.tellOnce(`${address} does not support key tracking: ${shortened(feed)}`);
+        display.printOnce(`${address} does not support key tracking: ${shortened(feed)}`);
         this.#seesChanges = false;
       } else this.#feeds.push(feed);
-      display.tellOnce(feed instanceof ServerError ? blindSpots.scan : blindSpots.tracking);
+      display.printOnce(feed instanceof ServerError ? blindSpots.scan : blindSpots.tracking);
     }
   }
 

@@ -12,7 +12,7 @@ export interface Position {
 }
 
 /** The positions of a command's keys. A negative `last` counts from the end. */
-type KeyPlaces = readonly [first: number, last: number, step: number];
+type KeyPositions = readonly [first: number, last: number, step: number];
 
 const acknowledgeMs = 250;
 /** A server sends something to a replica every ten seconds by default. */
@@ -31,7 +31,7 @@ export class ReplicationFeed implements Feed {
   readonly #wire: Wire;
   readonly #source: Source;
   readonly #changes: Changes;
-  readonly #places: ReadonlyMap<string, KeyPlaces>;
+  readonly #keyPositions: ReadonlyMap<string, KeyPositions>;
   readonly #reader = new ReplyReader();
   readonly #timer = setInterval(() => this.#acknowledge(), acknowledgeMs);
   /** Advances with each command. */
@@ -42,7 +42,7 @@ export class ReplicationFeed implements Feed {
   #fileEnd: number | Buffer = 0;
   #refusal: ServerError | undefined;
   /** Whether the server has asked for an acknowledgement. It does so for `WAIT`, and before it shuts down. */
-  #isAsked = false;
+  #isAckRequested = false;
   #heardAtMs = performance.now();
 
   /** Resumes at `from` if possible. Returns the server's error if it does not accept a replica. */
@@ -53,7 +53,7 @@ export class ReplicationFeed implements Feed {
     from: Position | undefined,
     signal: AbortSignal | undefined,
   ): Promise<ReplicationFeed | ServerError> {
-    const places = await placesOf(source, address);
+    const keyPositions = await keyPositionsOf(source, address);
     const info = await source.infoOf(address);
     if (isShuttingDown(info)) throw new LostError(`${address} is shutting down`);
     const position = from ?? {
@@ -63,7 +63,7 @@ export class ReplicationFeed implements Feed {
     if (!from) changes.needsPass = true;
     const wire = await source.connect(address);
     const [reply] = await wire.send([['REPLCONF', 'capa', 'eof', 'capa', 'psync2']]);
-    const feed = new ReplicationFeed(wire, source, changes, places, position);
+    const feed = new ReplicationFeed(wire, source, changes, keyPositions, position);
     try {
       // Without REPLCONF, the server would disconnect a replica as silent.
       if (reply instanceof ServerError) feed.#refusal = reply;
@@ -83,13 +83,13 @@ export class ReplicationFeed implements Feed {
     wire: Wire,
     source: Source,
     changes: Changes,
-    places: ReadonlyMap<string, KeyPlaces>,
+    keyPositions: ReadonlyMap<string, KeyPositions>,
     position: Position,
   ) {
     this.#wire = wire;
     this.#source = source;
     this.#changes = changes;
-    this.#places = places;
+    this.#keyPositions = keyPositions;
     this.position = position;
     wire.takeBytes = (chunk) => this.#take(chunk);
   }
@@ -113,8 +113,8 @@ export class ReplicationFeed implements Feed {
 
   #acknowledge(): void {
     // If the server is unreachable, the next request reports that.
-    if (this.#isAsked) this.#leaveAtShutdown().catch(() => {});
-    this.#isAsked = false;
+    if (this.#isAckRequested) this.#leaveAtShutdown().catch(() => {});
+    this.#isAckRequested = false;
     if (performance.now() - this.#heardAtMs > maxSilenceMs) this.#wire.close('its replication stream timed out');
     // With the offset 0, WAIT never counts this connection as a copy of a write.
     else if (this.#state === 'commands') this.#wire.tell('REPLCONF', 'ACK', '0');
@@ -177,12 +177,12 @@ export class ReplicationFeed implements Feed {
     const sizeOf = (count: number): number => String(count).length + 3;
     this.position.offset += args.reduce((sum, { length }) => sum + sizeOf(length) + length + 2, sizeOf(args.length));
     const name = textOf(args[0]).toLowerCase();
-    if (name === 'replconf') this.#isAsked = true;
+    if (name === 'replconf') this.#isAckRequested = true;
     else if (name === 'function') this.#changes.needsLibraries = true;
     else if (withAllKeys.has(name)) this.#changes.needsPass = true;
     else if (!withoutKeys.has(name)) {
       // If the key positions are unknown, every argument may be a key.
-      const [first, last, step] = this.#places.get(name) ?? [1, -1, 1];
+      const [first, last, step] = this.#keyPositions.get(name) ?? [1, -1, 1];
       for (let at = first; at < args.length && at <= (last < 0 ? args.length + last : last); at += step)
         if (args[at]!.length <= maxLimits.maxKeyBytes) this.#changes.add(this.#wire.address, args[at]!);
     }
@@ -194,12 +194,12 @@ function isShuttingDown(info: Info): boolean {
 }
 
 /** The commands whose keys have fixed positions. */
-async function placesOf(source: Source, address: string): Promise<ReadonlyMap<string, KeyPlaces>> {
-  const places = new Map<string, KeyPlaces>([['xgroup', [2, 2, 1]]]);
+async function keyPositionsOf(source: Source, address: string): Promise<ReadonlyMap<string, KeyPositions>> {
+  const keyPositions = new Map<string, KeyPositions>([['xgroup', [2, 2, 1]]]);
   for (const row of listOf((await source.send(address, 0, [['COMMAND']]))[0])) {
     const [name, , flags, first, last, step] = listOf(row);
     if (Number(first) > 0 && Number(step) > 0 && !listOf(flags).includes('movablekeys'))
-      places.set(textOf(name).toLowerCase(), [Number(first), Number(last), Number(step)]);
+      keyPositions.set(textOf(name).toLowerCase(), [Number(first), Number(last), Number(step)]);
   }
-  return places;
+  return keyPositions;
 }

@@ -18,7 +18,7 @@ export class Display {
   readonly #output: NodeJS.WriteStream;
   readonly #isJson: boolean;
   readonly #progress: Progress;
-  readonly #told = new Set<string>();
+  readonly #lastMessage = new Set<string>();
   #last = '';
   #lineAtMs = Number.NEGATIVE_INFINITY;
 
@@ -40,9 +40,9 @@ export class Display {
     this.#last = message;
   }
 
-  tellOnce(message: string): void {
-    if (!this.#told.has(message)) this.tell(message);
-    this.#told.add(message);
+  printOnce(message: string): void {
+    if (!this.#lastMessage.has(message)) this.tell(message);
+    this.#lastMessage.add(message);
   }
 
   lag(lag: Lag): void {

@@ -40,8 +40,8 @@ export function hasNeverSynchronized(info: Info): boolean {
  */
 export async function awaitPrimary(source: Source, address: string, report: Report): Promise<void> {
   let info = await source.infoOf(address, 'replication');
-  const isOfDcache = source.info.has('dcache_version');
-  const known = isReplica(info) && !isOfDcache && !linkFault(address, info) ? await topOffset(source, info) : undefined;
+  const isDcache = source.info.has('dcache_version');
+  const known = isReplica(info) && !isDcache && !linkFault(address, info) ? await topOffset(source, info) : undefined;
   // Without the offset of the primary, anything that it sends from now on shows that the link works.
   const wanted = known ?? offsetOf(info) + 1;
   for (const startMs = performance.now(); isReplica(info); await delay(pollMs)) {
@@ -52,7 +52,7 @@ export async function awaitPrimary(source: Source, address: string, report: Repo
         ? `${address} is a replica that has not caught up with its primary ${primaryOf(info)}; import from the primary`
         : undefined);
     if (fault) report.problems.add(fault);
-    if (fault || isOfDcache) return;
+    if (fault || isDcache) return;
     if (offsetOf(info) >= wanted) break;
     info = await source.infoOf(address, 'replication');
   }

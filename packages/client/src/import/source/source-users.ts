@@ -7,7 +7,7 @@ import type { Source } from './source.js';
 const neutral = /^(on|nopass|[#>].*|(skip-)?sanitize-payload|~\*|%RW~\*|&\*|all(keys|channels|dbs)|resetchannels)$/;
 
 /** Lists the source's users who would gain permissions with a token, because tokens apply to all keys. */
-export async function narrowUsers(source: Source): Promise<string | undefined> {
+export async function restrictedUsers(source: Source): Promise<string | undefined> {
   const [reply] = await source.send(source.primaries[0]!, 0, [['ACL', 'LIST']]);
   const tokens = 'dcache tokens grant either read-only or read-write access to all keys';
   if (reply instanceof ServerError) {
@@ -16,13 +16,13 @@ export async function narrowUsers(source: Source): Promise<string | undefined> {
   }
   const users = listOf(reply).map((line) => textOf(line).split(' ').slice(1));
   const names = users.flatMap(([name, ...rules]) =>
-    isNarrow(rules) ? [formatKey(Buffer.from(name!, 'latin1'), true)] : [],
+    isRestricted(rules) ? [formatKey(Buffer.from(name!, 'latin1'), true)] : [],
   );
   if (names.length === 0) return undefined;
   return `these source users are restricted to certain keys, channels or commands: ${names.join(', ')}. ${tokens}`;
 }
 
-function isNarrow(rules: readonly string[]): boolean {
+function isRestricted(rules: readonly string[]): boolean {
   if (!rules.includes('on')) return false;
   const hasAll = rules.some((rule) => /^(%RW)?~\*$/.test(rule)) && rules.includes('&*');
   return !hasAll || rules.filter((rule) => !neutral.test(rule)).join(' ') !== '+@all';

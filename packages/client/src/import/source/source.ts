@@ -118,13 +118,13 @@ export class Source {
     const counterOf = (info: Info): string =>
       info.has('dcache_version') ? 'dcache_revision' : 'rdb_changes_since_last_save';
     if (infos.some((info) => !info.has(counterOf(info)))) return undefined;
-    const isOfDcache = infos.some((info) => info.has('dcache_version'));
+    const isDcache = infos.some((info) => info.has('dcache_version'));
     const of = (...names: string[]): string => infos.map((info) => names.map((name) => info.get(name))).join();
     return {
       // Saving a file resets the first number.
-      writes: isOfDcache ? of('dcache_revision') : of('rdb_changes_since_last_save', 'rdb_last_save_time', 'rdb_saves'),
+      writes: isDcache ? of('dcache_revision') : of('rdb_changes_since_last_save', 'rdb_last_save_time', 'rdb_saves'),
       expiredFields: of('expired_subkeys', 'expired_fields'),
-      countsExpiries: isOfDcache || of('role').includes('slave'),
+      countsExpiries: isDcache || of('role').includes('slave'),
     };
   }
 
@@ -241,8 +241,8 @@ export class Source {
         database,
         some.map((key) => ['MEMORY', 'USAGE', key]),
       );
-      const portion: Uint8Array[] = [];
-      let portionBytes = 0;
+      const batch: Uint8Array[] = [];
+      let batchBytes = 0;
       for (const [index, key] of some.entries()) {
         const bytes = Number(sizes[index]) || 0;
         const paged = bytes > pagedBytes && (await this.#openPaged(address, database, key, bytes));
@@ -250,13 +250,13 @@ export class Source {
           yield [paged];
           continue;
         }
-        portion.push(key);
-        portionBytes += bytes;
-        if (portionBytes < pagedBytes) continue;
-        portionBytes = 0;
-        yield await this.#read(address, database, portion.splice(0), false, 0);
+        batch.push(key);
+        batchBytes += bytes;
+        if (batchBytes < pagedBytes) continue;
+        batchBytes = 0;
+        yield await this.#read(address, database, batch.splice(0), false, 0);
       }
-      if (portion.length > 0) yield await this.#read(address, database, portion, false, 0);
+      if (batch.length > 0) yield await this.#read(address, database, batch, false, 0);
     }
   }
 
@@ -286,7 +286,8 @@ export class Source {
     const all = await this.send(address, database, commands);
     const replies = isAsking ? all.filter((_, at) => at % 2 === 1) : all;
     const { clocks } = this.#options;
-    const [shiftMs, nowMs] = [clocks.shiftOf(address) ?? 0, clocks.nowMs];
+    const shiftMs = clocks.shiftOf(address) ?? 0;
+    const nowMs = clocks.nowMs;
     const found: SourceKey[] = [];
     const elsewhere = new Map<string, Uint8Array[]>();
     for (const [at, key] of keys.entries()) {

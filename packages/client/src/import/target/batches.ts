@@ -93,11 +93,11 @@ export class Batches {
 
   /** A cluster with `--default-ttl` gives it to new keys. Imported keys keep the TTL that they had. */
   async #removeDefaultTtl(batch: Batch): Promise<void> {
-    const isLasting = ({ owner }: Batch[number]): boolean =>
+    const isPermanent = ({ owner }: Batch[number]): boolean =>
       owner.expiresAtMs === 0 && owner.isCounted && !owner.hasFailed;
-    const sample = batch.findLast(isLasting);
+    const sample = batch.findLast(isPermanent);
     if (!sample || (await this.#run(toEach([sample.owner], 'PTTL')))[0] === -1) return;
-    await this.#run(toEach([...new Set(batch.filter(isLasting).map(({ owner }) => owner))], 'PERSIST'));
+    await this.#run(toEach([...new Set(batch.filter(isPermanent).map(({ owner }) => owner))], 'PERSIST'));
   }
 
   /** Runs each write in the database of its key. */

@@ -29,14 +29,14 @@ export class NodeTarget extends Target {
   #isFenced = false;
   #isReleased = false;
 
-  /** Rejects with a `ClientError` if no node serves. `tell` gets messages for the user. */
-  static async open(addresses: readonly string[], access: Access, tell: (text: string) => void): Promise<NodeTarget> {
+  /** Rejects with a `ClientError` if no node serves. `notify` gets messages for the user. */
+  static async open(addresses: readonly string[], access: Access, notify: (text: string) => void): Promise<NodeTarget> {
     const failures: string[] = [];
     for (const address of addresses) {
       let wire: Wire | undefined;
       try {
         wire = await Wire.open(address, access);
-        const target = new NodeTarget(addresses, access, tell, wire);
+        const target = new NodeTarget(addresses, access, notify, wire);
         await target.#learn();
         return target;
       } catch (error) {
@@ -48,8 +48,8 @@ export class NodeTarget extends Target {
     throw new ClientError('unavailable', `${failures.join('; ')}; ${directions.import.addressAdvice}`);
   }
 
-  private constructor(addresses: readonly string[], access: Access, tell: (text: string) => void, wire: Wire) {
-    super(directions.import, tell);
+  private constructor(addresses: readonly string[], access: Access, notify: (text: string) => void, wire: Wire) {
+    super(directions.import, notify);
     this.#addresses = addresses;
     this.#access = access;
     this.#wire = wire;
@@ -139,14 +139,14 @@ export class NodeTarget extends Target {
   }
 
   /**
-   * Removes the fence, which also cancels a batch that is still on its way. It asks each node once if `isPatient` is
+   * Removes the fence, which also cancels a batch that is still on its way. It asks each node once if `shouldRetry` is
    * false.
    */
-  async release(isPatient: boolean): Promise<void> {
+  async release(shouldRetry: boolean): Promise<void> {
     this.#isReleased = true;
     if (!this.#isFenced) return;
     const commands = [['SELECT', String(this.#fence.database)], this.#fence.unmark()];
-    await this.#repeat((wire) => wire.send(commands), isPatient ? undefined : this.#addresses.length + 1);
+    await this.#repeat((wire) => wire.send(commands), shouldRetry ? undefined : this.#addresses.length + 1);
   }
 
   [Symbol.dispose](): void {

@@ -23,7 +23,7 @@ export interface TargetPage {
 /** The destination of the keys: a `NodeTarget` or a `RedisTarget`. Commands are retried, so they must be idempotent. */
 export abstract class Target {
   readonly direction: Direction;
-  readonly #tell: (text: string) => void;
+  readonly #notify: (text: string) => void;
   #clock: ClockReading = { offsetMs: Date.now() - performance.now(), errorMs: 0 };
   /** Pipelines run one after the other. */
   #turn: Promise<unknown> = Promise.resolve();
@@ -35,10 +35,10 @@ export abstract class Target {
   /** Cancels the wait for an unavailable cluster. */
   signal: AbortSignal | undefined;
 
-  /** `tell` gets messages for the user. */
-  protected constructor(direction: Direction, tell: (text: string) => void) {
+  /** `notify` gets messages for the user. */
+  protected constructor(direction: Direction, notify: (text: string) => void) {
     this.direction = direction;
-    this.#tell = tell;
+    this.#notify = notify;
   }
 
   /** The clock of the cluster. */
@@ -69,7 +69,7 @@ export abstract class Target {
   /** Brings `losses` and the clock up to date. */
   abstract check(): Promise<void>;
   /** Ends the copy. Later commands are refused. */
-  abstract release(isPatient: boolean): Promise<void>;
+  abstract release(shouldRetry: boolean): Promise<void>;
   /** Closes the connections. The next attempt of `repeat` opens new ones. */
   abstract [Symbol.dispose](): void;
 
@@ -91,7 +91,7 @@ export abstract class Target {
         } catch (error) {
           if (!(error instanceof LostError)) throw error;
           this[Symbol.dispose]();
-          if (failedAtMs === undefined) this.#tell(`${error.message}; reconnecting to ${this.direction.target}`);
+          if (failedAtMs === undefined) this.#notify(`${error.message}; reconnecting to ${this.direction.target}`);
           failedAtMs ??= performance.now();
           if (maxAttempts ? count >= maxAttempts : this.signal?.aborted || performance.now() - failedAtMs > patienceMs)
             throw new ClientError('unknown-outcome', `${error.message}; the ${this.direction.verb} is incomplete`, {

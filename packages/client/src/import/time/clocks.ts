@@ -8,14 +8,14 @@ export interface ClockReading {
 }
 
 /** Clocks that differ by less count as equal. */
-const sameMs = 1_000;
+const toleranceMs = 1_000;
 /** A reading with a larger error is repeated. */
-const goodMs = 100;
+const maxErrorMs = 100;
 
 /** Undefined if the server does not report its time. */
 export async function readClock(wire: Wire): Promise<ClockReading | undefined> {
   let best: ClockReading | undefined;
-  for (let left = 3; left > 0 && !(best && best.errorMs < goodMs); left--) {
+  for (let left = 3; left > 0 && !(best && best.errorMs < maxErrorMs); left--) {
     const startMs = performance.now();
     const [time] = await wire.send([['TIME']]);
     const [seconds, microseconds] = listOf(time).map((part) => Number(textOf(part)));
@@ -59,10 +59,12 @@ export class Clocks {
 
   /** Keep a shift until it is certainly wrong, because changing it copies all keys again. */
   async measure(wire: Wire): Promise<void> {
-    const [theirs, ours] = [await readClock(wire), this.#cluster()];
+    const theirs = await readClock(wire);
+    const ours = this.#cluster();
     if (!theirs) return;
-    const [before, shiftMs] = [this.#shifts.get(wire.address) ?? 0, Math.round(ours.offsetMs - theirs.offsetMs)];
-    const isSame = Math.abs(shiftMs - before) <= sameMs + theirs.errorMs + ours.errorMs;
+    const before = this.#shifts.get(wire.address) ?? 0;
+    const shiftMs = Math.round(ours.offsetMs - theirs.offsetMs);
+    const isSame = Math.abs(shiftMs - before) <= toleranceMs + theirs.errorMs + ours.errorMs;
     this.#shifts.set(wire.address, isSame ? before : shiftMs);
     if (isSame) return;
     this.changes++;
