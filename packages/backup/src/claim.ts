@@ -1,9 +1,9 @@
 import { type Clock, pause } from '@dcache/base';
 import type { Addition, Archive, Head } from './archive.js';
 
-/** How long a new writer waits for one that does not answer, in milliseconds. */
+/** How long a new writer waits for one that does not respond, in milliseconds. */
 export const defaultTakeoverMs = 10_000;
-/** Interval at which a new writer polls for the answer, in milliseconds. */
+/** Interval at which a new writer polls for the response, in milliseconds. */
 const pollMs = 100;
 /** Maximum silence counted per poll, because an object store that stalls this node may also stall the writer. */
 const maxStepMs = 1_000;

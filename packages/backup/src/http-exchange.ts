@@ -15,7 +15,7 @@ export interface HttpResponse {
   readonly body: Buffer;
 }
 
-/** A request fails if no byte moves for this long, in milliseconds. */
+/** A request fails if no byte moves for this many milliseconds. */
 const idleMs = 15_000;
 /** No object of a backup is this large. */
 const maxBodyBytes = 256 * 1_048_576;
@@ -54,7 +54,7 @@ export function exchange(url: URL, { chunks = [], ...options }: HttpRequest): Pr
     sent.on('timeout', () => sent.destroy(new Error(`no data received for ${idleMs} ms`)));
     sent.on('response', (response) => {
       bodyOf(response).then((body) => {
-        // The server has answered before the end of the request.
+        // The server has responded before the end of the request.
         if (!sent.writableFinished) sent.destroy();
         resolve({ status: response.statusCode!, headers: response.headers, body });
       }, reject);

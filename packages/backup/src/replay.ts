@@ -4,7 +4,7 @@ import { BackupError, isDamage } from './errors.js';
 import { type Decoded, entriesIn, type RecordHeader, type Snapshot, turn } from './record.js';
 
 export interface ReplayOptions {
-  /** Leaves out all writes after this time. Default none. */
+  /** Omits all writes after this time. Default none. */
   readonly untilMs?: number | undefined;
   /** Called often, with a text such as `read 80 of 1024 MiB of the snapshot`, and the finished share of that step. */
   readonly onProgress?: (text: string, share: number) => void;

@@ -87,7 +87,7 @@ async function momentsOf(
     const { provenMs, gapAfter } = ageOf(due, moments, retention);
     const [from, to] = moments.slice(gapAfter);
     if (provenMs >= retentionMs || !from || !to || to.sequence - from.sequence < 2) break;
-    // So short a delay is not worth a download.
+    // Such a short delay is not worth a download.
     if (to.timeMs - from.timeMs < retentionMs / 8) break;
     const middle = await archive.record(Math.floor((from.sequence + to.sequence) / 2)).catch(() => undefined);
     if (!middle) break;

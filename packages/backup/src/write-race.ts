@@ -19,7 +19,7 @@ export async function hasAtomicCondition(storage: ObjectStorage): Promise<boolea
     const writes = Array.from({ length: writers }, (_, at) =>
       storage.create(name, { chunks: [utf8(`writer ${at}`)], mayBeThrottled: true }),
     );
-    // An object store may refuse some simultaneous writes of one object with an error.
+    // An object store may reject some simultaneous writes of one object with an error.
     const replies = (await Promise.allSettled(writes)).filter((result) => result.status === 'fulfilled');
     const winners = replies.filter(({ value }) => value).length;
     hasWinner ||= winners > 0;

@@ -2,5 +2,5 @@
 import { main } from '../dist/cli/main.js';
 
 process.exitCode = await main(process.argv.slice(2));
-// Ended by a signal: a shell sees by this, and not by an exit code, that its loop is to end too.
+// Re-raise the signal, because a shell aborts its loop only if the command died from a signal.
 if (process.exitCode > 128) process.kill(process.pid, process.exitCode - 128);

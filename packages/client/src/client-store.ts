@@ -84,7 +84,7 @@ export class ClientStore {
       await this.#client.set(this.#keyOf(key), value, { ttlMs });
     } catch (error) {
       if (!isTooLarge(error)) throw error;
-      // The value is too large. Delete the old one, because a cache may have no value, but not an outdated one.
+      // The value is too large. Delete the old one, because a miss is better than a stale value.
       await this.delete(key);
     }
   }

@@ -11,7 +11,7 @@
  * await client.close();
  * ```
  *
- * Read next: `client.ts`, then `caller.ts` (selects servers and repeats calls), `session.ts` (ensures that a write is
+ * Read next: `client.ts`, then `caller.ts` (selects servers and retries calls), `session.ts` (ensures that a write is
  * applied once), `topology.ts`, `link.ts` (calls to one server), `channel.ts` (its connections), `connect-fault.ts`
  * (reasons for failed connections), `admin.ts`, and `main.ts` (the command line).
  */

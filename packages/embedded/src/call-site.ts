@@ -17,7 +17,7 @@ export interface CallSite {
 /** The methods that are missing in some runtimes, or in the types of Node.js. */
 type Frame = NodeJS.CallSite & { getScriptNameOrSourceURL?(): string | null; getScriptHash?(): string };
 
-/** Where `callee` is being called. Undefined if the runtime does not tell. */
+/** Where `callee` is being called. Undefined if the runtime does not expose it. */
 export function callSiteOf(callee: (...args: never[]) => unknown): CallSite | undefined {
   const frames = framesAbove(callee);
   const [first] = frames;

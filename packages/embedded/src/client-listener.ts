@@ -58,7 +58,7 @@ export class ClientListener {
   }
 
   /**
-   * Listens on the loopback, and on `host`. Returns the port, also if it is open already. With 0, the system chooses
+   * Listens on the loopback, and on `host`. Returns the port, even if it is open already. With 0, the system chooses
    * it. The first call must be for the port of this process.
    */
   async open(port: number, host: string = loopback): Promise<number> {

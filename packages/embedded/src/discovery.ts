@@ -1,7 +1,7 @@
 import { ArgumentError, settingName, show } from '@dcache/base';
 import type { EmbeddedOptions } from './options.js';
 
-/** Returns the option `discovery`. Throws an `ArgumentError` if the other options do not fit it. */
+/** Returns the option `discovery`. Throws an `ArgumentError` if it conflicts with the other options. */
 export function discoveryOf({ discovery, backup, expect }: EmbeddedOptions, hasSecret: boolean): 'backup' | undefined {
   if (((discovery as unknown) ?? '') === '') return undefined;
   const name = settingName('discovery');

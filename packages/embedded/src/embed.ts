@@ -26,7 +26,7 @@ import { threadEnvironment } from './thread-environment.js';
 
 const resourceLimits = { maxYoungGenerationSizeMb: hostLimits().youngHeapBytes / 1_048_576 };
 
-/** Time limit for the status and the metrics, in milliseconds. */
+/** Timeout for the status and the metrics, in milliseconds. */
 const responseTimeoutMs = 2_000;
 
 const emptyKeyWarning =

@@ -4,7 +4,7 @@ import { isMainThread } from 'node:worker_threads';
 import { repeatedSignalMs } from 'dcache/embedding/application';
 
 /*
- * Runs functions before the process ends, without a change of how it ends. (docs/design/embedded.md#signals)
+ * Runs functions before the process ends, without changing how it ends. (docs/design/embedded.md#signals)
  *
  * Our signal listener always runs first, and removes itself while the other listeners run. Many libraries exit only if
  * their listener is the only one left, so if they saw ours, nothing would end the process. They exit by re-raising the
@@ -18,7 +18,7 @@ import { repeatedSignalMs } from 'dcache/embedding/application';
 const signals: readonly NodeJS.Signals[] =
   process.platform === 'win32' ? ['SIGINT'] : ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGUSR2'];
 
-/** Time limit for all hooks, in milliseconds. It covers the departure from a cluster and the last upload. */
+/** Timeout for all hooks, in milliseconds. It covers the departure from a cluster and the last upload. */
 const limitMs = 20_000;
 const pollMs = 100;
 
@@ -29,7 +29,7 @@ export interface ExitHook {
   prepare(): void;
   /** Starts the work in another thread. */
   begin(): void;
-  /** Blocks until the work is done, or for this time. Returns whether it is done. */
+  /** Blocks until the work is done, or for this long. Returns whether it is done. */
   wait(ms: number): boolean;
   /** Called when the process exits although the work is still unfinished after `ms`. */
   giveUp(ms: number): void;

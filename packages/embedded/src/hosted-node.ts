@@ -12,7 +12,7 @@ import type { EventFeed } from './node-events.js';
 import { answersOf } from './questions.js';
 import type { ResolvedOptions } from './resolved-options.js';
 
-/** Time limit for a connection that asks nothing, in milliseconds. */
+/** Timeout for a connection that sends no request, in milliseconds. */
 const idleMs = 5_000;
 
 /**

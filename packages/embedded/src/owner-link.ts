@@ -14,7 +14,7 @@ export interface OwnerLink {
   close(): void;
 }
 
-/** Time limit for the first answer, in milliseconds. */
+/** Timeout for the first response, in milliseconds. */
 const responseTimeoutMs = 5_000;
 
 /** Connects to the owner's node. Resolves to undefined if it does not respond, and rejects if its secret differs. */
@@ -51,7 +51,7 @@ function localAddressOf({ address, listen = '', options }: Owner): Address {
 
 /**
  * Checks that the node of `owner` can serve this process, and lets it open the fixed port of this one. Returns false if
- * the owner has gone meanwhile. Throws if their options exclude each other.
+ * the owner has gone meanwhile. Throws if their options conflict.
  */
 export async function negotiateWith(owner: Owner, config: ResolvedOptions, path: string, logger: Logger): Promise<boolean> {
   const { listen, port, host } = config;

@@ -2,7 +2,7 @@ import { askAt, type QuestionPort } from '@dcache/base/data-directory';
 import type { Server } from 'dcache/embedding/worker';
 import type { Question } from './resolved-options.js';
 
-/** Returns the text of an answer. */
+/** Returns the text of a response. */
 export type Answerer = (question: Question) => Promise<string>;
 
 /**

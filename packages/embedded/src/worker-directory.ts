@@ -29,7 +29,7 @@ export async function workerDirectory(listen: string | undefined): Promise<strin
   const namespace = await readlink('/proc/self/ns/pid').catch(() => '');
   for (const name of await readdir(parent))
     if (!isRunning(Number.parseInt(name, 10))) await removeUnused(join(parent, name), namespace).catch(() => {});
-  // One daemon of PM2 runs several applications.
+  // One PM2 daemon runs several applications.
   const application = JSON.stringify([process.cwd(), process.env['pm_id'] && process.env['name'], listen]);
   const path = join(parent, `${process.ppid}-${createHash('sha256').update(application).digest('hex').slice(0, 16)}`);
   // The caller reports a directory that cannot be written.

@@ -32,7 +32,7 @@ export class AddressChoice {
     return otherAddresses(self.address).filter((one) => this.#acceptsIpv6 || !one.includes(':'));
   }
 
-  /** Returns the address to announce from now on, or undefined to keep the present one. */
+  /** Returns the address to announce from now on, or undefined to keep the current one. */
   choose({ localAddress = '', remoteAddress }: ConnectionEnds): Uint8Array | undefined {
     if (this.pendingExchanges > 0 || localAddress === remoteAddress) return undefined;
     const address = localAddress.replace(/^::ffff:/, '');

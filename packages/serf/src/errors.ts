@@ -2,9 +2,9 @@
  * The error codes.
  *
  * - `address-in-use`: the UDP or TCP port is in use.
- * - `join-failed`: no address answered.
- * - `timeout`: the peer did not answer in time.
- * - `refused`: the peer closed the stream or answered with an error.
+ * - `join-failed`: no address responded.
+ * - `timeout`: the peer did not respond in time.
+ * - `refused`: the peer closed the stream or responded with an error.
  * - `protocol`: the received bytes are invalid.
  * - `too-large`: tags, an event, a query or a response exceed their limit.
  * - `not-running`: the node is not started, or has stopped.

@@ -9,7 +9,7 @@ export interface JoinOptions {
   readonly signal?: AbortSignal;
   /** Also deliver user events that were sent before the join, if members still remember them. Default false. */
   readonly replay?: boolean;
-  /** Time limit for each exchange. Default: twice `streamTimeoutMs`. */
+  /** Timeout for each exchange. Default: twice `streamTimeoutMs`. */
   readonly timeoutMs?: number | undefined;
   /** Joins a node only if `poolRule` accepts it. Use it for addresses that may have been reused. Default false. */
   readonly checksPool?: boolean | undefined;

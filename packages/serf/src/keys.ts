@@ -114,7 +114,7 @@ export class KeyManager {
         errors++;
         messages.set(item.from, error.message);
       }
-      // All members have answered, so do not wait for the timeout.
+      // All members have responded, so do not wait for the timeout.
       if (answers >= nodes) break;
     }
     return { nodes, answers, errors, messages, keys, primaryKeys };

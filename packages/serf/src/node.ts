@@ -202,7 +202,7 @@ export class Serf extends EventEmitter<SerfEvents> {
     driver.run((_, nowMs) => core.userEvent(nowMs, name, new Uint8Array(bytes), coalesce));
   }
 
-  /** Sends a query. Iterate over the result for acks and answers. Throws `SerfError` `too-large`. */
+  /** Sends a query. Iterate over the result for acks and responses. Throws `SerfError` `too-large`. */
   query(name: string, payload: Uint8Array | string = '', options: QueryOptions = {}): QueryHandle {
     return this.#queries.ask(this.#requireRunning(), name, payload, options);
   }
@@ -264,8 +264,8 @@ export class Serf extends EventEmitter<SerfEvents> {
     const node = this.#requireRunning();
     const { driver, core } = node;
     const onAnswer = (): void => {
-      // Called before the answer is merged, because the answer may contain a conflict over this member's name. A member
-      // that already knows others does not count as new: it has found a lost member, or extends its pool.
+      // Called before the response is merged, because the response may contain a conflict over this member's name. A
+      // member that already knows others does not count as new: it has found a lost member, or extends its pool.
       if (core.roster.size === 1) this.#joinedMs = this.#options.clock.monotonicMs();
     };
     const faults = await Promise.all(addresses.map((address) => joinAddress(address, node, options, onAnswer)));

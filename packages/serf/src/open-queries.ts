@@ -7,7 +7,7 @@ import type { RunningNode } from './running-node.js';
 /** An event for a query's handle: an ack, a response, or the end of the query. */
 type QueryEvent = Extract<SerfEvent, { type: 'query-ack' | 'query-response' | 'query-done' }>;
 
-/** The queries of this member that still wait for answers. */
+/** The queries of this member that still wait for responses. */
 export class OpenQueries {
   readonly #maxBytes: number;
   readonly #handles = new Map<string, QueryHandle>();
@@ -27,7 +27,7 @@ export class OpenQueries {
     const size = core.sizeOfQuery(request);
     if (size > this.#maxBytes)
       throw new SerfError('too-large', `query ${name} is ${size} bytes; the limit is ${this.#maxBytes}`);
-    // The handle is registered before the query runs, because this member may answer itself within the call.
+    // The handle is registered before the query runs, because this member may respond to itself within the call.
     let asked = { lTime: 0, id: 0 };
     const handle = new QueryHandle(() => {
       this.#handles.delete(keyOf(asked));

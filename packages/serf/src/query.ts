@@ -10,7 +10,7 @@ export interface QueryOptions {
     /** Only members with tags that match these regular expressions (RE2 syntax, not anchored). */
     readonly tags?: Readonly<Record<string, string>>;
   };
-  /** Time limit for responses, in milliseconds. Default `gossipIntervalMs · queryTimeoutMult · ceil(log10(n + 1))`. */
+  /** Timeout for responses, in milliseconds. Default `gossipIntervalMs · queryTimeoutMult · ceil(log10(n + 1))`. */
   readonly timeoutMs?: number;
   /** Whether each receiver sends an ack immediately. Default false. */
   readonly ack?: boolean;

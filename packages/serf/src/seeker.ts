@@ -8,11 +8,9 @@ export interface SeekOptions {
   readonly again?: boolean;
   /** Joins a node only if `poolRule` accepts it. Use it for addresses that may have been reused. Default false. */
   readonly checksPool?: boolean | undefined;
-  /** Time limit for one attempt. Default 2000 ms. */
+  /** Timeout for one attempt. Default 2000 ms. */
   readonly tryMs?: number;
-  /**
-   * Time limit for an attempt whose connection was accepted, or during which this process stalled. Default: `tryMs`.
-   */
+  /** Timeout for an attempt whose connection was accepted, or during which this process stalled. Default: `tryMs`. */
   readonly slowMs?: number;
   /** Time before the second attempt. Each interval is randomly shortened by up to half. Default 1000 ms. */
   readonly firstWaitMs?: number;
@@ -26,10 +24,10 @@ export interface SeekOptions {
   readonly repeatMs?: number;
   /** Called when the first attempt has ended for every address. Default: no call. */
   readonly onAllTried?: () => void;
-  /** Called when an address does not answer, once for each new error. Default: no call. */
+  /** Called when an address does not respond, once for each new error. Default: no call. */
   readonly onFault?: (address: string, fault: string, reason?: JoinReason) => void;
   /**
-   * Called after each successful attempt: a member answered, is already known as alive, or is this member itself.
+   * Called after each successful attempt: a member responded, is already known as alive, or is this member itself.
    * Default: no call.
    */
   readonly onFound?: (address: string, who: 'other' | 'self') => void;
@@ -42,7 +40,7 @@ export interface SeekerOptions extends SeekOptions {
   readonly resolve: (address: string) => Promise<readonly string[]>;
   /**
    * Exchanges the members with the node at an endpoint. Resolves with `'self'` if this member knows no other one
-   * afterwards: then the endpoint leads to itself. Rejects if no node answers.
+   * afterwards: then the endpoint leads to itself. Rejects if no node responds.
    */
   readonly join: (endpoint: string, signal: AbortSignal, onConnect: () => void) => Promise<unknown>;
   readonly isSelf: (endpoint: string) => boolean;
@@ -79,10 +77,10 @@ const defaults = {
 } as const;
 
 /**
- * Searches for the members at given addresses, until each has answered or is known to be alive. Searches again when a
+ * Searches for the members at given addresses, until each has responded or is known to be alive. Searches again when a
  * member is gone. Created by `Serf.seek`.
  *
- * Each address is independent, even if another one has answered or another member has joined. Otherwise, nodes that
+ * Each address is independent, even if another one has responded or another member has joined. Otherwise, nodes that
  * start at the same time could form two separate pools: each finds that its first address is not listening yet, is then
  * found by a third node, and stops its search.
  */
@@ -106,7 +104,7 @@ export class Seeker {
     }));
   }
 
-  /** Tries all addresses. Resolves when the first has answered, or with the errors of all addresses. Never rejects. */
+  /** Tries all addresses. Resolves when the first has responded, or with the errors of all addresses. Never rejects. */
   start(): Promise<readonly string[]> {
     return new Promise((resolve) => {
       this.#onJoined = () => resolve([]);

@@ -5,7 +5,7 @@ export interface RedisBusClient {
   duplicate(...options: never[]): unknown;
 }
 
-/** What the bus uses of either library. */
+/** The parts of ioredis and node-redis that the bus uses. */
 interface Client {
   readonly options?: { readonly socket?: object };
   duplicate(options: object): Client;

@@ -12,7 +12,7 @@ export interface ReporterOptions {
   readonly isAlone: () => boolean;
 }
 
-/** What an error concerns. */
+/** Context for an error, such as the affected key or peer. */
 export interface ReportFields {
   readonly namespace?: string;
   readonly key?: string;

@@ -23,7 +23,7 @@ const maxFailures = 10_000;
 
 export interface RetriesOptions {
   readonly clock: Clock;
-  /** The present value of a key, fresh or expired. */
+  /** The current value of a key, fresh or expired. */
   readonly expiredOf: (space: string, key: string) => Expired;
 }
 

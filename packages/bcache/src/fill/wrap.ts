@@ -34,9 +34,9 @@ export interface Wrapped<A extends readonly unknown[], V> {
   delete(...args: A): boolean;
 }
 
-/** What `wrap` needs of a namespace. */
+/** The namespace methods that `wrap` uses. */
 export interface WrapTarget<V> {
-  /** Functions that are told apart by their names and sources. */
+  /** Functions that are identified by their names and sources. */
   readonly wrapped: Map<string, Loading>;
   getOrSet(key: string, filler: Filler<V>, options: FillOptions): Promise<V | undefined>;
   delete(key: string): boolean;

@@ -36,10 +36,10 @@ interface Queue<C> {
 
 /** A holder loses its lock after being unresponsive for this long, or for a quarter of its lease if that is shorter. */
 const silenceMs = 1_000;
-/** The longest time that a timer of Node.js waits. */
+/** The maximum delay of a Node.js timer. */
 const longestMs = 2 ** 31 - 1;
 
-/** How long the holder of a lock, or its coordinator, may leave all messages unanswered. */
+/** How long the holder of a lock, or its coordinator, may be unresponsive. */
 export function patienceMs(leaseMs: number): number {
   return Math.min(silenceMs, leaseMs / 4);
 }

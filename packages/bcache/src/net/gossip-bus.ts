@@ -196,7 +196,7 @@ export class GossipBus implements Bus {
     const search = (addresses: readonly string[], checksPool: boolean): Promise<void> =>
       searchOnce(this.#running!, this.#clock, addresses, { isMissing, checksPool });
     const unlisted = former.filter((address) => !listed.includes(address));
-    // It rejects if gossip has stopped.
+    // Ignore the rejection, which means that gossip has stopped.
     this.#lastSearch = Promise.all([search(listed, false), search(unlisted, true)]).then(end, end);
   }
 

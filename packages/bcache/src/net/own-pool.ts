@@ -75,7 +75,7 @@ export class OwnPool implements PoolRule {
     if (tag === this.#tag) return;
     const serf = this.#serf()!;
     this.#tag = tag;
-    // It rejects if gossip has stopped.
+    // Ignore the rejection, which means that gossip has stopped.
     serf.setTags(new Map(serf.tags).set(peersTag, tag)).catch(() => {});
   }
 }

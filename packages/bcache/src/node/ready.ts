@@ -15,7 +15,7 @@ export interface ReadyOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** What `waitUntilReady` has to know of the node. */
+/** The node state that `waitUntilReady` reads. */
 export interface ReadySource {
   readonly options: { readonly clock: Clock };
   readonly network: Pick<Network, 'isShared' | 'joinFault'>;

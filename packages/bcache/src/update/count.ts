@@ -30,7 +30,7 @@ export function count(replica: Replica, space: Space, key: string, change: Count
   return total === undefined ? undefined : { ...present, total };
 }
 
-/** Returns the present total, and whether a change would be counted. */
+/** Returns the current total, and whether a change would be counted. */
 export function peekCount(
   { store }: Replica,
   space: Space,

@@ -38,7 +38,7 @@ export type UpdateMessage =
       readonly stamp: number;
       /** Values with a lower stamp were deleted. */
       readonly floor: number;
-      /** The present value, unless the sender of `lock` holds it. */
+      /** The current value, unless the sender of `lock` holds it. */
       readonly record: Change | undefined;
     })
   | (KeyedMessage & {

@@ -119,7 +119,7 @@ export class Admin {
   async #leave(name: string, options: TracedOptions): Promise<void> {
     const limit = this.#caller.limit(options, true);
     const isTarget = (server: ServerInfo): boolean => server.id === name;
-    // Any server may answer first. If it has just joined, it may not know all members yet, but the leader does.
+    // Any server may respond first. If it has just joined, it may not know all members yet, but the leader does.
     let servers = await this.#caller.servers(options);
     if (!servers.some(isTarget)) servers = await this.#caller.leaderServers(limit);
     if (servers.length === 0)
@@ -132,7 +132,7 @@ export class Admin {
         return;
       }
     } catch (error) {
-      // Only if the member cannot be reached at all. If it has received the request, it leaves, even if the connection
+      // Fall back only if the member is unreachable. A member that received the request leaves even if the connection
       // broke.
       if (!(error instanceof ClientError && error.code === 'unavailable')) throw error;
     }
@@ -151,7 +151,7 @@ export class Admin {
 
   async *#save(options: SaveOptions): AsyncGenerator<Uint8Array, void, undefined> {
     const { level, address, signal } = options;
-    // The stream has no time limit, so check first that the server answers.
+    // The stream has no time limit, so check first that the server responds.
     if (address !== undefined) await this.#status(address, { signal });
     const link =
       address === undefined

@@ -3,17 +3,14 @@ import type { CallOptions, TracedOptions } from '../connection/call-limit.js';
 import { type CallSpan, startSpan } from '../connection/call-span.js';
 import { stopped } from '../connection/link.js';
 
-/** The calls that the application has made. Gives each its span, and lets `close` wait for them. */
+/** Tracks the application's running calls. Creates a span for each call, and lets `close` wait for them. */
 export class RunningCalls {
   readonly #streams = new Set<AbortController>();
   #count = 0;
   /** Set when the client begins to close. */
   #onIdle: (() => void) | undefined;
 
-  /**
-   * Starts `call` synchronously, so that calls take their places in the order in which they are made. Throws after
-   * `drain`.
-   */
+  /** Starts `call` synchronously, so that calls are queued in the order they are made. Throws after `drain`. */
   run<Result>(
     operation: string,
     options: CallOptions,
@@ -24,7 +21,7 @@ export class RunningCalls {
     const span = startSpan(operation, batchSize);
     const result = span ? traced(span, () => call({ ...options, span })) : call(options);
     this.#count++;
-    // An async function with `finally` would cost each call more.
+    // An async function with `finally` would add overhead to every call.
     result.then(this.#end, this.#end);
     return result;
   }

@@ -49,7 +49,7 @@ const known: Known<WatchOptions> = { prefix: true, keys: true, position: true, o
  * The watch moves to another server after this many milliseconds of silence. Servers send a message every 2 seconds.
  */
 const silenceMs = 10_000;
-/** Pause before the next server is tried. It doubles up to the second value. */
+/** The initial and maximum backoff before trying the next server. */
 const firstWaitMs = 50;
 const lastWaitMs = 1_000;
 /** How many `unsupported` errors to tolerate. During a rolling upgrade, another server may support watches. */
@@ -95,8 +95,8 @@ async function* changes(
 }
 
 /**
- * Returns the changes from one server after the other, without gaps or duplicates. After the first message, it waits
- * while no server answers, and ends only with `signal` or `close`.
+ * Streams changes, failing over between servers without gaps or duplicates. After the first message, it waits while no
+ * server responds, and ends only with `signal` or `close`.
  */
 export async function* watchNews(
   caller: Servers,
@@ -149,9 +149,7 @@ export async function* watchNews(
   }
 }
 
-/**
- * Returns the changes from one server. Rejects with an `AttemptError`, also if the server is silent for too long.
- */
+/** Returns the changes from one server. Rejects with an `AttemptError`, even if the server is silent for too long. */
 async function* receiveNews(
   link: ServerLink,
   filter: WatchFilter,

@@ -27,10 +27,12 @@ const byCode: Partial<Readonly<Record<ClientErrorCode, string>>> = {
   forbidden: 'pass a token with this permission as --token-file FILE, --token TOKEN or DCACHE_TOKEN',
 };
 
-/** With a shorter timeout in milliseconds, a call may end before a healthy server has answered. */
+/** With a shorter timeout in milliseconds, a call may end before a healthy server has responded. */
 const shortMs = 1_000;
 
-/** Formats an error in one line for people: what happened and where, what to do on the command line, and the code. */
+/**
+ * Formats an error as one human-readable line: what happened and where, what to do on the command line, and the code.
+ */
 export function explain(error: ClientError, timeoutMs: number): string {
   const { code, reason, message } = error;
   const parts = [message];

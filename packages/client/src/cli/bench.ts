@@ -90,7 +90,7 @@ export async function bench(
   return { seconds, reads: figures(reads, seconds), writes: figures(writes, seconds), misses, errors, keys, ttlMs };
 }
 
-/** Formats the result for people. */
+/** Formats the result as human-readable text. */
 export function formatBench(result: BenchResult): string[] {
   const row = (name: string, one: BenchFigures): string =>
     [

@@ -91,7 +91,9 @@ function outageOf({ faultTolerance }: Pick<NodeStatus, 'faultTolerance'>): Clust
   return { code: isOutOfSpace ? 'disk-full' : 'unavailable', reason: undefined, message: escapeLine(outage) };
 }
 
-/** As `faultOf`, if only one node can be asked. It notices a lost majority after an election timeout. */
+/**
+ * Like `faultOf`, for when only one node can be queried. That node notices a lost majority after an election timeout.
+ */
 export function faultSeenBy(view: Pick<NodeStatus, 'id' | 'leader' | 'faultTolerance'>): ClusterFault | undefined {
   if (view.leader !== undefined) return outageOf(view);
   return noLeader(
@@ -100,8 +102,8 @@ export function faultSeenBy(view: Pick<NodeStatus, 'id' | 'leader' | 'faultToler
 }
 
 /**
- * Nodes that answer under the name of a voter but have another Raft id. The node with the highest applied index knows
- * the correct ids. Older servers report no ids; then no node counts as a stranger.
+ * Nodes that respond under the name of a voter but have another Raft id. The node with the highest applied index knows
+ * the correct ids. Older servers report no ids; then no node counts as restarted.
  */
 function findRestarted(responses: readonly StatusReply[]): ReadonlyMap<string, string | undefined> {
   const told = responses.filter((view) => view.servers.length > 0);

@@ -18,7 +18,7 @@ import { evidenceFor, isSameDirectory, type Shell } from './node-evidence.js';
 export interface Destination extends Connection {
   /** Where an embedded node has its data, for messages. */
   readonly description?: string;
-  /** Set if the node may belong to another application. It is the error for a write. */
+  /** Set if the node may belong to another application. Writes then fail with this error. */
   readonly doubt?: ClientError | undefined;
 }
 

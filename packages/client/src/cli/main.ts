@@ -92,7 +92,7 @@ export async function main(args: readonly string[]): Promise<number> {
 
 /**
  * Throws if an argument is not UTF-8. Node replaces invalid bytes by U+FFFD, so different keys would become the same
- * one. If the system does not provide the bytes, any argument with this character is refused.
+ * one. If the system does not provide the bytes, any argument with this character is rejected.
  */
 async function checkEncoding(args: readonly string[]): Promise<void> {
   const invalidArgument = args.find((arg) => arg.includes('\ufffd'));

@@ -95,7 +95,7 @@ export async function run(
     case 'backup-list':
     case 'backup-check':
     case 'backup-restore': {
-      // It loads the state machine, which no other command needs.
+      // Import this lazily, because it loads the state machine, which no other command needs.
       const { runBackup } = await import('./run-backup.js');
       return runBackup(action, {
         ...environment,

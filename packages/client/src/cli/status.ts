@@ -9,7 +9,7 @@ interface UnresponsiveServer {
   readonly id: string;
   readonly rpcAddr: string;
   readonly error: string;
-  /** Set if the node has refused the call because it serves only other protocols. */
+  /** Set if the node has rejected the call because it serves only other protocols. */
   readonly isGrpcDisabled?: true;
 }
 
@@ -18,7 +18,7 @@ const unknownName = '-';
 /** The output of `dcache-client status`. */
 export interface ClusterStatus {
   readonly views: readonly ReportedView[];
-  /** The members that were not asked, because the node does not tell their addresses. */
+  /** The members that were not asked, because the node does not report their addresses. */
   readonly unasked?: readonly string[];
   /** Why the cluster accepts no writes. Undefined if it does. */
   readonly fault: ClusterFault | undefined;
@@ -40,7 +40,7 @@ export async function statusOf(
   }
   let asked: readonly ReportedView[] | undefined;
   if (servers.length === 0) {
-    // The server that answered knows no members. Another of the given addresses may know them.
+    // The server that responded knows no members. Another of the given addresses may know them.
     asked = await viewsOf(
       client,
       addresses.map((rpcAddr) => ({ id: unknownName, rpcAddr })),
@@ -52,7 +52,7 @@ export async function statusOf(
   const views = servers.length === 0 && asked ? asked : await viewsOf(client, servers, signal);
   const fault = faultOf(servers, views);
   const answers = views.flatMap((view) => ('error' in view ? [] : view));
-  // A node without gRPC votes and can lead, but tells no status. So only the others know whether there is a leader.
+  // A node without gRPC votes and can lead, but reports no status, so only the others know whether there is a leader.
   const isIncomplete = views.some((view) => 'isGrpcDisabled' in view);
   const led = isIncomplete && answers.find(({ leader }) => leader !== undefined);
   return { views, fault: led && fault?.reason === 'no-leader' ? faultSeenBy(led) : fault };

@@ -12,7 +12,7 @@ export type Input = AsyncIterable<Buffer> & { readonly isTTY?: boolean };
 
 /**
  * Reads the value for `set` from a file or standard input. Explicit standard input (`-`) may be empty, like a file.
- * Otherwise, empty input is refused, because it usually results from a job without a terminal, a failed command before
+ * Otherwise, empty input is rejected, because it usually results from a job without a terminal, a failed command before
  * the pipe, or an unset variable. Reads at most as much as a server could accept.
  */
 export async function readValue(

@@ -55,7 +55,7 @@ export function pointInTime(text: string, nowMs: number): number {
   const time = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:[.,]\d+)?)?) ?(?:Z|UTC|GMT|([+-]\d\d)(?::?(\d\d))?)$/i;
   const [, day, clock = '', hours = '+00', minutes = '00'] = time.exec(text.trim()) ?? [];
   const timeMs = Date.parse(`${day}T${clock.replace(',', '.')}${hours}:${minutes}`);
-  // `Date.parse` takes February 30 for a day in March.
+  // `Date.parse` treats February 30 as a day in March.
   if (day && !Number.isNaN(timeMs) && new Date(day).toISOString().startsWith(day)) return timeMs;
   const age = text.trim().replace(/ ago$/, '');
   const agoMs = /^\d.*[a-z]$/.test(age) ? durationMs(age) : undefined;

@@ -29,7 +29,7 @@ export interface Connection extends TlsFiles {
   readonly addresses: readonly string[];
   /** The data directory of an embedded node on this machine. It replaces `addresses`. */
   readonly dataDir?: string;
-  /** Whether no address was given, so that an embedded node may be meant. */
+  /** Whether no address was given, in which case the client may look for an embedded node. */
   readonly isDefaultAddress?: true;
   readonly database?: number;
   readonly timeoutMs: number;
@@ -85,18 +85,18 @@ export interface Request {
 /** The exit codes. Append only: scripts depend on them. */
 export const ExitCode = {
   ok: 0,
-  /** The server refused the request, or another error occurred. See the message. */
+  /** The server rejected the request, or another error occurred. See the message. */
   error: 1,
   usage: 2,
   /** The key or member does not exist. */
   notFound: 3,
   /** The condition of a write was false. */
   preconditionFailed: 4,
-  /** No server could be reached or answered in time. Nothing was done. */
+  /** No server was reachable or responded in time. Nothing was done. */
   unavailable: 5,
   /** The write may or may not have been applied. */
   unknownOutcome: 6,
-  /** An import or an export has left something out, or its sides differ. */
+  /** An import or export skipped some data, or its source and target differ. */
   incomplete: 7,
 } as const;
 export type ExitCode = (typeof ExitCode)[keyof typeof ExitCode];
@@ -133,7 +133,7 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
     .addHelpText('after', epilogue)
     .allowExcessArguments(true)
     .exitOverride()
-    // The library starts its messages with another word, and prints suggestions on a second line.
+    // Commander uses a different message prefix, and prints suggestions on a second line.
     .configureOutput({
       outputError: (text, write) =>
         write(
@@ -228,8 +228,8 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
         .default(ReadLevel.linearizable),
     )
     .action((file: string, { consistency }: { consistency: SaveLevel }) => {
-      // After a disaster, the snapshots of the remaining servers are compared, so it must be clear from which one each
-      // comes.
+      // After a disaster, the snapshots of the remaining servers are compared, so each snapshot must come from a known
+      // server.
       if (consistency === ReadLevel.local && program.opts<{ addr: string }>().addr.includes(','))
         program.error('error: --consistency local saves the data of one server; specify only one address in --addr');
       action = { kind: 'snapshot-save', file, level: consistency };

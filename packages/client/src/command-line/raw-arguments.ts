@@ -2,7 +2,7 @@ import { helpMistake } from '@dcache/base';
 import type { Command } from 'commander';
 
 /**
- * Returns the arguments in the form that the library reads. Throws a `CommanderError` after it has printed an error.
+ * Returns the arguments in the form that Commander expects. Throws a `CommanderError` after it has printed an error.
  */
 export function checkedArguments(args: readonly string[], program: Command): string[] {
   const normalized = withTwoDashes(withLiteralRedisCommand(args, program), program);
@@ -28,7 +28,7 @@ function withLiteralRedisCommand(args: readonly string[], program: Command): rea
   return args;
 }
 
-/** In `redis DEL key --db 1`, the flag may as well be a key. */
+/** In `redis DEL key --db 1`, the flag could also be a key. */
 function rejectFlags(words: readonly string[], program: Command): void {
   const flags = ['--help', '-h', ...program.options.map(({ long }) => long)];
   const flag = words

@@ -19,7 +19,7 @@ import { Resolver } from './resolver.js';
 const firstBackoffMs = 100;
 const lastBackoffMs = 2_000;
 const backoffFactor = 1.6;
-/** Time limit for the test connection to an address. */
+/** Timeout for the test connection to an address. */
 const probeMs = 1_000;
 
 /** The connections to one server: one for new calls, and earlier ones whose calls are still running. */
@@ -35,10 +35,10 @@ export class Channel {
   #error: ConnectError | undefined;
   #backoffMs = 0;
   #retryAtMs = 0;
-  /** The result of the test connection, after a connection was closed without an answer. */
+  /** The result of the test connection, after a connection was closed without a response. */
   #probing: Promise<ConnectFault | undefined> | undefined;
 
-  /** Throws the error of OpenSSL for an invalid certificate or key. */
+  /** Throws OpenSSL's error for an invalid certificate or key. */
   constructor(address: string, tls: TlsOptions | undefined) {
     const target = splitAddress(address);
     const name = tls?.serverName ?? target.host;
@@ -62,7 +62,7 @@ export class Channel {
   }
 
   /**
-   * Waits for a connection until `byMs` on the clock of `performance.now()`. Rejects with a `ConnectError`, at once
+   * Waits for a connection until `byMs` on the clock of `performance.now()`. Rejects with a `ConnectError`, immediately
    * during the pause after a failure. If the time is over or `signal` aborts, the attempt continues for a later call.
    */
   async connect(byMs: number, signal: AbortSignal | undefined): Promise<ClientSession> {
@@ -70,7 +70,7 @@ export class Channel {
       if (!this.#isDialing && performance.now() >= this.#retryAtMs) this.#dial();
       if (this.#isDialing) await this.#dialed(byMs, signal);
     }
-    // A server may refuse calls as soon as it has accepted the connection. The session then reports that.
+    // A server may reject calls as soon as it has accepted the connection. The session then reports that.
     if (this.#current) return this.#current;
     const { fault, cause } = this.#error ?? new ConnectError(noAnswer);
     const { proxy } = this.#route;

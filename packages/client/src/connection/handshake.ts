@@ -134,7 +134,7 @@ function startSession(
   onClose: (session: ClientSession) => void,
 ): Promise<ClientSession> {
   return new Promise((resolve, reject) => {
-    // In TLS 1.3, a server may refuse the client's certificate after the client has completed the handshake.
+    // In TLS 1.3, a server may reject the client's certificate after the client has completed the handshake.
     if (tls)
       socket.on('error', (cause) => reject(new ConnectError(tlsFault(cause, tls.name, tls.hasCertificate), cause)));
     const session: ClientSession = new ClientSession(socket, {

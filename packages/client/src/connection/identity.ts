@@ -15,7 +15,7 @@ const connectMs = 2_000;
 const timeoutMs = 4_000;
 
 /**
- * Asks a server for its identity, without the token. Resolves with undefined if it refuses, as servers up to 0.6.0 and
+ * Asks a server for its identity, without the token. Resolves with undefined if it rejects, as servers up to 0.6.0 and
  * other gRPC servers do. Rejects with an `AttemptError`.
  */
 export async function identify(link: Link): Promise<Identity | undefined> {

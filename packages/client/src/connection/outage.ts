@@ -5,13 +5,13 @@ import { ClientError } from '../errors/errors.js';
 import { AttemptError } from './link.js';
 import type { Topology } from './topology.js';
 
-/** Time limit for a probe, in milliseconds. */
+/** Timeout for a probe, in milliseconds. */
 const probeMs = 2_000;
 /** An address may be a load balancer that still sends some requests to a dead server. */
 const probesPerAddress = 4;
 /** Average pause between two rounds of probes, in milliseconds. New connections have their own backoff. */
 const intervalMs = 250;
-/** Probes also begin if no attempt ends for this long, in milliseconds. */
+/** Probes also begin if no attempt ends for this many milliseconds. */
 const silenceMs = 500;
 
 /**

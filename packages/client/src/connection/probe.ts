@@ -13,13 +13,13 @@ const hello = Buffer.concat([
 ]);
 
 /**
- * Whether a server answers a TLS handshake. Used only to explain a failure, so it sends no request and checks no
+ * Whether a server responds to a TLS handshake. Used only to explain a failure, so it sends no request and checks no
  * certificate.
  */
 export function speaksTls(target: Target, ms: number, signal: AbortSignal): Promise<boolean> {
   return probe(ms, signal, (settle) => {
     const socket = tlsConnect({ ...target, rejectUnauthorized: false }, () => settle(true));
-    // A TLS alert is an answer too.
+    // A TLS alert is a response too.
     socket.on('error', (error: NodeJS.ErrnoException) => settle(/^ERR_SSL_\w*ALERT/.test(error.code ?? '')));
     return socket;
   });

@@ -88,7 +88,7 @@ function isInSubnet(host: string, entry: string): boolean {
   return subnet.check(host);
 }
 
-/** A `%` that begins no escape stands for itself. */
+/** A `%` that does not start an escape sequence is literal. */
 function unescaped(text: string): string {
   try {
     return decodeURIComponent(text);

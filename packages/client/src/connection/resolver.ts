@@ -10,7 +10,7 @@ type Listener = (addresses: readonly string[], error?: Error) => void;
 export class Resolver {
   readonly #host: string;
   #last: readonly string[] = [];
-  /** Set during a lookup. Only one runs at a time, because each blocks a thread of Node.js. */
+  /** Set during a lookup. Only one runs at a time, because each blocks a thread in the libuv pool. */
   #listener: Listener | undefined;
 
   constructor(host: string) {

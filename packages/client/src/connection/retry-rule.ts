@@ -50,7 +50,8 @@ export function decideRetry(facts: RetryFacts): RetryAction {
     if (isMisconfigured || (hasTriedAll && elapsedMs >= firstContactMs)) return 'no-server';
   }
   if (repeat === 'once' && (isInDoubt || leftMs < facts.attemptMs * 1.5)) return 'fail';
-  // A server that has room again, or one that is already upgraded, can report the outcome of the earlier attempt.
+  // A server that is no longer overloaded, or one that is already upgraded, can report the outcome of the earlier
+  // attempt.
   const isTransient = failure.error.code === 'busy' || (failure.error.code === 'unsupported' && !failure.isForeign);
   if (failure.kind === 'final' && !(isInDoubt && isTransient)) return 'fail';
   return leftMs < (mayBeApplied ? 1 : minMs[repeat]) ? 'fail' : 'retry';

@@ -3,9 +3,9 @@ import type { CallLimit } from './call-limit.js';
 import { stopped } from './link.js';
 import { waitingShare } from './waiting-calls.js';
 
-/** A call with a very short timeout must not cancel an attempt that the other calls need, in milliseconds. */
+/** The minimum time for an attempt, so that a call with a very short timeout cannot cancel it for the other calls. */
 const minAttemptMs = 250;
-/** A write is not retried this close to its deadline, so its request can end early, in milliseconds. */
+/** A write is not retried this close to its deadline, so its request can end this much earlier. */
 const earlyMs = 60;
 
 /**

@@ -31,8 +31,8 @@ const retryMs = 1_000;
  * The known servers of the cluster. Selects the server for each call.
  *
  * The seeds define the cluster. Behind a tunnel or NAT, an address that a server announces can lead to another cluster,
- * or nowhere. So it is used only on a connection on which the cluster of the seeds has answered. This is checked in the
- * background, while calls go to the seeds.
+ * or nowhere. So it is used only on a connection on which the cluster of the seeds has responded. This is checked in
+ * the background, while calls go to the seeds.
  */
 export class Topology {
   readonly #options: TopologyOptions;
@@ -64,8 +64,8 @@ export class Topology {
   }
 
   /**
-   * Takes the list of servers that `source` has sent. Connections to removed servers close when their calls have ended.
-   * Resolves when the cluster of the source is known.
+   * Adopts the list of servers that `source` has sent. Connections to removed servers close when their calls have
+   * ended. Resolves when the cluster of the source is known.
    */
   async learn(servers: readonly ServerInfo[], source: Link): Promise<void> {
     const { seeds } = this.#options;
@@ -84,7 +84,7 @@ export class Topology {
 
   /**
    * Selects the next server. Avoids those in `tried` if there are others. Prefers the leader for `leader`. Otherwise
-   * takes the servers in turn, and those that failed recently last.
+   * uses round robin, trying recently failed servers last.
    */
   pick(target: Target, tried: ReadonlySet<Link>): Link {
     const { seeds } = this.#options;
@@ -108,7 +108,7 @@ export class Topology {
     return [...this.#usable(), ...this.#options.seeds].some((address) => !tried.has(this.link(address)));
   }
 
-  /** False for an announced address whose present connection has not passed the check. */
+  /** False for an announced address whose current connection has not passed the check. */
   mayUse(address: string): boolean {
     return !this.#discovered.has(address) || this.isVerified(address);
   }

@@ -42,11 +42,11 @@ export type ClientErrorReason =
 /** Why a connection to a server failed. */
 export interface ConnectFault {
   readonly reason: ClientErrorReason;
-  /** What the server does, as a phrase after its address, such as `refuses connections`. */
+  /** What the server does, as a phrase after its address, such as `refused the connection`. */
   readonly text: string;
-  /** Whether trying again is useless, because the configuration must be changed. */
+  /** Whether the fault persists until the configuration changes, so that retrying is pointless. */
   readonly isPermanent: boolean;
-  /** Whether a test connection could tell more. */
+  /** Whether a probe connection could find a more precise reason. */
   readonly isGuess?: boolean;
 }
 
@@ -81,7 +81,7 @@ export function grpcDisabled(details: string): ConnectFault {
   return permanent('grpc-disabled', details.replace(/^this node /, ''));
 }
 
-/** Adds the proxy to a fault, because few users know that a variable of their environment applies here. */
+/** Adds the proxy to a fault, because few users know that an environment variable applies here. */
 export function throughProxy(fault: ConnectFault, proxy: Address & { readonly variable: string }): ConnectFault {
   const where = `the proxy ${formatAddress(proxy.host, proxy.port)} from the environment variable ${proxy.variable}`;
   // Only the proxy is resolved and connected to.

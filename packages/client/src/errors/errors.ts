@@ -57,7 +57,7 @@ export class ClientError extends Error {
 export interface Failure {
   readonly kind: 'final' | 'undone' | 'unknown' | 'session-expired';
   readonly error: ClientError;
-  /** The server cannot be reached or does not answer. Prefer other servers for some time. */
+  /** The server cannot be reached or does not respond. Prefer other servers for some time. */
   readonly isLinkDown: boolean;
   /** The status is not from a dcache server. A proxy may have sent it after forwarding the call. */
   readonly isForeign?: boolean;
@@ -70,8 +70,8 @@ export interface Failure {
 }
 
 /**
- * What servers up to 0.7.0 tell only in the text of an error. These texts are released and cannot change. Use them only
- * if the trailing metadata lacks the fact.
+ * Servers up to 0.7.0 report these details only in the error text. Match the text only if the trailing metadata does
+ * not contain the detail.
  */
 const earlierTexts = {
   noLeader: /leader/,
@@ -107,7 +107,7 @@ export function toFailure(error: CallFailure, address: string): Failure {
   });
   switch (error.code) {
     case Status.unavailable:
-      // A working server or proxy also refuses calls, when it replaces a connection.
+      // A working server or proxy also rejects calls, when it replaces a connection.
       return isUnprocessed ? fail('undone', 'unavailable', false) : fail('unknown', 'unavailable', !error.isRefused);
     case Status.deadlineExceeded:
       return fail(isUnprocessed ? 'undone' : 'unknown', 'timeout', true, 'no response in time');
@@ -132,7 +132,9 @@ export function toFailure(error: CallFailure, address: string): Failure {
   }
 }
 
-/** A proxy may reject a batch for its method or its size, although it would accept the calls. The batch had no effect. */
+/**
+ * A proxy may reject a batch for its method or its size, although it would accept the calls. The batch had no effect.
+ */
 export function toBatchFailure(failure: Failure, address: string): Failure {
   const { error } = failure;
   if (isTransportLimit(error)) return tooLarge(error.cause as CallFailure, address);
@@ -218,7 +220,7 @@ function fromServer(code: ErrorCode, error: CallFailure, address: string): Failu
   if (code === 'method-not-allowed')
     return { ...fail('final', 'unsupported'), error: unsupported(unknownMethod(error.details), error, address) };
   if (code === 'overloaded') return fail('final', 'busy');
-  // A message far above the limit is refused before it is read, with another code.
+  // A message far above the limit is rejected before it is read, with another code.
   if (code === 'too-large' && error.code === Status.resourceExhausted) return tooLarge(error, address);
   return fail('final', code);
 }

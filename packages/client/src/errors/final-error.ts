@@ -7,7 +7,7 @@ import { ClientError, type ClientErrorCode, type Failure } from './errors.js';
  */
 export type Repeat = 'read' | 'prepare' | 'stamped' | 'once';
 
-/** Errors that can only result from applying a write. They are the outcome, however often the write was sent. */
+/** Errors that can only result from applying a write. They are final, however often the write was sent. */
 const answers: ReadonlySet<ClientErrorCode> = new Set(['precondition-failed', 'full'] as const);
 
 /** Codes that concern a single attempt and do not tell whether the write was applied. */

@@ -18,7 +18,7 @@ export function noLeader(
   cause?: ClientError,
 ): ClientError {
   const voters = servers.filter((server) => server.voteStatus === 'Voter').map((server) => server.id);
-  // A node without a cluster has no voters, and its own message names the remedy.
+  // A node without a cluster has no voters, and its own message explains what to do.
   if (voters.length === 0 && cause?.reason === 'no-leader') return cause;
   const voterList = voters.length > 0 ? ` (${voters.join(', ')})` : '';
   return new ClientError(

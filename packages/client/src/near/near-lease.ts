@@ -17,11 +17,9 @@ import { nameOf } from './near-store.js';
 
 /** Interval of lease requests in milliseconds. The longest lease lasts 375 ms. */
 const requestIntervalMs = 100;
-/** A server that does not answer for this time is replaced, in milliseconds. */
+/** The client switches servers after this many milliseconds without a response. */
 const silenceMs = 2_000;
-/**
- * Without reads for this time, no lease is requested, so that writers need not wait for this client, in milliseconds.
- */
+/** Lease requests stop after this many milliseconds without reads, so that writers need not wait for an idle client. */
 const idleMs = 10_000;
 
 /**
@@ -95,7 +93,7 @@ export class LeaseRequests {
     this.#send = send;
   }
 
-  /** Requests a lease if the cache is in use. Returns false if there was no answer for too long. */
+  /** Requests a lease if the cache is in use. Returns false if there was no response for too long. */
   ask(): boolean {
     const moment = this.#near.now();
     const [oldest] = this.#asked.values();

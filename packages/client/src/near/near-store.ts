@@ -13,7 +13,9 @@ export interface NearEntry {
 
 /** Approximate size of an entry in addition to its value and twice the length of its name. */
 const overheadBytes = 700;
-/** Entries that expire in the same span are removed together, when the first one expires, in milliseconds. */
+/**
+ * The width of an expiry span in milliseconds. Entries in the same span are removed together when the first expires.
+ */
 const spanMs = 50;
 
 /**
@@ -84,7 +86,7 @@ export class NearStore {
     if (names.size === 0) this.#expiring.delete(span);
   }
 
-  /** Removes the entries that expire until `untilMs`, and some that expire up to 50 ms later. */
+  /** Removes the entries that expire by `untilMs`, and some that expire up to 50 ms later. */
   expire(untilMs: number): void {
     const last = Math.floor(untilMs / spanMs);
     if (last < this.#span) return;
@@ -113,8 +115,8 @@ export class NearStore {
 }
 
 /**
- * The name of an entry. Text is its own name. Other bytes get a name that is not well-formed text, so it cannot equal a
- * text.
+ * The name of an entry. A text key is used as is. A binary key maps to an ill-formed string, so it cannot collide with
+ * a text key.
  */
 export function nameOf(key: Uint8Array | string): string {
   if (typeof key === 'string') return key;

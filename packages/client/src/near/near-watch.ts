@@ -3,7 +3,7 @@ import type { Near } from './near.js';
 import { nameOf } from './near-store.js';
 
 /**
- * Without a message from the server for this time, in milliseconds, the cache is not used. The server sends one every 2
+ * The cache is bypassed after the server has been silent for this many milliseconds. The server sends a message every 2
  * seconds.
  */
 export const silenceMs = 5_000;

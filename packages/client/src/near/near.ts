@@ -33,8 +33,8 @@ interface Fill {
 }
 
 /**
- * Caches read values in this process. `follow` reports changes, and until when this information is complete. After that
- * time, and before the first report, there are no hits.
+ * Caches read values in this process. `follow` reports changes, and how long the cache is known to be up to date. After
+ * that time, and before the first report, there are no hits.
  */
 export class Near {
   readonly #prefix: string;

@@ -86,16 +86,17 @@ export function checkBytes(name: string, value: unknown): void {
   if (!types.isUint8Array(value)) throw new ArgumentError(`${name} is ${show(value)}; it must be a Uint8Array`);
 }
 
-/** Converts a key or a value to bytes. `undefined` and `null` are refused, and do not count as empty. */
+/** Converts a key or a value to bytes. `undefined` and `null` are rejected, and do not count as empty. */
 export function toBytes(name: string, value: unknown): Uint8Array {
   if (typeof value === 'string') {
-    // Encoding would replace each half by U+FFFD. Different keys would become the same one, and a value would change.
+    // Encoding would replace each lone surrogate with U+FFFD. Different keys would become the same one, and a value
+    // would change.
     if (!value.isWellFormed())
       throw new ArgumentError(
         `${name} contains a lone surrogate at index ${value.search(/\p{Surrogate}/u)}; ` +
           'it must be well-formed Unicode or a Uint8Array',
       );
-    // `Buffer` takes a longer text from its pool, which is much faster than memory of its own.
+    // For longer strings, `Buffer` uses its pool, which is much faster than a separate allocation.
     return value.length > 64 ? Buffer.from(value) : utf8(value);
   }
   if (types.isUint8Array(value)) return value;

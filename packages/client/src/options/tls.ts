@@ -14,7 +14,7 @@ export interface TlsOptions {
 
 const known: Known<TlsOptions> = { ca: true, cert: true, key: true, serverName: true };
 
-/** Throws the error of OpenSSL for an invalid certificate or key. */
+/** Throws OpenSSL's error for an invalid certificate or key. */
 export function secureContext({ ca, cert, key }: TlsOptions): SecureContext {
   return createSecureContext({
     minVersion: 'TLSv1.2',

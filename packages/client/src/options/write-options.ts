@@ -80,7 +80,7 @@ export function toCondition({ ifAbsent, ifPresent, ifRevision }: ConditionOption
   return { type: ConditionType.revision, revision: ifRevision };
 }
 
-/** Converts to the value of the protocol: 0 for the default of the server, `noTtl` for no limit. */
+/** Converts to the value of the protocol: 0 for the server's default, `noTtl` for no limit. */
 export function toTtl({ ttl, ttlMs }: TtlOptions, prefix = ''): number {
   if (ttl !== undefined && ttlMs !== undefined)
     throw new ArgumentError(`${prefix}ttl and ${prefix}ttlMs cannot be used together`);
@@ -95,7 +95,7 @@ export function toTtl({ ttl, ttlMs }: TtlOptions, prefix = ''): number {
       `${prefix}ttl is ${show(ttl)}; it must be a duration above 0 and up to ${maxDurationMs / 86_400_000}d, or Infinity`,
     );
   if (looksLikeSeconds(ttl)) warnOfSeconds(ttl);
-  // Rounding down could give 0, which means the default of the server.
+  // Rounding down could give 0, which means the server's default.
   return Math.max(1, Math.round(ms));
 }
 

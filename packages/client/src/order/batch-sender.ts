@@ -10,7 +10,7 @@ import type { Writer } from './writer.js';
 /** How long calls are sent singly after a server has rejected a batch as unsupported, in milliseconds. */
 const unsupportedMs = 5_000;
 const maxBatchBytes = 4_000_000;
-/** After a rejection for its size, batches stay below nginx's default limit of 1 MiB for this long, in milliseconds. */
+/** After a rejection for its size, batches stay below nginx's default limit of 1 MiB for this many milliseconds. */
 const reducedMs = 60_000;
 const reducedBytes = 1_000_000;
 

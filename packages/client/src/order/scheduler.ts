@@ -89,7 +89,8 @@ export class Scheduler {
 
   /**
    * After an unknown outcome, writes may be stalled while reads still work. A write therefore stays in the queue until
-   * its fences have finished. If it times out there, nothing was written, and the reads behind it are sent on their own.
+   * its fences have finished. If it times out there, nothing was written, and the reads behind it are sent on their
+   * own.
    */
   #awaitsFences(position: Position, queued: QueuedCall): boolean {
     const fences = !queued.hasAwaitedFences && this.#writer.startFences(queued.call.names);

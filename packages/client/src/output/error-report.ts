@@ -8,7 +8,7 @@ export interface ErrorReport {
   readonly message: string;
 }
 
-/** Prints an error to standard error in one line, either `text` for people or the report as JSON. */
+/** Prints an error to standard error in one line, either as `text` or with the report as JSON. */
 export function reportError(isJson: boolean, text: string, { code, reason, message }: ErrorReport): void {
   process.stderr.write(
     isJson

@@ -90,9 +90,9 @@ export async function replaceFile(file: string, fill: Fill): Promise<void> {
   }
 }
 
-/** Separates the name of a file from that of the process that writes it: `backup.part-HOST-PID`. */
+/** Separates a file name from the suffix that identifies its writer: `backup.part-HOST-PID`. */
 const partialMark = '.part-';
-/** An incomplete file of another machine counts as abandoned if it was not changed for this time, in milliseconds. */
+/** An incomplete file of another machine counts as abandoned if it was not changed for this many milliseconds. */
 const abandonedMs = 24 * 3_600_000;
 
 /** Removes incomplete files for `target` that killed processes have left. They may be as large as the cache. */

@@ -121,7 +121,8 @@ export function formatValue(value: Uint8Array): { readonly text: string; readonl
 
 /**
  * Formats a key for one line. A key with control characters, or with a quote at the start, is quoted and escaped, so
- * that no two keys look alike. `isForDisplay` also escapes bytes that are not text, and characters that change its direction.
+ * that no two keys look alike. `isForDisplay` also escapes bytes that are not text, and characters that change its
+ * direction.
  */
 export function formatKey(key: Uint8Array, isForDisplay: boolean): string | Uint8Array {
   const text = isUtf8(key) ? Buffer.from(key).toString() : undefined;

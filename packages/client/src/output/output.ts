@@ -3,7 +3,7 @@ import { show } from '@dcache/base';
 import { ClientError } from '../errors/errors.js';
 import { reportError } from './error-report.js';
 
-/** Prints a message, so that people can distinguish a missing value from an empty one. */
+/** Prints a message, so that users can distinguish a missing value from an empty one. */
 export function reportMissing(key: string): void {
   reportError(false, `key ${show(key)} does not exist [not-found]`, { code: 'not-found', message: '' });
 }
@@ -27,7 +27,7 @@ export async function write(target: NodeJS.WritableStream, chunk: Uint8Array, si
   }
 }
 
-/** Advice for people, on standard error. */
+/** Prints a hint to standard error. */
 export function hint(text: string): void {
   process.stderr.write(`dcache-client: ${text}\n`);
 }

@@ -27,7 +27,7 @@ export class LostError extends ClientError {
 
 /** Errors after which an idempotent command may be retried. */
 const transient = /^(UNKNOWN|CLUSTERDOWN|LOADING|BUSY|TRYAGAIN|MASTERDOWN) /;
-/** A server may be silent for this time, because a large value blocks it. */
+/** A server may be silent for this long, because a large value blocks it. */
 const minSilenceMs = 30_000;
 
 /** A connection that speaks RESP2. */

@@ -64,7 +64,7 @@ const own: Record<Exclude<Name, keyof ServerOptions>, Pick<Setting, 'kind' | 'de
   },
 };
 
-/** One flag for each option of `embedRedis`. `optionName` leads back to the option. */
+/** One flag for each option of `embedRedis`. `optionName` maps a flag back to its option. */
 export const nodeFlags: readonly Setting[] = Object.keys(known)
   .filter((option) => !withoutFlag.some((one) => one === option))
   .map((option) => {

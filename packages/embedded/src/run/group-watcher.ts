@@ -8,7 +8,7 @@ import { hasOwnProc } from './process-table.js';
  * Signals within this time belong together: systemd and Heroku signal processes one by one, and npm repeats signals.
  */
 const spreadMs = 100;
-/** Time limit for an answer of the shell, in milliseconds. */
+/** Timeout for a response of the shell, in milliseconds. */
 const responseTimeoutMs = 1_000;
 
 /**
@@ -77,7 +77,7 @@ export class GroupWatcher {
     await pause(systemClock, spreadMs);
     const shell = this.#shell;
     if (shell) {
-      // The shell runs its traps before it answers, however busy the machine is.
+      // The shell runs its traps before it responds, however busy the machine is.
       const answered = new Promise<void>((resolve) => this.#waiting.push(resolve));
       shell.stdin.write('\n');
       await inTime(systemClock, responseTimeoutMs, answered, () => new Error('late')).catch(() => {});

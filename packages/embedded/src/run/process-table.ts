@@ -13,19 +13,19 @@ export interface ProcessInfo {
   readonly command: string;
   /** Whether its environment has the mark that was asked for. */
   readonly isMarked: boolean;
-  /** Signal masks. Undefined if the system does not tell. */
+  /** Signal masks. Undefined if the system does not expose them. */
   readonly caught?: number;
   readonly ignored?: number;
 }
 
-/** The living processes. Empty on Windows, and where they cannot be listed. */
+/** Lists the running processes. Empty on Windows, and where they cannot be listed. */
 export function listProcesses(mark: string): ProcessInfo[] {
   if (process.platform !== 'linux') return listWithPs(mark);
   if (!hasOwnProc()) return [];
   return readdirSync('/proc').flatMap((name) => (/^\d+$/.test(name) ? (readProcess(Number(name), mark) ?? []) : []));
 }
 
-/** Undefined if the process has ended, and on other systems than Linux. */
+/** Undefined if the process has ended, and on systems other than Linux. */
 export function processWithId(pid: number): ProcessInfo | undefined {
   return hasOwnProc() ? readProcess(pid) : undefined;
 }

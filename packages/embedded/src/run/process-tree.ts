@@ -140,7 +140,7 @@ function send(pid: number, signal: NodeJS.Signals): void {
   try {
     process.kill(pid, signal);
   } catch (error) {
-    // A process that has changed its user may refuse the signal. It still needs its node.
+    // A process that has changed its user may reject the signal. It still needs its node.
     const { code, message } = error as NodeJS.ErrnoException;
     if (code !== 'ESRCH') printNotice(`cannot send ${signal} to process ${pid}: ${message}`);
   }

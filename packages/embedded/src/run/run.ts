@@ -111,7 +111,7 @@ function stopWithParent(): void {
   for (const signal of ['SIGTERM', 'SIGINT']) process.once(signal, () => clearInterval(timer));
 }
 
-/** For the health check of the image: whether the node of a `dcache run` with these arguments answers. */
+/** For the health check of the image: whether the node of a `dcache run` with these arguments responds. */
 export async function isLive(args: readonly string[], environment: NodeJS.ProcessEnv): Promise<boolean> {
   const { dataDir } = parseRunLine(args, environment).options;
   // Without a data directory, the node cannot be found. Assume that it is live, as `dcache run` exits if it fails.

@@ -209,7 +209,7 @@ export class Claims {
   }
 
   /**
-   * A suspected member answered a ping, so it is alive and its refutation was lost. It remains suspect, but the
+   * A suspected member responded to a ping, so it is alive and its refutation was lost. It remains suspect, but the
    * suspicion does not expire. If the refutation still does not arrive, a push/pull fetches the member's incarnation.
    */
   heardFrom(suspicion: Suspicion, record: NodeRecord): void {

@@ -3,7 +3,7 @@
  * of a pool should use the same profile, because it is not part of the protocol.
  */
 export interface Timing {
-  /** Time limit for connecting, sending and receiving on a stream. Default 10 000 ms. */
+  /** Timeout for connecting, sending and receiving on a stream. Default 10 000 ms. */
   readonly streamTimeoutMs: number;
   /** Number of members that send an indirect probe after a direct probe got no ack (SWIM §3.1). Default 3. */
   readonly indirectChecks: number;
@@ -35,9 +35,9 @@ export interface Timing {
   readonly gossipToTheDeadMs: number;
   /** Maximum size of a packet. Default 1400 bytes. */
   readonly packetBytes: number;
-  /** Time limit for gossiping a leave. Default 5000 ms. */
+  /** Timeout for gossiping a leave. Default 5000 ms. */
   readonly broadcastTimeoutMs: number;
-  /** How long a leaving member continues to answer pings. Default 1000 ms. */
+  /** How long a leaving member continues to respond to pings. Default 1000 ms. */
   readonly leavePropagateDelayMs: number;
   /** Interval for the removal of expired members. Default 15 000 ms. */
   readonly reapIntervalMs: number;

@@ -42,7 +42,7 @@ export interface SwimCounters {
   probesFailed: number;
   suspicionsRaised: number;
   suspicionsExpired: number;
-  /** Suspicions that would have expired, but the member answered a ping. */
+  /** Suspicions that would have expired, but the member responded to a ping. */
   suspicionsHeld: number;
   refutes: number;
   /** Indirect probes for other members that got no ack. */

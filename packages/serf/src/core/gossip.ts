@@ -78,7 +78,7 @@ export class Gossip {
    * wakes the process.
    */
   plan(): void {
-    // A member that is alone keeps its messages queued.
+    // A member without peers keeps its messages queued.
     if (this.#isPlanned || this.#stopped || !this.#hasQueued || this.#context.table.size === 1) return;
     this.#isPlanned = true;
     const { timers, timing, nowMs } = this.#context;

@@ -18,8 +18,8 @@ export interface LeavingSetup {
 
 /**
  * Leaves the pool gracefully, so that others report "left" and not "failed". First sends the leave intent of the upper
- * layer, then the death message of the lower layer. Then answers pings for some time, while the messages spread. Each
- * step has a time limit.
+ * layer, then the death message of the lower layer. Then responds to pings for some time, while the messages spread.
+ * Each step has a time limit.
  *
  * A member that processes the death message before the intent reports a failure. Gossip alone has no order, so the
  * intent is also sent directly, at least one gossip interval before the death message.

@@ -95,7 +95,7 @@ export class Suspicion {
   }
 
   /**
-   * The suspected member answered, so the timeout starts again. Returns true if it has answered for at least
+   * The suspected member responded, so the timeout starts again. Returns true if it has responded for at least
    * `minAnsweringMs` without a refutation: then the refutation must be fetched.
    */
   restart(nowMs: number, minAnsweringMs: number): boolean {

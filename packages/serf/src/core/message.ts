@@ -37,7 +37,7 @@ export interface IndirectPing {
 export interface Ack {
   readonly type: 'ack';
   readonly seqNo: number;
-  /** The network coordinate of the answering member. Only acks to direct datagram pings have one. */
+  /** The network coordinate of the responding member. Only acks to direct datagram pings have one. */
   readonly coordinate?: Coordinate;
 }
 

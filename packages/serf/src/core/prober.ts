@@ -14,7 +14,7 @@ interface Probe {
   readonly target: NodeRecord;
   readonly sentMs: number;
   readonly timers: Timer[];
-  /** Number of helpers that send a nack if the target does not answer. */
+  /** Number of helpers that send a nack if the target does not respond. */
   nacksExpected: number;
   nacks: number;
   /** Whether indirect probes were sent. The ack then does not show the round-trip time. */
@@ -84,10 +84,7 @@ export class Prober {
     this.#endProbe();
   }
 
-  /**
-   * Cancels the current probe after a pause of this process, because the missing ack does not tell anything about the
-   * target.
-   */
+  /** Cancels the current probe after a pause of this process, because the missing ack says nothing about the target. */
   abandon(): void {
     if (this.#probe !== undefined) this.#finish();
   }

@@ -44,9 +44,9 @@ interface Intent {
 const maxIntents = 8192;
 
 /**
- * The members as the upper layer sees them. The lower layer reports which members are up, and intents tell which ones
- * want to leave. Together they distinguish a leave from a failure. An intent counts only if its Lamport time is newer
- * than that of the last one. So the order, number and path of intents do not matter.
+ * The members as the upper layer sees them. The lower layer reports which members are up, and intents indicate which
+ * ones want to leave. Together they distinguish a leave from a failure. An intent counts only if its Lamport time is
+ * newer than that of the last one. So the order, number and path of intents do not matter.
  */
 export class Roster {
   readonly #rows = new Map<string, Row>();

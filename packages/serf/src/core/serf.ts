@@ -181,7 +181,7 @@ export class SerfCore {
     this.#swim.step(from, message);
   }
 
-  /** The member answered a ping over a stream. */
+  /** The member responded to a ping over a stream. */
   streamAck(nowMs: number, seqNo: number): void {
     this.#enter(nowMs);
     this.#swim.streamAck(seqNo);

@@ -29,7 +29,7 @@ export interface SwimSetup {
 
 /**
  * The membership protocol (Das, Gupta, Motivala: SWIM, 2002; with Lifeguard, 2018). It maintains the list of members
- * and detects failures. The current time is that of the last call. The results are in the effects.
+ * and detects failures. It uses the time of the last call, and returns its results as effects.
  */
 export class Swim {
   readonly #context: SwimContext;

@@ -7,8 +7,7 @@
  * The fields that all entries have; `extras.ts` has the others.
  *
  * The time of a `get` is mostly memory access. It reads the key and the value, which are adjacent, and three arrays
- * that are small enough for the cache of the processor. Fields that only writes need are in other arrays. 53 bytes for
- * each slot.
+ * that are small enough for the CPU cache. Fields that only writes need are in other arrays. 53 bytes for each slot.
  */
 export class Slots {
   /** Key and value of slot s at 2s and 2s + 1. Undefined for a free slot. */

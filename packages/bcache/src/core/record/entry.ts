@@ -1,4 +1,4 @@
-// What a node knows of a value besides its key. Example: a sets k with a time to live and a tag. b stores the decoded
+// The metadata that a node stores with a value. Example: a sets k with a time to live and a tag. b stores the decoded
 // value, its deadline on its own clock, and the tag in the fields below.
 
 import type { Version } from './version.js';

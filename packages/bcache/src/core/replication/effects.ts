@@ -30,7 +30,7 @@ export interface ReplicatorStats {
   sent: number;
   received: number;
   applied: number;
-  /** @deprecated Always 0: no record is refused because of its timestamp. */
+  /** @deprecated Always 0: no record is rejected because of its timestamp. */
   readonly refused: number;
   /** @deprecated Always 0, see `refused`. */
   readonly invalidated: number;

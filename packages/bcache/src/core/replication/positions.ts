@@ -21,7 +21,7 @@ export interface Position {
   hasOutOfSequence: boolean;
   /** Monotonic time at which the origin departed, or -1 while it is live. */
   goneAtMs: number;
-  /** Monotonic time until which a request for missing updates is under way. */
+  /** Monotonic time until which a request for missing updates is in flight. */
   pullUntilMs: number;
   /** The last sequence number requested, and the number of reply bytes received so far. */
   pulledTo: number;

@@ -1,7 +1,7 @@
 // Connects the counters (`counter.ts`) with the entries of a node.
 //
 // Example: a counts to 3 and b to 4 during a partition. When they meet, each merges the part of the other one, stores 7
-// as the value of the key, and keeps the parts beside it.
+// as the value of the key, and keeps the parts alongside it.
 
 import type { Deletions } from '../deletions/deletions.js';
 import { keyHash } from '../deletions/hashed-tombstones.js';
@@ -41,7 +41,7 @@ export interface CounterOptions {
   readonly put: (space: Space, key: string, put: Put, change: Change | undefined) => void;
 }
 
-/** The result of merging a record if it, or the present value of its key, is a counter. */
+/** The result of merging a record if it, or the current value of its key, is a counter. */
 export type Merged =
   /** The record should replace the current value, like any ordinary record. */
   | 'replace'
@@ -142,7 +142,7 @@ export class Counters {
     const state = held === undefined ? noCounter : stateOf(held);
     const expired = slot < 0 ? entries.find(space, key) : -1;
     let floor = this.#options.deletions.floorOf(space, key, tags);
-    // An expired entry that is still held knows the last deletion.
+    // An expired entry that is still stored records the last deletion.
     if (expired >= 0) floor = higherFloor(floor, this.floorAt(expired));
     const counter = freshCounter(cutCounter(state, floor), this.#nowMs());
     return { counter, stamp: held?.stamp ?? 0, tags, begun: entries.begunAt(slot) };

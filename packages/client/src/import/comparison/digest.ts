@@ -8,8 +8,8 @@ const itemBytes = 32;
 
 /**
  * A checksum of 64 bits that is the same for equal values in any encoding. It is the sum of the hashes of the items, so
- * they may arrive in any order and in pieces. It leaves out the times of a stream's consumers and deliveries, and
- * fields that expire until `horizonMs`.
+ * they may arrive in any order and in pieces. It omits the times of a stream's consumers and deliveries, and fields
+ * that expire by `horizonMs`.
  */
 export class Digest {
   readonly horizonMs: number;

@@ -59,7 +59,7 @@ class Pager {
     return listOf(reply);
   }
 
-  /** Some items can be far larger than the average, so a refused page is requested again with fewer. */
+  /** Some items can be far larger than the average, so a rejected page is requested again with fewer. */
   async page(request: (count: number) => RequestArguments): Promise<Row> {
     for (; this.count > 1; this.count = Math.ceil(this.count / 8)) {
       const reply = await this.#send(request(this.count));

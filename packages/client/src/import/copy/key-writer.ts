@@ -151,7 +151,7 @@ export class KeyWriter implements FileVisitor {
     return this.#current.isCounted;
   }
 
-  /** As `restore`, for a collection that arrives in pages. */
+  /** Like `restore`, for a collection that arrives in pages. */
   async writePages(head: KeyHead, parts: AsyncIterable<ValuePart>): Promise<boolean> {
     this.begin(head);
     this.#current.needsCommands = true;
@@ -180,7 +180,7 @@ export class KeyWriter implements FileVisitor {
     this.#report.problems.add(text);
   }
 
-  /** Waits until there is room for more. */
+  /** Applies backpressure: resolves when more data can be accepted. */
   async advance(): Promise<void> {
     await this.#batches?.advance();
   }

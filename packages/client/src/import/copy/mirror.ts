@@ -46,7 +46,7 @@ export class Mirror {
   #losses = 0;
   /** The running total during `countChanges`. */
   #changes: number | undefined;
-  /** The number of values that were written, and of keys that were deleted. */
+  /** The number of values written, and of keys that were deleted. */
   writes = 0;
   deletions = 0;
 
@@ -77,8 +77,8 @@ export class Mirror {
   }
 
   /**
-   * Runs `copy`, and counts the keys and libraries that have changed in the source. A new checksum alone is no change,
-   * nor is an expiry.
+   * Runs `copy`, and counts the keys and libraries that have changed in the source. Neither a new checksum alone nor an
+   * expiry counts as a change.
    */
   async countChanges(copy: () => Promise<void>): Promise<number> {
     this.#changes = 0;

@@ -51,7 +51,7 @@ export class RedisTarget extends Target {
   private constructor(shards: Shards, notify: (text: string) => void) {
     super(directions.export, notify);
     this.#shards = shards;
-    // Managed services hide CONFIG. A value that they refuse is listed in the report.
+    // Managed services hide CONFIG. A value that they reject is listed in the report.
     this.limits = { ...maxLimits, maxValueBytes: Number.MAX_SAFE_INTEGER };
   }
 
@@ -82,7 +82,7 @@ export class RedisTarget extends Target {
   async clear(): Promise<void> {
     for (const database of this.databases)
       if ((await this.sizeOf(database)) > 0) await this.#call(['FLUSHDB'], database);
-    // The keys are gone, so a refusal must not end the export. A library that conflicts is reported later.
+    // The keys are gone, so a rejection must not end the export. A library that conflicts is reported later.
     if ((await this.otherDatabases()).length === 0) await this.askShards(['FUNCTION', 'FLUSH']);
   }
 
@@ -223,7 +223,7 @@ function checkKind(address: string, info: Info): void {
     refuse('is a dcache node and might be the source; use import to copy between dcache clusters');
   if (mode === 'sentinel' || (info.get('role') === 'slave' && !isInClusterMode(info)))
     refuse('is a Sentinel or a replica; specify its primary instead');
-  // Other products report the version that they imitate, so the probe judges them.
+  // Other products report the version that they imitate, so rely on the probe instead.
   if (Number.parseInt(version, 10) < 7 && !info.has('dragonfly_version') && !info.has('upstash_version'))
     refuse(`runs Redis ${version}; export needs Redis 7.0 or later, or Valkey`);
 }

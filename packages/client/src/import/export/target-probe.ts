@@ -33,7 +33,7 @@ export type Ability = keyof typeof probes | 'functions';
  * of that failure.
  */
 const outOfMemoryErrors = /^(OOM|NOGROUP) |no such key|requires the key to exist/;
-/** If the target refuses `DEL`, the key expires after this time. */
+/** If the target rejects `DEL`, the key expires after this time. */
 const probeTtlMs = 60_000;
 
 /** Tries the commands of an export on each shard. Returns what the target cannot do, with its errors. */

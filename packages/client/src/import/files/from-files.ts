@@ -74,7 +74,7 @@ export async function importFiles({
     );
 }
 
-/** The comparison only collects, because the keys are not written yet. */
+/** The comparison only buffers digests for now, because the keys are not written yet. */
 function both(writer: KeyWriter, comparison: FileComparison): FileConsumer {
   const each = [writer, comparison];
   return {

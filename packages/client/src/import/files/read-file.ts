@@ -10,7 +10,7 @@ import { directoryAdvice, headBytes, isGzip, otherFormat } from './file-formats.
 import { gunzipped } from './gunzipped.js';
 
 export interface FileConsumer extends FileVisitor {
-  /** Waits until there is room for more. */
+  /** Applies backpressure: resolves when more data can be accepted. */
   advance(): Promise<void>;
 }
 

@@ -6,7 +6,7 @@ const keyBytes = 64;
 
 /** The keys that may have changed in the source, in any of its databases. */
 export class Changes {
-  /** By the address of the server that has reported them. */
+  /** Keyed by the address of the server that reported them. */
   #keys = new Map<string, Set<string>>();
   #bytes = 0;
   /** Whether any key may have changed. */

@@ -27,7 +27,7 @@ const stillWriting = 'so clients are still writing to it; stop them before the c
 
 /**
  * Compares every key. Then it makes sure that neither side has changed meanwhile, because a key that was equal early in
- * the comparison says nothing about its end. (docs/design/commands.md#import-and-export)
+ * the comparison may differ by the end. (docs/design/commands.md#import-and-export)
  */
 export async function compareSides(options: FinalComparison): Promise<void> {
   const { source, target, mirror, report, isMerging, copyChanges } = options;

@@ -240,7 +240,7 @@ export class Follower {
     const copyChanges = async (): Promise<boolean> => {
       await this.#copyChanges(source);
       const hasSeenAll = this.#seesAll && !this.#changes.needsPass;
-      // The caller makes the pass.
+      // The caller runs the full pass.
       this.#changes.needsPass = false;
       return hasSeenAll;
     };

@@ -23,9 +23,9 @@ const withoutKeys = new Set(['select', 'ping', 'multi', 'exec', 'publish', 'spub
 const withAllKeys = new Set(['flushall', 'flushdb', 'swapdb', 'sflush', 'trimslots', 'cluster']);
 
 /**
- * Connects as a replica, and reports the keys of the commands that it gets. It asks to continue from the present, which
- * costs the server nothing. A server that never had a replica sends a file first, which is dropped, because keys are
- * read in one way only.
+ * Connects as a replica, and reports the keys of the commands that it gets. It requests a partial resync from the
+ * current offset, which costs the server nothing. A server that never had a replica sends a file first, which is
+ * dropped, because keys are read in one way only.
  */
 export class ReplicationFeed implements Feed {
   readonly #wire: Wire;

@@ -1,4 +1,7 @@
-/** An export is an import whose source is dcache, and whose target is Redis. These are the words that differ. */
+/**
+ * An export is an import whose source is dcache, and whose target is Redis. This holds the message fragments that
+ * depend on the direction.
+ */
 export interface Direction {
   readonly verb: 'import' | 'export';
   readonly target: string;

@@ -16,13 +16,13 @@ const collections = new Map<string, readonly [CollectionType, string]>([
 ]);
 
 /**
- * A large collection of the source, in place of its `DUMP`. Neither side holds all of it. A change between two pages
- * gives a mixed copy, whose checksum differs from that of the next reading, so it is copied again.
+ * A large source collection that is read in pages instead of with `DUMP`, so that it is never buffered in full. A
+ * change between two pages gives a mixed copy, but the next read then has a different checksum and copies it again.
  */
 export class PagedValue {
   readonly #value: LargeValue;
   readonly #shiftMs: number;
-  /** These two describe the last complete reading. */
+  /** The digest and checksum from the last complete read. */
   digest: Digest | undefined;
   checksum = 0;
 
@@ -44,10 +44,10 @@ export class PagedValue {
     this.#shiftMs = shiftMs;
   }
 
-  /** Each call reads the source again. Times are by the clock of the target. */
+  /** Each call reads the source again. Times use the target's clock. */
   async *parts(): AsyncGenerator<ValuePart> {
     const digest = newDigest({ nowMs: this.#value.nowMs() });
-    // It also has what the comparison leaves out: consumers, and fields that expire soon.
+    // Also covers what the comparison omits: consumers, and fields that expire soon.
     const whole = new Digest(0);
     for await (const read of readLarge(this.#value)) {
       const part = shiftedPart(read, this.#shiftMs);

@@ -73,7 +73,7 @@ async function topOffset(source: Source, replica: Info): Promise<number | undefi
   } catch (error) {
     if (!(error instanceof ClientError)) throw error;
   }
-  // The address may mean another server on this machine.
+  // From this machine, the address may point to a different server.
   return !isReplica(info) && info.get('master_replid') === replica.get('master_replid') ? offsetOf(info) : undefined;
 }
 

@@ -26,7 +26,7 @@ export interface Counters {
 /** The target size of a reply, which determines how many keys one request reads. */
 const replyBytes = 4 * 1_048_576;
 const maxRequestKeys = 1_000;
-/** A node of dcache returns a larger collection in pages. */
+/** A dcache node returns a larger collection in pages. */
 const pagedBytes = 2 * 1_048_576;
 const maxRedirections = 5;
 /** The number of attempts, and the pause between them, while two nodes disagree about the primaries. */
@@ -72,7 +72,7 @@ export class Source {
     this.#options = options;
   }
 
-  /** The servers that have restarted, or were replaced, since `earlier` has asked them. */
+  /** The servers that have restarted, or were replaced, since `earlier` queried them. */
   restartedSince(earlier: Source): string[] {
     return this.primaries.filter((one) => earlier.#runs.has(one) && earlier.#runs.get(one) !== this.#runs.get(one));
   }
@@ -150,7 +150,7 @@ export class Source {
     });
   }
 
-  /** Reads keys, in portions of bounded size. They need not be on this server. */
+  /** Reads keys, in batches of bounded size. They need not be on this server. */
   async *read(address: string, database: number, keys: readonly Uint8Array[]): AsyncGenerator<SourceKey[]> {
     if (this.info.has('dcache_version')) return yield* this.#readBySize(address, database, keys);
     for (let at = 0; at < keys.length; ) {

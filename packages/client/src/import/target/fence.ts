@@ -6,8 +6,8 @@ import { refusal, type Wire } from '../../redis/wire.js';
 export const fenceKey = 'dcache-import-fence';
 
 /**
- * Makes sure that a batch which was given up has no effect later. Each batch is a transaction that watches one key, and
- * is sent only after the reply to its `WATCH`. Each new connection changes that key, and so does the end of the import.
+ * Ensures that an abandoned batch cannot take effect later. Each batch is a transaction that watches one key, and is
+ * sent only after the reply to its `WATCH`. Each new connection changes that key, and so does the end of the import.
  * (docs/design/commands.md#import-and-export)
  */
 export class Fence {
@@ -16,9 +16,7 @@ export class Fence {
   #watcher: Wire | undefined;
   #changes = 0;
   #wasWritten = false;
-  /**
-   * The last database, where the key does not disturb `DBSIZE`. A port for clients of Redis Cluster has only the first.
-   */
+  /** The last database, where the key does not disturb `DBSIZE`. A Redis Cluster port supports only database 0. */
   readonly database: number;
   /** How often the key was missing. The cluster has then lost other keys, too. */
   losses = 0;

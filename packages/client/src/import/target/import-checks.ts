@@ -30,7 +30,7 @@ export async function checkImportReplacement(
         `the URL selects database ${database}, but --replace would also delete ${amount(keys, 'key')} in database ${other}`,
       );
   const maxBytes = Number(info.get('maxmemory'));
-  // A cache that evicts still gets a useful part.
+  // With eviction enabled, a partial copy is still useful.
   if (!maxBytes || info.get('maxmemory_policy') !== 'noeviction') return;
   const neededBytes = await estimate();
   if (neededBytes > maxOverestimate * maxBytes)

@@ -29,7 +29,7 @@ export class NodeTarget extends Target {
   #isFenced = false;
   #isReleased = false;
 
-  /** Rejects with a `ClientError` if no node serves. `notify` gets messages for the user. */
+  /** Rejects with a `ClientError` if no node serves. `notify` receives messages for the user. */
   static async open(addresses: readonly string[], access: Access, notify: (text: string) => void): Promise<NodeTarget> {
     const failures: string[] = [];
     for (const address of addresses) {
@@ -99,7 +99,7 @@ export class NodeTarget extends Target {
   }
 
   async read(database: number, commands: readonly RequestArguments[]): Promise<ServerReply[]> {
-    // A batch can still be under way when an error ends the import. It must not create the fence or a connection again.
+    // A batch can still be in flight when an error ends the import. It must not create the fence or a connection again.
     if (this.#isReleased) throw new ClientError('aborted', 'the import has ended');
     const all = [['SELECT', String(database)], ...commands];
     const [selected, ...replies] = await this.#repeat((wire) =>

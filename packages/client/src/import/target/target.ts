@@ -35,7 +35,7 @@ export abstract class Target {
   /** Cancels the wait for an unavailable cluster. */
   signal: AbortSignal | undefined;
 
-  /** `notify` gets messages for the user. */
+  /** `notify` receives messages for the user. */
   protected constructor(direction: Direction, notify: (text: string) => void) {
     this.direction = direction;
     this.#notify = notify;
@@ -68,7 +68,7 @@ export abstract class Target {
   abstract size(kind?: 'all' | 'lasting'): Promise<number>;
   /** Brings `losses` and the clock up to date. */
   abstract check(): Promise<void>;
-  /** Ends the copy. Later commands are refused. */
+  /** Ends the copy. Later commands are rejected. */
   abstract release(shouldRetry: boolean): Promise<void>;
   /** Closes the connections. The next attempt of `repeat` opens new ones. */
   abstract [Symbol.dispose](): void;

@@ -31,7 +31,7 @@ export function entryWrite(key: Uint8Array, { id, fields }: DumpedEntry): Write 
   return { args: ['XADD', key, idText(id), ...fields], repeated: /equal or smaller/ };
 }
 
-/** `XCLAIM` cannot create them. */
+/** `XCLAIM` cannot recreate pending entries that were deleted from the stream. */
 export const deletedPending = 'entries that were deleted from the stream are no longer pending';
 
 /** The groups and counters of a stream that has `written` entries, up to `topId`. */

@@ -1,12 +1,12 @@
 import { CollectionType, item } from '@dcache/base';
 import { type ValuePart, visitDump } from '@dcache/protocol';
 
-/** An expiry time of the source, by the clock of the cluster. */
+/** Converts a source expiry time to the cluster's clock. */
 export function shifted(timeMs: number, shiftMs: number): number {
   return Math.max(1, Math.min(timeMs + shiftMs, Number.MAX_SAFE_INTEGER));
 }
 
-/** As `visitDump`, with the expiry times of fields by the clock of the cluster. */
+/** Like `visitDump`, but converts field expiry times to the cluster's clock. */
 export function visitShifted(payload: Uint8Array, shiftMs: number, visit: (part: ValuePart) => void): boolean {
   return visitDump(payload, (part) => visit(shiftedPart(part, shiftMs)));
 }
