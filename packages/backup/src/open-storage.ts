@@ -34,7 +34,10 @@ export function openStorage(text: string, options: StorageOptions = {}): ObjectS
     throw invalid('contains credentials', 'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY instead');
   const known = url.protocol === 's3:' ? ['endpoint', 'region', 'style'] : [];
   if (url.hash || [...url.searchParams.keys()].some((key) => !known.includes(key)))
-    throw invalid('has an unsupported query parameter or fragment', 'only endpoint, region and style are supported, and only with s3://');
+    throw invalid(
+      'has an unsupported query parameter or fragment',
+      'only endpoint, region and style are supported, and only with s3://',
+    );
   if (url.protocol === 'file:') {
     if (url.host) throw invalid('has a host or a relative path', 'use three slashes: file:///absolute/directory');
     return new DirectoryStorage(fileURLToPath(url), signal);
@@ -60,10 +63,7 @@ export function openStorage(text: string, options: StorageOptions = {}): ObjectS
   const fixed = credentialsIn(env);
   const renewed = credentials ?? (fixed ? undefined : roleIn(env, awsEndpoint('sts', region), signal));
   if (!renewed && !fixed)
-    throw invalid(
-      'has no credentials',
-      'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or use an ECS or EKS role',
-    );
+    throw invalid('has no credentials', 'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or use an ECS or EKS role');
   // Each request in progress listens to it.
   if (signal) setMaxListeners(0, signal);
   const place = `s3://${[bucket, ...segments].join('/')}`;

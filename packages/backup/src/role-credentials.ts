@@ -46,7 +46,11 @@ function checkedUrl(text: string, variable: string): URL {
 /**
  * Fetches credentials for an ECS task role or EKS Pod Identity. Rereads the token file, because the host rotates it.
  */
-async function fetchContainerCredentials(url: URL, env: Environment, signal: AbortSignal | undefined): Promise<Credentials> {
+async function fetchContainerCredentials(
+  url: URL,
+  env: Environment,
+  signal: AbortSignal | undefined,
+): Promise<Credentials> {
   const file = env['AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE'];
   const token = (file ? await readFile(file, 'utf8') : env['AWS_CONTAINER_AUTHORIZATION_TOKEN'])?.trim();
   return ask(url, { method: 'GET', headers: token ? { authorization: token } : {}, signal }, (text) => {
@@ -56,7 +60,11 @@ async function fetchContainerCredentials(url: URL, env: Environment, signal: Abo
 }
 
 /** Fetches credentials for a Kubernetes service account's role. The request needs no signature. */
-async function fetchWebIdentityCredentials(url: URL, env: Environment, signal: AbortSignal | undefined): Promise<Credentials> {
+async function fetchWebIdentityCredentials(
+  url: URL,
+  env: Environment,
+  signal: AbortSignal | undefined,
+): Promise<Credentials> {
   const form = new URLSearchParams({
     Action: 'AssumeRoleWithWebIdentity',
     Version: '2011-06-15',

@@ -133,7 +133,8 @@ function adviceOf(
   if (status >= 300 && status < 400) return 'redirects are not followed, so check the region and the endpoint';
   if (status === 501)
     return 'backups require an object store that supports conditional writes with If-None-Match (docs/hosts.md)';
-  if (isOutdated(code)) return 'the credentials are invalid or have expired; credentials from environment variables are never renewed';
+  if (isOutdated(code))
+    return 'the credentials are invalid or have expired; credentials from environment variables are never renewed';
   if (code === 'RequestTimeTooSkewed') return "correct this machine's clock";
   const style =
     own.base.pathname === '/'

@@ -19,7 +19,8 @@ export async function limitToThisBoot(directory: string): Promise<boolean> {
   // Without a mark, the directory is new, or its data was synced by a 0.4.0 worker.
   if (mark !== undefined) {
     for (const name of await readdir(directory))
-      if (name !== markFile && !name.startsWith('lock')) await rm(join(directory, name), { recursive: true, force: true });
+      if (name !== markFile && !name.startsWith('lock'))
+        await rm(join(directory, name), { recursive: true, force: true });
   }
   // Write the mark last, so that an interrupted removal is repeated. Sync it, so that unsynced data always has a mark.
   await replaceFile(nodeFileSystem, directory, markFile, utf8(boot));

@@ -9,7 +9,9 @@ export function discoveryOf({ discovery, backup, expect }: EmbeddedOptions, hasS
   if (!backup)
     throw new ArgumentError(`${name} requires ${settingName('backup')}, where instances publish their addresses`);
   if (!hasSecret)
-    throw new ArgumentError(`${name} requires a ${settingName('secret')}, which instances use to authenticate each other`);
+    throw new ArgumentError(
+      `${name} requires a ${settingName('secret')}, which instances use to authenticate each other`,
+    );
   if (expect !== undefined && Number(expect) !== 1)
     throw new ArgumentError(
       `${name} cannot be used with ${settingName('expect')}, because the backup determines which instance bootstraps; remove ${settingName('expect')}`,

@@ -74,7 +74,14 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
     const { port1: fromNode, port2: reports } = new MessageChannel();
     const nextReport = (): FromWorker | undefined => receiveMessageOnPort(fromNode)?.message;
     // The thread does not need the flags of the process, and some would break it.
-    const thread = startThread({ name: 'dcache', workerData: { config, application, reports }, transferList: [application, reports], execArgv: [], env: threadEnvironment(), resourceLimits });
+    const thread = startThread({
+      name: 'dcache',
+      workerData: { config, application, reports },
+      transferList: [application, reports],
+      execArgv: [],
+      env: threadEnvironment(),
+      resourceLimits,
+    });
     this.#thread = thread;
     // An exit hook is needed only if there is a cluster to leave or a backup to upload.
     if (config.listen !== undefined || config.backup !== undefined) {
@@ -113,19 +120,19 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
   }
 
   #onReport(report: FromWorker, onReady: () => void): void {
-        if (report.kind === 'log') this.#logger[report.level](withError(report.fields, report.error), report.message);
-        else if (report.kind === 'data-lost' || report.kind === 'handed-over' || report.kind === 'resumed')
-          this.emit(report.kind);
-        else if (report.kind === 'writes-lost') this.#hasLostWrites = true;
-        else if (report.kind === 'backup') this.emit('backup', report.status);
-        else if (report.kind === 'needs-credentials')
-          void provideCredentials(this.#credentials).then((reply) => this.#thread.postMessage(reply));
-        else if (report.kind === 'answer') this.#pendingRequests.get(report.id)?.(report.text);
-        else if (report.kind === 'ended') this.#failure ??= unpackError(report.error);
-        else if (report.kind === 'ready') {
-          this.port = report.port;
-          onReady();
-        }
+    if (report.kind === 'log') this.#logger[report.level](withError(report.fields, report.error), report.message);
+    else if (report.kind === 'data-lost' || report.kind === 'handed-over' || report.kind === 'resumed')
+      this.emit(report.kind);
+    else if (report.kind === 'writes-lost') this.#hasLostWrites = true;
+    else if (report.kind === 'backup') this.emit('backup', report.status);
+    else if (report.kind === 'needs-credentials')
+      void provideCredentials(this.#credentials).then((reply) => this.#thread.postMessage(reply));
+    else if (report.kind === 'answer') this.#pendingRequests.get(report.id)?.(report.text);
+    else if (report.kind === 'ended') this.#failure ??= unpackError(report.error);
+    else if (report.kind === 'ready') {
+      this.port = report.port;
+      onReady();
+    }
   }
 
   get isStopping(): boolean {

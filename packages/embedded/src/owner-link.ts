@@ -53,7 +53,12 @@ function localAddressOf({ address, listen = '', options }: Owner): Address {
  * Checks that the node of `owner` can serve this process, and lets it open the fixed port of this one. Returns false if
  * the owner has gone meanwhile. Throws if their options conflict.
  */
-export async function negotiateWith(owner: Owner, config: ResolvedOptions, path: string, logger: Logger): Promise<boolean> {
+export async function negotiateWith(
+  owner: Owner,
+  config: ResolvedOptions,
+  path: string,
+  logger: Logger,
+): Promise<boolean> {
   const { listen, port, host } = config;
   const uses = `process ${owner.pid} uses ${settingName('data-dir')} ${path}`;
   if (!owner.options || !owner.questions)

@@ -34,12 +34,12 @@ export class Routes {
   /** Throws an `ArgumentError` if the node cannot serve under `path`. */
   constructor(path: string, config: ResolvedOptions, port: number) {
     if (typeof path !== 'string' || !/^\/[^?#]*$/.test(path))
-      throw new ArgumentError(
-        `path must be the full path of the route, such as '/admin/redis', got ${show(path)}`,
-      );
+      throw new ArgumentError(`path must be the full path of the route, such as '/admin/redis', got ${show(path)}`);
     if (!config.http) throw new ArgumentError('the web UI requires http: true');
     if (config.secret === undefined)
-      throw new ArgumentError('the web UI requires the secret option; without it, any visitor could read and change the data');
+      throw new ArgumentError(
+        'the web UI requires the secret option; without it, any visitor could read and change the data',
+      );
     this.#base = parse(path)!.pathname.replace(/\/+$/, '');
     this.#port = port;
   }
@@ -80,7 +80,9 @@ export class Routes {
   /** Proxies a request to the node on a new connection. An idle pooled connection would delay `stop`. */
   #forward(incoming: IncomingRequest, path: string): Promise<Answer> {
     const { method } = incoming;
-    const given = passedHeaders.flatMap((name) => (incoming.header(name) ? [[name, incoming.header(name)!] as const] : []));
+    const given = passedHeaders.flatMap((name) =>
+      incoming.header(name) ? [[name, incoming.header(name)!] as const] : [],
+    );
     const target = {
       host: '127.0.0.1',
       port: this.#port,
@@ -115,7 +117,9 @@ function parse(url: string): URL | undefined {
 }
 
 /** Adapts a Node.js request. Express strips the mount path from `url`, and its parsers may have consumed the body. */
-function toIncomingRequest(request: IncomingMessage & { readonly originalUrl?: string; readonly body?: unknown }): IncomingRequest {
+function toIncomingRequest(
+  request: IncomingMessage & { readonly originalUrl?: string; readonly body?: unknown },
+): IncomingRequest {
   const { method = 'GET', originalUrl, url = '', headers, body = '' } = request;
   const parsed = (): string | Buffer =>
     typeof body === 'string' || Buffer.isBuffer(body) ? body : JSON.stringify(body);

@@ -102,7 +102,10 @@ test('at a start from the backup, only a changed option replaces what CONFIG SET
   const expected = ['maxmemory', '20000000', 'notify-keyspace-events', 'lK'];
   assert.deepEqual(await second.call('CONFIG', 'GET', 'maxmemory', 'notify-*'), expected);
   assert.match(second.output, /the stored setting maxmemory "20000000" overrides maxBytes/);
-  assert.match(second.output, /set the cluster's notify-keyspace-events .* because all members specify this value for notifyKeyspaceEvents/);
+  assert.match(
+    second.output,
+    /set the cluster's notify-keyspace-events .* because all members specify this value for notifyKeyspaceEvents/,
+  );
 });
 
 test('readConsistency sets the level of reads, and an unknown level is refused', async (t) => {

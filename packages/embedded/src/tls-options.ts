@@ -23,13 +23,19 @@ export function tlsOptionsOf(options: Pick<EmbeddedOptions, keyof TlsOptions>, h
         "that clients connect to, without a port, such as 'web'",
     );
   if (tlsNames.length > maxNames)
-    throw new ArgumentError(`${namesOption} has ${tlsNames.length} names; the limit is ${maxNames}, so consider using wildcards`);
+    throw new ArgumentError(
+      `${namesOption} has ${tlsNames.length} names; the limit is ${maxNames}, so consider using wildcards`,
+    );
   if (typeof tlsOnly !== 'boolean')
     throw new ArgumentError(`${settingName('tls-only')} must be true or false, got ${show(tlsOnly)}`);
   if (tlsNames.length > 0 && !hasSecret)
-    throw new ArgumentError(`${namesOption} requires a ${settingName('secret')}, from which the certificate is derived`);
+    throw new ArgumentError(
+      `${namesOption} requires a ${settingName('secret')}, from which the certificate is derived`,
+    );
   if (tlsOnly && tlsNames.length === 0)
-    throw new ArgumentError(`${settingName('tls-only')} requires ${namesOption}: the host names that clients connect to`);
+    throw new ArgumentError(
+      `${settingName('tls-only')} requires ${namesOption}: the host names that clients connect to`,
+    );
   return { tlsNames, tlsOnly };
 }
 

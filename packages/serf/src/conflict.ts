@@ -67,13 +67,18 @@ export class ConflictVote {
     const { name, mine, tags } = event;
     const place = { name, mine, existing: describe(event.existing), other: describe(event.other) };
     if (this.#isNew(`${name} ${place.other}`))
-      this.#setup.logger.warn(place, 'member name seen at two addresses; either the member moved or two members share the name');
+      this.#setup.logger.warn(
+        place,
+        'member name seen at two addresses; either the member moved or two members share the name',
+      );
     const report = { ...place, tags };
     this.#setup.report(report);
     if (!mine || this.#running || this.#setup.keepsName(report)) return;
     this.#running = true;
     this.#vote(report, event.other)
-      .catch((error: Error) => this.#setup.logger.error({ error: error.message }, 'failed to resolve the name conflict'))
+      .catch((error: Error) =>
+        this.#setup.logger.error({ error: error.message }, 'failed to resolve the name conflict'),
+      )
       .finally(() => {
         this.#running = false;
       });

@@ -205,7 +205,10 @@ export class Driver {
     const addr = this.#stopped ? undefined : addressChoice?.choose(ends);
     if (addr) {
       this.run((_, nowMs) => core.setAddress(nowMs, addr));
-      logger.info({ address: describe(core.endpoint) }, 'advertising the local address of a connection with another host');
+      logger.info(
+        { address: describe(core.endpoint) },
+        'advertising the local address of a connection with another host',
+      );
     }
     return encodePushPull(core.localState(join));
   }

@@ -142,7 +142,10 @@ export async function loadKeyring(option: Keyring | undefined, file: string | un
     keys = JSON.parse(text);
   } catch {
     // Do not attach the parser's error as the cause, because it quotes the keys.
-    throw new SerfError('keyring', `the keyring file ${file} is not valid JSON; it must contain an array of base64 keys`);
+    throw new SerfError(
+      'keyring',
+      `the keyring file ${file} is not valid JSON; it must contain an array of base64 keys`,
+    );
   }
   if (!Array.isArray(keys) || !keys.every((key) => typeof key === 'string'))
     throw new SerfError('keyring', `the keyring file ${file} must contain an array of base64 keys`);

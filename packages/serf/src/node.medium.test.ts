@@ -252,7 +252,10 @@ test('a snapshot file that cannot be used causes an error at the start', async (
 test('an error names the invalid option and its valid values', () => {
   assert.throws(() => new Serf({ name: '' }), /name must be a string of 1 to 128 characters, got ""/);
   assert.throws(() => new Serf({ name: 'a', bind: 'nonsense:x' }), /bind must be host:port/);
-  assert.throws(() => new Serf({ name: 'a', probeIntervalMs: 0 }), /probeIntervalMs must be a number of at least 1, got 0/);
+  assert.throws(
+    () => new Serf({ name: 'a', probeIntervalMs: 0 }),
+    /probeIntervalMs must be a number of at least 1, got 0/,
+  );
   assert.throws(() => new Serf({ name: 'a', userEventSizeBytes: 10_000 }), /must be at most 9216/);
   assert.throws(() => new Serf({ name: 'a', label: 'x'.repeat(300) }), /label must be at most 255 bytes/);
   assert.throws(() => new Serf({ name: 'a', keyring: ['AAAA'] }), { code: 'keyring' });

@@ -84,7 +84,8 @@ export class Serf extends EventEmitter<SerfEvents> {
    * background. Throws `SerfError` `address-in-use`, `address`, `io` or `keyring`.
    */
   async start(): Promise<void> {
-    if (this.#state !== 'new') throw new SerfError('not-running', `a Serf instance can be started only once; this one is ${this.#state}`);
+    if (this.#state !== 'new')
+      throw new SerfError('not-running', `a Serf instance can be started only once; this one is ${this.#state}`);
     this.#state = 'starting';
     try {
       await this.#start();
@@ -103,7 +104,10 @@ export class Serf extends EventEmitter<SerfEvents> {
     const { reached, faults } = await this.#join(addresses, options);
     if (reached === 0) {
       options.signal?.throwIfAborted();
-      throw new SerfError('join-failed', `failed to join any address: ${joinError(faults).message || 'no addresses were specified'}`);
+      throw new SerfError(
+        'join-failed',
+        `failed to join any address: ${joinError(faults).message || 'no addresses were specified'}`,
+      );
     }
     for (const { message: fault } of faults) this.#options.logger.warn({ fault }, 'failed to join an address');
     return reached;

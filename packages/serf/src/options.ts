@@ -216,6 +216,8 @@ function readKeyring(keyring: SerfOptions['keyring']): Keyring | undefined {
 function readAddress(option: string, text: string, defaultPort: number | undefined): HostPort {
   const address = parseHostPort(text, defaultPort);
   if (address === undefined)
-    throw new TypeError(`${option} must be host:port, such as 127.0.0.1:7946 or [::1]:7946, got ${JSON.stringify(text)}`);
+    throw new TypeError(
+      `${option} must be host:port, such as 127.0.0.1:7946 or [::1]:7946, got ${JSON.stringify(text)}`,
+    );
   return address;
 }

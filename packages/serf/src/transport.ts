@@ -132,7 +132,9 @@ export class Transport {
           if (response === undefined) return;
           if (response.type === 'error')
             fail(
-              new SerfError('refused', `${where} rejected the request: ${response.error}`, { reason: refusalReason(response.error) }),
+              new SerfError('refused', `${where} rejected the request: ${response.error}`, {
+                reason: refusalReason(response.error),
+              }),
             );
           else settle(() => resolve(response));
         } catch (cause) {

@@ -43,10 +43,14 @@ export async function fastifyBcache(server: Instance, options: FastifyBcacheOpti
   const { cache: given, decorator = 'cache', prefix, logLevel, logSerializers, ...rest } = options;
   const [unused] = given === undefined ? [] : (Object.entries(rest).find(([, value]) => value !== undefined) ?? []);
   if (unused !== undefined)
-    throw new ArgumentError(`fastifyBcache cannot combine cache with ${unused}; these options apply only to a new cache`);
+    throw new ArgumentError(
+      `fastifyBcache cannot combine cache with ${unused}; these options apply only to a new cache`,
+    );
   // Check this before opening the cache, which would otherwise be left listening.
   if (server.hasDecorator(decorator))
-    throw new ArgumentError(`the server already has a '${decorator}' decorator; set the decorator option to another name`);
+    throw new ArgumentError(
+      `the server already has a '${decorator}' decorator; set the decorator option to another name`,
+    );
   const cache = given ?? (await createCache(rest));
   if (given === undefined) server.addHook('onClose', () => cache.close({ timeout: '1s' }));
   server.decorate(decorator, cache);

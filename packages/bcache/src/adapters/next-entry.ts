@@ -36,7 +36,11 @@ export interface StoredEntry {
 /** The header in which Next.js stores the tags of a page. */
 const tagsHeader = 'x-next-cache-tags';
 
-export function toStoredEntry(value: NextValue | null, { tags = [], cacheControl }: NextContext, lastModified: number): StoredEntry {
+export function toStoredEntry(
+  value: NextValue | null,
+  { tags = [], cacheControl }: NextContext,
+  lastModified: number,
+): StoredEntry {
   const header = value?.headers?.[tagsHeader];
   const all = [...tags, ...(value?.tags ?? []), ...(typeof header === 'string' ? header.split(',') : [])];
   return { lastModified, value, tags: all, ...(cacheControl && { cacheControl }) };

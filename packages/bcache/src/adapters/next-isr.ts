@@ -2,7 +2,7 @@ import { createRequire } from 'node:module';
 import { exactMs } from '../arguments/duration.js';
 import { NextBuild, type NextSetup } from './next-build.js';
 import { type NextCache, type NextCacheSource, openNextCache } from './next-cache.js';
-import { type CacheControl, type StoredEntry, type NextContext, type NextValue, toStoredEntry } from './next-entry.js';
+import { type CacheControl, type NextContext, type NextValue, type StoredEntry, toStoredEntry } from './next-entry.js';
 import { NextPages, pageTag } from './next-pages.js';
 import { toNextMs } from './next-time.js';
 

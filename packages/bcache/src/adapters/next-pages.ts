@@ -1,7 +1,7 @@
 import type { Namespace } from '../api/namespace.js';
 import type { NextBuild, NextSetup } from './next-build.js';
 import { idleTtl, type NextCache, renew, shortKey } from './next-cache.js';
-import { type StoredEntry, type NextContext, toStoredEntry } from './next-entry.js';
+import { type NextContext, type StoredEntry, toStoredEntry } from './next-entry.js';
 
 const expiresAtMs = ({ lastModified, cacheControl }: StoredEntry): number =>
   lastModified + (cacheControl?.expire ?? Number.POSITIVE_INFINITY) * 1000;
@@ -57,8 +57,16 @@ export class NextPages {
     await this.#build.setReplaced(setup, key);
   }
 
-  async #load(setup: NextSetup, cacheKey: string, context: NextContext, copyKey: string): Promise<StoredEntry | undefined> {
-    const found = (await this.#build.readPage(setup, cacheKey, context)) as Omit<StoredEntry, 'tags'> | null | undefined;
+  async #load(
+    setup: NextSetup,
+    cacheKey: string,
+    context: NextContext,
+    copyKey: string,
+  ): Promise<StoredEntry | undefined> {
+    const found = (await this.#build.readPage(setup, cacheKey, context)) as
+      | Omit<StoredEntry, 'tags'>
+      | null
+      | undefined;
     if (!found) return undefined;
     const key = this.#keyOf(cacheKey);
     const builtMs = this.#builtMs();

@@ -66,7 +66,13 @@ export function nextCacheHandler(source: NextCacheSource): NextCacheHandler {
       renew(entries, key, expiresAtMs(stored));
       const { bytes, ...rest } = stored;
       const revalidate = state === 'stale' ? -1 : stored.revalidate;
-      return { ...rest, timestamp: toNextMs(stored.timestamp), revalidate, tags: [...stored.tags], value: streamOf(bytes) };
+      return {
+        ...rest,
+        timestamp: toNextMs(stored.timestamp),
+        revalidate,
+        tags: [...stored.tags],
+        value: streamOf(bytes),
+      };
     },
 
     async set(cacheKey, pendingEntry) {
@@ -94,7 +100,11 @@ export function nextCacheHandler(source: NextCacheSource): NextCacheHandler {
 }
 
 /** Reads a stream and stores the entry. If the stream fails, the previous entry stays. */
-async function keep(entries: Namespace<StoredEntry>, cacheKey: string, pendingEntry: Promise<NextCacheEntry>): Promise<void> {
+async function keep(
+  entries: Namespace<StoredEntry>,
+  cacheKey: string,
+  pendingEntry: Promise<NextCacheEntry>,
+): Promise<void> {
   try {
     const { value, ...rest } = await pendingEntry;
     const bytes = new Uint8Array(await new Response(value).arrayBuffer());

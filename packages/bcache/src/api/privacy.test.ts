@@ -20,5 +20,8 @@ test('a cache that other machines can reach warns unless it has a key', async ()
 test('an error names the prefix of a key, and not the id in it', async (t) => {
   const cache = await createCache();
   t.after(() => cache.close());
-  assert.throws(() => cache.set('sess:Zk3vQ8pLw1XcT7nB', undefined), /cannot store undefined for 'sess:\*', because undefined/);
+  assert.throws(
+    () => cache.set('sess:Zk3vQ8pLw1XcT7nB', undefined),
+    /cannot store undefined for 'sess:\*', because undefined/,
+  );
 });

@@ -42,7 +42,9 @@ export class MemoryHub {
     if (held === undefined) return;
     this.leave(held.bus);
     held.handlers.peers([]);
-    held.handlers.error(new CacheError('duplicate-id', `another cache uses the id '${id}'; give each cache a unique id`));
+    held.handlers.error(
+      new CacheError('duplicate-id', `another cache uses the id '${id}'; give each cache a unique id`),
+    );
     held.handlers.alone();
   }
 

@@ -46,10 +46,7 @@ test('a node with a wrong advertise and its peers report that they do not exchan
     30_000,
   );
   assert.match(said['peer']!, /'wrong' at 127\.0\.0\.9:\d+ .*ECONNREFUSED.*advertise/);
-  assert.match(
-    said['wrong']!,
-    /'peer' .*cannot reach this node, which advertises 127\.0\.0\.9:\d+.*advertise/,
-  );
+  assert.match(said['wrong']!, /'peer' .*cannot reach this node, which advertises 127\.0\.0\.9:\d+.*advertise/);
   await assert.rejects(wrong.ready({ members: 2, timeout: 1 }), { code: 'join-failed', message: /advertise/ });
   await Promise.all([peer.close(), wrong.close()]);
 });

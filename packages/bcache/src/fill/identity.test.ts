@@ -85,7 +85,8 @@ test('an argument without a unique text is refused, and the error says where it 
   for (const argument of [() => 1, Symbol('s'), new Secret(), { deep: [new WeakMap()] }, Promise.resolve(), circle])
     assert.throws(
       () => textOf('find', [1, argument]),
-      (error) => error instanceof ArgumentError && /key option for 'find': argument 2 is or contains/.test(error.message),
+      (error) =>
+        error instanceof ArgumentError && /key option for 'find': argument 2 is or contains/.test(error.message),
     );
 });
 

@@ -15,8 +15,7 @@ const maxDepth = 100;
  * that identity.
  */
 export function identityOf(load: Loading, wrapped: Map<string, Loading>): string {
-  if (load.name === '')
-    throw new ArgumentError('wrap requires the key or name option for an anonymous function');
+  if (load.name === '') throw new ArgumentError('wrap requires the key or name option for an anonymous function');
   const identity = `${load.name}#${digest(Function.prototype.toString.call(load)).slice(0, 10)}`;
   const known = wrapped.get(identity);
   if (known !== undefined && known !== load)
@@ -71,7 +70,8 @@ function write(value: unknown, place: Place): string {
 function writeObject(value: object, place: Place): string {
   const { above } = place;
   if (above.includes(value)) throw unsupportedArgumentError(place, 'a circular reference');
-  if (above.length > maxDepth) throw unsupportedArgumentError(place, `an object nested more than ${maxDepth} levels deep`);
+  if (above.length > maxDepth)
+    throw unsupportedArgumentError(place, `an object nested more than ${maxDepth} levels deep`);
   const inner: Place = { ...place, above: [...above, value] };
   const list = (values: Iterable<unknown>): string => Array.from(values, (one) => write(one, inner)).join();
   const refuse = (what: string | undefined): void => {

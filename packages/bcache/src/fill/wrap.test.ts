@@ -76,7 +76,10 @@ test('wrap: a name replaces the name and the source, so that builds of a minifie
   await cache.wrap(one, { name: 'by-key', key: (id) => `${id}` })(1);
   assert.equal(cache.get('by-key:1'), 'user 1');
   // Without both, a function without a name is refused with the remedy.
-  assert.throws(() => cache.wrap(async (id: number) => `${id}`), /requires the key or name option for an anonymous function/);
+  assert.throws(
+    () => cache.wrap(async (id: number) => `${id}`),
+    /requires the key or name option for an anonymous function/,
+  );
   assert.throws(() => cache.wrap(one, { name: '' }), { code: 'bad-argument', message: /name must be a string/ });
   assert.throws(() => cache.wrap(one, { name: 'x', tags: 'a' as never }), { code: 'bad-argument', message: /tags/ });
   await cache.close();

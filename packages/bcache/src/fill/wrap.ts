@@ -53,7 +53,9 @@ export function wrapFunction<A extends readonly unknown[], V>(
   options: WrapOptions<A, V | undefined>,
 ): Wrapped<A, V | undefined> {
   if (typeof load !== 'function')
-    throw new ArgumentError(`wrap requires a function, got ${showRedacted(load)}; for a single key, use getOrSet(key, function)`);
+    throw new ArgumentError(
+      `wrap requires a function, got ${showRedacted(load)}; for a single key, use getOrSet(key, function)`,
+    );
   checkKnown(options, wrapNames, 'wrap');
   const { name, version, key, ttl, tags, ...others } = options;
   const fill: FillOptions = {

@@ -46,7 +46,8 @@ export class FrameSeal {
   }
 
   open(sealed: Uint8Array): Uint8Array {
-    if (sealed.length < tagBytes) throw new CacheError('nonsense', `encrypted frame is too short: ${sealed.length} bytes`);
+    if (sealed.length < tagBytes)
+      throw new CacheError('nonsense', `encrypted frame is too short: ${sealed.length} bytes`);
     const decipher: DecipherGCM = createDecipheriv('aes-256-gcm', this.#key, this.#nonce());
     decipher.setAuthTag(sealed.subarray(sealed.length - tagBytes));
     const body = decipher.update(sealed.subarray(0, sealed.length - tagBytes));

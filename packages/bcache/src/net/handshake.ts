@@ -57,21 +57,24 @@ export function readHello(own: Identity, bytes: Uint8Array): Hello {
   const reader = new ByteReader(bytes);
   if (reader.text() !== magic) throw new CacheError('handshake-refused', 'the peer does not use the bcache protocol');
   const theirs = reader.u8();
-  if (theirs !== version) throw refusal(`the peer uses protocol version ${theirs}, but this node uses version ${version}`);
+  if (theirs !== version)
+    throw refusal(`the peer uses protocol version ${theirs}, but this node uses version ${version}`);
   const cluster = reader.text();
   const node = reader.text();
   const incarnation = reader.text();
   const nonce = reader.bytes();
   const id = reader.bytes();
   reader.end();
-  if (cluster !== own.cluster) throw refusal(`the peer belongs to cluster '${cluster}', but this node belongs to '${own.cluster}'`);
+  if (cluster !== own.cluster)
+    throw refusal(`the peer belongs to cluster '${cluster}', but this node belongs to '${own.cluster}'`);
   if (node === own.node)
     throw new CacheError('duplicate-id', `the peer has the same id as this node, '${node}'; ids must be unique`);
   if (nonce.length !== nonceBytes) throw refusal(`invalid nonce length: ${nonce.length} bytes`);
   const keys = own.keys();
   if (keys.length === 0 && id.length > 0) throw refusal('the peer has a key, but this node has none');
   const key = keys.find((candidate) => sameBytes(keyId(candidate), id));
-  if (keys.length > 0 && key === undefined) throw refusal(id.length === 0 ? 'the peer has no key' : 'the peer has a different key');
+  if (keys.length > 0 && key === undefined)
+    throw refusal(id.length === 0 ? 'the peer has no key' : 'the peer has a different key');
   return { node, incarnation, bytes, nonce, key };
 }
 

@@ -4,7 +4,7 @@ import { createServer as createTlsServer } from 'node:tls';
 import { BytesError, type Clock } from '@dcache/base';
 import { CacheError } from '../errors.js';
 import { FrameSeal, frame, maxHandshakeBytes, maxMessageBytes, messageReader } from './frame.js';
-import { type Hello, type Identity, readHello, readProof, writeReply, writeRejection } from './handshake.js';
+import { type Hello, type Identity, readHello, readProof, writeRejection, writeReply } from './handshake.js';
 
 /** Options for `node:tls`, in PEM format. Both sides must present a certificate signed by `ca` (mTLS). */
 export interface TlsMaterial {

@@ -13,7 +13,7 @@ import { decodeLease, encodeLease, LeaseType, LeaseWait } from '../fill/lease.js
 import { ownerOf } from '../locks/owner.js';
 import { FrameSeal, frame, maxMessageBytes, messageReader } from './frame.js';
 import { GossipBus } from './gossip-bus.js';
-import { type Identity, readReply, readHello, readProof, writeReply, writeHello } from './handshake.js';
+import { type Identity, readHello, readProof, readReply, writeHello, writeReply } from './handshake.js';
 import { Link } from './link.js';
 import { Listener } from './listener.js';
 import { resolveNetwork } from './options.js';
@@ -124,7 +124,10 @@ test('another cluster, another key, no key, the same id and invalid messages are
   const key = randomBytes(32);
   const hello = (own: Identity): Uint8Array => writeHello(own, randomBytes(16)).bytes;
   const server = identity('b', key);
-  assert.throws(() => readHello(server, hello(identity('a', key, 'other'))), /cluster 'other', but this node belongs to 'c'/);
+  assert.throws(
+    () => readHello(server, hello(identity('a', key, 'other'))),
+    /cluster 'other', but this node belongs to 'c'/,
+  );
   assert.throws(() => readHello(server, hello(identity('a', randomBytes(32)))), /a different key/);
   assert.throws(() => readHello(server, hello(identity('a'))), /has no key/);
   assert.throws(() => readHello(identity('b'), hello(identity('a', key))), /this node has none/);

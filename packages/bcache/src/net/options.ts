@@ -111,7 +111,9 @@ export function resolveNetwork(options: NetworkOptions, hasBus: boolean): Resolv
 function checkListen(listen: unknown): string {
   const parsed = typeof listen === 'string' ? readHostPort(expandRange('listen', listen)[0]!) : undefined;
   if (parsed?.port === undefined)
-    throw new ArgumentError(`listen must be host:port such as '192.168.0.1:12345' or '[::1]:12345', got ${show(listen)}`);
+    throw new ArgumentError(
+      `listen must be host:port such as '192.168.0.1:12345' or '[::1]:12345', got ${show(listen)}`,
+    );
   if (parsed.host === '')
     throw new ArgumentError(
       `listen must be host:port, got ${show(listen)}; use '127.0.0.1:${parsed.port}' for this machine only, or '0.0.0.0:${parsed.port}' for all interfaces`,
@@ -182,7 +184,9 @@ function checkTls(tls: TlsMaterial): TlsMaterial {
   checkKnown(tls, tlsNames, 'tls');
   for (const name of ['key', 'cert', 'ca'] as const)
     if (!((typeof tls[name] === 'string' || Buffer.isBuffer(tls[name])) && tls[name].length > 0))
-      throw new ArgumentError(`tls must contain key, cert and ca in PEM format; ${name} is ${show(tls[name] && typeof tls[name])}`);
+      throw new ArgumentError(
+        `tls must contain key, cert and ca in PEM format; ${name} is ${show(tls[name] && typeof tls[name])}`,
+      );
   try {
     createSecureContext(tls);
   } catch (cause) {

@@ -145,9 +145,9 @@ export class Parts {
 
   #expiredOf(name: string, key: string): Expired {
     const { store } = this.replica;
-      const slot = store.entries.find(store.space(name), key);
-      return slot < 0
-        ? { stamp: 0, graceMs: 0 }
-        : { stamp: store.entries.stampAt(slot), graceMs: store.entries.extraAt(slot).graceMs };
-    }
+    const slot = store.entries.find(store.space(name), key);
+    return slot < 0
+      ? { stamp: 0, graceMs: 0 }
+      : { stamp: store.entries.stampAt(slot), graceMs: store.entries.extraAt(slot).graceMs };
+  }
 }

@@ -37,7 +37,9 @@ export async function waitUntilReady(source: ReadySource, options: ReadyOptions)
   const timeoutMs = toTimerMs(timeout ?? (members === undefined ? Infinity : 30_000), 'timeout', 0, true);
   if (signal !== undefined) checkSignal(signal);
   if (wanted > 1 && !source.network.isShared)
-    throw new ArgumentError(`ready cannot wait for ${show(members)} members, because a cache without listen has no peers`);
+    throw new ArgumentError(
+      `ready cannot wait for ${show(members)} members, because a cache without listen has no peers`,
+    );
   signal?.throwIfAborted();
   let isOver = false;
   const late = (): Promise<never> => Promise.reject(timeoutError(source, wanted, timeoutMs));
@@ -58,7 +60,8 @@ export async function waitUntilReady(source: ReadySource, options: ReadyOptions)
 
 function timeoutError({ joined, network }: ReadySource, wanted: number, timeoutMs: number): CacheError {
   const { joinFault } = network;
-  const reason = joinFault?.message ?? 'check that the other nodes are running and that peers lists at least one of them';
+  const reason =
+    joinFault?.message ?? 'check that the other nodes are running and that peers lists at least one of them';
   const message = `synchronized with only ${joined} of ${wanted} members after ${timeoutMs} ms: ${reason}`;
   return new CacheError('join-failed', message, { cause: joinFault });
 }

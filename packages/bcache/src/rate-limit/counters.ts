@@ -17,7 +17,9 @@ export class RateCounters {
   /** Counters with the same name are shared across all nodes. */
   constructor(cache: Namespace<unknown>, name: string) {
     if (typeof name !== 'string' || name === '')
-      throw new ArgumentError(`a rate limit requires a name, got ${show(name)}; limits with the same name share their counters`);
+      throw new ArgumentError(
+        `a rate limit requires a name, got ${show(name)}; limits with the same name share their counters`,
+      );
     this.name = name;
     this.#cache = cache.namespace<number>('rate-limit');
   }

@@ -150,7 +150,10 @@ test('a stamp after 2088 is an invalid message, and the time stays', () => {
     .text('')
     .text('k')
     .varint(latestStamp + 1);
-  assert.throws(() => replicator.step('x', encodeBatch('x/1', 1, 1, deletion.finish()).bytes), /has an invalid stamp or dot: stamp/);
+  assert.throws(
+    () => replicator.step('x', encodeBatch('x/1', 1, 1, deletion.finish()).bytes),
+    /has an invalid stamp or dot: stamp/,
+  );
   const positions = { type: MessageType.positions, wantsReply: false, nowMs: 2 ** 52, echoMs: 0 } as const;
   const entries = [{ origin: 'x/1', seen: 0, dot: 1, reach: 1 }];
   replicator.step('x', encodeMessage({ ...positions, entries }));

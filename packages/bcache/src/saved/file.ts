@@ -90,7 +90,8 @@ export async function* readChunks(path: string, file: FileHandle): AsyncGenerato
     new CacheError('damaged-file', `cannot load ${path}: ${why}; nothing was loaded`);
   let at = 0;
   const next = async (length: number): Promise<Buffer> => {
-    if (at + length > size) throw fault(`the file is truncated at offset ${size}: expected ${length} bytes at offset ${at}`);
+    if (at + length > size)
+      throw fault(`the file is truncated at offset ${size}: expected ${length} bytes at offset ${at}`);
     const bytes = Buffer.allocUnsafe(length);
     for (let done = 0; done < length; ) {
       const { bytesRead } = await file.read(bytes, done, length - done, at);
@@ -102,7 +103,8 @@ export async function* readChunks(path: string, file: FileHandle): AsyncGenerato
   };
   const start = await next(magic.length);
   if (!start.subarray(0, 7).equals(magic.subarray(0, 7))) throw fault('not a saved cache file');
-  if (start[7] !== magic[7]) throw fault(`the file has format ${start[7]}, but this version supports format ${magic[7]}`);
+  if (start[7] !== magic[7])
+    throw fault(`the file has format ${start[7]}, but this version supports format ${magic[7]}`);
   for (let count = 0; ; count++) {
     const [length, check] = numbersOf(await next(headBytes));
     if (length === 0) {

@@ -208,7 +208,10 @@ export class Admin {
         });
       const explained = finalError(error.failure, 'prepare', false, link.address);
       if (kind !== 'unknown') throw explained;
-      throw new ClientError(explained.code, `${cause.message}; nothing was restored`, { cause, reason: explained.reason });
+      throw new ClientError(explained.code, `${cause.message}; nothing was restored`, {
+        cause,
+        reason: explained.reason,
+      });
     }
   }
 

@@ -9,9 +9,7 @@ export function toJson(value: unknown): string {
   try {
     text = JSON.stringify(value);
   } catch (error) {
-    throw new ArgumentError(
-      `cannot serialize value as JSON: ${(error as Error).message}`,
-    );
+    throw new ArgumentError(`cannot serialize value as JSON: ${(error as Error).message}`);
   }
   if (text === undefined) throw new ArgumentError(`value is ${show(value)}; it must be serializable as JSON`);
   return text;

@@ -106,7 +106,10 @@ class BackupRun {
   async restoreTo(url: string, atMs: number | undefined, replace: boolean): Promise<void> {
     const target = new Archive(openStorage(url, { name: '--to', signal: this.#environment.signal }), this.#keys);
     if (!replace && (await target.lastSequence()) > 0)
-      throw new BackupError('foreign', `${target.url} already contains a backup; use --replace to make the restored state its latest state`);
+      throw new BackupError(
+        'foreign',
+        `${target.url} already contains a backup; use --replace to make the restored state its latest state`,
+      );
     const { machine, timeMs, entries } = await this.#rebuild(atMs);
     await rewind(target, machine, {
       onWait: (writer) => this.progress.show(`requesting a handover from cluster ${writer}`),

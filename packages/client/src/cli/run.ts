@@ -49,7 +49,10 @@ export async function run(
       return set(client, action, environment);
     case 'delete': {
       const { key, ifRevision } = action;
-      const deleted = await withCliMessage(client.delete(key, { ifRevision, signal }), explainCondition('nothing was deleted'));
+      const deleted = await withCliMessage(
+        client.delete(key, { ifRevision, signal }),
+        explainCondition('nothing was deleted'),
+      );
       if (isJson) json({ key, deleted });
       else if (!deleted) reportMissing(key);
       return deleted ? ExitCode.ok : ExitCode.notFound;
@@ -100,7 +103,9 @@ export async function run(
       return runBackup(action, {
         ...environment,
         restore: (chunks, replace) =>
-          withCliMessage(client.admin.restoreSnapshot(chunks, { replace, signal }), (error) => withReplace(error, replace)),
+          withCliMessage(client.admin.restoreSnapshot(chunks, { replace, signal }), (error) =>
+            withReplace(error, replace),
+          ),
         describe: formatRestored,
       });
     }
@@ -203,7 +208,11 @@ async function save(client: Client, action: ActionOf<'snapshot-save'>, environme
   return ExitCode.ok;
 }
 
-async function restore(client: Client, action: ActionOf<'snapshot-restore'>, environment: RunEnvironment): Promise<ExitCode> {
+async function restore(
+  client: Client,
+  action: ActionOf<'snapshot-restore'>,
+  environment: RunEnvironment,
+): Promise<ExitCode> {
   const { file, replace } = action;
   const progress = new Progress(environment.progress);
   const { signal } = environment;

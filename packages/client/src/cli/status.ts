@@ -47,7 +47,8 @@ export async function statusOf(
       signal,
     );
     if (addresses.length > 1)
-      servers = asked.flatMap((view) => ('error' in view ? [] : [view.servers])).find((reported) => reported.length > 0) ?? [];
+      servers =
+        asked.flatMap((view) => ('error' in view ? [] : [view.servers])).find((reported) => reported.length > 0) ?? [];
   }
   const views = servers.length === 0 && asked ? asked : await viewsOf(client, servers, signal);
   const fault = faultOf(servers, views);

@@ -53,7 +53,8 @@ export function addImportCommand(
   addCopyOptions(importing, 'source').action((sources: string[], flags: Flags, self: Command) => {
     const given = sources.find(isUrl);
     const url = given === undefined ? undefined : parseSourceUrl(given);
-    if (url && sources.length > 1) self.error('error: specify either files or a single URL; for a cluster, the URL of any node is enough');
+    if (url && sources.length > 1)
+      self.error('error: specify either files or a single URL; for a cluster, the URL of any node is enough');
     if (flags.follow && !url) self.error('error: --follow needs a running server, such as redis://old-host:6379');
     act({
       kind: 'import',
@@ -76,7 +77,10 @@ export function addExportCommand(
   ).option('--follow', 'keep copying changes until you press Ctrl-C, then compare source and target');
   addCopyOptions(exporting, 'target').action((text: string) => {
     const url = parseSourceUrl(text, 'the target');
-    if (url.database) exporting.error('error: the URL must not include a database, because keys are exported to their original databases');
+    if (url.database)
+      exporting.error(
+        'error: the URL must not include a database, because keys are exported to their original databases',
+      );
     act({ kind: 'export', url, ...copyOptionsOf(exporting, 'target', url) });
   });
 }

@@ -136,7 +136,10 @@ test('an error of the command line starts like any other, and names its reason',
   const faults: readonly (readonly [readonly string[], RegExp])[] = [
     [['gett', 'k'], /^dcache-client: unknown command 'gett'; did you mean get\?\n$/],
     [['del', 'k'], /^dcache-client: unknown command 'del'; did you mean delete\?\n$/],
-    [['zebra'], /^dcache-client: unknown command 'zebra'; see --help; to run a Redis command, prefix it with redis.*\n$/],
+    [
+      ['zebra'],
+      /^dcache-client: unknown command 'zebra'; see --help; to run a Redis command, prefix it with redis.*\n$/,
+    ],
     [['set', 'k', 'v', 'more', 'still'], /^dcache-client: unexpected argument 'more'; usage: dcache-client set /],
     [['servers', 'x'], /^dcache-client: unexpected argument 'x'; usage: dcache-client servers/],
     [['get'], /^dcache-client: missing required argument 'key'/],

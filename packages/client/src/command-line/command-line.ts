@@ -262,7 +262,8 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
 
   command('completion <shell>', `print a shell completion script: ${completionShells.join(', ')}`).action(
     (shell: string) => {
-      if (!completionShells.includes(shell)) program.error(`error: the shell must be one of ${completionShells.join(', ')}`);
+      if (!completionShells.includes(shell))
+        program.error(`error: the shell must be one of ${completionShells.join(', ')}`);
       action = { kind: 'completion', script: completionScript(shell, completed(program)) };
     },
   );

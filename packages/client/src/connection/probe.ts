@@ -39,7 +39,11 @@ export function speaksHttp2(target: Target, ms: number, signal: AbortSignal): Pr
   });
 }
 
-function probe(ms: number, signal: AbortSignal, start: (settle: (result: boolean) => void) => Socket): Promise<boolean> {
+function probe(
+  ms: number,
+  signal: AbortSignal,
+  start: (settle: (result: boolean) => void) => Socket,
+): Promise<boolean> {
   return new Promise((resolve) => {
     const settle = (result: boolean): void => {
       clearTimeout(timer);

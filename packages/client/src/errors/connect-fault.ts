@@ -94,7 +94,10 @@ export function throughProxy(fault: ConnectFault, proxy: Address & { readonly va
 export function tlsFault(error: NodeJS.ErrnoException, name: string, hasCertificate: boolean): ConnectFault {
   const code = error.code ?? '';
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID')
-    return permanent('certificate-wrong-name', `presented a certificate that is not valid for ${name}${namesOf(error)}`);
+    return permanent(
+      'certificate-wrong-name',
+      `presented a certificate that is not valid for ${name}${namesOf(error)}`,
+    );
   if (code === 'CERT_HAS_EXPIRED') return permanent('certificate-expired', 'presented an expired certificate');
   if (untrusted.has(code))
     return permanent('certificate-untrusted', `presented an untrusted certificate: ${error.message}`);
@@ -133,10 +136,20 @@ export const noAnswer: ConnectFault = temporary('no-answer', 'did not respond in
 
 /** OpenSSL's error codes for untrusted certificates, as named by Node. (`X509_V_ERR_…`) */
 const untrusted: ReadonlySet<string> = new Set([
-  'SELF_SIGNED_CERT_IN_CHAIN', 'DEPTH_ZERO_SELF_SIGNED_CERT', 'UNABLE_TO_GET_ISSUER_CERT',
-  'UNABLE_TO_GET_ISSUER_CERT_LOCALLY', 'UNABLE_TO_VERIFY_LEAF_SIGNATURE', 'CERT_UNTRUSTED', 'CERT_REJECTED',
-  'CERT_NOT_YET_VALID', 'CERT_REVOKED', 'CERT_SIGNATURE_FAILURE', 'INVALID_CA', 'INVALID_PURPOSE',
-  'PATH_LENGTH_EXCEEDED', 'CERT_CHAIN_TOO_LONG',
+  'SELF_SIGNED_CERT_IN_CHAIN',
+  'DEPTH_ZERO_SELF_SIGNED_CERT',
+  'UNABLE_TO_GET_ISSUER_CERT',
+  'UNABLE_TO_GET_ISSUER_CERT_LOCALLY',
+  'UNABLE_TO_VERIFY_LEAF_SIGNATURE',
+  'CERT_UNTRUSTED',
+  'CERT_REJECTED',
+  'CERT_NOT_YET_VALID',
+  'CERT_REVOKED',
+  'CERT_SIGNATURE_FAILURE',
+  'INVALID_CA',
+  'INVALID_PURPOSE',
+  'PATH_LENGTH_EXCEEDED',
+  'CERT_CHAIN_TOO_LONG',
 ]);
 
 function permanent(reason: ClientErrorReason, text: string): ConnectFault {

@@ -205,10 +205,7 @@ class Copy {
     if (target instanceof RedisTarget)
       await prepareExport({ source, target, existing, report, signal, database: this.#action.target.database });
     else if (source.info.has('dcache_version') && existing === 'replace')
-      throw new ClientError(
-        'bad-argument',
-        `${addresses[0]} is a dcache node, so --replace might delete the source`,
-      );
+      throw new ClientError('bad-argument', `${addresses[0]} is a dcache node, so --replace might delete the source`);
     // Check that the source is readable before deleting anything.
     for (const primary of source.primaries) {
       const info = await source.infoOf(primary, 'replication');

@@ -76,10 +76,7 @@ test('every call refuses a key of another type', async () => {
 test('text with half of a surrogate pair is refused as a key and as a value, and nothing is sent', async () => {
   const { fake, client } = await connected();
   for (const half of ['\ud800', 'a\udfff', '\udc00\ud800']) {
-    await refused(
-      client.set(half, 'x'),
-      /^key contains a lone surrogate at index \d+; it must be well-formed Unicode/,
-    );
+    await refused(client.set(half, 'x'), /^key contains a lone surrogate at index \d+; it must be well-formed Unicode/);
     await refused(client.set('k', half), /^value .*surrogate/);
     await refused(client.get(half), /^key is .*surrogate/);
     await refused(client.getEntry(half), /^key is .*surrogate/);
@@ -102,9 +99,15 @@ test('an unknown option is refused, with a list of the valid ones', async () => 
     client.set('k', 'x', { timeout: 5 }),
     /^set has no option "timeout"; .*ifAbsent.*; did you mean timeoutMs, in mill/,
   );
-  await refused(client.get('k', { consistency: 'local' }), /^get has no option "consistency"; .*; did you mean level\?/);
+  await refused(
+    client.get('k', { consistency: 'local' }),
+    /^get has no option "consistency"; .*; did you mean level\?/,
+  );
   await refused(client.set('k', 'x', { timeout: 5 }), /did you mean timeoutMs/);
-  await refused(client.getEntry('k', { nonsense: 1 }), /^getEntry has no option "nonsense"; valid options are .*level$/);
+  await refused(
+    client.getEntry('k', { nonsense: 1 }),
+    /^getEntry has no option "nonsense"; valid options are .*level$/,
+  );
   await refused(client.getMany(['k'], { ttlMs: 5 }), /^getMany has no option "ttlMs"/);
   await refused(client.setMany([{ key: 'k', value: 'x', ex: 5 }]), /^entries\[0\] has no option "ex"; .*ttlMs/);
   await refused(client.setMany([{ key: 'k', value: 'x' }], { ttlMs: 5 }), /^setMany has no option "ttlMs"/);

@@ -126,7 +126,8 @@ function resolveAddresses(address: ClientOptions['address']): string[] {
     throw new ArgumentError(
       `address is ${show(address)}; it must be the host:port of a server, such as localhost:9200, or an array of addresses`,
     );
-  if (addresses.length === 0) throw new ArgumentError('address is empty; it must be the host:port of at least one server');
+  if (addresses.length === 0)
+    throw new ArgumentError('address is empty; it must be the host:port of at least one server');
   const copy = Array.from<string>(addresses);
   for (const one of copy) checkAddress(one);
   return copy;
@@ -158,7 +159,9 @@ function resolveNear(near: ClientOptions['near']): NearOptions | undefined {
   const { prefix, level = 'local' } = near;
   const maxBytes = typeof near.maxBytes === 'string' ? parseSize(near.maxBytes) : near.maxBytes;
   if (maxBytes === undefined)
-    throw new ArgumentError(`near.maxBytes is ${show(near.maxBytes)}; it must be a number of bytes or a size such as '64mb'`);
+    throw new ArgumentError(
+      `near.maxBytes is ${show(near.maxBytes)}; it must be a number of bytes or a size such as '64mb'`,
+    );
   if (prefix !== undefined) checkText('near.prefix', prefix, 'a string');
   if (level !== 'local' && level !== 'lease')
     throw new ArgumentError(`near.level is ${show(level)}; it must be local or lease`);

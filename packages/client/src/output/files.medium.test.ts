@@ -140,7 +140,10 @@ test('a snapshot cannot be written to a terminal or read from it, under any name
   const refused = (name: string, purpose: string, instead: string): unknown[] => [
     ...[1, `dcache-client: ${name} cannot be ${purpose}: it is a terminal; ${instead}`],
   ];
-  const [toOne, oneTo] = ['specify a file, or redirect the output to a file', 'specify a file, or redirect the input from a file'];
+  const [toOne, oneTo] = [
+    'specify a file, or redirect the output to a file',
+    'specify a file, or redirect the input from a file',
+  ];
   for (const name of ['-', '/dev/stdout'])
     assert.deepEqual(atTerminal(`snapshot-save ${name}`), refused('standard output', 'written', toOne), name);
   assert.deepEqual(atTerminal('snapshot-save /dev/tty'), refused('/dev/tty', 'written', toOne));

@@ -39,7 +39,10 @@ function ownOutput(): 'stdout' {
 /** Throws a `FileError` if `name` is a terminal, because a snapshot is binary data. */
 export function rejectTerminal(fd: number, name: string, purpose: 'read' | 'written'): void {
   if (!isatty(fd)) return;
-  const instead = purpose === 'read' ? 'specify a file, or redirect the input from a file' : 'specify a file, or redirect the output to a file';
+  const instead =
+    purpose === 'read'
+      ? 'specify a file, or redirect the input from a file'
+      : 'specify a file, or redirect the output to a file';
   throw new FileError(name, purpose, new Error(`it is a terminal; ${instead}`));
 }
 

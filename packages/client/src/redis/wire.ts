@@ -150,7 +150,8 @@ export class Wire {
       this.#stage = undefined;
       if (this.takeMessage?.(reply)) continue;
       const first = this.#waiting[0];
-      if (!first) throw new Error(reply instanceof ServerError ? reply.message : 'the server sent an unsolicited reply');
+      if (!first)
+        throw new Error(reply instanceof ServerError ? reply.message : 'the server sent an unsolicited reply');
       if (first.replies.push(reply) === first.count) this.#waiting.shift()!.settle();
     }
   }

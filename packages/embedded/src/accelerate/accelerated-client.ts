@@ -141,7 +141,9 @@ export class AcceleratedClient {
     if (field('node') === undefined || field('laddr') !== this.#shared.address)
       this.#shared.refuse('is not connected to redis.url');
     else if (Number.parseInt(version ?? '', 10) > newestMajor)
-      this.#shared.refuse(`is ${name} ${version}, but this version of dcache supports ${name} only up to ${newestMajor}`);
+      this.#shared.refuse(
+        `is ${name} ${version}, but this version of dcache supports ${name} only up to ${newestMajor}`,
+      );
     else if (field('redir') !== '-1')
       this.#shared.refuse('uses key tracking, such as clientSideCache, so its reads must go to the node');
     else if (field('flags') === 'N') {

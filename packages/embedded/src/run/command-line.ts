@@ -134,8 +134,7 @@ function environmentWarnings(environment: NodeJS.ProcessEnv, given: ReadonlyMap<
   const warnings: string[] = [];
   if (unused.length > 0)
     warnings.push(`.env is not loaded, so the node ignores ${unused.join(', ')}; add --dotenv .env`);
-  if (overridden.length > 0)
-    warnings.push(`overriding ${overridden.join(', ')} so that the command uses this Redis`);
+  if (overridden.length > 0) warnings.push(`overriding ${overridden.join(', ')} so that the command uses this Redis`);
   if (environment['DCACHE_SECRET'] === '' && !hasFlag('DCACHE_SECRET') && !environment['DCACHE_SECRET_FILE'])
     warnings.push(
       'DCACHE_SECRET is empty, so every user of this machine can read and change the data; set or unset it',

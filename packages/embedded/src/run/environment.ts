@@ -24,7 +24,9 @@ export function parseVariables(list: string): [name: string, text: string][] {
   for (const part of list.split(/,(?=[\w.:-]+=)/)) {
     const [, name, text = ''] = /^([\w.:-]+)=(.*)$/s.exec(part) ?? [];
     if (!name || /\{\w+\}/.test(text.replace(placeholders, '')))
-      throw new TypeError("--env must be NAME=text, where text may contain {url}, {host}, {port} or {password}, such as 'REDIS={url}'");
+      throw new TypeError(
+        "--env must be NAME=text, where text may contain {url}, {host}, {port} or {password}, such as 'REDIS={url}'",
+      );
     const last = variables.at(-1);
     if (last && /[A-Z]/.test(last[0]) && /^[A-Z]?[a-z][A-Za-z]*$/.test(name)) last[1] += `,${part}`;
     else variables.push([name, text]);

@@ -67,7 +67,8 @@ export class ProcessTree {
       const all = this.#list();
       const awaited = this.#awaited(all);
       if (all.length === 0 || (awaited.length === 0 && waitedMs >= settleMs)) return all;
-      if (waitedMs === reportAfterMs) printNotice(`keeping Redis running until these processes exit: ${namesOf(awaited)}`);
+      if (waitedMs === reportAfterMs)
+        printNotice(`keeping Redis running until these processes exit: ${namesOf(awaited)}`);
       await pause(systemClock, pollMs);
     }
   }

@@ -217,7 +217,9 @@ export class Prober {
     };
     this.#probe = probe;
     if (timing.probeTimeoutMs < durationMs)
-      probe.timers.push(timers.at(nowMs + timing.probeTimeoutMs, () => this.#probeIndirectly(probe, nowMs + durationMs)));
+      probe.timers.push(
+        timers.at(nowMs + timing.probeTimeoutMs, () => this.#probeIndirectly(probe, nowMs + durationMs)),
+      );
     probe.timers.push(timers.at(nowMs + durationMs, () => this.#fail(probe)));
     if (target.state === NodeState.alive) this.#gossip.sendDirect(endpointOf(target), ping);
     else {

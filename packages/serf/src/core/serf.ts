@@ -125,7 +125,7 @@ export class SerfCore {
     return new Swim({
       name: setup.name,
       endpoint: setup.endpoint,
-      meta: codec.encodeTags(setup.tags),
+      meta: setup.codec.encodeTags(setup.tags),
       vsn: versions,
       timing: setup.timing,
       codec: setup.codec,

@@ -61,7 +61,11 @@ function listen(server: Server, host: string, port: number): Promise<void> {
   return new Promise((resolve, reject) => {
     server.once('error', (cause: NodeJS.ErrnoException) => {
       const code = cause.code === 'EADDRINUSE' ? 'address-in-use' : 'io';
-      reject(new SerfError(code, `the RPC server cannot listen on ${formatAddress(host, port)}: ${cause.message}`, { cause }));
+      reject(
+        new SerfError(code, `the RPC server cannot listen on ${formatAddress(host, port)}: ${cause.message}`, {
+          cause,
+        }),
+      );
     });
     server.listen({ host, port, exclusive: true }, () => {
       server.removeAllListeners('error');

@@ -46,7 +46,8 @@ export function encodeKeyResponse(response: KeyResponse): Uint8Array {
 }
 
 export function decodeKeyResponse(payload: Uint8Array): KeyResponse {
-  if (payload[0] !== SerfType.keyResponse) throw new WireError(`expected a key response, got message type ${payload[0]}`);
+  if (payload[0] !== SerfType.keyResponse)
+    throw new WireError(`expected a key response, got message type ${payload[0]}`);
   const reader = new MsgpackReader(payload, 1);
   let ok = false;
   let message = '';
@@ -82,7 +83,8 @@ export function encodeConflictResponse(member: Member | undefined, endpoint: End
 
 /** The address at which the responding member knows the name. Undefined if it does not know the name. */
 export function decodeConflictResponse(payload: Uint8Array): Endpoint | undefined {
-  if (payload[0] !== SerfType.conflictResponse) throw new WireError(`expected a conflict response, got message type ${payload[0]}`);
+  if (payload[0] !== SerfType.conflictResponse)
+    throw new WireError(`expected a conflict response, got message type ${payload[0]}`);
   const reader = new MsgpackReader(payload, 1);
   if (reader.nil()) return undefined;
   let addr: Uint8Array = new Uint8Array(0);

@@ -57,10 +57,10 @@ export class Keyring {
 
   /** Adds a key at the end. Has no effect if it is installed. */
   install(key: Uint8Array): void {
-    if (!isKeyLength(key.length))
-      throw new SerfError('keyring', `key must be 16, 24 or 32 bytes, got ${key.length}`);
+    if (!isKeyLength(key.length)) throw new SerfError('keyring', `key must be 16, 24 or 32 bytes, got ${key.length}`);
     if (this.has(key)) return;
-    if (this.#keys.length >= maxKeys) throw new SerfError('keyring', `the keyring is full; the limit is ${maxKeys} keys`);
+    if (this.#keys.length >= maxKeys)
+      throw new SerfError('keyring', `the keyring is full; the limit is ${maxKeys} keys`);
     this.#keys.push(new Uint8Array(key));
   }
 

@@ -107,8 +107,7 @@ export function lzwDecode(input: Uint8Array, maxBytes: number): Uint8Array {
     expanded[--start] = walk;
     const first = walk;
     const length = expanded.length - start + (usesNextEntry ? 1 : 0);
-    if (out.length + length > maxBytes)
-      throw new WireError(`decompressed data exceeds the limit of ${maxBytes} bytes`);
+    if (out.length + length > maxBytes) throw new WireError(`decompressed data exceeds the limit of ${maxBytes} bytes`);
     out.raw(expanded.subarray(start));
     if (usesNextEntry) out.u8(first);
     if (last >= 0) {

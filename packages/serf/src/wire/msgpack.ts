@@ -199,7 +199,8 @@ export class MsgpackReader {
         const at = this.#advance(8);
         const value = type === 0xcf ? this.#view.getBigUint64(at) : this.#view.getBigInt64(at);
         const number = Number(value);
-        if (!Number.isSafeInteger(number)) throw new WireError(`the integer at offset ${at - 1} is outside the safe integer range`);
+        if (!Number.isSafeInteger(number))
+          throw new WireError(`the integer at offset ${at - 1} is outside the safe integer range`);
         return number;
       }
       case 0xd0:
@@ -282,7 +283,8 @@ export class MsgpackReader {
 
   /** Skips one value of any type. */
   skip(depth = 0): void {
-    if (depth > maxDepth) throw new WireError(`values are nested more than ${maxDepth} levels deep at offset ${this.#at}`);
+    if (depth > maxDepth)
+      throw new WireError(`values are nested more than ${maxDepth} levels deep at offset ${this.#at}`);
     if (++this.#skipped > maxSkipped) throw new WireError(`message has more than ${maxSkipped} unrecognized values`);
     const type = this.#peek();
     if (type < 0x80 || type >= 0xe0) this.#at++;

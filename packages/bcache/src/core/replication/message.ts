@@ -112,15 +112,23 @@ function unpackStatus(bits: number, vouchesSince: number): Status {
 /** Each entry ends with its readiness or, if its origin is empty, with the packed status. */
 const entries: Field<readonly PositionEntry[]> = {
   write: (writer, list) => {
-    if (list.length > maxEntries) throw new BytesError(`message has ${list.length} positions; the limit is ${maxEntries}`);
+    if (list.length > maxEntries)
+      throw new BytesError(`message has ${list.length} positions; the limit is ${maxEntries}`);
     writer.varint(list.length);
     for (const { origin, seen, dot, reach, readiness = Readiness.ready, status } of list)
-      writer.text(origin).varint(seen).varint(dot).varint(reach).varint(status ? packStatus(status) : readiness);
+      writer
+        .text(origin)
+        .varint(seen)
+        .varint(dot)
+        .varint(reach)
+        .varint(status ? packStatus(status) : readiness);
   },
   read: (reader) => {
     const count = reader.varint();
     if (count > maxEntries || count * 5 > reader.remaining)
-      throw new BytesError(`invalid position count ${count} with ${reader.remaining} bytes remaining; the limit is ${maxEntries}`);
+      throw new BytesError(
+        `invalid position count ${count} with ${reader.remaining} bytes remaining; the limit is ${maxEntries}`,
+      );
     return Array.from({ length: count }, () => {
       const entry = { origin: reader.text(), seen: reader.varint(), dot: reader.varint(), reach: reader.varint() };
       if (entry.origin === '') return { ...entry, status: unpackStatus(reader.varint(), entry.dot) };
@@ -173,6 +181,8 @@ export function readBatch(bytes: Uint8Array): Batch {
   const first = reader.varint();
   const count = reader.varint();
   if (first < 1 || count < 1 || count > reader.remaining)
-    throw new BytesError(`invalid batch: first sequence number ${first}, ${count} changes, ${reader.remaining} bytes remaining`);
+    throw new BytesError(
+      `invalid batch: first sequence number ${first}, ${count} changes, ${reader.remaining} bytes remaining`,
+    );
   return { origin, first, count, bytes, runAt: reader.offset };
 }

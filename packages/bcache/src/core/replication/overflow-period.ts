@@ -8,7 +8,8 @@ import type { ReplicatorContext } from './context.js';
 export function tickOverflow(context: ReplicatorContext): void {
   const { hashedTombstones } = context.store.deletions;
   const isReceiving = context.receiver !== undefined || context.topUp !== undefined || context.isStale;
-  if (isReceiving || context.peers.length === 0 || context.unsettledAtMs < 0) context.unsettledAtMs = context.monotonicMs;
+  if (isReceiving || context.peers.length === 0 || context.unsettledAtMs < 0)
+    context.unsettledAtMs = context.monotonicMs;
   if (isReceiving) return;
   if (hashedTombstones.isOverflowFull || context.monotonicMs - context.unsettledAtMs > context.deletionDelayMs)
     hashedTombstones.dropOverflow();

@@ -212,7 +212,9 @@ export class StateReceiver {
     const index = reader.varint();
     if (index < this.#origins.length) return this.#origins[index]!;
     if (index !== this.#origins.length || index >= maxOrigins)
-      throw new BytesError(`state transfer refers to origin ${index}, but has defined only ${this.#origins.length} origins`);
+      throw new BytesError(
+        `state transfer refers to origin ${index}, but has defined only ${this.#origins.length} origins`,
+      );
     const origin = reader.text();
     this.#origins.push(origin);
     return origin;

@@ -176,7 +176,7 @@ export class KeyWriter implements FileVisitor {
     this.#report.neededBytes += code.length;
   }
 
-  skipKey(text: string): void {
+  leaveOut(text: string): void {
     this.#report.problems.add(text);
   }
 
@@ -293,9 +293,7 @@ export class KeyWriter implements FileVisitor {
     const canSetCounters = this.#target?.canSetCounters ?? true;
     for (const write of streamEndWrites(key, end, current, canSetCounters)) this.#write([write]);
     if (!canSetCounters)
-      this.#report.notes.add(
-        'the target cannot set stream counters, so entries-added and lag in XINFO may differ',
-      );
+      this.#report.notes.add('the target cannot set stream counters, so entries-added and lag in XINFO may differ');
     if (end.groups.some(({ consumers }) => consumers.length > 0))
       this.#report.notes.add('in large streams, the idle times of consumers are reset');
     if (this.#batches) return;

@@ -37,7 +37,10 @@ const maxIntegerDigits = 20;
 export async function prepareExport(check: ExportCheck): Promise<void> {
   const { source, target, existing, report } = check;
   if (!source.info.has('dcache_version'))
-    throw new ClientError('bad-argument', `${source.primaries[0]} is not a dcache node; --addr must point to the source cluster`);
+    throw new ClientError(
+      'bad-argument',
+      `${source.primaries[0]} is not a dcache node; --addr must point to the source cluster`,
+    );
   target.isMerging = existing === 'merge';
   for (const database of keyCounts(source.info).keys()) {
     target.databases.add(database);

@@ -32,7 +32,7 @@ export class FileComparison implements FileVisitor {
 
   library(): void {}
 
-  skipKey(): void {}
+  leaveOut(): void {}
 
   async advance(): Promise<void> {
     if (this.#held.length >= batchKeys) await this.flush();

@@ -65,7 +65,9 @@ export async function importFiles({
   await compareLibraries(target, writer.loaded, report);
   const others = existing === 'merge' ? 0 : (await target.size()) - report.keys;
   if (others > 0)
-    report.problems.add(`the cluster has ${amount(others, 'key')} more than the files, which means that clients are writing to it`);
+    report.problems.add(
+      `the cluster has ${amount(others, 'key')} more than the files, which means that clients are writing to it`,
+    );
   await confirmTarget(target, report, 0);
   const aheadMs = target.nowMs - Date.now();
   if (report.expired > 0 && aheadMs > maxAheadMs)
@@ -88,7 +90,7 @@ function both(writer: KeyWriter, comparison: FileComparison): FileConsumer {
       for (const one of each) one.end();
     },
     library: (code) => writer.library(code),
-    skipKey: (text) => writer.skipKey(text),
+    leaveOut: (text) => writer.leaveOut(text),
     advance: () => writer.advance(),
   };
 }

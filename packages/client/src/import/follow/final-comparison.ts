@@ -23,7 +23,8 @@ export interface FinalComparison {
 
 /** The maximum number of passes that search for a write that the source has counted. */
 const maxPasses = 3;
-const stillWriting = 'so clients are still writing to it; stop them before the comparison (with --follow, before you press Ctrl-C)';
+const stillWriting =
+  'so clients are still writing to it; stop them before the comparison (with --follow, before you press Ctrl-C)';
 
 /**
  * Compares every key. Then it makes sure that neither side has changed meanwhile, because a key that was equal early in
@@ -70,7 +71,9 @@ async function confirmSource(options: FinalComparison): Promise<void> {
     if (mirror.hasAllDatabases && !after.countsExpiries && before.expiredFields === after.expiredFields)
       report.problems.add(`${text}, ${stillWriting}`);
     else if (!hasSeenAll)
-      report.notes.add(`${text}. No changes to imported keys were detected, but a write during the last pass may be missing`);
+      report.notes.add(
+        `${text}. No changes to imported keys were detected, but a write during the last pass may be missing`,
+      );
     return;
   }
 }

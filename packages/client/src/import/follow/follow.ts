@@ -172,7 +172,9 @@ export class Follower {
       await this.#copyChanges(source);
       if (this.#changes.needsPass || !this.#seesChanges) await this.#pass(source);
       if (this.#currentAtMs === undefined)
-        display.tell('all keys are copied. Stop all clients that use the source, then press Ctrl-C to compare both sides');
+        display.tell(
+          'all keys are copied. Stop all clients that use the source, then press Ctrl-C to compare both sides',
+        );
       if (this.#currentAtMs === undefined || performance.now() - checkedAtMs > checkMs) {
         this.#currentAtMs ??= startMs;
         await this.#check(source);

@@ -19,7 +19,8 @@ export const directions: Readonly<Record<Direction['verb'], Direction>> = {
     product: 'dcache',
     memoryAdvice: '--dry-run shows how much memory it needs',
     accessAdvice: 'use a token with write permission',
-    addressAdvice: 'import uses the Redis protocol, so --addr must be the --redis-port of a node, or its --rpc-port with --resp',
+    addressAdvice:
+      'import uses the Redis protocol, so --addr must be the --redis-port of a node, or its --rpc-port with --resp',
   },
   export: {
     verb: 'export',

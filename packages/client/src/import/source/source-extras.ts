@@ -3,7 +3,7 @@ import { librariesIn, listOf, textOf } from '../../redis/wire.js';
 import type { Source } from './source.js';
 
 /*
- * What a source has besides its keys. A Redis Cluster does not copy it between its primaries, so each of them is asked.
+ * Reads source data other than keys. Redis Cluster does not replicate it between primaries, so each is queried.
  */
 
 export interface SourceLibraries {
