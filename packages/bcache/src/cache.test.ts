@@ -200,7 +200,7 @@ test('a filler that never settles fails with fill-timeout, and the next caller s
   await until('both run', () => cache.stats().fillsInFlight === 2);
   clock.pass(30_000);
   await assert.rejects(hanging, (error) => error instanceof CacheError && error.code === 'fill-timeout');
-  await assert.rejects(byDefault, /within 30000 ms/);
+  await assert.rejects(byDefault, /after 30000 ms/);
   assert.equal(await cache.getOrSet('k', () => 'now'), 'now');
 });
 

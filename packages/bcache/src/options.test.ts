@@ -49,7 +49,7 @@ const wrong: readonly (readonly [option: string, options: object, ...words: (str
   ['streamPort', { streamPort: 1 }, 'listen'],
   ['cluster', { cluster: '' }, '""', 128],
   ['cluster', { cluster: '€'.repeat(100) }, 248],
-  ['cluster', { cluster: 'c\ud800' }, '"c\\ud800"', 'UTF-8'],
+  ['cluster', { cluster: 'c\ud800' }, '"c\\ud800"', 'well-formed Unicode'],
   ['keyring', { listen, keyring: 'secret' }, 'base64'],
   ['keyring', { listen, keyring: [] }, 'base64'],
   ['keyring', { listen, keyring: ['secret'] }, 'base64', 32],
@@ -58,7 +58,7 @@ const wrong: readonly (readonly [option: string, options: object, ...words: (str
   ['tls', { listen, tls: { key: 'k', cert: 'c', ca: 'a' } }, 'PEM'],
   ['tls', { listen, tls: true }, 'true'],
   ['bus', { bus: {} }, 'broadcast'],
-  ['peerId', { peerId: '\udc00' }, '"\\udc00"', 'UTF-8'],
+  ['peerId', { peerId: '\udc00' }, '"\\udc00"', 'well-formed Unicode'],
   ['peerId', { peerId: 'a/b' }, '"a/b"', 128],
   ['maxKeys', { maxKeys: 1.5 }, 1.5, 16_777_214],
   ['maxKeys', { maxKeys: '10' }, '"10"'],
@@ -123,11 +123,11 @@ test('wrong arguments and options of methods are refused, and nothing changes', 
   }
   assert.throws(() => cache.set('x'.repeat(16_385), 1), refuses(16_384, 16_385));
   const half = 'user:\ud800';
-  assert.throws(() => cache.set(half, 1), refuses('a key', 'UTF-8', '"user:*"', 'surrogate'));
-  assert.throws(() => cache.delete(half), refuses('a key', 'surrogate'));
+  assert.throws(() => cache.set(half, 1), refuses('key must be', 'well-formed Unicode', '"user:*"', 'surrogate'));
+  assert.throws(() => cache.delete(half), refuses('key must be', 'surrogate'));
   await assert.rejects(
     cache.getOrSet(half, () => 1),
-    refuses('a key', 'surrogate'),
+    refuses('key must be', 'surrogate'),
   );
   assert.equal(cache.get(half), undefined);
   assert.throws(set({ tags: ['a', half] }), refuses('tags', 'surrogate'));

@@ -215,7 +215,7 @@ test('without a leader, a call that needs one reports this, and a late local rea
   for (const fake of fakes) fake.servers = fakes.map((one) => one.info(false));
   const [first, second] = fakes;
   const client = await connect(first.address, { timeoutMs: 400 });
-  const leaderless = { code: 'unavailable', reason: 'no-leader', message: /no leader.*n0, n1.*[Nn]othing was done/ };
+  const leaderless = { code: 'unavailable', reason: 'no-leader', message: /no leader.*n0, n1.*[Nn]othing was changed/ };
   for (const fake of fakes) {
     fake.onGet.push('no-leader', 'silence', 'silence');
     fake.onOpen.push('silence', 'silence');

@@ -10,5 +10,5 @@ test('discovery needs a backup and a secret, but neither listen nor expect', () 
   assert.throws(() => resolve({ backup: '' }), /discovery requires \S*backup/);
   assert.throws(() => resolve({ secret: undefined }), /discovery requires a \S*secret/);
   assert.throws(() => resolve({ discovery: true }), /must be 'backup'/);
-  assert.throws(() => resolve({ expect: 3 }), /excludes \S*expect/);
+  assert.throws(() => resolve({ expect: 3 }), /cannot be used with \S*expect/);
 });

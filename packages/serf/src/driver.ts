@@ -172,7 +172,7 @@ export class Driver {
       if (isSent) addressChoice.pendingExchanges--;
     });
     if (response.type !== 'push-pull')
-      throw new SerfError('protocol', `unexpected ${response.type} response to a push/pull with ${describe(to)}`);
+      throw new SerfError('protocol', `${describe(to)} responded to a push/pull with ${response.type}`);
     if (this.#stopped) throw new SerfError('not-running', 'the node has stopped');
     this.counters.pushPulls++;
     this.#merge(response.state, ignoreOldEvents, onAnswer);

@@ -29,7 +29,7 @@ test('a failed join reports each address once, also if the response has another 
   const one = await start('one', { keyring: key(1) });
   const two = await start('two', { keyring: key(2) });
   await assert.rejects(two.join([one.address]), {
-    message: `failed to join any address: failed to decode the response from ${one.address}: no installed key can decrypt the message: the nodes have different Serf keys`,
+    message: `failed to join any address: ${one.address} sent an invalid response: no installed key can decrypt the message: the nodes have different Serf keys`,
   });
   await assert.rejects(two.join(['127.0.0.1:1']), {
     message: 'failed to join any address: 127.0.0.1:1: connect ECONNREFUSED',

@@ -139,7 +139,7 @@ export class Transport {
           else settle(() => resolve(response));
         } catch (cause) {
           fail(
-            new SerfError('protocol', `failed to decode the response from ${where}: ${(cause as Error).message}`, {
+            new SerfError('protocol', `${where} sent an invalid response: ${(cause as Error).message}`, {
               cause,
               reason: cause instanceof MismatchError ? cause.reason : undefined,
             }),

@@ -31,7 +31,7 @@ test('a value that is not a number cannot be incremented, and does not change', 
   cache.set('text', 'a').set('much', Number.MAX_SAFE_INTEGER);
   const refused = (call: () => unknown, message: RegExp): void =>
     assert.throws(call, { code: 'bad-argument', message });
-  refused(() => cache.increment('text'), /'text' holds a string/);
+  refused(() => cache.increment('text'), /'text', which holds a string/);
   refused(() => cache.increment('much'), /'much', which holds a number.*safe range/);
   for (const by of ['1', Number.NaN, Number.POSITIVE_INFINITY, null])
     refused(() => cache.increment('n', by as never), /must be a finite number/);

@@ -31,7 +31,7 @@ test('every method that stores a value takes a time to live as its last argument
     }
   }
   assert.throws(() => cache.set('k', 1, { ttl: new Date() as never }), /got a Date; for a point in time/);
-  assert.throws(() => cache.set('k', 1, '60'), /milliseconds, or a string with a unit such as '60s', got "60"/);
+  assert.throws(() => cache.set('k', 1, '60'), /milliseconds or a string with a unit such as '60s', got "60"/);
   assert.equal(cache.set('k', 1).set('k', 1, '0').has('k'), false);
   await cache.close();
 });

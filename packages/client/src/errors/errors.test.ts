@@ -85,7 +85,7 @@ test("a message above the transport's limit is too-large, and an unknown method 
     ...['final', 'unsupported', false],
   ]);
   const older = { code: status.UNIMPLEMENTED, details: 'there is no method /dcache.v1.Cache/Touch' } as ServiceError;
-  assert.match(toFailure(older, 'h:1').error.message, /^h:1: .* call Touch, .* earlier version; upgrade every node/);
+  assert.match(toFailure(older, 'h:1').error.message, /^h:1: .* support Touch .* earlier version; upgrade every node/);
   assert.deepEqual(failure(status.UNIMPLEMENTED, 'The server does not implement it'), ['final', 'unsupported', false]);
 });
 
@@ -102,7 +102,7 @@ test('the reason in the metadata decides, and the words of a server only if it s
   assert.equal(told('timeout', 'the leader did not begin', 'too-late'), 'no-answer h:1: the leader did not begin');
   assert.equal(told('timeout', 'late', 'unfinished'), 'no-answer h:1: late; nothing was written');
   assert.equal(told('unknown-outcome', 'perhaps applied', 'unfinished'), 'unknown-outcome h:1: perhaps applied');
-  assert.match(told('method-not-allowed', '/dcache.v1.Cache/Touch is unknown'), /call Touch, .* earlier version/);
+  assert.match(told('method-not-allowed', '/dcache.v1.Cache/Touch is unknown'), /support Touch .* earlier version/);
 
   const doubt = 'lost; the write may or may not have been applied';
   for (const details of ['lost', doubt])

@@ -77,13 +77,13 @@ test('text with half of a surrogate pair is refused as a key and as a value, and
   const { fake, client } = await connected();
   for (const half of ['\ud800', 'a\udfff', '\udc00\ud800']) {
     await refused(client.set(half, 'x'), /^key contains a lone surrogate at index \d+; it must be well-formed Unicode/);
-    await refused(client.set('k', half), /^value .*surrogate/);
-    await refused(client.get(half), /^key is .*surrogate/);
-    await refused(client.getEntry(half), /^key is .*surrogate/);
-    await refused(client.delete(half), /^key is .*surrogate/);
-    await refused(client.getMany(['k', half]), /^keys\[1\] is .*surrogate/);
-    await refused(client.setMany([{ key: half, value: 'x' }]), /^entries\[0\]\.key is .*surrogate/);
-    await refused(client.setMany([{ key: 'k', value: half }]), /^entries\[0\]\.value is .*surrogate/);
+    await refused(client.set('k', half), /^value contains a lone surrogate/);
+    await refused(client.get(half), /^key contains a lone surrogate/);
+    await refused(client.getEntry(half), /^key contains a lone surrogate/);
+    await refused(client.delete(half), /^key contains a lone surrogate/);
+    await refused(client.getMany(['k', half]), /^keys\[1\] contains a lone surrogate/);
+    await refused(client.setMany([{ key: half, value: 'x' }]), /^entries\[0\]\.key contains a lone surrogate/);
+    await refused(client.setMany([{ key: 'k', value: half }]), /^entries\[0\]\.value contains a lone surrogate/);
   }
   assert.equal(fake.gets + fake.sets.length + fake.sessions, 0);
   for (const text of ['\ud83d\ude00', '\ufffd', '\ufeff', '']) await client.set('k', text);
