@@ -119,6 +119,23 @@ test('a write with an unknown outcome is never applied after a later write of it
   }
 });
 
+test('an aborted write does not let its successor overtake an earlier write that is being retried', async (t) => {
+  const held: RelayedCall[] = [];
+  await using client = await relayed(t, (call) => (call.method !== 'Set' || held.push(call) > 2) && call.forward());
+  const aborting = new AbortController();
+  const first = client.set('chain', '1');
+  const aborted = client.set('chain', '2', { signal: aborting.signal });
+  const last = client.set('chain', '3');
+  await until('the first write is sent', () => held.length === 1);
+  aborting.abort();
+  await assert.rejects(aborted, { code: 'aborted' });
+  held[0]!.refuse();
+  await until('the first write is retried', () => held.length >= 2);
+  await held[1]!.forward();
+  assert.ok((await first) < (await last));
+  assert.equal(String(await client.get('chain')), '3');
+});
+
 test('close completes earlier calls, and immediately ends watches, scans and new calls', async (t) => {
   await using other = connect();
   await other.setMany(upTo(10).map((at) => ({ key: `closing:${at}`, value: 'x' })));

@@ -419,7 +419,7 @@ test('the page shows the age of the backup, and why it fails', { skip, timeout: 
   s3.fault = () => 403;
   await node.set('k', 'v');
   await eventually('the age shows', async () => /^missing the last/.test(await text(page, 'backup-age')));
-  await eventually('the cause shows', async () => /answers 403/.test(await text(page, 'backup-error')));
+  await eventually('the cause shows', async () => /returned 403/.test(await text(page, 'backup-error')));
   assert.equal(await text(page, 'state'), 'Backup failing');
   if (shots) await page.screenshot({ path: `${shots}/backup.png`, fullPage: true });
   assert.deepEqual(faults, []);

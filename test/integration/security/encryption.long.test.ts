@@ -209,7 +209,7 @@ test('workers verify the node, and each mistake says what to check', { skip }, a
     assert.match(await wire.send('AUTH', secret), expected);
     wire.close();
   }
-  await assert.rejects(start({ tlsNames: 'web' }), /tlsNames needs a secret/);
-  await assert.rejects(start({ secret, tlsOnly: true }), /tlsOnly needs tlsNames/);
+  await assert.rejects(start({ tlsNames: 'web' }), /tlsNames requires a secret/);
+  await assert.rejects(start({ secret, tlsOnly: true }), /tlsOnly requires tlsNames/);
   await assert.rejects(start({ secret, tlsNames: 'web:6379' }), /"web:6379".*without a port/);
 });
