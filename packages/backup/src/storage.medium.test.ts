@@ -116,7 +116,7 @@ test('a redirect is not followed, and neither it nor a foreign answer looks like
   const storage = open(s3.url('p'));
   for (const status of [301, 302, 307, 403, 404]) {
     s3.fault = () => status;
-    await assert.rejects(storage.get('log/1'), { code: 'storage', message: new RegExp(`answers ${status}`) });
+    await assert.rejects(storage.get('log/1'), { code: 'storage', message: new RegExp(`returned ${status}`) });
   }
   s3.fault = () => 200;
   await assert.rejects(listed(storage, 'log'), /is not an S3 object listing/);

@@ -93,7 +93,8 @@ test('a cluster of three hands over every acknowledged write, although its leade
   const acknowledged = (await writing).flat();
   await eventually('the log is sealed', () => /the backup fails|has taken over/.test(sealer()?.log ?? ''));
   if (!sealer()!.isHandedOver) await sealer()!.transferLeadership();
-  for (const node of old) await assert.rejects(node.redis.set('late', 'v'), /no longer accepts writes|has taken over|no leader/);
+  for (const node of old)
+    await assert.rejects(node.redis.set('late', 'v'), /no longer accepts writes|has taken over|no leader/);
   const next = await starting;
   await assertHas(next[2]!, acknowledged);
   await eventually('all old nodes have given way', () =>

@@ -62,7 +62,10 @@ test('an export copies all types, times, groups, functions and databases', { ski
       assert.match(await exportTo(url), /^7 .*skipped: 3 keys.*HPEXPIREAT/s);
       await source.del('hash:0', 'hash:1', 'hash:2');
     }
-    assert.match(await exportTo(url, '--replace'), /^0 exported \d+ keys and 1 function library.*both sides are equal/s);
+    assert.match(
+      await exportTo(url, '--replace'),
+      /^0 exported \d+ keys and 1 function library.*both sides are equal/s,
+    );
     assert.deepEqual(await contentOf(target), await contentOf(source));
     assert.equal(await target.call('FCALL', 'answer', 0), 42);
   }
@@ -74,10 +77,7 @@ test('an export changes no unsuitable target, and needs no RESTORE', { skip: noR
   await target.set('own', 'v');
   assert.match(await exportTo(url), /^4 .*the target has 1 key; use --replace/);
   assert.match(await exportTo(url, '--replace'), /^1 .*rejected SELECT 5/);
-  assert.match(
-    await exportTo(`redis://127.0.0.1:${cluster.nodes[0]!.rpcPort}`, '--replace'),
-    /^1 .*is a dcache node/,
-  );
+  assert.match(await exportTo(`redis://127.0.0.1:${cluster.nodes[0]!.rpcPort}`, '--replace'), /^1 .*is a dcache node/);
   await source.swapdb(5, 1);
   assert.match(await exportTo(url, '--merge'), /^0 exported 2 keys/);
   assert.deepEqual((await target.keys('*')).sort(), ['own', 'stream']);

@@ -143,7 +143,10 @@ describe('an import', { skip: noRedis }, () => {
     }
     await theirs.pipeline().xack('whole', 'g', '2-0').xdel('whole', '2-0').xdel('deleted', '2-0').save().exec();
     assert.match(await ends(start(t, engine.file, '--dry-run'), 7), /db 0 deleted: .* no longer pending/);
-    assert.match(await ends(start(t, engine.file), 7), /partially imported: 1 key\n {2}db 0 deleted: .* no longer pending/);
+    assert.match(
+      await ends(start(t, engine.file), 7),
+      /partially imported: 1 key\n {2}db 0 deleted: .* no longer pending/,
+    );
 
     const importer = start(t, engine.url, '--follow', '--replace', '--no-sync');
     await importer.says(/all keys are copied/);
@@ -337,7 +340,10 @@ describe('an import', { skip: noRedis }, () => {
     assert.match(await ends(start(t, file), 0), /compared 1 key: both sides are equal/);
     for (const [content, message] of [
       [gzipSync(bytes).subarray(0, -9), /gzip data is corrupt/],
-      [Buffer.concat([gzipSync(bytes), Buffer.alloc(512), gzipSync(bytes)]), /unexpected data after the RDB end marker/],
+      [
+        Buffer.concat([gzipSync(bytes), Buffer.alloc(512), gzipSync(bytes)]),
+        /unexpected data after the RDB end marker/,
+      ],
       [gzipSync(tar), /tar archive; unpack it with "tar xf"/],
       [Buffer.from('28b52ffd00', 'hex'), /compressed with zstd/],
       ['*2\r\n$6\r\nSELECT\r\n', /append-only file \(AOF\); load the append-only files into Redis/],

@@ -415,7 +415,10 @@ test('the page shows the age of the backup, and why it fails', { skip, timeout: 
   await eventually('it is ready', async () => (await node.status()).isReady);
   const { page, faults } = await open(context, screens[0]![1]);
   await page.goto(`http://127.0.0.1:${node.rpcPort}/-/`);
-  await eventually('the backup is complete', async () => (await text(page, 'backup-age')) === 'all writes are backed up');
+  await eventually(
+    'the backup is complete',
+    async () => (await text(page, 'backup-age')) === 'all writes are backed up',
+  );
   s3.fault = () => 403;
   await node.set('k', 'v');
   await eventually('the age shows', async () => /^missing the last/.test(await text(page, 'backup-age')));

@@ -203,10 +203,7 @@ test('a durable node without --data-dir warns that it uses a temporary folder', 
     const { stderr } = await run(process.execPath, args, { env: { TMPDIR: folder } });
     const { level, msg } = JSON.parse(stderr.split('\n')[0]!);
     assert.equal(level, 40);
-    assert.ok(
-      msg.startsWith(`the log is stored in ${join(folder, 'dcache')}, the default --data-dir: temporary`),
-      msg,
-    );
+    assert.ok(msg.startsWith(`the log is stored in ${join(folder, 'dcache')}, the default --data-dir: temporary`), msg);
   } finally {
     await rm(folder, { recursive: true });
   }

@@ -106,7 +106,10 @@ test('a request without a token gets 401, a read-only token cannot write, and pr
 }, async () => {
   const [first] = cluster.nodes as [Node];
   assert.match((await curl(first, '/k')).stdout, /requires a token.*\n\n401$/);
-  assert.match((await curl(first, '/k', ...bearer('some-other-token-3'))).stdout, /the token is not valid for this server\n\n401$/);
+  assert.match(
+    (await curl(first, '/k', ...bearer('some-other-token-3'))).stdout,
+    /the token is not valid for this server\n\n401$/,
+  );
   assert.match((await curl(first, '/k', '-d', 'x', ...bearer(reader))).stdout, /may only read\n\n403$/);
   assert.match((await curl(first, '/-/status')).stdout, /401$/);
   assert.match((await curl(first, '/-/ready')).stdout, /"ready":true\}\n\n200$/);
@@ -232,7 +235,10 @@ test('unusable files, and unprotected listening on all addresses, are refused wi
     [['--encrypt', 'short'], /--encrypt cannot be used: .*it must be 16, 24 or 32 bytes in base64/],
     [['--encrypt', 'YWI='], /--encrypt cannot be used: the key is 2 bytes; it must be 16, 24 or 32 bytes in base64\n$/],
     [['--auth-token-file', join(folder, 'nothing')], /--auth-token-file .*nothing cannot be read/],
-    [['--addr', '0.0.0.0:0'], /binds to 0\.0\.0\.0, which other machines can reach, without TLS or tokens; .*--insecure/],
+    [
+      ['--addr', '0.0.0.0:0'],
+      /binds to 0\.0\.0\.0, which other machines can reach, without TLS or tokens; .*--insecure/,
+    ],
   ];
   for (const [args, message] of cases) {
     const port = String(await freePort());
