@@ -5,6 +5,7 @@ import { join, resolve } from 'node:path';
 import { Readable } from 'node:stream';
 import { spec } from 'node:test/reporters';
 
+// biome-ignore lint/style/noDefaultExport: Node.js uses the default export as the reporter.
 export default async function* report(events) {
   yield* Readable.from(events)
     .map((event) => {
