@@ -3,7 +3,7 @@ export const syncBugs = [
     name: 'never-syncs-a-file',
     story: 'snapshots, new segments and deferred frames stay in the page cache',
     file: 'raft/dist/disk/file-system.js',
-    edits: [['await this.#handle.datasync();', ';']],
+    edits: [["await syncFile(this.#handle, 'datasync');", ';']],
   },
   {
     name: 'never-syncs-a-frame',
@@ -15,6 +15,6 @@ export const syncBugs = [
     name: 'never-syncs-a-directory',
     story: 'the names of new files stay in the page cache',
     file: 'raft/dist/disk/file-system.js',
-    edits: [['directory.sync()', 'Promise.resolve()']],
+    edits: [['syncFile(directory)', 'Promise.resolve()']],
   },
 ].map((bug) => ({ ...bug, test: 'raft/dist/disk/real-sync.long.test.js' }));
