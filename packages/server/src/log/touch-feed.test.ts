@@ -111,7 +111,7 @@ test('a recreated key counts as one miss in the cluster, whichever nodes have re
     replicas.set('new10');
     await report();
     // The history rounds the entry's 245 bytes down to 240.
-    assert.equal(replicas.machines[0]!.store.extraSmallBytes, 4 * 240, `readers: ${readers}`);
+    assert.equal(replicas.machines[0]!.store.extraSmallBytes, 2 * 240, `readers: ${readers}`);
   }
 });
 

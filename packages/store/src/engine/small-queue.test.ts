@@ -8,7 +8,9 @@ import { Store } from '../store.js';
 /** A power of two, because the store remembers those sizes exactly. */
 const entryBytes = 64;
 /** By how much a miss of such an entry moves the boundary. */
-const stepBytes = 4 * entryBytes;
+const stepBytes = 2 * entryBytes;
+/** The step after many misses of the same queue. */
+const maxStepBytes = 34 * entryBytes;
 const keyOf = (key: number): Uint8Array => new Uint8Array(Uint32Array.of(key).buffer);
 
 function write(store: Store, from: number, count = 1, bytes = entryBytes): void {
@@ -53,7 +55,7 @@ test('a read that was counted with the weight of a sample is taken back in full 
   for (let key = 6_000; key < 8_000; key++) store.noteMiss(keyOf(key));
   const counted = store.takeMissedBytes(false);
   write(store, 6_000, 2_000);
-  assert.ok(counted > 1_500 * stepBytes);
+  assert.ok(counted > 1_500 * maxStepBytes);
   assert.ok(Math.abs(store.takeMissedBytes(false) / counted + 1) < 0.1);
 });
 
@@ -103,7 +105,7 @@ test('a large entry among small ones asks for its own size', () => {
   write(store, 2e6, 1, 4_096);
   write(store, 3e6, 300);
   store.noteMiss(keyOf(2e6));
-  assert.equal(store.takeMissedBytes(), 4 * 4_096);
+  assert.equal(store.takeMissedBytes(), 2 * 4_096);
 });
 
 test('many misses are estimated from a sample', () => {
@@ -111,7 +113,7 @@ test('many misses are estimated from a sample', () => {
   for (const capacity of [20_000, 140_000]) {
     const store = agedStore(capacity);
     for (let key = capacity / 2; key < capacity; key++) store.noteMiss(keyOf(key));
-    for (const count of [store.takeMissedBytes() / stepBytes, store.stats().evictedMisses])
+    for (const count of [store.takeMissedBytes() / maxStepBytes, store.stats().evictedMisses])
       assert.ok(Math.abs(count / (capacity / 2) - 1) < 0.1, `${count} of ${capacity / 2}`);
   }
 });

@@ -1,5 +1,5 @@
 /** Number of periods per turnover, which is the time that new data takes to fill the evictable memory once. */
-const PERIODS_PER_TURNOVER = 32;
+const PERIODS_PER_TURNOVER = 16;
 /**
  * The order of entries matters less while no eviction is near, so a period may also use this share of the free memory.
  */

@@ -12,6 +12,8 @@ const MIN_BUCKETS = 64;
 const BUCKET_WORDS = 16;
 /** Sampling may scale one miss up to this share of the memory. Otherwise one large entry could move the whole queue. */
 const MAX_SAMPLED_SHARE = 0.02;
+/** The approximate number of recent misses that `imbalance` averages. */
+const IMBALANCE_WINDOW = 8;
 
 /** A queue's clock advances by this many ticks for every `maxBytes` that the queue evicts. */
 const TICKS_PER_TURNOVER = 1024;
@@ -48,6 +50,8 @@ export class EvictionHistory {
   missedBytes = 0;
   /** The same sum for writes that created an evicted key. Every replica sees these, so only one may report them. */
   recreatedBytes = 0;
+  /** Which queue caused the recent misses: a moving average from -1 (only the main queue) to 1 (only the small queue). */
+  imbalance = 0;
   readonly #host: HistoryHost;
   #words = new Int32Array();
   #buckets = 0;
@@ -102,6 +106,7 @@ export class EvictionHistory {
     if ((record & IS_COUNTED) === 0 && age <= this.#maxAge(isSmall)) {
       this.#words[at + 1] = record | IS_COUNTED | (weight > 1 ? IS_WEIGHTED : 0);
       this.missedBytes += this.#signedBytes(record, weight);
+      this.#updateImbalance(isSmall);
     }
     return weight * this.#evictionsPerRecord(record);
   }
@@ -116,10 +121,14 @@ export class EvictionHistory {
     const record = this.#words[at + 1]!;
     const isSmall = (record & IS_SMALL) !== 0;
     if (ageOf(record, isSmall ? this.smallClock : this.mainClock) > this.#maxAge(isSmall)) return;
-    if ((record & IS_COUNTED) !== 0)
-      this.missedBytes -= this.#signedBytes(record, (record & IS_WEIGHTED) === 0 ? 1 : MISS_STRIDE);
+    if ((record & IS_COUNTED) === 0) this.#updateImbalance(isSmall);
+    else this.missedBytes -= this.#signedBytes(record, (record & IS_WEIGHTED) === 0 ? 1 : MISS_STRIDE);
     this.#words[at + 1] = (record | IS_COUNTED) & ~IS_WEIGHTED;
     this.recreatedBytes += this.#signedBytes(record, 1);
+  }
+
+  #updateImbalance(isSmall: boolean): void {
+    this.imbalance += ((isSmall ? 1 : -1) - this.imbalance) / IMBALANCE_WINDOW;
   }
 
   /** How many evictions a sampled record represents. */

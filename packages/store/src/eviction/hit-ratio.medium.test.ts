@@ -51,6 +51,14 @@ for (const eviction of ['s3fifo', 'volatile'] as const)
     assert.equal(percentOf(4), 100);
   });
 
+test('the default policy adapts quickly if only a few small entries miss', () => {
+  for (const workloadSeed of [1314, 1891]) {
+    const { name, requests } = new GeneratedWorkload(workloadSeed);
+    const ours = hitPercent(measuredStore(new Store({ seed, maxBytes: generatedCacheBytes })), requests);
+    assert.ok(ours > hitPercent(exactLru(generatedCacheBytes), requests) - 5, `${name}: ${ours}%`);
+  }
+});
+
 test('the default policy adapts to counters, which only writes look up', () => {
   const requests = lateReads['files']!.map(([kind, key]): CacheRequest => [kind === 'get' ? 'update' : kind, key]);
   assert.ok(hitPercent(measuredStore(new Store({ seed, maxBytes, evictionVersion: 3 })), requests) < 10);
