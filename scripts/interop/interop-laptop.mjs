@@ -5,12 +5,13 @@
 // Without arguments, it runs all. `--quick` takes two tools, and one test for each system. Other flags are passed to `node --test`.
 
 import { spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { needPackagedNode } from '../test/node-releases.mjs';
 import { recordFlags } from '../test/test-skips.mjs';
-import { freePortFiles, installPacked, isInstallOnly } from './packed.mjs';
+import { freePortFiles, installPacked, isInstallOnly, run } from './packed.mjs';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '../..');
 const textOf = (path) => readFileSync(join(root, path), 'utf8');
@@ -45,7 +46,7 @@ const files = {
   ...freePortFiles,
   'first-example.mjs': /```js\n(.*?)```/s.exec(textOf('docs/embedded.md'))[1],
   ...Object.fromEntries(
-    ['program', 'tools.test', 'systems.test', 'managers.test', 'parts'].map((name) => [
+    ['program', 'tools.test', 'systems.test', 'managers', 'managers.test', 'parts'].map((name) => [
       `${name}.mjs`,
       textOf(`test/programs/laptop/${name}.mjs`),
     ]),
@@ -64,12 +65,16 @@ const passedOn = process.argv
   .filter((arg) => arg.startsWith('-'))
   .map((arg) => (arg === '--quick' ? quickTests : arg));
 const reporters = ['--test-reporter=spec', '--test-reporter-destination=stdout', ...recordFlags];
-const test = [join(bin, 'node'), '--test', ...reporters, ...passedOn];
+const test = [join(bin, 'node'), '--test', ...reporters, '--test-concurrency=2', ...passedOn];
 // Some tools look for updates. In a network of their own, they reach nothing.
 const isolated = ['unshare', '-n', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh'];
 const canIsolate = spawnSync(isolated[0], [...isolated.slice(1), 'true']).status === 0;
 const env = { ...process.env, PATH: `${bin}${delimiter}${process.env.PATH}`, WORKSPACE: root };
-for (const part of parts) {
-  const [command, ...args] = [...(canIsolate && part !== 'managers' ? isolated : []), ...test, `${part}.test.mjs`];
-  if (spawnSync(command, args, { cwd: folder, env, stdio: 'inherit' }).status !== 0) process.exitCode = 1;
+if (parts.includes('managers')) {
+  // A separate directory, so that Node.js cannot find the packages that are already installed.
+  env.PROJECTS = mkdtempSync(join(tmpdir(), 'dcache-managers-'));
+  process.once('exit', () => rmSync(env.PROJECTS, { recursive: true, force: true }));
+  run('node', ['managers.mjs'], folder, env);
 }
+const [command, ...args] = [...(canIsolate ? isolated : []), ...test, ...parts.map((part) => `${part}.test.mjs`)];
+process.exit(spawnSync(command, args, { cwd: folder, env, stdio: 'inherit' }).status ?? 1);
