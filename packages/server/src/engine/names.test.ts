@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { slotOf } from '@dcache/redis';
-import { digestOf, nameBeside, revisionFrom, revisionOf } from './names.js';
+import { digestOf, isBeside, nameBeside, revisionFrom, revisionOf } from './names.js';
 
 test('additional data of a key is in the same shard of the engine', () => {
   const text = (key: string): string => {
@@ -24,4 +24,12 @@ test('a revision and the beginning of a digest are the same number', () => {
   assert.equal(digestOf(revision), 'aaf4c61ddcc5');
   assert.equal(revisionFrom('aaf4c61ddcc5e8a2dabede0f3b482cd9aea9434d'), revision);
   assert.equal(revisionFrom(''), 0);
+});
+
+test("a client's key is not mistaken for a companion key because of its prefix", () => {
+  for (const kind of ['type', 'once:12.4503599627370497', 'once:00ff'])
+    for (const key of ['a', 'x\n{user}.name', 'x{}y', 'a}b', 'a{b'])
+      assert.equal(isBeside(nameBeside(kind, Buffer.from(key))), true, `${kind} ${key}`);
+  for (const key of ['dcache:type:user', 'dcache:type:{}', 'dcache:once:1', 'dcache:once:mail:{7}', 'type:{a}'])
+    assert.equal(isBeside(Buffer.from(key)), false, key);
 });
