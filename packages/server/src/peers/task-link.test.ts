@@ -28,3 +28,12 @@ test('large results wait for a full connection as long as it is open', async () 
     assert.equal(clock.pendingTimers, 0);
   }
 });
+
+test('no state is kept for nodes that have disconnected', () => {
+  const log = { id: 1, leader: () => 1, leaderTerm: 1 };
+  const link = new TaskLink({ sender: {} as never, log, waitForLeader: turn, clock: new HandClock() });
+  link.receive(2, new Uint8Array(), () => true);
+  assert.equal(link.trackedNodes, 1);
+  for (const id of [2, 3]) link.linkDown(id);
+  assert.equal(link.trackedNodes, 0);
+});
