@@ -31,7 +31,7 @@ export function requestTotals(metrics: RequestMetrics): RequestTotals {
 const intervalMs = 5_000;
 const keptMs = 3_600_000;
 
-/** The counters of the last hour, for the charts of a page that was just opened. */
+/** Keeps the last hour's counters for the web UI's charts. Its timer also expires the slow log. */
 export class RequestHistory {
   readonly #metrics: RequestMetrics;
   readonly #clock: Clock;
@@ -44,7 +44,10 @@ export class RequestHistory {
   }
 
   start(): void {
-    this.#stop ??= this.#clock.every(intervalMs, () => this.#add());
+    this.#stop ??= this.#clock.every(intervalMs, () => {
+      this.#add();
+      this.#metrics.slow.expire();
+    });
     this.#add();
   }
 

@@ -2,6 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLogger, utf8 } from '@dcache/base';
 import { HandClock } from '@dcache/testing';
+import { RequestMetrics } from './metrics-requests.js';
+import { RequestHistory } from './request-history.js';
 import { SlowLog } from './slow-log.js';
 
 const get = { protocol: 'http', verb: 'get' };
@@ -64,4 +66,15 @@ test('a long or binary key is shortened and escaped', () => {
     log.slowest().map(({ key }) => key),
     [`${'x'.repeat(64)}…`, 'a\\u{a}\\u{1b}\\u{fffd}'],
   );
+});
+
+test('an old burst of slow requests does not hide newer requests', () => {
+  const { log, clock } = slowLog(0);
+  const metrics = new RequestMetrics(log);
+  new RequestHistory(metrics, clock).start();
+  const series = metrics.of('http', 'get');
+  for (let i = 0; i < 20; i++) metrics.done(series, 0, {}, 900);
+  for (let minute = 0; minute < 11; minute++) clock.pass(60_000);
+  metrics.done(series, 0, {}, 50);
+  assert.deepEqual(log.slowest().map(({ ms }) => ms), [50]);
 });

@@ -74,7 +74,7 @@ export class SlowLog {
 
   /** The slowest requests of the last ten minutes, slowest first. */
   slowest(): readonly SlowRequest[] {
-    this.#forget();
+    this.expire();
     return this.#slowest;
   }
 
@@ -92,7 +92,7 @@ export class SlowLog {
   }
 
   #remember(slow: SlowRequest): void {
-    if (this.#slowest.length >= maxSlow) this.#forget();
+    if (this.#slowest.length >= maxSlow) this.expire();
     if (this.#slowest.length >= maxSlow && slow.ms <= this.#slowest.at(-1)!.ms) return;
     const at = this.#slowest.findIndex((other) => other.ms < slow.ms);
     this.#slowest.splice(at === -1 ? this.#slowest.length : at, 0, slow);
@@ -100,7 +100,8 @@ export class SlowLog {
     this.#setFloor();
   }
 
-  #forget(): void {
+  /** Drops old requests. Call this periodically, or they would keep `floorMs` high and hide newer requests. */
+  expire(): void {
     const fromMs = this.#clock.wallMs() - rememberedMs;
     this.#slowest = this.#slowest.filter(({ atMs }) => atMs >= fromMs);
     this.#setFloor();
