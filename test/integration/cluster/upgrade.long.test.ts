@@ -493,7 +493,7 @@ test('version 0.7.0 is refused with the way to upgrade it', {
     old.bin = (await builtRelease(released.at(-9))).server;
     old.start('--join', first.serfAddress);
     await eventually('it is refused', () =>
-      /old runs a version before 0\.8\.0; upgrade every node to 0\.8\.0 first/.test(first.output),
+      /old runs a version before 0\.9\.0; upgrade every node to 0\.9\.0 first/.test(first.output),
     );
     assert.equal((await first.set('a', '1')).status, 200);
   } finally {
