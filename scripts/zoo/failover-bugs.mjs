@@ -45,7 +45,7 @@ export const failoverBugs = [
     episode: 'promise',
     case: { ...oneFlaw, size: '3', flaw: 'hung disk' },
     file: assessment,
-    edits: [['!of(id).isStalled', 'true']],
+    edits: [['!of(id).isLogStalled', 'true']],
   },
   {
     name: 'ready-with-a-full-disk',
@@ -268,7 +268,7 @@ export const failoverBugs = [
     story: 'a script gets an error while the leader confirms its lease, although other commands wait',
     episode: 'lease that is confirmed',
     file: 'server/dist/group/request-gate.js',
-    edits: [['return this.isAccepting ? undefined : this.#admission();', 'this.check();']],
+    edits: [['return this.tryAdmit() ? undefined : this.#admission();', 'this.check();']],
   },
   {
     name: 'invites-a-repetition',

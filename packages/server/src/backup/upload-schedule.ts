@@ -37,8 +37,8 @@ export class UploadSchedule {
     this.#handover = handover;
   }
 
-  /** The backup lag. Valid only on the leader. */
-  get ageMs(): number {
+  /** Returns the backup lag in milliseconds, and starts timing it if entries are waiting. Valid only on the leader. */
+  measureLag(): number {
     const { uploader, clock } = this.#context;
     const nowMs = clock.monotonicMs();
     // Recheck here, because handovers and `BGSAVE` upload outside this schedule.
@@ -46,8 +46,8 @@ export class UploadSchedule {
     return Math.ceil(nowMs - (this.#waitingSinceMs ?? nowMs));
   }
 
-  get status(): BackupStatus {
-    return { ageMs: this.ageMs, savedAtMs: this.#context.uploader.head?.timeMs, error: this.error };
+  status(): BackupStatus {
+    return { ageMs: this.measureLag(), savedAtMs: this.#context.uploader.head?.timeMs, error: this.error };
   }
 
   get error(): string | undefined {
@@ -76,7 +76,7 @@ export class UploadSchedule {
     const intervalMs = (): number => (this.isHurried ? stoppingMs : timing.uploadMs);
     void tasks.repeat('upload', intervalMs, () => this.#upload());
     const stop = clock.every(timing.uploadMs, () => {
-      if (tasks.errors.size > 0 || this.ageMs > 2 * timing.uploadMs) this.report();
+      if (tasks.errors.size > 0 || this.measureLag() > 2 * timing.uploadMs) this.report();
     });
     tasks.signal.addEventListener('abort', stop);
   }
@@ -91,7 +91,7 @@ export class UploadSchedule {
   }
 
   report(): void {
-    if (this.#context.node.leaderTerm() !== undefined) this.#context.hooks.onStatus?.(this.status);
+    if (this.#context.node.leaderTerm() !== undefined) this.#context.hooks.onStatus?.(this.status());
   }
 
   async #upload(): Promise<void> {

@@ -43,22 +43,20 @@ export class LimitWarnings {
   checkFlags({ maxBytes, eviction }: Bounds): void {
     const { id, asked, applyMaxBytes } = this.#options;
     if (this.#options.followsOptions) return;
-    const others: [flag: string, founded: string | number, own: string | number | undefined][] = [
-      [settingName('max-bytes'), maxBytes, applyMaxBytes ? undefined : asked.maxBytes],
-      [settingName('eviction'), eviction, asked.eviction],
+    const limits = [
+      { flag: settingName('max-bytes'), stored: maxBytes, own: applyMaxBytes ? undefined : asked.maxBytes },
+      { flag: settingName('eviction'), stored: eviction, own: asked.eviction },
     ];
-    const differing = others.filter(
-      ([, founded, own]) => own !== undefined && withoutAlias(own) !== withoutAlias(founded),
-    );
-    const of = (value: 1 | 2): string => differing.map((one) => `${one[0]} ${one[value]}`).join(' and ');
-    const said = of(1);
+    const differing = limits.filter(({ stored, own }) => own !== undefined && withoutAlias(own) !== withoutAlias(stored));
+    const ownLimits = differing.map(({ flag, own }) => `${flag} ${own}`).join(' and ');
+    const said = differing.map(({ flag, stored }) => `${flag} ${stored}`).join(' and ');
     if (said === this.#said) return;
     this.#said = said;
     if (differing.length === 0) return;
     const [have, none] = differing.length > 1 ? ['have', 'these'] : ['has', 'it'];
     this.#logger.warn(
       { id, maxBytes, eviction },
-      `the cluster has ${said}; ${of(2)} on this node ${have} no effect, because only a new cluster uses ${none}; use CONFIG SET to change a running cluster`,
+      `the cluster has ${said}; ${ownLimits} on this node ${have} no effect, because only a new cluster uses ${none}; use CONFIG SET to change a running cluster`,
     );
   }
 }

@@ -14,7 +14,7 @@ import { type FunctionFlag, FunctionLibraries, fill, Stream } from '@dcache/redi
 import { hasExpired, Store } from '@dcache/store';
 import { typeBeside } from './beside.js';
 import type { EngineLink } from './engine-link.js';
-import { bulkLane, placeOf, type UsedDatabase, usedDatabases } from './keyspace.js';
+import { bulkLane, describeKey, type UsedDatabase, usedDatabases } from './keyspace.js';
 import { isBeside, nameBeside, revisionOf } from './names.js';
 import { EngineError, type EngineReply } from './wire/reply.js';
 import { fieldsOf, textOf } from './wire/topology.js';
@@ -76,7 +76,7 @@ export class EngineBackup {
     const refusal = (why: string): DcacheError =>
       new DcacheError(
         'unsupported',
-        `${placeOf(database, key)} cannot be saved: ${why}; delete it, or use the engine's backup tools`,
+        `${describeKey(database, key)} cannot be saved: ${why}; delete it, or use the engine's backup tools`,
       );
     if (!isKeyOf(database, key)) throw refusal('it starts with a prefix that is reserved for other databases');
     const typeKey = nameBeside('type', key);

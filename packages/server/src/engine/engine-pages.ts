@@ -21,12 +21,12 @@ export class EnginePages implements KeyScan {
 
   async page(prefix: Uint8Array, cursor: string, limit: number): Promise<KeyPage> {
     const nodes = this.#link.primaries();
-    let { place, node, told } = placeOf(cursor, nodes);
+    let { engineCursor, node, returned } = placeOf(cursor, nodes);
     const found: Uint8Array[] = [];
     let count = Math.min(1_000, limit);
     for (let round = 0; round < maxRounds && found.length < limit; round++) {
-      const [next, all] = await read(node, place, prefix, count);
-      const keys = all.filter((key) => !told.has(markOf(key)));
+      const [next, all] = await read(node, engineCursor, prefix, count);
+      const keys = all.filter((key) => !returned.has(markOf(key)));
       const room = limit - found.length;
       // The engine can return more keys than requested.
       if (keys.length > room) {
@@ -35,18 +35,18 @@ export class EnginePages implements KeyScan {
           count = Math.ceil(count / 4);
           continue;
         }
-        for (const key of keys.slice(0, room)) told.add(markOf(key));
-        return { keys: await this.#about(keys.slice(0, room)), cursor: cursorOf(place, node, told) };
+        for (const key of keys.slice(0, room)) returned.add(markOf(key));
+        return { keys: await this.#about(keys.slice(0, room)), cursor: cursorOf(engineCursor, node, returned) };
       }
       found.push(...keys);
-      told = new Set();
-      place = next;
-      if (place !== '0') continue;
+      returned = new Set();
+      engineCursor = next;
+      if (engineCursor !== '0') continue;
       const following = nodes[nodes.indexOf(node) + 1];
       if (!following) return { keys: await this.#about(found), cursor: '' };
       node = following;
     }
-    return { keys: await this.#about(found), cursor: cursorOf(place, node, told) };
+    return { keys: await this.#about(found), cursor: cursorOf(engineCursor, node, returned) };
   }
 
   async #about(keys: readonly Uint8Array[]): Promise<readonly FoundKey[]> {
@@ -62,30 +62,30 @@ export class EnginePages implements KeyScan {
 
 async function read(
   node: EnginePrimary,
-  place: string,
+  engineCursor: string,
   prefix: Uint8Array,
   count: number,
 ): Promise<[next: string, keys: readonly Uint8Array[]]> {
-  const reply = await node.read(['SCAN', place, 'MATCH', patternOf(prefix), 'COUNT', `${count}`]);
+  const reply = await node.read(['SCAN', engineCursor, 'MATCH', patternOf(prefix), 'COUNT', `${count}`]);
   const [next, keys] = reply as unknown as readonly [Uint8Array, readonly Uint8Array[]];
   return [Buffer.from(next).toString(), keys.filter((key) => !own.equals(key.subarray(0, own.length)))];
 }
 
-/** A scan position. If the engine returns more keys there than fit in a page, `told` marks those already returned. */
+/** A scan position. If the engine returns more keys there than fit in a page, `returned` marks those already returned. */
 interface Place {
-  readonly place: string;
+  readonly engineCursor: string;
   readonly node: EnginePrimary;
-  readonly told: Set<string>;
+  readonly returned: Set<string>;
 }
 
-function cursorOf(place: string, node: EnginePrimary, told: ReadonlySet<string>): string {
-  return `${place}${[...told].map((mark) => `+${mark}`).join('')}@${node.name}`;
+function cursorOf(engineCursor: string, node: EnginePrimary, returned: ReadonlySet<string>): string {
+  return `${engineCursor}${[...returned].map((mark) => `+${mark}`).join('')}@${node.name}`;
 }
 
 function placeOf(cursor: string, nodes: readonly EnginePrimary[]): Place {
-  const [, place = '0', marks = '', name] = /^(\d{1,20})((?:\+[\w-]{11})*)@(.+)$/s.exec(cursor) ?? [];
+  const [, engineCursor = '0', marks = '', name] = /^(\d{1,20})((?:\+[\w-]{11})*)@(.+)$/s.exec(cursor) ?? [];
   const node = cursor === '' ? nodes[0] : nodes.find((one) => one.name === name);
-  if (node) return { place, node, told: new Set(marks.split('+').slice(1)) };
+  if (node) return { engineCursor, node, returned: new Set(marks.split('+').slice(1)) };
   throw new DcacheError(
     'bad-argument',
     `the cursor ${JSON.stringify(cursor.slice(0, 60))} is from an engine node that is no longer a primary; start without a cursor`,

@@ -17,7 +17,7 @@ import { type FrozenEntry, hasExpired, Store } from '@dcache/store';
 import { SnapshotRestore } from '../admin/snapshot-restore.js';
 import { TimeSlices } from '../api/time-slices.js';
 import type { EngineLink } from './engine-link.js';
-import { bulkLane, placeOf, usedDatabases } from './keyspace.js';
+import { bulkLane, describeKey, usedDatabases } from './keyspace.js';
 import { EngineError } from './wire/reply.js';
 
 /** Limits for the keys that are sent before their replies are awaited. */
@@ -125,7 +125,8 @@ export class EngineRestore {
     const send = async (): Promise<void> => {
       const results = await Promise.allSettled(batch.map(([entry, payload]) => this.#restoreKey(entry, payload)));
       for (const result of results) if (result.status === 'rejected') throw result.reason;
-      [batch, bytes] = [[], 0];
+      batch = [];
+      bytes = 0;
     };
     try {
       for (const entry of entries) {
@@ -166,7 +167,7 @@ export class EngineRestore {
     } catch (error) {
       const { cause } = error as Error;
       if (!(cause instanceof EngineError && cause.message.startsWith('BUSYKEY')))
-        throw explained(placeOf(database, key), error as Error);
+        throw explained(describeKey(database, key), error as Error);
       this.#counts.skipped++;
     }
   }

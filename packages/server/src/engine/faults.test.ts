@@ -7,7 +7,7 @@ import { EngineError, EngineLostError } from './wire/reply.js';
 test('an error of the engine keeps its meaning, and only a request that was certainly not applied is retried', () => {
   const inScript = ` script: ${'0a'.repeat(20)}, on @user_script:2.`;
   const inOldScript = `ERR Error running script (call to f_${'0a'.repeat(20)}): @user_script:2: @user_script: 2: -`;
-  for (const [thrown, isRead, isPassing, code] of [
+  for (const [thrown, isRead, isTransient, code] of [
     [new EngineError('CLUSTERDOWN The cluster is down'), false, true, 'no-leader'],
     [new EngineError("READONLY You can't write against a read only replica."), false, true, 'no-leader'],
     [new EngineError(`READONLY You can't write against a read only replica.${inScript}`), false, true, 'no-leader'],
@@ -24,7 +24,7 @@ test('an error of the engine keeps its meaning, and only a request that was cert
     [new Error('no response within 5000 ms'), false, false, 'unknown-outcome'],
   ] as const) {
     const fault = faultOf(thrown, isRead);
-    assert.deepEqual([fault.isPassing, fault.error.code], [isPassing, code], thrown.message);
+    assert.deepEqual([fault.isTransient, fault.error.code], [isTransient, code], thrown.message);
   }
 });
 

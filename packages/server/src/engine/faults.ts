@@ -5,7 +5,7 @@ import { EngineError, EngineLostError } from './wire/reply.js';
 /** What an error of the engine means for a request. */
 export interface Fault {
   /** The engine has certainly not run the request, and a retry can succeed. */
-  readonly isPassing: boolean;
+  readonly isTransient: boolean;
   /** For the client, if the request is not retried. */
   readonly error: DcacheError;
 }
@@ -15,10 +15,10 @@ const passing = /^(LOADING|CLUSTERDOWN|MASTERDOWN|READONLY|TRYAGAIN|NOREPLICAS|M
 
 /** Translates an error reply of the engine, or a failure of its connection. */
 export function faultOf(thrown: unknown, isRead: boolean): Fault {
-  if (thrown instanceof DcacheError) return { isPassing: false, error: thrown };
+  if (thrown instanceof DcacheError) return { isTransient: false, error: thrown };
   const cause = thrown instanceof Error ? thrown : new Error(String(thrown));
-  const told = (isPassing: boolean, code: ConstructorParameters<typeof DcacheError>[0], text: string): Fault => ({
-    isPassing,
+  const told = (isTransient: boolean, code: ConstructorParameters<typeof DcacheError>[0], text: string): Fault => ({
+    isTransient,
     error: new DcacheError(code, text, { cause }),
   });
   if (cause instanceof MissingReplicasError) return told(false, 'unknown-outcome', cause.message);

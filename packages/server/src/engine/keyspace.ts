@@ -22,6 +22,6 @@ export function bulkLane(database: number): LaneKind {
 }
 
 /** Describes a key for an error message. */
-export function placeOf(database: number, key: Uint8Array): string {
+export function describeKey(database: number, key: Uint8Array): string {
   return `the key ${JSON.stringify(Buffer.from(key.subarray(0, 100)).toString())} of database ${database}`;
 }

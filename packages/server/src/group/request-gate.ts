@@ -79,7 +79,8 @@ export class RequestGate implements CommandHandler {
     return this.#target.values;
   }
 
-  get isAccepting(): boolean {
+  /** Calls `onRequest`, and returns whether a request may start now. */
+  tryAdmit(): boolean {
     this.onRequest();
     return this.#state === 'open' && this.#suspendedFor === undefined && !this.#held;
   }
@@ -122,7 +123,7 @@ export class RequestGate implements CommandHandler {
 
   /** Throws a `DcacheError` while requests are rejected or held. A caller that can wait uses `admit` instead. */
   check(): void {
-    if (this.isAccepting) return;
+    if (this.tryAdmit()) return;
     if (this.#state === 'closed') throw new DcacheError('stopping', this.#closedFor!);
     if (this.#state === 'open')
       throw new DcacheError(
@@ -159,7 +160,7 @@ export class RequestGate implements CommandHandler {
   }
 
   read(key: Uint8Array, options?: ReadOptions): Promise<Found | undefined> {
-    if (!this.isAccepting) return this.#admission().then(() => this.read(key, options));
+    if (!this.tryAdmit()) return this.#admission().then(() => this.read(key, options));
     this.#pendingReads++;
     return this.#target.read(key, options).then(this.#found, this.#failed);
   }
@@ -169,7 +170,7 @@ export class RequestGate implements CommandHandler {
    * rejects if the gate does not accept them.
    */
   admit(): Promise<void> | undefined {
-    return this.isAccepting ? undefined : this.#admission();
+    return this.tryAdmit() ? undefined : this.#admission();
   }
 
   async #admission(): Promise<void> {
@@ -200,7 +201,7 @@ export class RequestGate implements CommandHandler {
 
   /** Admits and runs a request, and counts it as pending. Use this for requests that the target does not count. */
   protected async counted<Result>(run: () => Promise<Result>): Promise<Result> {
-    if (!this.isAccepting) await this.#admission();
+    if (!this.tryAdmit()) await this.#admission();
     this.#pendingReads++;
     try {
       return await run();

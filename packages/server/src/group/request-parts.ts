@@ -78,7 +78,7 @@ export function createRequestParts(
   // Appends a no-op, which resolves once all earlier entries are applied.
   const settle = (): Promise<Reply> => groupCommit.append({ type: CommandType.touch, keys: [] });
   const near: NearCaches = new NearCaches({
-    lend: () => (requests.isAccepting ? log.lendLease() : 0),
+    lend: () => (requests.tryAdmit() ? log.lendLease() : 0),
     isLeader: () => log.isLeader,
     settle,
     readStore: (asked, read) => requests.readStore(asked, read),

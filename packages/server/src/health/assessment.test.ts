@@ -9,7 +9,7 @@ const healthy = {
   isAlive: true,
   isConnected: true,
   hasRoom: true,
-  isStalled: false,
+  isLogStalled: false,
   isStuck: false,
   isInMemory: false,
   backup,
@@ -24,7 +24,7 @@ function assessed(last: Partial<MemberFacts>, cluster: Partial<ClusterFacts> = {
     leader: 1,
     confState,
     members,
-    isStalled: false,
+    isCommitStalled: false,
     isOutOfSpace: false,
     hasQuorum: true,
     hasDisks: true,
@@ -37,12 +37,12 @@ test('a voter counts only if it runs, stores entries and hears the other voters'
   for (const [facts, tolerated, warning] of [
     [{}, 1, /^$/],
     [{ isAlive: false }, 0, /^$/],
-    [{ hasRoom: false, isStalled: true }, 0, /^the disk of n3 is full/],
+    [{ hasRoom: false, isLogStalled: true }, 0, /^the disk of n3 is full/],
     [{ hasRoom: false }, 0, /^the disk of n3 is full/],
     [{ isStuck: true }, 1, /^n3 is too far behind/],
-    [{ isStalled: true, isInMemory: true }, 0, /check its disk$/],
+    [{ isLogStalled: true, isInMemory: true }, 0, /check its disk$/],
     [{ isConnected: false }, 0, /^n3 is not responding to the leader/],
-    [{ isStalled: true }, 0, /^n3 is not storing new entries/],
+    [{ isLogStalled: true }, 0, /^n3 is not storing new entries/],
     [{ hears: (id: number) => id === 1 }, 0, /^n2 and n3 cannot reach each other/],
     [{ backup: { ...backup, problem: '403' } }, 1, /^n3 cannot rely on the backup: 403$/],
   ] as const) {
@@ -54,7 +54,7 @@ test('a voter counts only if it runs, stores entries and hears the other voters'
 
 test('a cluster that takes no writes promises nothing, and says why', () => {
   for (const cluster of [
-    { isStalled: true },
+    { isCommitStalled: true },
     { isOutOfSpace: true },
     { hasQuorum: false },
     { rejection: 'no writes without a lease' },
@@ -65,13 +65,13 @@ test('a cluster that takes no writes promises nothing, and says why', () => {
 });
 
 test('an in-memory cluster is not told to check its disks', () => {
-  const { outage, warnings } = assessed({ isStalled: true }, { isStalled: true, hasDisks: false });
+  const { outage, warnings } = assessed({ isLogStalled: true }, { isCommitStalled: true, hasDisks: false });
   for (const text of [outage, warnings[0]]) assert.match(text!, /network and CPU$/);
 });
 
 const oldAssessment = {
   toleratedFailures: 2,
-  isStalled: true,
+  isCommitStalled: true,
   outage: 'o',
   isOutOfSpace: false,
   warnings: ['w'],
@@ -96,7 +96,7 @@ test('an index is stalled only while it stands still behind its target', () => {
   const watch = new StallWatch(2);
   const stalls = [1, 2, 3, 3, 3, 4, 9, 9, 9].map((index) => {
     watch.observe([[1, index]], 9);
-    return Number(watch.isStalled(1));
+    return Number(watch.hasStopped(1));
   });
   assert.deepEqual(stalls, [0, 0, 0, 0, 1, 0, 0, 0, 0]);
 });
@@ -104,5 +104,5 @@ test('an index is stalled only while it stands still behind its target', () => {
 test('a restarted member is no longer stalled as soon as it stores an entry', () => {
   const watch = new StallWatch(1);
   for (const target of [8, 9]) watch.observe([[2, 5]], target);
-  assert.deepEqual([watch.isStalled(2, 5), watch.isStalled(2, 6)], [true, false]);
+  assert.deepEqual([watch.hasStopped(2, 5), watch.hasStopped(2, 6)], [true, false]);
 });

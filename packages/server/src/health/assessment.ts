@@ -10,7 +10,7 @@ export interface MemberFacts {
   readonly isConnected: boolean;
   readonly hasRoom: boolean;
   /** Whether its log has stopped growing although the leader has more entries. */
-  readonly isStalled: boolean;
+  readonly isLogStalled: boolean;
   /** See `NodeHealth`. */
   readonly isStuck: boolean;
   /** Whether it has a recent report of another voter. */
@@ -22,7 +22,7 @@ export interface MemberFacts {
 
 export interface ClusterFacts
   extends Pick<VoterFacts, 'leader' | 'confState'>,
-    Pick<Assessment, 'isStalled' | 'isOutOfSpace'> {
+    Pick<Assessment, 'isCommitStalled' | 'isOutOfSpace'> {
   readonly members: readonly MemberFacts[];
   /** Whether the leader keeps its log on disk. The advice assumes the same for all members. */
   readonly hasDisks: boolean;
@@ -39,7 +39,7 @@ const maxWarnings = 10;
  * Decides whether the cluster needs an operator. `dcache-client status`, the web UI and the metrics show the result.
  */
 export function assess(facts: ClusterFacts): Assessment {
-  const { leader, confState, members, isStalled, isOutOfSpace } = facts;
+  const { leader, confState, members, isCommitStalled, isOutOfSpace } = facts;
   const byId = new Map(members.map((member) => [member.id, member]));
   const of = (id: number): MemberFacts => byId.get(id)!;
   const areLinked = (one: number, other: number): boolean => of(one).hears(other) && of(other).hears(one);
@@ -47,7 +47,7 @@ export function assess(facts: ClusterFacts): Assessment {
     leader,
     confState,
     areLinked,
-    canCommit: (id) => of(id).isAlive && of(id).isConnected && of(id).hasRoom && !of(id).isStalled,
+    canCommit: (id) => of(id).isAlive && of(id).isConnected && of(id).hasRoom && !of(id).isLogStalled,
     backupVotesFor: (id) => of(id).backup.canVote,
     mayFailOver: (id) => of(id).isInMemory && of(id).backup.reachesStore,
     reachesStore: (id) => of(id).backup.reachesStore,
@@ -68,7 +68,7 @@ export function assess(facts: ClusterFacts): Assessment {
   const outage = outageOf(facts);
   return {
     toleratedFailures: outage === undefined ? tolerated : 0,
-    isStalled,
+    isCommitStalled,
     outage,
     isOutOfSpace,
     warnings: warnings.slice(0, maxWarnings),
@@ -83,7 +83,7 @@ function outageOf(facts: ClusterFacts): string | undefined {
     return `${length} of ${voters.length} voters have free disk space, so the cluster rejects writes; free up space or expand the volumes`;
   }
   if (!facts.hasQuorum) return 'the cluster cannot accept writes, because the leader cannot reach a majority of the voters';
-  return facts.isStalled ? stallMessage(!facts.hasDisks) : facts.rejection;
+  return facts.isCommitStalled ? stallMessage(!facts.hasDisks) : facts.rejection;
 }
 
 function problemOf(
@@ -97,7 +97,7 @@ function problemOf(
   if (!member.isConnected)
     return ['not responding', `${name} is not responding to the leader; check its process and its network`];
   if (!member.hasRoom) return ['disk full', `the disk of ${name} is full; free up space or expand the volume`];
-  if (member.isStalled)
+  if (member.isLogStalled)
     return ['stalled', `${name} is not storing new entries; unless it is loading a snapshot, check ${resources}`];
   if (member.isStuck)
     return ['not serving', `${name} is too far behind to serve reads; if it does not catch up, check ${resources}`];

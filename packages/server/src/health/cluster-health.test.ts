@@ -11,7 +11,7 @@ const longSeconds = 10 * timeoutScale;
 const backup = { canVote: true, reachesStore: true, problem: undefined };
 const assessment = {
   toleratedFailures: 1,
-  isStalled: false,
+  isCommitStalled: false,
   outage: undefined,
   isOutOfSpace: false,
   warnings: [],

@@ -20,7 +20,7 @@ const mib = 1_048_576;
 const noBackup: BackupHealth = { canVote: false, reachesStore: false, problem: undefined };
 const unknown: Assessment = {
   toleratedFailures: 0,
-  isStalled: false,
+  isCommitStalled: false,
   outage: undefined,
   isOutOfSpace: false,
   warnings: [],
@@ -195,7 +195,7 @@ export class ClusterHealth {
         isConnected: isSelf || (isAssumed ? isDialled() : report !== undefined),
         hasRoom: !limitsVolume && (isSelf ? !status.isDiskFull : progress?.hasRoom !== false),
         isStuck: report?.isStuck ?? false,
-        isStalled: this.#stalls.isStalled(id, progress?.matchIndex),
+        isLogStalled: this.#stalls.hasStopped(id, progress?.matchIndex),
         hears: (other) => !log.isLeader || this.#isEarlierVersion(other) || (heard?.includes(other) ?? isAssumed),
         isInMemory: member !== undefined && disk === undefined,
         backup: isSelf ? health : isAssumed ? { ...health, problem: undefined } : (report?.backup ?? noBackup),
@@ -207,7 +207,7 @@ export class ClusterHealth {
       leader: log.leader(),
       confState: status.confState,
       members: membersOf(status).map(factsOf),
-      isStalled: this.#commits.isLagging && !isLogFull,
+      isCommitStalled: this.#commits.isLagging && !isLogFull,
       isOutOfSpace: isLogFull || isVolumeFull,
       hasDisks: this.#options.hasDisks,
       hasQuorum: !log.isLeader || this.#hasQuorum(status),

@@ -2,7 +2,7 @@ import { ByteReader, ByteWriter } from '@dcache/base';
 
 /*
  *   report      flags:u8 | count:varint | { heard:u64 }* | backupProblem:text | [ assessment ] | [ extension ]
- *   assessment  toleratedFailures:varint | isStalled:u8 | outage:text | count:varint | { warning:text }*
+ *   assessment  toleratedFailures:varint | isCommitStalled:u8 | outage:text | count:varint | { warning:text }*
  *   extension   appliedIndex:varint | diskOutage:text | count:varint | { member:u64 | problem:text }*
  *
  * The flags are 1 for `canVote`, 2 for `reachesStore`, 4 if an assessment follows, 8 if an extension follows, and 16
@@ -34,7 +34,7 @@ export type MemberProblem =
 export interface Assessment {
   readonly toleratedFailures: number;
   /** Whether the leader cannot commit its entries, although it has a majority with free disk space. */
-  readonly isStalled: boolean;
+  readonly isCommitStalled: boolean;
   /** Why the cluster takes no writes although it has a leader. */
   readonly outage: string | undefined;
   /** Whether full disks cause the outage. */
@@ -62,8 +62,8 @@ export function encodeReport({ heard, backup, isStuck, assessment, appliedIndex 
   for (const id of heard) writer.u64(id);
   writer.text(backup.problem ?? '');
   if (assessment) {
-    const { toleratedFailures, isStalled, outage = '', isOutOfSpace, warnings, problems } = assessment;
-    writer.varint(toleratedFailures).u8(Number(isStalled));
+    const { toleratedFailures, isCommitStalled, outage = '', isOutOfSpace, warnings, problems } = assessment;
+    writer.varint(toleratedFailures).u8(Number(isCommitStalled));
     writer.text(isOutOfSpace ? '' : outage).varint(warnings.length);
     for (const warning of warnings) writer.text(warning);
     writer.varint(appliedIndex).text(isOutOfSpace ? outage : '');
@@ -91,7 +91,7 @@ export function decodeReport(bytes: Uint8Array): HealthReport {
 function readAssessment(reader: ByteReader): Assessment {
   return {
     toleratedFailures: reader.varint(),
-    isStalled: reader.u8() !== 0,
+    isCommitStalled: reader.u8() !== 0,
     outage: reader.text() || undefined,
     isOutOfSpace: false,
     warnings: reader.many(() => reader.text()),

@@ -21,7 +21,7 @@ export class StallWatch {
   }
 
   /** With the current `index`, progress ends a stall before the next observation. */
-  isStalled(key: number, index = 0): boolean {
+  hasStopped(key: number, index = 0): boolean {
     const last = this.#lagging.get(key);
     return last !== undefined && last.count >= this.#limit && index <= last.index;
   }

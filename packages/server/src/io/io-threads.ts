@@ -73,8 +73,8 @@ export class IoThreads implements ClientPort {
     const probe = new Mux({ routes: [] });
     const bound = await probe.listen(host, port);
     probe.close();
-    for (let place = 0; place < this.#options.settings.ioThreads; place++)
-      if (!this.#threads.has(place)) this.#start(place);
+    for (let slot = 0; slot < this.#options.settings.ioThreads; slot++)
+      if (!this.#threads.has(slot)) this.#start(slot);
     this.#addresses.push([host, bound.port]);
     await Promise.all([...this.#threads.values()].map((thread) => thread.listen(host, bound.port)));
     return bound;
@@ -103,11 +103,11 @@ export class IoThreads implements ClientPort {
   stats(): PortStats {
     const { ioThreads } = this.#options.settings;
     const serving = this.#addresses.length > 0 ? this.#threads.size : 0;
-    const places = [ioThreads, ...Array(ioThreads).keys()];
+    const slots = [ioThreads, ...Array(ioThreads).keys()];
     return {
       ...sumOfPorts([this.#peers.stats(), this.#pastCounts, ...[...this.#reports.values()].map(({ port }) => port)]),
       open: this.#state.total(Count.open),
-      threads: { serving, clients: places.map((place) => this.#state.at(place, Count.clients)) },
+      threads: { serving, clients: slots.map((slot) => this.#state.at(slot, Count.clients)) },
     };
   }
 
@@ -137,7 +137,7 @@ export class IoThreads implements ClientPort {
   destroyConnections(): void {
     this.close();
     this.#peers.destroyConnections();
-    for (const place of this.#threads.keys()) this.#end(place);
+    for (const slot of this.#threads.keys()) this.#end(slot);
   }
 
   /** Sends a message to all threads. */
@@ -146,26 +146,26 @@ export class IoThreads implements ClientPort {
   }
 
   /** Ends a thread and all of its connections. */
-  #end(place: number): void {
-    void this.#threads.get(place)?.end();
-    this.#threads.delete(place);
-    this.#state.clear(place);
-    const report = this.#reports.get(place);
+  #end(slot: number): void {
+    void this.#threads.get(slot)?.end();
+    this.#threads.delete(slot);
+    this.#state.clear(slot);
+    const report = this.#reports.get(slot);
     if (report) this.#pastCounts = sumOfPorts([this.#pastCounts, report.port]);
-    this.#reports.delete(place);
+    this.#reports.delete(slot);
     if (this.#threads.size > 0) return;
     this.#stopTelling?.();
     this.#stopTelling = undefined;
   }
 
-  #start(place: number): ThreadHandle {
+  #start(slot: number): ThreadHandle {
     const { settings, sharing, group, metrics, port, grpc, clock, logger } = this.#options;
     this.#tell();
     this.#stopTelling ??= clock.every(tellMs, () => this.#tell());
     const thread = new ThreadHandle({
       start: {
         settings,
-        place,
+        slot,
         state: this.#state.buffer,
         lease: group.leaseTable.memory,
         // Any delay between the two clock readings makes leases appear shorter to the I/O thread, never longer.
@@ -183,10 +183,10 @@ export class IoThreads implements ClientPort {
       logger,
       runCall: grpc?.run,
       accept: (client, socket, onProven) => this.#accept(client, socket, onProven),
-      onReport: (report) => this.#take(place, report),
-      onFailure: (error) => this.#failed(place, error),
+      onReport: (report) => this.#take(slot, report),
+      onFailure: (error) => this.#failed(slot, error),
     });
-    this.#threads.set(place, thread);
+    this.#threads.set(slot, thread);
     return thread;
   }
 
@@ -199,10 +199,10 @@ export class IoThreads implements ClientPort {
     else socket.destroy();
   }
 
-  #take(place: number, report: ThreadReport): void {
+  #take(slot: number, report: ThreadReport): void {
     const { metrics, resp, group } = this.#options;
     // A report can arrive after its thread was ended.
-    if (this.#threads.has(place)) this.#reports.set(place, report);
+    if (this.#threads.has(slot)) this.#reports.set(slot, report);
     metrics.add(report.requests);
     for (const slow of report.slow) metrics.slow.add(slow);
     resp?.add(report.resp.commands, report.resp.errors);
@@ -223,14 +223,14 @@ export class IoThreads implements ClientPort {
   }
 
   /** Replaces a failed thread after a delay. Its clients reconnect to the other threads. */
-  #failed(place: number, error: Error): void {
-    const fields = { err: error, thread: place + 1 };
+  #failed(slot: number, error: Error): void {
+    const fields = { err: error, thread: slot + 1 };
     this.#options.logger.error(fields, 'an I/O thread has failed, and its clients were disconnected');
-    this.#end(place);
+    this.#end(slot);
     const { clock, logger } = this.#options;
     clock.after(restartMs, () => {
-      if (this.#addresses.length === 0 || this.#threads.has(place)) return;
-      const thread = this.#start(place);
+      if (this.#addresses.length === 0 || this.#threads.has(slot)) return;
+      const thread = this.#start(slot);
       for (const [host, port] of this.#addresses)
         thread.listen(host, port).catch((fault: Error) => logger.error({ err: fault }, 'an I/O thread failed to listen'));
     });

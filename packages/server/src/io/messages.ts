@@ -149,7 +149,7 @@ export type Control = 'listen' | Order;
 export interface ThreadStart {
   readonly settings: ResolvedOptions;
   /** The slot of the thread's counters in `state`. */
-  readonly place: number;
+  readonly slot: number;
   readonly state: SharedArrayBuffer;
   /**
    * The memory of the `LeaseTable`, and the time of `sharedMs` at which the monotonic clock of the main thread was 0.

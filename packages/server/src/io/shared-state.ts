@@ -76,15 +76,15 @@ export class SharedState {
   }
 
   /** The connections of one thread. */
-  at(place: number, count: Count): number {
-    return Atomics.load(this.#words, (headBytes + place * cellBytes) / 4 + count);
+  at(slot: number, count: Count): number {
+    return Atomics.load(this.#words, (headBytes + slot * cellBytes) / 4 + count);
   }
 
-  /** Returns a counter that totals all threads, and applies changes to the slot `place`. */
-  countOf(place: number, count: Count): SharedCount {
+  /** Returns a counter that totals all threads, and applies changes to the slot `slot`. */
+  countOf(slot: number, count: Count): SharedCount {
     const words = this.#words;
     return {
-      change: (by) => void Atomics.add(words, (headBytes + place * cellBytes) / 4 + count, by),
+      change: (by) => void Atomics.add(words, (headBytes + slot * cellBytes) / 4 + count, by),
       get total() {
         let total = 0;
         for (let at = headBytes / 4 + count; at < words.length; at += cellWords) total += Atomics.load(words, at);
@@ -93,14 +93,14 @@ export class SharedState {
     };
   }
 
-  /** What a port needs to count its connections at `place`. */
-  countsOf(place: number): { readonly all: SharedCount; readonly clients: SharedCount } {
-    return { all: this.countOf(place, Count.open), clients: this.countOf(place, Count.clients) };
+  /** What a port needs to count its connections at `slot`. */
+  countsOf(slot: number): { readonly all: SharedCount; readonly clients: SharedCount } {
+    return { all: this.countOf(slot, Count.open), clients: this.countOf(slot, Count.clients) };
   }
 
   /** Resets the counters of a thread that has ended. */
-  clear(place: number): void {
+  clear(slot: number): void {
     for (const count of Object.values(Count))
-      Atomics.store(this.#words, (headBytes + place * cellBytes) / 4 + count, 0);
+      Atomics.store(this.#words, (headBytes + slot * cellBytes) / 4 + count, 0);
   }
 }

@@ -73,7 +73,7 @@ export class ThreadHandle {
       execArgv: [],
       env: { ...process.env, NODE_OPTIONS: '' },
       resourceLimits: { maxYoungGenerationSizeMb: hostLimits().youngHeapBytes / 1_048_576 },
-      name: `io-${options.start.place + 1}`,
+      name: `io-${options.start.slot + 1}`,
     });
     this.#outbox = new Outbox(
       (messages) => this.#worker.postMessage(messages),

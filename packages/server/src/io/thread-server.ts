@@ -55,7 +55,7 @@ export class ThreadServer {
   readonly #handlers: Handlers<ToThread>;
 
   constructor(start: ThreadStart, post: (messages: readonly ToMain[]) => void) {
-    const { settings, place } = start;
+    const { settings, slot } = start;
     const link = new MainLink(post);
     this.#link = link;
     const logger = loggerTo(link);
@@ -111,7 +111,7 @@ export class ThreadServer {
       guard,
       maxKeyBytes: limits.maxKeyBytes,
       maxConnections: start.maxConnections,
-      counts: state.countsOf(place),
+      counts: state.countsOf(slot),
       logger,
     });
     this.#handlers = {

@@ -17,9 +17,9 @@ export const Time = {
 const groups = 16_384;
 
 /** Indexes of the counters of unapplied entries. They follow the counters for the key groups. */
-export const Count: { readonly barring: number; readonly all: number } = {
+export const Count: { readonly blocking: number; readonly all: number } = {
   /** Counts entries that can change any key, plus one while there is no lease. */
-  barring: groups,
+  blocking: groups,
   all: groups + 1,
 };
 

@@ -23,7 +23,7 @@ export class LeaseTable implements LeaseReader {
   #limit: LeaseMoment = { monotonicMs: Number.POSITIVE_INFINITY, wallMs: Number.POSITIVE_INFINITY };
 
   constructor() {
-    Atomics.add(this.#counts, Count.barring, 1);
+    Atomics.add(this.#counts, Count.blocking, 1);
   }
 
   count({ data }: Pick<Entry, 'data'>): () => void {
@@ -41,14 +41,14 @@ export class LeaseTable implements LeaseReader {
     this.#until = until;
     this.#storeEnd();
     this.#times.store(Time.renew, renewMs);
-    if (this.#state === 'closed') Atomics.sub(this.#counts, Count.barring, 1);
+    if (this.#state === 'closed') Atomics.sub(this.#counts, Count.blocking, 1);
     this.#state = 'open';
   }
 
   close(): void {
     if (this.#state !== 'open') return;
     this.#state = 'closed';
-    Atomics.add(this.#counts, Count.barring, 1);
+    Atomics.add(this.#counts, Count.blocking, 1);
     this.#times.store(Time.until, 0);
     this.#times.store(Time.renew, 0);
   }
@@ -61,7 +61,7 @@ export class LeaseTable implements LeaseReader {
 
   /** Blocks or unblocks all leased reads, regardless of any lease that Raft grants. */
   suspend(isSuspended: boolean): void {
-    Atomics.add(this.#counts, Count.barring, Number(isSuspended) - Number(this.#isSuspended));
+    Atomics.add(this.#counts, Count.blocking, Number(isSuspended) - Number(this.#isSuspended));
     this.#isSuspended = isSuspended;
   }
 
@@ -78,19 +78,19 @@ export class LeaseTable implements LeaseReader {
 
   #placesOf(data: Uint8Array): number[] {
     if (data.length === 0) return [];
-    if (data.length > maxDecodedBytes) return [Count.barring];
+    if (data.length > maxDecodedBytes) return [Count.blocking];
     const places: number[] = [];
     try {
       const { stampMs, commands } = decodeLogEntry(data, () => {});
       this.#times.store(Time.stamp, Math.max(this.#times.load(Time.stamp), stampMs));
       for (const command of commands) {
         const keys = command.type === CommandType.configure ? 'all' : changedKeysOf(command);
-        if (keys === 'all') return [Count.barring];
+        if (keys === 'all') return [Count.blocking];
         for (const key of keys) places.push(groupOf(key));
       }
     } catch {
       // The state machine reports the fault, if the entry is committed.
-      return [Count.barring];
+      return [Count.blocking];
     }
     return places;
   }

@@ -77,7 +77,7 @@ export class LeaseView {
     }
     // The node counts the entries that it has missed before it renews an ended lease. So the counts are read after the
     // times.
-    return isValid && Atomics.load(this.#counts, Count.barring) === 0;
+    return isValid && Atomics.load(this.#counts, Count.blocking) === 0;
   }
 
   #isUnchanged(key: Uint8Array): boolean {

@@ -65,9 +65,9 @@ function restarted(
 test('after a time in which no node ran, the first new stamp includes it', () => {
   const { clock, time } = restarted(() => clock.wallAheadMs);
   assert.equal(time.nowMs(), clock.wallMs());
-  assert.equal(time.tell(), 0, 'it does not know yet, so it tells nobody');
+  assert.equal(time.knownMs(), 0, 'it does not know yet, so it tells nobody');
   assert.equal(time.stamp(), clock.wallMs());
-  assert.equal(time.tell(), clock.wallMs());
+  assert.equal(time.knownMs(), clock.wallMs());
 });
 
 test('after a restart, a wall clock that differs from the majority changes log time only slowly', () => {
@@ -99,9 +99,9 @@ test('only a process that has just started accepts log time from a peer', () => 
 test('a recent stamp of the leader shows the current log time, an old one does not', () => {
   const { clock, time, lastMs } = restarted(() => clock.wallAheadMs);
   time.observe(lastMs + 10_000);
-  assert.equal(time.tell(), 0);
+  assert.equal(time.knownMs(), 0);
   time.observe(clock.wallMs() - 400);
-  assert.equal(time.tell(), clock.wallMs());
+  assert.equal(time.knownMs(), clock.wallMs());
 });
 
 test('an entry that is applied long after it was written does not set log time back', () => {

@@ -40,7 +40,7 @@ export class LogTime {
   }
 
   /** Log time for a peer that has just started. 0 if this process does not know it. */
-  tell(): number {
+  knownMs(): number {
     return this.#isKnown ? this.nowMs() : 0;
   }
 

@@ -40,7 +40,7 @@ function make(
     onFatal: (error) => void ended.push(error.message),
     logger: { ...silentLogger, error: (_: object, message: string) => void said.push(message) },
   });
-  if (founds) watch.founded();
+  if (founds) watch.markBootstrapped();
   const see = (name: string, cluster: string, founder?: string): void => {
     const tags = new Map([['cluster', cluster], ...(founder === undefined ? [] : [['founder', founder] as const])]);
     members.push({ name, status: 'alive', tags } as unknown as Member);

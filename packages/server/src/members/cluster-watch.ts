@@ -112,7 +112,7 @@ export class ClusterWatch {
     return true;
   }
 
-  founded(): void {
+  markBootstrapped(): void {
     this.#hasFounded = true;
   }
 
@@ -217,7 +217,7 @@ export class ClusterWatch {
           'foreign',
           `this node bootstrapped cluster ${own} alone, but cluster ${cluster} of ${nodes} already existed; they ` +
         `share no data. To join that cluster, start this node with ${settingName('join')}, with or without ` +
-        `${bootstrapName()}`,
+        bootstrapName(),
         ),
       );
     } else if (log.isDurable && joins) {

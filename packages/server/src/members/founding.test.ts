@@ -27,7 +27,7 @@ class Pool {
           new Promise((resolve) => void this.clock.after(withinMs, () => resolve(answers() && this.tags.size > 1)))),
       areSeedsDown: () => this.areSeedsDown,
       hasCluster: async () => this.isCluster,
-      tell: (founder) => void this.tags.set(name, founder),
+      announce: (founder) => void this.tags.set(name, founder),
       isStopping: () => this.isStopping,
       clock: this.clock,
       logger: silentLogger,

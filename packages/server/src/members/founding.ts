@@ -16,7 +16,7 @@ export interface FoundingNode {
   /** Checks the pool for a cluster and adopts it. Returns whether this node belongs to one now. */
   readonly hasCluster: () => Promise<boolean>;
   /** Announces the intention of this node to the pool, by the tag `founder`. */
-  readonly tell: (founder: 'asks' | 'founds') => void;
+  readonly announce: (founder: 'asks' | 'founds') => void;
   readonly isStopping: () => boolean;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -60,9 +60,9 @@ export async function findsEarlierCluster({
  */
 export async function shouldBootstrap(node: FoundingNode): Promise<boolean> {
   const { clock, logger, name } = node;
-  node.tell('asks');
+  node.announce('asks');
   if (!(await findsOthers(node))) {
-    node.tell('founds');
+    node.announce('founds');
     return true;
   }
   await pause(clock, settleMs);
@@ -72,7 +72,7 @@ export async function shouldBootstrap(node: FoundingNode): Promise<boolean> {
     const other = founderBefore(node);
     if (other === undefined) {
       // In the same turn of the event loop as the check, so that every node that joins later sees the announcement.
-      node.tell('founds');
+      node.announce('founds');
       return true;
     }
     if (other !== waitsFor)

@@ -32,7 +32,7 @@ function make() {
 
 test('a node retires and tells where its log ends', () => {
   const { state, nodes, knownAt } = make();
-  nodes[1]!.say(true);
+  nodes[1]!.announce(true);
   assert.deepEqual(state.retired, [1]);
   assert.deepEqual(nodes[2]!.known.get(1), { lastTerm: 2, lastIndex: 10, hasRecovered: true });
   assert.deepEqual(knownAt(3), [1]);
@@ -41,8 +41,8 @@ test('a node retires and tells where its log ends', () => {
 test('a member passes a farewell on, and a node that is no member speaks only for itself', () => {
   const { state, nodes, knownAt } = make();
   state.cut.add('1>3');
-  nodes[1]!.say(false);
-  nodes[4]!.say(false);
+  nodes[1]!.announce(false);
+  nodes[4]!.announce(false);
   assert.deepEqual(knownAt(3), [4]);
   nodes[2]!.spread();
   assert.deepEqual(knownAt(3), [4, 1]);
@@ -51,7 +51,7 @@ test('a member passes a farewell on, and a node that is no member speaks only fo
 test('a node repeats its farewell if no member has received it', async () => {
   const { clock, state, nodes, knownAt } = make();
   state.cut = new Set(['1>2', '1>3', '1>4']);
-  nodes[1]!.say(false);
+  nodes[1]!.announce(false);
   const delivered = nodes[1]!.deliver();
   clock.pass(100);
   await turn();

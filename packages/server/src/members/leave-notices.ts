@@ -43,7 +43,7 @@ export class LeaveNotices {
   }
 
   /** Permanently retires this node from Raft, and sends its leave notice. */
-  say(hasRecovered: boolean): void {
+  announce(hasRecovered: boolean): void {
     const { log } = this.#options;
     log.retire();
     const { lastTerm, lastIndex } = log.status();
@@ -52,7 +52,7 @@ export class LeaveNotices {
     this.#tellAll();
   }
 
-  /** Resolves once the notice is sent to a member, no member is left, or the timeout expires. Call this after `say`. */
+  /** Resolves once the notice is sent to a member, no member is left, or the timeout expires. Call this after `announce`. */
   async deliver(): Promise<void> {
     const { clock } = this.#options;
     const endMs = clock.monotonicMs() + deliverMs;

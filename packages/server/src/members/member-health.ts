@@ -27,7 +27,7 @@ export class MemberHealth {
    * Records the members' progress. Call this once per interval, or less often with `intervals` on an idle node.
    * `progress` is empty on a follower. `members` is a fingerprint of the members and their status.
    */
-  listen(progress: readonly MemberProgress[], members: string, intervals = 1): void {
+  observe(progress: readonly MemberProgress[], members: string, intervals = 1): void {
     const ids = new Set(progress.map(({ id }) => id));
     for (const counts of [this.#unheard, this.#unfit])
       for (const id of counts.keys()) if (!ids.has(id)) counts.delete(id);

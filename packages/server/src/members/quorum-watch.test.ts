@@ -56,7 +56,7 @@ test('the loss is logged after some time and again every five minutes, and ends 
     hasLeader: () => state.hasLeader,
     recover: () => 'n1 keeps its log on disk',
     cluster: () => 'c',
-    tell: (isLost) => void told.push(isLost),
+    announce: (isLost) => void told.push(isLost),
     clock,
     logger: { ...silentLogger, error: (_: object, line: string) => void said.push(line) },
   });

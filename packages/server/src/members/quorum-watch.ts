@@ -52,7 +52,7 @@ export interface QuorumWatchOptions {
    */
   readonly recover: () => string | undefined;
   /** Announces to the gossip pool whether this node has data of a cluster that cannot elect a leader. */
-  readonly tell: (isLost: boolean) => void;
+  readonly announce: (isLost: boolean) => void;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -93,10 +93,10 @@ export class QuorumWatch {
   }
 
   #poll(): void {
-    const { poll, hasLeader, recover, cluster, tell, clock, logger } = this.#options;
+    const { poll, hasLeader, recover, cluster, announce, clock, logger } = this.#options;
     const { lost, voters } = hasLeader() ? noneLost : poll();
     if (lost.length === 0) {
-      if (this.#fault !== undefined) tell(false);
+      if (this.#fault !== undefined) announce(false);
       this.#sinceMs = this.#loggedMs = this.#fault = undefined;
       return;
     }
@@ -105,7 +105,7 @@ export class QuorumWatch {
     const nowMs = clock.monotonicMs();
     this.#sinceMs ??= nowMs;
     if (nowMs - this.#sinceMs < settleMs) return;
-    if (this.#fault === undefined) tell(true);
+    if (this.#fault === undefined) announce(true);
     const [were, their] = lost.length === 1 ? ['was', 'its'] : ['were', 'their'];
     this.#fault =
       `cluster ${cluster()} cannot elect a leader: ${lost.join(', ')}, ${lost.length} of its ${voters} voters, ` +

@@ -52,10 +52,11 @@ export class ServerNode {
   /** The node was asked to leave, so it leaves the cluster even if its log is on disk. */
   leavesForGood = false;
   readonly #nodeContext: NodeContext;
-  readonly #platform: Platform;
+  readonly #owner: NodeOwner;
   readonly #readiness: ReadinessReporter;
   readonly #isCaughtUp: () => boolean;
   readonly #onFatal: (error: Error) => void;
+  #respApi: RespApi | undefined;
   #serfRpc: AgentRpc | undefined;
   /** The background phase of startup, which waits for other nodes. Never rejects. */
   #meeting: Promise<void> | undefined;
@@ -65,30 +66,59 @@ export class ServerNode {
   #isReplaced = false;
 
   constructor(nodeContext: NodeContext, context: ServerContext, owner: NodeOwner) {
-    const { clock: rawClock = alignedClock, onFatal = throwFatal, onLeft = () => {}, application } = context;
-    this.#nodeContext = nodeContext;
-    this.#onFatal = onFatal;
-    const { platform } = owner;
-    this.#platform = platform;
-    const { settings, clock, logger, metrics, security } = nodeContext;
-    const sharing = new StoreSharing();
-    const hasThreads = settings.ioThreads > 0;
-    let respApi: RespApi | undefined;
-    const onAvailability = (availability: Availability): void => {
-      this.member.outage?.update();
-      if (!respApi) return;
-      respApi.setAvailability(availability);
-      if (availability.kind === 'failing-over') owner.waitingClients.hold();
-      else owner.waitingClients.release();
+const { clock, metrics } = nodeContext;
+this.#nodeContext = nodeContext;
+this.#owner = owner;
+this.#onFatal = context.onFatal ?? throwFatal;
+const sharing = new StoreSharing();
+this.member = this.#createMember(context, sharing);
+const { localNode, group, backup } = this.member;
+    if (context.onDataLost && !backup) onRenewal(group, context.onDataLost);
+
+    // This also covers leader changes, which embedded nodes announce through gossip.
+    localNode.onGossip(() => localNode.membersOf(localNode.log?.cluster).length > 0 && metrics.slow.expectDelays());
+this.#isCaughtUp = readinessOf(group, () => this.lifecycle.isServing && !this.member.isStandby, clock);
+this.diagnostics = this.#createDiagnostics(context);
+    // The backup already logs why the node is restoring or on standby.
+    const needsNoReport = (): boolean =>
+      this.diagnostics.isReady || (backup?.failover.view().state ?? 'active') !== 'active';
+    this.#readiness = new ReadinessReporter({ ...nodeContext, localNode, group, isReady: needsNoReport });
+this.watches = this.#createWatches();
+this.apiServer = this.#createApiServer(context, sharing);
+this.lifecycle = this.#createLifecycle();
+  }
+
+  /**
+   * Returns the settings for this node's replacement. They keep the ports that the operating system assigned, and add
+   * the addresses needed to rejoin the current gossip pool.
+   */
+  keptSettings(given: ResolvedOptions): ResolvedOptions {
+    const { serf, rpcAddr, discovery } = this.member.localNode;
+    const known = discovery ? [] : serf.members().filter(({ name, status }) => name !== given.id && status !== 'left');
+    const bound = this.apiServer.redisPorts;
+    return {
+      ...given,
+      ...Object.fromEntries(redisPorts.flatMap(({ role, option }) => (bound[role] ? [[option, bound[role]]] : []))),
+      rpcPort: parseAddress(rpcAddr)!.port,
+      serfAddress: { ...given.serfAddress, port: given.serfAddress.port || serf.localMember().port },
+      join: [...given.join, ...known.map(({ address, port }) => ({ host: address, port }))],
     };
-    const member = new ClusterNode({
+  }
+
+#createMember(context: ServerContext, sharing: StoreSharing): ClusterNode {
+const nodeContext = this.#nodeContext;
+const owner = this.#owner;
+const { settings, clock, metrics } = nodeContext;
+const { platform } = owner;
+const hasThreads = settings.ioThreads > 0;
+return new ClusterNode({
       ...nodeContext,
       onFatal: (error) => this.#fail(error),
       yieldsToOlderCluster: context.yieldsToOlderCluster,
       takePeer: hasThreads ? (socket: Socket) => this.apiServer.takePeer(socket) : undefined,
-      sharing: hasThreads || application ? sharing : undefined,
+      sharing: hasThreads || context.application ? sharing : undefined,
       // Raft gets the unguarded clock, because it handles its own exceptions by stopping the node.
-      raft: { clock: rawClock, electionTicks: 10 * timeoutScale },
+      raft: { clock: context.clock ?? alignedClock, electionTicks: 10 * timeoutScale },
       uptimeMs: context.clock ? undefined : () => 1_000 * uptime(),
       connect: (to, from) => platform.connect(to, from, nodeContext),
       platform,
@@ -100,36 +130,24 @@ export class ServerNode {
           context.backup?.onWritesLost?.();
         },
       },
-      isReady: (): boolean => isReady(),
-      onAvailability,
+      isReady: () => this.#isReady(),
+      onAvailability: (availability) => this.#onAvailability(availability),
       restart: owner.restart,
       onRestart: (restart) => {
         this.#isReplaced = true;
-        if (member.outage) {
+        if (this.member.outage) {
           owner.waitingClients.serveWith(undefined);
-          respApi?.keepConnections(owner.waitingClients.keep);
+          this.#respApi?.keepConnections(owner.waitingClients.keep);
         }
         owner.onRestart(restart);
       },
     });
-    this.member = member;
-    const { localNode, group, backup, capacity } = member;
-    if (context.onDataLost && !backup) onRenewal(group, context.onDataLost);
+}
 
-    // This also covers leader changes, which embedded nodes announce through gossip.
-    localNode.onGossip(() => localNode.membersOf(localNode.log?.cluster).length > 0 && metrics.slow.expectDelays());
-    const isCaughtUp = readinessOf(group, () => this.lifecycle.isServing && !member.isStandby, clock);
-    const whyStuck = (): string | undefined => group.health.node.whyStuck;
-    // Whether clients should use this node. All probes and PING share this rule.
-    const canServe = (): boolean => group.hasLeader && member.isAvailable && whyStuck() === undefined;
-    this.#isCaughtUp = isCaughtUp;
-    // Clients held during a failover are released when this returns true, so it must check every readiness condition.
-    const isReady = (): boolean => {
-      if (!capacity.hasTried) capacity.poll();
-      return isCaughtUp() && (capacity.hasTried || !settings.followsOptions);
-    };
-    const diagnostics = new NodeDiagnostics(nodeContext, context, {
-      isReady: () => canServe() && isReady(),
+#createDiagnostics(context: ServerContext): NodeDiagnostics {
+const { localNode, group, backup } = this.member;
+return new NodeDiagnostics(this.#nodeContext, context, {
+      isReady: () => this.#canServe() && this.#isReady(),
       servers: () => group.requests.servers(),
       cluster: () => localNode.log?.cluster,
       report: () => ({ ...reportOf(group, localNode), backup: backup?.stats() }),
@@ -137,30 +155,33 @@ export class ServerNode {
       store: () => group.stateMachine.store,
       apiServer: () => this.apiServer,
     });
-    this.diagnostics = diagnostics;
-    // The backup already logs why the node is restoring or on standby.
-    const needsNoReport = (): boolean =>
-      diagnostics.isReady || (backup?.failover.view().state ?? 'active') !== 'active';
-    this.#readiness = new ReadinessReporter({ ...nodeContext, localNode, group, isReady: needsNoReport });
-    const admin = new Admin(
-      group,
-      localNode.serf,
-      diagnostics,
-      nodeContext,
-      () => void owner.leave().then(onLeft, onFatal),
-    );
-    const watches = new WatchService({
+}
+
+#createWatches(): WatchService {
+const { localNode, group } = this.member;
+return new WatchService({
       watches: group.changes.watches,
-      clock,
+      clock: this.#nodeContext.clock,
       cluster: () => localNode.log?.cluster,
       caughtUp: (level) => group.requests.readStore({ level }, () => {}),
       appliedIndex: () => (group.status()?.appliedIndex ?? 0) + group.stateMachine.indexBase,
-      hasLeader: canServe,
+      hasLeader: () => this.#canServe(),
       onCutOff: group.changes.interrupt,
     });
-    this.watches = watches;
-    const { links, requests, relay, near, time } = group;
-    this.apiServer = new ApiServer({
+}
+
+#createApiServer(context: ServerContext, sharing: StoreSharing): ApiServer {
+const nodeContext = this.#nodeContext;
+const owner = this.#owner;
+const { settings, security } = nodeContext;
+const { platform } = owner;
+const { application, onLeft } = context;
+const { member, diagnostics, watches } = this;
+const { localNode, group, backup } = member;
+const { links, requests, relay, near, time } = group;
+const leave = (): void => void owner.leave().then(onLeft, this.#onFatal);
+const admin = new Admin(group, localNode.serf, diagnostics, nodeContext, leave);
+return new ApiServer({
       ...nodeContext,
       handler: requests,
       data: requests,
@@ -177,8 +198,8 @@ export class ServerNode {
       refusesPlainClients: context.refusesPlainClients,
       hidesAddresses: context.hidesAddresses,
       loadsOnDemand: context.loadsOnDemand,
-      canServe,
-      whyStuck,
+      canServe: () => this.#canServe(),
+      whyStuck: () => this.#whyStuck(),
       outage: member.outage,
       whyLoading: () => localNode.noClusterAdvice,
       disk: () => (settings.inMemory ? undefined : localNode.log),
@@ -186,12 +207,12 @@ export class ServerNode {
       forceQuorum: () => member.forceQuorum(),
       waitingClients: owner.waitingClients,
       onResp: (resp) => {
-        respApi = resp;
+        this.#respApi = resp;
         if (application) new ApplicationLink({ ...nodeContext, port: application, sharing, group, resp });
-        if (backup) onAvailability(backup.availability);
+        if (backup) this.#onAvailability(backup.availability);
       },
       ...(platform.makePort && { makePort: platform.makePort }),
-      ...(hasThreads && {
+      ...(settings.ioThreads > 0 && {
         makePort: async (port, apis) => {
           const { IoThreads } = await import('../io/io-threads.js');
           const threads = new IoThreads({ ...nodeContext, ...apis, sharing, group, port });
@@ -200,8 +221,15 @@ export class ServerNode {
         },
       }),
     });
-    this.lifecycle = new Lifecycle(nodeContext, {
-      requests,
+}
+
+#createLifecycle(): Lifecycle {
+const nodeContext = this.#nodeContext;
+const { security, logger } = nodeContext;
+const { member } = this;
+const { localNode, group, backup } = member;
+return new Lifecycle(nodeContext, {
+      requests: group.requests,
       apiServer: this.apiServer,
       startUp: () => this.#startUp(),
       resign: () => {
@@ -226,24 +254,32 @@ export class ServerNode {
         if (this.#isReplaced && member.outage) group.stateMachine.store.clear();
       },
     });
-  }
+}
 
-  /**
-   * Returns the settings for this node's replacement. They keep the ports that the operating system assigned, and add
-   * the addresses needed to rejoin the current gossip pool.
-   */
-  keptSettings(given: ResolvedOptions): ResolvedOptions {
-    const { serf, rpcAddr, discovery } = this.member.localNode;
-    const known = discovery ? [] : serf.members().filter(({ name, status }) => name !== given.id && status !== 'left');
-    const bound = this.apiServer.redisPorts;
-    return {
-      ...given,
-      ...Object.fromEntries(redisPorts.flatMap(({ role, option }) => (bound[role] ? [[option, bound[role]]] : []))),
-      rpcPort: parseAddress(rpcAddr)!.port,
-      serfAddress: { ...given.serfAddress, port: given.serfAddress.port || serf.localMember().port },
-      join: [...given.join, ...known.map(({ address, port }) => ({ host: address, port }))],
-    };
-  }
+#whyStuck(): string | undefined {
+const { group } = this.member;
+return group.health.node.whyStuck;
+}
+
+/** Whether clients should use this node. All probes and PING share this rule. */
+#canServe(): boolean {
+return this.member.group.hasLeader && this.member.isAvailable && this.#whyStuck() === undefined;
+}
+
+/** Clients held during a failover are released when this returns true, so it must check every readiness condition. */
+#isReady(): boolean {
+const { capacity } = this.member;
+if (!capacity.hasTried) capacity.poll();
+return this.#isCaughtUp() && (capacity.hasTried || !this.#nodeContext.settings.followsOptions);
+}
+
+#onAvailability(availability: Availability): void {
+this.member.outage?.update();
+if (!this.#respApi) return;
+this.#respApi.setAvailability(availability);
+if (availability.kind === 'failing-over') this.#owner.waitingClients.hold();
+else this.#owner.waitingClients.release();
+}
 
   async #startUp(): Promise<void> {
     const { member, lifecycle } = this;
@@ -279,7 +315,7 @@ export class ServerNode {
     const { inMemory, dataDir } = this.#nodeContext.settings;
     if (error instanceof SupersededError || error instanceof AbandonedError) void this.#yield(error);
     else
-      this.#onFatal(inMemory ? this.#platform.withRescue(error, this.member.group.stateMachine.store, dataDir) : error);
+      this.#onFatal(inMemory ? this.#owner.platform.withRescue(error, this.member.group.stateMachine.store, dataDir) : error);
   }
 
   /**
@@ -294,7 +330,7 @@ export class ServerNode {
     if (error instanceof AbandonedError) await this.member.markAbandoned();
     await requests.drain(clock);
     const hasData = settings.inMemory && stateMachine.keyCount > 0;
-    this.#onFatal(hasData ? this.#platform.withSavedData(error, stateMachine.store, settings.dataDir) : error);
+    this.#onFatal(hasData ? this.#owner.platform.withSavedData(error, stateMachine.store, settings.dataDir) : error);
   }
 
   /** Binds both ports. Returns the address at which other nodes reach the RPC port. */

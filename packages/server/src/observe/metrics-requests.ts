@@ -163,7 +163,7 @@ export class RequestMetrics {
     if (this.#tracing?.isOn) {
       const endMs = Date.now();
       const { protocol, verb } = series;
-      this.#tracing.tell({
+      this.#tracing.record({
         protocol,
         verb,
         startMs: endMs - ms,

@@ -101,8 +101,7 @@ export class ReadinessReporter {
         `restarted without their data, as reported by ${survivors.join(', ')}. If the data still exists, start ` +
         `them with their original ${settingName('data-dir')}. Otherwise, save the data that ` +
         `${survivors.length === 1 ? 'that node holds' : 'those nodes hold'}, then bootstrap a new cluster; see ` +
-        '"Lost quorum" in ' +
-        'docs/operations.md'
+        '"Lost quorum" in docs/operations.md'
       );
     if (group.isMember && group.log?.others().length === 0)
       return 'this node is the only member, and is still loading its data';

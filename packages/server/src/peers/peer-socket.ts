@@ -184,7 +184,7 @@ async function introduce(
     if (proof.length > 0)
       throw new Error(`the peer has a Serf key and this node has none; set ${settingName('encrypt')}`);
     const tokenKeys = security.tokenKeys?.();
-    const exchange = { dialNonce: nonce, answerNonce: answer.nonce, said: concatBytes([said, body]) };
+    const exchange = { dialNonce: nonce, answerNonce: answer.nonce, transcript: concatBytes([said, body]) };
     const demandsToken = answer.nonce.length > 0;
     const isProven =
       demandsToken && (await proveToken(socket, tokenKeys ?? [], exchange, (from) => readHandshake(from, 0)));
@@ -273,7 +273,7 @@ async function answerWithoutKeys(
   const exchange = {
     dialNonce: hello.nonce,
     answerNonce: answer.nonce,
-    said: concatBytes([said, whole.subarray(2)]),
+    transcript: concatBytes([said, whole.subarray(2)]),
   };
   return demandToken(
     socket,

@@ -80,7 +80,7 @@ interface Introduced {
 interface Link extends Introduced {
   readonly connection: PeerConnection;
   /** The address that was dialled, as `host:port`. Undefined if the other side dialled. */
-  readonly place: string | undefined;
+  readonly endpoint: string | undefined;
 }
 
 /**
@@ -186,14 +186,14 @@ export class Peers implements Transport, FrameSender {
   ensureConnected(id: NodeId, name: string, rpcAddr?: string): boolean {
     const open = (this.#links.get(id) ?? []).filter(isOpen);
     const named = open.filter((link) => (link.name ?? name) === name);
-    const place = rpcAddr === undefined ? undefined : placeOf(parseAddress(rpcAddr));
-    if (named.some((link) => rpcAddr === undefined || (place !== undefined && link.place === place))) {
+    const endpoint = rpcAddr === undefined ? undefined : placeOf(parseAddress(rpcAddr));
+    if (named.some((link) => rpcAddr === undefined || (endpoint !== undefined && link.endpoint === endpoint))) {
       if (open.every((link) => link.isRelayed)) this.#dials.dialDirect(id);
       return true;
     }
     // If a connection is open, dial only if that would reach `rpcAddr`. Otherwise, each call would add a connection.
     if (open.length === 0) this.#dials.dial(id);
-    else if (place !== undefined && placeOf(this.#options.addressOf(id)) === place) this.#dials.dialRpc(id);
+    else if (endpoint !== undefined && placeOf(this.#options.addressOf(id)) === endpoint) this.#dials.dialRpc(id);
     return false;
   }
 
@@ -249,7 +249,7 @@ export class Peers implements Transport, FrameSender {
     return link?.connection;
   }
 
-  #open(id: NodeId, socket: Socket, told: Introduced, place?: string): void {
+  #open(id: NodeId, socket: Socket, told: Introduced, endpoint?: string): void {
     const handler = this.#handler;
     if (!handler || this.#stopping.signal.aborted) {
       socket.destroy();
@@ -282,7 +282,7 @@ export class Peers implements Transport, FrameSender {
     this.#last.delete(id);
     this.#last.set(id, told);
     if (this.#last.size > maxFeatures) this.#last.delete(this.#last.keys().next().value!);
-    const links = [...(this.#links.get(id) ?? []), { ...told, connection: link, place }];
+    const links = [...(this.#links.get(id) ?? []), { ...told, connection: link, endpoint }];
     this.#links.set(id, links);
     if (links.length > maxLinks)
       links[0]!.connection.destroy(new Error(`the peer has more than ${maxLinks} connections`));

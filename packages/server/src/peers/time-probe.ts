@@ -47,7 +47,7 @@ export class TimeProbe {
 
   /** Returns the response to a request. Throws a `BytesError`. */
   answer(request: Uint8Array): Uint8Array {
-    return new ByteWriter(16).varint(new ByteReader(request).varint()).varint(this.#context.time.tell()).finish();
+    return new ByteWriter(16).varint(new ByteReader(request).varint()).varint(this.#context.time.knownMs()).finish();
   }
 
   /** Handles a response. Throws a `BytesError`. */

@@ -15,7 +15,7 @@ import { isProof, type PeerKeys, proofBytes, prove } from './peer-proof.js';
 export interface Exchange {
   readonly dialNonce: Uint8Array;
   readonly answerNonce: Uint8Array;
-  readonly said: Uint8Array;
+  readonly transcript: Uint8Array;
 }
 
 /** Reads the next part of the handshake. */
@@ -25,14 +25,14 @@ type Read = (socket: Socket) => Promise<Uint8Array>;
  * Runs the dialing side of the exchange. Returns whether the peer authenticated, or rejects if it rejects this node.
  */
 export async function proveToken(socket: Socket, keys: PeerKeys, exchange: Exchange, read: Read): Promise<boolean> {
-  const { dialNonce, answerNonce, said } = exchange;
-  const proofs = concatBytes(keys.map((key) => prove(key, 'dial', dialNonce, answerNonce, said)));
+  const { dialNonce, answerNonce, transcript } = exchange;
+  const proofs = concatBytes(keys.map((key) => prove(key, 'dial', dialNonce, answerNonce, transcript)));
   socket.write(withLength(proofs));
   const reader = new ByteReader(await read(socket));
   const isAccepted = reader.u8() === 1;
   const proof = new Uint8Array(reader.bytes());
   if (!isAccepted) throw new Error(`refused: ${reader.text()}`);
-  return isProof(proof, keys, 'answer', dialNonce, answerNonce, concatBytes([said, proofs]));
+  return isProof(proof, keys, 'answer', dialNonce, answerNonce, concatBytes([transcript, proofs]));
 }
 
 /**
@@ -46,16 +46,16 @@ export async function demandToken(
   read: Read,
   refusalOf: () => string | undefined,
 ): Promise<{ readonly isProven: boolean; readonly refusal: string | undefined }> {
-  const { dialNonce, answerNonce, said } = exchange;
+  const { dialNonce, answerNonce, transcript } = exchange;
   const proofs = await read(socket);
   const common = keys.find((key) => {
     for (let at = 0; at < proofs.length; at += proofBytes)
-      if (isProof(proofs.subarray(at, at + proofBytes), [key], 'dial', dialNonce, answerNonce, said)) return true;
+      if (isProof(proofs.subarray(at, at + proofBytes), [key], 'dial', dialNonce, answerNonce, transcript)) return true;
     return false;
   });
   const refusal = common ? undefined : refusalOf();
   const proof = common
-    ? prove(common, 'answer', dialNonce, answerNonce, concatBytes([said, proofs]))
+    ? prove(common, 'answer', dialNonce, answerNonce, concatBytes([transcript, proofs]))
     : new Uint8Array();
   const answer = new ByteWriter(128).u8(refusal === undefined ? 1 : 0).bytes(proof);
   socket.write(withLength(answer.text(refusal ?? '').copy()));

@@ -48,7 +48,7 @@ test('once every member has proved itself, proofs are required and announced', (
   assert.match(peers.refusal('node3')!, /no write token in common .*: give node3 the same --auth/);
   // What is required once stays required.
   state.proved.clear();
-  assert.ok(peers.isRequired);
+  assert.ok(peers.checkRequired());
 });
 
 test('a member that has left without a token does not keep the cluster open', () => {
@@ -56,9 +56,9 @@ test('a member that has left without a token does not keep the cluster open', ()
   state.proved.add(2);
   peers.poll();
   state.members = [2];
-  assert.ok(!peers.isRequired);
+  assert.ok(!peers.checkRequired());
   clock.pass(30_000);
-  assert.ok(peers.isRequired);
+  assert.ok(peers.checkRequired());
 });
 
 test('a node that joins accepts its leader without a proof, unless another member requires proofs', () => {

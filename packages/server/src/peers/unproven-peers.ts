@@ -34,7 +34,8 @@ export class UnprovenPeers {
     this.#stopPolling = options.clock.every(pollIntervalMs, () => this.poll());
   }
 
-  get isRequired(): boolean {
+  /** Returns whether proofs are required, after adopting that requirement from the other members. */
+  checkRequired(): boolean {
     if (!this.#isRequired && this.#options.isRequiredElsewhere()) this.#require();
     return this.#isRequired;
   }
@@ -42,7 +43,7 @@ export class UnprovenPeers {
   /** Starts requiring proofs if all members have authenticated. Call this whenever a peer authenticates. */
   poll(): void {
     const { otherMembers, hasProved } = this.#options;
-    if (!this.isRequired && otherMembers()?.every(hasProved)) this.#require();
+    if (!this.checkRequired() && otherMembers()?.every(hasProved)) this.#require();
   }
 
   /**
@@ -51,7 +52,7 @@ export class UnprovenPeers {
    */
   refusal(name: string | undefined): string | undefined {
     const step = `give ${name ?? 'it'} the same --auth-token-file as the other nodes, including a write token, or start all nodes with --encrypt`;
-    if (this.isRequired || name === undefined)
+    if (this.checkRequired() || name === undefined)
       return `peer authentication failed, because the nodes have no write token in common; ${step}`;
     if (this.#repeats.isNew(name))
       this.#options.logger.warn(

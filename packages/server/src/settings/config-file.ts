@@ -124,7 +124,7 @@ async function valuesOf(text: string, format: string, path: string): Promise<Fil
     const { values, warnings } = readEnvironment(variables, `--conf ${path}`);
     const hints = keys.some(hasPrefix)
       ? unused('prefix it with DCACHE_ if it is meant for dcache')
-      : [`--conf ${path} has no dcache settings; check the names, and prefix them with DCACHE `];
+      : [`--conf ${path} has no dcache settings; check the names, and prefix them with DCACHE_`];
     return { ...file, values, warnings: [...ofCompose, ...warnings, ...hints] };
   }
   const section = sectionOf(parsed);

@@ -16,7 +16,7 @@ import type { RedisOptions } from './options.js';
 import type { SoloCache } from './solo-cache.js';
 
 export interface SoloApisOptions {
-  readonly asked: Pick<RedisOptions, 'http' | 'grpc'>;
+  readonly enabled: Pick<RedisOptions, 'http' | 'grpc'>;
   readonly cache: SoloCache;
   readonly status: () => ServerStatus;
   readonly authorize: Authorize | undefined;
@@ -32,7 +32,7 @@ const singleNode = (): never => {
 /**
  * Opens the protocol servers for a test node. HTTP and gRPC use the system clock, so `advance` does not time them out.
  */
-export function openSoloApis({ asked, cache, status, authorize, clock, resp }: SoloApisOptions): Promise<ClientApis> {
+export function openSoloApis({ enabled, cache, status, authorize, clock, resp }: SoloApisOptions): Promise<ClientApis> {
   const limits = { ...defaultLimits, maxValueBytes: maxLimits.maxValueBytes };
   const metrics = new RequestMetrics(new SlowLog(1_000, clock, silentLogger), {});
   const handler = new RequestGate(cache, { ...limits, defaultTtlMs: 0 }, (isHit) => metrics.observeRead(isHit));
@@ -81,8 +81,8 @@ export function openSoloApis({ asked, cache, status, authorize, clock, resp }: S
     },
     {
       resp: { ...resp, data: cache, status, clock, notifyKeyspaceEvents: '' },
-      http: asked.http ? http : undefined,
-      grpc: asked.grpc ? { admin } : undefined,
+      http: enabled.http ? http : undefined,
+      grpc: enabled.grpc ? { admin } : undefined,
     },
   );
 }

@@ -280,7 +280,7 @@ export async function startRedis(options: RedisOptions = {}): Promise<TestRedis>
       let accept: Accept;
       nodes.push(new SoloNode(host, port === 0 ? 0 : port + at, password, keepsAlive, (socket) => accept(socket)));
       const api = await openSoloApis({
-        asked: options,
+        enabled: options,
         cache,
         clock,
         status: () => statusOf(at),

@@ -19,7 +19,7 @@ import { version } from '../../version.js';
 import type { HoldToken } from '../access.js';
 import type { Diagnostics } from '../http/internal.js';
 import { toServiceError, unary } from './answer.js';
-import { held } from './held.js';
+import { revocable } from './held.js';
 
 /** The administrative operations. Errors are `DcacheError`s. */
 export interface AdminHandler {
@@ -93,8 +93,8 @@ export function adminCalls(admin: AdminHandler, clock: Clock, logger: Logger, ho
       if (then) setImmediate(then);
       return grpcLeft();
     }, logger),
-    snapshotSave: held(adminService.snapshotSave.path, saveCall, hold, logger),
-    snapshotRestore: held(adminService.snapshotRestore.path, restoreCall, hold, logger),
+    snapshotSave: revocable(adminService.snapshotSave.path, saveCall, hold, logger),
+    snapshotRestore: revocable(adminService.snapshotRestore.path, restoreCall, hold, logger),
   };
 }
 

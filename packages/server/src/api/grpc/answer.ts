@@ -112,7 +112,7 @@ export function unary<Request, Response>(
     const running = new RunningCall(method, call, answer);
     if (run instanceof WriteCall) run.start(call.request, running, ofGrpc(call));
     else
-      started(run, call).then(
+      invoke(run, call).then(
         (response) => running.resolve(response),
         (thrown) => running.reject(thrown),
       );
@@ -144,7 +144,7 @@ export function ofGrpc(call: UnaryCall): CallOf {
 }
 
 /** Calls `run`, and turns a synchronous exception into a rejection. */
-function started<Request, Response>(
+function invoke<Request, Response>(
   run: (request: Request, call: CallOf) => Promise<Response>,
   call: UnaryCall & { readonly request: Request },
 ): Promise<Response> {

@@ -39,7 +39,7 @@ export class GrpcHealth {
   addTo(server: GrpcServer): void {
     const watched = {
       addService: (service: Service, calls: Implementation) => {
-        const [check, watch] = [calls['check'], calls['watch']] as ((...args: unknown[]) => void)[];
+        const { check, watch } = calls as Record<string, (...args: unknown[]) => void>;
         server.addService(withShortRequests(service), {
           ...calls,
           check: (...args: unknown[]) => {

@@ -8,7 +8,7 @@ import { toServiceError } from './answer.js';
 type Handler = (call: any, callback?: any) => void;
 
 /** Ends the calls of a streaming method when their token is revoked. */
-export function held<Method extends Handler>(
+export function revocable<Method extends Handler>(
   path: string,
   handler: Method,
   hold: HoldToken | undefined,

@@ -3,7 +3,7 @@ import type { Socket } from 'node:net';
 import type { Writable } from 'node:stream';
 import { copiesWrites, inParts, returnBuffer } from '@dcache/base';
 import type { HttpHeaders } from '@dcache/protocol';
-import { nameOf } from '@dcache/state';
+import { nameOf as toLatin1 } from '@dcache/state';
 import type { ClientResources } from '../client-resources.js';
 import { ResponseReservation } from '../response-reservation.js';
 import { readBody } from './body.js';
@@ -28,10 +28,10 @@ export interface HttpClient {
 }
 
 /** Implements `HttpExchange.onClose`. */
-export function whenClosed(socket: Socket, listener: () => void, isEndEnough: boolean): () => void {
-  if (socket.destroyed || (isEndEnough && socket.readableEnded)) listener();
+export function whenClosed(socket: Socket, listener: () => void, includesHalfClose: boolean): () => void {
+  if (socket.destroyed || (includesHalfClose && socket.readableEnded)) listener();
   socket.on('close', listener);
-  if (isEndEnough) socket.on('end', listener);
+  if (includesHalfClose) socket.on('end', listener);
   return () => void socket.off('close', listener).off('end', listener);
 }
 
@@ -43,26 +43,26 @@ export interface HttpExchange {
   readonly headers: HttpHeaders;
   readonly client: HttpClient;
   /**
-   * Calls `listener` when the client disconnects or, with `isEndEnough`, half-closes the connection. Returns a function
+   * Calls `listener` when the client disconnects or, with `includesHalfClose`, half-closes the connection. Returns a function
    * that removes the listener; call it once the response is sent.
    */
-  onClose(listener: () => void, isEndEnough: boolean): () => void;
+  onClose(listener: () => void, includesHalfClose: boolean): () => void;
   /** The whole request has arrived. */
   readonly isComplete: boolean;
   /** Reserves memory for a large response until the client has received it. */
-  readonly room: ResponseReservation;
+  readonly reservation: ResponseReservation;
   /** The body. Throws or rejects with a `DcacheError` if it is longer than `maxBytes`. */
   readBody(maxBytes: number): Uint8Array | Promise<Uint8Array>;
   /** Ignores the body. */
   dropBody(): void;
   /** Sends the response. Call this at most once. The headers must include `content-length`. */
-  answer(status: number, headers: ResponseHeaders, body?: ResponseBody): void;
+  respond(status: number, headers: ResponseHeaders, body?: ResponseBody): void;
   /** Starts a response of unknown length. The connection closes afterwards. */
   stream(status: number, headers: ResponseHeaders): Writable;
   /**
    * Whether the response has started. On a later failure, call `abort`, so that the client sees that it is incomplete.
    */
-  readonly hasAnswered: boolean;
+  readonly hasResponded: boolean;
   abort(): void;
 }
 
@@ -84,9 +84,9 @@ export class NodeExchange implements HttpExchange {
   readonly #request: IncomingMessage;
   readonly #response: ServerResponse;
   readonly #resources: ClientResources;
-  readonly #isLast: (saysSo: boolean) => boolean;
+  readonly #isLast: (hasCloseHeader: boolean) => boolean;
   readonly #absolute: ReturnType<typeof absoluteTarget>;
-  #room: ResponseReservation | undefined;
+  #reservation: ResponseReservation | undefined;
 
   /**
    * `isLast` is told whether the response has `Connection: close`, and returns whether the connection closes after it.
@@ -95,7 +95,7 @@ export class NodeExchange implements HttpExchange {
     request: IncomingMessage,
     response: ServerResponse,
     resources: ClientResources,
-    isLast: (saysSo: boolean) => boolean = () => false,
+    isLast: (hasCloseHeader: boolean) => boolean = () => false,
   ) {
     this.#request = request;
     this.#response = response;
@@ -122,26 +122,26 @@ export class NodeExchange implements HttpExchange {
     return { address, port };
   }
 
-  onClose(listener: () => void, isEndEnough: boolean): () => void {
+  onClose(listener: () => void, includesHalfClose: boolean): () => void {
     // Listen on the socket, because a response that is queued behind others does not report a closed connection.
-    return whenClosed(this.#request.socket, listener, isEndEnough);
+    return whenClosed(this.#request.socket, listener, includesHalfClose);
   }
 
   get isComplete(): boolean {
     return this.#request.complete;
   }
 
-  get hasAnswered(): boolean {
+  get hasResponded(): boolean {
     return this.#response.headersSent;
   }
 
-  get room(): ResponseReservation {
-    if (!this.#room) {
+  get reservation(): ResponseReservation {
+    if (!this.#reservation) {
       const room = new ResponseReservation(this.#resources.answersOf(this.#request.socket), this.#resources.slices);
-      this.#room = room;
+      this.#reservation = room;
       this.#response.once('close', () => room.release());
     }
-    return this.#room;
+    return this.#reservation;
   }
 
   readBody(maxBytes: number): Promise<Uint8Array> {
@@ -152,7 +152,7 @@ export class NodeExchange implements HttpExchange {
     this.#request.resume();
   }
 
-  answer(status: number, headers: ResponseHeaders, body?: ResponseBody): void {
+  respond(status: number, headers: ResponseHeaders, body?: ResponseBody): void {
     if (this.#isLast(headers['connection'] === 'close')) this.#response.shouldKeepAlive = false;
     this.#response.writeHead(status, headers);
     const parts = partsOf(body);
@@ -161,7 +161,7 @@ export class NodeExchange implements HttpExchange {
     if (!this.#request.complete) return answerEarly(this.#request, this.#response, whole);
     // A small body is sent as a Latin-1 string, so that node:http writes it and the headers as a single buffer. At 100
     // bytes, this reduces the processor time of a request from 27.1 µs to 21.4 µs.
-    if (whole instanceof Uint8Array && whole.length <= joinedBytes) this.#response.end(nameOf(whole), 'latin1');
+    if (whole instanceof Uint8Array && whole.length <= joinedBytes) this.#response.end(toLatin1(whole), 'latin1');
     else if (whole instanceof Uint8Array && this.#isCopied) this.#response.end(whole, () => returnBuffer(whole));
     else this.#response.end(whole);
   }
@@ -172,7 +172,7 @@ export class NodeExchange implements HttpExchange {
 
   #sendParts(parts: Iterator<Uint8Array, void>): void {
     if (this.#response.destroyed) return;
-    this.room.moved();
+    this.reservation.moved();
     const { value } = parts.next();
     if (!value) return void this.#response.end();
     this.#response.write(value, () => {

@@ -76,7 +76,7 @@ test('the fast path answers requests one after the other, however their bytes ar
     await until('the request comes', () => exchanges.length === 1);
     const { exchange, done } = exchanges.pop()!;
     assert.equal(Buffer.from(await exchange.readBody(1_000)).toString(), 'body');
-    exchange.answer(200, { etag: `"${cut}"`, 'content-length': 2 }, Buffer.from('ok'));
+    exchange.respond(200, { etag: `"${cut}"`, 'content-length': 2 }, Buffer.from('ok'));
     done();
     await until('the answer comes', () => said().includes(`etag: "${cut}"`));
   }
@@ -106,7 +106,7 @@ test('bytes that arrive while a request is answered wait for the answer', async 
   socket.write(post);
   await turn(5);
   assert.equal(exchanges.length, 1);
-  exchanges[0]!.exchange.answer(404, { 'content-length': 0 });
+  exchanges[0]!.exchange.respond(404, { 'content-length': 0 });
   exchanges[0]!.done();
   await until('the next one comes', () => exchanges.length === 2);
   assert.equal(exchanges[1]!.exchange.method, 'POST');
@@ -137,7 +137,7 @@ test('a client that ends its side gets its answer first; without a request, its 
   const { exchanges, socket, said } = await start();
   socket.end(get);
   await until('the request comes', () => exchanges.length === 1);
-  exchanges[0]!.exchange.answer(200, { 'content-length': 3 }, 'yes');
+  exchanges[0]!.exchange.respond(200, { 'content-length': 3 }, 'yes');
   exchanges[0]!.done();
   await once(socket, 'close');
   assert.ok(said().endsWith('\r\n\r\nyes'));
@@ -157,7 +157,7 @@ test('a connection is closed after a minute without requests, but not while one 
   socket.write(get);
   await until('the request comes', () => exchanges.length === 1);
   pass(100);
-  exchanges[0]!.exchange.answer(200, { 'content-length': 3 }, 'yes');
+  exchanges[0]!.exchange.respond(200, { 'content-length': 3 }, 'yes');
   exchanges[0]!.done();
   await until('the answer comes', () => said().endsWith('yes'));
   await turn(1);
@@ -178,9 +178,9 @@ test('a header value with a line break throws an error and is not sent', async (
   await until('the request comes', () => exchanges.length === 1);
   const { exchange } = exchanges[0]!;
   for (const value of ['a\r\nset-cookie: b', 'a\nb', 'a\0b', '\u0100'])
-    assert.throws(() => exchange.answer(200, { 'content-type': value, 'content-length': 0 }), /cannot have the value/);
-  assert.equal(exchange.hasAnswered, false);
-  exchange.answer(200, { 'content-type': 'text/plain', 'content-length': 0 });
+    assert.throws(() => exchange.respond(200, { 'content-type': value, 'content-length': 0 }), /cannot have the value/);
+  assert.equal(exchange.hasResponded, false);
+  exchange.respond(200, { 'content-type': 'text/plain', 'content-length': 0 });
   await until('the answer comes', () => said().includes('text/plain'));
   assert.ok(!said().includes('set-cookie'));
 });
@@ -201,7 +201,7 @@ test('the server stops reading from a client that does not read its answers', as
     }
     const next = exchanges.pop();
     if (next === undefined) break;
-    next.exchange.answer(200, { 'content-length': 1_000_000 }, Buffer.alloc(1_000_000));
+    next.exchange.respond(200, { 'content-length': 1_000_000 }, Buffer.alloc(1_000_000));
     next.done();
   }
   assert.ok(answered < 60, `${answered} answers of a megabyte were taken`);
@@ -216,7 +216,7 @@ test('a large answer is written in parts, so that the time limit of a slow TLS c
   const fastPath = new HttpFastPath({
     resources: new ClientResources(),
     idleMs: 60_000,
-    serve: async (exchange) => exchange.answer(200, { 'content-length': 64_000_000 }, Buffer.alloc(64_000_000)),
+    serve: async (exchange) => exchange.respond(200, { 'content-length': 64_000_000 }, Buffer.alloc(64_000_000)),
     handOver: () => {},
     cutOff: () => {},
     maxBodyBytes: 1_000,

@@ -26,7 +26,7 @@ export class HttpFastPath implements FastPathHost {
   readonly requests: PlainRequests = new PlainRequests();
   readonly waiting: Map<FastPathConnection, number> = new Map();
   isLeaving: boolean = false;
-  readonly staying: string;
+  readonly keepAliveEnding: string;
   readonly idleChecks: number;
   readonly #connections = new Set<FastPathConnection>();
   /** Functions that stop the timers. Empty while there are no connections. */
@@ -34,7 +34,7 @@ export class HttpFastPath implements FastPathHost {
 
   constructor(options: HttpFastPathOptions) {
     this.options = options;
-    this.staying = stayingText(options.idleMs);
+    this.keepAliveEnding = stayingText(options.idleMs);
     this.idleChecks = Math.max(1, Math.ceil(options.idleMs / idleCheckMs));
   }
 

@@ -19,12 +19,12 @@ export function stayingText(idleMs: number): string {
 }
 
 /** The final header lines of a response after which the connection closes. */
-export const closing = 'connection: close\r\n\r\n';
+export const closeEnding = 'connection: close\r\n\r\n';
 
 /** RFC 9110 §5.5. A line break could end the value and begin another header. */
 const fieldText = /^[\t\x20-\x7e\x80-\xff]*$/;
 
-/** Formats a response's status line and headers. `ending` is `closing` or the result of `stayingText`. */
+/** Formats a response's status line and headers. `ending` is `closeEnding` or the result of `stayingText`. */
 export function answerHead(status: number, headers: ResponseHeaders, ending: string): string {
   return headLines(status, headers) + dateHeader() + ending;
 }
@@ -52,7 +52,7 @@ export function errorHeaders(code: ErrorCode, body: string): Record<string, stri
 /** Formats a complete error response with `Connection: close`. */
 export function refusal(status: number, code: ErrorCode, text: string, headers: ResponseHeaders = {}): string {
   const body = `${text}\n`;
-  return answerHead(status, { ...errorHeaders(code, body), ...headers }, closing) + body;
+  return answerHead(status, { ...errorHeaders(code, body), ...headers }, closeEnding) + body;
 }
 
 /** Formats the complete response to a write. */

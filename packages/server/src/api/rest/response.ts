@@ -24,7 +24,7 @@ export function answerError(exchange: HttpExchange, error: string): void {
   const code = error.split(' ', 1)[0]!;
   const body = Buffer.from(`${JSON.stringify({ error })}\n`);
   const headers = { ...headersOf('application/json; charset=utf-8'), 'content-length': body.length };
-  exchange.answer(Object.hasOwn(statuses, code) ? statuses[code]! : 400, headers, body);
+  exchange.respond(Object.hasOwn(statuses, code) ? statuses[code]! : 400, headers, body);
 }
 
 /** Sends the output of a `Format`: in one piece if it is small, and otherwise as fast as the client reads. */
@@ -56,15 +56,15 @@ export class RestResponse {
     }
     const hasRoom = this.#stream.write(format.text, format.encoding);
     format.text = '';
-    if (hasRoom) return void this.#exchange.room.release();
+    if (hasRoom) return void this.#exchange.reservation.release();
     this.#hold(this.#stream.writableLength);
-    return once(this.#stream, 'drain').then(() => this.#exchange.room.release());
+    return once(this.#stream, 'drain').then(() => this.#exchange.reservation.release());
   }
 
   /** Charges the unread bytes to the shared response budget. */
   #hold(bytes: number): void {
-    this.#exchange.room.hold(bytes);
-    this.#exchange.room.moved();
+    this.#exchange.reservation.hold(bytes);
+    this.#exchange.reservation.moved();
   }
 
   /** Sends the rest. Returns false, and sends nothing, if replies are missing. */
@@ -77,7 +77,7 @@ export class RestResponse {
     else {
       const body = Buffer.from(format.text, format.encoding);
       this.#hold(body.length);
-      exchange.answer(200, { ...headersOf(format.contentType), 'content-length': body.length }, body);
+      exchange.respond(200, { ...headersOf(format.contentType), 'content-length': body.length }, body);
     }
     return true;
   }

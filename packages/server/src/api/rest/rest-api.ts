@@ -64,7 +64,7 @@ export class RestApi {
       kind === 'path'
         ? batch.add([...words, ...valueIn(body, method, words), ...options])
         : readCommands(body, isMany, (one) => batch.add(one));
-    for (const _ of steps) await exchange.room.nextTurn();
+    for (const _ of steps) await exchange.reservation.nextTurn();
     const isBase64 = format === 'base64';
     if (kind !== 'multi-exec') {
       const results = format === 'resp2' ? new RespFormat(batch) : new JsonFormat(batch, isMany, isBase64);

@@ -56,11 +56,11 @@ export class AvailabilityMonitor {
     const { group, lease, tasks, clock } = this.#context;
     this.#cancelTimer?.();
     if (tasks.signal.aborted) return;
-    const { state } = lease;
+    const state = lease.checkState();
     if (this.#lease === 'valid' && state !== 'valid') tasks.wake('handover');
     if (this.#lease !== state) tasks.wake('access');
     this.#lease = state;
-    const { leaseState } = this.#access;
+    const leaseState = this.#access.checkLeaseState();
     const next = this.#compute(leaseState);
     if (next.kind === 'electing' || next.kind === 'failing-over')
       this.#cancelTimer = clock.after(waitingMs, () => this.#update());

@@ -41,15 +41,15 @@ function twoMembers() {
 test('a follower has the lease state of its leader, but waits only a limited time for a confirmation', () => {
   const { clock, lease, tagAfter, follower } = twoMembers();
   for (const state of ['confirming', 'valid', 'expired', 'confirming'] as const) {
-    lease.state = state;
+    lease.checkState() = state;
     assert.equal(tagAfter(0), state === 'expired' ? state : undefined);
-    assert.equal(follower.leaseState, state);
+    assert.equal(follower.checkLeaseState(), state);
     assert.equal(follower.isLeaderFailing, state !== 'valid');
     clock.pass(19_999);
-    assert.equal(follower.leaseState, state);
+    assert.equal(follower.checkLeaseState(), state);
   }
   clock.pass(1);
-  assert.equal(follower.leaseState, 'expired');
+  assert.equal(follower.checkLeaseState(), 'expired');
 });
 
 test('a leader tells its follower of an outage of the object store, and of its end', () => {

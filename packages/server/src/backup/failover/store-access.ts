@@ -44,13 +44,13 @@ export class StoreAccess {
     void tasks.repeat('access', intervalMs, () => (node.leaderTerm() === undefined ? this.#follow() : this.#lead()));
   }
 
-  /** The state of the leader's lease. Unless it is valid, a standby may have replaced this cluster unnoticed. */
-  get leaseState(): LeaseState {
+  /** Returns the state of the leader's lease. Unless it is valid, a standby may have replaced this cluster unnoticed. On a follower, the first call that sees `confirming` starts the timeout for that state. */
+  checkLeaseState(): LeaseState {
     const { node, lease, clock } = this.#context;
     const tag = node.leaderTerm() === undefined ? this.#leader?.storeAccess : undefined;
     const nowMs = clock.monotonicMs();
     this.#confirmingSinceMs = tag === 'confirming' ? (this.#confirmingSinceMs ?? nowMs) : undefined;
-    if (this.#confirmingSinceMs === undefined) return tag === 'expired' ? tag : lease.state;
+    if (this.#confirmingSinceMs === undefined) return tag === 'expired' ? tag : lease.checkState();
     return nowMs - this.#confirmingSinceMs < maxConfirmingMs ? 'confirming' : 'expired';
   }
 
@@ -81,7 +81,7 @@ export class StoreAccess {
     const errors = [tasks.errors.get('upload'), tasks.errors.get('handover')];
     this.#failedForMs = errors.some((error) => error && !isFull(error)) ? this.#failedForMs + elapsedMs : 0;
     const isFailing = this.#failedForMs >= timing.stepDownMs || this.#silence.isOutage;
-    const { state } = lease;
+    const state = lease.checkState();
     localNode.announce({
       storeAccess: state !== 'valid' ? state : isFailing ? 'failing' : undefined,
       isBackupFailing: this.isLeaderFailing,

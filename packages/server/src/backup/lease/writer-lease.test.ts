@@ -49,7 +49,7 @@ class Node {
       this.clock.pass(timing.tickMs);
       this.lease.tick();
       if (this.hasStore && this.term) await this.lease.poll();
-      state = this.lease.state;
+      state = this.lease.checkState();
     }
     return state;
   }
@@ -123,9 +123,9 @@ test('while a standby probes, the lease needs heartbeats, and after its end a re
   assert.equal(await node.run(9_200, { hasStore: false, term: 2 }), 'confirming');
   assert.equal(await node.run(8_000, { hasStore: true, isProbed: false }), 'expired');
   await node.lease.regain(async () => false);
-  assert.equal(node.lease.state, 'expired');
+  assert.equal(node.lease.checkState(), 'expired');
   await node.lease.regain(async () => true);
-  assert.equal(node.lease.state, 'valid');
+  assert.equal(node.lease.checkState(), 'valid');
 });
 
 test('after a pause that outlasts the lease, only a record renews it', async () => {

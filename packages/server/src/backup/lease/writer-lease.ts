@@ -86,7 +86,8 @@ export class WriterLease {
     return this.remainingMs <= 0;
   }
 
-  get state(): LeaseState {
+  /** Returns the state of the lease. The first call after its expiry starts the `confirming` period. */
+  checkState(): LeaseState {
     this.#expiredMs = this.hasExpired ? (this.#expiredMs ?? this.#time.steadyMs) : undefined;
     if (this.#expiredMs === undefined) return 'valid';
     // Measure in steady time, so that a throttled process also has time to renew. It runs at double speed after a

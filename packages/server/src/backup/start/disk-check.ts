@@ -78,7 +78,7 @@ export class DiskCheck {
       {},
       "the local data is too far ahead of the backup to compare them, and will replace the backup's state; if " +
         'the local data is a copy or was truncated, recover the missing writes with backup-restore --at ' +
-        `${formatTime(unproven.timeMs)}`,
+        formatTime(unproven.timeMs),
     );
     hooks.onWritesLost?.();
   }

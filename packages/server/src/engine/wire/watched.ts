@@ -33,7 +33,7 @@ export async function transactIfUnchanged(
 ): Promise<readonly EngineReply[]> {
   const { clock, untilMs, isAsking } = limit;
   const asking = isAsking ? [['ASKING']] : [];
-  const { sent: reads, places } = inDatabases(database, watches, ({ key }) => [
+  const { sent: reads, replyIndexes } = inDatabases(database, watches, ({ key }) => [
     ...asking,
     ['WATCH', key],
     ...asking,
@@ -42,7 +42,7 @@ export async function transactIfUnchanged(
   const seen = await lane.send(reads);
   const fault = seen.find((reply) => reply instanceof EngineError);
   if (fault) throw fault;
-  if (!places.every((place, at) => isRevision(textOf(seen[place]), watches[at]!.revision))) {
+  if (!replyIndexes.every((place, at) => isRevision(textOf(seen[place]), watches[at]!.revision))) {
     await lane.send([['UNWATCH']]);
     return [null];
   }
@@ -57,23 +57,23 @@ function isRevision(digest: string, revision: number): boolean {
 
 /**
  * The commands of each item, with SELECT wherever the database changes. Clients share the connection, so it ends in its
- * `own` database. `places` has the position of the last command of each item.
+ * `own` database. `replyIndexes` has the position of the last command of each item.
  */
 export function inDatabases<Item extends { readonly database: number }>(
   own: number,
   items: readonly Item[],
   commandsOf: (item: Item) => readonly EngineArguments[],
-): { readonly sent: readonly EngineArguments[]; readonly places: readonly number[] } {
+): { readonly sent: readonly EngineArguments[]; readonly replyIndexes: readonly number[] } {
   const sent: EngineArguments[] = [];
   let current = own;
   const select = (database: number): void => {
     if (database !== current) sent.push(['SELECT', String(database)]);
     current = database;
   };
-  const places = items.map((item) => {
+  const replyIndexes = items.map((item) => {
     select(item.database);
     return sent.push(...commandsOf(item)) - 1;
   });
   select(own);
-  return { sent, places };
+  return { sent, replyIndexes };
 }
