@@ -236,7 +236,7 @@ export const backupBugs = [
     case: { disk: 'true' },
     story: 'a voter fails over although another survivor has more writes',
     file: 'server/dist/members/recovery-plan.js',
-    edits: [['votes(id) && compare(report, own) > 0', 'false']],
+    edits: [['isVoter(id) && compare(report, own) > 0', 'false']],
   },
   {
     name: 'discards-a-volume',

@@ -8,7 +8,7 @@ export const changeBugs = [
     name: 'forgets-what-it-dropped',
     story: 'a watch from a position that is no longer in the ring gets the remaining changes, as if none were missing',
     file: 'server/dist/watch/change-ring.js',
-    edits: [['this.#gone = oldest.last;', '']],
+    edits: [['this.#droppedThrough = oldest.last;', '']],
   },
   {
     name: 'drops-one-at-the-edge',

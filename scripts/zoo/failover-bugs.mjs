@@ -61,7 +61,7 @@ export const failoverBugs = [
     episode: 'disk faults',
     case: { size: '3', fault: 'slow', extent: 'one', role: 'follower' },
     file: 'server/dist/health/node-health.js',
-    edits: [['new LagWatch(patience);\n        this.#term', 'new LagWatch(4 * patience);\n        this.#term']],
+    edits: [['new LagWatch(threshold);\n        this.#termLag', 'new LagWatch(4 * threshold);\n        this.#termLag']],
   },
   {
     name: 'unready-without-writes',

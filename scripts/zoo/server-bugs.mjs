@@ -38,7 +38,7 @@ export const serverBugs = [
     name: 'counts-no-keys',
     story: 'a node with a read lease reads a key that an unapplied entry of its log writes',
     file: 'server/dist/lease/lease-table.js',
-    edits: [['places.push(groupOf(key));', ';']],
+    edits: [['indexes.push(groupOf(key));', ';']],
   },
   {
     name: 'forgets-the-leases-of-followers',
@@ -185,7 +185,7 @@ export const serverBugs = [
     isSlow: true,
     file: 'server/dist/log/log-time.js',
     edits: [
-      ['return this.#isKnown ? drawnMs : Math.max(drawnMs, this.#arrived(this.#agreedMs() ?? 0));', 'return drawnMs;'],
+      ['return this.#isKnown ? slewedMs : Math.max(slewedMs, this.#adjustForTransit(this.#agreedMs() ?? 0));', 'return slewedMs;'],
     ],
   },
   {
@@ -193,7 +193,7 @@ export const serverBugs = [
     story: 'an entry that is applied late sets log time back to when the entry was written',
     simulation: 'elections',
     file: 'server/dist/log/log-time.js',
-    edits: [['this.#set(this.#passed(this.#clock.monotonicMs()))', 'this.#set(stampMs)']],
+    edits: [['this.#set(this.#conservativeMs(this.#clock.monotonicMs()))', 'this.#set(stampMs)']],
   },
   {
     name: 'retries-without-a-session',
@@ -333,7 +333,7 @@ export const serverBugs = [
     options: { size: 3, faults: ['slander'] },
     story: 'a member that gossip reports as failed is removed although it responds',
     file: 'server/dist/members/reconcile.js',
-    edits: [['if (!isSilent)\n        return undefined;\n    const goneMs', 'const goneMs']],
+    edits: [['if (!isSilent)\n        return undefined;\n    const downMs', 'const downMs']],
   },
   {
     name: 'lets-strangers-in',

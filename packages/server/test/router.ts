@@ -11,7 +11,7 @@ import { GroupCommit, type Settled } from '#src/log/group-commit.js';
 import { LogTime } from '#src/log/log-time.js';
 import type { ReplicatedLog } from '#src/log/replicated-log.js';
 import { decodeForwardRequest, encodeForwardResponse } from '#src/peers/forward-codec.js';
-import { answerForwarded, Forwarder } from '#src/peers/forwarder.js';
+import { handleForwarded, Forwarder } from '#src/peers/forwarder.js';
 
 export const self = 1;
 
@@ -131,7 +131,7 @@ export function make(more: Partial<RouterOptions> = {}): World {
           const outcomes = commands.map(() => new DcacheError('no-leader', 'I do not lead'));
           setImmediate(() => forwarder.receive(to, encodeForwardResponse({ batch, outcomes })));
         } else if (what !== 'drop')
-          void answerForwarded(bytes, leader.appendAll).then((response) => {
+          void handleForwarded(bytes, leader.appendAll).then((response) => {
             if (what === 'answer') setImmediate(() => forwarder.receive(to, response));
           });
         return 'sent';

@@ -2,7 +2,7 @@ import { pause } from '@dcache/base';
 import type { RestoreResult } from '@dcache/protocol';
 import { DcacheError, ReadLevel, type ServerInfo } from '@dcache/protocol/commands';
 import { writeSnapshotFile } from '@dcache/state';
-import type { AdminHandler, RestoreIntake, SavedSnapshot } from '../api/grpc/admin.js';
+import type { AdminHandler, PendingRestore, SavedSnapshot } from '../api/grpc/admin.js';
 import type { Diagnostics } from '../api/http/internal.js';
 import type { NodeContext } from '../context/node-context.js';
 import type { Group } from '../group/group.js';
@@ -14,15 +14,15 @@ import { SnapshotFileReader } from './snapshot-file.js';
 import { SnapshotRestore } from './snapshot-restore.js';
 
 /** Rethrows an error, adding advice on saving a snapshot without a majority if there is no leader. */
-function withoutMajority(error: unknown): never {
+function rethrowWithQuorumAdvice(error: unknown): never {
   if (!(error instanceof DcacheError && error.code === 'no-leader')) throw error;
-  const instead = "to save this node's possibly stale data without a quorum, use consistency local";
-  throw new DcacheError('no-leader', `${error.message}; ${instead}`, { cause: error });
+  const advice = "to save this node's possibly stale data without a quorum, use consistency local";
+  throw new DcacheError('no-leader', `${error.message}; ${advice}`, { cause: error });
 }
 
 /** How long a save waits until committed entries are applied, and how often it checks, in milliseconds. */
 const catchUpMs = 60_000;
-const catchUpAgainMs = 20;
+const catchUpPollMs = 20;
 
 /** How long a transfer waits for the name of the new leader, in milliseconds. An election takes less. */
 const leaderWaitMs = 5_000;
@@ -53,14 +53,14 @@ export class Admin implements AdminHandler {
   }
 
   /** Waits while requests are held. Rejects with a `DcacheError` while the node starts or stops. */
-  async #running(): Promise<Group> {
+  async #admitRequest(): Promise<Group> {
     await this.#group.requests.admit();
     return this.#group;
   }
 
   async transferLeadership(to: string | undefined): Promise<string> {
-    const { log, router } = await this.#running();
-    this.#checkLeads(log, router.servers());
+    const { log, router } = await this.#admitRequest();
+    this.#checkIsLeader(log, router.servers());
     if (to === this.#context.settings.id) return to;
     if (to !== undefined) await this.#catchUpWithMembers(router);
     try {
@@ -82,9 +82,9 @@ export class Admin implements AdminHandler {
   }
 
   async leave(id: string | undefined): Promise<(() => void) | undefined> {
-    const { log, router, departure } = await this.#running();
+    const { log, router, departure } = await this.#admitRequest();
     if (id !== undefined && id !== this.#context.settings.id) {
-      this.#checkLeads(log, router.servers());
+      this.#checkIsLeader(log, router.servers());
       await this.#catchUpWithMembers(router);
       await this.#removeDead(id);
       return undefined;
@@ -109,15 +109,15 @@ export class Admin implements AdminHandler {
    * Starts saving a snapshot. Only one may be open, because it retains all entries that are replaced in the meantime.
    */
   async saveSnapshot(level: ReadLevel): Promise<SavedSnapshot> {
-    const { log, router } = await this.#running();
+    const { log, router } = await this.#admitRequest();
     if (this.#isSaving)
       throw new DcacheError('busy', 'this node is already saving a snapshot for another client; try another node');
     this.#isSaving = true;
     try {
       // After a linearizable read, the store has every acknowledged write, even on a follower.
-      await router.readMany([], { level }).catch(withoutMajority);
-      if (level === ReadLevel.local) await this.#caughtUp(log);
-      // The rest runs in one turn of the event loop, so that the position in the log matches the entries.
+      await router.readMany([], { level }).catch(rethrowWithQuorumAdvice);
+      if (level === ReadLevel.local) await this.#waitUntilApplied(log);
+      // The rest runs in one event loop turn, so that the position in the log matches the entries.
       const { appliedIndex, appliedTerm, isReadable } = log.status();
       if (!isReadable)
         throw new DcacheError('not-ready', 'this node is installing a snapshot from another node; try again in a moment');
@@ -139,7 +139,7 @@ export class Admin implements AdminHandler {
     }
   }
 
-  restoreSnapshot(): RestoreIntake {
+  restoreSnapshot(): PendingRestore {
     const { router, requests } = this.#group;
     requests.check();
     if (this.#isRestoring) throw new DcacheError('busy', 'this node is already restoring a snapshot for another client');
@@ -186,8 +186,8 @@ export class Admin implements AdminHandler {
     };
   }
 
-  /** A node that has just started still applies its log. Waits for the entries that it knows to be committed. */
-  async #caughtUp(log: ReplicatedLog): Promise<void> {
+  /** Waits until the entries known to be committed are applied, because a restarted node may be replaying its log. */
+  async #waitUntilApplied(log: ReplicatedLog): Promise<void> {
     const clock = this.#context.clock;
     const { commitIndex } = log.status();
     const deadlineMs = clock.monotonicMs() + catchUpMs;
@@ -196,11 +196,11 @@ export class Admin implements AdminHandler {
       if (appliedIndex >= commitIndex) return;
       if (clock.monotonicMs() >= deadlineMs)
         throw new DcacheError('busy', `this node has applied only ${appliedIndex} of ${commitIndex} entries; try again`);
-      await pause(clock, catchUpAgainMs);
+      await pause(clock, catchUpPollMs);
     }
   }
 
-  /** A new leader may not have applied all changes of the members. Waits until it has, before a name is looked up. */
+  /** Waits until a new leader has applied all membership changes, so that it can look up members by name. */
   async #catchUpWithMembers(router: Router): Promise<void> {
     await router.readMany([], { level: ReadLevel.linearizable });
   }
@@ -210,22 +210,22 @@ export class Admin implements AdminHandler {
    * as left in gossip, so that it is not reported as lost, even if the leader has already removed it.
    */
   async #removeDead(name: string): Promise<void> {
-    const { log, membership, lostNodes } = await this.#running();
+    const { log, membership, lostNodes } = await this.#admitRequest();
     const id = this.#memberNamed(name, log);
     const { cluster } = this.diagnostics.identity();
-    const seen = membership
+    const gossipMember = membership
       .gossip()
-      .find((one) => (id === undefined ? one.name === name && one.cluster === cluster : one.raftId === id));
-    const hasFailed = seen?.status === 'failed' || lostNodes.list().includes(name);
+      .find((member) => (id === undefined ? member.name === name && member.cluster === cluster : member.raftId === id));
+    const hasFailed = gossipMember?.status === 'failed' || lostNodes.list().includes(name);
     if (id === undefined && !hasFailed) throw new DcacheError('not-found', `no member is named ${name}`);
-    if (seen?.status === 'alive')
-      throw new DcacheError('precondition-failed', `${name} is alive at ${seen.rpcAddr}; send the leave request to that node`);
+    if (gossipMember?.status === 'alive')
+      throw new DcacheError('precondition-failed', `${name} is alive at ${gossipMember.rpcAddr}; send the leave request to that node`);
     if (id !== undefined) await membership.remove(id, 'client');
     if (hasFailed) await this.#gossip.forceLeave(name);
     this.#context.logger.info({ id: name }, "removed a member at a client's request");
   }
 
-  #checkLeads(log: ReplicatedLog, servers: readonly ServerInfo[]): void {
+  #checkIsLeader(log: ReplicatedLog, servers: readonly ServerInfo[]): void {
     if (log.leader() === log.id) return;
     const leader = servers.find((server) => server.isLeader);
     if (!leader) throw new DcacheError('no-leader', 'no leader is known; try again');

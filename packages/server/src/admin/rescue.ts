@@ -24,21 +24,21 @@ export function withSavedData(error: Error, store: Store, dataDir: string): Erro
 function rescue(store: Store, dataDir: string): string {
   try {
     return `its data was saved to ${save(store, resolve(dataDir))}; restore it with dcache-client snapshot-restore`;
-  } catch (fault) {
-    return `its data could not be saved: ${(fault as Error).message}`;
+  } catch (saveError) {
+    return `its data could not be saved: ${(saveError as Error).message}`;
   }
 }
 
 /** Writes a snapshot file that only the owner can read. This is synchronous, because the process is about to exit. */
 function save(store: Store, dataDir: string): string {
   mkdirSync(dataDir, { recursive: true, mode: 0o700 });
-  const folder = mkdtempSync(join(dataDir, 'rescue-'));
-  const path = join(folder, 'data.dcache');
+  const directory = mkdtempSync(join(dataDir, 'rescue-'));
+  const path = join(directory, 'data.dcache');
   const file = openSync(path, 'wx', 0o600);
   try {
     for (const chunk of writeSnapshotFile(store.snapshot().chunks())) writeFileSync(file, chunk);
   } catch (error) {
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
     throw error;
   } finally {
     closeSync(file);

@@ -45,13 +45,13 @@ export async function restoreCollection(
 ): Promise<'restored' | 'skipped' | 'disturbed'> {
   const { key, collection, expiresAtMs, name } = saved;
   const temporary = keyIn(databaseOf(key), utf8(`dcache-restore-${name}`));
-  const expire = (at: Uint8Array, type: ExpiryType, ms: number): TransactionWrite => ({
+  const expire = (target: Uint8Array, type: ExpiryType, ms: number): TransactionWrite => ({
     type: CommandType.update,
-    key: at,
+    key: target,
     update: { type: UpdateType.expire, expiry: { type, ms }, only: ExpireOnly.always },
   });
-  const timed = (at: Uint8Array): readonly TransactionWrite[] =>
-    expiresAtMs === 0 ? [] : [expire(at, ExpiryType.at, expiresAtMs)];
+  const expiryWrites = (target: Uint8Array): readonly TransactionWrite[] =>
+    expiresAtMs === 0 ? [] : [expire(target, ExpiryType.at, expiresAtMs)];
   const checks = [{ key, condition: ifAbsent }];
   const giveUp = async ({ type }: Reply): Promise<'skipped' | 'disturbed'> => {
     await write({ type: CommandType.delete, key: temporary });
@@ -67,13 +67,13 @@ export async function restoreCollection(
     const isWhole = isFirst && items.length === collection.size;
     const writes = [put(isWhole ? key : temporary, collection.type, items)];
     if (isWhole) {
-      const reply = await write({ type: CommandType.transaction, checks, writes: [...writes, ...timed(key)] });
+      const reply = await write({ type: CommandType.transaction, checks, writes: [...writes, ...expiryWrites(key)] });
       return wasWritten(reply) ? 'restored' : 'skipped';
     }
     if (isFirst) writes.push(expire(temporary, ExpiryType.after, incompleteMs));
     // A full cache may reject these items or evict the earlier items. Either would leave an incomplete collection.
-    const started = [{ key: temporary, condition }];
-    const reply = await write({ type: CommandType.transaction, checks: started, writes, atomic: atomically });
+    const temporaryChecks = [{ key: temporary, condition }];
+    const reply = await write({ type: CommandType.transaction, checks: temporaryChecks, writes, atomic: atomically });
     if (!wasWritten(reply)) return giveUp(reply);
     // A field that expires changes the revision, too.
     condition =
@@ -86,7 +86,7 @@ export async function restoreCollection(
     checks: [...checks, { key: temporary, condition }],
     writes: [
       expire(temporary, ExpiryType.never, 0),
-      ...timed(temporary),
+      ...expiryWrites(temporary),
       { type: CommandType.update, key: temporary, update: move },
     ],
   });

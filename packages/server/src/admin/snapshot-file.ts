@@ -12,7 +12,7 @@ export class SnapshotFileReader {
   readonly #restorer = this.#store.restore((damage) => this.#onDamage(damage));
   readonly #onDamage: DamageListener;
   readonly #maxBytes: number;
-  #head: Uint8Array | undefined = new Uint8Array();
+  #header: Uint8Array | undefined = new Uint8Array();
   #bytes = 0;
 
   /** Creates a reader for a store limited to `storeBytes`, with a margin for the file's framing. */
@@ -37,36 +37,36 @@ export class SnapshotFileReader {
         `the snapshot is larger than ${this.#maxBytes} bytes, which exceeds this cluster's memory limit ` +
           `(${settingName('max-bytes')})`,
       );
-    if (this.#head === undefined) {
+    if (this.#header === undefined) {
       this.#feed(chunk);
       return;
     }
-    this.#head = concatBytes([this.#head, chunk]);
-    if (this.#head.length < magic.length) return;
-    const head = this.#head;
-    this.#head = undefined;
-    if (!equalBytes(head.subarray(0, magic.length), magic))
+    this.#header = concatBytes([this.#header, chunk]);
+    if (this.#header.length < magic.length) return;
+    const header = this.#header;
+    this.#header = undefined;
+    if (!equalBytes(header.subarray(0, magic.length), magic))
       throw new DcacheError('bad-argument', 'this is not a dcache snapshot: it does not begin with DCACHE1');
-    if (head.length > magic.length) this.#feed(head.subarray(magic.length));
+    if (header.length > magic.length) this.#feed(header.subarray(magic.length));
   }
 
   /** Returns the store when the file is complete and valid. */
   finish(): Store {
-    if (this.#head !== undefined)
+    if (this.#header !== undefined)
       throw new DcacheError(
         'bad-argument',
         `the snapshot is incomplete: it ends after ${this.#bytes} bytes, within its header`,
       );
-    asArgument(() => this.#restorer.finish());
+    rethrowAsBadArgument(() => this.#restorer.finish());
     return this.#store;
   }
 
   #feed(chunk: Uint8Array): void {
-    asArgument(() => this.#restorer.write(chunk));
+    rethrowAsBadArgument(() => this.#restorer.write(chunk));
   }
 }
 
-function asArgument(run: () => void): void {
+function rethrowAsBadArgument(run: () => void): void {
   try {
     run();
   } catch (error) {

@@ -163,13 +163,11 @@ export class SnapshotRestore {
     if (!value) return 0;
     if (value.length > this.#target.maxValueBytes) return 1;
     const { FunctionLibraries } = await import('@dcache/redis');
-    const [theirs, present] = [
-      FunctionLibraries.decode(value),
-      FunctionLibraries.decode((await this.#target.settled()).get(librariesKey)?.value),
-    ];
-    let libraries = replace && theirs.all.length > 0 ? new FunctionLibraries([]) : present;
+    const savedLibraries = FunctionLibraries.decode(value);
+const currentLibraries = FunctionLibraries.decode((await this.#target.settled()).get(librariesKey)?.value);
+    let libraries = replace && savedLibraries.all.length > 0 ? new FunctionLibraries([]) : currentLibraries;
     let skipped = 0;
-    for (const library of theirs.all) {
+    for (const library of savedLibraries.all) {
       if (libraries.all.some(({ code }) => equalBytes(code, library.code))) continue;
       try {
         libraries = libraries.with([library], false);
@@ -180,8 +178,8 @@ export class SnapshotRestore {
       }
     }
     // The entry also has the settings of CONFIG SET, on which the clients of this cluster rely.
-    const added = [...theirs.settings].filter(([name]) => name !== recordName);
-    const merged = new FunctionLibraries(libraries.all, [...added, ...present.settings]);
+    const added = [...savedLibraries.settings].filter(([name]) => name !== recordName);
+    const merged = new FunctionLibraries(libraries.all, [...added, ...currentLibraries.settings]);
     const command = { type: CommandType.set, key: librariesKey, value: merged.encode(), ttlMs: 0, flags: 0 };
     try {
       await this.#write(command);
@@ -223,8 +221,8 @@ export class SnapshotRestore {
     const reply = await this.#send(withSession(command, stamp));
     this.#writes!.end(stamp);
     // Another client has written or deleted the key, or it was evicted.
-    const mayFail: readonly ReplyType[] = [ReplyType.preconditionFailed, ReplyType.notFound];
-    if (!mayFail.includes(reply.type)) checkReply(reply);
+    const toleratedReplies: readonly ReplyType[] = [ReplyType.preconditionFailed, ReplyType.notFound];
+    if (!toleratedReplies.includes(reply.type)) checkReply(reply);
     return reply;
   }
 
@@ -238,9 +236,9 @@ export class SnapshotRestore {
       try {
         return await write(command);
       } catch (error) {
-        const mayHelp =
+        const isRetryable =
           error instanceof DcacheError && ['busy', 'no-leader', 'unknown-outcome', 'disk-full'].includes(error.code);
-        if (!mayHelp || clock.monotonicMs() >= deadlineMs) throw error;
+        if (!isRetryable || clock.monotonicMs() >= deadlineMs) throw error;
       }
       await pause(clock, retryMs);
     }

@@ -20,7 +20,7 @@ const readingCalls =
   /^\/(pb\.Cache\/(Get|GetServers)|dcache\.v1\.Cache\/(Get|GetMany|GetNear|Scan|Watch|Near)|dcache\.v1\.Admin\/(Status|SnapshotSave)|grpc\.reflection\.\S+)$/;
 
 /** Whether a gRPC call does not write. */
-export function changesNothing(path: string): boolean {
+export function isReadOnlyCall(path: string): boolean {
   return openCalls.test(path) || readingCalls.test(path);
 }
 

@@ -47,17 +47,17 @@ export class ApplicationLink {
 
   /** Static, so that the listener does not keep the first link and its store alive. */
   static #listen(port: MessagePort): void {
-    port.on('message', (message: ToNode) => links.get(port)!.#take(message));
+    port.on('message', (message: ToNode) => links.get(port)!.#onMessage(message));
   }
 
-  #take(message: ToNode): void {
+  #onMessage(message: ToNode): void {
     const { clock, group } = this.#context;
     const numbers = this.#numbers;
     // Each sample includes the message's transit time, so it is an upper bound on the clock offset.
     numbers.store(Shared.clockAhead, Math.min(numbers.load(Shared.clockAhead), clock.monotonicMs() - message.atMs));
     numbers.store(Shared.logAhead, group.time.nowMs() - clock.monotonicMs());
     numbers.store(Shared.logAheadOfWall, group.time.nowMs() - clock.wallMs());
-    if (message.kind === 'report') this.#count(message.report);
+    if (message.kind === 'report') this.#recordReport(message.report);
     else if (message.kind === 'active') clock.after(reportMs, () => this.#send({ kind: 'report' }));
     else if (message.kind === 'renew') group.log.renewLease();
     else this.#start();
@@ -72,11 +72,11 @@ export class ApplicationLink {
     this.#send({ kind: 'start', store, storePort, ...memory, frequencies: metrics.frequencies.buffer }, [storePort]);
   }
 
-  #send(message: ToApplication, moved: readonly MessagePort[] = []): void {
-    this.#context.port.postMessage(message, moved);
+  #send(message: ToApplication, transferList: readonly MessagePort[] = []): void {
+    this.#context.port.postMessage(message, transferList);
   }
 
-  #count({ calls, sent, hits, misses, reads, missedKeys }: ApplicationReport): void {
+  #recordReport({ calls, sent, hits, misses, reads, missedKeys }: ApplicationReport): void {
     const { metrics, resp, group } = this.#context;
     for (const [name, count] of calls) {
       // Record zero latency. These reads are far below the first bucket, and timing them would slow them noticeably.

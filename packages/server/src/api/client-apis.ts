@@ -18,13 +18,13 @@ export interface SharedContext extends ApiOptions {
   readonly clock: Clock;
 }
 
-type Own<Options> = Omit<Options, keyof SharedContext | 'version' | 'rest'>;
+type ProtocolOptions<Options> = Omit<Options, keyof SharedContext | 'version' | 'rest'>;
 
 /** The protocol-specific options. A protocol is disabled if its options are undefined. */
 export interface ProtocolContext {
   /** The test server gives its Redis commands a separate clock. */
-  readonly resp?: (Own<RespApiOptions> & { readonly clock?: Clock }) | undefined;
-  readonly http?: Own<HttpApiOptions> | undefined;
+  readonly resp?: (ProtocolOptions<RespApiOptions> & { readonly clock?: Clock }) | undefined;
+  readonly http?: ProtocolOptions<HttpApiOptions> | undefined;
   readonly grpc?: Pick<GrpcApiOptions, 'admin' | 'near' | 'hidesAddresses'> | undefined;
 }
 
@@ -68,7 +68,7 @@ export class ClientApis {
   }
 
   /** Like `protocols`, but loads HTTP and gRPC on their first connection if `open` has not loaded them. */
-  protocolsOnDemand(http: Own<HttpApiOptions>, grpc: NonNullable<ProtocolContext['grpc']>): ClientProtocols {
+  protocolsOnDemand(http: ProtocolOptions<HttpApiOptions>, grpc: NonNullable<ProtocolContext['grpc']>): ClientProtocols {
     return {
       ...this.protocols,
       http: this.#onDemand(async () => (this.http ??= await openHttp(this.#shared, http, this.resp))),
@@ -123,22 +123,22 @@ export class ClientApis {
   }
 }
 
-export async function openResp(shared: SharedContext, own: NonNullable<ProtocolContext['resp']>): Promise<RespApi> {
+export async function openResp(shared: SharedContext, options: NonNullable<ProtocolContext['resp']>): Promise<RespApi> {
   const { RespApi, definitions } = await import('@dcache/redis');
   const { authorize, hold, ...rest } = shared;
   shared.metrics.addRedisCommands(definitions);
-  return new RespApi({ ...rest, ...(authorize && { authorize }), ...(hold && { hold }), version, ...own });
+  return new RespApi({ ...rest, ...(authorize && { authorize }), ...(hold && { hold }), version, ...options });
 }
 
-async function openGrpc(shared: SharedContext, own: NonNullable<ProtocolContext['grpc']>): Promise<GrpcApi> {
+async function openGrpc(shared: SharedContext, options: NonNullable<ProtocolContext['grpc']>): Promise<GrpcApi> {
   const { GrpcApi } = await import('./grpc/grpc.js');
-  return new GrpcApi({ ...shared, ...own });
+  return new GrpcApi({ ...shared, ...options });
 }
 
 /** Loads the HTTP server. With `resp`, it also accepts Redis commands. */
-async function openHttp(shared: SharedContext, own: Own<HttpApiOptions>, resp: RespApi | undefined): Promise<HttpApi> {
+async function openHttp(shared: SharedContext, options: ProtocolOptions<HttpApiOptions>, resp: RespApi | undefined): Promise<HttpApi> {
   const { HttpApi } = await import('./http/http.js');
   const accept = (socket: Socket): void => resp!.acceptHttpRequest(shared.guard.socket(socket));
   const rest = resp && new (await import('./rest/rest-api.js')).RestApi({ ...shared, accept });
-  return new HttpApi({ ...shared, ...own, rest });
+  return new HttpApi({ ...shared, ...options, rest });
 }

@@ -45,7 +45,7 @@ export class ClientResources {
   /** Memory for responses that clients have not read yet. */
   readonly answers: SharedBudget;
   readonly slices: TimeSlices = new TimeSlices();
-  readonly #answersOf = new WeakMap<Socket, Share>();
+  readonly #responseShares = new WeakMap<Socket, Share>();
 
   constructor({ maxBytes = 268_435_456, clock = systemClock }: ClientResourcesOptions = {}) {
     this.requests = new SharedBudget({ maxBytes, clock, pausesWaiting: true });
@@ -61,10 +61,10 @@ export class ClientResources {
    * Returns a connection's share of the response budget. A client that reads nothing while others wait is disconnected.
    */
   answersOf(socket: Socket): Share {
-    const known = this.#answersOf.get(socket);
-    if (known) return known;
+    const existing = this.#responseShares.get(socket);
+    if (existing) return existing;
     const share = this.answers.open(() => socket.destroy());
-    this.#answersOf.set(socket, share);
+    this.#responseShares.set(socket, share);
     if (socket.destroyed) share.close();
     else closeWith(socket, share);
     return share;

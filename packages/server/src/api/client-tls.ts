@@ -12,7 +12,7 @@ const handshakeTimeoutMs = 10_000;
  * Accepts both TLS and plaintext on an embedded node's client ports. The certificate is derived from the node's secret.
  */
 export class ClientTls {
-  /** Whether plain connections from other machines are refused. */
+  /** Whether plain connections from other machines are rejected. */
   isRequired = false;
   readonly #secret: string;
   readonly #logger: Logger;
@@ -62,22 +62,22 @@ export class ClientTls {
         handshakeTimeout: handshakeTimeoutMs,
         ALPNProtocols: ['http/1.1', 'h2'],
       },
-      (secure) => this.#opened(secure),
-    ).on('tlsClientError', (_, secure) => this.#failed(secure));
+      (secure) => this.#onSecureConnection(secure),
+    ).on('tlsClientError', (_, secure) => this.#onHandshakeFailure(secure));
     // A client that rejects the certificate may only half-close. The handshake must then fail instead of waiting.
     socket.allowHalfOpen = false;
     this.#server.emit('connection', socket);
   }
 
-  #opened(secure: TLSSocket): void {
+  #onSecureConnection(secure: TLSSocket): void {
     secure.allowHalfOpen = true;
     secure.on('error', () => secure.destroy());
     // Node.js clients check the certificate after the handshake.
-    secure.once('close', () => secure.bytesRead === 0 && this.#failed(secure));
+    secure.once('close', () => secure.bytesRead === 0 && this.#onHandshakeFailure(secure));
     this.#serve(secure.pause());
   }
 
-  #failed(secure: TLSSocket): void {
+  #onHandshakeFailure(secure: TLSSocket): void {
     this.#warn(
       secure,
       'a TLS client disconnected without sending a command, and may have rejected the certificate. Check that it connects to one of ' +

@@ -18,7 +18,7 @@ export interface KeyPage {
 }
 
 /** Approximate limit for the entries that one page checks. */
-const maxLooked = 10_000;
+const maxScanned = 10_000;
 
 /** A page ends when its keys have this many bytes. */
 const maxKeyBytes = 262_144;
@@ -48,31 +48,31 @@ export class KeyPages {
   #read(prefix: Uint8Array, cursor: string, limit: number): KeyPage {
     const { store } = this.#cache;
     const order = store.scanOrder.toString(36);
-    let place = placeOf(cursor, order);
+    let position = parseCursor(cursor, order);
     const nowMs = this.#cache.nowMs();
     const keys: FoundKey[] = [];
     const step = Math.ceil(limit / 4);
     let keyBytes = 0;
-    for (let looked = 0; looked < maxLooked && keys.length + step <= limit && keyBytes < maxKeyBytes; looked += step) {
-      const { entries, next } = store.scanFrom(place, step, 0);
+    for (let scanned = 0; scanned < maxScanned && keys.length + step <= limit && keyBytes < maxKeyBytes; scanned += step) {
+      const { entries, next } = store.scanFrom(position, step, 0);
       for (const entry of entries) {
         keyBytes += entry.key.length;
         if (hasExpired(entry.expiresAtMs, nowMs) || !startsWith(entry.key, prefix)) continue;
         const type = collectionTypeOf(entry.flags);
         keys.push(type ? { ...entry, collection: { type: collectionNames[type], items: entry.items ?? 0 } } : entry);
       }
-      place = next;
+      position = next;
       if (next === 0) return { keys, cursor: '' };
     }
-    return { keys, cursor: `${place}-${order}` };
+    return { keys, cursor: `${position}-${order}` };
   }
 }
 
-function placeOf(cursor: string, order: string): number {
+function parseCursor(cursor: string, order: string): number {
   if (cursor === '') return 0;
   const [, digits, name] = /^(\d{1,10})-(.+)$/s.exec(cursor) ?? [];
-  const place = Number(digits);
-  if (name === order && place < 2 ** 32) return place;
+  const position = Number(digits);
+  if (name === order && position < 2 ** 32) return position;
   throw new DcacheError(
     'bad-argument',
     `the cursor ${JSON.stringify(cursor.slice(0, 40))} is from another cluster or version; start without a cursor`,

@@ -6,7 +6,7 @@ import { silentLogger, systemClock } from '@dcache/base';
 import { until } from '@dcache/testing';
 import { peerPreface } from '../peers/handshake.js';
 import { InputGuard } from '../security/input-guard.js';
-import { clientLimit, makePort, OwnCount } from './port.js';
+import { clientLimit, makePort, LocalCount } from './port.js';
 
 const guard = new InputGuard(silentLogger, systemClock);
 
@@ -68,7 +68,7 @@ test('some connections are reserved for other nodes; a client above the limit ge
 });
 
 test('ports that share a count share the limit for clients', async () => {
-  const counts = { all: new OwnCount(), clients: new OwnCount() };
+  const counts = { all: new LocalCount(), clients: new LocalCount() };
   const sockets: Socket[] = [];
   const accept = (socket: Socket): void => void sockets.push(socket.on('error', () => {}).resume());
   const ports = [1, 2].map(() =>
@@ -165,7 +165,7 @@ test('a probe is accepted at the limit for clients, also if earlier ones keep th
     socket.resume();
   };
   const maxConnections = 80;
-  const counts = { all: new OwnCount(), clients: new OwnCount() };
+  const counts = { all: new LocalCount(), clients: new LocalCount() };
   counts.all.total = counts.clients.total = clientLimit(maxConnections);
   const rest = { tls: undefined, guard, maxKeyBytes: 100, logger: silentLogger };
   const mux = makePort({ ...rest, peers: () => {}, http, maxConnections, counts });

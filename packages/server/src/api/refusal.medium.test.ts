@@ -9,7 +9,7 @@ import {
   encodeHello,
   featureLevel,
   HelloStatus,
-  type RefuserGossip,
+  type GossipContact,
   takeHandshake,
 } from '../peers/handshake.js';
 
@@ -31,7 +31,7 @@ async function start(id: string, options: { bootstrap?: boolean; join?: string[]
 async function refused(
   { rpcAddr }: Server,
   cluster: string = 'another',
-): Promise<{ status: HelloStatus; gossip: RefuserGossip | undefined }> {
+): Promise<{ status: HelloStatus; gossip: GossipContact | undefined }> {
   const socket = connect(parseAddress(rpcAddr)!);
   const nonce = new Uint8Array(16);
   const [protocolMin, protocolMax, feature, name] = [1, 2, featureLevel, 'who'] as const;
@@ -44,7 +44,7 @@ async function refused(
 
 test('a node reveals its name and its gossip address to another cluster only while it is alone', async () => {
   const waits = await start('n0', {});
-  const gossipOf = ({ port }: { port: number }, name: string): RefuserGossip => ({ port, name });
+  const gossipOf = ({ port }: { port: number }, name: string): GossipContact => ({ port, name });
   assert.deepEqual(await refused(waits.server), { status: HelloStatus.noCluster, gossip: gossipOf(waits, 'n0') });
   const founder = await start('n1', { bootstrap: true });
   const { foreignCluster: status } = HelloStatus;

@@ -27,19 +27,19 @@ export class ResponseReservation {
 
   /** Tries to grow the reservation to `bytes`. Returns false if there is not enough memory. */
   fits(bytes: number): boolean {
-    const more = bytes - this.#bytes;
-    if (bytes <= smallBytes || more <= 0) return true;
-    if (!this.#share.fits(more) && !this.#share.isOnly(this.#bytes)) return false;
+    const extraBytes = bytes - this.#bytes;
+    if (bytes <= smallBytes || extraBytes <= 0) return true;
+    if (!this.#share.fits(extraBytes) && !this.#share.isOnly(this.#bytes)) return false;
     this.hold(bytes);
     return true;
   }
 
   /** Grows the reservation unconditionally, for a response that already exists. */
   hold(bytes: number): void {
-    const more = bytes - this.#bytes;
-    if (bytes <= smallBytes || more <= 0) return;
-    this.#share.hold(more);
-    this.#bytes += more;
+    const extraBytes = bytes - this.#bytes;
+    if (bytes <= smallBytes || extraBytes <= 0) return;
+    this.#share.hold(extraBytes);
+    this.#bytes += extraBytes;
   }
 
   /**
@@ -73,7 +73,7 @@ export class ResponseReservation {
   /** Continues a large piece of work in a later turn. Rejects if the client has disconnected. */
   async nextTurn(bytes?: number): Promise<void> {
     await this.#slices.next(bytes);
-    if (this.#share.isClosed) throw gone();
+    if (this.#share.isClosed) throw disconnectedError();
     // Count this as progress: the client cannot read an unfinished response, so it must not appear stalled.
     if (this.#share.bytes === this.#bytes) this.#share.moved();
   }
@@ -91,7 +91,7 @@ export class ResponseReservation {
 
   readonly #admit = (bytes: number): void => {
     if (bytes <= smallBytes) return;
-    if (this.#share.isClosed) throw gone();
+    if (this.#share.isClosed) throw disconnectedError();
     this.begin();
     if (!this.fits(bytes)) throw new Postponed(bytes);
   };
@@ -101,7 +101,7 @@ export class ResponseReservation {
       // Release first, because reads that hold memory while waiting for more could deadlock.
       this.release();
       if (!this.fits(bytes)) {
-        if (!(await this.#share.wait(bytes))) throw gone();
+        if (!(await this.#share.wait(bytes))) throw disconnectedError();
         this.#bytes = bytes;
       }
     }
@@ -109,6 +109,6 @@ export class ResponseReservation {
   }
 }
 
-function gone(): DcacheError {
+function disconnectedError(): DcacheError {
   return new DcacheError('timeout', 'the client disconnected before its response was created');
 }

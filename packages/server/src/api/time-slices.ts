@@ -1,4 +1,4 @@
-/** Time that large requests may take in one turn of the event loop, in milliseconds. */
+/** Time that large requests may take in one event loop turn, in milliseconds. */
 const sliceMs = 10;
 
 /** Work with more bytes counts as long. */
@@ -28,7 +28,7 @@ export class TimeSlices {
   }
 
   /**
-   * Resolves in a later turn of the event loop. Each turn continues one of the waiting requests. `bytes` is the size of
+   * Resolves in a later event loop turn. Each turn continues one of the waiting requests. `bytes` is the size of
    * the work, if known.
    */
   next(bytes = 0): Promise<void> {

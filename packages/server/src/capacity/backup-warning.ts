@@ -12,7 +12,7 @@ export class BackupWarning {
   readonly #options: Options;
   readonly #logger: Logger;
   /** The largest usable space since the last warning. */
-  #mostBytes = 0;
+  #peakBytes = 0;
   #wasScarce = false;
 
   constructor(options: Options, logger: Logger) {
@@ -22,9 +22,9 @@ export class BackupWarning {
 
   /** Warns when the space first limits the node, and each time that other files have taken half of it. */
   check(usableBytes: number, isScarce: boolean): void {
-    this.#mostBytes = Math.max(this.#mostBytes, usableBytes);
-    if (usableBytes >= this.#mostBytes / 2 && (!isScarce || this.#wasScarce)) return;
-    this.#mostBytes = usableBytes;
+    this.#peakBytes = Math.max(this.#peakBytes, usableBytes);
+    if (usableBytes >= this.#peakBytes / 2 && (!isScarce || this.#wasScarce)) return;
+    this.#peakBytes = usableBytes;
     this.#wasScarce ||= isScarce;
     if (!sharesVolume(this.#options)) return;
     this.#logger.warn(

@@ -2,7 +2,7 @@ import type { Clock, Logger } from '@dcache/base';
 
 const warningShare = 0.8;
 /** Below this share, the shortage is over. */
-const reliefShare = 0.7;
+const recoveryShare = 0.7;
 /** Minimum time before a warning repeats after a shortage has ended. During a shortage, `reminderMs` applies. */
 const pauseMs = 600_000;
 const reminderMs = 6 * 3_600_000;
@@ -18,13 +18,13 @@ export interface FillWarningOptions {
 
 export const formatMib = (bytes: number): string => `${Number((bytes / 1_048_576).toFixed(1))} MiB`;
 
-/** Warns when the data approaches a limit, and at the first refused write. */
+/** Warns when the data approaches a limit, and at the first rejected write. */
 export class FillWarning {
   readonly #options: FillWarningOptions;
   readonly #nextMs = { near: Number.NEGATIVE_INFINITY, refused: Number.NEGATIVE_INFINITY };
   #refusals: number;
 
-  /** `refusals` is the count at the start. */
+  /** `refusals` is the initial number of rejected writes, which cause no warning. */
   constructor(options: FillWarningOptions, refusals: number) {
     this.#options = options;
     this.#refusals = refusals;
@@ -36,7 +36,7 @@ export class FillWarning {
     const next = this.#nextMs;
     const kind = refusals > this.#refusals ? 'refused' : 'near';
     this.#refusals = refusals;
-    if (usedBytes < reliefShare * maxBytes) {
+    if (usedBytes < recoveryShare * maxBytes) {
       next.near = Math.min(next.near, nowMs + pauseMs);
       next.refused = Math.min(next.refused, nowMs + pauseMs);
     }

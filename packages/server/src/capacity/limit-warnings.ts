@@ -12,7 +12,7 @@ type Options = Pick<ResolvedOptions, 'id' | 'asked'> &
 export class LimitWarnings {
   readonly #options: Options;
   readonly #logger: Logger;
-  #said = '';
+  #loggedLimits = '';
   #checkedBytes = 0;
 
   constructor(options: Options, logger: Logger) {
@@ -49,14 +49,15 @@ export class LimitWarnings {
     ];
     const differing = limits.filter(({ stored, own }) => own !== undefined && withoutAlias(own) !== withoutAlias(stored));
     const ownLimits = differing.map(({ flag, own }) => `${flag} ${own}`).join(' and ');
-    const said = differing.map(({ flag, stored }) => `${flag} ${stored}`).join(' and ');
-    if (said === this.#said) return;
-    this.#said = said;
+    const storedLimits = differing.map(({ flag, stored }) => `${flag} ${stored}`).join(' and ');
+    if (storedLimits === this.#loggedLimits) return;
+    this.#loggedLimits = storedLimits;
     if (differing.length === 0) return;
-    const [have, none] = differing.length > 1 ? ['have', 'these'] : ['has', 'it'];
+    const verb = differing.length > 1 ? 'have' : 'has';
+const pronoun = differing.length > 1 ? 'these' : 'it';
     this.#logger.warn(
       { id, maxBytes, eviction },
-      `the cluster has ${said}; ${ownLimits} on this node ${have} no effect, because only a new cluster uses ${none}; use CONFIG SET to change a running cluster`,
+      `the cluster has ${storedLimits}; ${ownLimits} on this node ${verb} no effect, because only a new cluster uses ${pronoun}; use CONFIG SET to change a running cluster`,
     );
   }
 }

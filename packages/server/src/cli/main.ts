@@ -45,15 +45,15 @@ export async function main(args: readonly string[], context: ServerContext = {})
     }
     if (action === 'config') process.stdout.write(formatConfiguration(effective));
     const { logLevel, logFormat, ...options } = toOptions(effective);
-    const isForPeople = logFormat === 'auto' ? process.stderr.isTTY === true : logFormat === 'text';
+    const isTextFormat = logFormat === 'auto' ? process.stderr.isTTY === true : logFormat === 'text';
     const Node = await nodeFor(options);
     if (action === 'config') {
-      // The constructor opens no ports or connections, but refuses the same settings as a start.
+      // The constructor opens no ports or connections, but rejects the same settings as a start.
       new Node(options, { namesFlags: true });
       for (const warning of warnings) process.stderr.write(`dcache: ${warning}\n`);
       return 0;
     }
-    const format = isForPeople ? toText : undefined;
+    const format = isTextFormat ? toText : undefined;
     const output = new LogOutput({ target: standardError(), clock: systemClock, format });
     process.on('exit', () => output.flushSync());
     const { default: pino } = await import('pino');
@@ -65,15 +65,15 @@ export async function main(args: readonly string[], context: ServerContext = {})
       namesFlags: true,
       logsRequests: logger.isLevelEnabled('debug'),
       droppedLogLines: () => output.dropped,
-      onFatal: (error) => end(logger, error),
+      onFatal: (error) => exitWithError(logger, error),
       onLeft: () => process.exit(0),
     });
-    endByFault(logger);
-    endBySignal(server, logger);
+    handleUncaughtErrors(logger);
+    handleSignals(server, logger);
     process.on('SIGHUP', () => server.reload());
     await server.start();
     tuneGarbageCollector(() => server.status().maxBytes);
-    if (isForPeople && logger.isLevelEnabled('info')) {
+    if (isTextFormat && logger.isLevelEnabled('info')) {
       const { cluster, maxBytes } = server.status();
       output.write(
         startMessage(
@@ -109,16 +109,16 @@ async function nodeFor({ engine }: ServerOptions): Promise<typeof Server | typeo
  * node first. SIGINT or a later SIGTERM stops it immediately. No signal interrupts the shutdown itself, which includes
  * the final backup upload.
  */
-function endBySignal(server: Server | EngineServer, logger: PinoLogger): void {
+function handleSignals(server: Server | EngineServer, logger: PinoLogger): void {
   let drainsSinceMs: number | undefined;
   let isStopping = false;
   const stop = (): void => {
     if (isStopping) return;
     isStopping = true;
-    setTimeout(() => end(logger, new Error(`shutdown timed out after ${stopTimeoutMs} ms`)), stopTimeoutMs).unref();
+    setTimeout(() => exitWithError(logger, new Error(`shutdown timed out after ${stopTimeoutMs} ms`)), stopTimeoutMs).unref();
     server.stop().then(
       () => process.exit(0),
-      (error) => end(logger, error),
+      (error) => exitWithError(logger, error),
     );
   };
   process.on('SIGINT', stop);
@@ -128,7 +128,7 @@ function endBySignal(server: Server | EngineServer, logger: PinoLogger): void {
       return;
     }
     drainsSinceMs = systemClock.monotonicMs();
-    server.drain().then(stop, (error) => end(logger, error));
+    server.drain().then(stop, (error) => exitWithError(logger, error));
   });
 }
 
@@ -136,12 +136,12 @@ function endBySignal(server: Server | EngineServer, logger: PinoLogger): void {
  * Exits on an uncaught exception, because the node's state is then unknown. An unhandled rejection affects only one
  * operation, so it is just logged.
  */
-function endByFault(logger: PinoLogger): void {
-  process.on('uncaughtException', (error) => end(logger, error));
+function handleUncaughtErrors(logger: PinoLogger): void {
+  process.on('uncaughtException', (error) => exitWithError(logger, error));
   process.on('unhandledRejection', (reason) => logger.error({ err: reason }, 'an operation failed'));
 }
 
-function end(logger: PinoLogger, error: unknown): never {
+function exitWithError(logger: PinoLogger, error: unknown): never {
   // Log and exit synchronously. Another event loop turn could acknowledge a write that would then be lost.
   logFatal(error, logger, process.stderr);
   process.exit(1);

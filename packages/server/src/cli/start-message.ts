@@ -64,9 +64,9 @@ export function startMessage(
     lines.push(['data', inMemory ? 'in memory' : String(dataDir)]);
     if (maxBytes) lines.push(['limit', formatMib(maxBytes)]);
   }
-  const text = lines.map(([what, where]) => `  ${what.padEnd(7)} ${where}\n`).join('');
-  const serves = engine || bootstrap || cluster !== undefined;
-  const does = serves
+  const text = lines.map(([label, detail]) => `  ${label.padEnd(7)} ${detail}\n`).join('');
+  const isServing = engine || bootstrap || cluster !== undefined;
+  const activity = isServing
     ? 'serving at'
     : join.length > 0
       ? 'joining its cluster and listening at'
@@ -74,5 +74,5 @@ export function startMessage(
   // Without a protocol, only other nodes use the RPC port.
   const redisPort = http || grpc || options.resp ? undefined : redisPorts.map(({ role }) => ports[role]).find(Boolean);
   const address = redisPort ? rpcAddr.replace(/\d+$/, String(redisPort)) : rpcAddr;
-  return `\ndcache ${version}, node ${id}, ${does} ${address}\n${text}\n`;
+  return `\ndcache ${version}, node ${id}, ${activity} ${address}\n${text}\n`;
 }

@@ -2,7 +2,7 @@ import type { RestoreResult } from '@dcache/protocol';
 import { type Command, DcacheError } from '@dcache/protocol/commands';
 import { keyCountOf, writeSnapshotFile } from '@dcache/state';
 import { SnapshotFileReader } from '../admin/snapshot-file.js';
-import type { AdminHandler, RestoreIntake, SavedSnapshot } from '../api/grpc/admin.js';
+import type { AdminHandler, PendingRestore, SavedSnapshot } from '../api/grpc/admin.js';
 import type { Diagnostics } from '../api/http/internal.js';
 import type { NodeContext } from '../context/node-context.js';
 import { EngineBackup } from './engine-backup.js';
@@ -43,10 +43,12 @@ export class EngineAdmin implements AdminHandler {
     const { link, clock, logger, settings } = this.#node;
     // A cluster that restores the snapshot needs the same limit.
     const { id, maxBytes } = settings;
-    this.#begin();
+    this.#markBusy();
     try {
       const store = await new EngineBackup(link, () => clock.wallMs(), logger, maxBytes).run();
-      const [entries, { liveBytes }, stampMs] = [keyCountOf(store), store.stats(), store.nowMs];
+      const entries = keyCountOf(store);
+const { liveBytes } = store.stats();
+const stampMs = store.nowMs;
       const stored = store.snapshot();
       return {
         moment: { entries, liveBytes, id, cluster: undefined, appliedIndex: 0, appliedTerm: 0, stampMs },
@@ -62,10 +64,10 @@ export class EngineAdmin implements AdminHandler {
     }
   }
 
-  restoreSnapshot(): RestoreIntake {
+  restoreSnapshot(): PendingRestore {
     const { cache, link, clock, logger, settings } = this.#node;
     const { maxBytes, maxValueBytes } = settings;
-    this.#begin();
+    this.#markBusy();
     const reader = SnapshotFileReader.forStore(maxBytes, (message) => logger.warn({}, message));
     return {
       write: (chunk) => reader.write(chunk),
@@ -81,7 +83,7 @@ export class EngineAdmin implements AdminHandler {
     };
   }
 
-  #begin(): void {
+  #markBusy(): void {
     if (this.#isBusy) throw new DcacheError('busy', 'this node is already saving or restoring a snapshot for another client');
     this.#isBusy = true;
   }

@@ -12,10 +12,10 @@ import {
 } from '@dcache/protocol/commands';
 import { type FunctionFlag, FunctionLibraries, fill, Stream } from '@dcache/redis';
 import { hasExpired, Store } from '@dcache/store';
-import { typeBeside } from './beside.js';
+import { parseStoredType } from './media-type.js';
 import type { EngineLink } from './engine-link.js';
 import { bulkLane, describeKey, type UsedDatabase, usedDatabases } from './keyspace.js';
-import { isBeside, nameBeside, revisionOf } from './names.js';
+import { isCompanionKey, companionKey, revisionOf } from './names.js';
 import { EngineError, type EngineReply } from './wire/reply.js';
 import { fieldsOf, textOf } from './wire/topology.js';
 
@@ -47,11 +47,11 @@ export class EngineBackup {
   /** Rejects with a `DcacheError`. */
   async run(): Promise<Store> {
     const used = await usedDatabases(this.#link);
-    const other = used.find(({ database }) => database >= databaseCount);
-    if (other)
+    const unsupportedDatabase = used.find(({ database }) => database >= databaseCount);
+    if (unsupportedDatabase)
       throw new DcacheError(
         'unsupported',
-        `the engine has keys in database ${other.database}, but snapshots support only databases 0 to ` +
+        `the engine has keys in database ${unsupportedDatabase.database}, but snapshots support only databases 0 to ` +
         `${databaseCount - 1}; move the keys, or use the engine's backup tools`,
       );
     this.#store.advance(this.#nowMs());
@@ -61,25 +61,25 @@ export class EngineBackup {
   }
 
   async #copyDatabase({ primary, database }: UsedDatabase): Promise<void> {
-    let place = '0';
+    let cursor = '0';
     do {
-      const page = await primary.read(['SCAN', place, 'COUNT', `${pageKeys}`], bulkLane(database));
+      const page = await primary.read(['SCAN', cursor, 'COUNT', `${pageKeys}`], bulkLane(database));
       const [next, keys] = page as unknown as readonly [Uint8Array, readonly Uint8Array[]];
-      const wanted = keys.filter((key) => database !== 0 || !isBeside(key));
+      const wanted = keys.filter((key) => database !== 0 || !isCompanionKey(key));
       await Promise.all(wanted.map((key) => this.#copyKey(database, key)));
-      place = textOf(next);
-    } while (place !== '0');
+      cursor = textOf(next);
+    } while (cursor !== '0');
   }
 
   async #copyKey(database: number, key: Uint8Array): Promise<void> {
     const link = this.#link;
-    const refusal = (why: string): DcacheError =>
+    const unsupportedKey = (why: string): DcacheError =>
       new DcacheError(
         'unsupported',
         `${describeKey(database, key)} cannot be saved: ${why}; delete it, or use the engine's backup tools`,
       );
-    if (!isKeyOf(database, key)) throw refusal('it starts with a prefix that is reserved for other databases');
-    const typeKey = nameBeside('type', key);
+    if (!isKeyOf(database, key)) throw unsupportedKey('it starts with a prefix that is reserved for other databases');
+    const typeKey = companionKey('type', key);
     const commands = [
       ['DUMP', key],
       ['PTTL', key],
@@ -97,30 +97,30 @@ export class EngineBackup {
       if (payload instanceof EngineError) throw payload;
       dumped = readDump(payload);
     } catch (error) {
-      throw refusal((error as Error).message);
+      throw unsupportedKey((error as Error).message);
     }
-    if (!dumped) throw refusal('checksum mismatch');
+    if (!dumped) throw unsupportedKey('checksum mismatch');
     const expiresAtMs = leftMs < 0 ? 0 : this.#nowMs() + Math.max(1, Number(leftMs));
-    if (stored.length > maxKeyBytes) throw refusal('the key is too long');
+    if (stored.length > maxKeyBytes) throw unsupportedKey('the key is too long');
     this.#add(stored, dumped, Math.min(expiresAtMs, Number.MAX_SAFE_INTEGER), type as Uint8Array | null);
   }
 
-  #add(key: Uint8Array, dumped: Dumped, expiresAtMs: number, beside: Uint8Array | null): void {
+  #add(key: Uint8Array, dumped: Dumped, expiresAtMs: number, storedType: Uint8Array | null): void {
     const store = this.#store;
     const revision = ++this.#revision;
     let isStored = this.#fits();
     if (isStored && 'value' in dumped) {
-      const { flags = 0, contentType } = beside ? typeBeside(beside, revisionOf(dumped.value)) : {};
+      const { flags = 0, contentType } = storedType ? parseStoredType(storedType, revisionOf(dumped.value)) : {};
       const value = contentType === undefined ? dumped.value : typedValue(contentType, dumped.value).value;
       isStored = store.set(key, value, { revision, expiresAtMs, flags }) === 'stored';
     } else if (isStored && !('value' in dumped)) {
       const [type, items] = itemsOf(dumped);
       const change: Parameters<Store['edit']>[3] = (draft) => {
-        for (const one of items) {
-          const fieldMs = type === CollectionType.hash ? one.score : 0;
-          if (type === CollectionType.list) draft.insert(draft.size, one.value);
-          else if (!hasExpired(fieldMs, store.nowMs)) draft.put(one);
-          if (fieldMs > store.nowMs) draft.expire(one.member, fieldMs);
+        for (const item of items) {
+          const fieldMs = type === CollectionType.hash ? item.score : 0;
+          if (type === CollectionType.list) draft.insert(draft.size, item.value);
+          else if (!hasExpired(fieldMs, store.nowMs)) draft.put(item);
+          if (fieldMs > store.nowMs) draft.expire(item.member, fieldMs);
         }
         return true;
       };

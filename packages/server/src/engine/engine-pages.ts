@@ -2,12 +2,12 @@ import { createHash } from 'node:crypto';
 import { DcacheError, type FoundKey } from '@dcache/protocol/commands';
 import type { KeyPage, KeyScan } from '../api/key-pages.js';
 import type { EngineLink, EnginePrimary } from './engine-link.js';
-import { ownPrefix, revisionFrom } from './names.js';
-import { aboutScript } from './scripts.js';
+import { internalKeyPrefix, revisionFrom } from './names.js';
+import { metadataScript } from './scripts.js';
 
 /** Limit for the scans of one page. If few keys have the prefix, a page can be empty although others follow. */
 const maxRounds = 20;
-const own = Buffer.from(ownPrefix);
+const internalPrefix = Buffer.from(internalKeyPrefix);
 
 /** Lists keys by prefix, from one server of the engine after the other. A cursor is valid on every node of dcache. */
 export class EnginePages implements KeyScan {
@@ -21,36 +21,36 @@ export class EnginePages implements KeyScan {
 
   async page(prefix: Uint8Array, cursor: string, limit: number): Promise<KeyPage> {
     const nodes = this.#link.primaries();
-    let { engineCursor, node, returned } = placeOf(cursor, nodes);
+    let { engineCursor, node, returned } = parseCursor(cursor, nodes);
     const found: Uint8Array[] = [];
     let count = Math.min(1_000, limit);
     for (let round = 0; round < maxRounds && found.length < limit; round++) {
       const [next, all] = await read(node, engineCursor, prefix, count);
-      const keys = all.filter((key) => !returned.has(markOf(key)));
-      const room = limit - found.length;
+      const keys = all.filter((key) => !returned.has(fingerprintOf(key)));
+      const remaining = limit - found.length;
       // The engine can return more keys than requested.
-      if (keys.length > room) {
+      if (keys.length > remaining) {
         if (found.length > 0) break;
         if (count > 1) {
           count = Math.ceil(count / 4);
           continue;
         }
-        for (const key of keys.slice(0, room)) returned.add(markOf(key));
-        return { keys: await this.#about(keys.slice(0, room)), cursor: cursorOf(engineCursor, node, returned) };
+        for (const key of keys.slice(0, remaining)) returned.add(fingerprintOf(key));
+        return { keys: await this.#describe(keys.slice(0, remaining)), cursor: formatCursor(engineCursor, node, returned) };
       }
       found.push(...keys);
       returned = new Set();
       engineCursor = next;
       if (engineCursor !== '0') continue;
       const following = nodes[nodes.indexOf(node) + 1];
-      if (!following) return { keys: await this.#about(found), cursor: '' };
+      if (!following) return { keys: await this.#describe(found), cursor: '' };
       node = following;
     }
-    return { keys: await this.#about(found), cursor: cursorOf(engineCursor, node, returned) };
+    return { keys: await this.#describe(found), cursor: formatCursor(engineCursor, node, returned) };
   }
 
-  async #about(keys: readonly Uint8Array[]): Promise<readonly FoundKey[]> {
-    const replies = await Promise.all(keys.map((key) => this.#link.run(aboutScript, true, [key], [])));
+  async #describe(keys: readonly Uint8Array[]): Promise<readonly FoundKey[]> {
+    const replies = await Promise.all(keys.map((key) => this.#link.run(metadataScript, true, [key], [])));
     return replies.flatMap((reply, at) => {
       if (reply === null) return [];
       const [digest, leftMs] = reply as unknown as readonly [Uint8Array, number];
@@ -68,23 +68,25 @@ async function read(
 ): Promise<[next: string, keys: readonly Uint8Array[]]> {
   const reply = await node.read(['SCAN', engineCursor, 'MATCH', patternOf(prefix), 'COUNT', `${count}`]);
   const [next, keys] = reply as unknown as readonly [Uint8Array, readonly Uint8Array[]];
-  return [Buffer.from(next).toString(), keys.filter((key) => !own.equals(key.subarray(0, own.length)))];
+  return [Buffer.from(next).toString(), keys.filter((key) => !internalPrefix.equals(key.subarray(0, internalPrefix.length)))];
 }
 
-/** A scan position. If the engine returns more keys there than fit in a page, `returned` marks those already returned. */
-interface Place {
+/**
+ * A scan position. If the engine returns more keys there than fit in a page, `returned` marks those already returned.
+ */
+interface ScanPosition {
   readonly engineCursor: string;
   readonly node: EnginePrimary;
   readonly returned: Set<string>;
 }
 
-function cursorOf(engineCursor: string, node: EnginePrimary, returned: ReadonlySet<string>): string {
+function formatCursor(engineCursor: string, node: EnginePrimary, returned: ReadonlySet<string>): string {
   return `${engineCursor}${[...returned].map((mark) => `+${mark}`).join('')}@${node.name}`;
 }
 
-function placeOf(cursor: string, nodes: readonly EnginePrimary[]): Place {
+function parseCursor(cursor: string, nodes: readonly EnginePrimary[]): ScanPosition {
   const [, engineCursor = '0', marks = '', name] = /^(\d{1,20})((?:\+[\w-]{11})*)@(.+)$/s.exec(cursor) ?? [];
-  const node = cursor === '' ? nodes[0] : nodes.find((one) => one.name === name);
+  const node = cursor === '' ? nodes[0] : nodes.find((node) => node.name === name);
   if (node) return { engineCursor, node, returned: new Set(marks.split('+').slice(1)) };
   throw new DcacheError(
     'bad-argument',
@@ -93,7 +95,7 @@ function placeOf(cursor: string, nodes: readonly EnginePrimary[]): Place {
 }
 
 /** Distinguishes a key from the few others at the same position. */
-function markOf(key: Uint8Array): string {
+function fingerprintOf(key: Uint8Array): string {
   return createHash('sha256').update(key).digest().subarray(0, 8).toString('base64url');
 }
 

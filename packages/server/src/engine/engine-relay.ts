@@ -4,12 +4,12 @@ import { decodeRelayMessages, encodeRelayMessages, type RelayMessage, RelayTopic
 import type { RespRelay } from '@dcache/redis';
 import { textOf } from '@dcache/redis';
 import type { EngineLink } from './engine-link.js';
-import { ownPrefix } from './names.js';
+import { internalKeyPrefix } from './names.js';
 
-const questions = `${ownPrefix}questions`;
-const answersTo = (name: string): string => `${ownPrefix}answers:${name}`;
+const queryChannel = `${internalKeyPrefix}questions`;
+const replyChannelOf = (name: string): string => `${internalKeyPrefix}answers:${name}`;
 /** Time limit for the answers to a question, in milliseconds. */
-const maxAnswerMs = 250;
+const replyTimeoutMs = 250;
 
 interface Question {
   readonly answers: (readonly Uint8Array[])[];
@@ -21,7 +21,7 @@ export class EngineRelay implements RespRelay {
   readonly #link: EngineLink;
   readonly #clock: Clock;
   readonly #name = randomBytes(8).toString('hex');
-  readonly #open = new Map<string, Question>();
+  readonly #pending = new Map<string, Question>();
   #lastId = 0;
   /** Never called: the engine itself passes all other messages on. */
   onMessage: RespRelay['onMessage'] = () => {};
@@ -33,8 +33,8 @@ export class EngineRelay implements RespRelay {
   }
 
   async start(): Promise<void> {
-    await this.#link.listener.subscribe('subscribe', questions, (_, message) => this.#asked(message));
-    await this.#link.listener.subscribe('subscribe', answersTo(this.#name), (_, message) => this.#onMessage(message));
+    await this.#link.listener.subscribe('subscribe', queryChannel, (_, message) => this.#onQuery(message));
+    await this.#link.listener.subscribe('subscribe', replyChannelOf(this.#name), (_, message) => this.#onReply(message));
   }
 
   send(): void {}
@@ -44,40 +44,40 @@ export class EngineRelay implements RespRelay {
     const answers: (readonly Uint8Array[])[] = [];
     const message = encodeRelayMessages([{ topic: RelayTopic.ask, parts: [Buffer.from(this.#name), id, ...parts] }]);
     // In a cluster, PUBLISH counts only the subscribers of one server. Then the time limit ends the question.
-    let missing = Number.POSITIVE_INFINITY;
+    let expectedReplies = Number.POSITIVE_INFINITY;
     return new Promise((resolve, reject) => {
       const done = (): void => {
         cancel();
-        this.#open.delete(textOf(id));
+        this.#pending.delete(textOf(id));
         resolve(answers);
       };
       const answered = (): void => {
-        if (answers.length >= missing) done();
+        if (answers.length >= expectedReplies) done();
       };
-      const cancel = this.#clock.after(maxAnswerMs, done);
-      this.#open.set(textOf(id), { answers, answered });
-      this.#link.read(undefined, ['PUBLISH', questions, message]).then((count) => {
+      const cancel = this.#clock.after(replyTimeoutMs, done);
+      this.#pending.set(textOf(id), { answers, answered });
+      this.#link.read(undefined, ['PUBLISH', queryChannel, message]).then((count) => {
         // One of the subscribers is this node, which does not answer itself.
-        if (!this.#link.isCluster) missing = Number(count) - 1;
+        if (!this.#link.isCluster) expectedReplies = Number(count) - 1;
         answered();
       }, reject);
     });
   }
 
-  #asked(message: Uint8Array): void {
+  #onQuery(message: Uint8Array): void {
     const [question] = decodeRelayMessages(message);
     const [from, id, ...parts] = question?.parts ?? [];
     if (!from || !id || textOf(from) === this.#name) return;
     const reply: RelayMessage = { topic: RelayTopic.answer, parts: [id, ...this.onQuestion(parts)] };
-    this.#link.read(undefined, ['PUBLISH', answersTo(textOf(from)), encodeRelayMessages([reply])]).catch(() => {
+    this.#link.read(undefined, ['PUBLISH', replyChannelOf(textOf(from)), encodeRelayMessages([reply])]).catch(() => {
       // The other node continues without this answer.
     });
   }
 
-  #onMessage(message: Uint8Array): void {
+  #onReply(message: Uint8Array): void {
     const [answer] = decodeRelayMessages(message);
     const [id, ...parts] = answer?.parts ?? [];
-    const question = id && this.#open.get(textOf(id));
+    const question = id && this.#pending.get(textOf(id));
     if (!question) return;
     question.answers.push(parts.map((part) => new Uint8Array(part)));
     question.answered();

@@ -113,7 +113,7 @@ export class EngineRestore {
     const payload = dumpLibraries(libraries);
     for (const { write } of this.#context.link.primaries())
       await write(['FUNCTION', 'RESTORE', payload, replace ? 'FLUSH' : 'REPLACE']).catch((error: Error) => {
-        throw explained("the snapshot's functions", error);
+        throw withVersionAdvice("the snapshot's functions", error);
       });
   }
 
@@ -153,7 +153,8 @@ export class EngineRestore {
 
   async #restoreKey({ key: stored, expiresAtMs }: FrozenEntry, payload: Uint8Array): Promise<void> {
     const { link, clock } = this.#context;
-    const [database, key] = [databaseOf(stored), Uint8Array.from(keyWithoutDatabase(stored))];
+    const database = databaseOf(stored);
+const key = Uint8Array.from(keyWithoutDatabase(stored));
     this.#saved.delete(Uint8Array.from(stored));
     const nowMs = clock.wallMs();
     if (hasExpired(expiresAtMs, nowMs)) {
@@ -167,13 +168,13 @@ export class EngineRestore {
     } catch (error) {
       const { cause } = error as Error;
       if (!(cause instanceof EngineError && cause.message.startsWith('BUSYKEY')))
-        throw explained(describeKey(database, key), error as Error);
+        throw withVersionAdvice(describeKey(database, key), error as Error);
       this.#counts.skipped++;
     }
   }
 }
 
-function explained(what: string, error: Error): Error {
+function withVersionAdvice(what: string, error: Error): Error {
   if (!(error instanceof DcacheError) || error.code !== 'internal') return error;
   return new DcacheError(
     'unsupported',

@@ -3,12 +3,12 @@ import type { DcacheError } from '@dcache/protocol';
 import type { StoreStats } from '@dcache/store';
 import type { EngineLink } from './engine-link.js';
 import { EngineError } from './wire/reply.js';
-import { greetingOf } from './wire/topology.js';
+import { textFieldOf } from './wire/topology.js';
 
 type DatabaseCount = Pick<StoreStats, 'entries' | 'expiringEntries'> & { readonly timedHashes: number };
 
 const noEntries: DatabaseCount = { entries: 0, expiringEntries: 0, timedHashes: 0 };
-const pauseMs = 2_000;
+const refreshIntervalMs = 2_000;
 
 /**
  * Reads the statistics of the engine every few seconds, for the metrics and the page. Logs one line when the engine
@@ -18,10 +18,10 @@ export class EngineStats {
   readonly #link: EngineLink;
   readonly #logger: Logger;
   readonly #clock: Clock;
-  #stopAsking: () => void = () => {};
+  #stopRefreshing: () => void = () => {};
   #databases: ReadonlyMap<number, DatabaseCount> = new Map();
-  #isAsking = false;
-  #isGone = false;
+  #isRefreshing = false;
+  #isUnreachable = false;
   stats: StoreStats = {
     entries: 0,
     expiringEntries: 0,
@@ -43,20 +43,20 @@ export class EngineStats {
 
   /** Resolves when the first figures are known. */
   start(): Promise<void> {
-    this.#stopAsking = this.#clock.every(pauseMs, () => void this.#refresh());
+    this.#stopRefreshing = this.#clock.every(refreshIntervalMs, () => void this.#refresh());
     return this.#refresh();
   }
 
-  /** Keeps the last figures if the engine does not answer. */
+  /** Keeps the last figures if the engine does not respond. */
   async #refresh(): Promise<void> {
-    if (this.#isAsking) return;
-    this.#isAsking = true;
+    if (this.#isRefreshing) return;
+    this.#isRefreshing = true;
     try {
       const primaries = this.#link.primaries();
       // Check the role, because a standalone engine keeps serving reads on open connections after it becomes a replica.
       // HELLO needs no permissions.
       const greetings = await Promise.all(primaries.map(({ read }) => read(['HELLO', '2'])));
-      if (greetings.some((fields) => /^(replica|slave)$/.test(greetingOf(fields, 'role'))))
+      if (greetings.some((fields) => /^(replica|slave)$/.test(textFieldOf(fields, 'role'))))
         void this.#link.client.search();
       const texts = await Promise.all(primaries.map(({ read }) => read(['INFO'])));
       const sum = (name: string): number =>
@@ -87,15 +87,15 @@ export class EngineStats {
         expirations: sum('expired_keys'),
         expiredFields: sum('expired_subkeys'),
       };
-      if (this.#isGone) this.#logger.info({}, 'the engine is reachable again');
-      this.#isGone = false;
+      if (this.#isUnreachable) this.#logger.info({}, 'the engine is reachable again');
+      this.#isUnreachable = false;
     } catch (error) {
       // The engine is reachable, but this user may not call INFO, so there are no statistics.
       if ((error as DcacheError).cause instanceof EngineError) return;
-      if (!this.#isGone) this.#logger.warn({ err: error }, 'the engine cannot be reached; requests will fail until it is back');
-      this.#isGone = true;
+      if (!this.#isUnreachable) this.#logger.warn({ err: error }, 'the engine cannot be reached; requests will fail until it is back');
+      this.#isUnreachable = true;
     } finally {
-      this.#isAsking = false;
+      this.#isRefreshing = false;
     }
   }
 
@@ -104,7 +104,7 @@ export class EngineStats {
   }
 
   stop(): void {
-    this.#stopAsking();
+    this.#stopRefreshing();
   }
 }
 

@@ -11,48 +11,48 @@ export interface Fault {
 }
 
 /** Transient errors from an engine that is starting, failing over, moving keys or missing its replicas. */
-const passing = /^(LOADING|CLUSTERDOWN|MASTERDOWN|READONLY|TRYAGAIN|NOREPLICAS|MOVED|ASK)\b/;
+const transientPattern = /^(LOADING|CLUSTERDOWN|MASTERDOWN|READONLY|TRYAGAIN|NOREPLICAS|MOVED|ASK)\b/;
 
 /** Translates an error reply of the engine, or a failure of its connection. */
 export function faultOf(thrown: unknown, isRead: boolean): Fault {
   if (thrown instanceof DcacheError) return { isTransient: false, error: thrown };
   const cause = thrown instanceof Error ? thrown : new Error(String(thrown));
-  const told = (isTransient: boolean, code: ConstructorParameters<typeof DcacheError>[0], text: string): Fault => ({
+  const fault = (isTransient: boolean, code: ConstructorParameters<typeof DcacheError>[0], text: string): Fault => ({
     isTransient,
     error: new DcacheError(code, text, { cause }),
   });
-  if (cause instanceof MissingReplicasError) return told(false, 'unknown-outcome', cause.message);
+  if (cause instanceof MissingReplicasError) return fault(false, 'unknown-outcome', cause.message);
   if (!(cause instanceof EngineError)) {
     const wasSent = !(cause instanceof EngineLostError) || cause.wasSent;
-    if (isRead || !wasSent) return told(true, 'no-leader', `the engine cannot be reached: ${cause.message}`);
-    return told(false, 'unknown-outcome', `the connection to the engine failed during the write (${cause.message})`);
+    if (isRead || !wasSent) return fault(true, 'no-leader', `the engine cannot be reached: ${cause.message}`);
+    return fault(false, 'unknown-outcome', `the connection to the engine failed during the write (${cause.message})`);
   }
   const message = errorOfScript(cause.message);
   const code = /^\w+/.exec(message)?.[0];
-  if (passing.test(message)) return told(true, 'no-leader', `the engine is temporarily unavailable: ${message}`);
+  if (transientPattern.test(message)) return fault(true, 'no-leader', `the engine is temporarily unavailable: ${message}`);
   switch (code) {
     case 'OOM':
-      return told(false, 'full', `the engine is full: ${message}`);
+      return fault(false, 'full', `the engine is full: ${message}`);
     case 'MISCONF':
-      return told(false, 'disk-full', `the engine is rejecting writes: ${message}`);
+      return fault(false, 'disk-full', `the engine is rejecting writes: ${message}`);
     case 'BUSY':
-      return told(false, 'busy', `the engine is busy with a script: ${message}`);
+      return fault(false, 'busy', `the engine is busy with a script: ${message}`);
     case 'CROSSSLOT':
-      return told(
+      return fault(
         false,
         'unsupported',
         'cannot write these keys atomically, because they are on several shards of the engine; give them a common {hash tag}, or write them separately',
       );
     case 'WRONGTYPE':
-      return told(false, 'bad-argument', `the engine rejected the request: ${message}`);
+      return fault(false, 'bad-argument', `the engine rejected the request: ${message}`);
     default:
-      return told(false, 'internal', `the engine rejected the request: ${message}`);
+      return fault(false, 'internal', `the engine rejected the request: ${message}`);
   }
 }
 
 /** The error of the command that failed in a script, without the place in the script. */
 function errorOfScript(message: string): string {
-  // Before version 7, the error of the command stands at the end.
+  // Before version 7, the error of the command comes last.
   const [, inner] = /^ERR Error running script .*?: -?([A-Z]{2,} .*)$/s.exec(message) ?? [];
   return (inner ?? message).replace(/ script: (?:[0-9a-f]{40}\b|on @).*$/s, '');
 }

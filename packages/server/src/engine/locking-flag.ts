@@ -20,11 +20,11 @@ export class LockingFlag {
 
   /** Rewrites a command's script or digest for the engine. */
   remove(name: string, args: Arguments): Arguments {
-    if (name === 'eval' || name === 'eval_ro') return args.map((one, at) => (at === 1 ? this.#script(one) : one));
-    if (isLoad(name, args)) return args.map((one, at) => (at === 2 ? this.#script(one) : one));
+    if (name === 'eval' || name === 'eval_ro') return args.map((arg, at) => (at === 1 ? this.#script(arg) : arg));
+    if (isLoad(name, args)) return args.map((arg, at) => (at === 2 ? this.#script(arg) : arg));
     if (this.#digests.size === 0 || !(name === 'script' || name.startsWith('evalsha'))) return args;
     const digestOf = (one: Uint8Array): Uint8Array => this.#digests.get(textOf(one, 41).toLowerCase()) ?? one;
-    return args.map((one, at) => (at === 1 || name === 'script' ? digestOf(one) : one));
+    return args.map((arg, at) => (at === 1 || name === 'script' ? digestOf(arg) : arg));
   }
 
   /** Rewrites the engine's reply to use the client's digest. `args` are the client's original arguments. */

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { slotOf } from '@dcache/redis';
-import { digestOf, isBeside, nameBeside, revisionFrom, revisionOf } from './names.js';
+import { digestOf, isCompanionKey, companionKey, revisionFrom, revisionOf } from './names.js';
 
 test('additional data of a key is in the same shard of the engine', () => {
   const text = (key: string): string => {
-    const name = nameBeside('type', Buffer.from(key));
+    const name = companionKey('type', Buffer.from(key));
     assert.equal(slotOf(name), slotOf(Buffer.from(key)), key);
     return Buffer.from(name).toString();
   };
@@ -29,7 +29,7 @@ test('a revision and the beginning of a digest are the same number', () => {
 test("a client's key is not mistaken for a companion key because of its prefix", () => {
   for (const kind of ['type', 'once:12.4503599627370497', 'once:00ff'])
     for (const key of ['a', 'x\n{user}.name', 'x{}y', 'a}b', 'a{b'])
-      assert.equal(isBeside(nameBeside(kind, Buffer.from(key))), true, `${kind} ${key}`);
+      assert.equal(isCompanionKey(companionKey(kind, Buffer.from(key))), true, `${kind} ${key}`);
   for (const key of ['dcache:type:user', 'dcache:type:{}', 'dcache:once:1', 'dcache:once:mail:{7}', 'type:{a}'])
-    assert.equal(isBeside(Buffer.from(key)), false, key);
+    assert.equal(isCompanionKey(Buffer.from(key)), false, key);
 });

@@ -6,7 +6,7 @@ import { checkSize, keysIn, word } from '@dcache/redis';
 const tooLong = 'ERR string exceeds maximum allowed size (proto-max-bulk-len)';
 
 /** KEYS: a key. ARGV: the bytes to append, and the limit for the value. */
-const append = `
+const appendScript = `
 local length = redis.pcall('STRLEN', KEYS[1])
 -- The key has another type. An error that is returned, not raised, keeps its words.
 if type(length) == 'table' then return length end
@@ -24,7 +24,7 @@ export function withinLimits(command: RespCommand, args: Arguments, limits: Limi
   if (kind === 'read' || kind === 'session' || group === 'scripting') return args;
   const { maxValueBytes } = limits;
   for (const key of keysIn(command, args) ?? []) checkSize(key, undefined, limits);
-  for (const one of args) checkSize(noBytes, one, limits);
+  for (const arg of args) checkSize(noBytes, arg, limits);
   const endBytes =
     name === 'setrange' && args[3]!.length > 0
       ? Number(word(args[2])) + args[3]!.length
@@ -34,5 +34,5 @@ export function withinLimits(command: RespCommand, args: Arguments, limits: Limi
   // Beyond the engine's own maximum offset, let the engine report its error.
   if (endBytes > maxValueBytes && endBytes < 2 ** 29) throw new RespError(tooLong);
   if (name !== 'append') return args;
-  return [utf8('EVAL'), utf8(append), utf8('1'), args[1]!, args[2]!, utf8(`${maxValueBytes}`)];
+  return [utf8('EVAL'), utf8(appendScript), utf8('1'), args[1]!, args[2]!, utf8(`${maxValueBytes}`)];
 }

@@ -1,9 +1,9 @@
 import type { Logger } from '@dcache/base';
 
-/** Fields in the log lines of Raft that contain the Raft id of a member, or a list of ids. */
+/** Fields in the log lines of Raft that contain the Raft ID of a member, or a list of ids. */
 const memberFields: ReadonlySet<string> = new Set(['to', 'from', 'leader', 'full', 'silent']);
 
-/** Returns a logger that replaces the Raft ids of members by their names. */
+/** Returns a logger that replaces the Raft IDs of members by their names. */
 export function withMemberNames(logger: Logger, nameOf: (id: number) => string | undefined): Logger {
   const named = (value: unknown): unknown => {
     if (Array.isArray(value)) return value.map(named);

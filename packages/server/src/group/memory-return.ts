@@ -28,7 +28,7 @@ export class MemoryReturn {
   }
 
   /**
-   * Call it periodically with the current sizes of the store and of a log in memory. Returns whether the size of the
+   * Call this periodically with the current sizes of the store and of a log in memory. Returns whether the size of the
    * store has changed since the last call.
    */
   poll(allocatedBytes: number, logBytes = 0): boolean {
@@ -49,7 +49,9 @@ export class MemoryReturn {
     return !isSteady;
   }
 
-  /** The equivalent of `poll` for reader threads. Call it periodically with the total size of all dropped segments. */
+  /**
+   * The equivalent of `poll` for reader threads. Call this periodically with the total size of all dropped segments.
+   */
   dropped(bytes: number): void {
     if (bytes - this.#droppedBytes < minBytes) return;
     this.#droppedBytes = bytes;

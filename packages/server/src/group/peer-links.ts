@@ -34,7 +34,7 @@ export function peersOf(
     },
     members: tokens && {
       otherMembers: () => (group.isMember ? group.log.others() : undefined),
-      isRequiredElsewhere: () => localNode.hasFounded || localNode.seesProofsRequired,
+      isRequiredElsewhere: () => localNode.hasBootstrapped || localNode.seesProofsRequired,
       onRequired: () => localNode.announce({ requiresProofs: true }),
     },
     guard,
@@ -45,14 +45,14 @@ export function peersOf(
 
 /** Returns a node's current address from gossip. Falls back to the log if gossip does not list the node as alive. */
 function addressOf(group: Group, id: number): Address | undefined {
-  const told = group.gossipOf(id);
-  const rpcAddr = told?.status === 'alive' ? told.rpcAddr : group.stateMachine.directory.get(id)?.rpcAddr;
+  const gossipMember = group.gossipOf(id);
+  const rpcAddr = gossipMember?.status === 'alive' ? gossipMember.rpcAddr : group.stateMachine.directory.get(id)?.rpcAddr;
   return rpcAddr === undefined ? undefined : parseAddress(rpcAddr);
 }
 
 /** Returns the address at which a node with I/O threads accepts peers on its main thread. It uses the RPC host. */
 function directAddressOf(group: Group, id: number): Address | undefined {
-  const told = group.gossipOf(id);
-  const host = told?.status === 'alive' && told.peerPort !== undefined ? parseAddress(told.rpcAddr)?.host : undefined;
-  return host === undefined ? undefined : { host, port: told!.peerPort! };
+  const gossipMember = group.gossipOf(id);
+  const host = gossipMember?.status === 'alive' && gossipMember.peerPort !== undefined ? parseAddress(gossipMember.rpcAddr)?.host : undefined;
+  return host === undefined ? undefined : { host, port: gossipMember!.peerPort! };
 }

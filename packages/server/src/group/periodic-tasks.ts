@@ -26,8 +26,8 @@ export class PeriodicTasks implements Pick<Clock, 'every'> {
   }
 
   /** Registers a task and returns a function that removes it. All tasks must use the same interval. */
-  every(askedMs: number, task: () => void): () => void {
-    assert(askedMs === intervalMs, `the task interval must be ${intervalMs} ms, got ${askedMs}`);
+  every(requestedMs: number, task: () => void): () => void {
+    assert(requestedMs === intervalMs, `the task interval must be ${intervalMs} ms, got ${requestedMs}`);
     if (this.#tasks.push(task) === 1) this.#pulse.start();
     return () => {
       this.#tasks.splice(this.#tasks.indexOf(task), 1);

@@ -52,8 +52,8 @@ export class RequestGate implements CommandHandler {
   readonly #limits: Limits;
   readonly #observeRead: (isHit: boolean) => void;
   #pendingReads = 0;
-  #closedFor: string | undefined;
-  #suspendedFor: string | undefined;
+  #closeReason: string | undefined;
+  #suspendReason: string | undefined;
   /** Set while new requests wait. */
   #held: Promise<void> | undefined;
   #release: () => void = () => {};
@@ -82,7 +82,7 @@ export class RequestGate implements CommandHandler {
   /** Calls `onRequest`, and returns whether a request may start now. */
   tryAdmit(): boolean {
     this.onRequest();
-    return this.#state === 'open' && this.#suspendedFor === undefined && !this.#held;
+    return this.#state === 'open' && this.#suspendReason === undefined && !this.#held;
   }
 
   /**
@@ -98,7 +98,7 @@ export class RequestGate implements CommandHandler {
 
   /** Rejects new requests with `reason`. Pass undefined to resume. */
   suspend(reason: string | undefined): void {
-    this.#suspendedFor = reason;
+    this.#suspendReason = reason;
   }
 
   /** Accepts requests from now on. */
@@ -108,7 +108,7 @@ export class RequestGate implements CommandHandler {
 
   /** Rejects all further requests with the `reason` from the first call. Pending requests continue. */
   close(reason = 'this node is stopping; try another node'): void {
-    this.#closedFor ??= reason;
+    this.#closeReason ??= reason;
     this.#state = 'closed';
     this.hold(false);
     this.onClose();
@@ -124,11 +124,11 @@ export class RequestGate implements CommandHandler {
   /** Throws a `DcacheError` while requests are rejected or held. A caller that can wait uses `admit` instead. */
   check(): void {
     if (this.tryAdmit()) return;
-    if (this.#state === 'closed') throw new DcacheError('stopping', this.#closedFor!);
+    if (this.#state === 'closed') throw new DcacheError('stopping', this.#closeReason!);
     if (this.#state === 'open')
       throw new DcacheError(
         'not-ready',
-        this.#suspendedFor ?? 'this node is checking whether it was replaced; try again in a moment',
+        this.#suspendReason ?? 'this node is checking whether it was replaced; try again in a moment',
       );
     throw new DcacheError('no-leader', 'this node is starting; try again in a moment');
   }
@@ -141,17 +141,17 @@ export class RequestGate implements CommandHandler {
 
   /** Like `write`, without a promise. */
   submit(command: Command, receiver: WriteReceiver, options?: RequestOptions): void {
-    const timed = this.withDefaults(command);
+    const withTtl = this.withDefaults(command);
     try {
       this.check();
-      checkCommand(timed, this.#limits);
+      checkCommand(withTtl, this.#limits);
     } catch (error) {
       if (this.#held) return void this.#held.then(() => this.submit(command, receiver, options));
       // Report asynchronously, because the caller may not expect a result before `submit` returns.
       report(Promise.reject(error), receiver);
       return;
     }
-    this.#target.submit(timed, receiver, options);
+    this.#target.submit(withTtl, receiver, options);
   }
 
   /** Adds the default TTL of this node to a write. */
@@ -162,7 +162,7 @@ export class RequestGate implements CommandHandler {
   read(key: Uint8Array, options?: ReadOptions): Promise<Found | undefined> {
     if (!this.tryAdmit()) return this.#admission().then(() => this.read(key, options));
     this.#pendingReads++;
-    return this.#target.read(key, options).then(this.#found, this.#failed);
+    return this.#target.read(key, options).then(this.#onReadDone, this.#onReadFailed);
   }
 
   /**
@@ -178,21 +178,21 @@ export class RequestGate implements CommandHandler {
     this.check();
   }
 
-  readonly #found = (found: Found | undefined): Found | undefined => {
+  readonly #onReadDone = (found: Found | undefined): Found | undefined => {
     this.#pendingReads--;
     this.#observeRead(found !== undefined);
     return found;
   };
 
-  readonly #failed = (error: unknown): never => {
+  readonly #onReadFailed = (error: unknown): never => {
     this.#pendingReads--;
     throw error;
   };
 
   async readMany(keys: readonly Uint8Array[], options?: ReadOptions): Promise<readonly (Found | undefined)[]> {
-    const many = await this.counted(() => this.#target.readMany(keys, options));
-    for (const found of many) this.#observeRead(found !== undefined);
-    return many;
+    const entries = await this.counted(() => this.#target.readMany(keys, options));
+    for (const found of entries) this.#observeRead(found !== undefined);
+    return entries;
   }
 
   servers(): readonly ServerInfo[] {

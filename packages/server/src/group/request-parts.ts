@@ -21,7 +21,7 @@ import { Router } from './router.js';
 import type { StateParts } from './state-parts.js';
 import { TaskRunner } from './task-runner.js';
 
-/** Limit for the writes that wait for the next turn of the event loop, in bytes. Above it, writes fail with `busy`. */
+/** Limit for the writes that wait for the next event loop turn, in bytes. Above it, writes fail with `busy`. */
 const maxWaitingBytes = hostLimits().queues.waitingWriteBytes;
 
 export interface RequestParts {
@@ -81,7 +81,7 @@ export function createRequestParts(
     lend: () => (requests.tryAdmit() ? log.lendLease() : 0),
     isLeader: () => log.isLeader,
     settle,
-    readStore: (asked, read) => requests.readStore(asked, read),
+    readStore: (readOptions, read) => requests.readStore(readOptions, read),
     clock,
   });
   changes.listen(({ key }) => near.changed(key));

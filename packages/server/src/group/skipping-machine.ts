@@ -55,8 +55,8 @@ function entryName({ index, data }: LoggedEntry): string {
 /** Wraps the cause in an error that tells the operator how to skip the entry. */
 function failedEntry(entry: LoggedEntry, cause: unknown): Error {
   const fault = cause instanceof Error ? cause.message : String(cause);
-  const cure =
+  const remedy =
     `If all nodes stop at this entry, skip it with ${settingName('skip-entry')} ${entryName(entry)}; see ` +
     'docs/runbooks/failed-entry.md';
-  return new Error(`${fault}. ${cure}`, { cause });
+  return new Error(`${fault}. ${remedy}`, { cause });
 }

@@ -36,18 +36,18 @@ export class TaskRunner {
     const reply = await groupCommit.appendComputed((stampMs) => {
       term = log.leaderTerm;
       const nowMs = (): number => stampMs;
-      let isDue = false;
+      let hasExpiredEntry = false;
       const find: Find = (key) => {
         const stored = stateMachine.read(key);
         const found = unlessExpired(stored, nowMs);
-        isDue ||= found !== stored;
+        hasExpiredEntry ||= found !== stored;
         return found;
       };
       const write = compute(find, stampMs);
       hasRead = write === 'read';
       if (typeof write !== 'string') return write;
       // Only the log may expire an entry. Otherwise another node could still return it.
-      return hasRead && isDue ? { type: CommandType.touch, keys: [] } : undefined;
+      return hasRead && hasExpiredEntry ? { type: CommandType.touch, keys: [] } : undefined;
     }, clients);
     if (!hasRead) return reply;
     // The task read current state only if this node is still the leader afterwards. (Thesis §6.4)

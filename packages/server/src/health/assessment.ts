@@ -41,18 +41,18 @@ const maxWarnings = 10;
 export function assess(facts: ClusterFacts): Assessment {
   const { leader, confState, members, isCommitStalled, isOutOfSpace } = facts;
   const byId = new Map(members.map((member) => [member.id, member]));
-  const of = (id: number): MemberFacts => byId.get(id)!;
-  const areLinked = (one: number, other: number): boolean => of(one).hears(other) && of(other).hears(one);
+  const memberOf = (id: number): MemberFacts => byId.get(id)!;
+  const areLinked = (one: number, other: number): boolean => memberOf(one).hears(other) && memberOf(other).hears(one);
   const tolerated = toleratedFailures({
     leader,
     confState,
     areLinked,
-    canCommit: (id) => of(id).isAlive && of(id).isConnected && of(id).hasRoom && !of(id).isLogStalled,
-    backupVotesFor: (id) => of(id).backup.canVote,
-    mayFailOver: (id) => of(id).isInMemory && of(id).backup.reachesStore,
-    reachesStore: (id) => of(id).backup.reachesStore,
+    canCommit: (id) => memberOf(id).isAlive && memberOf(id).isConnected && memberOf(id).hasRoom && !memberOf(id).isLogStalled,
+    backupVotesFor: (id) => memberOf(id).backup.canVote,
+    mayFailOver: (id) => memberOf(id).isInMemory && memberOf(id).backup.reachesStore,
+    reachesStore: (id) => memberOf(id).backup.reachesStore,
   });
-  const voters = confState.voters.map(of).filter(({ isAlive, isConnected }) => isAlive && isConnected);
+  const voters = confState.voters.map(memberOf).filter(({ isAlive, isConnected }) => isAlive && isConnected);
   const problems = new Map<number, MemberProblem>();
   const warnings: string[] = [];
   for (const member of members) {

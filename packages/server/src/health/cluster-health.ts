@@ -14,11 +14,11 @@ import { StallWatch } from './stall-watch.js';
 /** Interval of the reports, in milliseconds. A changed report is sent immediately. */
 const intervalMs = 1_000;
 /** After this many intervals, a report is outdated, and a log without progress is stalled. */
-const patience = 3 * timeoutScale;
+const maxMissedIntervals = 3 * timeoutScale;
 const mib = 1_048_576;
 
 const noBackup: BackupHealth = { canVote: false, reachesStore: false, problem: undefined };
-const unknown: Assessment = {
+const unknownAssessment: Assessment = {
   toleratedFailures: 0,
   isCommitStalled: false,
   outage: undefined,
@@ -32,7 +32,7 @@ export interface ClusterHealthOptions {
   readonly links: Pick<Peers, 'sendFrame' | 'ensureConnected' | 'featureOf'>;
   readonly gossip: () => readonly PoolMember[];
   readonly nameOf: (id: number) => string | undefined;
-  /** Returns undefined without a backup. `rejection` as in `ClusterFacts`. */
+  /** Returns undefined without a backup. `rejection` explains why the backup makes the leader reject writes. */
   readonly backup: () => { readonly health: BackupHealth; readonly rejection: string | undefined } | undefined;
   readonly volume: () => Pick<VolumeGate, 'isFull' | 'maxBytes'>;
   readonly hasDisks: boolean;
@@ -57,8 +57,8 @@ export class ClusterHealth {
   readonly #received = new Map<number, Received>();
   /** The last report for each receiver in this interval. */
   readonly #sent = new Map<number, Uint8Array>();
-  readonly #stalls = new StallWatch(patience);
-  readonly #commits = new LagWatch(patience);
+  readonly #stalls = new StallWatch(maxMissedIntervals);
+  readonly #commits = new LagWatch(maxMissedIntervals);
   /** The members to or from which a large message has made progress in this interval. */
   readonly #transferring = new Set<number>();
   /** As of the last interval, so that the report does not change with each write. */
@@ -67,7 +67,7 @@ export class ClusterHealth {
 
   constructor(options: ClusterHealthOptions) {
     this.#options = options;
-    this.node = new NodeHealth(() => options.log.status(), patience);
+    this.node = new NodeHealth(() => options.log.status(), maxMissedIntervals);
   }
 
   start(): void {
@@ -82,7 +82,7 @@ export class ClusterHealth {
   get assessment(): Assessment {
     const { log } = this.#options;
     if (log.isLeader || this.#isEarlierVersion(log.leader())) return this.#assess(log.status());
-    return this.#reportOf(log.leader())?.assessment ?? unknown;
+    return this.#reportOf(log.leader())?.assessment ?? unknownAssessment;
   }
 
   /** Throws a `BytesError`. */
@@ -95,7 +95,9 @@ export class ClusterHealth {
     }
   }
 
-  /** Call it while a large message to or from a member makes progress. Reports and entries wait behind that message. */
+  /**
+   * Call this while a large message to or from a member makes progress. Reports and entries wait behind that message.
+   */
   onTransfer(id: number): void {
     this.#transferring.add(id);
     const known = this.#received.get(id);
@@ -111,7 +113,7 @@ export class ClusterHealth {
     if (this.#received.delete(id)) this.update();
   }
 
-  /** Call it when the leader or the members have changed. Connects to new receivers. */
+  /** Call this when the leader or the members have changed. Connects to new receivers. */
   onMembersChange(): void {
     this.#send((to) => this.#received.has(to) || !this.#sent.has(to));
   }
@@ -126,12 +128,12 @@ export class ClusterHealth {
     const { progress, commitIndex, appliedIndex, lastIndex } = log.status();
     this.#appliedIndex = appliedIndex;
     this.node.observe(this.#reportOf(log.leader()));
-    for (const [id, received] of this.#received) if (++received.age > patience) this.#received.delete(id);
+    for (const [id, received] of this.#received) if (++received.age > maxMissedIntervals) this.#received.delete(id);
     const isReceiving = ({ id, matchIndex }: MemberProgress): boolean =>
       matchIndex < lastIndex && this.#transferring.has(id);
-    const indexes = progress.filter((one) => !isReceiving(one)).map(({ id, matchIndex }) => [id, matchIndex] as const);
+    const indexes = progress.filter((member) => !isReceiving(member)).map(({ id, matchIndex }) => [id, matchIndex] as const);
     this.#stalls.observe(indexes, lastIndex);
-    const awaitsTransfer = progress.some((one) => !one.isLearner && isReceiving(one));
+    const awaitsTransfer = progress.some((member) => !member.isLearner && isReceiving(member));
     if (!log.isLeader || awaitsTransfer) this.#commits.reset();
     else this.#commits.observe(commitIndex, lastIndex);
     this.#transferring.clear();
@@ -181,9 +183,9 @@ export class ClusterHealth {
       const isSelf = id === log.id;
       const member = alive.get(id);
       const report = this.#reportOf(id);
-      const progress = status.progress.find((one) => one.id === id);
+      const progress = status.progress.find((member) => member.id === id);
       const isAssumed = !isSelf && !report && (this.#isEarlierVersion(id) || !log.isLeader);
-      const isDialled = (): boolean =>
+      const hasConnection = (): boolean =>
         !log.isLeader || (member !== undefined && links.ensureConnected(id, member.name));
       const heard = isSelf ? [...this.#received.keys()] : report?.heard;
       const { disk, diskMib = Number.POSITIVE_INFINITY } = member ? announcementOf(member) : {};
@@ -192,7 +194,7 @@ export class ClusterHealth {
         id,
         name: nameOf(id) ?? String(id),
         isAlive: isSelf || member !== undefined,
-        isConnected: isSelf || (isAssumed ? isDialled() : report !== undefined),
+        isConnected: isSelf || (isAssumed ? hasConnection() : report !== undefined),
         hasRoom: !limitsVolume && (isSelf ? !status.isDiskFull : progress?.hasRoom !== false),
         isStuck: report?.isStuck ?? false,
         isLogStalled: this.#stalls.hasStopped(id, progress?.matchIndex),
@@ -232,7 +234,7 @@ export class ClusterHealth {
     return (this.#options.links.featureOf(id) ?? healthLevel) < healthLevel;
   }
 
-  /** The live members of the gossip pool, by Raft id. */
+  /** The live members of the gossip pool, by Raft ID. */
   #alive(): Map<number | undefined, PoolMember> {
     const alive = this.#options.gossip().filter(({ status }) => status === 'alive');
     return new Map(alive.map((member) => [announcementOf(member).raftId, member]));

@@ -19,14 +19,14 @@ export interface VoterFacts {
 
 /** How many more voters can fail at the same time, in any combination, while the cluster keeps taking writes. */
 export function toleratedFailures(facts: VoterFacts): number {
-  const ofHalf = (voters: readonly number[]): number => {
+  const toleratedBy = (voters: readonly number[]): number => {
     const counted = fullyLinked(voters.filter(facts.canCommit), facts);
     if (voters.length === 2) return counted.filter(facts.backupVotesFor).length - 1;
     const spare = counted.length - Math.floor(voters.length / 2) - 1;
     return counted.some(facts.mayFailOver) ? Math.min(spare, counted.filter(facts.reachesStore).length - 1) : spare;
   };
   const { voters, votersOutgoing } = facts.confState;
-  return Math.max(0, Math.min(ofHalf(voters), votersOutgoing.length > 0 ? ofHalf(votersOutgoing) : voters.length));
+  return Math.max(0, Math.min(toleratedBy(voters), votersOutgoing.length > 0 ? toleratedBy(votersOutgoing) : voters.length));
 }
 
 /**

@@ -35,12 +35,12 @@ export interface Assessment {
   readonly toleratedFailures: number;
   /** Whether the leader cannot commit its entries, although it has a majority with free disk space. */
   readonly isCommitStalled: boolean;
-  /** Why the cluster takes no writes although it has a leader. */
+  /** Why the cluster cannot accept writes although it has a leader. */
   readonly outage: string | undefined;
   /** Whether full disks cause the outage. */
   readonly isOutOfSpace: boolean;
   readonly warnings: readonly string[];
-  /** The most serious problem of each affected member, by Raft id. */
+  /** The most serious problem of each affected member, by Raft ID. */
   readonly problems: ReadonlyMap<number, MemberProblem>;
 }
 

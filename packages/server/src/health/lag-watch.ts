@@ -18,7 +18,7 @@ export class LagWatch {
     return this.#isLagging;
   }
 
-  /** Call it at a fixed interval. */
+  /** Call this at a fixed interval. */
   observe(index: number, target: number): void {
     const due = this.#targets.at(this.#isLagging ? -1 : -this.#limit) ?? 0;
     this.#isLagging = index < Math.min(due, target);

@@ -13,40 +13,40 @@ type Progress = Pick<
  */
 export class NodeHealth {
   readonly #status: () => Progress;
-  readonly #patience: number;
-  readonly #applied: LagWatch;
-  readonly #term: LagWatch;
+  readonly #threshold: number;
+  readonly #appliedLag: LagWatch;
+  readonly #termLag: LagWatch;
   /** The number of consecutive observations in which the leader did not hear this node. */
   #unheard = 0;
 
-  /** A fault counts after `patience` observations. */
-  constructor(status: () => Progress, patience: number) {
+  /** A fault counts after `threshold` observations. */
+  constructor(status: () => Progress, threshold: number) {
     this.#status = status;
-    this.#patience = patience;
-    this.#applied = new LagWatch(patience);
-    this.#term = new LagWatch(patience);
+    this.#threshold = threshold;
+    this.#appliedLag = new LagWatch(threshold);
+    this.#termLag = new LagWatch(threshold);
   }
 
   /** Undefined unless the node is stuck. On a healthy node, this is cheap enough for each request. */
   get whyStuck(): string | undefined {
-    const isUnheard = this.#unheard > this.#patience;
-    if (!isUnheard && !this.#applied.isLagging && !this.#term.isLagging) return undefined;
+    const isUnheard = this.#unheard > this.#threshold;
+    if (!isUnheard && !this.#appliedLag.isLagging && !this.#termLag.isLagging) return undefined;
     const { leader, appliedIndex, appliedTerm, isDiskFull } = this.#status();
     if (leader === undefined) return undefined;
     if (isUnheard) return 'the leader is not receiving its messages';
-    this.#applied.advance(appliedIndex);
-    this.#term.advance(appliedTerm);
-    if (this.#applied.isLagging) return isDiskFull ? 'its disk is full' : 'it is too far behind the leader';
+    this.#appliedLag.advance(appliedIndex);
+    this.#termLag.advance(appliedTerm);
+    if (this.#appliedLag.isLagging) return isDiskFull ? 'its disk is full' : 'it is too far behind the leader';
     // Reads wait for the first entry of a leader. (Raft §8)
-    return this.#term.isLagging ? 'it has not applied an entry from the new leader yet' : undefined;
+    return this.#termLag.isLagging ? 'it has not applied an entry from the new leader yet' : undefined;
   }
 
-  /** Call it at a fixed interval, with the last report of the leader. */
+  /** Call this at a fixed interval, with the last report of the leader. */
   observe(report: Pick<HealthReport, 'heard' | 'appliedIndex'> | undefined): void {
     const { id, leader, term, commitIndex, appliedIndex, appliedTerm } = this.#status();
     this.#unheard = report && !report.heard.includes(id) ? this.#unheard + 1 : 0;
     // A leader of version 0.10.0 does not report its index.
-    this.#applied.observe(appliedIndex, leader === id ? 0 : (report?.appliedIndex ?? commitIndex));
-    this.#term.observe(appliedTerm, leader === undefined ? 0 : term);
+    this.#appliedLag.observe(appliedIndex, leader === id ? 0 : (report?.appliedIndex ?? commitIndex));
+    this.#termLag.observe(appliedTerm, leader === undefined ? 0 : term);
   }
 }

@@ -7,7 +7,7 @@ import type { RelayedProtocol } from './messages.js';
 /** Flow control window: how many client bytes the main thread may hold before the client is paused. */
 const windowBytes = 65_536;
 /** Bytes written to the client are acknowledged to the main thread in batches of at least this size. */
-const acceptedBytes = 8_192;
+const ackBytes = 8_192;
 
 export interface RelayOptions extends RelayEvents {
   readonly onProven?: (() => void) | undefined;
@@ -92,7 +92,7 @@ export class ConnectionRelay implements RelayTarget, MainConnection {
 
   #written(bytes: number): void {
     this.#writtenBytes += bytes;
-    if (this.#writtenBytes < (this.#hasEnded ? 1 : acceptedBytes)) return;
+    if (this.#writtenBytes < (this.#hasEnded ? 1 : ackBytes)) return;
     this.#link.send(['accepted', this.id, this.#writtenBytes]);
     this.#writtenBytes = 0;
   }
@@ -100,16 +100,16 @@ export class ConnectionRelay implements RelayTarget, MainConnection {
 
 /** Lets the main thread serve a connection from here on. */
 export function relay(link: MainLink, socket: Socket, protocol: RelayedProtocol, onProven?: () => void): void {
-  const one = new ConnectionRelay(link, socket, protocol, {
+  const connection = new ConnectionRelay(link, socket, protocol, {
     onRoom: () => socket.resume(),
     onEnd: () => void socket.end(),
     onProven,
   });
   socket.on('error', () => socket.destroy());
-  socket.on('end', () => one.end());
+  socket.on('end', () => connection.end());
   socket.on('data', (chunk) => {
-    one.send(chunk);
-    if (one.isFull) socket.pause();
+    connection.send(chunk);
+    if (connection.isFull) socket.pause();
   });
   socket.resume();
 }

@@ -23,9 +23,9 @@ export function httpClients(options: HttpClientsOptions): HttpFastPath {
     handler: cache,
     nowMs: () => state.nowMs,
     // Never called, because `takes` excludes these requests.
-    pages: { page: elsewhere },
-    watches: { open: elsewhere, leave: () => {} },
-    internal: elsewhere,
+    pages: { page: mainThreadOnly },
+    watches: { open: mainThreadOnly, leave: () => {} },
+    internal: mainThreadOnly,
   };
   return plainPath(new HttpService(parts), {
     ...parts,
@@ -34,6 +34,6 @@ export function httpClients(options: HttpClientsOptions): HttpFastPath {
   });
 }
 
-function elsewhere(): never {
+function mainThreadOnly(): never {
   throw new Error('this request must run on the main thread');
 }

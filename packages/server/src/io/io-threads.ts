@@ -14,7 +14,7 @@ import { Count, SharedState, sharedMs } from './shared-state.js';
 import { ThreadHandle } from './thread-handle.js';
 
 /** Interval at which the main thread publishes log time to the I/O threads. */
-const tellMs = 50;
+const publishIntervalMs = 50;
 /** Pause before a thread that has failed is replaced, in milliseconds. */
 const restartMs = 500;
 /** The TCP keepalive delay, which matches the RPC port. */
@@ -47,7 +47,7 @@ export class IoThreads implements ClientPort {
   /** Empty while the port is closed. */
   readonly #addresses: [host: string, port: number][] = [];
   readonly #gate: ReadGate;
-  #stopTelling: (() => void) | undefined;
+  #stopPublishing: (() => void) | undefined;
 
   constructor(options: IoThreadsOptions) {
     this.#options = options;
@@ -93,7 +93,7 @@ export class IoThreads implements ClientPort {
 
   close(): void {
     this.#addresses.length = 0;
-    this.#order('stop listening');
+    this.#broadcast('stop listening');
   }
 
   get connections(): number {
@@ -123,15 +123,15 @@ export class IoThreads implements ClientPort {
 
   /** The threads read certificates and tokens again. */
   reload(): void {
-    this.#order('reload');
+    this.#broadcast('reload');
   }
 
   leave(): void {
-    this.#order('leave');
+    this.#broadcast('leave');
   }
 
   closeIdle(): void {
-    this.#order('close idle');
+    this.#broadcast('close idle');
   }
 
   destroyConnections(): void {
@@ -141,7 +141,7 @@ export class IoThreads implements ClientPort {
   }
 
   /** Sends a message to all threads. */
-  #order(order: Order): void {
+  #broadcast(order: Order): void {
     for (const thread of this.#threads.values()) thread.send([order]);
   }
 
@@ -154,14 +154,14 @@ export class IoThreads implements ClientPort {
     if (report) this.#pastCounts = sumOfPorts([this.#pastCounts, report.port]);
     this.#reports.delete(slot);
     if (this.#threads.size > 0) return;
-    this.#stopTelling?.();
-    this.#stopTelling = undefined;
+    this.#stopPublishing?.();
+    this.#stopPublishing = undefined;
   }
 
   #start(slot: number): ThreadHandle {
     const { settings, sharing, group, metrics, port, grpc, clock, logger } = this.#options;
-    this.#tell();
-    this.#stopTelling ??= clock.every(tellMs, () => this.#tell());
+    this.#publishState();
+    this.#stopPublishing ??= clock.every(publishIntervalMs, () => this.#publishState());
     const thread = new ThreadHandle({
       start: {
         settings,
@@ -183,8 +183,8 @@ export class IoThreads implements ClientPort {
       logger,
       runCall: grpc?.run,
       accept: (client, socket, onProven) => this.#accept(client, socket, onProven),
-      onReport: (report) => this.#take(slot, report),
-      onFailure: (error) => this.#failed(slot, error),
+      onReport: (report) => this.#onReport(slot, report),
+      onFailure: (error) => this.#onThreadFailure(slot, error),
     });
     this.#threads.set(slot, thread);
     return thread;
@@ -199,7 +199,7 @@ export class IoThreads implements ClientPort {
     else socket.destroy();
   }
 
-  #take(slot: number, report: ThreadReport): void {
+  #onReport(slot: number, report: ThreadReport): void {
     const { metrics, resp, group } = this.#options;
     // A report can arrive after its thread was ended.
     if (this.#threads.has(slot)) this.#reports.set(slot, report);
@@ -211,7 +211,7 @@ export class IoThreads implements ClientPort {
   }
 
   /** Publishes the state that the I/O threads read from shared memory. */
-  #tell(): void {
+  #publishState(): void {
     const { group, metrics } = this.#options;
     this.#state.nowMs = group.time.nowMs();
     this.#state.slowFloorMs = metrics.slow.floorMs;
@@ -223,7 +223,7 @@ export class IoThreads implements ClientPort {
   }
 
   /** Replaces a failed thread after a delay. Its clients reconnect to the other threads. */
-  #failed(slot: number, error: Error): void {
+  #onThreadFailure(slot: number, error: Error): void {
     const fields = { err: error, thread: slot + 1 };
     this.#options.logger.error(fields, 'an I/O thread has failed, and its clients were disconnected');
     this.#end(slot);

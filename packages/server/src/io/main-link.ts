@@ -102,7 +102,7 @@ export class MainLink {
     this.#writer ??= new ByteWriter(4_096);
     writeNumbered(this.#writer, number, timeoutMs, command);
     this.#outbox.schedule();
-    return this.#answerTo(number);
+    return this.#awaitResponse(number);
   }
 
   /** Resolves when the store has all that was written before this turn. All reads of a turn wait together. */
@@ -112,7 +112,7 @@ export class MainLink {
     const number = ++this.#lastNumber;
     this.#barrierNumber = number;
     this.#outbox.schedule();
-    this.#barrier = this.#answerTo(number);
+    this.#barrier = this.#awaitResponse(number);
     return this.#barrier;
   }
 
@@ -125,10 +125,10 @@ export class MainLink {
   ): Promise<readonly (Found | undefined)[]> {
     const number = ++this.#lastNumber;
     this.send(['read', number, keys.map(compact), level, timeoutMs, maxBytes]);
-    return this.#answerTo(number);
+    return this.#awaitResponse(number);
   }
 
-  #answerTo<Result>(number: number): Promise<Result> {
+  #awaitResponse<Result>(number: number): Promise<Result> {
     return new Promise((resolve, reject) => this.#waiting.set(number, { resolve, reject } as Waiting));
   }
 

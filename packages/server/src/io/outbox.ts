@@ -1,14 +1,14 @@
-/** Sends the messages of one turn of the event loop together. */
+/** Sends the messages of one event loop turn together. */
 export class Outbox<Message> {
   readonly #post: (messages: readonly Message[]) => void;
-  readonly #complete: () => void;
+  readonly #beforeFlush: () => void;
   #messages: Message[] = [];
   #isScheduled = false;
 
-  /** `complete` is called just before each batch is sent, and may add messages. */
-  constructor(post: (messages: readonly Message[]) => void, complete: () => void = () => {}) {
+  /** `beforeFlush` is called just before each batch is sent, and may add messages. */
+  constructor(post: (messages: readonly Message[]) => void, beforeFlush: () => void = () => {}) {
     this.#post = post;
-    this.#complete = complete;
+    this.#beforeFlush = beforeFlush;
   }
 
   add(message: Message): void {
@@ -16,12 +16,12 @@ export class Outbox<Message> {
     this.schedule();
   }
 
-  /** Calls `complete` at the end of this turn. */
+  /** Calls `beforeFlush` at the end of this turn. */
   schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
     setImmediate(() => {
-      this.#complete();
+      this.#beforeFlush();
       this.#isScheduled = false;
       const messages = this.#messages;
       this.#messages = [];

@@ -5,9 +5,9 @@ import type { RelayEnd, RelayedClient, ToThread } from './messages.js';
 import { compact } from './outbox.js';
 
 /** How many response bytes the I/O thread may hold before writes block. Less than a client's free unread allowance. */
-const freeBytes = 16_384;
+const windowBytes = 16_384;
 /** Client input is acknowledged in batches of this size, which must be smaller than the I/O thread's window. */
-const roomBytes = 32_768;
+const ackBytes = 32_768;
 
 /**
  * The main thread's end of a connection that an I/O thread has accepted. It implements the subset of `Socket` that the
@@ -49,7 +49,7 @@ export class RelayedSocket extends Duplex implements RelayEnd {
     this.#refreshTimeout();
     this.receivedBytes += bytes.length;
     this.#heldBytes += bytes.length;
-    if (this.push(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length))) this.#giveRoom();
+    if (this.push(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length))) this.#acknowledge();
   }
 
   /** Handles a half-close by the client. */
@@ -67,7 +67,7 @@ export class RelayedSocket extends Duplex implements RelayEnd {
   accepted(bytes: number): void {
     this.#refreshTimeout();
     this.#unacceptedBytes -= bytes;
-    if (this.#unacceptedBytes > (this.#isFlushing ? 0 : freeBytes)) return;
+    if (this.#unacceptedBytes > (this.#isFlushing ? 0 : windowBytes)) return;
     const written = this.#written;
     this.#written = undefined;
     written?.();
@@ -110,14 +110,14 @@ export class RelayedSocket extends Duplex implements RelayEnd {
   }
 
   override _read(): void {
-    this.#giveRoom();
+    this.#acknowledge();
   }
 
   override _write(chunk: Buffer, _encoding: BufferEncoding, written: () => void): void {
     this.#refreshTimeout();
     this.#send(['data', this.id, compact(chunk)]);
     this.#unacceptedBytes += chunk.length;
-    if (this.#unacceptedBytes <= freeBytes) written();
+    if (this.#unacceptedBytes <= windowBytes) written();
     else this.#written = written;
   }
 
@@ -139,8 +139,8 @@ export class RelayedSocket extends Duplex implements RelayEnd {
     done(error);
   }
 
-  #giveRoom(): void {
-    if (this.#heldBytes < roomBytes) return;
+  #acknowledge(): void {
+    if (this.#heldBytes < ackBytes) return;
     this.#send(['accepted', this.id, this.#heldBytes]);
     this.#heldBytes = 0;
   }

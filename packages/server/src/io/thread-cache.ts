@@ -18,7 +18,7 @@ import { LargeValues, type MainLink } from './main-link.js';
 import type { SharedState } from './shared-state.js';
 
 /** Maximum value bytes that a request may read in this thread. Larger reads use the main thread's memory limits. */
-const maxLookedBytes = 262_144;
+const maxLocalReadBytes = 262_144;
 
 export interface ThreadCacheOptions {
   readonly link: MainLink;
@@ -36,11 +36,11 @@ export class ThreadCache implements CommandHandler {
   readonly #options: ThreadCacheOptions;
   readonly #viewLeased: FindView;
   #barrier: Promise<void> | undefined;
-  #viewsBehind: Promise<FindView> | undefined;
+  #viewsAfterBarrier: Promise<FindView> | undefined;
 
   constructor(options: ThreadCacheOptions) {
     this.#options = options;
-    this.#viewLeased = options.lease.guard((key) => options.reader.view(key), this.#soonMs);
+    this.#viewLeased = options.lease.guard((key) => options.reader.view(key), this.#maxLogTimeMs);
   }
 
   /** Like `ReplicaReader.views`. Returns undefined if the main thread must do the read. */
@@ -50,9 +50,9 @@ export class ThreadCache implements CommandHandler {
     const barrier = this.#options.link.barrier();
     if (barrier !== this.#barrier) {
       this.#barrier = barrier;
-      this.#viewsBehind = barrier.then(() => this.#view);
+      this.#viewsAfterBarrier = barrier.then(() => this.#view);
     }
-    return this.#viewsBehind;
+    return this.#viewsAfterBarrier;
   }
 
   write(command: Command, options?: RequestOptions): Promise<Reply> {
@@ -61,25 +61,25 @@ export class ThreadCache implements CommandHandler {
 
   async read(key: Uint8Array, options: ReadOptions = {}): Promise<Found | undefined> {
     const { level, admit } = options;
-    const find = await this.#findBehind(level);
+    const find = await this.#awaitView(level);
     const stored = find ? find(key) : 'ask';
     if (stored !== 'ask') {
       this.#options.observeRead(stored !== undefined);
       if (stored) admit?.(stored.length);
       // The next read overwrites the value, so it is copied before anything else runs.
-      return stored && foundIn(stored);
+      return stored && copyEntry(stored);
     }
-    const [found] = await this.#readThere([key], options);
+    const [found] = await this.#readOnMainThread([key], options);
     return found;
   }
 
   async readMany(keys: readonly Uint8Array[], options: ReadOptions = {}): Promise<readonly (Found | undefined)[]> {
     const { level, admit } = options;
-    const view = await this.#findBehind(level);
-    const looked = view && this.readStore(view, (find) => keys.map(find));
-    if (!looked) return this.#readThere(keys, options);
-    admit?.(looked.result.reduce((sum, one) => sum + (one?.value.length ?? 0), 0));
-    return looked.result;
+    const view = await this.#awaitView(level);
+    const localRead = view && this.readStore(view, (find) => keys.map(find));
+    if (!localRead) return this.#readOnMainThread(keys, options);
+    admit?.(localRead.result.reduce((sum, one) => sum + (one?.value.length ?? 0), 0));
+    return localRead.result;
   }
 
   get inspector(): SharedReader {
@@ -92,28 +92,28 @@ export class ThreadCache implements CommandHandler {
     const hits: boolean[] = [];
     let bytes = 0;
     let isComplete = true;
-    const looked = reader.together(() =>
+    const localRead = reader.together(() =>
       read((key) => {
         const stored = isComplete ? view(key) : 'ask';
         if (stored !== 'ask') bytes += stored?.length ?? 0;
-        if (stored === 'ask' || bytes > maxLookedBytes) {
+        if (stored === 'ask' || bytes > maxLocalReadBytes) {
           isComplete = false;
           return undefined;
         }
         hits.push(stored !== undefined);
-        return stored && foundIn(stored);
+        return stored && copyEntry(stored);
       }),
     );
-    if (!looked || !isComplete) return undefined;
+    if (!localRead || !isComplete) return undefined;
     for (const isHit of hits) observeRead(isHit);
-    return looked;
+    return localRead;
   }
 
   /**
    * Reads through the main thread, which sends large values only after `admit` has reserved memory for them here. The
    * values can grow in the meantime, so this retries until they fit.
    */
-  async #readThere(keys: readonly Uint8Array[], options: ReadOptions): Promise<readonly (Found | undefined)[]> {
+  async #readOnMainThread(keys: readonly Uint8Array[], options: ReadOptions): Promise<readonly (Found | undefined)[]> {
     const { link } = this.#options;
     const { level, admit } = options;
     for (let maxBytes = admit ? smallBytes : Number.POSITIVE_INFINITY; ; )
@@ -136,7 +136,7 @@ export class ThreadCache implements CommandHandler {
   }
 
   /** Resolves when the store can be read here. Undefined if the main thread has to read. */
-  async #findBehind(level: ReadLevel | undefined): Promise<FindView | undefined> {
+  async #awaitView(level: ReadLevel | undefined): Promise<FindView | undefined> {
     try {
       return await this.views(level);
     } catch {
@@ -146,15 +146,15 @@ export class ThreadCache implements CommandHandler {
   }
 
   /** Returns an upper bound on log time, which this thread learns with a delay. */
-  readonly #soonMs = (): number => this.#options.state.nowMs + logTimeMarginMs;
+  readonly #maxLogTimeMs = (): number => this.#options.state.nowMs + logTimeMarginMs;
 
   readonly #view: FindView = (key) => {
     const found = this.#options.reader.view(key);
     if (found === 'ask') return found;
-    return unlessExpired(found, this.#soonMs) ?? (found && 'ask');
+    return unlessExpired(found, this.#maxLogTimeMs) ?? (found && 'ask');
   };
 }
 
-function foundIn({ bytes, at, length, revision, expiresAtMs, flags }: StoredValue): Found {
+function copyEntry({ bytes, at, length, revision, expiresAtMs, flags }: StoredValue): Found {
   return foundOf({ value: bytes.slice(at, at + length), revision, expiresAtMs, flags });
 }

@@ -77,7 +77,7 @@ export class ThreadHandle {
     });
     this.#outbox = new Outbox(
       (messages) => this.#worker.postMessage(messages),
-      () => this.#complete(),
+      () => this.#beforeFlush(),
     );
     let failure: Error | undefined;
     this.#worker.on('message', (messages: readonly ToMain[]) => {
@@ -113,7 +113,7 @@ export class ThreadHandle {
     },
     barrier: (number, reads) => this.#options.gate.pass(reads, (hasPassed) => this.send(['passed', number, hasPassed])),
     renew: () => this.#options.renewLease(),
-    read: (...asked) => void this.#read(...asked),
+    read: (...args) => void this.#read(...args),
     report: (report, isAnswer) => {
       this.#options.onReport(report);
       this.#noteActive(report);
@@ -220,7 +220,7 @@ export class ThreadHandle {
   }
 
   /** Sends the write outcomes and idle notifications at the end of a turn. */
-  #complete(): void {
+  #beforeFlush(): void {
     if (this.#outcomes.length > 0) this.send(['outcomes', compact(encodeOutcomes(this.#outcomes))]);
     this.#outcomes = [];
     for (const socket of this.#changed) {
@@ -240,7 +240,7 @@ export class ThreadHandle {
     };
     try {
       const found = await this.#options.requests.readMany(keys, { level, admit, ...this.#deadlineOf(timeoutMs) });
-      this.send(['found', number, found.map((one) => one && { ...one, value: compact(one.value) })]);
+      this.send(['found', number, found.map((entry) => entry && { ...entry, value: compact(entry.value) })]);
     } catch (thrown) {
       if (thrown instanceof LargeValues) return this.send(['large', number, thrown.bytes]);
       const error: DcacheError = toDcacheError(thrown);

@@ -37,7 +37,7 @@ import { ThreadSlowLog } from './thread-slow-log.js';
 /** Interval of reports, in milliseconds. */
 const reportMs = 250;
 /** Interval at which incomplete commands are forwarded to the main thread. */
-const halfMs = 1_000;
+const forwardIncompleteMs = 1_000;
 
 /** One I/O thread: it serves connections of clients, or relays them to the main thread. */
 export class ThreadServer {
@@ -97,15 +97,15 @@ export class ThreadServer {
       handOver: relayAs('http'),
       checkHost: checkHostOf(settings, security),
     });
-    const served = (protocol: 'grpc' | 'http' | 'resp', here: { accept(socket: Socket): void }) => {
+    const handlerFor = (protocol: 'grpc' | 'http' | 'resp', localServer: { accept(socket: Socket): void }) => {
       if (!settings[protocol]) return undefined;
-      return start.relaysAll ? relayAs(protocol) : (socket: Socket) => here.accept(socket);
+      return start.relaysAll ? relayAs(protocol) : (socket: Socket) => localServer.accept(socket);
     };
     this.#mux = makePort({
       peers: (socket, onProven) => relay(link, socket, 'peer', onProven),
-      grpc: served('grpc', this.#grpc),
-      http: served('http', this.#http),
-      resp: served('resp', this.#resp),
+      grpc: handlerFor('grpc', this.#grpc),
+      http: handlerFor('http', this.#http),
+      resp: handlerFor('resp', this.#resp),
       longTarget: settings.http ? relayAs('long') : undefined,
       tls,
       guard,
@@ -137,7 +137,7 @@ export class ThreadServer {
       },
     };
     clock.every(reportMs, () => this.#report(false));
-    clock.every(halfMs, () => this.#resp.forwardHalves());
+    clock.every(forwardIncompleteMs, () => this.#resp.forwardHalves());
   }
 
   /** Handles a message of the main thread. */
@@ -173,11 +173,11 @@ export class ThreadServer {
 }
 
 function loggerTo(link: MainLink): Logger {
-  const at =
+  const logAt =
     (level: 'debug' | 'info' | 'warn' | 'error') =>
     (fields: object, message: string): void =>
       link.send(['log', level, Object.fromEntries(Object.entries(fields).map(sendable)), message]);
-  return { debug: () => {}, info: at('info'), warn: at('warn'), error: at('error') };
+  return { debug: () => {}, info: logAt('info'), warn: logAt('warn'), error: logAt('error') };
 }
 
 /**

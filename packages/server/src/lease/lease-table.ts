@@ -28,11 +28,11 @@ export class LeaseTable implements LeaseReader {
 
   count({ data }: Pick<Entry, 'data'>): () => void {
     const counts = this.#counts;
-    const places = this.#placesOf(data);
-    places.push(Count.all);
-    for (const place of places) Atomics.add(counts, place, 1);
+    const indexes = this.#counterIndexesOf(data);
+    indexes.push(Count.all);
+    for (const index of indexes) Atomics.add(counts, index, 1);
     return () => {
-      for (const place of places) Atomics.sub(counts, place, 1);
+      for (const index of indexes) Atomics.sub(counts, index, 1);
     };
   }
 
@@ -76,22 +76,22 @@ export class LeaseTable implements LeaseReader {
     this.#times.store(Time.untilWall, Math.min(this.#until.wallMs, this.#limit.wallMs));
   }
 
-  #placesOf(data: Uint8Array): number[] {
+  #counterIndexesOf(data: Uint8Array): number[] {
     if (data.length === 0) return [];
     if (data.length > maxDecodedBytes) return [Count.blocking];
-    const places: number[] = [];
+    const indexes: number[] = [];
     try {
       const { stampMs, commands } = decodeLogEntry(data, () => {});
       this.#times.store(Time.stamp, Math.max(this.#times.load(Time.stamp), stampMs));
       for (const command of commands) {
         const keys = command.type === CommandType.configure ? 'all' : changedKeysOf(command);
         if (keys === 'all') return [Count.blocking];
-        for (const key of keys) places.push(groupOf(key));
+        for (const key of keys) indexes.push(groupOf(key));
       }
     } catch {
       // The state machine reports the fault, if the entry is committed.
       return [Count.blocking];
     }
-    return places;
+    return indexes;
   }
 }

@@ -5,7 +5,7 @@ import { Count, countsIn, groupOf, Time, timesIn } from './lease-layout.js';
 import type { SharedNumbers } from './shared-numbers.js';
 
 /** Minimum time between two calls of `renew`, in milliseconds. */
-const askAgainMs = 10;
+const renewIntervalMs = 10;
 
 /**
  * Safety margin for threads that can only estimate log time. It is twice the interval at which the node updates the
@@ -22,11 +22,11 @@ export class LeaseView {
   readonly #counts: Int32Array;
   readonly #clock: Pick<Clock, 'monotonicMs' | 'wallMs'>;
   readonly #renew: () => void;
-  #askedMs = Number.NEGATIVE_INFINITY;
+  #renewRequestedMs = Number.NEGATIVE_INFINITY;
 
   /**
-   * `memory` is that of the `LeaseTable`. `clock` must not be behind that of the node. `renew` asks the node for a
-   * lease.
+   * `memory` is the `LeaseTable`'s shared memory. `clock` must not be behind the node's clock. `renew` asks the node
+   * for a lease.
    */
   constructor(memory: SharedArrayBuffer, clock: Pick<Clock, 'monotonicMs' | 'wallMs'>, renew: () => void) {
     this.#times = timesIn(memory);
@@ -71,8 +71,8 @@ export class LeaseView {
     const isValid = nowMs < times.load(Time.until) && this.#clock.wallMs() < times.load(Time.untilWall);
     // Use the absolute difference, because a thread's clock moves back when it refines its estimate of the node's
     // clock.
-    if ((!isValid || nowMs >= times.load(Time.renew)) && Math.abs(nowMs - this.#askedMs) >= askAgainMs) {
-      this.#askedMs = nowMs;
+    if ((!isValid || nowMs >= times.load(Time.renew)) && Math.abs(nowMs - this.#renewRequestedMs) >= renewIntervalMs) {
+      this.#renewRequestedMs = nowMs;
       this.#renew();
     }
     // The node counts the entries that it has missed before it renews an ended lease. So the counts are read after the

@@ -14,13 +14,13 @@ export class SharedNumbers {
     this.#cells = new BigInt64Array(memory, 0, count);
   }
 
-  load(place: number): number {
-    bits[0] = Atomics.load(this.#cells, place);
+  load(index: number): number {
+    bits[0] = Atomics.load(this.#cells, index);
     return number[0]!;
   }
 
-  store(place: number, value: number): void {
+  store(index: number, value: number): void {
     number[0] = value;
-    Atomics.store(this.#cells, place, bits[0]!);
+    Atomics.store(this.#cells, index, bits[0]!);
   }
 }

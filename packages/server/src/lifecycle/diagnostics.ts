@@ -14,7 +14,7 @@ import { version } from '../version.js';
 export interface ReportingNode {
   isReady(): boolean;
   servers(): readonly ServerInfo[];
-  /** The cluster id. Default: none. */
+  /** The cluster ID. Default: none. */
   cluster?(): string | undefined;
   report(): NodeReport;
   backupState?(): Promise<ServerStatus['backup']> | undefined;

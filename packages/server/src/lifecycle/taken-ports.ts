@@ -6,8 +6,8 @@ import { type OwnPort, ownPorts, type PortSettings, type ResolvedOptions } from 
 
 /**
  * The error for a start that failed with `address-in-use`. It names all ports of the node that other processes use, so
- * that the user has to change the flags only once. Returns other errors unchanged. Call it when the node has closed its
- * own ports.
+ * that the user has to change the flags only once. Returns other errors unchanged. Call this when the node has closed
+ * its own ports.
  */
 export async function describeTakenPorts(
   error: unknown,
@@ -21,19 +21,20 @@ export async function describeTakenPorts(
     if (await isTaken(port)) taken.push(`${formatAddress(port.host, port.port)} (${settingName(port.flag)})`);
   // The other process may have ended meanwhile.
   if (taken.length === 0) return error;
-  const [are, others] = taken.length === 1 ? ['is', 'another port'] : ['are', 'other ports'];
-  const message = `${taken.join(' and ')} ${are} in use by another process; choose ${others}, or stop that process`;
+  const verb = taken.length === 1 ? 'is' : 'are';
+const alternative = taken.length === 1 ? 'another port' : 'other ports';
+  const message = `${taken.join(' and ')} ${verb} in use by another process; choose ${alternative}, or stop that process`;
   return new StartError('address-in-use', message, { cause: error });
 }
 
 async function isTaken({ flag, host, port }: OwnPort): Promise<boolean> {
   if (port === 0) return false;
   for (const address of await listenAddresses(host))
-    if ((await failsTcp(address, port)) || (flag === 'addr' && (await failsUdp(address, port)))) return true;
+    if ((await isTcpInUse(address, port)) || (flag === 'addr' && (await isUdpInUse(address, port)))) return true;
   return false;
 }
 
-function failsTcp(host: string, port: number): Promise<boolean> {
+function isTcpInUse(host: string, port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const server = createServer();
     server.once('error', (error: NodeJS.ErrnoException) => resolve(error.code === 'EADDRINUSE'));
@@ -41,7 +42,7 @@ function failsTcp(host: string, port: number): Promise<boolean> {
   });
 }
 
-function failsUdp(address: string, port: number): Promise<boolean> {
+function isUdpInUse(address: string, port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = createSocket({ type: address.includes(':') ? 'udp6' : 'udp4' });
     socket.once('error', (error: NodeJS.ErrnoException) => {

@@ -1,5 +1,5 @@
 /** Splits items into batches of at most `maxBytes`, in order. A larger item gets its own batch. */
-export function cutBatches<Item extends { readonly bytes: number }>(
+export function splitBatches<Item extends { readonly bytes: number }>(
   items: readonly Item[],
   maxBytes: number,
 ): readonly (readonly Item[])[] {

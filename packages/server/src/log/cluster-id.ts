@@ -5,7 +5,7 @@ export function newClusterId(): string {
   return randomBytes(8).toString('hex');
 }
 
-/** The Raft id for a new node: a random integer from 1 to 2^52-1, so that it is almost certainly new. */
+/** The Raft ID for a new node: a random integer from 1 to 2^52-1, so that it is almost certainly new. */
 export function newRaftId(): number {
   return randomInt(0, 2 ** 26) * 2 ** 26 + randomInt(1, 2 ** 26);
 }
@@ -19,7 +19,7 @@ export function keySeedOf(cluster: string): number {
 }
 
 /**
- * The revision at which a cluster begins, so that the ETags, revisions and session ids of an earlier cluster match
+ * The revision at which a cluster begins, so that the ETags, revisions and session IDs of an earlier cluster match
  * nothing in it. It is at most 2^30, which V8 still keeps as a small integer. (docs/design/log.md#revisions)
  */
 export function firstRevisionOf(cluster: string): number {

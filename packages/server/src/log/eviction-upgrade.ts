@@ -42,9 +42,9 @@ interface UpgradeContext {
  */
 export function evictionUpgrade({ stateMachine, isLeader, append, isFromBackup, clock }: UpgradeContext): () => void {
   const earliestMs = clock.monotonicMs() + (isFromBackup ? rollbackMs : 0);
-  let isUnderWay = false;
+  let isUpgrading = false;
   const done = (): void => {
-    isUnderWay = false;
+    isUpgrading = false;
   };
   // One level at a time, so that a member of an earlier version prevents only the steps that it cannot read.
   const raise = async (steps: readonly number[]): Promise<void> => {
@@ -54,8 +54,8 @@ export function evictionUpgrade({ stateMachine, isLeader, append, isFromBackup, 
     const { level, eviction, store } = stateMachine;
     const steps = levels[eviction].filter((step) => step > level);
     if (steps.length === 0) return;
-    if (isUnderWay || !isLeader() || clock.monotonicMs() < earliestMs || store.stats().evictions === 0) return;
-    isUnderWay = true;
+    if (isUpgrading || !isLeader() || clock.monotonicMs() < earliestMs || store.stats().evictions === 0) return;
+    isUpgrading = true;
     raise(steps).then(done, done);
   };
 }

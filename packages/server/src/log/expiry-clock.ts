@@ -11,7 +11,7 @@ const intervalMs = 100;
  * Expires keys while there are no writes, by having the leader propose log entries that contain only a timestamp. Each
  * entry removes a limited number of keys, so this repeats until none are due. Returns a function that stops it.
  */
-export function expireInTime(
+export function startExpiry(
   log: RaftReplicatedLog,
   groupCommit: GroupCommit,
   stateMachine: CacheStateMachine,

@@ -17,7 +17,7 @@ export interface MemberFeatures {
 
 /**
  * Keeps commands that some member cannot read out of the log, because that member would have to stop. During an
- * upgrade, they are refused until every member runs this version. A level that the log has used once stays allowed.
+ * upgrade, they are rejected until every member runs this version. A level that the log has used once stays allowed.
  */
 export class FeatureGate {
   readonly #members: MemberFeatures;
@@ -30,7 +30,7 @@ export class FeatureGate {
   }
 
   /**
-   * Throws a `DcacheError` unless all members can read the command. Call it on the leader, before it appends the
+   * Throws a `DcacheError` unless all members can read the command. Call this on the leader, before it appends the
    * command.
    */
   checkMembers(command: Command): void {

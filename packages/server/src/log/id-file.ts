@@ -13,7 +13,7 @@ export interface TextFile {
 }
 
 /**
- * Keeps a list of Raft ids in the data directory. The file has one line: the cluster id and the Raft ids, separated by
+ * Keeps a list of Raft IDs in the data directory. The file has one line: the cluster ID and the Raft IDs, separated by
  * spaces.
  */
 export class IdFile {

@@ -143,7 +143,7 @@ export class LocalLog implements RespDisk {
     return this.storage.lastIndex() > 0;
   }
 
-  /** Stores the cluster id, durably if the log is on disk. */
+  /** Stores the cluster ID, durably if the log is on disk. */
   async adopt(cluster: string): Promise<void> {
     await this.#disk?.adoptCluster(cluster);
     this.#cluster = cluster;
@@ -171,19 +171,19 @@ async function claimForName(fileSystem: FileSystem, dataDir: string, name: strin
     await replaceFile(fileSystem, dataDir, nameFile, utf8(`${content}\n`));
     return;
   }
-  const { format, name: found } = parseNameFile(fromUtf8(bytes));
+  const { format, name: storedName } = parseNameFile(fromUtf8(bytes));
   if (typeof format === 'number' && format > nameFormat)
     throw new StartError(
       'unsupported',
       `${path} has format ${format}, but this version reads format ${nameFormat}; run the newer version that wrote it`,
     );
-  if (format !== nameFormat || typeof found !== 'string')
+  if (format !== nameFormat || typeof storedName !== 'string')
     throw new StartError('corrupt', `${path} is damaged; it should contain {"format":1,"name":"…"}`);
-  if (found !== name)
+  if (storedName !== name)
     throw new StartError(
       'foreign',
-      `${dataDir} belongs to node ${found}, not to ${name}; use ` +
-        settingAdvice('id', (id) => `${id} ${found} or `) +
+      `${dataDir} belongs to node ${storedName}, not to ${name}; use ` +
+        settingAdvice('id', (id) => `${id} ${storedName} or `) +
         `another ${settingName('data-dir')}`,
     );
 }

@@ -6,7 +6,7 @@ const slewSlower = 0.5;
 /** If a stamp is at most this old according to the voters' clocks, its leader is still running. */
 const freshMs = 1_000;
 /** Maximum assumed transit time for a peer's timestamp. A wall clock at most this far ahead of it counts as correct. */
-const maxTravelMs = 5_000;
+const maxTransitMs = 5_000;
 
 /**
  * The clock that timestamps log entries.
@@ -47,7 +47,7 @@ export class LogTime {
   /** Log time from a peer. Ignored if this process already knows it. */
   observePeer(logMs: number): void {
     if (this.#isKnown || logMs === 0) return;
-    this.#set(this.#arrived(logMs));
+    this.#set(this.#adjustForTransit(logMs));
     this.#isKnown = true;
   }
 
@@ -55,9 +55,9 @@ export class LogTime {
   observe(stampMs: number): void {
     this.#stampMs = Math.max(this.#stampMs, stampMs);
     if (stampMs <= this.#lastMs) return;
-    if (this.#isKnown) return this.#set(this.#passed(this.#clock.monotonicMs()));
+    if (this.#isKnown) return this.#set(this.#conservativeMs(this.#clock.monotonicMs()));
     this.#isKnown = this.#isFresh(stampMs);
-    this.#set(this.#isKnown ? this.#arrived(stampMs) : stampMs);
+    this.#set(this.#isKnown ? this.#adjustForTransit(stampMs) : stampMs);
   }
 
   /** Corrects the estimate, given that the leader's log time was `logMs` at some point in the last `roundTripMs`. */
@@ -88,9 +88,9 @@ export class LogTime {
   }
 
   /** Estimates the current time from a timestamp that another node sent. */
-  #arrived(sentMs: number): number {
+  #adjustForTransit(sentMs: number): number {
     const wallMs = this.#clock.wallMs();
-    return wallMs > sentMs && wallMs <= sentMs + maxTravelMs ? wallMs : sentMs;
+    return wallMs > sentMs && wallMs <= sentMs + maxTransitMs ? wallMs : sentMs;
   }
 
   /**
@@ -102,17 +102,17 @@ export class LogTime {
   }
 
   /** Estimates log time without running faster than real time, because this node's wall clock may be ahead. */
-  #passed(monotonicMs: number): number {
-    return Math.min(this.#lastMs + monotonicMs - this.#atMonotonicMs, this.#drawn(monotonicMs));
+  #conservativeMs(monotonicMs: number): number {
+    return Math.min(this.#lastMs + monotonicMs - this.#atMonotonicMs, this.#slewedMs(monotonicMs));
   }
 
   #estimate(monotonicMs: number): number {
-    const drawnMs = this.#drawn(monotonicMs);
-    return this.#isKnown ? drawnMs : Math.max(drawnMs, this.#arrived(this.#agreedMs() ?? 0));
+    const slewedMs = this.#slewedMs(monotonicMs);
+    return this.#isKnown ? slewedMs : Math.max(slewedMs, this.#adjustForTransit(this.#agreedMs() ?? 0));
   }
 
   /** The last stamp plus the elapsed time, adjusted towards the wall clock. */
-  #drawn(monotonicMs: number): number {
+  #slewedMs(monotonicMs: number): number {
     const wallMs = this.#clock.wallMs();
     if (this.#lastMs === 0) return Math.max(1, wallMs);
     const elapsedMs = Math.max(0, monotonicMs - this.#atMonotonicMs);

@@ -65,7 +65,7 @@ export class RaftReplicatedLog implements ReplicatedLog {
    * `nameOf` returns the name of a member, for error messages. `onStall` is called when this leader cannot commit an
    * entry in time.
    */
-  constructor(nameOf: (id: number) => string | undefined, onStall: () => void = nothing) {
+  constructor(nameOf: (id: number) => string | undefined, onStall: () => void = noop) {
     this.#nameOf = nameOf;
     this.#onStall = onStall;
   }
@@ -131,9 +131,9 @@ export class RaftReplicatedLog implements ReplicatedLog {
     return this.node.propose(data, { freesSpace }).catch((error: unknown) => {
       // An error with a cause is a fatal local failure, so it does not indicate slow voters.
       const isLate = error instanceof RaftError && error.code === 'unknown-outcome' && error.cause === undefined;
-      if (isLate && term === this.#leaderTerm) this.#stalled();
+      if (isLate && term === this.#leaderTerm) this.#markStalled();
       if (error instanceof RaftError && error.code === 'disk-full')
-        throw new DcacheError('disk-full', `${this.#shortOfRoom(error)}; nothing was done`, { cause: error });
+        throw new DcacheError('disk-full', `${this.#describeFullDisks(error)}; nothing was done`, { cause: error });
       rethrow(error);
     });
   }
@@ -174,7 +174,7 @@ export class RaftReplicatedLog implements ReplicatedLog {
     // All reads of a turn share one promise.
     if (barrier !== this.#barrier) {
       this.#barrier = barrier;
-      this.#readable = barrier.then(nothing, rethrow);
+      this.#readable = barrier.then(noop, rethrow);
     }
     return this.#readable;
   }
@@ -224,7 +224,7 @@ export class RaftReplicatedLog implements ReplicatedLog {
     } catch (error) {
       if (!(error instanceof RaftError && error.code === 'disk-full')) throw error;
       const why = 'a leader with a full disk cannot accept writes';
-      throw new DcacheError('precondition-failed', `${this.#shortOfRoom(error)}: ${why}`, { cause: error });
+      throw new DcacheError('precondition-failed', `${this.#describeFullDisks(error)}: ${why}`, { cause: error });
     }
   }
 
@@ -235,18 +235,18 @@ export class RaftReplicatedLog implements ReplicatedLog {
   }
 
   /** Marks the log as unsettled after a proposal timed out. The entry is still in the log and may be applied later. */
-  #stalled(): void {
+  #markStalled(): void {
     if (!this.#isSettled || this.node.status().role !== 'leader') return;
     this.#isSettled = false;
     this.#onStall();
   }
 
   /** Names the nodes with full disks, because the client may be connected to another node. */
-  #shortOfRoom({ full, silent }: RaftError): string {
+  #describeFullDisks({ full, silent }: RaftError): string {
     const named = (ids: readonly number[]): string =>
       ids.map((id) => `${this.#nameOf(id) ?? id}${id === this.id ? ' (the leader)' : ''}`).join(' and ');
-    const unheard = silent.length === 0 ? '' : `, and ${named(silent)} cannot be reached`;
-    return `no disk space is left for the log on ${named(full)}${unheard}`;
+    const unreachable = silent.length === 0 ? '' : `, and ${named(silent)} cannot be reached`;
+    return `no disk space is left for the log on ${named(full)}${unreachable}`;
   }
 }
 
@@ -279,7 +279,7 @@ function startingError(): DcacheError {
   return new DcacheError('no-leader', 'this node is starting; try again in a moment');
 }
 
-function nothing(): void {}
+function noop(): void {}
 
 function rethrow(error: unknown): never {
   if (!(error instanceof RaftError)) throw error;

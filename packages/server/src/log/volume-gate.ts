@@ -5,7 +5,7 @@ import { type CacheStateMachine, mayGrow } from '@dcache/state';
 /** A script that begins with a removal may exceed the limit by this much, so that workers can finish and trim jobs. */
 const slackBytes = 1_048_576;
 /** With less space than this, ordinary writes fail. */
-const minRoomBytes = 1_024;
+const minFreeBytes = 1_024;
 
 /**
  * Rejects writes that add data, early enough that the next snapshot fits and deletes always work. Runs on the leader.
@@ -18,10 +18,10 @@ export class VolumeGate {
   hasDemand = false;
   readonly #state: Pick<CacheStateMachine, 'store' | 'sizeBytes' | 'revision'>;
   /** The growth admitted since the last applied write, for example within the current batch. */
-  #passedBytes = 0;
+  #admittedBytes = 0;
   #revision = 0;
   /** The growth of the last rejected write, until there is space for it. */
-  #wantedBytes = 0;
+  #rejectedBytes = 0;
 
   constructor(state: Pick<CacheStateMachine, 'store' | 'sizeBytes' | 'revision'>) {
     this.#state = state;
@@ -29,21 +29,21 @@ export class VolumeGate {
 
   /** Whether ordinary writes are rejected. One huge value that does not fit is not enough. */
   get isFull(): boolean {
-    return this.maxBytes - this.#state.sizeBytes < Math.max(minRoomBytes, Math.min(this.#wantedBytes, slackBytes));
+    return this.maxBytes - this.#state.sizeBytes < Math.max(minFreeBytes, Math.min(this.#rejectedBytes, slackBytes));
   }
 
   /** Sets the current limit. Call this periodically. */
   update(maxBytes: number): void {
     this.maxBytes = maxBytes;
-    if (!this.isFull) this.#wantedBytes = 0;
+    if (!this.isFull) this.#rejectedBytes = 0;
     this.hasDemand = false;
-    this.#passedBytes = 0;
+    this.#admittedBytes = 0;
   }
 
   /** Throws a `DcacheError` with the code `disk-full` if the command would grow the state beyond the limit. */
   check(command: Command): void {
     const { sizeBytes, revision } = this.#state;
-    if (revision !== this.#revision) this.#passedBytes = 0;
+    if (revision !== this.#revision) this.#admittedBytes = 0;
     this.#revision = revision;
     const growth = this.#growthOf(command);
     if (growth <= 0 || isStoredSetting(command)) return;
@@ -52,12 +52,12 @@ export class VolumeGate {
       command.type === CommandType.transaction &&
       command.atomic &&
       (command.atomic.mayExceed || !mayGrow(command.writes[0]!));
-    if (sizeBytes + this.#passedBytes + growth <= this.maxBytes + (hasSlack ? slackBytes : 0)) {
-      this.#passedBytes += growth;
+    if (sizeBytes + this.#admittedBytes + growth <= this.maxBytes + (hasSlack ? slackBytes : 0)) {
+      this.#admittedBytes += growth;
       return;
     }
     this.refusals++;
-    this.#wantedBytes = growth;
+    this.#rejectedBytes = growth;
     throw new DcacheError(
       'disk-full',
       'the data volume has no space for more data; nothing was done; delete keys or expand the volume',
@@ -66,7 +66,7 @@ export class VolumeGate {
 
   /** Whether these commands may use the last space of a full disk. */
   freesSpace(commands: readonly Command[]): boolean {
-    return commands.some(({ type }) => type !== CommandType.touch) && commands.every((one) => this.#growthOf(one) <= 0);
+    return commands.some(({ type }) => type !== CommandType.touch) && commands.every((command) => this.#growthOf(command) <= 0);
   }
 
   /** Estimates the bytes that a command adds. Replacing a value counts as growth, as it does when Redis is full. */

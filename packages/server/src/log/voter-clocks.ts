@@ -15,7 +15,7 @@ export class VoterClocks {
   readonly #clock: TimeSource;
   readonly #ownAheadMs: number;
   /**
-   * For each Raft id, the difference between that node's wall clock and the monotonic clock of this node. The most
+   * For each Raft ID, the difference between that node's wall clock and the monotonic clock of this node. The most
    * recently received one is last.
    */
   readonly #aheadMs = new Map<number, number>();

@@ -51,7 +51,7 @@ export interface Announcement {
   readonly isBackupFailing: boolean;
   /** The names of the lost nodes that this node has seen fail: see `lost-nodes.ts`. */
   readonly lostNodes: readonly string[] | undefined;
-  /** The Raft ids of members that may be failing over: see `backup/lease/possible-successors.ts`. */
+  /** The Raft IDs of members that may be failing over: see `backup/lease/possible-successors.ts`. */
   readonly missing: readonly number[] | undefined;
   /** Set on a surviving member when a majority of its cluster has restarted without data. */
   readonly hasLostQuorum: boolean;
@@ -96,7 +96,7 @@ const positiveInteger = (name: string): Codec<number | undefined> =>
   tag(name, (value) => (Number.isSafeInteger(+value) && +value > 0 ? +value : undefined));
 
 function choice<const Value extends string>(name: string, ...choices: Value[]): Codec<Value | undefined> {
-  return tag(name, (value) => choices.find((one) => one === value));
+  return tag(name, (value) => choices.find((choice) => choice === value));
 }
 
 function flag(name: string, value: string): Codec<boolean> {

@@ -48,14 +48,14 @@ export class BootstrapVote {
       (member) => member.status !== 'left' && (announcementOf(member).cluster || announcementOf(member).founder),
     );
     const alive = others.filter((member) => member.status === 'alive' && announcementOf(member).raftId);
-    const equals = alive.filter((member) => announcementOf(member).expect);
-    const [lower] = equals.filter(({ name }) => name < this.#name).sort((a, b) => (a.name < b.name ? -1 : 1));
+    const participants = alive.filter((member) => announcementOf(member).expect);
+    const [lower] = participants.filter(({ name }) => name < this.#name).sort((a, b) => (a.name < b.name ? -1 : 1));
     const obstacle = founder
       ? `${founder.name} has a cluster, or is about to bootstrap one`
-      : (this.#tooFew(equals, alive.length + 1, listed) ?? (lower && `${lower.name} will bootstrap the cluster`));
+      : (this.#describeShortfall(participants, alive.length + 1, listed) ?? (lower && `${lower.name} will bootstrap the cluster`));
 
     const backed = this.#backed;
-    if (backed && backed.name !== this.#name && isUpheld(backed, others)) {
+    if (backed && backed.name !== this.#name && isClaimActive(backed, others)) {
       this.#obstacle = `${backed.name} will bootstrap the cluster; if that node is permanently gone, restart this node`;
       return false;
     }
@@ -67,24 +67,24 @@ export class BootstrapVote {
     }
     const own = backed?.name === this.#name ? backed : { name: this.#name, id: this.#newId() };
     this.#backed = own;
-    const missing = equals.filter((member) => announcementOf(member).backs !== own.id);
+    const missing = participants.filter((member) => announcementOf(member).backs !== own.id);
     this.#obstacle = `no vote yet from ${missing.map(({ name }) => name).join(', ')}`;
     return missing.length === 0;
   }
 
-  #tooFew(equals: readonly PoolMember[], met: number, listed: number): string | undefined {
-    const expect = Math.max(this.#expect, ...equals.map((member) => announcementOf(member).expect ?? 0));
-    if (equals.length + 1 < expect)
-      return `discovered ${equals.length + 1} of the ${expect} nodes required by ${settingName('bootstrap-expect')}`;
+  #describeShortfall(participants: readonly PoolMember[], discovered: number, listed: number): string | undefined {
+    const expect = Math.max(this.#expect, ...participants.map((member) => announcementOf(member).expect ?? 0));
+    if (participants.length + 1 < expect)
+      return `discovered ${participants.length + 1} of the ${expect} nodes required by ${settingName('bootstrap-expect')}`;
     // Of two groups that cannot reach each other, only one can have the majority.
-    if (2 * met <= listed)
-      return `${settingName('join')} resolves to ${listed} nodes, but only ${met} were discovered, which is not a majority`;
+    if (2 * discovered <= listed)
+      return `${settingName('join')} resolves to ${listed} nodes, but only ${discovered} were discovered, which is not a majority`;
     return undefined;
   }
 }
 
 /** Whether the claimant has bootstrapped or still may. A failed claimant counts, because it may only be partitioned. */
-function isUpheld({ name, id }: Claim, others: readonly PoolMember[]): boolean {
+function isClaimActive({ name, id }: Claim, others: readonly PoolMember[]): boolean {
   const claimant = others.find((member) => member.name === name);
   if (claimant === undefined || claimant.status === 'left') return false;
   const { claim, cluster } = announcementOf(claimant);

@@ -2,7 +2,7 @@ import type { RaftStatus } from '@dcache/raft';
 import { intervalMs } from './member-health.js';
 
 /** The state of the log. When it changes, the reason for a failed change may be gone. */
-type Place = Pick<RaftStatus, 'term' | 'appliedIndex'>;
+type LogPosition = Pick<RaftStatus, 'term' | 'appliedIndex'>;
 
 /** Backoff bounds, in intervals of the membership loop. The maximum is five seconds. */
 const firstPause = 1;
@@ -15,14 +15,14 @@ const longestPause = 5_000 / intervalMs;
 export class ChangeBackoff {
   /** The length of the current pause, and how much of it is left, in intervals. */
   #length = 0;
-  #left = 0;
-  #place: Place | undefined;
+  #remaining = 0;
+  #position: LogPosition | undefined;
 
-  /** Starts a pause after a change has failed at `place`. */
-  begin({ term, appliedIndex }: Place): void {
+  /** Starts a pause after a change has failed at `position`. */
+  begin({ term, appliedIndex }: LogPosition): void {
     this.#length = this.#isSame({ term, appliedIndex }) ? Math.min(2 * this.#length, longestPause) : firstPause;
-    this.#left = this.#length;
-    this.#place = { term, appliedIndex };
+    this.#remaining = this.#length;
+    this.#position = { term, appliedIndex };
   }
 
   /** Whether changes have kept failing for more than a second without any progress in the log. */
@@ -30,16 +30,16 @@ export class ChangeBackoff {
     return this.#length * intervalMs > 1_000;
   }
 
-  /** Call it once for each interval. */
+  /** Call this once for each interval. */
   tick(): void {
-    if (this.#left > 0) this.#left--;
+    if (this.#remaining > 0) this.#remaining--;
   }
 
-  lasts(place: Place): boolean {
-    return this.#left > 0 && this.#isSame(place);
+  lasts(position: LogPosition): boolean {
+    return this.#remaining > 0 && this.#isSame(position);
   }
 
-  #isSame({ term, appliedIndex }: Place): boolean {
-    return this.#place?.term === term && this.#place.appliedIndex === appliedIndex;
+  #isSame({ term, appliedIndex }: LogPosition): boolean {
+    return this.#position?.term === term && this.#position.appliedIndex === appliedIndex;
   }
 }

@@ -82,10 +82,10 @@ export function decideAction(view: ClusterView): ClusterAction {
   const { cluster, backup } = view;
   // A claiming node must not join the old cluster, because its claim would then take the backup from its own cluster.
   if (backup?.state === 'reading' || backup?.state === 'claiming') return { kind: 'continue' };
-  if (backup?.state === 'standby') return ofStandby(view, backup);
-  if (cluster === undefined) return ofNewNode(view, backup?.last);
+  if (backup?.state === 'standby') return standbyAction(view, backup);
+  if (cluster === undefined) return newNodeAction(view, backup?.last);
   // Age must not count here: the older cluster hands the backup over to the younger one, so both would stop serving.
-  if (backup) return ofMember(cluster, backup);
+  if (backup) return memberAction(cluster, backup);
   const senior = view.yields ? seniorOf(cluster, view.others) : undefined;
   return senior === undefined ? { kind: 'continue' } : { kind: 'superseded', cluster: senior };
 }
@@ -97,13 +97,13 @@ export function isRetired(member: PoolMember, last: LastRecord | undefined): boo
   return cluster === last.cluster ? last.isReleased : last.predecessors.includes(cluster);
 }
 
-function ofNewNode({ others }: ClusterView, last: LastRecord | undefined): ClusterAction {
+function newNodeAction({ others }: ClusterView, last: LastRecord | undefined): ClusterAction {
   const clusters = new Set(joinable(others, last).map(clusterOf));
   if (last && clusters.has(last.cluster)) return { kind: 'join', cluster: last.cluster };
   return clusters.size === 1 ? { kind: 'join', cluster: [...clusters][0]! } : { kind: 'continue' };
 }
 
-function ofStandby({ others, isStandalone }: ClusterView, backup: BackupView): ClusterAction {
+function standbyAction({ others, isStandalone }: ClusterView, backup: BackupView): ClusterAction {
   const { last } = backup;
   // Of several instances that find an empty backup, the conditional write lets one bootstrap.
   if (backup.isDiscovering && !last) return { kind: 'promote' };
@@ -118,7 +118,7 @@ function ofStandby({ others, isStandalone }: ClusterView, backup: BackupView): C
   return { kind: 'probe' };
 }
 
-function ofMember(cluster: string, backup: BackupView): ClusterAction {
+function memberAction(cluster: string, backup: BackupView): ClusterAction {
   const { last } = backup;
   if (last && last.cluster !== cluster) return { kind: backup.hasWritten ? 'enter-standby' : 'refuse' };
   if (backup.hasDiverged || backup.hasNewerFormat) return { kind: 'enter-standby' };
@@ -139,7 +139,7 @@ export function isVacant({ last, isRequested }: Pick<BackupView, 'last' | 'isReq
 }
 
 function joinable(others: readonly PoolMember[], last: LastRecord | undefined): PoolMember[] {
-  return others.filter((one) => clusterOf(one) && !announcementOf(one).isStandalone && !isRetired(one, last));
+  return others.filter((other) => clusterOf(other) && !announcementOf(other).isStandalone && !isRetired(other, last));
 }
 
 const clusterOf = (member: PoolMember): string | undefined => announcementOf(member).cluster;

@@ -28,7 +28,7 @@ export interface ClusterWatchOptions {
 }
 
 /** How long a restarted node may see only nodes of other clusters before it stops, in milliseconds. */
-const strangersMs = 3_000;
+const foreignPoolTimeoutMs = 3_000;
 /** A member that gossip wrongly reports as failed refutes the report within this time. */
 const refutationMs = 3_000;
 /** A leader that was paused finds its successor in the backup within this time, in milliseconds. */
@@ -51,7 +51,7 @@ export class ClusterWatch {
   readonly #options: ClusterWatchOptions;
   /** The keys of the problems that were logged in this interval. */
   readonly #logged = new Set<string>();
-  #cancelAgain: (() => void) | undefined;
+  #cancelReminder: (() => void) | undefined;
   #cancelPoll: (() => void) | undefined;
   #isStopped = false;
   /** Never reset, because a node adopts at most one cluster. */
@@ -64,8 +64,8 @@ export class ClusterWatch {
   #aloneSinceMs: number | undefined;
   /** The other cluster that a leader with a backup sees, and since when. */
   #rival: { readonly cluster: string; readonly sinceMs: number } | undefined;
-  #hasEnded = false;
-  #hasFounded = false;
+  #hasFailed = false;
+  #hasBootstrapped = false;
   /** When the node last logged that it keeps its name, in monotonic milliseconds. */
   #loggedNameMs = Number.NEGATIVE_INFINITY;
 
@@ -74,8 +74,8 @@ export class ClusterWatch {
   }
 
   /** Whether this node has bootstrapped its cluster since it started. */
-  get hasFounded(): boolean {
-    return this.#hasFounded;
+  get hasBootstrapped(): boolean {
+    return this.#hasBootstrapped;
   }
 
   /** Whether this node has chosen a cluster to join since it started. */
@@ -85,26 +85,26 @@ export class ClusterWatch {
 
   /** Whether this node has no cluster yet, or has just bootstrapped a cluster and is its only member. */
   get isAlone(): boolean {
-    return this.#options.log.cluster === undefined || (this.#hasFounded && !this.#hasSeenOwn);
+    return this.#options.log.cluster === undefined || (this.#hasBootstrapped && !this.#hasSeenOwn);
   }
 
   /**
    * Whether this node wins a name conflict without a vote of the gossip pool. It does if the other node belongs to a
-   * different cluster, and this node is standalone or has data to lose. The conflict is logged immediately, and then
-   * every five minutes.
+   * different cluster or to none, and this node is standalone or has data to lose. The conflict is logged immediately,
+   * and then every five minutes.
    */
   keepsName(conflict: Pick<ConflictReport, 'name' | 'other' | 'tags'>): boolean {
     const { log, isStandalone, isWrittenTo, clock, logger } = this.#options;
     const { name, other } = conflict;
-    const theirs = announcementOf(conflict).cluster;
-    if (log.cluster === undefined || theirs === log.cluster || !(isStandalone || isWrittenTo())) return false;
+    const otherCluster = announcementOf(conflict).cluster;
+    if (log.cluster === undefined || otherCluster === log.cluster || !(isStandalone || isWrittenTo())) return false;
     const nowMs = clock.monotonicMs();
-    // A node without a cluster has only just started. The vote of the pool decides.
-    if (theirs === undefined || nowMs - this.#loggedNameMs < logAgainMs) return true;
+    // Do not log a node without a cluster: it has just started, and will stop when it loses the pool's vote.
+    if (otherCluster === undefined || nowMs - this.#loggedNameMs < logAgainMs) return true;
     this.#loggedNameMs = nowMs;
     logger.error(
-      { cluster: log.cluster, seen: theirs, other },
-      `gossip discovered a node in cluster ${theirs} that is also named ${name}; ` +
+      { cluster: log.cluster, seen: otherCluster, other },
+      `gossip discovered a node in cluster ${otherCluster} that is also named ${name}; ` +
         `this node keeps its name, because ${this.#whyKept}; give ` +
         settingAdvice('id', (id) => `one of the nodes a different ${id}, and `) +
         'each cluster its own Serf key',
@@ -113,12 +113,12 @@ export class ClusterWatch {
   }
 
   markBootstrapped(): void {
-    this.#hasFounded = true;
+    this.#hasBootstrapped = true;
   }
 
   stop(): void {
     this.#isStopped = true;
-    this.#cancelAgain?.();
+    this.#cancelReminder?.();
     this.#cancelPoll?.();
   }
 
@@ -136,7 +136,7 @@ export class ClusterWatch {
     const own = log.cluster;
     this.#logStandalone(own, others);
     if (own === undefined && this.#delaysChoice(action)) return;
-    if (action.kind === 'superseded') this.#end(new SupersededError(own!, action.cluster));
+    if (action.kind === 'superseded') this.#fail(new SupersededError(own!, action.cluster));
     else if (action.kind === 'join' && own === undefined && !this.#isAdopting) {
       this.#isAdopting = true;
       try {
@@ -144,7 +144,7 @@ export class ClusterWatch {
       } catch (error) {
         onFatal(error as Error);
       }
-    } else this.#judge(own, this.#rivals());
+    } else this.#checkForeignClusters(own, this.#rivals());
   }
 
   /** Checks the pool. Returns whether another node belongs to a cluster. */
@@ -191,7 +191,7 @@ export class ClusterWatch {
     return this.#options.isStandalone ? 'it runs with --standalone' : 'clients have written to it';
   }
 
-  #judge(own: string | undefined, pool: ReadonlyMap<string, number>): void {
+  #checkForeignClusters(own: string | undefined, pool: ReadonlyMap<string, number>): void {
     if (own !== undefined && pool.has(own)) this.#hasSeenOwn = true;
     const foreign = [...pool].filter(([cluster]) => cluster !== own).sort(([, a], [, b]) => b - a)[0];
     if (!foreign || (own === undefined && pool.size < 2)) return;
@@ -199,20 +199,20 @@ export class ClusterWatch {
     const backup = this.#options.backup?.();
     // With a backup, the other cluster may be about to enter standby. If this node stopped too, neither would serve.
     if (backup) return this.#reportRival(foreign[0], backup);
-    if (yields && own !== undefined && isOlder(own, foreign[0]) && this.#isLed(own)) {
+    if (yields && own !== undefined && isOlder(own, foreign[0]) && this.#hasLeader(own)) {
       this.#logYounger(foreign[0]);
       return;
     }
-    const keeps = own !== undefined && !this.#hasSeenOwn && (isStandalone || (this.#hasFounded && isWrittenTo()));
+    const keeps = own !== undefined && !this.#hasSeenOwn && (isStandalone || (this.#hasBootstrapped && isWrittenTo()));
     this.#logForeign([...new Set([...pool.keys(), ...(own === undefined ? [] : [own])])].sort(), keeps);
     if (own === undefined || this.#hasSeenOwn) return;
     const [cluster, count] = foreign;
     const nodes = count === 1 ? 'one node' : `${count} nodes`;
-    if (this.#hasFounded) {
+    if (this.#hasBootstrapped) {
       // If both clusters were just bootstrapped, only one node may stop. A node that joins with another cluster's data
       // directory always stops.
       if (keeps || (count === 1 && (own < cluster || !this.#isFresh(cluster)))) return;
-      this.#end(
+      this.#fail(
         new StartError(
           'foreign',
           `this node bootstrapped cluster ${own} alone, but cluster ${cluster} of ${nodes} already existed; they ` +
@@ -222,9 +222,9 @@ export class ClusterWatch {
       );
     } else if (log.isDurable && joins) {
       this.#aloneSinceMs ??= clock.monotonicMs();
-      if (clock.monotonicMs() - this.#aloneSinceMs < strangersMs) this.#pollAfter(strangersMs);
+      if (clock.monotonicMs() - this.#aloneSinceMs < foreignPoolTimeoutMs) this.#pollAfter(foreignPoolTimeoutMs);
       else
-        this.#end(
+        this.#fail(
           new StartError(
             'foreign',
             `${settingName('data-dir')} ${log.dataDir} belongs to cluster ${own}, but ${settingName('join')} points ` +
@@ -244,7 +244,7 @@ export class ClusterWatch {
     if (this.#rival?.cluster !== seen) this.#rival = { cluster: seen, sinceMs: clock.monotonicMs() };
     const leftMs = this.#rival.sinceMs + successorMs - clock.monotonicMs();
     if (leftMs > 0) this.#pollAfter(leftMs);
-    else if (this.#isDue(`rival ${seen}`))
+    else if (this.#shouldLog(`rival ${seen}`))
       logger.error(
         { cluster: log.cluster, seen },
         `the gossip pool contains several clusters that share no data: cluster ${seen} has another backup location, ` +
@@ -260,19 +260,19 @@ export class ClusterWatch {
       .some((other) => !other.isStandalone && other.cluster === cluster && other.founder === 'founded');
   }
 
-  #end(error: Error): void {
-    if (this.#hasEnded) return;
-    this.#hasEnded = true;
+  #fail(error: Error): void {
+    if (this.#hasFailed) return;
+    this.#hasFailed = true;
     this.#options.onFatal(error);
   }
 
-  #isLed(cluster: string): boolean {
+  #hasLeader(cluster: string): boolean {
     const alive = this.#options.serf.members().filter(({ status }) => status === 'alive');
     return alive.map(announcementOf).some((member) => member.cluster === cluster && member.leads);
   }
 
   #logYounger(seen: string): void {
-    if (!this.#isDue(`younger ${seen}`)) return;
+    if (!this.#shouldLog(`younger ${seen}`)) return;
     const { log, logger } = this.#options;
     logger.error(
       { cluster: log.cluster, seen },
@@ -282,10 +282,10 @@ export class ClusterWatch {
 
   #logForeign(clusters: readonly string[], keeps: boolean): void {
     const seen = clusters.join(', ');
-    if (!this.#isDue(`clusters ${seen} ${keeps}`)) return;
+    if (!this.#shouldLog(`clusters ${seen} ${keeps}`)) return;
     const { log, logger, yields } = this.#options;
     const advice =
-      yields && clusters.some((one) => clusters.some((other) => isOlder(one, other)))
+      yields && clusters.some((cluster) => clusters.some((other) => isOlder(cluster, other)))
         ? "the nodes of the younger cluster will stop when they see the older cluster's leader."
         : `was a node started with ${bootstrapName()} twice?`;
     const own = keeps
@@ -305,9 +305,9 @@ export class ClusterWatch {
       const { name } = member;
       const other = announcementOf(member);
       if (isStandalone && other.raftId && !other.cluster) {
-        if (this.#isDue(`refused ${name}`))
+        if (this.#shouldLog(`refused ${name}`))
           logger.warn({ name }, `cannot add ${name}: this node runs with --standalone`);
-      } else if (own === undefined && other.isStandalone && this.#isDue(`standalone ${name}`))
+      } else if (own === undefined && other.isStandalone && this.#shouldLog(`standalone ${name}`))
         logger.error(
           { name },
           `${name} runs with --standalone and will not add this node; start ${name} with ${bootstrapName()} ` +
@@ -317,10 +317,10 @@ export class ClusterWatch {
   }
 
   /** Whether a problem must be logged: when it is new, and at intervals while it lasts. */
-  #isDue(key: string): boolean {
+  #shouldLog(key: string): boolean {
     if (this.#logged.has(key)) return false;
     if (this.#logged.size === 0)
-      this.#cancelAgain = this.#options.clock.after(logAgainMs, () => {
+      this.#cancelReminder = this.#options.clock.after(logAgainMs, () => {
         this.#logged.clear();
         void this.poll();
       });

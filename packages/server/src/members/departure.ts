@@ -14,7 +14,7 @@ const leaveTimeoutMs = 3_000;
  */
 const maxLeaveMs = 9_000;
 /** Interval between requests, because the leader may change. */
-const askEveryMs = 250;
+const retryMs = 250;
 
 /**
  * A leader that leaves waits this long for the requests of other leaving voters, in milliseconds. It removes them
@@ -24,7 +24,7 @@ const othersFirstMs = 300;
 /** Interval at which a departing leader checks whether those voters have been removed. */
 const pollIntervalMs = 20;
 /** How long the last voter waits for a learner to respond. Right after a quorum check, no learner counts as active. */
-const heirMs = 1_000;
+const successorTimeoutMs = 1_000;
 
 /**
  * The outcome of a departure. The node has `left` the configuration, remains as the `last` voter, or is `unheard`,
@@ -65,31 +65,31 @@ export class Departure {
   async leave(): Promise<DepartureResult> {
     const startMs = this.#clock.monotonicMs();
     let deadlineMs = startMs + leaveTimeoutMs;
-    let known = '';
+    let lastState = '';
     let wasMember = false;
     let hasWaited = false;
-    let heirWaitedMs = 0;
+    let successorWaitedMs = 0;
     while (this.#clock.monotonicMs() < deadlineMs) {
       const { confState } = this.#log.status();
       const state = [this.#log.leader(), confState.voters, confState.learners].join(' ');
-      if (state !== known) deadlineMs = Math.min(this.#clock.monotonicMs() + leaveTimeoutMs, startMs + maxLeaveMs);
-      known = state;
+      if (state !== lastState) deadlineMs = Math.min(this.#clock.monotonicMs() + leaveTimeoutMs, startMs + maxLeaveMs);
+      lastState = state;
       const isMember = confState.voters.includes(this.#log.id) || confState.learners.includes(this.#log.id);
       // A node that has a leader but is not in its own configuration may have been added without having applied that
       // yet. It must still be removed, because the others would count its vote.
       if (!isMember && (wasMember || this.#log.leader() === 0)) return 'left';
       wasMember ||= isMember;
-      const heir = this.#isLastVoter() ? this.#heir() : undefined;
-      if (this.#isLastVoter() && heir === undefined) {
-        if (confState.learners.length === 0 || heirWaitedMs >= heirMs) return 'last';
-        heirWaitedMs += pollIntervalMs;
+      const successor = this.#isLastVoter() ? this.#findSuccessor() : undefined;
+      if (this.#isLastVoter() && successor === undefined) {
+        if (confState.learners.length === 0 || successorWaitedMs >= successorTimeoutMs) return 'last';
+        successorWaitedMs += pollIntervalMs;
         await pause(this.#clock, pollIntervalMs);
         continue;
       }
       if (this.#log.leader() === this.#log.id) {
         if (!hasWaited) await pause(this.#clock, othersFirstMs);
         else if (this.#membership.hasLeavingVoters) await pause(this.#clock, pollIntervalMs);
-        else if (heir !== undefined) await this.#promote(heir);
+        else if (successor !== undefined) await this.#promote(successor);
         else await this.#transfer(deadlineMs - this.#clock.monotonicMs());
         hasWaited = true;
       } else if (await this.#askToBeRemoved()) return 'left';
@@ -124,7 +124,7 @@ export class Departure {
     const transfer = this.#log
       .transferLeadership(undefined, { mayBeFull: true })
       // There may be no suitable voter now. The caller tries again.
-      .catch(() => pause(this.#clock, askEveryMs));
+      .catch(() => pause(this.#clock, retryMs));
     await Promise.race([transfer, pause(this.#clock, withinMs)]);
   }
 
@@ -134,16 +134,16 @@ export class Departure {
   }
 
   /** The learner that can take over from the last voter. */
-  #heir(): number | undefined {
+  #findSuccessor(): number | undefined {
     const { progress, confState } = this.#log.status();
     if (confState.learners.length === 0) return undefined;
-    const heirs = progress.filter(({ isLearner, isActive }) => isLearner && isActive);
-    return heirs.sort((a, b) => b.matchIndex - a.matchIndex)[0]?.id;
+    const candidates = progress.filter(({ isLearner, isActive }) => isLearner && isActive);
+    return candidates.sort((a, b) => b.matchIndex - a.matchIndex)[0]?.id;
   }
 
   async #promote(id: number): Promise<void> {
     // Promotion fails if the learner is too far behind or another change is in progress. The caller retries.
-    await this.#log.changeMember({ type: 'promote', id }).catch(() => pause(this.#clock, askEveryMs));
+    await this.#log.changeMember({ type: 'promote', id }).catch(() => pause(this.#clock, retryMs));
   }
 
   #askToBeRemoved(): Promise<boolean> {
@@ -153,7 +153,7 @@ export class Departure {
         this.#onResponse = undefined;
         resolve(isRemoved);
       };
-      const cancel = this.#clock.after(askEveryMs, () => settle(false));
+      const cancel = this.#clock.after(retryMs, () => settle(false));
       this.#onResponse = (isRemoved) => {
         // After a refusal, wait for the timeout, then ask the current leader.
         if (isRemoved) settle(true);

@@ -13,7 +13,7 @@ const retries = { tryMs: 2_000, firstWaitMs: 250, lastWaitMs: 1_000 };
  * cluster to join.
  */
 export class Discovery {
-  /** The latest error of the present search. */
+  /** The latest error from the current search. */
   fault: { readonly text: string; readonly reason?: JoinReason | undefined } | undefined;
   readonly #serf: Pick<Gossip, 'seek' | 'members' | 'localMember' | 'otherAddresses'>;
   #search: { readonly key: string; readonly seeker: Pick<Seeker, 'stop'> } | undefined;
@@ -32,7 +32,7 @@ export class Discovery {
     return this.#serf.otherAddresses?.slice(0, maxAddresses) ?? [];
   }
 
-  /** The addresses for the next record of this cluster, beginning with that of this node. */
+  /** The addresses for the next record of this cluster, beginning with this node's address. */
   addressesOf(cluster: string): string[] {
     const self = this.#serf.localMember();
     const others = this.#serf

@@ -23,54 +23,54 @@ export interface ExpectingNode {
 const stepMs = 50;
 /** Interval at which the `join` addresses are resolved again, and the time limit for that, in milliseconds. */
 const resolveMs = 1_000;
-const tryMs = 5_000;
+const lookupTimeoutMs = 5_000;
 /**
  * How long the chosen node waits for listed nodes that do not respond, because they may have a cluster. In
  * milliseconds.
  */
 const maxSilentMs = 30_000;
 /** When the node first logs what it waits for, and how often it does again, in milliseconds. */
-const firstSayMs = 5_000;
+const firstLogMs = 5_000;
 const logAgainMs = 60_000;
 
 /** Waits for the vote. Resolves to true if this node is elected to bootstrap, or to false if a cluster exists. */
 export async function isElectedToBootstrap(node: ExpectingNode): Promise<boolean> {
   const { serf, name, vote, clock, logger } = node;
-  const hasEnded = new AbortController();
+  const stopping = new AbortController();
   // Unknown until the addresses are resolved.
   let listed: number | undefined;
   let endpoints: readonly string[] = [];
   /** The endpoints at which the last attempt has ended before its time limit. */
   const responsive = new Set<string>();
   const search = async (): Promise<void> => {
-    while (!hasEnded.signal.aborted) {
+    while (!stopping.signal.aborted) {
       endpoints = await resolveAll(node);
       listed = countNodes(endpoints, ownEndpoint(node));
-      if (!hasEnded.signal.aborted) contact(node, endpoints, responsive);
-      await pause(clock, resolveMs, hasEnded.signal);
+      if (!stopping.signal.aborted) contact(node, endpoints, responsive);
+      await pause(clock, resolveMs, stopping.signal);
     }
   };
   void search();
   let chosenMs: number | undefined;
-  let sayAtMs = clock.monotonicMs() + firstSayMs;
+  let logAtMs = clock.monotonicMs() + firstLogMs;
   try {
     for (; !node.isSettled(); await pause(clock, stepMs)) {
       if (listed === undefined) continue;
       const before = JSON.stringify(vote.announcement);
       const others = serf.members().filter((member) => member.name !== name && node.counts(member));
       const isChosen = vote.step(others, listed);
-      const silent = isChosen ? unmet(node, endpoints).filter((endpoint) => !responsive.has(endpoint)) : [];
+      const silent = isChosen ? undiscovered(node, endpoints).filter((endpoint) => !responsive.has(endpoint)) : [];
       chosenMs = isChosen ? (chosenMs ?? clock.monotonicMs()) : undefined;
       if (chosenMs !== undefined && (silent.length === 0 || clock.monotonicMs() > chosenMs + maxSilentMs)) return true;
       if (JSON.stringify(vote.announcement) !== before) node.announce();
-      if (clock.monotonicMs() < sayAtMs) continue;
-      sayAtMs = clock.monotonicMs() + logAgainMs;
+      if (clock.monotonicMs() < logAtMs) continue;
+      logAtMs = clock.monotonicMs() + logAgainMs;
       const obstacle = isChosen ? `no response from ${silent.join(', ')}, which may already have a cluster` : vote.obstacle;
       logger.warn({ id: name, waitsForPeers: true }, `waiting for a cluster: ${obstacle}`);
     }
     return false;
   } finally {
-    hasEnded.abort();
+    stopping.abort();
   }
 }
 
@@ -89,14 +89,14 @@ function ownEndpoint({ serf, name }: ExpectingNode): string {
 /** Resolves the `join` addresses to endpoints. A name that does not resolve counts as one node. */
 async function resolveAll({ join, clock }: ExpectingNode): Promise<string[]> {
   const resolve = ({ host, port }: Address): Promise<string[]> =>
-    inTime(clock, tryMs, lookUp(host), () => new Error('no response')).then(
+    inTime(clock, lookupTimeoutMs, lookUp(host), () => new Error('no response')).then(
       (found) => found.map(({ address }) => formatAddress(address, port)),
       () => [formatAddress(host, port)],
     );
   return (await Promise.all(join.map(resolve))).flat();
 }
 
-function unmet({ serf }: ExpectingNode, endpoints: readonly string[]): string[] {
+function undiscovered({ serf }: ExpectingNode, endpoints: readonly string[]): string[] {
   const alive = serf.members().filter(({ status }) => status === 'alive');
   const known = new Set(alive.map(({ address, port }) => formatAddress(address, port)));
   return endpoints.filter((endpoint) => !known.has(endpoint));
@@ -107,7 +107,7 @@ function unmet({ serf }: ExpectingNode, endpoints: readonly string[]): string[] 
  * may gain addresses later. Errors are ignored here, because the `Joiner` logs them.
  */
 function contact(node: ExpectingNode, endpoints: readonly string[], responsive: Set<string>): void {
-  for (const endpoint of unmet(node, endpoints)) {
+  for (const endpoint of undiscovered(node, endpoints)) {
     const signal = AbortSignal.timeout(resolveMs);
     const note = (): void => void (signal.aborted ? responsive.delete(endpoint) : responsive.add(endpoint));
     node.serf.join([endpoint], { signal }).then(note, note);

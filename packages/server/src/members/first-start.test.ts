@@ -3,15 +3,15 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { reasonToSkipWait, takeFirstStart } from './first-start.js';
+import { reasonToSkipWait, consumeFirstStartFile } from './first-start.js';
 
 test('the file of a first start counts once, and one that cannot be deleted is an error', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'dcache-first-'));
   try {
     const path = join(folder, 'first');
     await writeFile(path, '');
-    assert.deepEqual([await takeFirstStart(path), await takeFirstStart(path)], [true, false]);
-    await assert.rejects(takeFirstStart(folder), /failed to delete --first-start-file \S+/);
+    assert.deepEqual([await consumeFirstStartFile(path), await consumeFirstStartFile(path)], [true, false]);
+    await assert.rejects(consumeFirstStartFile(folder), /failed to delete --first-start-file \S+/);
   } finally {
     await rm(folder, { recursive: true });
   }

@@ -9,7 +9,7 @@ import { mayHaveNeighbours } from './neighbours.js';
  * Deletes the file of `--first-start-file`, and returns whether it existed. The file states that there is no cluster
  * yet. This is true for one start only, so a restart must not find it, also after a power failure.
  */
-export async function takeFirstStart(path: string | undefined): Promise<boolean> {
+export async function consumeFirstStartFile(path: string | undefined): Promise<boolean> {
   if (path === undefined) return false;
   try {
     await unlink(path);

@@ -15,7 +15,7 @@ export interface ForcedQuorumOptions {
 /** How long the members have to respond, how long they then have to elect a leader, and the polling interval. */
 const surveyMs = 3_000;
 const electMs = 15_000;
-const againMs = 250;
+const pollIntervalMs = 250;
 
 /**
  * Lets the reachable nodes continue with their data, after an operator has declared the others permanently lost. The
@@ -23,21 +23,21 @@ const againMs = 250;
  * `DcacheError` (docs/design/membership.md#a-lost-majority).
  */
 export async function forceQuorum({ log, recovery, members, clock }: ForcedQuorumOptions): Promise<void> {
-  const refuse = (why: string): Error => new DcacheError('precondition-failed', `${why}; nothing was done`);
+  const preconditionError = (why: string): Error => new DcacheError('precondition-failed', `${why}; nothing was done`);
   const remaining = new Set([log.id]);
-  for (const endMs = clock.monotonicMs() + surveyMs; clock.monotonicMs() < endMs; await pause(clock, againMs)) {
-    if (log.leader() !== 0) throw refuse('the cluster has a leader, so it has not lost its majority');
+  for (const endMs = clock.monotonicMs() + surveyMs; clock.monotonicMs() < endMs; await pause(clock, pollIntervalMs)) {
+    if (log.leader() !== 0) throw preconditionError('the cluster has a leader, so it has not lost its majority');
     const gossip = members();
     const reports = recovery.survey(gossip);
-    const led = gossip.find(({ raftId }) => reports.get(raftId)?.hasLeader);
-    if (led) throw refuse(`${led.name} has a leader, so the cluster has not lost its majority`);
+    const memberWithLeader = gossip.find(({ raftId }) => reports.get(raftId)?.hasLeader);
+    if (memberWithLeader) throw preconditionError(`${memberWithLeader.name} has a leader, so the cluster has not lost its majority`);
     for (const id of reports.keys()) remaining.add(id);
   }
   const { voters } = log.status().confState;
   const lost = voters.filter((id) => !remaining.has(id));
   const isMajorityLost = 2 * lost.length >= voters.length;
   let obstacle: string | undefined;
-  for (const endMs = clock.monotonicMs() + electMs; clock.monotonicMs() < endMs; await pause(clock, againMs)) {
+  for (const endMs = clock.monotonicMs() + electMs; clock.monotonicMs() < endMs; await pause(clock, pollIntervalMs)) {
     const isPending = isMajorityLost && log.status().confState.voters.some((id) => lost.includes(id));
     if (log.leader() !== 0 && !isPending) return;
     recovery.survey(members(), remaining);

@@ -11,16 +11,16 @@ import type { LocalLog } from '../log/local-log.js';
  */
 const name = 'bootstrapping';
 
-export async function beginFounding({ dataDir }: LocalLog, cluster: string): Promise<void> {
+export async function beginBootstrap({ dataDir }: LocalLog, cluster: string): Promise<void> {
   if (dataDir !== '') await replaceFile(nodeFileSystem, dataDir, name, utf8(cluster));
 }
 
-export async function isFoundingUnfinished({ dataDir, cluster, hasHistory }: LocalLog): Promise<boolean> {
+export async function isBootstrapUnfinished({ dataDir, cluster, hasHistory }: LocalLog): Promise<boolean> {
   if (dataDir === '' || hasHistory) return false;
   const bytes = await readSmallFile(nodeFileSystem, dataDir, name);
   return bytes !== undefined && fromUtf8(bytes) === cluster;
 }
 
-export async function endFounding({ dataDir }: LocalLog): Promise<void> {
+export async function endBootstrap({ dataDir }: LocalLog): Promise<void> {
   if (dataDir !== '') await rm(join(dataDir, name), { force: true });
 }

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { silentLogger } from '@dcache/base';
 import type { Member } from '@dcache/serf';
 import { HandClock, turn } from '@dcache/testing';
-import { askForMs, type FoundingNode, shouldBootstrap } from './founding.js';
+import { askForMs, type BootstrapCandidate, shouldBootstrap } from './founding.js';
 
 /** Nodes that see each other's tags at once, if they answer. */
 class Pool {
@@ -15,10 +15,10 @@ class Pool {
   areSeedsDown = false;
 
   /** Starts to look for a cluster. `answers` tells whether its addresses lead to another node. */
-  start(name: string, answers: () => boolean, ask?: FoundingNode['ask']): Promise<boolean> {
+  start(name: string, answers: () => boolean, ask?: BootstrapCandidate['ask']): Promise<boolean> {
     const member = ([other, founder]: [string, string | undefined]) =>
       ({ name: other, status: 'alive', tags: new Map(founder === undefined ? [] : [['founder', founder]]) }) as const;
-    const parts: FoundingNode = {
+    const parts: BootstrapCandidate = {
       name,
       serf: { members: () => (answers() ? [...this.tags].map(member) : []) as unknown as Member[] },
       ask:

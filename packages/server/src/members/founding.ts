@@ -3,11 +3,11 @@ import type { Serf } from '@dcache/serf';
 import { announcementOf } from './announcement.js';
 
 /** A node that may bootstrap the cluster, and its view of the gossip pool. */
-export interface FoundingNode {
+export interface BootstrapCandidate {
   readonly serf: Pick<Serf, 'members'>;
   /** This node's name. */
   readonly name: string;
-  /** Whether a node answers at the `join` addresses within this time. */
+  /** Whether a node responds at the `join` addresses within this time. */
   readonly ask: (withinMs: number) => Promise<boolean>;
   /**
    * Whether all `join` addresses have failed and no node can be running there. A later node will discover this node.
@@ -24,7 +24,7 @@ export interface FoundingNode {
 
 /** How long the `join` addresses are tried before the node assumes that there is no cluster, in milliseconds. */
 export const askForMs = 3_000;
-const askAgainMs = 300;
+const searchPollMs = 300;
 /** How long to wait for gossip about other nodes that started at the same time, in milliseconds. */
 const settleMs = 400;
 
@@ -32,8 +32,8 @@ const settleMs = 400;
  * How long a node without `join` addresses waits for members of an existing cluster, in milliseconds. They try to reach
  * a lost member at least once a second (`lastRetryMs` in `peers.ts`, `lastWaitMs` in `joiner.ts`).
  */
-export const meetMs: number = 1_500 * timeoutScale;
-const meetAgainMs = 50;
+export const contactWaitMs: number = 1_500 * timeoutScale;
+const contactPollMs = 50;
 
 /**
  * Waits briefly before bootstrapping, and returns whether an existing cluster has contacted this node. A restarted
@@ -44,11 +44,11 @@ export async function findsEarlierCluster({
   hasCluster,
   isStopping,
   clock,
-}: Pick<FoundingNode, 'hasCluster' | 'isStopping' | 'clock'>): Promise<boolean> {
-  const deadlineMs = clock.monotonicMs() + meetMs;
+}: Pick<BootstrapCandidate, 'hasCluster' | 'isStopping' | 'clock'>): Promise<boolean> {
+  const deadlineMs = clock.monotonicMs() + contactWaitMs;
   while (!isStopping() && clock.monotonicMs() < deadlineMs) {
     if (await hasCluster()) return true;
-    await pause(clock, meetAgainMs);
+    await pause(clock, contactPollMs);
   }
   return false;
 }
@@ -58,7 +58,7 @@ export async function findsEarlierCluster({
  * several nodes start at the same time, only the first by name does: each announces that it is searching, so that of
  * any two connected nodes the later one sees the earlier one.
  */
-export async function shouldBootstrap(node: FoundingNode): Promise<boolean> {
+export async function shouldBootstrap(node: BootstrapCandidate): Promise<boolean> {
   const { clock, logger, name } = node;
   node.announce('asks');
   if (!(await findsOthers(node))) {
@@ -69,40 +69,40 @@ export async function shouldBootstrap(node: FoundingNode): Promise<boolean> {
   let waitsFor = '';
   for (;;) {
     if (node.isStopping() || (await node.hasCluster())) return false;
-    const other = founderBefore(node);
+    const other = preferredBootstrapper(node);
     if (other === undefined) {
-      // In the same turn of the event loop as the check, so that every node that joins later sees the announcement.
+      // In the same event loop turn as the check, so that every node that joins later sees the announcement.
       node.announce('founds');
       return true;
     }
     if (other !== waitsFor)
       logger.info({ id: name, founder: other }, `waiting for ${other} to bootstrap the cluster`);
     waitsFor = other;
-    await pause(clock, askAgainMs);
+    await pause(clock, searchPollMs);
   }
 }
 
-/** Whether a node answers at the addresses in time. */
-async function findsOthers(node: FoundingNode): Promise<boolean> {
+/** Whether a node responds at the addresses in time. */
+async function findsOthers(node: BootstrapCandidate): Promise<boolean> {
   const deadlineMs = node.clock.monotonicMs() + askForMs;
   for (;;) {
     const leftMs = deadlineMs - node.clock.monotonicMs();
     if (node.isStopping() || node.areSeedsDown() || leftMs <= 0) return false;
     // In short steps, because another node may join this one meanwhile.
-    if ((await node.ask(Math.min(meetAgainMs, leftMs))) || others(node).length > 0) return true;
+    if ((await node.ask(Math.min(contactPollMs, leftMs))) || others(node).length > 0) return true;
   }
 }
 
 /**
  * Returns the node that should bootstrap instead: one that has already begun, or a searching node with a lower name.
  */
-function founderBefore(node: FoundingNode): string | undefined {
-  const founders = others(node);
-  const decided = founders.find((member) => announcementOf(member).founder === 'founds');
-  return (decided ?? founders.find((member) => announcementOf(member).founder === 'asks' && member.name < node.name))
+function preferredBootstrapper(node: BootstrapCandidate): string | undefined {
+  const candidates = others(node);
+  const decided = candidates.find((member) => announcementOf(member).founder === 'founds');
+  return (decided ?? candidates.find((member) => announcementOf(member).founder === 'asks' && member.name < node.name))
     ?.name;
 }
 
-function others({ serf, name }: FoundingNode): ReturnType<Serf['members']> {
+function others({ serf, name }: BootstrapCandidate): ReturnType<Serf['members']> {
   return serf.members().filter((member) => member.name !== name && member.status === 'alive');
 }

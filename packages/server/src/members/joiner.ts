@@ -2,7 +2,7 @@ import { type Address, type Clock, formatAddress, type Logger, settingName } fro
 import type { Seeker } from '@dcache/serf';
 import type { Gossip } from './gossip.js';
 
-/** Initial and maximum retry delays. The wait before bootstrapping (`meetMs`) depends on the maximum. */
+/** Initial and maximum retry delays. The wait before bootstrapping (`contactWaitMs`) depends on the maximum. */
 const firstWaitMs = 500;
 const lastWaitMs = 1_000;
 /**
@@ -37,7 +37,7 @@ export class Joiner {
   readonly #logged = new Set<string>();
   readonly #loggedMissing = new Map<string, Set<string>>();
   #fault: string | undefined;
-  #isAnswered = false;
+  #hasResponse = false;
   #isStopped = false;
   /** Callbacks that wait for a response. */
   readonly #waiting = new Set<() => void>();
@@ -67,8 +67,8 @@ export class Joiner {
       tryMs,
       firstWaitMs,
       lastWaitMs,
-      onFound: (address, who) => this.#found(address, who),
-      onFault: (address, fault, reason) => this.#failed(address, reason === 'closed' ? withCause(fault) : fault),
+      onFound: (address, who) => this.#onFound(address, who),
+      onFault: (address, fault, reason) => this.#onFailure(address, reason === 'closed' ? withCause(fault) : fault),
     });
     void this.#seeker.start();
   }
@@ -76,12 +76,12 @@ export class Joiner {
   /** Starts the search, and waits for the first response or the time limit. Returns whether there was a response. */
   answers(withinMs: number): Promise<boolean> {
     this.start();
-    if (this.#isAnswered || this.#isStopped) return Promise.resolve(this.#isAnswered);
+    if (this.#hasResponse || this.#isStopped) return Promise.resolve(this.#hasResponse);
     return new Promise((resolve) => {
       const done = (): void => {
         cancel();
         this.#waiting.delete(done);
-        resolve(this.#isAnswered);
+        resolve(this.#hasResponse);
       };
       const cancel = this.#clock.after(withinMs, done);
       this.#waiting.add(done);
@@ -94,48 +94,48 @@ export class Joiner {
     for (const done of this.#waiting) done();
   }
 
-  #found(address: string, who: 'other' | 'self'): void {
+  #onFound(address: string, who: 'other' | 'self'): void {
     if (who === 'self') {
-      this.#failed(address, `${address}: this is this node's own address`, true);
+      this.#onFailure(address, `${address}: this is this node's own address`, true);
       return;
     }
     this.#faults.delete(address);
-    if (this.#isAnswered) return;
-    this.#isAnswered = true;
+    if (this.#hasResponse) return;
+    this.#hasResponse = true;
     this.#fault = undefined;
     if (this.#logged.size > 0) this.#logger.info({}, `reached a peer at ${this.#addresses.join(', ')}`);
     for (const done of this.#waiting) done();
     for (const missing of this.#faults.keys()) this.#logMissing(missing);
   }
 
-  #failed(address: string, fault: string, isSelf = false): void {
+  #onFailure(address: string, fault: string, isSelf = false): void {
     this.#logger.debug({ address, fault }, `cannot reach an address in ${settingName('join')}`);
     this.#faults.set(address, { fault, isSelf });
-    if (this.#isAnswered) this.#logMissing(address);
-    else if (this.#faults.size === this.#addresses.length) this.#logNobody();
+    if (this.#hasResponse) this.#logMissing(address);
+    else if (this.#faults.size === this.#addresses.length) this.#logAllUnreachable();
   }
 
-  #logNobody(): void {
+  #logAllUnreachable(): void {
     const fault = this.#addresses.map((address) => this.#faults.get(address)?.fault).join('; ');
     this.#fault = fault;
     if (!isNew(this.#logged, fault)) return;
-    const again = `retrying about every ${lastWaitMs / 1000} s`;
-    this.#logger.warn({ waitsForPeers: true }, `cannot reach any peer at ${this.#addresses.join(', ')}; ${again} (${fault})`);
+    const retryNote = `retrying about every ${lastWaitMs / 1000} s`;
+    this.#logger.warn({ waitsForPeers: true }, `cannot reach any peer at ${this.#addresses.join(', ')}; ${retryNote} (${fault})`);
   }
 
   #logMissing(address: string): void {
     const { fault, isSelf } = this.#faults.get(address)!;
     if (isSelf) return;
-    const said = this.#loggedMissing.get(address) ?? new Set();
-    this.#loggedMissing.set(address, said);
-    if (isNew(said, fault))
+    const logged = this.#loggedMissing.get(address) ?? new Set();
+    this.#loggedMissing.set(address, logged);
+    if (isNew(logged, fault))
       this.#logger.info({ address, fault }, 'failed to join a node at this address; retrying');
   }
 }
 
-function isNew(said: Set<string>, fault: string): boolean {
-  if (said.has(fault) || said.size >= maxFaults) return false;
-  said.add(fault);
+function isNew(logged: Set<string>, fault: string): boolean {
+  if (logged.has(fault) || logged.size >= maxFaults) return false;
+  logged.add(fault);
   return true;
 }
 

@@ -17,7 +17,7 @@ export interface LeaveNoticesOptions {
 const maxLeaveNotices = 256;
 /** How long a node tries to deliver its leave notice, and the retry interval. */
 const deliverMs = 2_500;
-const againMs = 100;
+const retryMs = 100;
 
 /**
  * Exchanges leave notices. A stopping in-memory node tells all members where its log ends, and that it will never vote
@@ -47,18 +47,21 @@ export class LeaveNotices {
     const { log } = this.#options;
     log.retire();
     const { lastTerm, lastIndex } = log.status();
-    this.#keep(log.id, { lastTerm, lastIndex, hasRecovered });
+    this.#record(log.id, { lastTerm, lastIndex, hasRecovered });
     this.#isSent = false;
-    this.#tellAll();
+    this.#broadcast();
   }
 
-  /** Resolves once the notice is sent to a member, no member is left, or the timeout expires. Call this after `announce`. */
+  /**
+   * Resolves once the notice is sent to a member, no member is left, or the timeout expires. Call this after
+   * `announce`.
+   */
   async deliver(): Promise<void> {
     const { clock } = this.#options;
     const endMs = clock.monotonicMs() + deliverMs;
-    while (!this.#isSent && this.#listeners().length > 0 && clock.monotonicMs() < endMs) {
-      await pause(clock, againMs);
-      this.#tellAll();
+    while (!this.#isSent && this.#recipients().length > 0 && clock.monotonicMs() < endMs) {
+      await pause(clock, retryMs);
+      this.#broadcast();
     }
   }
 
@@ -66,12 +69,12 @@ export class LeaveNotices {
    * Forwards the voters' notices, which may not have reached everyone. Call this repeatedly while there is no leader.
    */
   spread(): void {
-    if (this.#options.log.status().confState.voters.some((id) => this.#known.has(id))) this.#tellAll();
+    if (this.#options.log.status().confState.voters.some((id) => this.#known.has(id))) this.#broadcast();
   }
 
-  /** Call it when a connection opens. */
+  /** Call this when a connection opens. */
   linkUp(id: number): void {
-    if (this.#known.size > 0 && this.#known.has(this.#options.log.id)) this.#tell(id);
+    if (this.#known.size > 0 && this.#known.has(this.#options.log.id)) this.#sendTo(id);
   }
 
   /**
@@ -84,28 +87,28 @@ export class LeaveNotices {
     const reader = new ByteReader(payload);
     while (reader.remaining > 0) {
       const id = reader.u64();
-      const farewell = { lastTerm: reader.u64(), lastIndex: reader.u64(), hasRecovered: reader.u8() === 1 };
-      if (id !== log.id && (id === from || isMember)) this.#keep(id, farewell);
+      const notice = { lastTerm: reader.u64(), lastIndex: reader.u64(), hasRecovered: reader.u8() === 1 };
+      if (id !== log.id && (id === from || isMember)) this.#record(id, notice);
     }
   }
 
-  #keep(id: number, farewell: LeaveNotice): void {
-    this.#known.set(id, farewell);
+  #record(id: number, notice: LeaveNotice): void {
+    this.#known.set(id, notice);
     if (this.#known.size > maxLeaveNotices) this.#known.delete(this.#known.keys().next().value!);
   }
 
   /** Returns the members that need the notices. This includes those reported as failed, which may only be slow. */
-  #listeners(): readonly GossipMember[] {
+  #recipients(): readonly GossipMember[] {
     const { log, members } = this.#options;
     return members().filter(({ raftId, status }) => status !== 'left' && raftId !== log.id && !this.#known.has(raftId));
   }
 
-  #tellAll(): void {
-    for (const { raftId, name } of this.#listeners())
-      if (this.#options.links.ensureConnected(raftId, name)) this.#tell(raftId);
+  #broadcast(): void {
+    for (const { raftId, name } of this.#recipients())
+      if (this.#options.links.ensureConnected(raftId, name)) this.#sendTo(raftId);
   }
 
-  #tell(to: number): void {
+  #sendTo(to: number): void {
     const { links } = this.#options;
     const writer = new ByteWriter();
     for (const [id, { lastTerm, lastIndex, hasRecovered }] of this.#known)

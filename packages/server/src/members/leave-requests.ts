@@ -8,7 +8,7 @@ interface Request {
 export class LeaveRequests {
   /** When each request expires, unless it is repeated. */
   readonly #untilMs = new Map<number, number>();
-  readonly #unanswered = new Map<number, Request>();
+  readonly #pending = new Map<number, Request>();
 
   /** The requesting members, in the order of their first request. Includes members whose removal has failed. */
   get ids(): ReadonlySet<number> {
@@ -16,34 +16,34 @@ export class LeaveRequests {
   }
 
   isUnanswered(id: number): boolean {
-    return this.#unanswered.has(id);
+    return this.#pending.has(id);
   }
 
   /** Records a request, and resolves when the member is removed. A repeated request gets the same promise. */
   add(id: number, untilMs: number): Promise<void> {
     this.#untilMs.set(id, untilMs);
-    const known = this.#unanswered.get(id);
+    const known = this.#pending.get(id);
     if (known) return known.promise;
     let settle: Omit<Request, 'promise'> | undefined;
     const promise = new Promise<void>((resolve, reject) => {
       settle = { resolve, reject };
     });
-    this.#unanswered.set(id, { promise, ...settle! });
+    this.#pending.set(id, { promise, ...settle! });
     return promise;
   }
 
   removed(id: number): void {
     this.#untilMs.delete(id);
-    this.#unanswered.get(id)?.resolve();
-    this.#unanswered.delete(id);
+    this.#pending.get(id)?.resolve();
+    this.#pending.delete(id);
   }
 
   failed(id: number, error: unknown): void {
-    this.#unanswered.get(id)?.reject(error);
-    this.#unanswered.delete(id);
+    this.#pending.get(id)?.reject(error);
+    this.#pending.delete(id);
   }
 
-  /** Refuses and forgets the requests that have expired by this time. */
+  /** Rejects and forgets the requests that have expired by this time. */
   refuseExpired(nowMs: number, error: () => Error): void {
     for (const [id, untilMs] of this.#untilMs) {
       if (untilMs > nowMs) continue;

@@ -53,9 +53,9 @@ export class LostNodes {
   readonly #options: LostNodesOptions;
   /** The present and earlier members that gossip still knows. */
   #knownNames = new Set<string>();
-  /** The Raft ids of dead nodes that have a replacement. */
+  /** The Raft IDs of dead nodes that have a replacement. */
   readonly #replaced = new Set<number>();
-  /** When the connection to a node ended, by Raft id. A replacement can join before gossip has noticed the crash. */
+  /** When the connection to a node ended, by Raft ID. A replacement can join before gossip has noticed the crash. */
   readonly #disconnectedMs = new Map<number, number>();
 
   constructor(options: LostNodesOptions) {
@@ -70,7 +70,7 @@ export class LostNodes {
     return [...this.#observed(), ...new Set(announced.filter((name) => !known.has(name)))];
   }
 
-  /** Call it after each change in gossip. */
+  /** Call this after each change in gossip. */
   announce(): void {
     // In a large cluster, a tag from every node would flood gossip.
     const names = this.#options.isVoter() ? this.#observed() : [];
@@ -100,7 +100,7 @@ export class LostNodes {
     if (this.#knownNames.size === 0) this.#knownNames = new Set(this.#options.members());
   }
 
-  /** Call it after each applied change of the members. */
+  /** Call this after each applied change of the members. */
   onMembersChange(): void {
     const gossip = this.#options.gossip();
     const members = this.#options.members();

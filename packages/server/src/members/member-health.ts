@@ -16,8 +16,8 @@ const unfitIntervals = 10_000 / intervalMs;
 
 /** What the leader has observed of the members in the last intervals. Empty on a node that does not lead. */
 export class MemberHealth {
-  /** The number of consecutive intervals without a response, by Raft id. */
-  readonly #unheard = new Map<number, number>();
+  /** The number of consecutive intervals without a response, by Raft ID. */
+  readonly #silent = new Map<number, number>();
   /** The same for intervals without a response or with a full disk. */
   readonly #unfit = new Map<number, number>();
   #members = '';
@@ -29,10 +29,10 @@ export class MemberHealth {
    */
   observe(progress: readonly MemberProgress[], members: string, intervals = 1): void {
     const ids = new Set(progress.map(({ id }) => id));
-    for (const counts of [this.#unheard, this.#unfit])
+    for (const counts of [this.#silent, this.#unfit])
       for (const id of counts.keys()) if (!ids.has(id)) counts.delete(id);
     for (const { id, isActive, hasRoom } of progress) {
-      this.#unheard.set(id, isActive ? 0 : (this.#unheard.get(id) ?? 0) + 1);
+      this.#silent.set(id, isActive ? 0 : (this.#silent.get(id) ?? 0) + 1);
       this.#unfit.set(id, isActive && hasRoom !== false ? 0 : (this.#unfit.get(id) ?? 0) + 1);
     }
     this.#unchanged = members === this.#members ? this.#unchanged + intervals : 0;
@@ -40,7 +40,7 @@ export class MemberHealth {
   }
 
   isSilent(id: number): boolean {
-    return (this.#unheard.get(id) ?? 0) >= silentIntervals;
+    return (this.#silent.get(id) ?? 0) >= silentIntervals;
   }
 
   isUnfit(id: number): boolean {

@@ -21,12 +21,12 @@ const votingMs = 1_000;
 /** Delay between a response and the next request while no client reads from this node. */
 const paceMs = 10;
 /** Response timeout. A healthy source responds within two seconds even if it has no new entries. */
-const answerMs = 3_000;
+const responseTimeoutMs = 3_000;
 /** How long a source that has failed is avoided, in milliseconds. */
 const avoidMs = 10_000;
 
 // Append only: these numbers are the protocol.
-const Answer = {
+const ResponseStatus = {
   /** The source does not have what this node needs. */
   unknown: 0,
   /** There were no new entries. */
@@ -41,18 +41,18 @@ const Answer = {
  * sends the entries until another source is found (`core/source.ts` in `@dcache/raft`).
  *
  *     logRequest   term:u64 | index:u64 | logTerm:u64       (the end of the learner's log)
- *     logResponse  answer:u8 | a batch of Raft messages, with `entries`
+ *     logResponse  status:u8 | a batch of Raft messages, with `entries`
  */
 export class NearbyLog {
   readonly #options: NearbyLogOptions;
   #source: number | undefined;
   /** When the pending request was sent. */
-  #askedMs: number | undefined;
+  #requestedMs: number | undefined;
   #readRounds = 0;
   readonly #avoidUntilMs = new Map<number, number>();
   readonly #pulse: Pulse;
   #isStopped = true;
-  #cancelAsk: (() => void) | undefined;
+  #cancelRequest: (() => void) | undefined;
 
   constructor(options: NearbyLogOptions) {
     this.#options = options;
@@ -76,48 +76,48 @@ export class NearbyLog {
   stop(): void {
     this.#isStopped = true;
     this.#pulse.stop();
-    this.#cancelAsk?.();
+    this.#cancelRequest?.();
   }
 
   /** Responds to a learner's request, possibly after a delay. Throws a `BytesError` if the request is malformed. */
   answer(from: number, payload: Uint8Array, reply: Reply): void {
     const reader = new ByteReader(payload);
     const position = { term: reader.u64(), index: reader.u64(), logTerm: reader.u64() };
-    const say = (answer: number, bytes: Uint8Array = new Uint8Array()): void =>
-      void reply(ForwardFrame.logResponse, concatBytes([Uint8Array.of(answer), bytes]));
+    const respond = (responseStatus: number, bytes: Uint8Array = new Uint8Array()): void =>
+      void reply(ForwardFrame.logResponse, concatBytes([Uint8Array.of(responseStatus), bytes]));
     this.#options.log.node.supply(from, position).then(
       (entries) => {
-        if (entries === undefined) say(Answer.unknown);
-        else if (entries === 'none') say(Answer.none);
-        else say(Answer.entries, encodeMessages([entries]));
+        if (entries === undefined) respond(ResponseStatus.unknown);
+        else if (entries === 'none') respond(ResponseStatus.none);
+        else respond(ResponseStatus.entries, encodeMessages([entries]));
       },
       // This node is shutting down.
-      () => say(Answer.unknown),
+      () => respond(ResponseStatus.unknown),
     );
   }
 
   /** Handles a source's response. Throws a `BytesError` or `RaftError` if it is malformed. */
   receive(from: number, payload: Uint8Array): void {
-    if (from !== this.#source || this.#askedMs === undefined) return;
-    this.#askedMs = undefined;
-    const answer = new ByteReader(payload).u8();
-    if (answer === Answer.unknown) return this.#avoid(from);
-    if (answer === Answer.entries) {
+    if (from !== this.#source || this.#requestedMs === undefined) return;
+    this.#requestedMs = undefined;
+    const responseStatus = new ByteReader(payload).u8();
+    if (responseStatus === ResponseStatus.unknown) return this.#avoid(from);
+    if (responseStatus === ResponseStatus.entries) {
       // The log keeps views of these bytes.
       const [message] = decodeMessages(payload.slice(1));
       if (!message || !this.#options.log.node.learn(message)) return;
     }
-    this.#askSoon();
+    this.#scheduleRequest();
   }
 
   /** Chooses a source if this node needs one, and asks it if no request is in progress. */
   #poll(): void {
     const { clock } = this.#options;
-    if (this.#askedMs !== undefined && clock.monotonicMs() - this.#askedMs < answerMs) return;
-    if (this.#askedMs !== undefined && this.#source !== undefined) this.#avoid(this.#source);
-    this.#askedMs = undefined;
+    if (this.#requestedMs !== undefined && clock.monotonicMs() - this.#requestedMs < responseTimeoutMs) return;
+    if (this.#requestedMs !== undefined && this.#source !== undefined) this.#avoid(this.#source);
+    this.#requestedMs = undefined;
     this.#source = this.#choose();
-    this.#ask();
+    this.#request();
   }
 
   get #isLearner(): boolean {
@@ -133,23 +133,23 @@ export class NearbyLog {
   /**
    * Schedules the next request. A node with readers asks immediately, because linearizable reads wait for new entries.
    */
-  #askSoon(): void {
+  #scheduleRequest(): void {
     const { log, clock } = this.#options;
     const { readRounds } = log.node.stats();
-    const isRead = readRounds > this.#readRounds;
+    const hasReaders = readRounds > this.#readRounds;
     this.#readRounds = readRounds;
-    if (isRead) return this.#ask();
-    this.#cancelAsk?.();
-    this.#cancelAsk = clock.after(paceMs, () => this.#ask());
+    if (hasReaders) return this.#request();
+    this.#cancelRequest?.();
+    this.#cancelRequest = clock.after(paceMs, () => this.#request());
   }
 
-  #ask(): void {
+  #request(): void {
     const { log, links, clock } = this.#options;
-    if (this.#source === undefined || this.#askedMs !== undefined || this.#isStopped) return;
+    if (this.#source === undefined || this.#requestedMs !== undefined || this.#isStopped) return;
     const { term, lastIndex, lastTerm, confState } = log.node.status();
     if (!confState.learners.includes(log.id)) return;
     const request = new ByteWriter(24).u64(term).u64(lastIndex).u64(lastTerm).copy();
-    if (links.sendFrame(this.#source, ForwardFrame.logRequest, request) === 'sent') this.#askedMs = clock.monotonicMs();
+    if (links.sendFrame(this.#source, ForwardFrame.logRequest, request) === 'sent') this.#requestedMs = clock.monotonicMs();
   }
 
   /** Chooses a source. Returns undefined if this node is a voter or has no leader, or if no voter is suitable. */

@@ -3,10 +3,10 @@ import type { Serf } from '@dcache/serf';
 import type { Stranger } from '../peers/peers.js';
 
 /** Time limit for an attempt, and pause before the same node is contacted again, in milliseconds. */
-const tryMs = 2_000;
-const againMs = 5_000;
-/** Maximum number of nodes that are contacted within `againMs`. */
-const maxMet = 16;
+const joinTimeoutMs = 2_000;
+const cooldownMs = 5_000;
+/** Maximum number of nodes that are contacted within `cooldownMs`. */
+const maxContacted = 16;
 
 /**
  * Joins the gossip pool of a node that responds at a missing member's address, but belongs to another cluster or to
@@ -24,7 +24,7 @@ export class PoolMerger {
   readonly #clock: Clock;
   readonly #logger: Logger;
   /** A function for each contacted node that cancels the attempt and the pause, by name. */
-  readonly #met = new Map<string, () => void>();
+  readonly #contacted = new Map<string, () => void>();
   #isStopped = false;
 
   constructor(serf: Pick<Serf, 'join' | 'member'>, clock: Clock, logger: Logger) {
@@ -34,20 +34,20 @@ export class PoolMerger {
   }
 
   /**
-   * Contacts the node that answers at the address of the member `name`, if it has the same name. Uses the address that
+   * Contacts the node that responds at the address of the member `name`, if it has the same name. Uses the address that
    * gossip knows for the member, alive or not, or else the gossip port that the node has sent. Does nothing if it was
    * contacted recently.
    */
   mergeAt(name: string, stranger: Stranger | undefined): void {
-    if (this.#isStopped || stranger?.name !== name || this.#met.has(name) || this.#met.size >= maxMet) return;
+    if (this.#isStopped || stranger?.name !== name || this.#contacted.has(name) || this.#contacted.size >= maxContacted) return;
     const address = this.#addressOf(stranger);
     if (address === undefined) return;
     const abort = new AbortController();
-    const cancelTimeout = this.#clock.after(tryMs, () => abort.abort(new Error(`no response within ${tryMs} ms`)));
-    const cancelAgain = this.#clock.after(againMs, () => void this.#met.delete(name));
-    this.#met.set(name, () => {
+    const cancelTimeout = this.#clock.after(joinTimeoutMs, () => abort.abort(new Error(`no response within ${joinTimeoutMs} ms`)));
+    const cancelCooldown = this.#clock.after(cooldownMs, () => void this.#contacted.delete(name));
+    this.#contacted.set(name, () => {
       cancelTimeout();
-      cancelAgain();
+      cancelCooldown();
       abort.abort(new Error('the node is stopping'));
     });
     this.#serf
@@ -60,8 +60,8 @@ export class PoolMerger {
 
   stop(): void {
     this.#isStopped = true;
-    for (const cancel of this.#met.values()) cancel();
-    this.#met.clear();
+    for (const cancel of this.#contacted.values()) cancel();
+    this.#contacted.clear();
   }
 
   #addressOf({ name, host, port }: Stranger): string | undefined {

@@ -12,7 +12,9 @@ export interface QuorumView {
   readonly hasStopped: (id: number) => boolean;
 }
 
-/** The names of the voters that restarted without their data or have stopped for good, and the number of all voters. */
+/**
+ * The names of the voters that restarted without their data or have stopped permanently, and the number of all voters.
+ */
 export interface LostVoters {
   readonly lost: readonly string[];
   readonly voters: number;
@@ -29,8 +31,8 @@ export function lostVoters({ confState, identityOf, gossip, hasStopped }: Quorum
   const nameOfLost = (id: number): string | undefined => {
     const name = identityOf(id)?.name;
     if (hasStopped(id)) return name;
-    const isAnother = gossip.some((seen) => seen.name === name && seen.status === 'alive' && seen.raftId !== id);
-    return isAnother && !gossip.some((seen) => seen.raftId === id) ? name : undefined;
+    const isRestarted = gossip.some((member) => member.name === name && member.status === 'alive' && member.raftId !== id);
+    return isRestarted && !gossip.some((member) => member.raftId === id) ? name : undefined;
   };
   // During a configuration change both majorities are needed.
   for (const voters of [confState.voters, confState.votersOutgoing]) {
@@ -106,10 +108,11 @@ export class QuorumWatch {
     this.#sinceMs ??= nowMs;
     if (nowMs - this.#sinceMs < settleMs) return;
     if (this.#fault === undefined) announce(true);
-    const [were, their] = lost.length === 1 ? ['was', 'its'] : ['were', 'their'];
+    const verb = lost.length === 1 ? 'was' : 'were';
+const pronoun = lost.length === 1 ? 'its' : 'their';
     this.#fault =
       `cluster ${cluster()} cannot elect a leader: ${lost.join(', ')}, ${lost.length} of its ${voters} voters, ` +
-        `${were} restarted without ${their} data, or stopped permanently. If the data still exists, start them ` +
+        `${verb} restarted without ${pronoun} data, or stopped permanently. If the data still exists, start them ` +
         `with their original ${settingName('data-dir')}. Otherwise, save this node's data before you stop it; ` +
         `see "Lost quorum" in docs/operations.md. The cluster cannot recover automatically: ${obstacle}`;
     if (this.#loggedMs !== undefined && nowMs - this.#loggedMs < logAgainMs) return;

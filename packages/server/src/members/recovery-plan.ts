@@ -78,27 +78,27 @@ export function planRecovery(view: RecoveryView): RecoveryPlan {
   const configurations = [confState, ...pending];
   if (configurations.some(({ votersOutgoing }) => votersOutgoing.length > 0))
     return { obstacle: 'a membership change is incomplete' };
-  const runs = (id: NodeId): boolean =>
-    id === selfId || (!leaveNotices.has(id) && gossip.some((seen) => seen.raftId === id && seen.status === 'alive'));
-  const lost = voters.filter((id) => !runs(id));
+  const isRunning = (id: NodeId): boolean =>
+    id === selfId || (!leaveNotices.has(id) && gossip.some((member) => member.raftId === id && member.status === 'alive'));
+  const lost = voters.filter((id) => !isRunning(id));
   const unknown = lost.find((id) => !leaveNotices.has(id) && !isRestarted(view, id));
-  if (unknown !== undefined && !view.isForced) return { obstacle: silent(identityOf(unknown)?.name ?? unknown) };
+  if (unknown !== undefined && !view.isForced) return { obstacle: unresponsiveObstacle(identityOf(unknown)?.name ?? unknown) };
   if (2 * lost.length < voters.length) return { obstacle: '' };
 
   // An acknowledged write is on a majority. So among half of the voters, the newest log contains all of them.
   const isHalf = (counts: (id: NodeId) => boolean): boolean =>
-    configurations.every((one) => 2 * one.voters.filter(counts).length >= one.voters.length);
-  const isHalfRunning = isHalf(runs);
-  const competes = (id: NodeId): boolean => !isHalfRunning || configurations.some((one) => one.voters.includes(id));
+    configurations.every((config) => 2 * config.voters.filter(counts).length >= config.voters.length);
+  const isHalfRunning = isHalf(isRunning);
+  const competes = (id: NodeId): boolean => !isHalfRunning || configurations.some((config) => config.voters.includes(id));
   if (!competes(selfId)) return { obstacle: 'the remaining voters can elect a leader' };
   const obstacle = findObstacle(view, competes);
   if (obstacle !== undefined) return { obstacle };
   if (view.isForced) return { lost, keepsData: true };
 
   // A leave notice counts as a vote for any log that is at least as new, unless a lost member led without a majority.
-  const isCovered = (id: NodeId): boolean => runs(id) || compare(leaveNotices.get(id) ?? endless, view.own) <= 0;
+  const isCovered = (id: NodeId): boolean => isRunning(id) || compare(leaveNotices.get(id) ?? unknownLogEnd, view.own) <= 0;
   // With the vote of the backup, a lost partner may have continued alone. Only the backup knows that.
-  if (view.hasWitness && configurations.some((one) => one.voters.length === 2 && !one.voters.every(isCovered)))
+  if (view.hasWitness && configurations.some((config) => config.voters.length === 2 && !config.voters.every(isCovered)))
     return { lost, keepsData: false };
   const mayHaveLed = (id: NodeId): boolean => !isCovered(id) && (leaveNotices.get(id)?.hasRecovered ?? true);
   return { lost, keepsData: isHalfRunning || (isHalf(isCovered) && ![...voters, ...learners].some(mayHaveLed)) };
@@ -118,9 +118,9 @@ export function rankLog(view: Pick<RecoveryView, 'selfId' | 'own' | 'confState' 
   const sets = [confState, ...pending]
     .flatMap(({ voters, votersOutgoing }) => [voters, votersOutgoing])
     .filter(({ length }) => length > 0);
-  const votes = (id: NodeId): boolean => sets.some((voters) => voters.includes(id));
-  if ([...reports].some(([id, report]) => votes(id) && compare(report, own) > 0)) return 'behind';
-  if (!votes(selfId) || [...reports.values()].some(({ hasLeader }) => hasLeader)) return 'unknown';
+  const isVoter = (id: NodeId): boolean => sets.some((voters) => voters.includes(id));
+  if ([...reports].some(([id, report]) => isVoter(id) && compare(report, own) > 0)) return 'behind';
+  if (!isVoter(selfId) || [...reports.values()].some(({ hasLeader }) => hasLeader)) return 'unknown';
   const surplus = sets.map(
     (voters) => 2 * voters.filter((id) => id === selfId || reports.has(id)).length - voters.length,
   );
@@ -130,8 +130,8 @@ export function rankLog(view: Pick<RecoveryView, 'selfId' | 'own' | 'confState' 
 /** Whether another process runs under the name of this member. */
 function isRestarted({ identityOf, gossip }: RecoveryView, id: NodeId): boolean {
   const name = identityOf(id)?.name;
-  const isReplaced = gossip.some((seen) => seen.name === name && seen.status === 'alive');
-  return isReplaced && !gossip.some((seen) => seen.raftId === id);
+  const isReplaced = gossip.some((member) => member.name === name && member.status === 'alive');
+  return isReplaced && !gossip.some((member) => member.raftId === id);
 }
 
 /** Returns why this node must not recover: another node may have newer information, or takes precedence. */
@@ -141,7 +141,7 @@ function findObstacle(view: RecoveryView, competes: (id: NodeId) => boolean): st
   for (const { name, status, raftId } of gossip) {
     if (raftId === selfId || status === 'left' || leaveNotices.has(raftId)) continue;
     const report = reports.get(raftId);
-    if (!report) return silent(name);
+    if (!report) return unresponsiveObstacle(name);
     if (report.hasLeader) return `${name} still has a leader`;
     if (!report.isInMemory && !view.isForced) return `${name} keeps its log on disk`;
     if (!competes(raftId)) continue;
@@ -155,12 +155,12 @@ function findObstacle(view: RecoveryView, competes: (id: NodeId) => boolean): st
   return undefined;
 }
 
-const silent = (name: string | NodeId): string => `${name} is not responding, and may have newer data`;
+const unresponsiveObstacle = (name: string | NodeId): string => `${name} is not responding, and may have newer data`;
 
 /** The assumed log end of a node that has not reported one. It is newer than any real log. */
-const endless: LogEnd = { lastTerm: Number.POSITIVE_INFINITY, lastIndex: 0 };
+const unknownLogEnd: LogEnd = { lastTerm: Number.POSITIVE_INFINITY, lastIndex: 0 };
 
 /** Positive if `log` is newer, as in an election. (Raft §5.4.1) */
-function compare(log: LogEnd, than: LogEnd): number {
-  return log.lastTerm - than.lastTerm || log.lastIndex - than.lastIndex;
+function compare(log: LogEnd, other: LogEnd): number {
+  return log.lastTerm - other.lastTerm || log.lastIndex - other.lastIndex;
 }

@@ -7,17 +7,17 @@ import { announcementOf, type PoolMember } from './announcement.js';
  *
  *     id  dca0 | seconds since 1970: 8 hexadecimal digits | 4 random digits
  */
-const mark = 'dca0';
+const datedPrefix = 'dca0';
 
 /** Embeds the creation time at the start of a random cluster ID. */
 export function datedClusterId(randomId: string, wallMs: number): string {
   const seconds = (Math.floor(wallMs / 1_000) >>> 0).toString(16).padStart(8, '0');
-  return `${mark}${seconds}${randomId.slice(-4)}`;
+  return `${datedPrefix}${seconds}${randomId.slice(-4)}`;
 }
 
 /** Compares cluster IDs by age. An undated ID is older than any dated ID, and two undated IDs are unordered. */
-export function isOlder(cluster: string, than: string): boolean {
-  return than.startsWith(mark) && (!cluster.startsWith(mark) || cluster < than);
+export function isOlder(cluster: string, other: string): boolean {
+  return other.startsWith(datedPrefix) && (!cluster.startsWith(datedPrefix) || cluster < other);
 }
 
 /**

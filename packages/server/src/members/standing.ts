@@ -15,10 +15,10 @@ export interface Standing {
 /** Whether the leader still needs to demote a dead voter to reach the fault tolerance that the running nodes allow. */
 export function hasDeadVoter(standing: Standing): boolean {
   const { selfId, leader, confState, gossip } = standing;
-  const of = (id: number): GossipMember | undefined => gossip.find(({ raftId }) => raftId === id);
-  const spare = confState.learners.includes(selfId) && of(selfId)?.mayVote ? 1 : 0;
+  const memberOf = (id: number): GossipMember | undefined => gossip.find(({ raftId }) => raftId === id);
+  const spare = confState.learners.includes(selfId) && memberOf(selfId)?.mayVote ? 1 : 0;
   const running = runningVoters(standing).length;
-  return canSurviveMore(confState.voters.length, running, spare, of(leader)?.voterLimit ?? 1);
+  return canSurviveMore(confState.voters.length, running, spare, memberOf(leader)?.voterLimit ?? 1);
 }
 
 /**
@@ -28,15 +28,15 @@ export function hasDeadVoter(standing: Standing): boolean {
 export function isVoteNeeded(standing: Standing): boolean {
   const { selfId, confState, gossip } = standing;
   const { voters } = confState;
-  const stops = (id: number): boolean => id === selfId || gossip.some((one) => one.raftId === id && one.isStopping);
+  const isStopping = (id: number): boolean => id === selfId || gossip.some((member) => member.raftId === id && member.isStopping);
   const running = runningVoters(standing);
-  if (!voters.includes(selfId) || 2 * running.length <= voters.length || running.every(stops)) return false;
-  const rest = running.filter((id) => id > selfId || !stops(id)).length;
+  if (!voters.includes(selfId) || 2 * running.length <= voters.length || running.every(isStopping)) return false;
+  const rest = running.filter((id) => id > selfId || !isStopping(id)).length;
   return rest + 1 < voters.length && 2 * rest <= voters.length;
 }
 
 function runningVoters({ selfId, confState, gossip, isConnected }: Standing): readonly number[] {
-  const runs = (id: number): boolean =>
-    id === selfId || gossip.some((one) => one.raftId === id && one.status === 'alive' && isConnected(one));
-  return confState.voters.filter(runs);
+  const isRunning = (id: number): boolean =>
+    id === selfId || gossip.some((member) => member.raftId === id && member.status === 'alive' && isConnected(member));
+  return confState.voters.filter(isRunning);
 }

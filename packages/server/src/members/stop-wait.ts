@@ -12,7 +12,7 @@ const pollIntervalMs = 250;
  * needed because a Kubernetes rolling update does not wait for an unavailable pod with a lower ordinal. An in-memory
  * node leaves the cluster, so it need not wait (docs/design/membership.md#updates-of-the-helm-chart).
  */
-export async function waitUntilSpared(
+export async function waitUntilSafeToStop(
   { settings, clock, logger }: BaseContext,
   group: { readonly isMember: boolean; readonly membership: Pick<Membership, 'standing'> },
   localNode: Pick<LocalNode, 'announce'>,
@@ -25,11 +25,11 @@ export async function waitUntilSpared(
   isVoteNeeded(group.membership.standing);
   await pause(clock, pollIntervalMs, signal);
   const endMs = clock.monotonicMs() + stopWaitMs;
-  const waits = (): boolean => !signal.aborted && isVoteNeeded(group.membership.standing);
-  if (waits())
+  const mustWait = (): boolean => !signal.aborted && isVoteNeeded(group.membership.standing);
+  if (mustWait())
     logger.warn(
       { id, ms: stopWaitMs },
       'delaying shutdown: a voter is down, and the cluster has no majority without this node; start or remove that voter, or send a second signal',
     );
-  while (waits() && clock.monotonicMs() < endMs) await pause(clock, pollIntervalMs, signal);
+  while (mustWait() && clock.monotonicMs() < endMs) await pause(clock, pollIntervalMs, signal);
 }

@@ -18,7 +18,7 @@ const termsPerEpoch = 1_000_000_000;
  */
 const maxMissedTakeovers = 1_000;
 
-/** The `IdFile` that keeps an abandoned node from starting. It contains the Raft id of that node. */
+/** The `IdFile` that keeps an abandoned node from starting. It contains the Raft ID of that node. */
 export const abandonedFileName = 'abandoned';
 
 /** The number of takeovers in the history to which a term belongs. */

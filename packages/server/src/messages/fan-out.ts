@@ -14,7 +14,7 @@ interface Progress {
   sentToken: number;
   ackedToken: number;
   rewoundToken: number;
-  toldFloor: number;
+  sentFloor: number;
   /** Whether a send has failed. The follower then gets only probes until it acknowledges one. */
   isBlocked: boolean;
 }
@@ -55,7 +55,7 @@ export class FanOut {
           sentToken: 0,
           ackedToken: 0,
           rewoundToken: 0,
-          toldFloor: 0,
+          sentFloor: 0,
           isBlocked: false,
         });
   }
@@ -72,7 +72,7 @@ export class FanOut {
   probe(): boolean {
     const { floor } = this;
     const { last } = this.#options.backlog;
-    const behind = [...this.#followers].filter(([, one]) => one.matchNumber < last.number || one.toldFloor < floor);
+    const behind = [...this.#followers].filter(([, one]) => one.matchNumber < last.number || one.sentFloor < floor);
     for (const [id, progress] of behind) this.#send(id, progress, 0);
     return behind.length > 0;
   }
@@ -122,6 +122,6 @@ export class FanOut {
     }
     progress.sent = endOf(slice);
     progress.sentToken = token;
-    progress.toldFloor = floor;
+    progress.sentFloor = floor;
   }
 }

@@ -132,7 +132,7 @@ export class MessageStream implements RespStream {
     );
   }
 
-  /** Call it for each receipt in the log, while the entry with this index is applied. */
+  /** Call this for each receipt in the log, while the entry with this index is applied. */
   applied(receipt: Uint8Array, index: number): void {
     if (!equalBytes(receipt, this.receipt)) return;
     const { isSettled, leaderTerm } = this.#options.log;
@@ -166,7 +166,7 @@ export class MessageStream implements RespStream {
     }
   }
 
-  /** Call it at each change of the leader. */
+  /** Call this on every leader change. */
   onLeaderChange(): void {
     const { log, clock } = this.#options;
     const term = log.leaderTerm;
@@ -181,7 +181,7 @@ export class MessageStream implements RespStream {
     }
   }
 
-  /** Call it when the members change, and with the id of a node to which a connection has opened. */
+  /** Call this when the members change, and with the id of a node to which a connection has opened. */
   membersChanged(reconnected?: number): void {
     if (reconnected === this.#source) this.#sendPending();
     if (!this.#sequencer || !this.#options.log.isLeader) return;
@@ -196,7 +196,7 @@ export class MessageStream implements RespStream {
     this.#wake();
   }
 
-  /** Call it when a connection to a node ends. */
+  /** Call this when a connection to a node ends. */
   linkDown(id: number): void {
     if (this.#pending && id === this.#source) this.#pending.sentAt = undefined;
   }
@@ -249,8 +249,8 @@ export class MessageStream implements RespStream {
 
   #report(after: Position): Report {
     const backlog = this.#backlog;
-    const ofFollower = this.#isComplete ? Standing.complete : Standing.incomplete;
-    const standing = this.#sequencer?.hasOpened ? Standing.sequencer : ofFollower;
+    const followerStanding = this.#isComplete ? Standing.complete : Standing.incomplete;
+    const standing = this.#sequencer?.hasOpened ? Standing.sequencer : followerStanding;
     const slice = isLater(backlog.last, after) ? backlog.slice(after) : { after, start: backlog.last, batches: [] };
     return { type: FrameType.report, term: this.#term, standing, slice };
   }

@@ -17,18 +17,18 @@ export class NearCache {
   /** The keys that the client may have in its cache. */
   readonly names: TextSet = new TextSet();
   readonly #connection: NearConnection;
-  readonly #lend: () => number;
+  readonly #grantLease: () => number;
   readonly #clock: Clock;
-  #number = 0;
+  #lastSequence = 0;
   /** Callbacks for messages that the client has not confirmed yet, in the order of their numbers. */
   readonly #waiting: { readonly number: number; readonly done: () => void }[] = [];
   #leaseUntilMs = Number.NEGATIVE_INFINITY;
   #isOpen = true;
 
-  constructor(id: number, connection: NearConnection, lend: () => number, clock: Clock) {
+  constructor(id: number, connection: NearConnection, grantLease: () => number, clock: Clock) {
     this.id = id;
     this.#connection = connection;
-    this.#lend = lend;
+    this.#grantLease = grantLease;
     this.#clock = clock;
     connection.send({ cache: id });
   }
@@ -41,7 +41,7 @@ export class NearCache {
   receive({ ask, forgotten }: NearWord): void {
     while (this.#waiting.length > 0 && this.#waiting[0]!.number <= forgotten) this.#waiting.shift()!.done();
     if (ask === 0 || !this.#isOpen) return;
-    const leaseMs = this.#lend();
+    const leaseMs = this.#grantLease();
     this.#leaseUntilMs = Math.max(this.#leaseUntilMs, this.#clock.monotonicMs() + leaseMs * drift);
     this.#connection.send({ ask, leaseMs });
   }
@@ -52,7 +52,7 @@ export class NearCache {
    */
   forget(keys: readonly Uint8Array[] | 'all', done: () => void): void {
     if (!this.#isOpen) return;
-    const number = ++this.#number;
+    const number = ++this.#lastSequence;
     this.#waiting.push({ number, done });
     this.#connection.send(keys === 'all' ? { number, isAll: true } : { number, keys });
   }

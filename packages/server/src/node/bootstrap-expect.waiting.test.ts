@@ -8,7 +8,7 @@ import { silentLogger, systemClock } from '@dcache/base';
 import { eventually, freePort } from '@dcache/testing';
 import { newClusterId } from '../log/cluster-id.js';
 import { LocalLog } from '../log/local-log.js';
-import { beginFounding } from '../members/founding-file.js';
+import { beginBootstrap } from '../members/founding-file.js';
 import { Server } from './server.js';
 
 test('equal nodes wait for each other, and more than the expected ones found one cluster', async (t) => {
@@ -64,7 +64,7 @@ test('the chosen node continues if it has crashed before the first entry of its 
   const dataDir = await mkdtemp(join(tmpdir(), 'dcache-'));
   const log = await LocalLog.open({ inMemory: false, dataDir, name: 'n0', clock: systemClock, logger: silentLogger });
   const cluster = newClusterId();
-  await beginFounding(log, cluster);
+  await beginBootstrap(log, cluster);
   await log.adopt(cluster);
   await log.storage.close();
   const addr = `127.0.0.1:${await freePort()}`;

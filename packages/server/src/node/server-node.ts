@@ -17,7 +17,7 @@ import type { Group } from '../group/group.js';
 import { NodeDiagnostics } from '../lifecycle/diagnostics.js';
 import { Lifecycle } from '../lifecycle/lifecycle.js';
 import { SupersededError } from '../members/seniority.js';
-import { waitUntilSpared } from '../members/stop-wait.js';
+import { waitUntilSafeToStop } from '../members/stop-wait.js';
 import { AbandonedError } from '../members/takeover.js';
 import { readinessOf, reportOf } from '../observe/group-report.js';
 import { ReadinessReporter } from '../observe/readiness-reporter.js';
@@ -50,7 +50,7 @@ export class ServerNode {
   readonly watches: WatchService;
   readonly lifecycle: Lifecycle;
   /** The node was asked to leave, so it leaves the cluster even if its log is on disk. */
-  leavesForGood = false;
+  leavesPermanently = false;
   readonly #nodeContext: NodeContext;
   readonly #owner: NodeOwner;
   readonly #readiness: ReadinessReporter;
@@ -59,7 +59,7 @@ export class ServerNode {
   #respApi: RespApi | undefined;
   #serfRpc: AgentRpc | undefined;
   /** The background phase of startup, which waits for other nodes. Never rejects. */
-  #meeting: Promise<void> | undefined;
+  #enteringCluster: Promise<void> | undefined;
   /** Resolves when a superseded node has shared its member list. Gossip must run until then. Never rejects. */
   #sharingMembers: Promise<void> | undefined;
   /** Whether the supervisor is replacing this node with an empty node of the same name. */
@@ -193,7 +193,7 @@ return new ApiServer({
       watches,
       near,
       time,
-      isAlive: (name) => group.membership.gossip().some((one) => one.name === name && one.status === 'alive'),
+      isAlive: (name) => group.membership.gossip().some((member) => member.name === name && member.status === 'alive'),
       portOf: (name, role) => localNode.portOf(name, role),
       refusesPlainClients: context.refusesPlainClients,
       hidesAddresses: context.hidesAddresses,
@@ -236,14 +236,14 @@ return new Lifecycle(nodeContext, {
         this.#readiness.stop();
         return member.resign();
       },
-      linger: async (signal) => (member.isStandby ? undefined : waitUntilSpared(nodeContext, group, localNode, signal)),
+      linger: async (signal) => (member.isStandby ? undefined : waitUntilSafeToStop(nodeContext, group, localNode, signal)),
       interrupt: () => {
         this.#readiness.stop();
         member.interrupt();
       },
       depart: async () => {
-        await this.#meeting;
-        if (!this.#isReplaced) await member.depart(this.leavesForGood);
+        await this.#enteringCluster;
+        if (!this.#isReplaced) await member.depart(this.leavesPermanently);
       },
       takeDown: async () => {
         backup?.close();
@@ -289,7 +289,7 @@ else this.#owner.waitingClients.release();
     lifecycle.checkStarting();
     this.#readiness.start();
     if (!member.localNode.expectsOthers && !member.isStandby) return this.#enterCluster();
-    this.#meeting = this.#enterCluster().catch((error: Error) => {
+    this.#enteringCluster = this.#enterCluster().catch((error: Error) => {
       if (!lifecycle.isLeaving && !this.#isReplaced) this.#onFatal(error);
     });
   }
@@ -297,7 +297,7 @@ else this.#owner.waitingClients.release();
   async #enterCluster(): Promise<void> {
     const { member, lifecycle } = this;
     const { localNode, group } = member;
-    const founds = await member.enter(() => lifecycle.checkStarting());
+    const hasBootstrapped = await member.enter(() => lifecycle.checkStarting());
     member.capacity.start(this.#isCaughtUp);
     const { id, serfAddress } = this.#nodeContext.settings;
     this.#nodeContext.logger.info(
@@ -305,9 +305,9 @@ else this.#owner.waitingClients.release();
         id,
         rpc: localNode.rpcAddr,
         serf: formatAddress(serfAddress.host, serfAddress.port),
-        ...(founds && { maxBytes: group.stateMachine.store.stats().maxBytes }),
+        ...(hasBootstrapped && { maxBytes: group.stateMachine.store.stats().maxBytes }),
       },
-      founds ? `bootstrapped cluster ${localNode.openLog.cluster}` : 'started',
+      hasBootstrapped ? `bootstrapped cluster ${localNode.openLog.cluster}` : 'started',
     );
   }
 

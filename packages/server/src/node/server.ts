@@ -32,7 +32,7 @@ export class Server implements CommandHandler {
       this.#nodeContext = checkedContext(options, context);
       this.#supervisor = new Supervisor(this.#nodeContext, context, systemPlatform);
     } catch (error) {
-      throw this.#named(error);
+      throw this.#translateError(error);
     }
   }
 
@@ -52,7 +52,7 @@ export class Server implements CommandHandler {
    * address. You can call this only once.
    */
   start(): Promise<void> {
-    return this.#supervisor.start().catch((error) => Promise.reject(this.#named(error)));
+    return this.#supervisor.start().catch((error) => Promise.reject(this.#translateError(error)));
   }
 
   /**
@@ -80,7 +80,7 @@ export class Server implements CommandHandler {
   }
 
   /**
-   * Begins a graceful shutdown. Call it before `stop` if the node is behind a load balancer. The node reports that it
+   * Begins a graceful shutdown. Call this before `stop` if the node is behind a load balancer. The node reports that it
    * is not ready and transfers leadership, but keeps serving for `drainMs` so that load balancers can detect the
    * change.
    *
@@ -157,7 +157,7 @@ export class Server implements CommandHandler {
     return this.#supervisor.reportingNode.diagnostics.overview();
   }
 
-  #named(error: unknown): unknown {
+  #translateError(error: unknown): unknown {
     return withStartCode(this.#context.namesFlags ? error : withOptionNames(error));
   }
 }

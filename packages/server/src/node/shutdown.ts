@@ -24,7 +24,7 @@ const noCluster = 'stopping; this node did not belong to a cluster';
 export async function depart(
   { group, localNode, backup }: Pick<Started, 'group' | 'localNode'> & { readonly backup: NodeBackup | undefined },
   logger: Logger,
-  leavesForGood: boolean,
+  leavesPermanently: boolean,
 ): Promise<void> {
   const { name, log, serf } = localNode;
   const hasCluster = log?.cluster !== undefined;
@@ -32,7 +32,7 @@ export async function depart(
     // A node without a Raft status was still waiting for the `--bootstrap-expect` nodes.
     logger.info({ id: name }, noCluster);
     await Promise.all([attempt('leave', () => serf.leave(), logger), backup?.finish()]);
-  } else if (log?.isDurable && !leavesForGood) {
+  } else if (log?.isDurable && !leavesPermanently) {
     group.stopTasks();
     await group.departure.transferLeadership();
     await group.messages.handedOver();
@@ -77,9 +77,9 @@ export async function takeDown({ localNode, group, apiServer, security, serfRpc,
   apiServer.end();
 }
 
-async function attempt(step: string, take: () => Promise<unknown> | undefined, logger: Logger): Promise<void> {
+async function attempt(step: string, run: () => Promise<unknown> | undefined, logger: Logger): Promise<void> {
   try {
-    await take();
+    await run();
   } catch (error) {
     logger.warn({ err: error, step }, 'a component failed to stop');
   }

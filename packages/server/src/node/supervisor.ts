@@ -101,7 +101,7 @@ export class Supervisor {
   }
 
   leave(): Promise<void> {
-    this.#node.leavesForGood = true;
+    this.#node.leavesPermanently = true;
     return this.stop();
   }
 
@@ -137,8 +137,8 @@ export class Supervisor {
     await old.lifecycle.stop();
     if (this.#isStopping) return;
     if (!settings.inMemory && old.member.localNode.openLog.cluster !== undefined) {
-      const folder = await this.#platform.setLogAside(settings.dataDir, restart.isSaved, clock.wallMs());
-      const moved = `moved the data of the replaced cluster to ${folder}`;
+      const directory = await this.#platform.setLogAside(settings.dataDir, restart.isSaved, clock.wallMs());
+      const moved = `moved the data of the replaced cluster to ${directory}`;
       if (restart.isSaved) logger.info({}, moved);
       else logger.warn({}, `${moved}. ${recoveryAdvice}`);
     }

@@ -19,10 +19,10 @@ export function logFatal(
   if (stderr.isTTY || !logger.isLevelEnabled('fatal')) stderr.write(`dcache: ${message}\n`);
   // A `StartError` explains the cause and the fix, and a stack trace would suggest a bug.
   else if (error instanceof StartError) logger.fatal({ code: error.code }, message);
-  else logger.fatal({ err: { type: name, stack: callsOf(stack) } }, message);
+  else logger.fatal({ err: { type: name, stack: stackFramesOf(stack) } }, message);
 }
 
 /** The stack without the message at its start. */
-function callsOf(stack = ''): string {
+function stackFramesOf(stack = ''): string {
   return stack.slice(Math.max(0, stack.search(/^ +at /m)));
 }

@@ -1,11 +1,11 @@
 import type { Clock } from '@dcache/base';
 
 /** Log2 of the number of counters, which take 2 MiB in total. */
-const placeBits = 19;
-const counters = 2 ** placeBits;
-const countersOfKey = 4;
+const indexBits = 19;
+const counters = 2 ** indexBits;
+const countersPerKey = 4;
 /** Index of the flag after the counters, which is 1 while counting is enabled. */
-const isOnAt = counters;
+const enabledIndex = counters;
 /** Interval at which all counts are halved, in milliseconds. */
 const halfLifeMs = 60_000;
 
@@ -19,7 +19,7 @@ const halfLifeMs = 60_000;
  */
 export class KeyFrequencies {
   #words: Uint32Array<SharedArrayBuffer> | undefined;
-  readonly #places = new Uint32Array(countersOfKey);
+  readonly #indexes = new Uint32Array(countersPerKey);
   #stopHalving: (() => void) | undefined;
 
   /** Other threads pass the `buffer` of the main thread's instance. */
@@ -32,14 +32,14 @@ export class KeyFrequencies {
   }
 
   get isOn(): boolean {
-    return this.#words !== undefined && this.#words[isOnAt] === 1;
+    return this.#words !== undefined && this.#words[enabledIndex] === 1;
   }
 
   /** Begins with all counts at 0. Only the main thread calls this and `stop`. */
   start(clock: Clock): void {
     if (this.isOn) return;
     const words = this.#allocated().fill(0);
-    words[isOnAt] = 1;
+    words[enabledIndex] = 1;
     this.#stopHalving = clock.every(halfLifeMs, () => {
       for (let at = 0; at < counters; at++) words[at]! >>>= 1;
     });
@@ -48,20 +48,20 @@ export class KeyFrequencies {
   stop(): void {
     if (!this.isOn) return;
     this.#stopHalving?.();
-    this.#allocated()[isOnAt] = 0;
+    this.#allocated()[enabledIndex] = 0;
   }
 
   /** Counts one use of a key, given in its stored form. Call this only while `isOn` is true. */
   add(key: Uint8Array): void {
     const count = this.countOf(key) + 1;
     const words = this.#words!;
-    for (let one = 0; one < countersOfKey; one++) {
-      const at = this.#places[one]!;
+    for (let i = 0; i < countersPerKey; i++) {
+      const at = this.#indexes[i]!;
       if (words[at]! < count) words[at] = count;
     }
   }
 
-  /** Returns a key's estimated count. Also leaves the indexes of its counters in `#places`. */
+  /** Returns a key's estimated count. Also leaves the indexes of its counters in `#indexes`. */
   countOf(key: Uint8Array): number {
     const words = this.#allocated();
     // Use two hashes, because among millions of keys, some would share a single 32-bit hash with a hot key.
@@ -72,9 +72,9 @@ export class KeyFrequencies {
       second = Math.imul(second ^ (second >>> 13) ^ key[at]!, 0xc2b2ae35);
     }
     let count = Number.POSITIVE_INFINITY;
-    for (let one = 0; one < countersOfKey; one++) {
-      const at = (first + Math.imul(one, second)) >>> (32 - placeBits);
-      this.#places[one] = at;
+    for (let i = 0; i < countersPerKey; i++) {
+      const at = (first + Math.imul(i, second)) >>> (32 - indexBits);
+      this.#indexes[i] = at;
       count = Math.min(count, words[at]!);
     }
     return count;

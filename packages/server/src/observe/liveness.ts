@@ -17,12 +17,12 @@ const timeoutMs = 2_500;
  */
 export async function isLive(args: readonly string[], environment: NodeJS.ProcessEnv): Promise<boolean> {
   const given = (name: string): string | undefined => plainSetting(name, args, environment);
-  const inFile = /^[^#\n]*\b(?:rpc|stream)[-_]?port["'\s:=]+(\w*)/im.exec(textOf(given('conf')))?.[1];
+  const inFile = /^[^#\n]*\b(?:rpc|stream)[-_]?port["'\s:=]+(\w*)/im.exec(readText(given('conf')))?.[1];
   const likelyPort = Number(given('rpc-port') ?? given('stream-port') ?? inFile ?? 9200);
   // --serf-addr can bind any address of the container.
   const interfaces = Object.values(process.getBuiltinModule('node:os').networkInterfaces());
   const hosts = interfaces.flatMap((all = []) => all.map(({ address }) => address));
-  if (await closesAny(hosts, likelyPort)) return true;
+  if (await probeAny(hosts, likelyPort)) return true;
 
   const { loadConfiguration } = await import('../settings/config.js');
   const { parseAddress } = await import('@dcache/base');
@@ -34,7 +34,7 @@ export async function isLive(args: readonly string[], environment: NodeJS.Proces
     String(effective.find(({ setting }) => setting.name === name)?.written).trim();
   const port = Number(written('rpc-port'));
   const all = [parseAddress(written('serf-addr'))?.host ?? '127.0.0.1', ...hosts];
-  return closesAny(
+  return probeAny(
     all.filter((host) => port !== likelyPort || !hosts.includes(host)),
     port,
   );
@@ -43,8 +43,8 @@ export async function isLive(args: readonly string[], environment: NodeJS.Proces
 /** Like `isLive`, for `dcache run`, whose node records a port in its data directory. False if that cannot be found. */
 export async function isOwnerLive(args: readonly string[], environment: NodeJS.ProcessEnv): Promise<boolean> {
   try {
-    const { port, key } = JSON.parse(textOf(`${plainSetting('data-dir', args, environment)}/dcache.owner`)).questions;
-    await closes('127.0.0.1', port, `${key} status\n`);
+    const { port, key } = JSON.parse(readText(`${plainSetting('data-dir', args, environment)}/dcache.owner`)).questions;
+    await probe('127.0.0.1', port, `${key} status\n`);
     return true;
   } catch {
     return false;
@@ -58,7 +58,7 @@ function plainSetting(name: string, args: readonly string[], environment: NodeJS
   return at >= 0 ? words[at + 1] : environment[`DCACHE_${name.toUpperCase().replaceAll('-', '_')}`] || undefined;
 }
 
-function textOf(path: string | undefined): string {
+function readText(path: string | undefined): string {
   try {
     return path ? readFileSync(path, 'latin1').replaceAll('\0', '') : '';
   } catch {
@@ -66,14 +66,14 @@ function textOf(path: string | undefined): string {
   }
 }
 
-function closesAny(hosts: readonly string[], port: number): Promise<boolean> {
-  return Promise.any(hosts.map((host) => closes(host, port))).then(
+function probeAny(hosts: readonly string[], port: number): Promise<boolean> {
+  return Promise.any(hosts.map((host) => probe(host, port))).then(
     () => true,
     () => false,
   );
 }
 
-function closes(host: string, port: number, request = ''): Promise<void> {
+function probe(host: string, port: number, request = ''): Promise<void> {
   return new Promise((resolve, reject) => {
     const socket = connect({ host, port, timeout: timeoutMs });
     socket.on('end', resolve).on('error', reject);

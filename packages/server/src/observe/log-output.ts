@@ -18,7 +18,7 @@ const writeBytes = 65_536;
 const firstRetryMs = 1;
 const lastRetryMs = 50;
 /** Time limit for the last lines before the process ends, in milliseconds. */
-const lastMs = 1_000;
+const flushTimeoutMs = 1_000;
 /** How long another thread may take to finish a write that it has begun, in milliseconds. */
 const threadMs = 100;
 /** When the buffer is full, only lines of this level are accepted (`fatal` of pino). */
@@ -28,7 +28,7 @@ const fatalLevel = 60;
  * Buffers the lines of the log for their reader, as a destination for `pino`. A slow reader neither blocks the node nor
  * fills its memory: when `maxBytes` are waiting, new lines are dropped and counted. A line reports their number as soon
  * as there is room. The oldest lines are kept, because they show how a problem began. Lines are written together, once
- * in each turn of the event loop.
+ * in each event loop turn.
  */
 export class LogOutput {
   /** The level of the next line, which pino sets. */
@@ -39,15 +39,15 @@ export class LogOutput {
   #waitingBytes = 0;
   #dropped = 0;
   /** Dropped lines that have not been reported yet. */
-  #untold = 0;
+  #unreported = 0;
   /** Whether a write is scheduled or pending. */
   #isBusy = false;
   /** Bytes that another thread is writing. */
-  #inThread = 0;
+  #bytesInThread = 0;
   #retryMs = firstRetryMs;
   #hasGivenUp = false;
 
-  constructor({ target, clock, sleep = pause, maxBytes = 1_048_576, format = asItIs }: LogOutputOptions) {
+  constructor({ target, clock, sleep = pause, maxBytes = 1_048_576, format = identity }: LogOutputOptions) {
     this.#options = { target, clock, sleep, maxBytes, format };
     // Makes pino set `lastLevel`.
     Object.defineProperty(this, Symbol.for('pino.metadata'), { value: true });
@@ -63,11 +63,11 @@ export class LogOutput {
     const bytes = Buffer.from(this.#options.format(line));
     if (this.#waitingBytes + bytes.length > this.#options.maxBytes && this.lastLevel < fatalLevel) {
       this.#dropped++;
-      this.#untold++;
+      this.#unreported++;
       return;
     }
     // Reports dropped lines first, so that the line stays in its place.
-    this.#tell();
+    this.#reportDropped();
     this.#add(bytes);
     if (this.#isBusy) return;
     this.#isBusy = true;
@@ -78,16 +78,16 @@ export class LogOutput {
    * Writes the queued lines before the process exits. Gives up after a second, assuming that nothing is reading them.
    */
   flushSync(): void {
-    const untilMs = this.#options.clock.monotonicMs() + (this.#hasGivenUp ? 0 : lastMs);
-    if (this.#inThread > 0) {
+    const untilMs = this.#options.clock.monotonicMs() + (this.#hasGivenUp ? 0 : flushTimeoutMs);
+    if (this.#bytesInThread > 0) {
       this.#options.sleep(threadMs);
-      this.#took(this.#inThread);
-      this.#inThread = 0;
+      this.#consume(this.#bytesInThread);
+      this.#bytesInThread = 0;
     }
-    this.#tell();
+    this.#reportDropped();
     while (this.#waiting.length > 0) {
       const written = this.#options.target.writeSync(this.#next());
-      if (written > 0) this.#took(written);
+      if (written > 0) this.#consume(written);
       else if (this.#options.clock.monotonicMs() < untilMs) this.#options.sleep(lastRetryMs / 5);
       else {
         this.#hasGivenUp = true;
@@ -102,19 +102,19 @@ export class LogOutput {
     if (this.#waiting.length === 0) return;
     this.#isBusy = true;
     const next = this.#next();
-    if (!this.#options.target.writeInThread) return this.#wrote(this.#options.target.writeSync(next));
-    this.#inThread = next.length;
+    if (!this.#options.target.writeInThread) return this.#onWritten(this.#options.target.writeSync(next));
+    this.#bytesInThread = next.length;
     this.#options.target.writeInThread(next, (written) => {
       // `flushSync` has already counted these bytes as written.
-      if (this.#inThread === 0) return;
-      this.#inThread = 0;
-      this.#wrote(written);
+      if (this.#bytesInThread === 0) return;
+      this.#bytesInThread = 0;
+      this.#onWritten(written);
     });
   }
 
-  #wrote(written: number): void {
-    this.#took(written);
-    if (this.#waitingBytes <= this.#options.maxBytes / 2) this.#tell();
+  #onWritten(written: number): void {
+    this.#consume(written);
+    if (this.#waitingBytes <= this.#options.maxBytes / 2) this.#reportDropped();
     if (written > 0) setImmediate(() => this.#writeNext());
     else this.#options.clock.after(this.#retryMs, () => this.#writeNext());
     this.#retryMs = written > 0 ? firstRetryMs : Math.min(lastRetryMs, this.#retryMs * 2);
@@ -131,7 +131,7 @@ export class LogOutput {
     return count === 1 ? this.#waiting[0]! : Buffer.concat(this.#waiting.slice(0, count), bytes);
   }
 
-  #took(bytes: number): void {
+  #consume(bytes: number): void {
     this.#waitingBytes -= bytes;
     let count = 0;
     while (count < this.#waiting.length && this.#waiting[count]!.length <= bytes)
@@ -141,12 +141,12 @@ export class LogOutput {
   }
 
   /** Adds a line with the number of lines that were dropped. */
-  #tell(): void {
-    if (this.#untold === 0) return;
+  #reportDropped(): void {
+    if (this.#unreported === 0) return;
     const time = new Date(this.#options.clock.wallMs()).toISOString();
     const msg = 'dropped log lines because the output was too slow';
-    const line = { level: 40, time, dropped: this.#untold, msg };
-    this.#untold = 0;
+    const line = { level: 40, time, dropped: this.#unreported, msg };
+    this.#unreported = 0;
     this.#add(Buffer.from(this.#options.format(`${JSON.stringify(line)}\n`)));
   }
 
@@ -156,7 +156,7 @@ export class LogOutput {
   }
 }
 
-const asItIs = (line: string): string => line;
+const identity = (line: string): string => line;
 
 function pause(ms: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);

@@ -9,18 +9,18 @@ export interface LogTarget {
 }
 
 /**
- * Standard error as a target that never blocks this thread. A full pipe or socket reports this at once. A write to a
- * file can block, so it runs in another thread.
+ * Standard error as a target that never blocks this thread. A full pipe or socket reports this immediately. A write to
+ * a file can block, so it runs in another thread.
  */
 export function standardError(): LogTarget {
   // Use `bigint`. Otherwise, if stderr is a pipe, Node.js 20 stops resolving package symlinks and loads modules twice.
-  const found = fstatSync(2, { bigint: true });
-  if (found.isFIFO() || found.isSocket()) {
+  const stats = fstatSync(2, { bigint: true });
+  if (stats.isFIFO() || stats.isSocket()) {
     // Node sets it to non-blocking mode when this property is first read.
     void process.stderr;
     return { writeSync: (bytes) => writeNow(2, bytes) };
   }
-  if (found.isCharacterDevice()) {
+  if (stats.isCharacterDevice()) {
     try {
       // The user can pause a terminal (Ctrl-S). Open it again for non-blocking writes, because other processes use this
       // file descriptor too.
@@ -32,7 +32,7 @@ export function standardError(): LogTarget {
   }
   return {
     writeSync: (bytes) => writeNow(2, bytes),
-    writeInThread: (bytes, done) => write(2, bytes, (error, written) => done(error ? lost(error, bytes) : written)),
+    writeInThread: (bytes, done) => write(2, bytes, (error, written) => done(error ? bytesToDiscard(error, bytes) : written)),
   };
 }
 
@@ -40,11 +40,11 @@ function writeNow(fd: number, bytes: Uint8Array): number {
   try {
     return writeSync(fd, bytes);
   } catch (error) {
-    return lost(error as NodeJS.ErrnoException, bytes);
+    return bytesToDiscard(error as NodeJS.ErrnoException, bytes);
   }
 }
 
 /** Returns how many bytes to discard after an error: all if the reader is gone, or none to retry, as on a full disk. */
-function lost({ code }: NodeJS.ErrnoException, bytes: Uint8Array): number {
+function bytesToDiscard({ code }: NodeJS.ErrnoException, bytes: Uint8Array): number {
   return code === 'EPIPE' || code === 'ECONNRESET' || code === 'EBADF' ? bytes.length : 0;
 }

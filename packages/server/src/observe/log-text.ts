@@ -22,8 +22,8 @@ export function toText(json: string): string {
   const { level, time, msg = '', err, ...rest } = line;
   const name = level === 30 ? '' : `${levels[level as number] ?? String(level)} `;
   const fields = fieldsAsText(rest);
-  const said = `${timeOfDay(time)} ${name}${printable(msg)}${faultOf(err)}`;
-  return `${fields === '' ? said : `${said}  (${fields})`}\n${callsOf(err)}`;
+  const summary = `${timeOfDay(time)} ${name}${printable(msg)}${formatError(err)}`;
+  return `${fields === '' ? summary : `${summary}  (${fields})`}\n${formatStack(err)}`;
 }
 
 /** `key=value` for each field that has a value. */
@@ -33,25 +33,25 @@ export function fieldsAsText(fields: object): string {
 }
 
 /** A logged error. Its message is omitted if it is already the log line's message. */
-interface Fault {
+interface LoggedError {
   readonly message?: unknown;
   readonly stack?: unknown;
 }
 
-function faultOf(err: unknown): string {
+function formatError(err: unknown): string {
   if (err === undefined || isStackAlone(err)) return '';
-  return `: ${printable((err as Fault).message ?? err)}`;
+  return `: ${printable((err as LoggedError).message ?? err)}`;
 }
 
 /** Formats the stack frames, one per line. */
-function callsOf(err: unknown): string {
+function formatStack(err: unknown): string {
   if (!isStackAlone(err)) return '';
-  const calls = err.stack.split('\n').filter((call) => call.trim() !== '');
-  return calls.map((call) => `  ${printable(call.trim())}\n`).join('');
+  const frames = err.stack.split('\n').filter((frame) => frame.trim() !== '');
+  return frames.map((frame) => `  ${printable(frame.trim())}\n`).join('');
 }
 
 function isStackAlone(err: unknown): err is { readonly stack: string } {
-  const { message, stack } = (err ?? {}) as Fault;
+  const { message, stack } = (err ?? {}) as LoggedError;
   return message === undefined && typeof stack === 'string';
 }
 
@@ -64,5 +64,5 @@ function timeOfDay(time: unknown): string {
 /** Escapes control characters, because text from clients must not control the terminal. */
 export function printable(value: unknown): string {
   const text = typeof value === 'string' || typeof value === 'bigint' ? String(value) : JSON.stringify(value);
-  return text.replace(/\p{C}/gu, (one) => `\\x${one.codePointAt(0)!.toString(16).padStart(2, '0')}`);
+  return text.replace(/\p{C}/gu, (char) => `\\x${char.codePointAt(0)!.toString(16).padStart(2, '0')}`);
 }

@@ -19,7 +19,7 @@ import type { PortStats } from './port-stats.js';
 /** The statistics of a node's parts. Undefined for parts that are not running yet. */
 export interface NodeStats {
   readonly raft: { readonly stats: RaftStats; readonly status: RaftStatus } | undefined;
-  /** The name of the node with this Raft id. */
+  /** The name of the node with this Raft ID. */
   readonly nameOf: (id: number) => string | undefined;
   /** Undefined on a node without gossip. */
   readonly serf: SerfStats | undefined;
@@ -28,7 +28,7 @@ export interface NodeStats {
   readonly store: StoreStats;
   /** The bytes that the eviction policy never frees. Default 0. */
   readonly unevictableBytes?: number;
-  /** The Raft ids of the members that gossip does not know as alive. Default none. */
+  /** The Raft IDs of the members that gossip does not know as alive. Default none. */
   readonly failedMembers?: () => readonly number[];
   /** The leader's assessment. Undefined on a node without a log. */
   readonly assessment?: () => Assessment | undefined;

@@ -138,7 +138,7 @@ export class RequestMetrics {
 
   /** Returns the series for a protocol and verb. A protocol server calls this once, when it is created. */
   of(protocol: string, verb: string): RequestSeries {
-    let series = this.#series.find((one) => one.protocol === protocol && one.verb === verb);
+    let series = this.#series.find((series) => series.protocol === protocol && series.verb === verb);
     if (!series) {
       series = new RequestSeries(protocol, verb);
       this.#series.push(series);
@@ -147,19 +147,19 @@ export class RequestMetrics {
   }
 
   /**
-   * Call it when a request has been answered. `startMs` is from `performance.now()`. `about` is for the debug log, the
-   * slow log and tracing.
+   * Call this when a request has been answered. `startMs` is from `performance.now()`. `details` is for the debug log,
+   * the slow log and tracing.
    */
-  done(series: RequestSeries, startMs: number, about: RequestDetails = {}, doneMs: number = performance.now()): void {
+  done(series: RequestSeries, startMs: number, details: RequestDetails = {}, doneMs: number = performance.now()): void {
     const ms = doneMs - startMs;
-    const { error } = about;
+    const { error } = details;
     series.observe(ms / 1_000);
-    if (this.frequencies.isOn && !error) this.#countKey(series, about.key);
+    if (this.frequencies.isOn && !error) this.#countKey(series, details.key);
     if (error) this.failed(series.protocol, error.code);
     if (error) this.noteError(series.protocol, error.message);
-    const ownMs = Math.min(ms, doneMs - (about.turnMs ?? startMs));
-    if (ownMs >= this.slow.floorMs) this.slow.note(series, ownMs, about.key, error?.code);
-    if (this.#debug) this.#tell(this.#debug, series, ms, about);
+    const ownMs = Math.min(ms, doneMs - (details.turnMs ?? startMs));
+    if (ownMs >= this.slow.floorMs) this.slow.note(series, ownMs, details.key, error?.code);
+    if (this.#debug) this.#logRequest(this.#debug, series, ms, details);
     if (this.#tracing?.isOn) {
       const endMs = Date.now();
       const { protocol, verb } = series;
@@ -169,7 +169,7 @@ export class RequestMetrics {
         startMs: endMs - ms,
         endMs,
         error: error?.code,
-        headers: about.headers ?? {},
+        headers: details.headers ?? {},
       });
     }
   }
@@ -225,10 +225,10 @@ export class RequestMetrics {
         count,
         sumSeconds,
       }));
-    for (const one of this.#series) {
-      one.counts.fill(0);
-      one.count = 0;
-      one.sumSeconds = 0;
+    for (const series of this.#series) {
+      series.counts.fill(0);
+      series.count = 0;
+      series.sumSeconds = 0;
     }
     const errors = [...this.#errors];
     this.#errors.clear();
@@ -263,7 +263,7 @@ export class RequestMetrics {
     if (key && protocol !== 'resp') this.frequencies.add(key);
   }
 
-  #tell(debug: Logger, { protocol, verb }: RequestSeries, ms: number, { id, key, error }: RequestDetails): void {
+  #logRequest(debug: Logger, { protocol, verb }: RequestSeries, ms: number, { id, key, error }: RequestDetails): void {
     const fields = {
       request: id,
       protocol,

@@ -68,7 +68,7 @@ export function overview(source: OverviewSource): Overview {
   const raft = stats.raft;
   const problems = stats.assessment?.()?.problems;
   const member = ({ id, raftId, rpcAddr, isLeader, voteStatus }: ServerInfo): OverviewMember => {
-    const progress = raft?.status.progress.find((one) => one.id === raftId);
+    const progress = raft?.status.progress.find((member) => member.id === raftId);
     const isSelf = id === status.id;
     return {
       id,

@@ -13,7 +13,7 @@ export interface PortStats extends MuxStats {
 
 /** The sum of the counters of several ports, or of the threads that share one. */
 export function sumOfPorts(all: readonly MuxStats[]): MuxStats {
-  const sum = (of: (port: MuxStats) => number): number => all.reduce((total, port) => total + of(port), 0);
+  const sum = (select: (port: MuxStats) => number): number => all.reduce((total, port) => total + select(port), 0);
   const names = new Set(all.flatMap(({ accepted }) => Object.keys(accepted)));
   return {
     open: sum(({ open }) => open),

@@ -47,7 +47,7 @@ export class ReadinessReporter {
     this.#options = options;
   }
 
-  /** Call it when gossip runs. */
+  /** Call this when gossip runs. */
   start(): void {
     const { settings, localNode, clock, logger } = this.#options;
     const { id, bootstrap, inMemory, dataDir } = settings;
@@ -55,10 +55,10 @@ export class ReadinessReporter {
     this.#readyMs = clock.monotonicMs();
     this.#cancel = clock.every(pollIntervalMs, () => this.#poll());
     if (bootstrap || joiner.addresses.length > 0 || log?.cluster !== undefined) return;
-    const none = inMemory ? 'neither' : `no cluster was found in ${settingName('data-dir')} ${dataDir}, and neither`;
+    const prefix = inMemory ? 'neither' : `no cluster was found in ${settingName('data-dir')} ${dataDir}, and neither`;
     logger.warn(
       { id },
-      `${none} ${bootstrapName()} nor ${settingName('join')} was given, so this node will reject requests ` +
+      `${prefix} ${bootstrapName()} nor ${settingName('join')} was given, so this node will reject requests ` +
         `until a cluster member contacts it at ${serf.address}. To create a cluster, start it with ` +
         `${bootstrapName()}. To join a cluster, start it with ${settingName('join')} HOST:PORT, using the ` +
         `${settingName('serf-addr')} of any member`,
@@ -78,26 +78,26 @@ export class ReadinessReporter {
       this.#logAfterMs = firstMs;
       return;
     }
-    const goneMs = nowMs - this.#readyMs;
-    if (goneMs < this.#logAfterMs) return;
-    this.#logAfterMs = goneMs + againMs;
-    const missing = this.#missing();
-    const seconds = Math.round(goneMs / 1_000);
-    if (missing !== undefined) logger.warn({ id: settings.id }, `not ready after ${seconds} s: ${missing}`);
+    const unreadyMs = nowMs - this.#readyMs;
+    if (unreadyMs < this.#logAfterMs) return;
+    this.#logAfterMs = unreadyMs + againMs;
+    const reason = this.#whyNotReady();
+    const seconds = Math.round(unreadyMs / 1_000);
+    if (reason !== undefined) logger.warn({ id: settings.id }, `not ready after ${seconds} s: ${reason}`);
   }
 
   /** What this node waits for; undefined if it only has to catch up with a leader. */
-  #missing(): string | undefined {
+  #whyNotReady(): string | undefined {
     const { localNode, group } = this.#options;
-    const own = localNode.log?.cluster;
-    if (own === undefined) return `this node has not joined a cluster; ${this.#seen()}${this.#advice()}`;
+    const cluster = localNode.log?.cluster;
+    if (cluster === undefined) return `this node has not joined a cluster; ${this.#describePool()}${this.#advice()}`;
     if (group.hasLeader) return group.health?.node.whyStuck;
     const { fault } = group.quorum;
-    if (fault !== undefined) return `${fault}${this.#lastResort()}`;
-    const survivors = this.#survivors(own);
+    if (fault !== undefined) return `${fault}${this.#takeoverAdvice()}`;
+    const survivors = this.#survivors(cluster);
     if (survivors.length > 0)
       return (
-        `cluster ${own} cannot elect a leader to add this node, because at least half of its members were ` +
+        `cluster ${cluster} cannot elect a leader to add this node, because at least half of its members were ` +
         `restarted without their data, as reported by ${survivors.join(', ')}. If the data still exists, start ` +
         `them with their original ${settingName('data-dir')}. Otherwise, save the data that ` +
         `${survivors.length === 1 ? 'that node holds' : 'those nodes hold'}, then bootstrap a new cluster; see ` +
@@ -106,18 +106,18 @@ export class ReadinessReporter {
     if (group.isMember && group.log?.others().length === 0)
       return 'this node is the only member, and is still loading its data';
     if (group.isMember)
-      return `cluster ${own} has no leader: more than half of its members must be running and able to reach each other; ${this.#seen()}${this.#lastResort()}`;
+      return `cluster ${cluster} has no leader: more than half of its members must be running and able to reach each other; ${this.#describePool()}${this.#takeoverAdvice()}`;
     if (localNode.log?.hasHistory)
       return (
-        `this node had left cluster ${own}, and needs a leader to rejoin it; if all members were shut down, ` +
-        `start the one that stopped last, which has the latest data; ${this.#seen()}`
+        `this node had left cluster ${cluster}, and needs a leader to rejoin it; if all members were shut down, ` +
+        `start the one that stopped last, which has the latest data; ${this.#describePool()}`
       );
-    return `no leader has added this node to cluster ${own}; ${this.#seen()}. Check the logs of this node and the ` +
+    return `no leader has added this node to cluster ${cluster}; ${this.#describePool()}. Check the logs of this node and the ` +
         'leader; common causes are a blocked connection and mismatched certificates or keys';
   }
 
   /** Returns advice on forcing a takeover. It includes the address, because an embedded node has a random port. */
-  #lastResort(): string {
+  #takeoverAdvice(): string {
     const { settings, localNode } = this.#options;
     const address = settings.resp ? parseAddress(localNode.rpcAddr ?? '') : undefined;
     if (address === undefined) return '';
@@ -125,7 +125,7 @@ export class ReadinessReporter {
         `redis-cli -h ${address.host} -p ${address.port} CLUSTER FAILOVER TAKEOVER`;
   }
 
-  /** Members that announce that the cluster has lost its majority for good. */
+  /** Members that announce that the cluster has lost its majority permanently. */
   #survivors(cluster: string): string[] {
     const isSurvivor = (member: Member): boolean =>
       member.status === 'alive' && announcementOf(member).cluster === cluster && announcementOf(member).hasLostQuorum;
@@ -141,16 +141,16 @@ export class ReadinessReporter {
   }
 
   /** Describes the gossip pool without this node. */
-  #seen(): string {
+  #describePool(): string {
     const { joiner } = this.#options.localNode;
     const others = this.#others();
     const names = others
       .slice(0, maxNamed)
       .map(({ name, status }) => (status === 'alive' ? name : `${name} (${status})`));
     if (others.length > maxNamed) names.push(`${others.length - maxNamed} more`);
-    const seen = names.length > 0 ? `gossip has discovered ${names.join(', ')}` : 'gossip has discovered no other node';
+    const pool = names.length > 0 ? `gossip has discovered ${names.join(', ')}` : 'gossip has discovered no other node';
     const { addresses, fault } = joiner;
-    return fault === undefined ? seen : `${seen}, and no peer is reachable at ${addresses.join(', ')} (${fault})`;
+    return fault === undefined ? pool : `${pool}, and no peer is reachable at ${addresses.join(', ')} (${fault})`;
   }
 
   /** What the user can do so that the pool gets a cluster. */

@@ -15,7 +15,7 @@ export interface SlowRequest {
 
 /** Number of the slowest requests that are stored, and for how long. */
 const maxSlow = 20;
-const rememberedMs = 10 * 60_000;
+const retentionMs = 10 * 60_000;
 /** Maximum number of log lines about slow requests per second. The next line contains the number of omitted ones. */
 const linesPerSecond = 10;
 
@@ -35,8 +35,8 @@ export class SlowLog {
   #slowest: SlowRequest[] = [];
   #second = -1;
   /** The requests logged in this second. Pipelined requests finish together, and would produce duplicate lines. */
-  readonly #said = new Set<string>();
-  #excusedUntilMs = Number.NEGATIVE_INFINITY;
+  readonly #logged = new Set<string>();
+  #delaysExpectedUntilMs = Number.NEGATIVE_INFINITY;
   #suppressed = 0;
 
   /** With `thresholdMs` 0, nothing is logged. */
@@ -68,7 +68,7 @@ export class SlowLog {
 
   /** Adds a request that another thread has noted. */
   add(slow: SlowRequest): void {
-    if (this.thresholdMs > 0 && slow.ms >= this.thresholdMs) this.#say(slow);
+    if (this.thresholdMs > 0 && slow.ms >= this.thresholdMs) this.#log(slow);
     this.#remember(slow);
   }
 
@@ -88,7 +88,7 @@ export class SlowLog {
    * Briefly logs slow requests at `info` level. Call this on leader or membership changes, when delays are expected.
    */
   expectDelays(): void {
-    this.#excusedUntilMs = this.#clock.monotonicMs() + settlingMs;
+    this.#delaysExpectedUntilMs = this.#clock.monotonicMs() + settlingMs;
   }
 
   #remember(slow: SlowRequest): void {
@@ -102,7 +102,7 @@ export class SlowLog {
 
   /** Drops old requests. Call this periodically, or they would keep `floorMs` high and hide newer requests. */
   expire(): void {
-    const fromMs = this.#clock.wallMs() - rememberedMs;
+    const fromMs = this.#clock.wallMs() - retentionMs;
     this.#slowest = this.#slowest.filter(({ atMs }) => atMs >= fromMs);
     this.#setFloor();
   }
@@ -112,20 +112,20 @@ export class SlowLog {
     this.floorMs = this.thresholdMs > 0 ? Math.min(min, this.thresholdMs) : min;
   }
 
-  #say(slow: SlowRequest): void {
+  #log(slow: SlowRequest): void {
     const second = Math.floor(this.#clock.monotonicMs() / 1_000);
     if (second !== this.#second) {
       this.#second = second;
-      this.#said.clear();
+      this.#logged.clear();
     }
     const request = `${slow.protocol} ${slow.verb} ${slow.error} ${redactKey(slow.key)}`;
-    if (this.#said.has(request) || this.#said.size >= linesPerSecond) {
+    if (this.#logged.has(request) || this.#logged.size >= linesPerSecond) {
       this.#suppressed++;
       return;
     }
-    this.#said.add(request);
+    this.#logged.add(request);
     const { atMs: _, error, ...fields } = slow;
-    const isExpected = !error && this.#clock.monotonicMs() - slow.ms < this.#excusedUntilMs;
+    const isExpected = !error && this.#clock.monotonicMs() - slow.ms < this.#delaysExpectedUntilMs;
     this.#logger[isExpected ? 'info' : 'warn'](
       {
         ...fields,

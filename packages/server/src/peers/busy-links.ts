@@ -47,22 +47,22 @@ export class BusyLinks {
     const otherSide = side === 'dial' ? 'answer' : 'dial';
     let sent = 0;
     let received = 0;
-    const refuse = (): void => connection.destroy();
+    const disconnect = (): void => connection.destroy();
     const receive = (_kind: number, frame: Uint8Array): void => {
       const body = new Uint8Array(frame.subarray(proofBytes));
-      const covered = numbered(received++, body);
+      const covered = withSequence(received++, body);
       if (isProof(frame.subarray(0, proofBytes), keys(), `${otherSide}-busy`, dialNonce, answerNonce, covered))
         onMessages(peer, decodeMessages(body));
-      else refuse();
+      else disconnect();
     };
     const connection: PeerConnection = new PeerConnection(
       socket,
       {
         onApplicationFrame: receive,
-        onMessages: refuse,
-        onSnapshotPiece: refuse,
-        onSnapshotAck: refuse,
-        onDropped: refuse,
+        onMessages: disconnect,
+        onSnapshotPiece: disconnect,
+        onSnapshotAck: disconnect,
+        onDropped: disconnect,
         onClose: () => {
           this.#links = this.#links.filter((link) => link.connection !== connection);
         },
@@ -72,7 +72,7 @@ export class BusyLinks {
     const send = (message: Message): void => {
       if (!connection.isOpen || connection.outboundBytes > maxFrameBytes) return;
       const body = encodeMessages([message]);
-      const proof = prove(keys()[0]!, `${side}-busy`, dialNonce, answerNonce, numbered(sent++, body));
+      const proof = prove(keys()[0]!, `${side}-busy`, dialNonce, answerNonce, withSequence(sent++, body));
       connection.sendApplicationFrame(FrameKind.application, concatBytes([proof, body]));
     };
     this.#links = [...this.#links, { peer, connection, send }];
@@ -89,6 +89,6 @@ export class BusyLinks {
   }
 }
 
-function numbered(position: number, body: Uint8Array): Uint8Array {
+function withSequence(position: number, body: Uint8Array): Uint8Array {
   return new ByteWriter(8 + body.length).u64(position).raw(body).finish();
 }

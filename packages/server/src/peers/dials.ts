@@ -5,15 +5,15 @@ import { busyProtocol } from './handshake.js';
 import { type Dialled, dialPeer, type PeerIdentity, PeerRefusal, type PeerSecurity } from './peer-socket.js';
 
 export interface DialsOptions {
-  /** The identity of this node. Called at each handshake, because the cluster id may be known only later. */
+  /** The identity of this node. Called at each handshake, because the cluster ID may be known only later. */
   readonly identity: () => PeerIdentity;
-  /** The RPC address of a Raft id; undefined if it is not known. */
+  /** The RPC address of a Raft ID; undefined if it is not known. */
   readonly addressOf: (id: NodeId) => Address | undefined;
   /** Where the main thread of a node with I/O threads accepts its peers. Undefined for all other nodes. */
   readonly directAddressOf?: ((id: NodeId) => Address | undefined) | undefined;
   readonly security: PeerSecurity | undefined;
   readonly onOpen: (id: NodeId, dialled: OpenDial) => void;
-  /** The other side has refused this node. */
+  /** The other side has rejected this node. */
   readonly onRefusal: (id: NodeId, refusal: PeerRefusal, address: Address) => void;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -29,14 +29,14 @@ export interface OpenDial extends Dialled {
 /**
  * Initial and maximum delays of the exponential redial backoff. The maximum is below the shortest election timeout. A
  * leaderless node sends only when it starts an election, so this lets it dial every time, and reach a restarted
- * bootstrap node within `meetMs`.
+ * bootstrap node within `contactWaitMs`.
  */
 const firstRetryMs = 50;
 const lastRetryMs = 400;
 
 /** Time limit for a dial of a direct address, in milliseconds. A firewall may drop its packets. */
-const directMs = 2_000;
-/** Pause before a direct address that did not answer is tried again, in milliseconds. */
+const directTimeoutMs = 2_000;
+/** Pause before a direct address that did not respond is tried again, in milliseconds. */
 const directRetryMs = 30_000;
 
 /** Number of stored dials above which old ones are deleted, and their age in milliseconds. */
@@ -71,7 +71,7 @@ export class Dials {
     return count;
   }
 
-  /** Dials the direct address of a peer if it has one, and the RPC address if it has none or does not answer there. */
+  /** Dials the direct address of a peer if it has one, and the RPC address if it has none or does not respond there. */
   dial(id: NodeId): void {
     const dial = this.#next(id);
     if (dial) this.#begin(id, dial, () => this.#connect(id, dial));
@@ -138,11 +138,11 @@ export class Dials {
         dial.notBeforeMs = clock.monotonicMs() + dial.retryMs;
         dial.retryMs = Math.min(lastRetryMs, dial.retryMs * 2);
         // The same fault is logged once, not at each attempt.
-        const at = { peer: id, address: formatAddress(address.host, address.port) };
+        const fields = { peer: id, address: formatAddress(address.host, address.port) };
         if (dial.lastFailure !== error.message)
-          logger.warn({ ...at, fault: error.message }, 'cannot reach a peer');
+          logger.warn({ ...fields, fault: error.message }, 'cannot reach a peer');
         dial.lastFailure = error.message;
-        logger.debug({ ...at, err: error }, 'failed to connect to a peer');
+        logger.debug({ ...fields, err: error }, 'failed to connect to a peer');
         if (error instanceof PeerRefusal) onRefusal(id, error, address);
       },
     );
@@ -180,7 +180,7 @@ export class Dials {
     const abort = (): void => limit.abort();
     const stopping = this.#stopping.signal;
     stopping.addEventListener('abort', abort, { once: true });
-    const cancel = clock.after(directMs, abort);
+    const cancel = clock.after(directTimeoutMs, abort);
     try {
       return { ...(await dialPeer(address, id, identity(), limit.signal, security)), address, isRelayed: false };
     } finally {

@@ -13,7 +13,7 @@ import {
 
 /*
  * The messages with which a follower forwards its clients' writes to the leader, as application frames of the peer
- * connection. A batch contains the writes of one turn of the event loop.
+ * connection. A batch contains the writes of one event loop turn.
  *
  *   request   format:u8 | batch:varint | count:varint | count x command
  *   response  format:u8 | batch:varint | count:varint | count x outcome

@@ -15,7 +15,7 @@ import {
   type ForwardRequest,
   type Outcome,
 } from './forward-codec.js';
-import { answerForwarded, Forwarder, ForwardFrame } from './forwarder.js';
+import { handleForwarded, Forwarder, ForwardFrame } from './forwarder.js';
 
 const set = (key: string, valueBytes = 1): Command => ({
   type: CommandType.set,
@@ -212,7 +212,7 @@ test('the leader answers a batch in order, whatever the order of the results', a
     4,
     commands.map((command) => ({ command })),
   );
-  const response = await answerForwarded(
+  const response = await handleForwarded(
     payload,
     each(async (command) => {
       for (let i = random.below(20); i > 0; i--) await Promise.resolve();
@@ -235,7 +235,7 @@ test('the leader answers a batch in order, whatever the order of the results', a
 test('the leader keeps no reference to the received frame, and refuses an invalid one before it appends anything', async () => {
   const payload = encodeForwardRequest(1, [{ command: set('abc') }]).slice();
   let kept: Uint8Array | undefined;
-  const answer = answerForwarded(
+  const answer = handleForwarded(
     payload,
     each(async (command) => {
       await turn();
@@ -250,7 +250,7 @@ test('the leader keeps no reference to the received frame, and refuses an invali
   const two = encodeForwardRequest(1, [{ command: set('a') }, { command: set('b') }]);
   const never = (): Promise<readonly Settled[]> => assert.fail('half a batch was appended');
   for (let length = 0; length < two.length; length++)
-    await assert.rejects(answerForwarded(two.subarray(0, length), never), BytesError);
+    await assert.rejects(handleForwarded(two.subarray(0, length), never), BytesError);
 });
 
 test('a minor garbage collection deletes answered writes', async () => {

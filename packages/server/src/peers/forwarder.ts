@@ -7,7 +7,7 @@ import {
   NotAppendedError,
   toDcacheError,
 } from '@dcache/protocol/commands';
-import { cutBatches, totalBytes } from '../log/batches.js';
+import { splitBatches, totalBytes } from '../log/batches.js';
 import type { Settled } from '../log/group-commit.js';
 import type { WaitingWrite } from '../log/write-receiver.js';
 import {
@@ -66,8 +66,8 @@ interface Batch {
 }
 
 /** A batch's timeout scales with its size: one request timeout per this many bytes or items. */
-const bytesOfTimeout = 4_194_304;
-const itemsOfTimeout = 50_000;
+const bytesPerTimeout = 4_194_304;
+const itemsPerTimeout = 50_000;
 
 /** A larger frame arrives in several chunks, so it has a buffer of its own. */
 const ownFrameBytes = 65_536;
@@ -75,7 +75,7 @@ const ownFrameBytes = 65_536;
 const noWrites: readonly WaitingWrite[] = [];
 
 /**
- * Forwards the writes of this node's clients to the leader. All writes of one turn of the event loop are sent in one
+ * Forwards the writes of this node's clients to the leader. All writes of one event loop turn are sent in one
  * frame of at most 1 MiB. Every write settles: with its reply, with a `NotAppendedError` if the leader certainly did
  * not accept it, or with `unknown-outcome`.
  */
@@ -120,20 +120,20 @@ export class Forwarder {
   /** Called when the connection to `id` has closed. Writes that were sent over it may have been accepted. */
   linkDown(id: number): void {
     for (const [number, batch] of this.#batches)
-      if (batch.to === id) this.#giveUp(number, batch, `lost the connection to the leader (${id})`);
+      if (batch.to === id) this.#failBatch(number, batch, `lost the connection to the leader (${id})`);
   }
 
   /** Fails the batches sent to previous leaders, which may never respond, so that they can be retried on `leader`. */
   setLeader(leader: number): void {
     for (const [number, batch] of this.#batches)
-      if (batch.to !== leader) this.#giveUp(number, batch, `the leader changed before node ${batch.to} responded`);
+      if (batch.to !== leader) this.#failBatch(number, batch, `the leader changed before node ${batch.to} responded`);
   }
 
   #flush(): void {
     const queued = this.#queued;
     this.#queued = new Map();
     for (const [to, waiting] of queued)
-      for (const batch of cutBatches(waiting, maxBatchBytes)) this.#sendBatch(to, batch);
+      for (const batch of splitBatches(waiting, maxBatchBytes)) this.#sendBatch(to, batch);
   }
 
   #sendBatch(to: number, waiting: readonly WaitingWrite[]): void {
@@ -143,19 +143,19 @@ export class Forwarder {
       const frame = encodeForwardRequest(number, waiting, totalBytes(waiting));
       sent = this.#sender.sendFrame(to, ForwardFrame.request, frame);
     } catch (error) {
-      for (const one of waiting) one.reject(error);
+      for (const write of waiting) write.reject(error);
       return;
     }
     if (sent === 'sent') {
       // The leader needs time for a write with very many keys or items.
       const items = waiting.reduce((sum, { command }) => sum + itemCount(command), 0);
-      const parts = Math.max(1, totalBytes(waiting) / bytesOfTimeout, items / itemsOfTimeout);
+      const parts = Math.max(1, totalBytes(waiting) / bytesPerTimeout, items / itemsPerTimeout);
       const timeoutMs = this.#timeoutMs * Math.ceil(parts);
       const batch: Batch = {
         to,
         waiting,
         cancelTimer: this.#clock.after(timeoutMs, () =>
-          this.#giveUp(number, batch, `the leader (${to}) did not respond within ${timeoutMs} ms`),
+          this.#failBatch(number, batch, `the leader (${to}) did not respond within ${timeoutMs} ms`),
         ),
       };
       this.#batches.set(number, batch);
@@ -165,13 +165,13 @@ export class Forwarder {
       sent === 'busy'
         ? new DcacheError('busy', 'the send buffer for the leader is full; try again in a moment')
         : new NotAppendedError(`there is no connection to the leader (${to}) yet`);
-    for (const one of waiting) one.reject(error);
+    for (const write of waiting) write.reject(error);
   }
 
-  #giveUp(number: number, batch: Batch, why: string): void {
+  #failBatch(number: number, batch: Batch, why: string): void {
     const writes = this.#end(number, batch);
     const error = new DcacheError('unknown-outcome', why);
-    for (const one of writes) one.reject(error);
+    for (const write of writes) write.reject(error);
   }
 
   /**
@@ -188,14 +188,14 @@ export class Forwarder {
 }
 
 /** The leader's side: processes a request frame, and returns the response frame when every command has settled. */
-export async function answerForwarded(
+export async function handleForwarded(
   payload: Uint8Array,
   appendAll: (commands: readonly Command[]) => Promise<readonly Settled[]>,
 ): Promise<Uint8Array> {
   // Copy a small frame, because the commands wait and its buffer may be reused. `slice` of a Buffer would not copy.
   const { batch, commands } = decodeForwardRequest(payload.length > ownFrameBytes ? payload : new Uint8Array(payload));
   const settled = await appendAll(commands);
-  return encodeForwardResponse({ batch, outcomes: settled.map((one) => one.reply ?? toOutcome(one.error)) });
+  return encodeForwardResponse({ batch, outcomes: settled.map((result) => result.reply ?? toOutcome(result.error)) });
 }
 
 function toOutcome(error: unknown): Outcome {

@@ -6,7 +6,7 @@ import fc from 'fast-check';
 import {
   decodeHello,
   decodeHelloResponse,
-  encodeAnswerFields,
+  encodeResponseFields,
   encodeHello,
   encodeHelloResponse,
   HelloStatus,
@@ -53,7 +53,7 @@ test('an answer is decoded as it was encoded, or the encoder refuses it', () => 
   const gossips = fc.option(fc.record({ port: fc.integer({ min: 1, max: 0xffff }), name }, plain), { nil: undefined });
   fc.assert(
     fc.property(answers, nonce, gossips, time, (answer, proof, gossip, time) => {
-      const fields = encodeAnswerFields(answer);
+      const fields = encodeResponseFields(answer);
       const encode = (): Uint8Array => encodeHelloResponse(fields, proof, gossip, time);
       if (answer.message === tooLong || gossip?.name.length === 129) return assert.throws(encode, BytesError);
       assert.deepEqual(decodeHelloResponse(takeHandshake(encode(), 0)!.body), { answer, fields, proof, gossip, time });

@@ -3,10 +3,10 @@ import { test } from 'node:test';
 import { BytesError } from '@dcache/base';
 import { oldestLevel } from '../log/feature-gate.js';
 import {
-  answerHello,
+  respondToHello,
   decodeHello,
   decodeHelloResponse,
-  encodeAnswerFields,
+  encodeResponseFields,
   encodeHello,
   encodeHelloResponse,
   HelloStatus,
@@ -40,9 +40,9 @@ test('a hello and its answer are complete however the stream is split, and the f
   const taken = takeHandshake(stream, peerPreface.length);
   assert.deepEqual(decodeHello(taken!.body), { ...hello, time: undefined });
   assert.equal(Buffer.from(taken!.rest).toString(), 'rest');
-  const answer = answerHello(hello, { id: 6, cluster: 'c1' });
+  const answer = respondToHello(hello, { id: 6, cluster: 'c1' });
   assert.equal(answer.status, HelloStatus.ok);
-  const fields = encodeAnswerFields(answer);
+  const fields = encodeResponseFields(answer);
   const proof = new Uint8Array([9]);
   const whole = takeHandshake(encodeHelloResponse(fields, proof), 0)!.body;
   assert.deepEqual(decodeHelloResponse(whole), { answer, fields, proof, gossip: undefined, time: undefined });
@@ -55,7 +55,7 @@ test('both sides send their time at the end, where earlier versions ignore it', 
   const bare = takeHandshake(encodeHello(hello), peerPreface.length)!.body;
   assert.equal(Buffer.from(said).toString('hex'), Buffer.from(bare).toString('hex') + bytes);
   assert.deepEqual(decodeHello(said).time, time);
-  const fields = encodeAnswerFields(answerHello(hello, { id: 6, cluster: 'c1' }));
+  const fields = encodeResponseFields(respondToHello(hello, { id: 6, cluster: 'c1' }));
   const answer = (gossip?: { port: number; name: string }): Uint8Array =>
     takeHandshake(encodeHelloResponse(fields, new Uint8Array(), gossip, time), 0)!.body;
   // An earlier version reads port 0 as missing gossip.
@@ -66,8 +66,8 @@ test('both sides send their time at the end, where earlier versions ignore it', 
 });
 
 test('a refusal contains the gossip port after the proof, and then the name, where earlier versions ignore them', () => {
-  const answer = answerHello(hello, { id: 6, cluster: undefined });
-  const bare = takeHandshake(encodeHelloResponse(encodeAnswerFields(answer), new Uint8Array()), 0)!.body;
+  const answer = respondToHello(hello, { id: 6, cluster: undefined });
+  const bare = takeHandshake(encodeHelloResponse(encodeResponseFields(answer), new Uint8Array()), 0)!.body;
   const text = Buffer.from('this node has not joined a cluster yet');
   const fields = Buffer.concat([Buffer.from(`0500000e${'0000000000000000'}26`, 'hex'), text, Buffer.from('00', 'hex')]);
   assert.equal(Buffer.from(bare).toString('hex'), `${fields.toString('hex')}00`);
@@ -86,10 +86,10 @@ test('a refusal contains the gossip port after the proof, and then the name, whe
 });
 
 test('another cluster, another node and another protocol are refused with the reason', () => {
-  assert.equal(answerHello(hello, { id: 6, cluster: 'c2' }).status, HelloStatus.foreignCluster);
-  assert.equal(answerHello(hello, { id: 7, cluster: 'c1' }).status, HelloStatus.otherNode);
-  assert.equal(answerHello(hello, { id: 6, cluster: undefined }).status, HelloStatus.noCluster);
-  const newer = answerHello({ ...hello, protocolMin: 3, protocolMax: 4 }, { id: 6, cluster: 'c1' });
+  assert.equal(respondToHello(hello, { id: 6, cluster: 'c2' }).status, HelloStatus.foreignCluster);
+  assert.equal(respondToHello(hello, { id: 7, cluster: 'c1' }).status, HelloStatus.otherNode);
+  assert.equal(respondToHello(hello, { id: 6, cluster: undefined }).status, HelloStatus.noCluster);
+  const newer = respondToHello({ ...hello, protocolMin: 3, protocolMax: 4 }, { id: 6, cluster: 'c1' });
   assert.equal(newer.status, HelloStatus.protocol);
   assert.match(newer.message, /3 to 4 asked, 2 to 2 spoken/);
 });

@@ -19,7 +19,7 @@ const sessionTtlMs = 300_000;
  */
 export class NodeSession {
   #opening: Promise<void> | undefined;
-  /** By session id, oldest first. */
+  /** By session ID, oldest first. */
   readonly #sessions = new Map<number, WriteSequence>();
 
   /**

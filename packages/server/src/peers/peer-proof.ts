@@ -17,7 +17,7 @@ export interface Nonces {
 
 /** Each direction has its own label, which prevents reflection attacks. */
 type Direction = 'answer' | 'dial' | 'answer-busy' | 'dial-busy';
-const words: Readonly<Record<Direction, Uint8Array>> = {
+const labels: Readonly<Record<Direction, Uint8Array>> = {
   answer: utf8('dcache peer answer 1'),
   dial: utf8('dcache peer dial 1'),
   'answer-busy': utf8('dcache busy answer 1'),
@@ -28,16 +28,16 @@ export function newNonce(): Uint8Array {
   return randomBytes(nonceBytes);
 }
 
-/** HMAC-SHA256 over the direction, both nonces and `said`. Different for each connection. */
+/** HMAC-SHA256 over the direction, both nonces and `transcript`. Different for each connection. */
 export function prove(
   key: Uint8Array,
   direction: Direction,
   dialNonce: Uint8Array,
   answerNonce: Uint8Array,
-  said: Uint8Array,
+  transcript: Uint8Array,
 ): Uint8Array {
   return createHmac('sha256', key)
-    .update(concatBytes([words[direction], dialNonce, answerNonce, said]))
+    .update(concatBytes([labels[direction], dialNonce, answerNonce, transcript]))
     .digest();
 }
 
@@ -48,11 +48,11 @@ export function isProof(
   direction: Direction,
   dialNonce: Uint8Array,
   answerNonce: Uint8Array,
-  said: Uint8Array,
+  transcript: Uint8Array,
 ): boolean {
   let isKnown = false;
   for (const key of keys) {
-    const expected = prove(key, direction, dialNonce, answerNonce, said);
+    const expected = prove(key, direction, dialNonce, answerNonce, transcript);
     if (proof.length === expected.length && timingSafeEqual(proof, expected)) isKnown = true;
   }
   return isKnown;

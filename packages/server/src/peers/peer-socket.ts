@@ -2,11 +2,11 @@ import { connect, type Socket } from 'node:net';
 import { type Address, concatBytes, equalBytes, settingName } from '@dcache/base';
 import type { Tls } from '../security/tls.js';
 import {
-  answerHello,
+  respondToHello,
   busyProtocol,
   decodeHello,
   decodeHelloResponse,
-  encodeAnswerFields,
+  encodeResponseFields,
   encodeHello,
   encodeHelloResponse,
   featureLevel,
@@ -17,7 +17,7 @@ import {
   type PeerTime,
   peerPreface,
   peerProtocol,
-  type RefuserGossip,
+  type GossipContact,
   refusalWith,
   takeHandshake,
   tooOldMessage,
@@ -38,7 +38,7 @@ export interface PeerIdentity {
    * if such nodes must not contact this node.
    */
   readonly gossipPort?: number;
-  /** The highest level of the commands that its log contains. Nodes that cannot read them are refused. */
+  /** The highest level of the commands that its log contains. Nodes that cannot read them are rejected. */
   readonly level?: number | undefined;
   /** This node's clock readings. */
   readonly time?: PeerTime | undefined;
@@ -57,21 +57,21 @@ export interface PeerSecurity {
   /** Keys derived from this node's tokens. Undefined if it has none, or if `keys` or `tls` provide authentication. */
   readonly tokenKeys?: (() => PeerKeys | undefined) | undefined;
   /**
-   * Why a peer without a proof of a token is refused; undefined if it is accepted. Default: it is accepted. `name` is
+   * Why a peer without a proof of a token is rejected; undefined if it is accepted. Default: it is accepted. `name` is
    * undefined if neither the log nor gossip knows the node.
    */
   readonly refusalOf?: ((name: string | undefined) => string | undefined) | undefined;
-  /** The name of the node with a Raft id; undefined if it is not known. */
+  /** The name of the node with a Raft ID; undefined if it is not known. */
   readonly nameOf?: (id: number) => string | undefined;
 }
 
-/** The other side has refused this node. */
+/** The other side has rejected this node. */
 export class PeerRefusal extends Error {
   readonly status: HelloStatus;
   /** Its gossip port and name; undefined if it did not send them. */
-  readonly gossip: RefuserGossip | undefined;
+  readonly gossip: GossipContact | undefined;
 
-  constructor({ status, message }: Pick<HelloResponse, 'status' | 'message'>, gossip: RefuserGossip | undefined) {
+  constructor({ status, message }: Pick<HelloResponse, 'status' | 'message'>, gossip: GossipContact | undefined) {
     super(`refused: ${message}`);
     this.status = status;
     this.gossip = gossip;
@@ -93,7 +93,7 @@ interface Opened {
   readonly hasDerivedTls?: boolean;
 }
 
-/** A connection that this node dialled. */
+/** A connection that this node dialed. */
 export interface Dialled extends Opened {
   readonly time: PeerTime | undefined;
   /** The other side's `featureLevel`. */
@@ -127,7 +127,7 @@ export async function dialPeer(
   const abort = (): void => void socket.destroy(new Error('the connection attempt was cancelled'));
   signal?.addEventListener('abort', abort, { once: true });
   try {
-    return await introduce(socket, to, { ...self, cluster }, security, protocols);
+    return await performHandshake(socket, to, { ...self, cluster }, security, protocols);
   } catch (error) {
     socket.destroy();
     throw dialFault(error as NodeJS.ErrnoException, security.tls !== undefined);
@@ -153,7 +153,7 @@ function dialFault(error: NodeJS.ErrnoException, isSecure: boolean): Error {
   return error;
 }
 
-async function introduce(
+async function performHandshake(
   socket: Socket,
   to: number,
   self: PeerIdentity & { readonly cluster: string },
@@ -178,13 +178,13 @@ async function introduce(
   const { answer, fields, proof, gossip, time } = decodeHelloResponse(body);
   if (isTooOld(answer.feature, self.level)) throw new Error(tooOldMessage('that node', answer.feature));
   if (answer.status !== HelloStatus.ok) throw new PeerRefusal(answer, gossip);
-  const said = hello.subarray(peerPreface.length + 2);
+  const helloBytes = hello.subarray(peerPreface.length + 2);
   const { feature } = answer;
   if (keys === undefined) {
     if (proof.length > 0)
       throw new Error(`the peer has a Serf key and this node has none; set ${settingName('encrypt')}`);
     const tokenKeys = security.tokenKeys?.();
-    const exchange = { dialNonce: nonce, answerNonce: answer.nonce, transcript: concatBytes([said, body]) };
+    const exchange = { dialNonce: nonce, answerNonce: answer.nonce, transcript: concatBytes([helloBytes, body]) };
     const demandsToken = answer.nonce.length > 0;
     const isProven =
       demandsToken && (await proveToken(socket, tokenKeys ?? [], exchange, (from) => readHandshake(from, 0)));
@@ -192,9 +192,9 @@ async function introduce(
     if (refusal !== undefined) throw new Error(`not accepted: ${refusal}`);
     return { socket, time, feature, isProven };
   }
-  if (!isProof(proof, keys, 'answer', nonce, answer.nonce, concatBytes([said, fields])))
+  if (!isProof(proof, keys, 'answer', nonce, answer.nonce, concatBytes([helloBytes, fields])))
     throw new Error("the peer does not have this node's Serf key");
-  socket.write(withLength(prove(keys[0]!, 'dial', nonce, answer.nonce, concatBytes([said, body]))));
+  socket.write(withLength(prove(keys[0]!, 'dial', nonce, answer.nonce, concatBytes([helloBytes, body]))));
   const nonces = { dialNonce: nonce, answerNonce: answer.nonce };
   return { ...(await encrypt(socket, 'server', answer.protocol, nonces, security)), time, feature, isProven: true };
 }
@@ -217,7 +217,7 @@ async function encrypt(
   return { socket: secure, nonces, hasDerivedTls: true };
 }
 
-/** The hello of the dialler, and why it was refused, if it was. */
+/** The hello of the dialer, and why it was rejected, if it was. */
 export interface Accepted extends Opened {
   readonly hello: Hello;
   readonly refusal: string | undefined;
@@ -233,18 +233,18 @@ export async function acceptPeer(socket: Socket, self: PeerIdentity, security: P
   // A peer may go away at any moment, also between its refusal and the end of this socket.
   socket.on('error', ignore);
   try {
-    const said = await readHandshake(socket, peerPreface.length);
-    const hello = decodeHello(said);
+    const helloBytes = await readHandshake(socket, peerPreface.length);
+    const hello = decodeHello(helloBytes);
     const fault = security.tls?.peerFault(socket, hello.name);
-    const answer = fault === undefined ? answerHello(hello, self) : refusalWith(HelloStatus.notPeer, fault);
+    const answer = fault === undefined ? respondToHello(hello, self) : refusalWith(HelloStatus.notPeer, fault);
     const keys = security.keys?.();
     if (answer.status === HelloStatus.ok && keys !== undefined) {
       const nonces = { dialNonce: hello.nonce, answerNonce: newNonce() };
-      await demandProof(socket, said, hello, { ...answer, nonce: nonces.answerNonce }, keys, self.time);
+      await demandProof(socket, helloBytes, hello, { ...answer, nonce: nonces.answerNonce }, keys, self.time);
       const opened = await encrypt(socket, 'client', answer.protocol, nonces, security);
       return { ...opened, hello, refusal: undefined, isProven: true };
     }
-    const { isProven, refusal } = await answerWithoutKeys(socket, said, hello, { answer, self, security });
+    const { isProven, refusal } = await respondWithoutKeys(socket, helloBytes, hello, { answer, self, security });
     // Close explicitly, because this node reads nothing more and would not notice the peer closing.
     if (refusal !== undefined) socket.destroySoon();
     return { socket, hello, refusal, isProven };
@@ -255,25 +255,25 @@ export async function acceptPeer(socket: Socket, self: PeerIdentity, security: P
 }
 
 /** Completes a handshake without Serf keys: the peer is rejected, authenticates with a token, or needs no proof. */
-async function answerWithoutKeys(
+async function respondWithoutKeys(
   socket: Socket,
-  said: Uint8Array,
+  helloBytes: Uint8Array,
   hello: Hello,
-  how: { readonly answer: HelloResponse; readonly self: PeerIdentity; readonly security: PeerSecurity },
+  context: { readonly answer: HelloResponse; readonly self: PeerIdentity; readonly security: PeerSecurity },
 ): Promise<Omit<Accepted, 'hello' | 'socket'>> {
-  const { self, security } = how;
-  const tokenKeys = how.answer.status === HelloStatus.ok ? security.tokenKeys?.() : undefined;
-  const answer = tokenKeys ? { ...how.answer, nonce: newNonce() } : how.answer;
+  const { self, security } = context;
+  const tokenKeys = context.answer.status === HelloStatus.ok ? security.tokenKeys?.() : undefined;
+  const answer = tokenKeys ? { ...context.answer, nonce: newNonce() } : context.answer;
   const { name, gossipPort: port = 0 } = self;
   const gossip = areStrangers(answer.status) && port > 0 ? { port, name } : undefined;
-  const whole = encodeHelloResponse(encodeAnswerFields(answer), new Uint8Array(), gossip, self.time);
-  socket.write(whole);
+  const responseBytes = encodeHelloResponse(encodeResponseFields(answer), new Uint8Array(), gossip, self.time);
+  socket.write(responseBytes);
   if (answer.status !== HelloStatus.ok) return { refusal: answer.message, isProven: false };
   if (answer.nonce.length === 0) return { refusal: undefined, isProven: false };
   const exchange = {
     dialNonce: hello.nonce,
     answerNonce: answer.nonce,
-    transcript: concatBytes([said, whole.subarray(2)]),
+    transcript: concatBytes([helloBytes, responseBytes.subarray(2)]),
   };
   return demandToken(
     socket,
@@ -287,18 +287,18 @@ async function answerWithoutKeys(
 /** Sends this node's proof of the Serf key, and rejects unless the peer sends a valid proof too. */
 async function demandProof(
   socket: Socket,
-  said: Uint8Array,
+  helloBytes: Uint8Array,
   hello: Hello,
   answer: HelloResponse,
   keys: PeerKeys,
   time: PeerTime | undefined,
 ): Promise<void> {
-  const fields = encodeAnswerFields(answer);
-  const mine = prove(keys[0]!, 'answer', hello.nonce, answer.nonce, concatBytes([said, fields]));
-  const whole = encodeHelloResponse(fields, mine, undefined, time);
-  socket.write(whole);
-  const theirs = await readHandshake(socket, 0);
-  if (!isProof(theirs, keys, 'dial', hello.nonce, answer.nonce, concatBytes([said, whole.subarray(2)])))
+  const fields = encodeResponseFields(answer);
+  const ownProof = prove(keys[0]!, 'answer', hello.nonce, answer.nonce, concatBytes([helloBytes, fields]));
+  const responseBytes = encodeHelloResponse(fields, ownProof, undefined, time);
+  socket.write(responseBytes);
+  const peerProof = await readHandshake(socket, 0);
+  if (!isProof(peerProof, keys, 'dial', hello.nonce, answer.nonce, concatBytes([helloBytes, responseBytes.subarray(2)])))
     throw new Error(`${hello.name} does not have this node's Serf key`);
 }
 

@@ -9,7 +9,7 @@ import { HandClock, turn, until } from '@dcache/testing';
 import { oldestLevel } from '../log/feature-gate.js';
 import {
   decodeHelloResponse,
-  encodeAnswerFields,
+  encodeResponseFields,
   encodeHello,
   encodeHelloResponse,
   featureLevel,
@@ -179,10 +179,10 @@ test('a node counts as reached at an address only after dialing this address, wh
     true,
     'spelt in another way',
   );
-  assert.deepEqual([a.peers.dialsUnderWay, a.mux.stats().open + b.mux.stats().open], [0, before]);
+  assert.deepEqual([a.peers.pendingDials, a.mux.stats().open + b.mux.stats().open], [0, before]);
   hosts.get(2)!.port = 1;
   assert.equal(a.peers.ensureConnected(2, 'n2', '127.0.0.1:1'), false);
-  await until('nobody is there', () => a.peers.dialsUnderWay === 0);
+  await until('nobody is there', () => a.peers.pendingDials === 0);
   assert.equal(a.peers.ensureConnected(2, 'n2', '127.0.0.1:1'), false);
 });
 
@@ -204,15 +204,15 @@ test('a node with I/O threads is dialled where its main thread accepts, as soon 
   const main = acceptor();
   direct.port = (await main.listen('127.0.0.1', 0)).port;
   assert.equal(a.peers.ensureConnected(2, 'n2'), true);
-  assert.equal(a.peers.dialsUnderWay, 0, 'not at once: a firewall may be in the way');
+  assert.equal(a.peers.pendingDials, 0, 'not at once: a firewall may be in the way');
   clock.stand(30_000);
   assert.equal(a.peers.ensureConnected(2, 'n2'), true);
-  await until('there is a direct connection', () => main.stats().open === 1 && a.peers.dialsUnderWay === 0);
+  await until('there is a direct connection', () => main.stats().open === 1 && a.peers.pendingDials === 0);
   b.mux.destroyConnections();
   await a.ensureConnected(b);
   clock.stand(30_000);
   assert.equal(a.peers.ensureConnected(2, 'n2'), true);
-  assert.deepEqual([a.peers.dialsUnderWay, b.mux.stats().open, main.stats().open], [0, 0, 1]);
+  assert.deepEqual([a.peers.pendingDials, b.mux.stats().open, main.stats().open], [0, 0, 1]);
 });
 
 test('application frames arrive in order with their sender, and are answered on the same connection', async () => {
@@ -275,16 +275,16 @@ test('an unreachable peer is dialed again after increasing pauses, and the error
     // In each round, measures the pause until the next dial, in steps of the clock.
     const before = dials;
     a.beat(2);
-    await until('a dial that fails', () => dials > before && a.peers.dialsUnderWay === 0);
+    await until('a dial that fails', () => dials > before && a.peers.pendingDials === 0);
     a.beat(2);
-    assert.equal(a.peers.dialsUnderWay, 0, 'not at once again');
+    assert.equal(a.peers.pendingDials, 0, 'not at once again');
     let pauseMs = 0;
-    while (a.peers.dialsUnderWay === 0 && pauseMs < 5_000) {
+    while (a.peers.pendingDials === 0 && pauseMs < 5_000) {
       clock.pass(10);
       pauseMs += 10;
       a.beat(2);
     }
-    await until('it fails too', () => a.peers.dialsUnderWay === 0);
+    await until('it fails too', () => a.peers.pendingDials === 0);
     clock.pass(5_000);
     pauses.push(pauseMs);
   }
@@ -503,7 +503,7 @@ test('the dialing node learns why it was refused, however the answer is split, a
   const self = { id: 1, name: 'n', cluster: 'c' };
 
   const say = (said: Omit<HelloResponse, 'nonce'>) =>
-    encodeHelloResponse(encodeAnswerFields({ ...said, nonce: new Uint8Array() }), new Uint8Array());
+    encodeHelloResponse(encodeResponseFields({ ...said, nonce: new Uint8Array() }), new Uint8Array());
   answer = say({ status: 2, protocol: 0, feature: oldestLevel, from: 5, message: 'it was started anew' });
   await assert.rejects(dialPeer(address, 4, self), /refused: it was started anew/);
   answer = say({ status: 0, protocol: 2, feature: oldestLevel, from: 4, message: '' });
@@ -536,9 +536,9 @@ test('stop cancels a dial in progress, and no connection is opened afterwards', 
   const ended = once(held[0]!.resume(), 'close');
   await a.peers.stop();
   await ended;
-  assert.equal(a.peers.dialsUnderWay, 0);
+  assert.equal(a.peers.pendingDials, 0);
   a.beat(2);
-  assert.equal(a.peers.dialsUnderWay, 0);
+  assert.equal(a.peers.pendingDials, 0);
 });
 
 test('an accepted peer is identified by its hello, and data right after it is processed', async () => {

@@ -32,8 +32,8 @@ export interface PeersOptions extends Omit<DialsOptions, 'security' | 'onOpen' |
   /** Called when a connection to `id` has ended. Frames on it may or may not have arrived. */
   readonly onLinkDown: (id: NodeId) => void;
   /**
-   * Called at each dial if a node of another cluster, or without one, answers at the address of `id`. `stranger` is its
-   * name and gossip address, if it sends them.
+   * Called at each dial if a node of another cluster, or without one, responds at the address of `id`. `stranger` is
+   * its name and gossip address, if it sends them.
    */
   readonly onStranger?: (id: NodeId, stranger: Stranger | undefined) => void;
   readonly security?: PeerSecurity;
@@ -53,18 +53,18 @@ export interface Stranger extends Address {
 /** Sends a frame back. Returns false if the connection is closed or full. */
 export type Reply = (kind: number, payload: Uint8Array) => boolean;
 
-/** Limit for connections of one peer: two if both sides dialled, and some that are half-open. */
+/** Limit for connections of one peer: two if both sides dialed, and some that are half-open. */
 const maxLinks = 4;
 
 /** Limit for peers whose features are stored. Each start of a node in memory has a new id. */
 const maxFeatures = 256;
 
-/** Interval at which a missing connection of `BusyLinks` is dialled again, in milliseconds. */
+/** Interval at which a missing connection of `BusyLinks` is dialed again, in milliseconds. */
 const busyRetryMs = 2_000;
 
 /** The information that the handshake provides about a peer. */
-interface Introduced {
-  /** Undefined if it was dialled and did not have to prove its name. */
+interface PeerInfo {
+  /** Undefined if it was dialed and did not have to prove its name. */
   readonly name: string | undefined;
   readonly time?: PeerTime | undefined;
   readonly feature: number;
@@ -77,22 +77,22 @@ interface Introduced {
 }
 
 /** An open connection to a peer. */
-interface Link extends Introduced {
+interface Link extends PeerInfo {
   readonly connection: PeerConnection;
-  /** The address that was dialled, as `host:port`. Undefined if the other side dialled. */
+  /** The address that was dialed, as `host:port`. Undefined if the other side dialed. */
   readonly endpoint: string | undefined;
 }
 
 /**
  * The connections between nodes: the transport of Raft, and frames for forwarded writes on the same sockets. Each
- * connection is used in both directions. A peer is dialled when there is something to send and no connection.
+ * connection is used in both directions. A peer is dialed when there is something to send and no connection.
  */
 export class Peers implements Transport, FrameSender {
   readonly #options: PeersOptions;
-  /** Open connections by Raft id, the newest last. */
+  /** Open connections by Raft ID, the newest last. */
   readonly #links = new Map<NodeId, Link[]>();
   /** Each peer's information from its latest handshake, most recent last. */
-  readonly #last = new Map<NodeId, Introduced>();
+  readonly #lastHandshakes = new Map<NodeId, PeerInfo>();
   readonly #dials: Dials;
   readonly #busyLinks: BusyLinks;
   readonly #stopping = new AbortController();
@@ -110,7 +110,7 @@ export class Peers implements Transport, FrameSender {
     this.#guard = options.guard ?? new InputGuard(logger, clock);
     const unproven =
       members &&
-      new UnprovenPeers({ ...members, hasProved: (id) => this.#last.get(id)?.isProven === true, clock, logger });
+      new UnprovenPeers({ ...members, hasProved: (id) => this.#lastHandshakes.get(id)?.isProven === true, clock, logger });
     this.#unproven = unproven;
     this.#security = unproven ? { ...security, refusalOf: (name) => unproven.refusal(name) } : security;
     this.#busyLinks = new BusyLinks({
@@ -127,7 +127,7 @@ export class Peers implements Transport, FrameSender {
       security: this.#security,
       onOpen: (id, { socket, address, ...dialled }) => {
         const name = security?.tls?.provesNames ? security.nameOf?.(id) : undefined;
-        this.#open(id, socket, { ...dialled, name }, placeOf(address));
+        this.#open(id, socket, { ...dialled, name }, endpointOf(address));
         if (dialled.hasDerivedTls) void this.#keepBusyLink(id, address, socket);
       },
       onRefusal: (id, { isStranger, gossip }, { host }) => {
@@ -136,13 +136,13 @@ export class Peers implements Transport, FrameSender {
     });
   }
 
-  get dialsUnderWay(): number {
+  get pendingDials(): number {
     return this.#dials.underWay;
   }
 
   /** The `featureLevel` of a peer at its last connection; undefined if it has not connected. */
   featureOf(id: NodeId): number | undefined {
-    return this.#last.get(id)?.feature;
+    return this.#lastHandshakes.get(id)?.feature;
   }
 
   start(handler: TransportHandler): void {
@@ -181,19 +181,19 @@ export class Peers implements Transport, FrameSender {
 
   /**
    * Whether a connection to `id` is open on which it has proved its name, if peers prove names. With `rpcAddr`, whether
-   * one is open that was dialled at this address. Dials the peer if not.
+   * one is open that was dialed at this address. Dials the peer if not.
    */
   ensureConnected(id: NodeId, name: string, rpcAddr?: string): boolean {
     const open = (this.#links.get(id) ?? []).filter(isOpen);
     const named = open.filter((link) => (link.name ?? name) === name);
-    const endpoint = rpcAddr === undefined ? undefined : placeOf(parseAddress(rpcAddr));
+    const endpoint = rpcAddr === undefined ? undefined : endpointOf(parseAddress(rpcAddr));
     if (named.some((link) => rpcAddr === undefined || (endpoint !== undefined && link.endpoint === endpoint))) {
       if (open.every((link) => link.isRelayed)) this.#dials.dialDirect(id);
       return true;
     }
     // If a connection is open, dial only if that would reach `rpcAddr`. Otherwise, each call would add a connection.
     if (open.length === 0) this.#dials.dial(id);
-    else if (endpoint !== undefined && placeOf(this.#options.addressOf(id)) === endpoint) this.#dials.dialRpc(id);
+    else if (endpoint !== undefined && endpointOf(this.#options.addressOf(id)) === endpoint) this.#dials.dialRpc(id);
     return false;
   }
 
@@ -225,7 +225,7 @@ export class Peers implements Transport, FrameSender {
     for (const { connection } of [...this.#links.values()].flat()) connection.close();
   }
 
-  /** Keeps a connection of `BusyLinks` open for as long as the encrypted connection that this node has dialled. */
+  /** Keeps a connection of `BusyLinks` open for as long as the encrypted connection that this node has dialed. */
   async #keepBusyLink(id: NodeId, address: Address, encrypted: Socket): Promise<void> {
     const { signal } = this.#stopping;
     const isNeeded = (): boolean => !signal.aborted && !encrypted.destroyed;
@@ -244,12 +244,12 @@ export class Peers implements Transport, FrameSender {
 
   #linkTo(id: NodeId): PeerConnection | undefined {
     const links = this.#links.get(id);
-    const link = links?.findLast((one) => isOpen(one) && !one.isRelayed) ?? links?.findLast(isOpen);
+    const link = links?.findLast((link) => isOpen(link) && !link.isRelayed) ?? links?.findLast(isOpen);
     if (!link) this.#dials.dial(id);
     return link?.connection;
   }
 
-  #open(id: NodeId, socket: Socket, told: Introduced, endpoint?: string): void {
+  #open(id: NodeId, socket: Socket, peerInfo: PeerInfo, endpoint?: string): void {
     const handler = this.#handler;
     if (!handler || this.#stopping.signal.aborted) {
       socket.destroy();
@@ -279,17 +279,17 @@ export class Peers implements Transport, FrameSender {
       },
       { clock: this.#options.clock, maxOutboundBytes: 64 * 1_048_576, ...this.#options.connection },
     );
-    this.#last.delete(id);
-    this.#last.set(id, told);
-    if (this.#last.size > maxFeatures) this.#last.delete(this.#last.keys().next().value!);
-    const links = [...(this.#links.get(id) ?? []), { ...told, connection: link, endpoint }];
+    this.#lastHandshakes.delete(id);
+    this.#lastHandshakes.set(id, peerInfo);
+    if (this.#lastHandshakes.size > maxFeatures) this.#lastHandshakes.delete(this.#lastHandshakes.keys().next().value!);
+    const links = [...(this.#links.get(id) ?? []), { ...peerInfo, connection: link, endpoint }];
     this.#links.set(id, links);
     if (links.length > maxLinks)
       links[0]!.connection.destroy(new Error(`the peer has more than ${maxLinks} connections`));
     const opened = (): void => {
       handler.onConnect(id);
-      this.#options.onLinkUp?.(id, told.time);
-      if (told.isProven) this.#unproven?.poll();
+      this.#options.onLinkUp?.(id, peerInfo.time);
+      if (peerInfo.isProven) this.#unproven?.poll();
     };
     this.#guard.run('peer frame', opened, (error) => link.destroy(error));
   }
@@ -315,7 +315,7 @@ function isOpen({ connection }: Link): boolean {
   return connection.isOpen;
 }
 
-function placeOf(address: Address | undefined): string | undefined {
+function endpointOf(address: Address | undefined): string | undefined {
   return address && formatAddress(address.host, address.port);
 }
 

@@ -10,9 +10,9 @@ const maxWaitingBytes = 4_194_304;
 /** Maximum frame size. A larger message gets its own frame. */
 const maxFrameBytes = 1_048_576;
 /** How long `ask` waits for the answers of all nodes, in milliseconds. */
-const maxAnswerMs = 1_000;
+const broadcastTimeoutMs = 1_000;
 /** How long a question to a single node waits for its answer. */
-const maxSingleAnswerMs = 250;
+const singleTimeoutMs = 250;
 
 /** The other members, and how to reach them. */
 export interface RelayPeers {
@@ -26,7 +26,7 @@ export interface RelayPeers {
 }
 
 /** Sends a frame back to the sender. */
-type Answer = (kind: number, payload: Uint8Array) => boolean;
+type SendReply = (kind: number, payload: Uint8Array) => boolean;
 
 interface Question {
   missing: number;
@@ -58,11 +58,11 @@ export class Relay {
     others: () => this.#peers.others(),
     send: (to, message) => this.#sendFrame(to, encodeRelayMessages([message])) === 'sent',
     ask: async (to, parts) => {
-      const [answer] = await this.#ask(parts, maxSingleAnswerMs, (frame) => {
+      const [response] = await this.#ask(parts, singleTimeoutMs, (frame) => {
         this.#sendOrWait(to, frame);
         return 1;
       });
-      return answer;
+      return response;
     },
     onChange: () => {},
   };
@@ -87,7 +87,7 @@ export class Relay {
     const others = this.#peers.others();
     return this.#ask(
       parts,
-      maxAnswerMs,
+      broadcastTimeoutMs,
       (frame) => others.filter((to) => this.#sendFrame(to, frame) === 'sent').length,
     );
   }
@@ -111,23 +111,23 @@ export class Relay {
   }
 
   /**
-   * Takes a frame from another node. Throws a `BytesError` if it cannot be decoded. A message that its receiver refuses
+   * Takes a frame from another node. Throws a `BytesError` if it cannot be decoded. A message that its receiver rejects
    * is skipped.
    */
-  receive(payload: Uint8Array, answer: Answer, from?: number): void {
+  receive(payload: Uint8Array, respond: SendReply, from?: number): void {
     const { guard } = this.#peers;
     for (const message of decodeRelayMessages(payload)) {
-      if (guard) guard.run('peer message', () => this.#receiveOne(message, answer, from));
-      else this.#receiveOne(message, answer, from);
+      if (guard) guard.run('peer message', () => this.#receiveOne(message, respond, from));
+      else this.#receiveOne(message, respond, from);
     }
   }
 
-  #receiveOne(message: RelayMessage, answer: Answer, from: number | undefined): void {
+  #receiveOne(message: RelayMessage, respond: SendReply, from: number | undefined): void {
     const [id, ...parts] = message.parts;
     if (message.topic === RelayTopic.ask && id) {
       const reply = { topic: RelayTopic.answer, parts: [id, ...this.onQuestion(parts, from)] };
-      answer(ForwardFrame.relay, encodeRelayMessages([reply]));
-    } else if (message.topic === RelayTopic.answer && id) this.#answered(new ByteReader(id).varint(), parts);
+      respond(ForwardFrame.relay, encodeRelayMessages([reply]));
+    } else if (message.topic === RelayTopic.answer && id) this.#onResponse(new ByteReader(id).varint(), parts);
     else this.onMessage(message, from);
   }
 
@@ -141,7 +141,7 @@ export class Relay {
     for (const { frame, untilMs } of waiting) if (untilMs > nowMs) this.#sendFrame(id, frame);
   }
 
-  #answered(id: number, parts: readonly Uint8Array[]): void {
+  #onResponse(id: number, parts: readonly Uint8Array[]): void {
     const question = this.#questions.get(id);
     if (!question) return;
     // Copied, because the memory of the frame is reused.

@@ -27,14 +27,14 @@ export interface TimeProbeContext {
  */
 export class TimeProbe {
   readonly #context: TimeProbeContext;
-  #number = 0;
+  #lastProbe = 0;
   #sentMs = Number.NEGATIVE_INFINITY;
 
   constructor(context: TimeProbeContext) {
     this.#context = context;
   }
 
-  /** Call it for each applied stamp, after `LogTime.observe`. */
+  /** Call this for each applied stamp, after `LogTime.observe`. */
   check(stampMs: number): void {
     const { links, log, time, clock } = this.#context;
     const leader = log.leader();
@@ -42,7 +42,7 @@ export class TimeProbe {
     const nowMs = clock.monotonicMs();
     if (nowMs - this.#sentMs < intervalMs) return;
     this.#sentMs = nowMs;
-    links.sendFrame(leader, ForwardFrame.timeRequest, new ByteWriter(8).varint(++this.#number).finish());
+    links.sendFrame(leader, ForwardFrame.timeRequest, new ByteWriter(8).varint(++this.#lastProbe).finish());
   }
 
   /** Returns the response to a request. Throws a `BytesError`. */
@@ -54,8 +54,9 @@ export class TimeProbe {
   receive(from: number, response: Uint8Array): void {
     const { log, time, clock } = this.#context;
     const reader = new ByteReader(response);
-    const [number, logMs] = [reader.varint(), reader.varint()];
-    if (number === this.#number && from === log.leader() && logMs > 0)
+    const number = reader.varint();
+const logMs = reader.varint();
+    if (number === this.#lastProbe && from === log.leader() && logMs > 0)
       time.correct(logMs, clock.monotonicMs() - this.#sentMs);
   }
 }

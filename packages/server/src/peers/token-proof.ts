@@ -5,9 +5,9 @@ import { isProof, type PeerKeys, proofBytes, prove } from './peer-proof.js';
 
 /*
  * How two nodes prove to each other that they have a token in common. It follows an answer with a nonce and without a
- * proof. The dialler proves itself first, so that a stranger who dials learns nothing that depends on a token.
+ * proof. The dialer proves itself first, so that a stranger who dials learns nothing that depends on a token.
  *
- *   dialler    length:u16 | proofs      one of 32 bytes for each of its keys, at most `maxKeys`; none without tokens
+ *   dialer    length:u16 | proofs      one of 32 bytes for each of its keys, at most `maxKeys`; none without tokens
  *   answerer   length:u16 | accepted:u8 | proof:bytes | refusal:text      `proof` is made with the common key, or empty
  */
 
@@ -48,16 +48,16 @@ export async function demandToken(
 ): Promise<{ readonly isProven: boolean; readonly refusal: string | undefined }> {
   const { dialNonce, answerNonce, transcript } = exchange;
   const proofs = await read(socket);
-  const common = keys.find((key) => {
+  const sharedKey = keys.find((key) => {
     for (let at = 0; at < proofs.length; at += proofBytes)
       if (isProof(proofs.subarray(at, at + proofBytes), [key], 'dial', dialNonce, answerNonce, transcript)) return true;
     return false;
   });
-  const refusal = common ? undefined : refusalOf();
-  const proof = common
-    ? prove(common, 'answer', dialNonce, answerNonce, concatBytes([transcript, proofs]))
+  const refusal = sharedKey ? undefined : refusalOf();
+  const proof = sharedKey
+    ? prove(sharedKey, 'answer', dialNonce, answerNonce, concatBytes([transcript, proofs]))
     : new Uint8Array();
-  const answer = new ByteWriter(128).u8(refusal === undefined ? 1 : 0).bytes(proof);
-  socket.write(withLength(answer.text(refusal ?? '').copy()));
-  return { isProven: common !== undefined, refusal };
+  const response = new ByteWriter(128).u8(refusal === undefined ? 1 : 0).bytes(proof);
+  socket.write(withLength(response.text(refusal ?? '').copy()));
+  return { isProven: sharedKey !== undefined, refusal };
 }

@@ -2,7 +2,7 @@ import type { Clock, Logger } from '@dcache/base';
 import { RepeatFilter } from '../security/repeat-filter.js';
 
 export interface UnprovenPeersOptions {
-  /** The Raft ids of the other members; undefined while this node is not a member itself. */
+  /** The Raft IDs of the other members; undefined while this node is not a member itself. */
   readonly otherMembers: () => readonly number[] | undefined;
   /** Whether a node proved itself when it connected last. */
   readonly hasProved: (id: number) => boolean;
@@ -47,17 +47,17 @@ export class UnprovenPeers {
   }
 
   /**
-   * Returns why the node is refused; undefined if it is accepted. `name` is undefined for a node that neither the log
+   * Returns why the node is rejected; undefined if it is accepted. `name` is undefined for a node that neither the log
    * nor gossip knows.
    */
   refusal(name: string | undefined): string | undefined {
-    const step = `give ${name ?? 'it'} the same --auth-token-file as the other nodes, including a write token, or start all nodes with --encrypt`;
+    const remedy = `give ${name ?? 'it'} the same --auth-token-file as the other nodes, including a write token, or start all nodes with --encrypt`;
     if (this.checkRequired() || name === undefined)
-      return `peer authentication failed, because the nodes have no write token in common; ${step}`;
+      return `peer authentication failed, because the nodes have no write token in common; ${remedy}`;
     if (this.#repeats.isNew(name))
       this.#options.logger.warn(
         { peer: name },
-        `accepted ${name} without authentication; until all nodes have tokens, other programs can impersonate a node; ${step}`,
+        `accepted ${name} without authentication; until all nodes have tokens, other programs can impersonate a node; ${remedy}`,
       );
     return undefined;
   }

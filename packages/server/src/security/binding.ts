@@ -14,7 +14,7 @@ interface Binding {
 
 /**
  * Decides which addresses this node may bind. Each port that other machines can reach needs a secret of its own, or
- * `--insecure`. Throws a `TypeError` that names the flag. Call it with every port that the node opens.
+ * `--insecure`. Throws a `TypeError` that names the flag. Call this with every port that the node opens.
  */
 export function checkBindings(options: ResolvedOptions): void {
   const { serfAddress, serfRpc, serfRpcAuth, serverTlsCertFile, authTokenFile, insecure } = options;

@@ -29,7 +29,7 @@ export class Security {
   readonly #clients: ClientSecurity;
   readonly #clock: Clock;
   readonly #logger: Logger;
-  #seen = '';
+  #lastContents = '';
   #stopWatching: (() => void) | undefined;
 
   /** Throws a `TypeError` that names a file that cannot be used, or a port that would be open to everyone. */
@@ -39,7 +39,7 @@ export class Security {
     this.#clients = new ClientSecurity(options, clock.wallMs());
     this.tls = this.#clients.tls;
     this.tokens = this.#clients.tokens;
-    this.keyring = keyring(options);
+    this.keyring = loadKeyring(options);
     checkBindings(options);
     this.provesPeersByToken = this.tokens !== undefined && !this.keyring && !this.tls?.provesNames;
     if (this.provesPeersByToken && this.tokens!.peerKeys.length === 0)
@@ -59,11 +59,11 @@ export class Security {
 
   /** Checks the files for changes from now on. */
   start(): void {
-    this.#seen = this.#poll();
+    this.#lastContents = this.#readFiles();
     this.#stopWatching = this.#clock.every(watchMs, () => {
-      const seen = this.#poll();
-      if (seen === this.#seen) return;
-      this.#seen = seen;
+      const contents = this.#readFiles();
+      if (contents === this.#lastContents) return;
+      this.#lastContents = contents;
       this.reload();
     });
   }
@@ -84,17 +84,17 @@ export class Security {
   }
 
   /** The current contents of the files. If a file is missing because it is being replaced, nothing has changed. */
-  #poll(): string {
+  #readFiles(): string {
     const files = [...(this.tls?.files ?? []), ...(this.tokens?.files ?? [])];
     try {
       return files.map((file) => readFileSync(file, 'utf8')).join('\0');
     } catch {
-      return this.#seen;
+      return this.#lastContents;
     }
   }
 }
 
-function keyring(options: ResolvedOptions): Keyring | undefined {
+function loadKeyring(options: ResolvedOptions): Keyring | undefined {
   const { encrypt, otherKeys = [], keyringFile } = options;
   const inFile = keyringFile === undefined ? undefined : readKeyring(keyringFile);
   if (encrypt === undefined && inFile === undefined) {

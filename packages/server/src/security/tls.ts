@@ -183,9 +183,9 @@ function checkOwnName(flag: string, file: string | undefined, { cert }: SecureCo
   // The first certificate is that of the node. The others form the chain to the CA.
   const names = namesOf(certificatesOf(String(cert))[0]!.toLegacyObject());
   if (names.has(name)) return;
-  const has = names.size === 0 ? 'no names' : `the names ${[...names].join(', ')}`;
+  const actualNames = names.size === 0 ? 'no names' : `the names ${[...names].join(', ')}`;
   throw new TypeError(
-    `--${flag} ${file} is not for this node: it has ${has}, but with --peer-tls-ca-file, its common name or a DNS name must match --id ${name}`,
+    `--${flag} ${file} is not for this node: it has ${actualNames}, but with --peer-tls-ca-file, its common name or a DNS name must match --id ${name}`,
   );
 }
 

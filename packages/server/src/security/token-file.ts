@@ -22,7 +22,7 @@ const readOnlyPrefix = /^read(?![-_]?write)(?:er|[-_]?only)?[^a-z0-9]/i;
 /**
  * Reads the tokens of a file. A line is `TOKEN`, which may read and write, or `read TOKEN`. Empty lines and lines that
  * begin with `#` are ignored. The file may have a byte-order mark, any line ends, and spaces around a token. Throws a
- * `TypeError` that names the file and the line, but never contains a token. It also refuses lines that are
+ * `TypeError` that names the file and the line, but never contains a token. It also rejects lines that are
  * probably mistakes, such as `read:TOKEN`, because they would be tokens that may write.
  */
 export function readTokenFile(file: string): readonly TokenLine[] {
@@ -48,15 +48,15 @@ export function readTokenFile(file: string): readonly TokenLine[] {
 }
 
 function faultOf(words: readonly string[], token: string): string | undefined {
-  const other = [...words.join('')].find((character) => !visible.test(character));
-  if (other !== undefined) {
-    const code = other.codePointAt(0)!.toString(16).toUpperCase().padStart(4, '0');
+  const invalidCharacter = [...words.join('')].find((character) => !visible.test(character));
+  if (invalidCharacter !== undefined) {
+    const code = invalidCharacter.codePointAt(0)!.toString(16).toUpperCase().padStart(4, '0');
     return `contains the character U+${code}, which clients cannot send; tokens must contain only visible ASCII characters`;
   }
-  const isLine = words.length === 1 || (words.length === 2 && words[0] === 'read');
-  if (words.some((word) => word.startsWith('#')) && !isLine)
+  const isWellFormed = words.length === 1 || (words.length === 2 && words[0] === 'read');
+  if (words.some((word) => word.startsWith('#')) && !isWellFormed)
     return 'has a comment after the token; move the comment to its own line';
-  if (!isLine || token.length < minTokenLength)
+  if (!isWellFormed || token.length < minTokenLength)
     return `is not a valid token; each line must be TOKEN or read TOKEN, where TOKEN has at least ${minTokenLength} characters and no spaces`;
   const looksReadOnly = words.length === 1 && readOnlyPrefix.test(token);
   const mistake =

@@ -79,10 +79,10 @@ export class Tokens {
     const token = tokenOf(authorization);
     if (token === undefined)
       throw new DcacheError('unauthenticated', 'this server requires a token; send authorization: Bearer TOKEN');
-    const known = this.#content.accesses.get(digestOf(token));
-    if (known === undefined) throw new DcacheError('unauthenticated', 'the token is not valid for this server');
-    if (!allows(known, access))
-      throw new DcacheError('forbidden', `this token may only read${known === 'metrics' ? ' /-/metrics' : ''}`);
+    const granted = this.#content.accesses.get(digestOf(token));
+    if (granted === undefined) throw new DcacheError('unauthenticated', 'the token is not valid for this server');
+    if (!allows(granted, access))
+      throw new DcacheError('forbidden', `this token may only read${granted === 'metrics' ? ' /-/metrics' : ''}`);
   }
 
   /**
@@ -109,8 +109,8 @@ export function basicPasswordOf(authorization: string | undefined): string | und
   return encoded && /^[^:]*:(.+)$/s.exec(Buffer.from(encoded, 'base64').toString())?.[1];
 }
 
-function allows(known: Access | undefined, access: Access): boolean {
-  return known === 'write' || known === access || (known === 'read' && access === 'metrics');
+function allows(granted: Access | undefined, access: Access): boolean {
+  return granted === 'write' || granted === access || (granted === 'read' && access === 'metrics');
 }
 
 function contentOf(lines: readonly TokenLine[]): Content {

@@ -67,7 +67,7 @@ export function normalizeArguments(args: readonly string[], flags: readonly Sett
   return args.map((arg) => {
     const doubled = /^-[a-z][a-z-]/.test(arg) ? `-${arg}` : arg;
     const [flag = '', name = ''] = /^--([a-z-]+)/.exec(doubled) ?? [];
-    const setting = flags.find((one) => synonymsOf(name).includes(one.name));
+    const setting = flags.find((flag) => synonymsOf(name).includes(flag.name));
     if (setting && setting.name !== name) return `--${setting.name}${doubled.slice(flag.length)}`;
     if (setting?.kind !== 'boolean' || doubled[flag.length] !== '=') return doubled;
     return parseBoolean(doubled.slice(flag.length + 1), name) ? flag : `--no-${name}`;
@@ -84,15 +84,15 @@ export function parseCommandLine(args: readonly string[], version: string): Comm
     .allowExcessArguments()
     .option('--conf <file>', 'configuration file: JSON, TOML, YAML, HCL, INI, dotenv or Java properties');
   addFlags(program, settings, ({ group }) => groups[group]);
-  refuseTwice(program, 'conf');
+  rejectRepeats(program, 'conf');
   parseArguments(program, normalizeArguments(args), [...ownCommands, ...completionShells]);
   const [command, shell] = program.args;
   if (command === 'true' || command === 'false')
     program.error(`error: unexpected argument '${command}'; use = to give a boolean flag a value, as in --in-memory=${command}`);
   if (command !== undefined && !ownCommands.includes(command)) {
-    const all = 'the commands are config, completion, run, certificate and dev; the last three must be the first argument';
+    const commandList = 'the commands are config, completion, run, certificate and dev; the last three must be the first argument';
     program.error(
-      `error: unknown command '${command}'; ${strayValueAdvice(normalizeArguments(args), command) ?? serverCommandAdvice(command) ?? all}`,
+      `error: unknown command '${command}'; ${strayValueAdvice(normalizeArguments(args), command) ?? serverCommandAdvice(command) ?? commandList}`,
     );
   }
   if (command === 'completion' && !completionShells.includes(shell ?? ''))
@@ -102,7 +102,7 @@ export function parseCommandLine(args: readonly string[], version: string): Comm
   const values = flagValues(program, settings);
   return {
     action: (command ?? 'run') as CommandLine['action'],
-    completion: command === 'completion' ? completionScript(shell!, completed()) : '',
+    completion: command === 'completion' ? completionScript(shell!, completionSpec()) : '',
     flags: { source: 'flag', values, placeOf: (name) => `--${name}` },
     conf: program.getOptionValue('conf') as string | undefined,
   };
@@ -154,7 +154,7 @@ export function addFlags(program: Command, flags: readonly Setting[], headingOf:
     const flag = new Option(kind === 'boolean' ? `--${name}` : `--${name} <${placeholder}>`, shown);
     flag.helpGroup(headingOf(setting));
     if (kind === 'list') flag.argParser(collect);
-    else refuseTwice(program, name, kind === 'boolean');
+    else rejectRepeats(program, name, kind === 'boolean');
     program.addOption(flag);
     if (kind === 'boolean') program.addOption(new Option(`--no-${name}`).hideHelp());
   }
@@ -170,7 +170,7 @@ export function flagValues(program: Command, flags: readonly Setting[]): Map<str
   return values;
 }
 
-function completed(): CompletedCommand {
+function completionSpec(): CompletedCommand {
   const flags = settings.map(({ name, kind, description, choices = [] }) => {
     return { name: `--${name}`, description, takesValue: kind !== 'boolean', choices };
   });
@@ -199,7 +199,7 @@ export function shownDefault({ kind, byDefault, byDefaultOnDisk, otherwise }: Se
 }
 
 /** Rejects a flag that is given twice, because one value would be silently ignored. Files have the same rule. */
-function refuseTwice(program: Command, name: string, hasOpposite = false): void {
+function rejectRepeats(program: Command, name: string, hasOpposite = false): void {
   let isGiven = false;
   const given = (): void => {
     if (isGiven) program.error(`error: --${name} was specified twice`);

@@ -118,21 +118,21 @@ async function valuesOf(text: string, format: string, path: string): Promise<Fil
     keys
       .filter((key) => !hasPrefix(key) && settingOf(key))
       .map((key) => `--conf ${path} also has settings for other programs, so ${key} has no effect; ${where}`);
-  const { quoted, warnings: ofCompose = [] } = format === '.env' ? await readDotenv(text, path) : {};
+  const { quoted, warnings: composeWarnings = [] } = format === '.env' ? await readDotenv(text, path) : {};
   const file = { source: 'file', placeOf: () => path, variables, quoted } as const;
   if (format === '.env' && isShared(keys)) {
     const { values, warnings } = readEnvironment(variables, `--conf ${path}`);
     const hints = keys.some(hasPrefix)
       ? unused('prefix it with DCACHE_ if it is meant for dcache')
       : [`--conf ${path} has no dcache settings; check the names, and prefix them with DCACHE_`];
-    return { ...file, values, warnings: [...ofCompose, ...warnings, ...hints] };
+    return { ...file, values, warnings: [...composeWarnings, ...warnings, ...hints] };
   }
   const section = sectionOf(parsed);
   const hasNumbers = Object.values(section ?? parsed).some(isNumber);
   const typed = hasNumbers ? await numbersAsTyped(text, format, path) : undefined;
   const values = new Map<string, Written>();
   for (const [key, value] of Object.entries(section ?? parsed)) {
-    const { name, kind, choices } = settingOf(key) ?? refuse(key, path);
+    const { name, kind, choices } = settingOf(key) ?? throwUnknownKey(key, path);
     // A list whose items are commented out.
     if (value === null && kind === 'list') continue;
     if (values.has(name)) throw new TypeError(`--conf ${path} has ${name} twice, spelled in different ways`);
@@ -143,7 +143,7 @@ async function valuesOf(text: string, format: string, path: string): Promise<Fil
       throw new TypeError(`--conf ${path} has ${key} with an invisible character next to its value`);
     if (isNumber(value)) checkAsTyped(typed?.get(key), key, value, path);
   }
-  return { ...file, values, warnings: section ? unused('move it into the dcache section') : ofCompose };
+  return { ...file, values, warnings: section ? unused('move it into the dcache section') : composeWarnings };
 }
 
 /** The section `dcache`, if the file has one. */
@@ -181,7 +181,7 @@ function settingOf(key: string): Setting | undefined {
   );
 }
 
-function refuse(key: string, path: string): never {
+function throwUnknownKey(key: string, path: string): never {
   const names = settings.map((setting) => setting.name).join(', ');
   throw new TypeError(
     `--conf ${path} has the unknown key ${JSON.stringify(key)}; valid keys are ${names}. If other programs ` +
@@ -262,9 +262,9 @@ function checkedDotenv({ variables: parsed, lines }: Dotenv): Record<string, str
 function checkLines(lines: readonly string[], allowed: RegExp, form: string): void {
   const keys = new Set<string>();
   lines.forEach((line, i) => {
-    const found = allowed.exec(line);
-    if (!found) throw new TypeError(`line ${i + 1} is not ${form}`);
-    const key = found[1]?.trim();
+    const match = allowed.exec(line);
+    if (!match) throw new TypeError(`line ${i + 1} is not ${form}`);
+    const key = match[1]?.trim();
     if (key === undefined || !settingOf(key)) return;
     if (keys.has(key)) throw new TypeError(`line ${i + 1}: the key ${JSON.stringify(key)} occurs twice`);
     keys.add(key);
@@ -273,8 +273,8 @@ function checkLines(lines: readonly string[], allowed: RegExp, form: string): vo
 
 function checkedProperties(text: string, library: typeof import('properties-file/parser')): Record<string, string> {
   // The parser does not report the position. The alternative for other escapes skips backslashes in pairs.
-  for (const { 0: found, index } of withoutComments(text).matchAll(/\\(?:u[\da-fA-F]{4}|.)/gs))
-    if (found === '\\u')
+  for (const { 0: match, index } of withoutComments(text).matchAll(/\\(?:u[\da-fA-F]{4}|.)/gs))
+    if (match === '\\u')
       throw Object.assign(
         new SyntaxError(`${text.slice(index, index + 6).split(/\s/, 1)[0]} is not a valid escape`),
         placeOf(text, index),
@@ -302,10 +302,10 @@ function withoutComments(text: string): string {
  * Extracts the position from an error of the HCL parser: `file:line,column-line,column: ` or without the second line.
  */
 function explainHcl(error: Error): never {
-  const found = /:(\d+),(\d+)-[\d,]+: /.exec(error.message);
-  if (!found || !error.message.endsWith(']')) throw error;
-  const message = error.message.slice(found.index + found[0].length, -1);
-  throw Object.assign(new SyntaxError(message), { line: Number(found[1]), column: Number(found[2]) });
+  const match = /:(\d+),(\d+)-[\d,]+: /.exec(error.message);
+  if (!match || !error.message.endsWith(']')) throw error;
+  const message = error.message.slice(match.index + match[0].length, -1);
+  throw Object.assign(new SyntaxError(message), { line: Number(match[1]), column: Number(match[2]) });
 }
 
 /** The position in the errors of the parsers: `line` and `column` for TOML, `linePos` for YAML. */
@@ -319,10 +319,10 @@ interface ParseError extends Error {
 function explain({ message, line, column, linePos }: ParseError): string {
   if (/call stack size/i.test(message))
     return 'its values are nested too deeply; a setting must be a string, a number or a list of strings';
-  const told = message.split('\n', 1)[0] ?? '';
-  if (line !== undefined) return `line ${line}, column ${column}: ${told}`;
-  const place = linePos?.[0];
-  return place ? `line ${place.line}, column ${place.col}: ${told.replace(/ at line \d+, column \d+:$/, '')}` : told;
+  const firstLine = message.split('\n', 1)[0] ?? '';
+  if (line !== undefined) return `line ${line}, column ${column}: ${firstLine}`;
+  const position = linePos?.[0];
+  return position ? `line ${position.line}, column ${position.col}: ${firstLine.replace(/ at line \d+, column \d+:$/, '')}` : firstLine;
 }
 
 function placeOf(text: string, offset: number): { readonly line: number; readonly column: number } {

@@ -20,7 +20,7 @@ const otherNames = new Set([
   'DCACHE_BACKUP_SESSION_TOKEN',
 ]);
 
-function isOfOthers(variable: string): boolean {
+function isNonSetting(variable: string): boolean {
   return otherNames.has(variable) || /^DCACHE_(CLIENT_(?!MEMORY$)|RUN_)/.test(variable);
 }
 
@@ -34,7 +34,7 @@ function isServiceLink(variable: string, value: string): boolean {
 }
 
 /** Removes underscores and case. Two names that differ only in these mean the same setting. */
-const bare = (name: string): string => name.replaceAll('_', '').toUpperCase();
+const normalize = (name: string): string => name.replaceAll('_', '').toUpperCase();
 
 /**
  * Reads the settings in the environment. An unknown variable is a warning, because images and charts set their own.
@@ -49,7 +49,7 @@ export function readEnvironment(
   const places = new Map<string, string>();
   const warnings: string[] = [];
   for (const [variable, value] of Object.entries(environment)) {
-    if (!/^DCACHE_/i.test(variable) || isOfOthers(variable) || value === undefined) continue;
+    if (!/^DCACHE_/i.test(variable) || isNonSetting(variable) || value === undefined) continue;
     // For a service named dcache-rpc, the runtime sets DCACHE_RPC_PORT=tcp://….
     if (isServiceLink(variable, value)) continue;
     const setting = program.settings.find(({ name, alias }) =>
@@ -62,9 +62,9 @@ export function readEnvironment(
       places.set(setting.name, variable);
       continue;
     }
-    const meant = program.settings.find((one) => bare(variableName(one.name)) === bare(variable));
-    if (meant)
-      throw new TypeError(`${where} has the unknown variable ${variable}; did you mean ${variableName(meant.name)}?`);
+    const intended = program.settings.find((setting) => normalize(variableName(setting.name)) === normalize(variable));
+    if (intended)
+      throw new TypeError(`${where} has the unknown variable ${variable}; did you mean ${variableName(intended.name)}?`);
     if (variable === 'DCACHE_BACKUP_KEY_FILE')
       warnings.push(`${variable} does not encrypt the backup; put the key itself in DCACHE_BACKUP_KEY`);
     else

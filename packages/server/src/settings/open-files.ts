@@ -1,9 +1,9 @@
 import { readFileSync } from 'node:fs';
 
 /** The default of `--max-connections`. */
-const usual = 10_000;
+const defaultMaxConnections = 10_000;
 /** File descriptors reserved for the log, peer connections, gossip and certificates. */
-const ownFiles = 128;
+const reservedFiles = 128;
 /** File descriptors per I/O thread, for its event loop, its message channel and a socket for each listen address. */
 const threadFiles = 8;
 
@@ -18,21 +18,21 @@ export function openFileLimit(): number | undefined {
 }
 
 /** The maximum number of connections of the port. It leaves files for the node itself and its I/O threads. */
-export function connectionLimit(openFiles: number | undefined, ioThreads = 0, maxConnections: number = usual): number {
+export function connectionLimit(openFiles: number | undefined, ioThreads = 0, maxConnections: number = defaultMaxConnections): number {
   if (openFiles === undefined) return maxConnections;
   const files = openFiles - ioThreads * threadFiles;
-  return Math.max(2, Math.min(maxConnections, files - Math.min(ownFiles, Math.ceil(files / 2))));
+  return Math.max(2, Math.min(maxConnections, files - Math.min(reservedFiles, Math.ceil(files / 2))));
 }
 
 /** The warning at the start if the limit is lower than `maxConnections`. */
 export function openFilesWarning(
   openFiles: number | undefined,
   ioThreads = 0,
-  maxConnections: number = usual,
+  maxConnections: number = defaultMaxConnections,
 ): string | undefined {
   const connections = connectionLimit(openFiles, ioThreads, maxConnections);
   if (connections === maxConnections) return undefined;
   return `the open file limit is ${openFiles}, which allows only ${connections} concurrent connections; for ` +
-        `${maxConnections} connections, raise it to ${maxConnections + ownFiles + ioThreads * threadFiles} ` +
+        `${maxConnections} connections, raise it to ${maxConnections + reservedFiles + ioThreads * threadFiles} ` +
         '(ulimit -n, LimitNOFILE=)';
 }

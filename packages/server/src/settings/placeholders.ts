@@ -63,7 +63,7 @@ export function withoutPlaceholders(
     return { ...value, written: typeof written === 'string' ? replace(written) : written.map(replace) };
   };
   const deployment = deploymentOf((name) => {
-    const value = effective.findLast((one) => variableOf(one) === variableName(name));
+    const value = effective.findLast((value) => variableOf(value) === variableName(name));
     return String((value && expand(value, { age: 'unknown' }, []).written) ?? '');
   });
   const warnings: string[] = [];
@@ -94,7 +94,7 @@ function expandText(written: string, expansion: Expansion): string {
   const isLocation = isPath || placeholder === 'url';
   const isQuoted = variables.quoted?.has(variable) === true;
   const withHome = (path: string): string => (isPath ? path.replace(/^~(?=$|[/\\])/, () => homedir()) : path);
-  const { text, former, missing } = readings(written, expansion, isQuoted);
+  const { text, former, missing } = interpretations(written, expansion, isQuoted);
   const result = withHome(text);
   const fault = missing[0] ? `the variable ${missing[0].name} is not set` : text.includes('${') && faultOf(value);
 
@@ -123,9 +123,9 @@ function expandText(written: string, expansion: Expansion): string {
  */
 function expandSecret(written: string, expansion: Expansion): string {
   const { value, variable, variables, deployment, warn, refusal } = expansion;
-  const { text, former, missing } = readings(written, expansion, true);
-  const isOfFile = value.source === 'file';
-  if (isOfFile && /^(\$\{\w+\})+$/.test(text)) throw refusal(withoutValue);
+  const { text, former, missing } = interpretations(written, expansion, true);
+  const isFromFile = value.source === 'file';
+  if (isFromFile && /^(\$\{\w+\})+$/.test(text)) throw refusal(withoutValue);
   const mayBeInUse =
     passwords.includes(variable) && former.length >= minPasswordLength && !/\s|^\$\{\w+\}$/.test(former);
   const isEarlier = mayBeInUse && deployment.age === 'earlier';
@@ -137,18 +137,18 @@ function expandSecret(written: string, expansion: Expansion): string {
   }
   if (text.includes('${')) {
     const fault = missing.length > 0 ? 'a variable in it is not set' : faultOf(value);
-    const isRequired = !isEarlier && missing.some((one) => one.isRequired);
+    const isRequired = !isEarlier && missing.some((variable) => variable.isRequired);
     if (isRequired || (deployment.age === 'new' && placeholderInSecret.test(text)))
       throw refusal(`has a placeholder that cannot be expanded: ${fault}`);
     warn(`is used literally: ${fault}`);
     return former;
   }
   if (mayBeInUse && former !== text && deployment.age === 'unknown') {
-    const doubt = `has a placeholder that version 0.7.0 took literally; to join such instances, set ${variable} to that text in the environment. Otherwise write a plain \${NAME}`;
-    if (deployment.dependsOnPeers && variable === 'DCACHE_SECRET') throw refusal(doubt);
-    warn(doubt);
+    const ambiguity = `has a placeholder that version 0.7.0 took literally; to join such instances, set ${variable} to that text in the environment. Otherwise write a plain \${NAME}`;
+    if (deployment.dependsOnPeers && variable === 'DCACHE_SECRET') throw refusal(ambiguity);
+    warn(ambiguity);
   }
-  if (isOfFile && /\$[$a-z_]/i.test(written) && text === former && !variables.quoted?.has(variable))
+  if (isFromFile && /\$[$a-z_]/i.test(written) && text === former && !variables.quoted?.has(variable))
     warn(`treats $ without braces literally, unlike in Compose; write a variable as \${NAME}`);
   return text;
 }
@@ -156,7 +156,7 @@ function expandSecret(written: string, expansion: Expansion): string {
 const withoutValue = `refers to a variable without a value; set the variable, or write \${NAME:-} if the setting may be empty`;
 
 /** A value as this version reads it, and as 0.7.0 did. */
-function readings(written: string, { value, variable, variables, refusal }: Expansion, needsBraces: boolean) {
+function interpretations(written: string, { value, variable, variables, refusal }: Expansion, needsBraces: boolean) {
   if (value.source !== 'file') return { text: written, former: written, missing: [] };
   // A value that consists only of `$NAME` is not a random secret, so treat it as a required variable.
   const template = variables.quoted?.has(variable) ? written : written.replace(/^\$([A-Z_][A-Z\d_]*)$/, '$${$1?}');

@@ -35,7 +35,7 @@ export async function dev(args: readonly string[]): Promise<number | undefined> 
       ...(password === undefined ? {} : { password }),
       ...(file === undefined ? {} : { file }),
     });
-    const kept = file === undefined ? 'The data is lost on exit; use --file to keep it.' : `The data is kept in ${file}.`;
+    const persistenceNote = file === undefined ? 'The data is lost on exit; use --file to keep it.' : `The data is kept in ${file}.`;
     for (const signal of ['SIGINT', 'SIGTERM'] as const)
       process.on(signal, () => {
         redis.stop().then(
@@ -44,7 +44,7 @@ export async function dev(args: readonly string[]): Promise<number | undefined> 
         );
       });
     process.stdout.write(
-      `${redis.url}\n\nThis is a single node for development and tests, without replicas. ${kept} Press Ctrl-C to stop it.\n`,
+      `${redis.url}\n\nThis is a single node for development and tests, without replicas. ${persistenceNote} Press Ctrl-C to stop it.\n`,
     );
     return undefined;
   } catch (error) {

@@ -25,7 +25,7 @@ export interface SoloApisOptions {
   readonly resp: Pick<NonNullable<ProtocolContext['resp']>, 'faults' | 'relay' | 'isAlive' | 'firstClientId'>;
 }
 
-const singleNode = (): never => {
+const throwNoCluster = (): never => {
   throw new DcacheError('unsupported', 'the test server has no cluster to administer');
 };
 
@@ -59,11 +59,11 @@ export function openSoloApis({ enabled, cache, status, authorize, clock, resp }:
     internal: (path) => (Object.hasOwn(pages, path) ? { status: 200, body: pages[path]!() } : undefined),
   };
   const admin = {
-    diagnostics: { isReady: true, status: singleNode, identity: () => ({ id: cache.servers()[0]?.id ?? '', cluster }) },
-    transferLeadership: singleNode,
-    leave: singleNode,
-    saveSnapshot: singleNode,
-    restoreSnapshot: singleNode,
+    diagnostics: { isReady: true, status: throwNoCluster, identity: () => ({ id: cache.servers()[0]?.id ?? '', cluster }) },
+    transferLeadership: throwNoCluster,
+    leave: throwNoCluster,
+    saveSnapshot: throwNoCluster,
+    restoreSnapshot: throwNoCluster,
   };
   return ClientApis.open(
     {

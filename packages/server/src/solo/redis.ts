@@ -134,7 +134,7 @@ type Accept = (socket: Socket) => void;
 /** Most tests need only Redis, so the code that tells protocols apart is loaded on demand. */
 async function acceptOf({ protocols }: ClientApis): Promise<Accept> {
   if (!protocols.http && !protocols.grpc) return protocols.resp!;
-  return (await import('../api/port.js')).ownClients(protocols, defaultLimits.maxKeyBytes);
+  return (await import('../api/port.js')).hostClientRouter(protocols, defaultLimits.maxKeyBytes);
 }
 
 /** A listening port and its client connections. */

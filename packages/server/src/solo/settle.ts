@@ -1,4 +1,4 @@
-/** A client may write in its next turn of the event loop, and the server may take two more to run the command. */
+/** A client may write in its next event loop turn, and the server may take two more to run the command. */
 const quietTurns = 5;
 /** Limit for clients that never pause. */
 const maxTurns = 500;

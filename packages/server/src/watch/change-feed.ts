@@ -23,9 +23,9 @@ export class ChangeFeed {
   readonly watches: Watches;
   readonly #ring: ChangeRing;
   readonly #listeners = new Set<ChangeListener>();
-  readonly #ofLibraries: LibrariesListener[] = [];
+  readonly #librariesListeners: LibrariesListener[] = [];
   readonly #guard: InputGuard | undefined;
-  #isDue = false;
+  #isDispatchScheduled = false;
 
   constructor({ maxBytes, segmentBytes, appliedIndex, guard }: ChangeFeedOptions) {
     this.#guard = guard;
@@ -41,12 +41,12 @@ export class ChangeFeed {
     const isMissing = change.kind === 'replaced' || change.key.length > maxLimits.maxKeyBytes;
     if (isWatched && isMissing) this.#ring.restart(change.index);
     else if (isWatched) this.#ring.append(change);
-    this.#tell(change);
-    if (this.#isDue || this.watches.size === 0) return;
-    // Wakes the watches once for all changes of this turn of the event loop.
-    this.#isDue = true;
+    this.#notify(change);
+    if (this.#isDispatchScheduled || this.watches.size === 0) return;
+    // Wakes the watches once for all changes of this event loop turn.
+    this.#isDispatchScheduled = true;
     setImmediate(() => {
-      this.#isDue = false;
+      this.#isDispatchScheduled = false;
       if (this.#guard) this.#guard.run('watch', () => this.watches.dispatch());
       else this.watches.dispatch();
     });
@@ -57,13 +57,13 @@ export class ChangeFeed {
    * Watches end instead (`WatchService`).
    */
   readonly interrupt = (): void => {
-    this.#tell({ index: 0, place: 0, kind: 'replaced', key: new Uint8Array(), revision: 0 });
+    this.#notify({ index: 0, place: 0, kind: 'replaced', key: new Uint8Array(), revision: 0 });
   };
 
   /**
    * Notifies the listeners. Their exceptions are contained, because every node must apply the entry in the same way.
    */
-  #tell(change: Change): void {
+  #notify(change: Change): void {
     for (const listener of this.#listeners)
       try {
         listener(change);
@@ -75,11 +75,11 @@ export class ChangeFeed {
 
   /** The state machine calls this when the entry with the functions and the settings may have changed. */
   readonly takeLibraries: LibrariesListener = (value) => {
-    for (const listener of this.#ofLibraries) listener(value);
+    for (const listener of this.#librariesListeners) listener(value);
   };
 
   listenToLibraries(listener: LibrariesListener): void {
-    this.#ofLibraries.push(listener);
+    this.#librariesListeners.push(listener);
   }
 
   /** Calls `listener` at each change, until the returned function is called. The listener must not call the cache. */

@@ -21,16 +21,16 @@ export function formatPosition(cluster: string, { index, count }: Position): str
 
 /** Parses a result of `formatPosition` from this cluster. Throws `bad-argument`. */
 export function parsePosition(text: string, cluster: string): Position {
-  const [, of, index, count] = /^([0-9a-f]{16})-(\d{1,16})(?:-(\d{1,10}))?$/.exec(text) ?? [];
-  if (of === undefined)
+  const [, positionCluster, index, count] = /^([0-9a-f]{16})-(\d{1,16})(?:-(\d{1,10}))?$/.exec(text) ?? [];
+  if (positionCluster === undefined)
     throw new DcacheError(
       'bad-argument',
       `invalid position ${JSON.stringify(text.slice(0, 80))}; use a position from this cluster's watch events`,
     );
-  if (of !== cluster)
+  if (positionCluster !== cluster)
     throw new DcacheError(
       'bad-argument',
-      `the position ${text} is from cluster ${of}, but this is cluster ${cluster}: read the current values, and start a watch without a position`,
+      `the position ${text} is from cluster ${positionCluster}, but this is cluster ${cluster}: read the current values, and start a watch without a position`,
     );
   return { index: Number(index), count: count === undefined ? wholeEntry : Number(count) };
 }

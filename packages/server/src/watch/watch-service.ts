@@ -147,7 +147,7 @@ export class OpenWatch {
    * Passes changes to `send` until the watch is closed, and waits each time until `send` resolves. If nothing changes,
    * it reports its position at intervals. Rejects with a `DcacheError` if this node can no longer report changes.
    */
-  async run(send: (news: WatchedNews) => Promise<void>): Promise<void> {
+  async run(send: (update: WatchedNews) => Promise<void>): Promise<void> {
     let isMore = false;
     while (!this.#isClosed) {
       if (this.#fault) throw this.#fault;
@@ -161,7 +161,7 @@ export class OpenWatch {
       this.#isReady = false;
       ({ isMore } = taken);
       // While skipping changes to other keys, send nothing. Report the position once that is done.
-      if (!isMore || taken.changes.length > 0) await this.#sent(send(this.#newsOf(taken)));
+      if (!isMore || taken.changes.length > 0) await this.#awaitSent(send(this.#toUpdate(taken)));
       // Lets other tasks run, even if this client is fast.
       else await new Promise((resolve) => setImmediate(resolve));
     }
@@ -190,15 +190,15 @@ export class OpenWatch {
   }
 
   /** Waits until the client accepts the message, or until the watch fails or closes. */
-  #sent(sending: Promise<void>): Promise<void> {
+  #awaitSent(sending: Promise<void>): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#release = resolve;
       sending.then(resolve, reject);
     });
   }
 
-  #newsOf({ changes, position, isCompacted }: Taken): WatchedNews {
-    const told = changes.map(
+  #toUpdate({ changes, position, isCompacted }: Taken): WatchedNews {
+    const events = changes.map(
       ({ kind, key, revision, index, place }): WatchedChange => ({
         kind: kinds[kind],
         key,
@@ -206,7 +206,7 @@ export class OpenWatch {
         position: formatPosition(this.#cluster, { index, count: place + 1 }),
       }),
     );
-    return { changes: told, position: formatPosition(this.#cluster, position), isCompacted };
+    return { changes: events, position: formatPosition(this.#cluster, position), isCompacted };
   }
 }
 

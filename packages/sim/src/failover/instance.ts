@@ -189,7 +189,7 @@ export class Instance implements BucketUser {
       mayBeStale: () => this.#world.mayBeStale(this),
     };
     if (!this.settings) this.application ??= new Application(this.#world, host);
-    if (node.localNode.hasFounded) this.#world.founded(this);
+    if (node.localNode.hasBootstrapped) this.#world.founded(this);
     else if (node.localNode.discovery) this.#world.count('discovered');
   }
 
@@ -233,7 +233,7 @@ export class Instance implements BucketUser {
           onWritesLost: () => world.toldOfLoss(),
           onFinalUploadFailed: () => world.toldOfLoss(),
           onHandedOver: () => world.count('stood by'),
-          onResumed: () => world.count(this.node?.localNode.hasFounded ? 'resumed' : 'joined its successor'),
+          onResumed: () => world.count(this.node?.localNode.hasBootstrapped ? 'resumed' : 'joined its successor'),
         },
       },
       openLog: () => {

@@ -18,8 +18,8 @@ import {
 import { version } from '../../version.js';
 import type { HoldToken } from '../access.js';
 import type { Diagnostics } from '../http/internal.js';
-import { toServiceError, unary } from './answer.js';
-import { revocable } from './held.js';
+import { toServiceError, unary } from './unary.js';
+import { revocable } from './revocable.js';
 
 /** The administrative operations. Errors are `DcacheError`s. */
 export interface AdminHandler {
@@ -33,7 +33,7 @@ export interface AdminHandler {
   leave(id: string | undefined): Promise<(() => void) | undefined>;
   /** Starts saving a snapshot. At the `local` level, this needs no quorum and saves whatever this node has applied. */
   saveSnapshot(level: ReadLevel): Promise<SavedSnapshot>;
-  restoreSnapshot(): RestoreIntake;
+  restoreSnapshot(): PendingRestore;
 }
 
 /** A snapshot that is being saved. */
@@ -45,7 +45,7 @@ export interface SavedSnapshot {
 }
 
 /** A snapshot that is being restored. */
-export interface RestoreIntake {
+export interface PendingRestore {
   /** Throws if the bytes are not part of a snapshot. */
   write(chunk: Uint8Array): void;
   /** Writes the snapshot to the cluster. */
@@ -71,10 +71,10 @@ export function adminCalls(admin: AdminHandler, clock: Clock, logger: Logger, ho
       (thrown) => call.emit('error', toServiceError(thrown, logger)),
     );
   };
-  const restoreCall = (call: StreamCall, answer: Answer): void => {
+  const restoreCall = (call: StreamCall, respond: Answer): void => {
     restore(call, admin, clock).then(
-      (result) => answer(null, grpcRestored(result)),
-      (thrown) => answer(toServiceError(thrown, logger)),
+      (result) => respond(null, grpcRestored(result)),
+      (thrown) => respond(toServiceError(thrown, logger)),
     );
   };
   return {
@@ -89,8 +89,8 @@ export function adminCalls(admin: AdminHandler, clock: Clock, logger: Logger, ho
       logger,
     ),
     leave: unary(async (request: Request<Admin['leave']>) => {
-      const then = await admin.leave(request.id || undefined);
-      if (then) setImmediate(then);
+      const afterResponse = await admin.leave(request.id || undefined);
+      if (afterResponse) setImmediate(afterResponse);
       return grpcLeft();
     }, logger),
     snapshotSave: revocable(adminService.snapshotSave.path, saveCall, hold, logger),
@@ -107,7 +107,7 @@ async function save(call: StreamCall, admin: AdminHandler, clock: Clock): Promis
       if (call.cancelled) return;
       const hasRoom = call.write(grpcSnapshotChunk(chunk, moment));
       moment = undefined;
-      if (!hasRoom) await drained(call, clock);
+      if (!hasRoom) await waitForDrain(call, clock);
       // Yield to other clients between chunks.
       else await new Promise((resolve) => setImmediate(resolve));
     }
@@ -117,7 +117,7 @@ async function save(call: StreamCall, admin: AdminHandler, clock: Clock): Promis
 }
 
 /** Resolves when the client has accepted the data that was written. Rejects if it disconnects or stops reading. */
-function drained(call: StreamCall, clock: Clock): Promise<void> {
+function waitForDrain(call: StreamCall, clock: Clock): Promise<void> {
   return new Promise((resolve, reject) => {
     const done = (settle: () => void): void => {
       cancelTimer();
@@ -126,7 +126,7 @@ function drained(call: StreamCall, clock: Clock): Promise<void> {
       settle();
     };
     const onDrain = (): void => done(resolve);
-    const onCancelled = (): void => done(() => reject(gone()));
+    const onCancelled = (): void => done(() => reject(disconnectedError()));
     let cancelTimer = (): void => {};
     const watch = (): void => {
       const before = call.progress;
@@ -149,22 +149,22 @@ async function restore(call: StreamCall, admin: AdminHandler, clock: Clock): Pro
     let replace: boolean | undefined;
     const messages = call[Symbol.asyncIterator]() as AsyncIterator<Request<Admin['snapshotRestore']>>;
     for (;;) {
-      const next = await inTime(clock, stallMs, messages.next(), stalled);
+      const next = await inTime(clock, stallMs, messages.next(), stalledError);
       if (next.done) break;
       replace ??= next.value.replace;
       intake.write(next.value.data);
     }
-    if (call.cancelled) throw gone();
+    if (call.cancelled) throw disconnectedError();
     return await intake.finish(replace ?? false);
   } finally {
     intake.close();
   }
 }
 
-function stalled(): DcacheError {
+function stalledError(): DcacheError {
   return new DcacheError('busy', `the client sent nothing for ${stallMs} ms; nothing was restored`);
 }
 
-function gone(): DcacheError {
+function disconnectedError(): DcacheError {
   return new DcacheError('stopping', 'the client disconnected');
 }

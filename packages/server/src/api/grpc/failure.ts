@@ -8,7 +8,7 @@ import {
   isUnknownOutcome,
   reasonMetadata,
 } from '@dcache/protocol';
-import { changesNothing } from '../access.js';
+import { isReadOnlyCall } from '../access.js';
 
 /** Maps failures detected by the gRPC server itself to error codes. */
 const codes: Readonly<Record<Exclude<Fault, 'unfinished'>, ErrorCode>> = {
@@ -22,7 +22,7 @@ const codes: Readonly<Record<Exclude<Fault, 'unfinished'>, ErrorCode>> = {
 };
 
 /** Adds the exact error code to the trailers of a failed call, unless a handler has done so. */
-export function nameFailure(error: StatusError, path = ''): StatusError {
+export function withErrorTrailers(error: StatusError, path = ''): StatusError {
   // Errors from our handlers and the token check already have a code.
   if (error.fault === undefined && error.metadata) return error;
   const code = codeOf(error, path);
@@ -34,10 +34,10 @@ export function nameFailure(error: StatusError, path = ''): StatusError {
   return { ...error, ...(details !== undefined && { details }), metadata: { getMap: () => trailers } };
 }
 
-/** Returns the trailers that identify an error. `ofTimeout` is the reason to report if the code is `timeout`. */
-export function errorTrailers(code: ErrorCode, ofTimeout: FailureReason): Record<string, string> {
+/** Returns the trailers that identify an error. `timeoutReason` is the reason to report if the code is `timeout`. */
+export function errorTrailers(code: ErrorCode, timeoutReason: FailureReason): Record<string, string> {
   const trailers: Record<string, string> = { [errorMetadata]: code };
-  if (code === 'timeout') trailers[reasonMetadata] = ofTimeout;
+  if (code === 'timeout') trailers[reasonMetadata] = timeoutReason;
   else if (isUnknownOutcome(code)) trailers[reasonMetadata] = 'unfinished' satisfies FailureReason;
   return trailers;
 }
@@ -45,15 +45,15 @@ export function errorTrailers(code: ErrorCode, ofTimeout: FailureReason): Record
 function codeOf({ fault, code }: StatusError, path: string): ErrorCode {
   switch (fault) {
     case 'unfinished':
-      return changesNothing(path) ? 'timeout' : 'unknown-outcome';
+      return isReadOnlyCall(path) ? 'timeout' : 'unknown-outcome';
     case undefined:
-      return ofStatus.get(code ?? 0) ?? 'internal';
+      return codesByStatus.get(code ?? 0) ?? 'internal';
     default:
       return codes[fault];
   }
 }
 
 /** Maps each gRPC status to its first error code, for the health and reflection handlers, which set only a status. */
-const ofStatus: ReadonlyMap<number, ErrorCode> = new Map(
+const codesByStatus: ReadonlyMap<number, ErrorCode> = new Map(
   (Object.keys(errorTable) as ErrorCode[]).reverse().map((code) => [errorTable[code].grpc, code] as const),
 );

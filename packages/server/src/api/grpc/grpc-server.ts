@@ -1,9 +1,9 @@
 import { GrpcServer, type GrpcServerOptions } from '@dcache/grpc';
 import { cacheServiceV1, keepByteOrderMarks } from '@dcache/protocol';
 import { valueLimitName } from '@dcache/protocol/commands';
-import { changesNothing, checkTokens } from '../access.js';
+import { isReadOnlyCall, checkTokens } from '../access.js';
 import type { ApiOptions } from '../api-options.js';
-import { nameFailure } from './failure.js';
+import { withErrorTrailers } from './failure.js';
 
 /** Maximum number of concurrent calls on one connection. The client delays further ones. */
 export const maxCalls = 1_000;
@@ -24,9 +24,9 @@ export function grpcServer(
       // A client splits a batch that is too large, so no value is lost.
       if (error.fault === 'too-large' && path !== cacheServiceV1.batch.path)
         metrics?.noteLargeValue('grpc', `${error.details}${valueLimitName()}`);
-      return nameFailure(error, path);
+      return withErrorTrailers(error, path);
     },
-    isRepeatable: changesNothing,
+    isRepeatable: isReadOnlyCall,
     ...options,
   });
 }

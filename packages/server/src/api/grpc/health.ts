@@ -22,10 +22,10 @@ export class GrpcHealth {
   readonly #isReady: () => boolean;
   readonly #clock: Clock;
   /** Stops polling. Polling starts with the first `Watch` call, because other calls check readiness themselves. */
-  #stop: (() => void) | undefined;
+  #stopPolling: (() => void) | undefined;
   /** The open calls of `Watch`. */
   readonly #watches = new Set<StreamCall>();
-  #said = false;
+  #publishedReady = false;
 
   constructor(services: readonly string[], isReady: () => boolean, clock: Clock) {
     this.#services = ['', ...services];
@@ -48,7 +48,7 @@ export class GrpcHealth {
           },
           watch: (call: StreamCall) => {
             this.poll();
-            this.#stop ??= this.#clock.every(pollIntervalMs, () => this.poll());
+            this.#stopPolling ??= this.#clock.every(pollIntervalMs, () => this.poll());
             this.#watches.add(call);
             call.once('cancelled', () => this.#watches.delete(call));
             watch!(call);
@@ -62,8 +62,8 @@ export class GrpcHealth {
   /** Updates the status of the services if readiness has changed. */
   poll(): void {
     const isReady = this.#isReady();
-    if (isReady === this.#said) return;
-    this.#said = isReady;
+    if (isReady === this.#publishedReady) return;
+    this.#publishedReady = isReady;
     for (const name of this.#services) this.#health.setStatus(name, isReady ? 'SERVING' : 'NOT_SERVING');
   }
 
@@ -75,13 +75,13 @@ export class GrpcHealth {
   }
 
   stop(): void {
-    this.#stop?.();
+    this.#stopPolling?.();
   }
 }
 
 /** Service `grpc.reflection.v1.ServerReflection`, and `v1alpha` for older tools: the schema of this server. */
 export function addReflection(server: GrpcServer): void {
-  const described = (fileDescriptorProtos: readonly Uint8Array[]) => ({
+  const definitionOf = (fileDescriptorProtos: readonly Uint8Array[]) => ({
     // The library only reads the file descriptors. This type needs no other fields.
     format: 'Protocol Buffer 3 EnumDescriptorProto' as const,
     type: {},
@@ -89,8 +89,8 @@ export function addReflection(server: GrpcServer): void {
   });
   const health = healthService as unknown as Record<string, { requestType: { fileDescriptorProtos: Buffer[] } }>;
   new ReflectionService({
-    ours: described(grpcFileDescriptors()),
-    health: described(health['Check']!.requestType.fileDescriptorProtos),
+    ours: definitionOf(grpcFileDescriptors()),
+    health: definitionOf(health['Check']!.requestType.fileDescriptorProtos),
   }).addToServer(asLibraryServer(server));
 }
 

@@ -12,7 +12,7 @@ import {
 } from '@dcache/protocol';
 import type { NearCache } from '../../near/near-cache.js';
 import type { NearCaches } from '../../near/near-caches.js';
-import { type Run, toServiceError } from './answer.js';
+import { type Run, toServiceError } from './unary.js';
 
 type GetNear =
   (typeof cacheServiceV1)['getNear'] extends GrpcMethod<infer Request, infer Response> ? Run<Request, Response> : never;
@@ -31,8 +31,8 @@ export function nearCall(near: NearCaches | undefined, logger: Logger): (call: S
     let cache: NearCache;
     try {
       cache = near.open({
-        send: (news) => {
-          call.write(v1NearResponse(news));
+        send: (message) => {
+          call.write(v1NearResponse(message));
           if (call.writableLength > maxUnread)
             near.close(cache, new DcacheError('busy', `the client is reading too slowly: ${maxUnread} messages are unread`));
         },

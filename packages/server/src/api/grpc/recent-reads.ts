@@ -4,7 +4,7 @@ import { DcacheError, type Found, type SessionStamp } from '@dcache/protocol/com
 /** The entries or the error of one read in a batch. Undefined if there was no memory for it. */
 export type ReadResult = readonly (Found | undefined)[] | DcacheError | undefined;
 
-interface Kept {
+interface StoredBatch {
   readonly sequence: number;
   readonly results: readonly ReadResult[];
   readonly bytes: number;
@@ -21,7 +21,7 @@ const maxBatchesPerSession = 256;
 export class RecentReads {
   readonly #maxBytes: number;
   /** Least recently used first. */
-  readonly #sessions = new QueueMap<number, readonly Kept[]>();
+  readonly #sessions = new QueueMap<number, readonly StoredBatch[]>();
   #bytes = 0;
 
   constructor(maxBytes: number) {
@@ -33,26 +33,26 @@ export class RecentReads {
     for (const result of results)
       for (const found of !result || result instanceof DcacheError ? [undefined] : result)
         bytes += entryBytes + (found?.value.length ?? 0);
-    const unanswered = this.#remove(session).filter((kept) => kept.sequence >= lowestUnanswered);
+    const unanswered = this.#remove(session).filter((batch) => batch.sequence >= lowestUnanswered);
     const batches = [...unanswered, { sequence, results, bytes }].slice(-maxBatchesPerSession);
     this.#sessions.set(session, batches);
-    for (const kept of batches) this.#bytes += kept.bytes;
+    for (const batch of batches) this.#bytes += batch.bytes;
     while (this.#bytes > this.#maxBytes) this.#remove(this.#sessions.oldestKey()!);
   }
 
   /** Returns no results if the batch is unknown, or if `admit` throws because there is no memory to send them. */
   get({ session, sequence }: SessionStamp, admit: (bytes: number) => void): readonly ReadResult[] {
-    const kept = this.#sessions.get(session)?.find((one) => one.sequence === sequence);
-    if (!kept) return [];
+    const batch = this.#sessions.get(session)?.find((one) => one.sequence === sequence);
+    if (!batch) return [];
     try {
-      admit(kept.bytes);
-      return kept.results;
+      admit(batch.bytes);
+      return batch.results;
     } catch {
       return [];
     }
   }
 
-  #remove(session: number): readonly Kept[] {
+  #remove(session: number): readonly StoredBatch[] {
     const batches = this.#sessions.get(session) ?? [];
     this.#sessions.delete(session);
     for (const { bytes } of batches) this.#bytes -= bytes;

@@ -2,7 +2,7 @@ import type { Logger } from '@dcache/base';
 import type { StreamCall } from '@dcache/grpc';
 import { type cacheServiceV1, type Limits, v1WatchResponse, type WatchedNews, watchFilter } from '@dcache/protocol';
 import type { OpenWatch, WatchSource } from '../../watch/watch-service.js';
-import { toServiceError } from './answer.js';
+import { toServiceError } from './unary.js';
 
 type WatchRequest = ReturnType<typeof cacheServiceV1.watch.requestDeserialize>;
 
@@ -12,8 +12,8 @@ export function watchCall(watches: WatchSource, limits: Limits, logger: Logger):
     const { prefix, keys, position } = call.request as WatchRequest;
     let watch: OpenWatch | undefined;
     // Sends one message at a time, so that a client that does not read needs little memory.
-    const send = (news: WatchedNews): Promise<void> =>
-      new Promise((resolve) => void call.write(v1WatchResponse(news), () => resolve()));
+    const send = (update: WatchedNews): Promise<void> =>
+      new Promise((resolve) => void call.write(v1WatchResponse(update), () => resolve()));
     const run = async (): Promise<void> => {
       watch = await watches.open(watchFilter(prefix, keys, limits), position, call.connection);
       if (call.cancelled) watch.close();

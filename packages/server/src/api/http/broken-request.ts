@@ -14,7 +14,7 @@ export interface ParseError extends Error {
 /** `method SP target SP version` of RFC 9112 §3, with any method. */
 const requestLine = /(?:^|\n)[!#$%&'*+\-.^_`|~0-9A-Za-z]+ [!-~]+ HTTP\/1\.\d\r?$/;
 
-const longTarget = (maxTargetBytes: number): string =>
+const longTargetResponse = (maxTargetBytes: number): string =>
   refusal(
     414,
     'too-large',
@@ -28,19 +28,19 @@ export function refuseBrokenRequest(
   maxTargetBytes: number,
   isInTarget = false,
 ): void {
-  endWith(socket, answerTo(error, maxTargetBytes, isInTarget));
+  endWith(socket, responseFor(error, maxTargetBytes, isInTarget));
 }
 
 /** Responds with 414 to a request line that is too long, and closes the connection. */
 export function refuseLongTarget(socket: Duplex, maxTargetBytes: number): void {
-  endWith(socket, longTarget(maxTargetBytes));
+  endWith(socket, longTargetResponse(maxTargetBytes));
 }
 
-function answerTo(error: ParseError, maxTargetBytes: number, isInTarget: boolean): string {
+function responseFor(error: ParseError, maxTargetBytes: number, isInTarget: boolean): string {
   switch (error.code) {
     case 'HPE_HEADER_OVERFLOW':
       return isTargetLong(error, maxTargetBytes, isInTarget)
-        ? longTarget(maxTargetBytes)
+        ? longTargetResponse(maxTargetBytes)
         : refusal(431, 'too-large', 'the request line and headers are too large');
     case 'ERR_HTTP_REQUEST_TIMEOUT':
       return refusal(408, 'timeout', 'the request did not arrive in time');

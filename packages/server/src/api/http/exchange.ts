@@ -8,7 +8,7 @@ import type { ClientResources } from '../client-resources.js';
 import { ResponseReservation } from '../response-reservation.js';
 import { readBody } from './body.js';
 import { absoluteTarget } from './head.js';
-import { answerEarly } from './linger.js';
+import { respondEarly } from './linger.js';
 
 /** Response headers, with lowercase names. */
 export type ResponseHeaders = Readonly<Record<string, string | number>>;
@@ -43,8 +43,8 @@ export interface HttpExchange {
   readonly headers: HttpHeaders;
   readonly client: HttpClient;
   /**
-   * Calls `listener` when the client disconnects or, with `includesHalfClose`, half-closes the connection. Returns a function
-   * that removes the listener; call it once the response is sent.
+   * Calls `listener` when the client disconnects or, with `includesHalfClose`, half-closes the connection. Returns a
+   * function that removes the listener; call it once the response is sent.
    */
   onClose(listener: () => void, includesHalfClose: boolean): () => void;
   /** The whole request has arrived. */
@@ -84,23 +84,24 @@ export class NodeExchange implements HttpExchange {
   readonly #request: IncomingMessage;
   readonly #response: ServerResponse;
   readonly #resources: ClientResources;
-  readonly #isLast: (hasCloseHeader: boolean) => boolean;
+  readonly #decideClose: (hasCloseHeader: boolean) => boolean;
   readonly #absolute: ReturnType<typeof absoluteTarget>;
   #reservation: ResponseReservation | undefined;
 
   /**
-   * `isLast` is told whether the response has `Connection: close`, and returns whether the connection closes after it.
+   * `decideClose` is told whether the response has `Connection: close`, and returns whether the connection closes after
+   * it.
    */
   constructor(
     request: IncomingMessage,
     response: ServerResponse,
     resources: ClientResources,
-    isLast: (hasCloseHeader: boolean) => boolean = () => false,
+    decideClose: (hasCloseHeader: boolean) => boolean = () => false,
   ) {
     this.#request = request;
     this.#response = response;
     this.#resources = resources;
-    this.#isLast = isLast;
+    this.#decideClose = decideClose;
     this.#absolute = absoluteTarget(request.url ?? '');
   }
 
@@ -137,9 +138,9 @@ export class NodeExchange implements HttpExchange {
 
   get reservation(): ResponseReservation {
     if (!this.#reservation) {
-      const room = new ResponseReservation(this.#resources.answersOf(this.#request.socket), this.#resources.slices);
-      this.#reservation = room;
-      this.#response.once('close', () => room.release());
+      const reservation = new ResponseReservation(this.#resources.answersOf(this.#request.socket), this.#resources.slices);
+      this.#reservation = reservation;
+      this.#response.once('close', () => reservation.release());
     }
     return this.#reservation;
   }
@@ -153,20 +154,20 @@ export class NodeExchange implements HttpExchange {
   }
 
   respond(status: number, headers: ResponseHeaders, body?: ResponseBody): void {
-    if (this.#isLast(headers['connection'] === 'close')) this.#response.shouldKeepAlive = false;
+    if (this.#decideClose(headers['connection'] === 'close')) this.#response.shouldKeepAlive = false;
     this.#response.writeHead(status, headers);
     const parts = partsOf(body);
     if (parts) return this.#sendParts(parts);
-    const whole = body as string | Uint8Array | undefined;
-    if (!this.#request.complete) return answerEarly(this.#request, this.#response, whole);
+    const content = body as string | Uint8Array | undefined;
+    if (!this.#request.complete) return respondEarly(this.#request, this.#response, content);
     // A small body is sent as a Latin-1 string, so that node:http writes it and the headers as a single buffer. At 100
     // bytes, this reduces the processor time of a request from 27.1 µs to 21.4 µs.
-    if (whole instanceof Uint8Array && whole.length <= joinedBytes) this.#response.end(toLatin1(whole), 'latin1');
-    else if (whole instanceof Uint8Array && this.#isCopied) this.#response.end(whole, () => returnBuffer(whole));
-    else this.#response.end(whole);
+    if (content instanceof Uint8Array && content.length <= joinedBytes) this.#response.end(toLatin1(content), 'latin1');
+    else if (content instanceof Uint8Array && this.#socketCopiesWrites) this.#response.end(content, () => returnBuffer(content));
+    else this.#response.end(content);
   }
 
-  get #isCopied(): boolean {
+  get #socketCopiesWrites(): boolean {
     return copiesWrites(this.#request.socket);
   }
 
@@ -176,13 +177,13 @@ export class NodeExchange implements HttpExchange {
     const { value } = parts.next();
     if (!value) return void this.#response.end();
     this.#response.write(value, () => {
-      if (this.#isCopied) returnBuffer(value);
+      if (this.#socketCopiesWrites) returnBuffer(value);
       this.#sendParts(parts);
     });
   }
 
   stream(status: number, headers: ResponseHeaders): Writable {
-    this.#isLast(true);
+    this.#decideClose(true);
     this.#response.shouldKeepAlive = false;
     this.#response.writeHead(status, headers);
     this.#request.resume();

@@ -7,13 +7,13 @@ import {
   idleCheckMs,
 } from './fast-path-connection.js';
 import { PlainRequests } from './plain-request.js';
-import { stayingText } from './responses.js';
+import { keepAliveEndingOf } from './responses.js';
 
 /**
  * If a request is still incomplete after this time, `node:http` takes the connection over. It has its own timeouts. In
  * milliseconds.
  */
-const waitMs = 1_000;
+const incompleteTimeoutMs = 1_000;
 
 /**
  * Serves the most common requests of HTTP/1.1: those with a short head and a body of known length. Any other request
@@ -34,7 +34,7 @@ export class HttpFastPath implements FastPathHost {
 
   constructor(options: HttpFastPathOptions) {
     this.options = options;
-    this.keepAliveEnding = stayingText(options.idleMs);
+    this.keepAliveEnding = keepAliveEndingOf(options.idleMs);
     this.idleChecks = Math.max(1, Math.ceil(options.idleMs / idleCheckMs));
   }
 
@@ -47,7 +47,7 @@ export class HttpFastPath implements FastPathHost {
     this.#connections.add(new FastPathConnection(socket, this));
     if (this.#timers.length > 0) return;
     this.#timers = [
-      alignedClock.every(waitMs, () => this.#handOverStalled()),
+      alignedClock.every(incompleteTimeoutMs, () => this.#handOverStalled()),
       alignedClock.every(idleCheckMs, () => this.checkIdle()),
     ];
   }
@@ -88,6 +88,6 @@ export class HttpFastPath implements FastPathHost {
 
   #handOverStalled(): void {
     const nowMs = performance.now();
-    for (const [connection, sinceMs] of this.waiting) if (nowMs - sinceMs >= waitMs) connection.handOver();
+    for (const [connection, sinceMs] of this.waiting) if (nowMs - sinceMs >= incompleteTimeoutMs) connection.handOver();
   }
 }

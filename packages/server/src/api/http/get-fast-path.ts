@@ -6,7 +6,7 @@ import { joinedBytes } from './exchange.js';
 import { isBrowser } from './origin.js';
 import type { PlainRequest } from './plain-request.js';
 import { PlainLines, passes, readTarget } from './plain-target.js';
-import { foundAnswer, noSuchKeyAnswer } from './responses.js';
+import { valueResponse, noSuchKeyResponse } from './responses.js';
 import type { HttpServiceOptions } from './service.js';
 
 /**
@@ -17,7 +17,7 @@ export type ValueViews = (level: ReadLevel | undefined) => FindView | Promise<Fi
 
 export interface HttpGetOptions extends Pick<HttpServiceOptions, 'authorize' | 'checkHost' | 'metrics' | 'nowMs'> {
   readonly views: ValueViews;
-  /** The final header lines of each response. See `stayingText`. */
+  /** The final header lines of each response. See `keepAliveEndingOf`. */
   readonly ending: string;
   readonly maxKeyBytes: number;
 }
@@ -34,7 +34,7 @@ export interface GetClient {
    * Receives the complete response, or undefined if the request must take the general path. `view` is also valid for
    * requests that had already arrived when this read started.
    */
-  settle(answer: string | undefined, view: OpenView | undefined): void;
+  settle(response: string | undefined, view: OpenView | undefined): void;
 }
 
 interface Waiting {
@@ -43,7 +43,7 @@ interface Waiting {
   readonly startMs: number;
 }
 
-/** The reads of one turn of the event loop with the same query. They wait together. */
+/** The reads of one event loop turn with the same query. They wait together. */
 interface Batch {
   readonly views: Promise<FindView>;
   readonly query: string;
@@ -63,7 +63,7 @@ const keyStart = 'GET /'.length;
 const shortKeys = Array.from({ length: 65 }, (_, length) => new Uint8Array(length));
 
 /** Returns a key that is valid until the next call. Copying a short key is cheaper than creating a view. */
-function passingKey(bytes: Buffer, at: number, length: number): Uint8Array {
+function temporaryKey(bytes: Buffer, at: number, length: number): Uint8Array {
   const key = shortKeys[length];
   if (key === undefined) return bytes.subarray(at, at + length);
   for (let i = 0; i < length; i++) key[i] = bytes[at + i]!;
@@ -71,7 +71,7 @@ function passingKey(bytes: Buffer, at: number, length: number): Uint8Array {
 }
 
 /** Headers that affect the response to a GET. */
-const special = ['if-match', 'if-none-match', 'origin'] as const;
+const generalPathHeaders = ['if-match', 'if-none-match', 'origin'] as const;
 
 /**
  * Serves most GETs by building the response as a single string. It handles requests for small values whose headers do
@@ -111,14 +111,14 @@ export class HttpGetFastPath {
     const views = view?.query === parts.query ? view.find : this.#options.views(level);
     if (views === undefined) return undefined;
     const keyAt = start + keyStart;
-    if (typeof views === 'function') return this.#read(views, passingKey(bytes, keyAt, parts.keyBytes), startMs);
+    if (typeof views === 'function') return this.#read(views, temporaryKey(bytes, keyAt, parts.keyBytes), startMs);
     const key = bytes.subarray(keyAt, keyAt + parts.keyBytes);
     this.#wait(views, parts.query, { client, key, startMs });
     return 'later';
   }
 
   #asksOnlyForValue(headers: HttpHeaders): boolean {
-    if (special.some((name) => headers[name] !== undefined)) return false;
+    if (generalPathHeaders.some((name) => headers[name] !== undefined)) return false;
     const { checkHost } = this.#options;
     if (checkHost === undefined) return true;
     // Browsers need additional response headers, and their requests may be cross-origin.
@@ -151,16 +151,16 @@ export class HttpGetFastPath {
     const found = find(key);
     if (found === undefined) {
       this.#count(false, startMs, key);
-      return noSuchKeyAnswer(this.#options.ending);
+      return noSuchKeyResponse(this.#options.ending);
     }
     if (found === 'ask' || found.length > joinedBytes) return undefined;
     const { expiresAtMs } = found;
     const now = expiresAtMs === 0 ? 0 : nowMs();
     // Only the log may expire an entry, and the reader may have to wait for that.
     if (hasExpired(expiresAtMs, now)) return undefined;
-    const answer = foundAnswer(found, now, this.#options.ending);
+    const response = valueResponse(found, now, this.#options.ending);
     this.#count(true, startMs, key);
-    return answer;
+    return response;
   }
 
   #count(isHit: boolean, startMs: number, key: Uint8Array): void {

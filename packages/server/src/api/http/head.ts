@@ -17,10 +17,10 @@ const maxHeaderLines = 1_000;
 const singletons: ReadonlySet<string> = new Set(['authorization', 'content-type']);
 
 /** `uri-host [ ":" port ]` of RFC 9112 §3.2 and RFC 3986 §3.2.2; it may be empty. */
-const hostText = /^(?:\[[0-9A-Fa-fv:.]+\]|(?:[\w\-.~!$&'()*+,;=]|%[0-9A-Fa-f]{2})*)(?::\d*)?$/;
+const hostPattern = /^(?:\[[0-9A-Fa-fv:.]+\]|(?:[\w\-.~!$&'()*+,;=]|%[0-9A-Fa-f]{2})*)(?::\d*)?$/;
 
 export function isHost(text: string): boolean {
-  return hostText.test(text);
+  return hostPattern.test(text);
 }
 
 /** The absolute form of a target, as clients send it to proxies: scheme, host, path and query. (RFC 9112 §3.2.2) */
@@ -53,16 +53,16 @@ export function headFault({ rawHeaders, httpVersion, url = '' }: IncomingMessage
     const name = rawHeaders[i]!.toLowerCase();
     if (name === 'host') hosts.push(rawHeaders[i + 1]!);
     if (name === 'transfer-encoding') codings.push(rawHeaders[i + 1]!);
-    if (singletons.has(name) && seen.has(name)) return broken(`the header ${name} must not be repeated`);
+    if (singletons.has(name) && seen.has(name)) return badRequest(`the header ${name} must not be repeated`);
     seen.add(name);
   }
   // RFC 9112 §3.2.
   if (hosts.length > 1 || (hosts.length === 0 && httpVersion === '1.1'))
-    return broken(`an HTTP/1.1 request must have exactly one Host header, got ${hosts.length}`);
-  const wrongHost = [...hosts, absoluteTarget(url)?.host].find((host) => host !== undefined && !isHost(host));
-  if (wrongHost !== undefined)
-    return broken(
-      `${JSON.stringify(wrongHost.slice(0, 100))} is not a valid Host; use a host name or address with an optional port`,
+    return badRequest(`an HTTP/1.1 request must have exactly one Host header, got ${hosts.length}`);
+  const invalidHost = [...hosts, absoluteTarget(url)?.host].find((host) => host !== undefined && !isHost(host));
+  if (invalidHost !== undefined)
+    return badRequest(
+      `${JSON.stringify(invalidHost.slice(0, 100))} is not a valid Host; use a host name or address with an optional port`,
     );
   return codingFault(codings, httpVersion);
 }
@@ -70,13 +70,13 @@ export function headFault({ rawHeaders, httpVersion, url = '' }: IncomingMessage
 /** Rejects unknown transfer codings, so that an encoded body is not stored as the value. (RFC 9112 §6.1) */
 function codingFault(codings: readonly string[], httpVersion: string): HeadFault | undefined {
   if (codings.length === 0) return undefined;
-  if (httpVersion !== '1.1') return broken(`HTTP/${httpVersion} does not support Transfer-Encoding`);
+  if (httpVersion !== '1.1') return badRequest(`HTTP/${httpVersion} does not support Transfer-Encoding`);
   const coding = codings.join();
   if (coding.trim().toLowerCase() === 'chunked') return undefined;
   const text = `Transfer-Encoding must be chunked, got ${JSON.stringify(coding.slice(0, 100))}`;
   return { status: 501, code: 'bad-argument', text };
 }
 
-function broken(text: string): HeadFault {
+function badRequest(text: string): HeadFault {
   return { status: 400, code: 'bad-argument', text };
 }

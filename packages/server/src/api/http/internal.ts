@@ -58,7 +58,7 @@ export function allowedInternally(path: string): string {
 }
 
 /** Serves the internal paths under `/-/`. Returns undefined if there is no such page. */
-export async function answerInternal(
+export async function serveInternal(
   path: string,
   diagnostics: Diagnostics,
   history: RequestHistory,

@@ -4,7 +4,7 @@ import { lingerMs, maxDroppedBytes } from '@dcache/base';
 /**
  * Responds before the request body has arrived. The response and connection end once it is complete (see `endWith`).
  */
-export function answerEarly(
+export function respondEarly(
   request: IncomingMessage,
   response: ServerResponse,
   body: string | Uint8Array | undefined,

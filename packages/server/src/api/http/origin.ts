@@ -13,17 +13,17 @@ import type { ResolvedOptions } from '../../settings/options.js';
 export function hostCheck(advertised: readonly string[]): (host: string | undefined) => void {
   const names = new Set(advertised.map((name) => name.toLowerCase()));
   // Most clients repeat the same value.
-  let lastGood: string | undefined;
+  let lastValidHost: string | undefined;
   return (host) => {
-    if (host === undefined || host === lastGood) return;
-    const name = nameOf(host).toLowerCase();
+    if (host === undefined || host === lastValidHost) return;
+    const name = hostnameOf(host).toLowerCase();
     if (name !== '' && name !== 'localhost' && !name.endsWith('.localhost') && isIP(name) === 0 && !names.has(name))
       throw new DcacheError(
         'forbidden',
         `${JSON.stringify(host.slice(0, 100))} is not a name of this server; without a token, use localhost, an ` +
         `IP address or its ${settingName('advertise')} name${insecureAdvice()}`,
       );
-    lastGood = host;
+    lastValidHost = host;
   };
 }
 
@@ -42,7 +42,7 @@ function insecureAdvice(): string {
   return settingAdvice('insecure', (name) => ` (${name} disables this check)`);
 }
 
-function nameOf(host: string): string {
+function hostnameOf(host: string): string {
   return host.replace(/:\d+$/, '').replace(/^\[|\]$/g, '');
 }
 
@@ -66,7 +66,7 @@ export function checkFetchSite(headers: HttpHeaders): void {
  * Response headers for browsers that do not send `Sec-Fetch-Site`. They hide the response from other origins, and
  * prevent it from running as a script unless it has a script content type.
  */
-export const ownPagesOnly: Readonly<Record<string, string>> = {
+export const sameOriginHeaders: Readonly<Record<string, string>> = {
   'cross-origin-resource-policy': 'same-origin',
   'x-content-type-options': 'nosniff',
 };
@@ -90,7 +90,7 @@ export function checkOrigin(origin: string | undefined, host: string | undefined
   } catch {
     originHost = undefined;
   }
-  const name = nameOf(host ?? '');
+  const name = hostnameOf(host ?? '');
   const isOwnName = name === 'localhost' || isIP(name) !== 0;
   if (originHost === undefined || originHost !== host || !isOwnName)
     throw new DcacheError(
@@ -106,7 +106,8 @@ export function checkOrigin(origin: string | undefined, host: string | undefined
  * a page a token.
  */
 export function checkCommandOrigin(method: string, headers: HttpHeaders, hasTokens: boolean): void {
-  const [origin, host] = [headers['origin']?.toString(), headers['host']?.toString()];
+  const origin = headers['origin']?.toString();
+const host = headers['host']?.toString();
   if (hasTokens && (origin === `https://${host}` || origin === `http://${host}`)) return;
   checkOrigin(origin, host);
   if (!hasTokens && method === 'GET' && (isBrowser(headers) || headers['sec-fetch-site'] !== undefined))

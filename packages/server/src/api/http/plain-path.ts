@@ -2,7 +2,7 @@ import { refuseBrokenRequest } from './broken-request.js';
 import { HttpFastPath } from './fast-path.js';
 import type { HttpFastPathOptions } from './fast-path-connection.js';
 import { HttpGetFastPath, type ValueViews } from './get-fast-path.js';
-import { stayingText } from './responses.js';
+import { keepAliveEndingOf } from './responses.js';
 import type { HttpService, HttpServiceOptions } from './service.js';
 import { HttpSetFastPath } from './set-fast-path.js';
 
@@ -19,7 +19,7 @@ export function plainPath(service: HttpService, options: PlainPathOptions): Http
   const { maxKeyBytes, maxValueBytes } = options.limits;
   return new HttpFastPath({
     ...options,
-    gets: views && new HttpGetFastPath({ ...options, views, ending: stayingText(idleMs), maxKeyBytes }),
+    gets: views && new HttpGetFastPath({ ...options, views, ending: keepAliveEndingOf(idleMs), maxKeyBytes }),
     sets: new HttpSetFastPath({ ...options, service }),
     serve: (exchange) => service.serve(exchange),
     cutOff: (socket) => refuseBrokenRequest(new Error('the request is incomplete'), socket, maxKeyBytes * 3),

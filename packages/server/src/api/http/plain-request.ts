@@ -68,7 +68,7 @@ const methods: Readonly<Record<string, 'no body' | 'body'>> = {
 };
 
 /** Headers that change how `node:http` reads the message or handles its connection. */
-const notPlain = new Set([
+const unsupportedHeaders = new Set([
   '__proto__',
   'connection',
   'expect',
@@ -99,11 +99,12 @@ const token = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/;
  * Visible ASCII, with spaces within a value (RFC 9110 §5.5). Requests with other bytes are left to the complete parser.
  */
 const visible = /^[!-~]+$/;
-const valueText = /^(?:[!-~](?:[ -~]*[!-~])?)?$/;
+const valuePattern = /^(?:[!-~](?:[ -~]*[!-~])?)?$/;
 
 /** Trims spaces and tabs. A regular expression would try a match at each space within the text. */
-function withoutBlanks(text: string, from: number, to: number): string {
-  let [start, end] = [from, to];
+function trimWhitespace(text: string, from: number, to: number): string {
+  let start = from;
+let end = to;
   while (start < end && isBlank(text.charCodeAt(start))) start++;
   while (end > start && isBlank(text.charCodeAt(end - 1))) end--;
   return text.slice(start, end);
@@ -199,9 +200,9 @@ function readLines(text: string): HeaderLines | undefined {
     if (colon === -1 || colon > end || ++count > maxHeaders) return undefined;
     const name = text.slice(at, colon);
     const lower = name.toLowerCase();
-    const value = withoutBlanks(text, colon + 1, end);
-    if (!token.test(name) || !valueText.test(value) || lower in headers) return undefined;
-    if (notPlain.has(lower) && !(lower === 'connection' && value.toLowerCase() === 'keep-alive')) return undefined;
+    const value = trimWhitespace(text, colon + 1, end);
+    if (!token.test(name) || !valuePattern.test(value) || lower in headers) return undefined;
+    if (unsupportedHeaders.has(lower) && !(lower === 'connection' && value.toLowerCase() === 'keep-alive')) return undefined;
     headers[lower] = value;
     if (lower === 'content-length') lengthAt = text.indexOf(value, colon + 1);
     at = end + 2;

@@ -14,7 +14,7 @@ import type { ResponseHeaders } from './exchange.js';
 const { STATUS_CODES } = process.getBuiltinModule('node:http');
 
 /** Returns the final header lines of a keep-alive response. The connection closes after `idleMs` without a request. */
-export function stayingText(idleMs: number): string {
+export function keepAliveEndingOf(idleMs: number): string {
   return `connection: keep-alive\r\nkeep-alive: timeout=${Math.floor(idleMs / 1_000)}\r\n\r\n`;
 }
 
@@ -22,10 +22,10 @@ export function stayingText(idleMs: number): string {
 export const closeEnding = 'connection: close\r\n\r\n';
 
 /** RFC 9110 §5.5. A line break could end the value and begin another header. */
-const fieldText = /^[\t\x20-\x7e\x80-\xff]*$/;
+const fieldPattern = /^[\t\x20-\x7e\x80-\xff]*$/;
 
-/** Formats a response's status line and headers. `ending` is `closeEnding` or the result of `stayingText`. */
-export function answerHead(status: number, headers: ResponseHeaders, ending: string): string {
+/** Formats a response's status line and headers. `ending` is `closeEnding` or the result of `keepAliveEndingOf`. */
+export function responseHead(status: number, headers: ResponseHeaders, ending: string): string {
   return headLines(status, headers) + dateHeader() + ending;
 }
 
@@ -33,7 +33,7 @@ function headLines(status: number, headers: ResponseHeaders): string {
   let head = `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? 'Status'}\r\n`;
   for (const name in headers) {
     const value = headers[name]!;
-    if (typeof value === 'string' && !fieldText.test(value))
+    if (typeof value === 'string' && !fieldPattern.test(value))
       throw new TypeError(`the header ${name} cannot have the value ${JSON.stringify(value)}`);
     head += `${name}: ${value}\r\n`;
   }
@@ -52,24 +52,24 @@ export function errorHeaders(code: ErrorCode, body: string): Record<string, stri
 /** Formats a complete error response with `Connection: close`. */
 export function refusal(status: number, code: ErrorCode, text: string, headers: ResponseHeaders = {}): string {
   const body = `${text}\n`;
-  return answerHead(status, { ...errorHeaders(code, body), ...headers }, closeEnding) + body;
+  return responseHead(status, { ...errorHeaders(code, body), ...headers }, closeEnding) + body;
 }
 
 /** Formats the complete response to a write. */
-export function writtenAnswer(revision: number, ending: string): string {
+export function writeResponse(revision: number, ending: string): string {
   const head = `HTTP/1.1 200 OK\r\netag: ${formatEtag(revision)}\r\ncontent-length: 0\r\n`;
   return head + dateHeader() + ending;
 }
 
 /** Formats the complete response to a read of a small value. See `httpFoundHeaders`. */
-export function foundAnswer(found: StoredValue, nowMs: number, ending: string): string {
+export function valueResponse(found: StoredValue, nowMs: number, ending: string): string {
   const { bytes, at, length, flags, revision, expiresAtMs } = found;
-  const own = hasTypePrefix(flags) ? splitTyped(bytes.subarray(at, at + length)) : undefined;
-  const valueBytes = own ? own.value.length : length;
+  const custom = hasTypePrefix(flags) ? splitTyped(bytes.subarray(at, at + length)) : undefined;
+  const valueBytes = custom ? custom.value.length : length;
   const ttl = expiresAtMs === 0 ? '' : `dcache-ttl: ${ttlLeft(expiresAtMs, nowMs)}\r\n`;
-  const safety = own || (flags & 0xff) !== 0 ? typed : '';
-  const head = `HTTP/1.1 200 OK\r\ncontent-type: ${own?.contentType ?? contentTypeOf(flags)}\r\ncontent-length: ${valueBytes}\r\netag: ${formatEtag(revision)}\r\n`;
-  return head + ttl + safety + dateHeader() + ending + storedText(bytes, at + length - valueBytes, valueBytes);
+  const securityHeaders = custom || (flags & 0xff) !== 0 ? sandboxHeaders : '';
+  const head = `HTTP/1.1 200 OK\r\ncontent-type: ${custom?.contentType ?? contentTypeOf(flags)}\r\ncontent-length: ${valueBytes}\r\netag: ${formatEtag(revision)}\r\n`;
+  return head + ttl + securityHeaders + dateHeader() + ending + storedText(bytes, at + length - valueBytes, valueBytes);
 }
 
 /** Cached `Buffer` views of the store's memory. Creating a view per read would cost more than copying a small value. */
@@ -85,10 +85,10 @@ function storedText(bytes: Uint8Array, at: number, length: number): string {
   return buffer.toString('latin1', at, at + length);
 }
 
-const typed = 'x-content-type-options: nosniff\r\ncontent-security-policy: sandbox\r\n';
+const sandboxHeaders = 'x-content-type-options: nosniff\r\ncontent-security-policy: sandbox\r\n';
 
 /** Formats the complete response to a read of a missing key. */
-export function noSuchKeyAnswer(ending: string): string {
+export function noSuchKeyResponse(ending: string): string {
   return noSuchKeyHead + dateHeader() + ending + noSuchKeyText;
 }
 

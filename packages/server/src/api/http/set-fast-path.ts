@@ -28,7 +28,7 @@ export interface SetClient {
 }
 
 /** Headers that change the effect of a write. */
-const special = ['if-match', 'if-none-match', 'idempotency-key', 'content-range', 'origin'] as const;
+const generalPathHeaders = ['if-match', 'if-none-match', 'idempotency-key', 'content-range', 'origin'] as const;
 /**
  * Writes a value without going through `HttpService`. It handles requests whose headers, apart from the content type,
  * do not affect the write. The general path handles all others.
@@ -60,8 +60,8 @@ export class HttpSetFastPath {
     // The key begins after the method, a space and a slash.
     const keyStart = start + method.length + 2;
     const key = bytes.subarray(keyStart, keyStart + parts.keyBytes);
-    const asked = { kind: 'write', key, ttlMs, contentType, condition: undefined, idempotencyKey: undefined } as const;
-    handler.write(httpWriteCommand(asked, bytes.subarray(bodyStart, end))).then(
+    const request = { kind: 'write', key, ttlMs, contentType, condition: undefined, idempotencyKey: undefined } as const;
+    handler.write(httpWriteCommand(request, bytes.subarray(bodyStart, end))).then(
       (reply) => this.#done(reply, client, startMs, key),
       (error: unknown) => this.#failed(error, client, startMs, key),
     );
@@ -69,7 +69,7 @@ export class HttpSetFastPath {
   }
 
   #onlyWrites(headers: HttpHeaders): boolean {
-    if (special.some((name) => headers[name] !== undefined)) return false;
+    if (generalPathHeaders.some((name) => headers[name] !== undefined)) return false;
     const { checkHost } = this.#options;
     if (checkHost !== undefined && !passes(() => checkHost(headers['host'] as string))) return false;
     return passes(() => typedValue(headers['content-type'] as string | undefined, noBytes));

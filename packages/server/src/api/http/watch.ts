@@ -19,7 +19,7 @@ const retryMs = 1_000;
  * Sends changes as events until the client disconnects or this node cannot continue the watch. Rejects if the watch
  * cannot begin.
  */
-export async function answerWatch(
+export async function serveWatch(
   { filter, position }: HttpKeysRequest & { readonly kind: 'watch' },
   watches: WatchSource,
   exchange: HttpExchange,
@@ -32,14 +32,14 @@ export async function answerWatch(
     watch.close();
     throw error;
   }
-  const gone = (): void => watch.close();
-  stream.once('close', gone).once('error', gone);
-  if (stream.destroyed) gone();
+  const closeWatch = (): void => watch.close();
+  stream.once('close', closeWatch).once('error', closeWatch);
+  if (stream.destroyed) closeWatch();
   stream.write(`retry: ${retryMs}\n\n`);
   try {
-    await watch.run(async (news) => {
-      if (stream.write(toEvents(news)) || stream.destroyed) return;
-      await once(stream, 'drain').catch(gone);
+    await watch.run(async (update) => {
+      if (stream.write(toEvents(update)) || stream.destroyed) return;
+      await once(stream, 'drain').catch(closeWatch);
     });
   } catch (thrown) {
     // The browser reconnects by itself, with the last position.
@@ -51,9 +51,9 @@ export async function answerWatch(
 }
 
 function toEvents({ changes, position, isCompacted }: WatchedNews): string {
-  const events = changes.map(({ kind, key, revision, position: behind }) => {
-    const about = { kind, ...(kind === 'clear' ? {} : { key: encodeKey(key) }), revision };
-    return `id: ${behind}\ndata: ${JSON.stringify(about)}\n\n`;
+  const events = changes.map(({ kind, key, revision, position: eventId }) => {
+    const data = { kind, ...(kind === 'clear' ? {} : { key: encodeKey(key) }), revision };
+    return `id: ${eventId}\ndata: ${JSON.stringify(data)}\n\n`;
   });
   if (isCompacted) events.push(`event: compacted\ndata: {"kind":"compacted"}\n`);
   // Without data, browsers raise no event, but they remember the id. It also keeps the connection alive.

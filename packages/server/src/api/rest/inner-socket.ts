@@ -39,7 +39,7 @@ export class InnerSocket extends Duplex {
       this.#share ??= this.#resources.requests.open(() => this.destroy());
       this.#share.hold(text.length);
     }
-    this.#pass();
+    this.#pushNextChunk();
   }
 
   /** Does nothing, because the HTTP connection enforces the timeouts. */
@@ -52,7 +52,7 @@ export class InnerSocket extends Duplex {
   }
 
   override _read(): void {
-    if (this.#unsent.length > 0) setImmediate(() => this.#pass());
+    if (this.#unsent.length > 0) setImmediate(() => this.#pushNextChunk());
   }
 
   override _write(chunk: Buffer, _encoding: BufferEncoding, written: (error?: Error) => void): void {
@@ -70,7 +70,7 @@ export class InnerSocket extends Duplex {
   }
 
   async #deliver(replies: Buffer): Promise<void> {
-    const answers = this.#resources.answersOf(this as unknown as Socket);
+    const responseShare = this.#resources.answersOf(this as unknown as Socket);
     const { slices } = this.#resources;
     for (let at = 0; at < replies.length && !this.destroyed; at += partBytes) {
       const part = replies.subarray(at, at + partBytes);
@@ -78,17 +78,17 @@ export class InnerSocket extends Duplex {
       this.#share?.moved();
       if (this.bytesWritten >= chunkBytes && !slices.hasTime) {
         // The server causes this delay, so the client must not be disconnected as a stalled reader.
-        answers.isPaused = true;
+        responseShare.isPaused = true;
         await slices.next();
-        answers.isPaused = false;
+        responseShare.isPaused = false;
       }
-      const full = this.destroyed ? undefined : this.onReplies(part);
-      if (full) await full;
-      answers.moved();
+      const backpressure = this.destroyed ? undefined : this.onReplies(part);
+      if (backpressure) await backpressure;
+      responseShare.moved();
     }
   }
 
-  #pass(): void {
+  #pushNextChunk(): void {
     if (this.destroyed || this.#unsent.length === 0) return;
     const chunk = this.#unsent.subarray(0, chunkBytes);
     this.#unsent = this.#unsent.subarray(chunk.length);

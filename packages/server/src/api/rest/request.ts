@@ -14,18 +14,18 @@ export interface RestRequest {
   readonly format: 'json' | 'base64' | 'resp2';
 }
 
-const subscribing: ReadonlySet<string> = new Set(['subscribe', 'psubscribe', 'ssubscribe', 'monitor']);
+const streamingCommands: ReadonlySet<string> = new Set(['subscribe', 'psubscribe', 'ssubscribe', 'monitor']);
 
 /** Parses `/-/redis[/database][/command/argument...][?option=value...]`. Throws a `DcacheError`. */
 export function parseRestRequest(method: string, target: string, headers: HttpHeaders): RestRequest {
   if (!restMethods.split(', ').includes(method))
     throw new DcacheError('method-not-allowed', `${method} is not supported here; use ${restMethods}`);
-  const cut = target.indexOf('?');
-  const words = (cut === -1 ? target : target.slice(0, cut)).slice(restPath.length).split('/').slice(1).map(decode);
+  const queryStart = target.indexOf('?');
+  const words = (queryStart === -1 ? target : target.slice(0, queryStart)).slice(restPath.length).split('/').slice(1).map(decode);
   const database = /^\d+$/.test(words[0] ?? '') ? words.shift() : undefined;
   const options: string[] = [];
   let authorization = headers['authorization']?.toString();
-  for (const parameter of cut === -1 ? [] : target.slice(cut + 1).split('&')) {
+  for (const parameter of queryStart === -1 ? [] : target.slice(queryStart + 1).split('&')) {
     const [name, ...rest] = parameter.split('=');
     const value = rest.join('=');
     if (name === '_token') authorization ??= `Bearer ${decode(value)}`;
@@ -46,7 +46,7 @@ function decode(text: string): string {
 
 function kindOf(words: Words): RestRequest['kind'] {
   const name = words[0]?.toLowerCase() ?? '';
-  if (subscribing.has(name)) return 'events';
+  if (streamingCommands.has(name)) return 'events';
   if (words.length > 2 || words[1]) return 'path';
   if (name === '') return 'json';
   return name === 'pipeline' || name === 'multi-exec' ? name : 'path';

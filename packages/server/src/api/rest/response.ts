@@ -20,7 +20,7 @@ function headersOf(contentType: string): ResponseHeaders {
 }
 
 /** Responds with a Redis error. */
-export function answerError(exchange: HttpExchange, error: string): void {
+export function respondWithError(exchange: HttpExchange, error: string): void {
   const code = error.split(' ', 1)[0]!;
   const body = Buffer.from(`${JSON.stringify({ error })}\n`);
   const headers = { ...headersOf('application/json; charset=utf-8'), 'content-length': body.length };
@@ -39,7 +39,7 @@ export class RestResponse {
     this.#format = format;
   }
 
-  /** Call it when the format has new text. Returns a promise if the client must read first. */
+  /** Call this when the format has new text. Returns a promise if the client must read first. */
   flush(): Promise<unknown> | undefined {
     const format = this.#format;
     const isEvents = format instanceof EventFormat;
@@ -69,11 +69,12 @@ export class RestResponse {
 
   /** Sends the rest. Returns false, and sends nothing, if replies are missing. */
   end(): boolean {
-    const [exchange, format] = [this.#exchange, this.#format];
+    const exchange = this.#exchange;
+const format = this.#format;
     this.#stopKeepAlive?.();
     if (!format.isDone && !this.#stopKeepAlive) return false;
     if (this.#stream) this.#hold(this.#stream.end(format.text, format.encoding).writableLength);
-    else if (format.error !== undefined) answerError(exchange, format.error);
+    else if (format.error !== undefined) respondWithError(exchange, format.error);
     else {
       const body = Buffer.from(format.text, format.encoding);
       this.#hold(body.length);

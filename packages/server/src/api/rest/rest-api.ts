@@ -20,7 +20,7 @@ import type { HttpExchange } from '../http/exchange.js';
 import { checkCommandOrigin } from '../http/origin.js';
 import { InnerSocket } from './inner-socket.js';
 import { parseRestRequest, type RestRequest } from './request.js';
-import { answerError, RestResponse } from './response.js';
+import { respondWithError, RestResponse } from './response.js';
 
 export interface RestApiOptions {
   /** Serves a Redis client. */
@@ -71,7 +71,7 @@ export class RestApi {
       return this.#run(exchange, request, batch.text, results);
     }
     const [refusal] = batch.refusals.values();
-    if (refusal !== undefined) return answerError(exchange, refusal);
+    if (refusal !== undefined) return respondWithError(exchange, refusal);
     return this.#run(exchange, request, batch.text + encodeCommand(['EXEC']), new TransactionFormat(batch, isBase64));
   }
 
@@ -87,21 +87,21 @@ export class RestApi {
   }
 
   async #run(exchange: HttpExchange, request: RestRequest, commands: string, format: Format): Promise<void> {
-    const answer = new RestResponse(exchange, format);
-    if (format.isDone) return void answer.end();
+    const response = new RestResponse(exchange, format);
+    if (format.isDone) return void response.end();
     const socket = new InnerSocket(exchange.client, this.#options.resources);
     this.#options.accept(socket as unknown as Socket);
     // A half-close means that a subscriber has left. Other clients may half-close and still read their response.
     const stopWatching = exchange.onClose(() => socket.destroy(), request.kind === 'events');
     try {
       // If one of these fails, the commands must not run: they would use another database, or no transaction.
-      for (const words of this.#preparations(request)) {
+      for (const words of this.#setupCommands(request)) {
         const reply = new JsonFormat({ count: 1, refusals: new Map() }, false, false);
-        await converse(socket, encodeCommand(words), reply);
-        if (reply.error !== undefined) return answerError(exchange, reply.error);
+        await sendCommands(socket, encodeCommand(words), reply);
+        if (reply.error !== undefined) return respondWithError(exchange, reply.error);
       }
-      await converse(socket, commands, format, () => answer.flush());
-      if (!answer.end())
+      await sendCommands(socket, commands, format, () => response.flush());
+      if (!response.end())
         throw new DcacheError(
           'unknown-outcome',
           'the request was interrupted by a shutdown, CLIENT KILL or the client memory limit ' +
@@ -113,7 +113,7 @@ export class RestApi {
     }
   }
 
-  *#preparations({ authorization, database, kind }: RestRequest): Iterable<Words> {
+  *#setupCommands({ authorization, database, kind }: RestRequest): Iterable<Words> {
     if (this.#options.authorize)
       yield ['AUTH', basicPasswordOf(authorization) ?? authorization!.trim().split(' ').at(-1)!];
     if (database !== undefined) yield ['SELECT', database];
@@ -130,7 +130,7 @@ function valueIn(body: Buffer, method: string, words: Words): Words {
 /**
  * Sends commands, and gives their replies to `format`. Resolves when that is done, or when the connection has ended.
  */
-function converse(
+function sendCommands(
   socket: InnerSocket,
   commands: string,
   format: Format,

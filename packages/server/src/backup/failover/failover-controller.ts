@@ -188,15 +188,15 @@ export class FailoverController {
   /** Lets an operator declare the lost voters gone. Resolves after the failover, or rejects with a `DcacheError`. */
   async permitFailover(): Promise<void> {
     const { group, chain, tasks, changes, timing } = this.#context;
-    const refuse = (why: string): Error => new DcacheError('precondition-failed', `${why}; nothing was done`);
+    const preconditionError = (why: string): Error => new DcacheError('precondition-failed', `${why}; nothing was done`);
     const withinMs = electionMs + checkMs + 3 * timing.takeoverMs;
     this.#permits++;
     await changes.until(() => this.isStandby || group.hasLeader || tasks.signal.aborted, withinMs);
     this.#permits--;
     if (hasUnsavedTail(this.#state)) return;
-    if (this.isStandby) throw refuse('another cluster has taken over the backup');
-    if (group.hasLeader) throw refuse('the cluster has a leader, so it has not lost its majority');
-    throw refuse(tasks.errors.get('handover')?.message ?? `a leader is still writing to ${chain.archive.url}`);
+    if (this.isStandby) throw preconditionError('another cluster has taken over the backup');
+    if (group.hasLeader) throw preconditionError('the cluster has a leader, so it has not lost its majority');
+    throw preconditionError(tasks.errors.get('handover')?.message ?? `a leader is still writing to ${chain.archive.url}`);
   }
 
   /** Stops probing, and prevents a node that is shutting down from claiming the backup. Never rejects. */
@@ -282,7 +282,7 @@ export class FailoverController {
     if (kind === 'continue' || kind === 'refuse') return this.#keepServing(leads);
     if (this.#isStopping) return;
     const { name } = this.#state;
-    if (name === 'retired' && (kind !== 'probe' || this.#startsAnew())) return this.#leaveRetirement(action);
+    if (name === 'retired' && (kind !== 'probe' || this.#shouldStartEmpty())) return this.#leaveRetirement(action);
     if (kind === 'probe') return this.#probeWriter();
     if (kind === 'fail-over') this.#retire('failed-over');
     if (kind === 'request-handover' && name === 'member') this.#retire('unreachable');
@@ -342,7 +342,7 @@ export class FailoverController {
   }
 
   /** Whether a new process has found outdated data in its directory. It then behaves as with an empty directory. */
-  #startsAnew(): boolean {
+  #shouldStartEmpty(): boolean {
     const { bootstrap, bootstrapExpect } = this.#context.settings;
     return this.#isNewProcess && !hasUnsavedTail(this.#state) && (bootstrap || bootstrapExpect > 1);
   }
@@ -364,8 +364,8 @@ export class FailoverController {
     }
     await this.#probe.end();
     if (this.#isStopping) return;
-    const startsAnew = action.kind === 'probe' && !verdict;
-    this.#restart(startsAnew ? { name: 'reading' } : { name: 'standby', verdict }, isSaved);
+    const startsEmpty = action.kind === 'probe' && !verdict;
+    this.#restart(startsEmpty ? { name: 'reading' } : { name: 'standby', verdict }, isSaved);
   }
 
   #verdictOf({ kind }: ClusterAction): Verdict | undefined {

@@ -34,7 +34,7 @@ export class Handover {
     return this.#hasSeal || (this.#sealingTerm !== undefined && this.#sealingTerm === this.#context.node.leaderTerm());
   }
 
-  /** Call it for each applied seal. */
+  /** Call this for each applied seal. */
   sealed(isSealed: boolean): void {
     this.#hasSeal = isSealed;
     this.#releasedMs = undefined;

@@ -41,7 +41,7 @@ export class LivenessProbe {
   async repeat(): Promise<void> {
     const { chain, timing, clock } = this.#context;
     const { archive, head } = chain;
-    const address = await this.#meetProbers();
+    const address = await this.#recordOtherProber();
     const nowMs = clock.monotonicMs();
     if (this.#renewedMs === undefined || nowMs - this.#renewedMs >= timing.signalMs) {
       await archive.renew('standby', address);
@@ -57,13 +57,13 @@ export class LivenessProbe {
       return;
     }
     // Cap the time counted for a stall, because the same object store may have stalled the writer.
-    const passedMs = Math.min(nowMs - last.atMs, 2 * timing.pollMs);
-    const probedMs = last.probedMs + passedMs;
+    const elapsedMs = Math.min(nowMs - last.atMs, 2 * timing.pollMs);
+    const probedMs = last.probedMs + elapsedMs;
     const hasHeartbeat = heartbeat !== last.heartbeat;
     this.#last =
       hasHeartbeat || seen.hash !== last.hash
         ? { ...seen, probedMs, unansweredMs: 0, hasSeenHeartbeat: last.hasSeenHeartbeat || hasHeartbeat }
-        : { ...last, probedMs, unansweredMs: last.unansweredMs + passedMs, atMs: nowMs };
+        : { ...last, probedMs, unansweredMs: last.unansweredMs + elapsedMs, atMs: nowMs };
   }
 
   /**
@@ -87,7 +87,7 @@ export class LivenessProbe {
   /**
    * Notes who sent the last probe before overwriting it. Returns the address for this node's probe, once gossip runs.
    */
-  async #meetProbers(): Promise<string | undefined> {
+  async #recordOtherProber(): Promise<string | undefined> {
     const { chain, localNode, timing } = this.#context;
     if (!localNode.discovery || localNode.rpcAddr === '') return undefined;
     const own = [localNode.discovery.ownAddress, ...localNode.discovery.otherAddresses];

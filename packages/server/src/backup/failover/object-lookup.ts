@@ -12,7 +12,7 @@ const kinds = ['request', 'found', 'missing', 'failed'] as const;
 export type LookupResult = Exclude<(typeof kinds)[number], 'request'>;
 
 /** Time limit for a reply, in milliseconds. */
-const replyMs = 4_000;
+const replyTimeoutMs = 4_000;
 
 /** Asks other members whether they find a test object in their backup location, and replies to their requests. */
 export class ObjectLookup {
@@ -20,7 +20,7 @@ export class ObjectLookup {
   readonly #onLookup: (from: number, result: LookupResult) => void;
   readonly #pending = new Map<number, { readonly name: string; readonly end: (result: LookupResult) => void }>();
   /** The members whose request is in progress. Each gets one request to the object store at a time. */
-  readonly #askers = new Set<number>();
+  readonly #activeRequesters = new Set<number>();
 
   /** `onLookup` is called with each result that this node sends. */
   constructor(
@@ -39,7 +39,7 @@ export class ObjectLookup {
         this.#pending.delete(id);
         resolve(result);
       };
-      const cancel = this.#context.clock.after(replyMs, () => end('failed'));
+      const cancel = this.#context.clock.after(replyTimeoutMs, () => end('failed'));
       this.#pending.set(id, { name, end });
       if (!this.#send(id, 'request', name)) end('failed');
     });
@@ -60,13 +60,13 @@ export class ObjectLookup {
   }
 
   async #reply(to: number, name: string): Promise<void> {
-    if (this.#askers.has(to)) return;
-    this.#askers.add(to);
+    if (this.#activeRequesters.has(to)) return;
+    this.#activeRequesters.add(to);
     const result = await this.#context.chain.archive.storage.get(name).then(
       (content): LookupResult => (content ? 'found' : 'missing'),
       (): LookupResult => 'failed',
     );
-    this.#askers.delete(to);
+    this.#activeRequesters.delete(to);
     this.#send(to, result, name);
     this.#onLookup(to, result);
   }

@@ -44,7 +44,10 @@ export class StoreAccess {
     void tasks.repeat('access', intervalMs, () => (node.leaderTerm() === undefined ? this.#follow() : this.#lead()));
   }
 
-  /** Returns the state of the leader's lease. Unless it is valid, a standby may have replaced this cluster unnoticed. On a follower, the first call that sees `confirming` starts the timeout for that state. */
+  /**
+   * Returns the state of the leader's lease. Unless it is valid, a standby may have replaced this cluster unnoticed. On
+   * a follower, the first call that sees `confirming` starts the timeout for that state.
+   */
   checkLeaseState(): LeaseState {
     const { node, lease, clock } = this.#context;
     const tag = node.leaderTerm() === undefined ? this.#leader?.storeAccess : undefined;
@@ -88,20 +91,20 @@ export class StoreAccess {
     });
     if (!isFailing) return;
     const { voters } = group.log.status().confState;
-    const able = localNode
+    const candidates = localNode
       .membersOf(node.cluster())
       .filter((member) => announcementOf(member).storeAccess === 'reachable');
     const successor =
-      able.find((member) => voters.includes(raftIdOf(member))) ??
-      able.find((member) => !announcementOf(member).declinesVote);
+      candidates.find((member) => voters.includes(raftIdOf(member))) ??
+      candidates.find((member) => !announcementOf(member).declinesVote);
     if (successor && (await group.departure.transferTo(raftIdOf(successor))))
       logger.warn({}, `this node cannot use ${chain.archive.url}, so it transferred leadership to ${successor.name}`);
   }
 
   async #follow(): Promise<void> {
     const { group, localNode, clock } = this.#context;
-    const isAsked = group.requests.state === 'open' && this.#hasLeaderLostAccess;
-    const canLead = isAsked && (await this.#testAccess().catch(() => false));
+    const isNeeded = group.requests.state === 'open' && this.#hasLeaderLostAccess;
+    const canLead = isNeeded && (await this.#testAccess().catch(() => false));
     localNode.announce({ storeAccess: canLead ? 'reachable' : undefined, isBackupFailing: false });
     this.#checkedMs = clock.monotonicMs();
     this.#failedForMs = 0;

@@ -31,7 +31,7 @@ export class Witness {
   /** The index at which the partner's log is stuck, and since when. */
   #lag: { readonly index: number; readonly sinceMs: number } | undefined;
 
-  /** `isShared` as in `LocationCheck`. */
+  /** `isShared` returns whether all members use the same backup location. */
   constructor(context: BackupContext, isMember: () => boolean, isShared: () => boolean) {
     this.#isShared = isShared;
     this.#context = context;
@@ -57,7 +57,7 @@ export class Witness {
       this.#isInPair() &&
       (!group.hasLeader || this.#hasLostPartner() || this.#lag !== undefined);
     const intervalMs = (): number => (isUrgent() && !tasks.errors.has('vote') ? checkMs : timing.pollMs);
-    void tasks.repeat('vote', intervalMs, () => this.#ask());
+    void tasks.repeat('vote', intervalMs, () => this.#requestVoteIfNeeded());
   }
 
   /** False until the object store has passed its test, and while a request to it fails. */
@@ -70,19 +70,19 @@ export class Witness {
     this.#context.tasks.wake('vote');
   }
 
-  async #ask(): Promise<void> {
+  async #requestVoteIfNeeded(): Promise<void> {
     const { group, chain, uploader, lease, timing, clock, logger } = this.#context;
     // This runs at the start, so that it does not delay a vote.
     this.#isAtomic ??= await this.#testObjectStore();
     if (!this.#isAtomic || !this.#isInPair()) return;
     if (!this.#hasLostPartner() || !this.#wouldWin()) return;
     const { node } = group.log;
-    const askedMs = clock.monotonicMs();
+    const readStartMs = clock.monotonicMs();
     // This read acts as a pre-vote: a node that cannot reach the object store does not raise its term.
     await chain.read();
     if (!this.#hasLostPartner()) return;
     // The read is valid for one lease. Later, the next record may have been pruned, or a standby may have taken over.
-    const isInTime = (): boolean => clock.monotonicMs() - askedMs < timing.leaseMs;
+    const isInTime = (): boolean => clock.monotonicMs() - readStartMs < timing.leaseMs;
     const { leaderTerm } = group.log;
     while (isInTime() && this.#wouldWin() && (!group.hasLeader || group.log.leaderTerm === leaderTerm)) {
       const wasLastLeader = this.#isLastLeader();
@@ -146,9 +146,9 @@ export class Witness {
     const nowMs = clock.monotonicMs();
     const waitMs = this.#wasPaused ? yieldMs : term === lastTerm ? preVoteMs : electionMs;
     if (leader === undefined) return nowMs - this.#leaderChangedMs >= waitMs;
-    const partner = progress.find((one) => one.id !== id && !one.isLearner);
+    const partner = progress.find((member) => member.id !== id && !member.isLearner);
     if (role !== 'leader' || !partner || group.log.pendingMembers().at(-1)?.voters.length === 1) return false;
-    const own = progress.find((one) => one.id === id)!;
+    const own = progress.find((member) => member.id === id)!;
     // After a pause or a long script, the partner's response may still be unread.
     if (partner.matchIndex >= own.matchIndex || !this.#context.lease.isSteady) this.#lag = undefined;
     else if (this.#lag?.index !== partner.matchIndex) this.#lag = { index: partner.matchIndex, sinceMs: nowMs };

@@ -70,7 +70,7 @@ export class PossibleSuccessors {
   /** Updates the list on a follower from the leader's report. */
   follow({ missing, alive }: LeaderReport, nowMs: number): void {
     for (const id of this.ids) if (!missing.includes(id)) this.#contacts.delete(id);
-    for (const id of alive) if (!missing.includes(id)) this.#meet(id, nowMs);
+    for (const id of alive) if (!missing.includes(id)) this.#recordContact(id, nowMs);
     this.suspect(missing, nowMs);
   }
 
@@ -84,12 +84,12 @@ export class PossibleSuccessors {
     }
     for (const { id, isAccountedFor, mayFailOver } of followers) {
       if (!isAccountedFor) continue;
-      if (mayFailOver) this.#meet(id, nowMs);
+      if (mayFailOver) this.#recordContact(id, nowMs);
       else this.#contacts.delete(id);
     }
   }
 
-  #meet(id: number, nowMs: number): void {
+  #recordContact(id: number, nowMs: number): void {
     this.#contacts.set(id, { earliestMs: nowMs, latestMs: nowMs, isSilent: false });
   }
 }

@@ -73,7 +73,7 @@ export class WriterLease {
   /** Infinite unless this node leads. */
   get remainingMs(): number {
     const term = this.#holder.term();
-    if (term !== this.#term) this.#enter(term);
+    if (term !== this.#term) this.#enterTerm(term);
     return term === undefined ? Number.POSITIVE_INFINITY : this.#leftMs;
   }
 
@@ -95,7 +95,7 @@ export class WriterLease {
     return this.#time.steadyMs - this.#expiredMs < this.#timing.confirmMs ? 'confirming' : 'expired';
   }
 
-  /** Call it every `tickMs`. */
+  /** Call this every `tickMs`. */
   tick(): void {
     const { leaseMs } = this.#timing;
     const time = this.#time;
@@ -111,7 +111,7 @@ export class WriterLease {
   observe(): void {
     if (Number.isFinite(this.remainingMs)) this.#lead();
     else this.#follow();
-    const unknown = this.#isDoubted ? [unknownSuccessor] : [];
+    const unknown = this.#mayHaveUnknownSuccessor ? [unknownSuccessor] : [];
     const sorted = (ids: number[]): number[] => [...new Set([...unknown, ...ids])].sort((a, b) => a - b);
     this.#holder.publish(sorted(this.#successors.ids), sorted(this.#successors.missingAt(this.#time.nowMs())));
   }
@@ -125,7 +125,7 @@ export class WriterLease {
   /** Checks the object store for a probe, and responds with a heartbeat. */
   async poll(): Promise<void> {
     const { takeoverMs, signalMs } = this.#timing;
-    const askedMs = this.#time.nowMs();
+    const startMs = this.#time.nowMs();
     const mark = await this.#archive.signal('standby');
     if (mark !== undefined && mark !== this.#probe?.mark) {
       this.#probe = { mark, untilMs: this.#time.nowMs() + takeoverMs };
@@ -134,12 +134,12 @@ export class WriterLease {
     }
     // A promoted standby also deletes its probe, so only `regain` can renew an expired lease.
     if (this.#leftMs <= 0) return this.#sendHeartbeat();
-    if (mark === undefined) this.#prove(askedMs);
-    if (this.#probe && (mark !== this.#probe.mark || askedMs >= this.#probe.untilMs)) {
+    if (mark === undefined) this.#prove(startMs);
+    if (this.#probe && (mark !== this.#probe.mark || startMs >= this.#probe.untilMs)) {
       if (mark !== undefined) await this.#archive.storage.delete('standby');
       if (this.#leftMs > 0) this.#forgetProbe();
     }
-    if (this.#probe && askedMs - this.#sentMs >= signalMs) await this.#sendHeartbeat();
+    if (this.#probe && startMs - this.#sentMs >= signalMs) await this.#sendHeartbeat();
   }
 
   /**
@@ -156,15 +156,15 @@ export class WriterLease {
 
   /** Sends heartbeats during long-running work, so that other instances do not consider this node dead. */
   withHeartbeats<Result>(work: Promise<Result>): Promise<Result> {
-    let beating: Promise<unknown> | undefined;
+    let pendingHeartbeat: Promise<unknown> | undefined;
     const stop = this.#clock.every(this.#timing.pollMs, () => {
       // Ignore errors, because the work itself will hit and report the same failure.
-      beating ??= Promise.allSettled([this.#sendHeartbeat()]).then(() => (beating = undefined));
+      pendingHeartbeat ??= Promise.allSettled([this.#sendHeartbeat()]).then(() => (pendingHeartbeat = undefined));
     });
     return work.finally(stop);
   }
 
-  /** Call it when Raft starts, with the possible successors that the last process has known. */
+  /** Call this when Raft starts, with the possible successors that the last process has known. */
   start(successors: readonly number[], hasReadBackup: boolean): void {
     const nowMs = this.#time.nowMs();
     this.#time.steadyMs = nowMs;
@@ -177,11 +177,11 @@ export class WriterLease {
     return Math.max(0, Math.max(this.#provenMs, this.#assumedMs) + this.#timing.leaseMs - this.#time.nowMs());
   }
 
-  get #isDoubted(): boolean {
+  get #mayHaveUnknownSuccessor(): boolean {
     return this.#wasPaused || this.#probers.size > 0;
   }
 
-  #enter(term: number | undefined): void {
+  #enterTerm(term: number | undefined): void {
     this.#term = term;
     if (term !== undefined) this.#lead();
   }
@@ -191,7 +191,7 @@ export class WriterLease {
     for (const { address, isAccountedFor } of followers) if (isAccountedFor && address) this.#probers.delete(address);
     this.#successors.lead(followers, this.#time.nowMs(), this.#provenMs - this.#timing.probeDueMs);
     const assumedMs = Math.min(this.#time.steadyMs, this.#successors.contactMs);
-    this.#assumedMs = this.#isDoubted ? Number.NEGATIVE_INFINITY : assumedMs;
+    this.#assumedMs = this.#mayHaveUnknownSuccessor ? Number.NEGATIVE_INFINITY : assumedMs;
   }
 
   #follow(): void {

@@ -33,11 +33,11 @@ export class DiskCheck {
     const { chain, localNode, clock, logger } = this.#context;
     const { hasHistory, dataDir } = localNode.openLog;
     if (dataDir !== '' && existsSync(join(dataDir, markerName))) this.#marked = Promise.resolve();
-    const late = (): Error => new BackupError('storage', `${chain.archive.url} is not responding`);
+    const timeoutError = (): Error => new BackupError('storage', `${chain.archive.url} is not responding`);
     try {
-      await inTime(clock, checkMs, chain.poll(false), late);
+      await inTime(clock, checkMs, chain.poll(false), timeoutError);
       // The probe gets a longer timeout, because it writes one key three times and R2 allows one such write per second.
-      if (hasHistory) await inTime(clock, 2 * checkMs, chain.archive.probe(), late);
+      if (hasHistory) await inTime(clock, 2 * checkMs, chain.archive.probe(), timeoutError);
     } catch (error) {
       const { code, message } = error as BackupError;
       if (code === 'unknown-key') throw error;

@@ -13,17 +13,17 @@ const unsavedName = /^replaced-\d{4}-\d\d-\d\dT\d{6}\.\d{3}Z$/;
  * disk. Of the other logs, the latest `maxUnsavedLogs` are kept.
  */
 export async function setLogAside(dataDir: string, isSaved: boolean, wallMs: number): Promise<string> {
-  const folder = join(dataDir, isSaved ? 'replaced' : `replaced-${new Date(wallMs).toISOString().replaceAll(':', '')}`);
-  if (isSaved) await rm(join(folder, 'raft'), { recursive: true, force: true });
+  const directory = join(dataDir, isSaved ? 'replaced' : `replaced-${new Date(wallMs).toISOString().replaceAll(':', '')}`);
+  if (isSaved) await rm(join(directory, 'raft'), { recursive: true, force: true });
   else await deleteOldestUnsaved(dataDir);
-  await mkdir(folder, { recursive: true, mode: 0o700 });
-  await inheritOwnership(folder);
-  await copyFile(join(dataDir, 'dcache.json'), join(folder, 'dcache.json'));
-  await inheritOwnership(join(folder, 'dcache.json'));
+  await mkdir(directory, { recursive: true, mode: 0o700 });
+  await inheritOwnership(directory);
+  await copyFile(join(dataDir, 'dcache.json'), join(directory, 'dcache.json'));
+  await inheritOwnership(join(directory, 'dcache.json'));
   // One rename, so that a crash leaves the whole log or none of it.
-  await nodeFileSystem.rename(join(dataDir, 'raft'), join(folder, 'raft'));
-  for (const changed of [folder, dataDir]) await nodeFileSystem.syncDirectory(changed);
-  return folder;
+  await nodeFileSystem.rename(join(dataDir, 'raft'), join(directory, 'raft'));
+  for (const changed of [directory, dataDir]) await nodeFileSystem.syncDirectory(changed);
+  return directory;
 }
 
 /** Makes room for one more log. */

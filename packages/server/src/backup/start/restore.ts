@@ -39,7 +39,7 @@ export async function startFromBackup(context: Context, cluster: string, verdict
   const { archive } = chain;
   const { url } = archive;
   let replay = replayOf(context);
-  const overtaken = (): Error => new BackupError('foreign', `another instance has written to the backup ${url}`);
+  const overtakenError = (): Error => new BackupError('foreign', `another instance has written to the backup ${url}`);
   let hasWaited = false;
   let waitsForVolume = false;
   let setsTimeBack = false;
@@ -53,7 +53,7 @@ export async function startFromBackup(context: Context, cluster: string, verdict
       await replay.run();
       // The new writer may be reachable, or another instance has joined the old writer during the download.
       const isJoinable = !hasWaited && replay.head !== undefined && hasNetwork(replay.head);
-      if (verdict?.kind === 'unreachable' && (replay.head?.cluster !== verdict.writer || isJoinable)) throw overtaken();
+      if (verdict?.kind === 'unreachable' && (replay.head?.cluster !== verdict.writer || isJoinable)) throw overtakenError();
       if (replay.head || !context.settings.backupRequired) return replay.head;
       throw new BackupError(
         'not-found',
@@ -78,14 +78,14 @@ export async function startFromBackup(context: Context, cluster: string, verdict
   };
   const claiming = (): Promise<Head | undefined> =>
     verdict?.kind === 'vacant' ? claimAfter(archive, verdict.after, options) : claim(archive, options);
-  const own = await withRoom(context, claiming).catch((error) => {
+  const claimRecord = await pruneIfFull(context, claiming).catch((error) => {
     if (!(error instanceof BackupError)) throw error;
     throw new BackupError(error.code, `cannot start from the backup: ${error.message}`, { cause: error });
   });
-  if (!own) throw overtaken();
+  if (!claimRecord) throw overtakenError();
   // Overwrite any concurrent handover request. Those instances will join this cluster, and must not seal it.
   if (verdict?.kind === 'unreachable') await archive.request(cluster).catch(() => {});
-  chain.head = own;
+  chain.head = claimRecord;
   chain.missing = undefined;
   const { head } = replay;
   if (!head) {
@@ -95,8 +95,8 @@ export async function startFromBackup(context: Context, cluster: string, verdict
     );
     return false;
   }
-  machine.continueAfter(own.position.revision);
-  machine.buffer.restart(own.position);
+  machine.continueAfter(claimRecord.position.revision);
+  machine.buffer.restart(claimRecord.position);
   if (hasWaited && head.isReleased) lease.expectProbe();
   if (hasWaited || !head.isReleased || head.cluster.startsWith(rewindPrefix)) context.keyChange.expectStandby();
   const restored = `restored the state of ${formatTime(head.timeMs)} from ${url}`;
@@ -110,12 +110,12 @@ export async function startFromBackup(context: Context, cluster: string, verdict
 }
 
 function replayOf({ chain, machine, clock, logger }: Context): Replay {
-  let saidMs = clock.monotonicMs();
+  let loggedMs = clock.monotonicMs();
   return new Replay(chain.archive, machine, {
     onDamage: (error) => logger.warn({}, `${error.message}; trying an earlier snapshot`),
     onProgress: (text, share) => {
-      if (clock.monotonicMs() - saidMs < progressMs) return;
-      saidMs = clock.monotonicMs();
+      if (clock.monotonicMs() - loggedMs < progressMs) return;
+      loggedMs = clock.monotonicMs();
       logger.info({ percent: Math.floor(100 * share) }, `restoring the backup: ${text}`);
     },
   });
@@ -165,7 +165,7 @@ async function setTimeBack({ chain, machine, clock, logger }: Context, head: Hea
 }
 
 /** Runs a claim, and prunes and retries if the backup's volume is full. There may be no leader left to prune it. */
-async function withRoom<Result>({ chain, settings, clock }: Context, run: () => Promise<Result>): Promise<Result> {
+async function pruneIfFull<Result>({ chain, settings, clock }: Context, run: () => Promise<Result>): Promise<Result> {
   try {
     return await run();
   } catch (error) {

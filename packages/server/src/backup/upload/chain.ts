@@ -54,13 +54,13 @@ export class Chain {
   }
 
   /**
-   * Reads the handover request and, with `asksNext`, checks for a new record. The head is reread only after a change,
+   * Reads the handover request and, with `checksNext`, checks for a new record. The head is reread only after a change,
    * because listing costs ten times as much. Every new writer changes the request, so a node notices it even if it was
    * paused until the next record had been pruned.
    */
-  async poll(asksNext: boolean): Promise<void> {
+  async poll(checksNext: boolean): Promise<void> {
     const { archive, head } = this;
-    const next = asksNext && head !== undefined && archive.has(head.sequence + 1);
+    const next = checksNext && head !== undefined && archive.has(head.sequence + 1);
     const [requester, hasNext] = await Promise.all([archive.requester(), next]);
     if (!head || this.newerFormat || hasNext || requester !== this.requester) await this.read();
     this.requester = requester;

@@ -28,7 +28,7 @@ export class KeyChange {
     this.#context = context;
   }
 
-  /** Call it after a claim if instances of the earlier writer may still run. */
+  /** Call this after a claim if instances of the earlier writer may still run. */
   expectStandby(): void {
     this.#expectedUntilMs = this.#context.clock.monotonicMs() + this.#context.timing.takeoverMs;
   }
@@ -40,18 +40,18 @@ export class KeyChange {
     const { archive, clock, logger } = this.#context;
     if (keyId === archive.keys.writing?.id) return false;
     const label = archive.keys.labels![0]!;
-    const ofStandby = await archive.keyLabelsOf('standby').catch(() => null);
-    if (ofStandby === null) return false;
-    if (ofStandby) this.#expectedUntilMs = Number.NEGATIVE_INFINITY;
-    const lacking = ofStandby?.includes(label) === false ? 'a standby' : this.#memberWithout(label);
-    if (lacking && lacking !== this.#reported)
+    const standbyKeys = await archive.keyLabelsOf('standby').catch(() => null);
+    if (standbyKeys === null) return false;
+    if (standbyKeys) this.#expectedUntilMs = Number.NEGATIVE_INFINITY;
+    const nodeWithoutKey = standbyKeys?.includes(label) === false ? 'a standby' : this.#memberWithout(label);
+    if (nodeWithoutKey && nodeWithoutKey !== this.#reported)
       logger.warn(
         {},
-        `the backup ${keyId ? `still uses key ${keyId}` : 'stays unencrypted'}, because ${lacking} may not have ` +
+        `the backup ${keyId ? `still uses key ${keyId}` : 'stays unencrypted'}, because ${nodeWithoutKey} may not have ` +
         `this node's first ${settingName('backup-key')}; that key takes effect once all instances have it`,
       );
-    this.#reported = lacking;
-    return !lacking && clock.monotonicMs() >= this.#expectedUntilMs;
+    this.#reported = nodeWithoutKey;
+    return !nodeWithoutKey && clock.monotonicMs() >= this.#expectedUntilMs;
   }
 
   /**
@@ -62,7 +62,7 @@ export class KeyChange {
     const announced = localNode.announcements();
     const alive = localNode.serf.members().filter(({ status }) => status === 'alive');
     const ids = [...group.log.others(), ...alive.flatMap((member) => announcementOf(member).raftId ?? [])];
-    const id = ids.find((one) => one !== group.log.id && !announced.get(one)?.backupKeys?.includes(label));
+    const id = ids.find((candidate) => candidate !== group.log.id && !announced.get(candidate)?.backupKeys?.includes(label));
     return id === undefined ? undefined : `node ${group.nameOf(id) ?? id}`;
   }
 }

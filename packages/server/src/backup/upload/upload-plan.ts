@@ -55,7 +55,7 @@ export function planUpload(view: UploadView, upload: Upload): UploadPlan {
   const { role, head, entries } = view;
   const isBackupAhead = head !== undefined && entries === 'unknown' && !precedesBuffer(head, view);
   // A follower may lag, so only a leader can tell that a record is not on its timeline.
-  if (role.kind === 'leader' && head && (isBackupAhead || isOfRival(head, role))) return 'diverged';
+  if (role.kind === 'leader' && head && (isBackupAhead || isFromRival(head, role))) return 'diverged';
   if (isBackupAhead) return 'leave-to-leader';
   if (!head || entries === 'unknown')
     return role.kind === 'leader' || upload.isFailover ? 'append-snapshot' : 'leave-to-leader';
@@ -76,7 +76,7 @@ function precedesBuffer({ position }: LastRecord, { bufferStart }: UploadView): 
  * Whether a copy of this cluster wrote the record. Raft has one leader per term, so another leader in this or a later
  * term must belong to a copy.
  */
-function isOfRival({ term, leader }: LastRecord, own: Extract<UploaderRole, { kind: 'leader' }>): boolean {
+function isFromRival({ term, leader }: LastRecord, own: Extract<UploaderRole, { kind: 'leader' }>): boolean {
   return term > own.term || (term === own.term && leader !== undefined && leader !== own.id);
 }
 
@@ -93,6 +93,6 @@ function needsRecord(head: LastRecord, view: UploadView, { isReleased = false, i
 type Placement = Pick<Head, 'addresses' | 'hosts'>;
 
 /** Whether the last record no longer describes the members of its writer. */
-export function hasMoved(present: Placement, head: Placement): boolean {
-  return JSON.stringify([present.addresses, present.hosts]) !== JSON.stringify([head.addresses, head.hosts]);
+export function hasMoved(current: Placement, head: Placement): boolean {
+  return JSON.stringify([current.addresses, current.hosts]) !== JSON.stringify([head.addresses, head.hosts]);
 }

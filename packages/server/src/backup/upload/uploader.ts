@@ -34,11 +34,11 @@ export interface UploadingNode {
  */
 export class ForeignBackupError extends BackupError {
   constructor(url: string, { cluster, predecessors }: Head, own: string) {
-    const whose = predecessors.includes(own)
+    const foreignMessage = predecessors.includes(own)
       ? `cluster ${cluster} has taken over the backup ${url} from this cluster ${own}`
       : `${url} contains the backup of cluster ${cluster}, but this is cluster ${own}`;
-    const later = `${url} has a diverged timeline of cluster ${own}: this node's data is a copy or was truncated`;
-    super('foreign', cluster === own ? later : whose);
+    const divergedMessage = `${url} has a diverged timeline of cluster ${own}: this node's data is a copy or was truncated`;
+    super('foreign', cluster === own ? divergedMessage : foreignMessage);
   }
 }
 
@@ -140,7 +140,7 @@ export class Uploader {
     const plan = planUpload(view, upload);
     if (plan === 'diverged') {
       this.hasDiverged = true;
-      throw this.#foreign(head!);
+      throw this.#foreignError(head!);
     }
     this.head = head;
     this.#headTerm = term;
@@ -168,7 +168,7 @@ export class Uploader {
     // A successor may have pruned the missing object.
     if (role.kind === 'follower' || role.term !== this.#headTerm || chain.missing) await chain.read();
     const { head } = chain;
-    if (head && head.cluster !== this.#node.cluster()) throw this.#foreign(head);
+    if (head && head.cluster !== this.#node.cluster()) throw this.#foreignError(head);
     // Catch up after the read, so that this node's log covers every record on its timeline.
     const mayLag = role.kind === 'follower' ? isCheckpoint : head?.hash !== this.head?.hash || head?.term !== role.term;
     if (mayLag) await this.#node.catchUp(role.kind === 'leader' ? role.term : undefined);
@@ -185,12 +185,12 @@ export class Uploader {
 
   async #extend(
     entries: Uint8Array[],
-    { isReleased = false, isCheckpoint: isAsked, changesKey = false }: Upload,
+    { isReleased = false, isCheckpoint: isRequested, changesKey = false }: Upload,
   ): Promise<boolean> {
     const machine = this.#machine;
     const { weight, position: saved } = this.head!;
     const isDue = this.#owesCheckpoint || isCheckpointDue(weight, machine.sizeBytes);
-    const isCheckpoint = !this.checkpoint && !isReleased && (isAsked || isDue);
+    const isCheckpoint = !this.checkpoint && !isReleased && (isRequested || isDue);
     const position = entries.length > 0 ? machine.position : saved;
     // Before the first `await`, so that the snapshot has exactly the state of the record.
     const view = isCheckpoint ? machine.snapshot() : undefined;
@@ -268,7 +268,7 @@ export class Uploader {
     return true;
   }
 
-  #foreign(head: Head): ForeignBackupError {
+  #foreignError(head: Head): ForeignBackupError {
     return new ForeignBackupError(this.#chain.archive.url, head, this.#node.cluster()!);
   }
 }

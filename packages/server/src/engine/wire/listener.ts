@@ -44,7 +44,7 @@ export class EngineListener {
   readonly #opening = new Map<EngineNode, Promise<Subscriber>>();
   readonly #open = new Set<Subscriber>();
   /** The server used for channels and patterns whose messages every server delivers. */
-  #home: EngineNode | undefined;
+  #defaultNode: EngineNode | undefined;
   #repairing: Promise<void> | undefined;
 
   /** `guard` catches exceptions from message handlers, because any client of the engine can send messages. */
@@ -61,7 +61,7 @@ export class EngineListener {
     this.#subscriptions.set(id, { command, name, onMessage });
     for (let tries = 1; ; tries++) {
       try {
-        await this.#place(id);
+        await this.#ensureSubscribed(id);
         return;
       } catch (error) {
         const isMoved = error instanceof EngineError && error.message.startsWith('MOVED ');
@@ -79,9 +79,9 @@ export class EngineListener {
   async unsubscribe(command: SubscribeCommand, name: string): Promise<void> {
     const id = `${command} ${name}`;
     this.#subscriptions.delete(id);
-    const undo = [command.replace('sub', 'unsub'), Buffer.from(name, 'latin1')];
-    const left = [...this.#open].filter(({ requested }) => requested.delete(id));
-    await Promise.all(left.map(({ connection }) => connection.send([undo])));
+    const request = [command.replace('sub', 'unsub'), Buffer.from(name, 'latin1')];
+    const subscribers = [...this.#open].filter(({ requested }) => requested.delete(id));
+    await Promise.all(subscribers.map(({ connection }) => connection.send([request])));
   }
 
   /** Subscribes again where a connection or a slot was lost, until all subscriptions are confirmed. */
@@ -94,14 +94,14 @@ export class EngineListener {
   async #repair(): Promise<void> {
     const { signal } = this.#client.connection;
     while (!signal.aborted) {
-      const places = [...this.#subscriptions.keys()].map((id) => this.#place(id));
-      if ((await Promise.allSettled(places)).every(({ status }) => status === 'fulfilled')) return;
+      const attempts = [...this.#subscriptions.keys()].map((id) => this.#ensureSubscribed(id));
+      if ((await Promise.allSettled(attempts)).every(({ status }) => status === 'fulfilled')) return;
       await pause(this.#clock, retryMs, signal);
     }
   }
 
   /** Subscribes on the servers that have the messages. */
-  async #place(id: string): Promise<void> {
+  async #ensureSubscribed(id: string): Promise<void> {
     const { command, name } = this.#subscriptions.get(id)!;
     const bytes = Buffer.from(name, 'latin1');
     await Promise.all(
@@ -126,8 +126,8 @@ export class EngineListener {
     if (command === 'ssubscribe') return [this.#client.nodeOf(name)];
     if (name.indexOf('__key') === 0) return this.#client.primaries.map(({ node }) => node);
     // Keep the same server while its connection is open, because a second server would duplicate every message.
-    if (!this.#home || !this.#opening.has(this.#home)) this.#home = this.#client.nodeOf(undefined);
-    return [this.#home];
+    if (!this.#defaultNode || !this.#opening.has(this.#defaultNode)) this.#defaultNode = this.#client.nodeOf(undefined);
+    return [this.#defaultNode];
   }
 
   #subscriberAt(node: EngineNode): Promise<Subscriber> {
@@ -136,7 +136,7 @@ export class EngineListener {
     const opening = EngineConnection.open(node.address, this.#client.connection).then((connection) => {
       const subscriber: Subscriber = { connection, requested: new Map() };
       this.#open.add(subscriber);
-      connection.onMessage = (reply) => this.#take(subscriber, reply);
+      connection.onMessage = (reply) => this.#handleMessage(subscriber, reply);
       connection.onClose = () => {
         this.#opening.delete(node);
         this.#open.delete(subscriber);
@@ -149,7 +149,7 @@ export class EngineListener {
     return opening;
   }
 
-  #take({ requested }: Subscriber, reply: EngineReply): boolean {
+  #handleMessage({ requested }: Subscriber, reply: EngineReply): boolean {
     if (!Array.isArray(reply)) return false;
     const kind = textOf(reply[0]);
     const command = kindOf[kind];

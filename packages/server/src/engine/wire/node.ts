@@ -35,8 +35,8 @@ export class EngineNode {
     this.address = address;
     this.name = formatAddress(address.host, address.port);
     this.#makeLanes = (kind) => {
-      const pool = (isPatient: boolean): LanePool =>
-        new LanePool(() => new Lane(address, { ...options, isPatient }, kind, () => {}));
+      const pool = (isBlocking: boolean): LanePool =>
+        new LanePool(() => new Lane(address, { ...options, isBlocking }, kind, () => {}));
       return {
         data: new Lane(address, options, kind, onLost),
         writes: new ReplicatedLane(new Lane(address, options, kind, onLost), replicas, options.clock),

@@ -28,12 +28,12 @@ type NodeAt = (address: Address) => EngineNode;
 /** Returns one server's view of the topology. Rejects if the server cannot be queried. */
 export async function topologyFrom(node: EngineNode, nodeAt: NodeAt): Promise<Topology> {
   // Users without the right to call INFO or ROLE may call HELLO.
-  const hello = await ask(node, 'HELLO', '2');
-  const mode = greetingOf(hello, 'mode');
+  const hello = await query(node, 'HELLO', '2');
+  const mode = textFieldOf(hello, 'mode');
   if (mode === 'cluster') return clusterFrom(node, nodeAt);
   if (mode === 'sentinel') return sentinelFrom(node);
-  const [, ...role] = (await ask(node, 'ROLE').catch(() => [])) as readonly EngineReply[];
-  if (greetingOf(hello, 'role') !== 'master') {
+  const [, ...role] = (await query(node, 'ROLE').catch(() => [])) as readonly EngineReply[];
+  if (textFieldOf(hello, 'role') !== 'master') {
     // Add this replica's primary as a candidate, because `--engine` may not list it.
     const replicas = role.length > 0 ? [{ host: textOf(role[0]), port: Number(role[1]) }] : [];
     return { isCluster: false, primaries: [], owners: [], replicas, rank: -1 };
@@ -54,7 +54,7 @@ export function fieldsOf(reply: EngineReply): ReadonlyMap<string, EngineReply> {
 }
 
 /** A field of a map, such as the reply of HELLO. */
-export function greetingOf(hello: EngineReply, name: string): string {
+export function textFieldOf(hello: EngineReply, name: string): string {
   return textOf(fieldsOf(hello).get(name));
 }
 
@@ -63,17 +63,17 @@ export function greetingOf(hello: EngineReply, name: string): string {
  * primary's, whose rank is 0 if the user may not call ROLE.
  */
 async function sentinelFrom(node: EngineNode): Promise<Topology> {
-  const masters = (await ask(node, 'SENTINEL', 'MASTERS')) as readonly EngineReply[];
+  const masters = (await query(node, 'SENTINEL', 'MASTERS')) as readonly EngineReply[];
   if (masters.length !== 1)
     throw new Error(
       `the Sentinel ${node.name} monitors ${masters.length} primaries; set --engine to the address of the primary to use`,
     );
-  const address = { host: greetingOf(masters[0]!, 'ip'), port: Number(greetingOf(masters[0]!, 'port')) };
+  const address = { host: textFieldOf(masters[0]!, 'ip'), port: Number(textFieldOf(masters[0]!, 'port')) };
   return { isCluster: false, primaries: [], owners: [], replicas: [address], rank: -0.5 };
 }
 
 async function clusterFrom(node: EngineNode, nodeAt: NodeAt): Promise<Topology> {
-  const [ranges, info] = await Promise.all([ask(node, 'CLUSTER', 'SLOTS'), ask(node, 'CLUSTER', 'INFO')]);
+  const [ranges, info] = await Promise.all([query(node, 'CLUSTER', 'SLOTS'), query(node, 'CLUSTER', 'INFO')]);
   const owners = new Array<EngineNode | undefined>(slotCount).fill(undefined);
   const firstSlots = new Map<EngineNode, number>();
   const replicas: Address[] = [];
@@ -93,7 +93,7 @@ async function clusterFrom(node: EngineNode, nodeAt: NodeAt): Promise<Topology> 
   return { isCluster: true, primaries: primaries.sort((a, b) => a.firstSlot - b.firstSlot), owners, replicas, rank };
 }
 
-async function ask(node: EngineNode, ...args: readonly string[]): Promise<EngineReply> {
+async function query(node: EngineNode, ...args: readonly string[]): Promise<EngineReply> {
   const [reply] = await node.data.send([args]);
   if (reply instanceof EngineError) throw reply;
   return reply!;

@@ -56,7 +56,7 @@ export async function runWaiting(
     });
   } catch (error) {
     // If the client has left, throw an error that is not retried.
-    throw hasLeft ? gone() : error;
+    throw hasLeft ? disconnectedError() : error;
   }
 }
 
@@ -69,9 +69,10 @@ async function send(
   // A client that disconnects right after its command does so during this round trip, so no item is popped for it.
   const [id] = await connection.send([['CLIENT', 'ID']]);
   // The PONG confirms receipt: both leave in one packet, and the engine runs all that it has read before replying.
-  const [pong, replies] = [connection.send([['PING']]), connection.send(commands)];
+  const pong = connection.send([['PING']]);
+const replies = connection.send(commands);
   await Promise.race([pong, replies]);
   return { id: String(id), replies };
 }
 
-const gone = (): DcacheError => new DcacheError('timeout', 'the client has disconnected');
+const disconnectedError = (): DcacheError => new DcacheError('timeout', 'the client has disconnected');

@@ -39,10 +39,10 @@ export async function transactIfUnchanged(
     ...asking,
     ['EVAL', watchScript.source, '1', key],
   ]);
-  const seen = await lane.send(reads);
-  const fault = seen.find((reply) => reply instanceof EngineError);
+  const replies = await lane.send(reads);
+  const fault = replies.find((reply) => reply instanceof EngineError);
   if (fault) throw fault;
-  if (!replyIndexes.every((place, at) => isRevision(textOf(seen[place]), watches[at]!.revision))) {
+  if (!replyIndexes.every((replyIndex, at) => isRevision(textOf(replies[replyIndex]), watches[at]!.revision))) {
     await lane.send([['UNWATCH']]);
     return [null];
   }
@@ -56,16 +56,16 @@ function isRevision(digest: string, revision: number): boolean {
 }
 
 /**
- * The commands of each item, with SELECT wherever the database changes. Clients share the connection, so it ends in its
- * `own` database. `replyIndexes` has the position of the last command of each item.
+ * The commands of each item, with SELECT wherever the database changes. Clients share the connection, so it ends in
+ * `initialDatabase`. `replyIndexes` has the position of the last command of each item.
  */
 export function inDatabases<Item extends { readonly database: number }>(
-  own: number,
+  initialDatabase: number,
   items: readonly Item[],
   commandsOf: (item: Item) => readonly EngineArguments[],
 ): { readonly sent: readonly EngineArguments[]; readonly replyIndexes: readonly number[] } {
   const sent: EngineArguments[] = [];
-  let current = own;
+  let current = initialDatabase;
   const select = (database: number): void => {
     if (database !== current) sent.push(['SELECT', String(database)]);
     current = database;
@@ -74,6 +74,6 @@ export function inDatabases<Item extends { readonly database: number }>(
     select(item.database);
     return sent.push(...commandsOf(item)) - 1;
   });
-  select(own);
+  select(initialDatabase);
   return { sent, replyIndexes };
 }

@@ -1,7 +1,7 @@
 import type { Logger } from '@dcache/base';
 import type { StreamCall } from '@dcache/grpc';
-import { changesNothing, type HoldToken, revoked } from '../access.js';
-import { toServiceError } from './answer.js';
+import { isReadOnlyCall, type HoldToken, revoked } from '../access.js';
+import { toServiceError } from './unary.js';
 
 /** The handler of a streaming method. `callback` receives the response if it is a single message. */
 // biome-ignore lint/suspicious/noExplicitAny: handlers of all methods, whose types have nothing in common.
@@ -15,8 +15,8 @@ export function revocable<Method extends Handler>(
   logger: Logger,
 ): Method {
   if (!hold) return handler;
-  const access = changesNothing(path) ? 'read' : 'write';
-  const holding: Handler = (call: StreamCall, callback) => {
+  const access = isReadOnlyCall(path) ? 'read' : 'write';
+  const wrapped: Handler = (call: StreamCall, callback) => {
     const release = hold(call.metadata.get('authorization')[0]?.toString(), access, () => {
       call.finish(toServiceError(revoked(), logger));
       call.cancel();
@@ -24,5 +24,5 @@ export function revocable<Method extends Handler>(
     for (const event of ['finish', 'error', 'cancelled']) call.once(event, release);
     handler(call, callback);
   };
-  return holding as Method;
+  return wrapped as Method;
 }

@@ -14,7 +14,7 @@ import { errorTrailers } from './failure.js';
 import { WriteCall } from './write-call.js';
 
 /** The context of a call. */
-export interface CallOf {
+export interface CallContext {
   readonly metadata: CallMetadata;
   /** The time at which the client stops waiting, by `Clock.monotonicMs`. Infinite without a deadline. */
   readonly deadlineMs: number;
@@ -23,7 +23,7 @@ export interface CallOf {
 }
 
 /** Handles a call. */
-export type Run<Request, Response> = (request: Request, call: CallOf) => Promise<Response>;
+export type Run<Request, Response> = (request: Request, call: CallContext) => Promise<Response>;
 
 /** The handlers of the unary methods of a service. */
 export type UnaryCalls<Methods> = {
@@ -47,14 +47,14 @@ class RunningCall implements RequestDetails, WriteReceiver {
   error: DcacheError | undefined = undefined;
   readonly #unary: Unary;
   readonly #call: { readonly request: unknown; readonly metadata: CallMetadata };
-  readonly #answer: Answer;
+  readonly #respond: Answer;
   readonly #startMs: number;
 
-  constructor(unary: Unary, call: { readonly request: unknown; readonly metadata: CallMetadata }, answer: Answer) {
+  constructor(unary: Unary, call: { readonly request: unknown; readonly metadata: CallMetadata }, respond: Answer) {
     const { metrics } = unary;
     this.#unary = unary;
     this.#call = call;
-    this.#answer = answer;
+    this.#respond = respond;
     this.#startMs = metrics ? performance.now() : 0;
     this.id = metrics?.nextId();
   }
@@ -79,18 +79,18 @@ class RunningCall implements RequestDetails, WriteReceiver {
       return this.reject(thrown);
     }
     // False means that there is no memory for the response. The read will be retried, so do not count it yet.
-    if (this.#answer(null, response) !== false) this.#done();
+    if (this.#respond(null, response) !== false) this.#recordMetrics();
   }
 
   reject(thrown: unknown): void {
     // The read will be retried, so do not count it yet.
-    if (thrown instanceof ResponsePostponed) return void this.#answer(thrown);
-    this.#answer(toServiceError(thrown, this.#unary.logger));
+    if (thrown instanceof ResponsePostponed) return void this.#respond(thrown);
+    this.#respond(toServiceError(thrown, this.#unary.logger));
     if (this.#unary.metrics) this.error = toDcacheError(thrown);
-    this.#done();
+    this.#recordMetrics();
   }
 
-  #done(): void {
+  #recordMetrics(): void {
     const { metrics, series } = this.#unary;
     if (series) metrics?.done(series, this.#startMs, this);
   }
@@ -100,17 +100,17 @@ class RunningCall implements RequestDetails, WriteReceiver {
 export function unary<Request, Response>(
   run: Run<Request, Response> | WriteCall<Request, Response>,
   logger: Logger,
-  timed?: { readonly metrics: RequestMetrics; readonly verb: string } | undefined,
-): (call: UnaryCall & { readonly request: Request }, answer: Answer) => void {
+  instrumentation?: { readonly metrics: RequestMetrics; readonly verb: string } | undefined,
+): (call: UnaryCall & { readonly request: Request }, respond: Answer) => void {
   const method: Unary = {
     logger,
-    metrics: timed?.metrics,
-    series: timed?.metrics.of('grpc', timed.verb),
+    metrics: instrumentation?.metrics,
+    series: instrumentation?.metrics.of('grpc', instrumentation.verb),
     toResponse: run instanceof WriteCall ? run.toResponse : undefined,
   };
-  return (call, answer) => {
-    const running = new RunningCall(method, call, answer);
-    if (run instanceof WriteCall) run.start(call.request, running, ofGrpc(call));
+  return (call, respond) => {
+    const running = new RunningCall(method, call, respond);
+    if (run instanceof WriteCall) run.start(call.request, running, callContextOf(call));
     else
       invoke(run, call).then(
         (response) => running.resolve(response),
@@ -137,19 +137,19 @@ export function unaryCalls<Methods>(
  * A handler stops waiting for a leader this long before the call's deadline, so that it can report that the call had no
  * effect. At the deadline itself, the gRPC server knows only that a handler is still running.
  */
-const aheadMs = 10;
+const deadlineMarginMs = 10;
 
-export function ofGrpc(call: UnaryCall): CallOf {
-  return { metadata: call.metadata, deadlineMs: call.deadlineMs - aheadMs, admit: (bytes) => call.admit(bytes) };
+export function callContextOf(call: UnaryCall): CallContext {
+  return { metadata: call.metadata, deadlineMs: call.deadlineMs - deadlineMarginMs, admit: (bytes) => call.admit(bytes) };
 }
 
 /** Calls `run`, and turns a synchronous exception into a rejection. */
 function invoke<Request, Response>(
-  run: (request: Request, call: CallOf) => Promise<Response>,
+  run: (request: Request, call: CallContext) => Promise<Response>,
   call: UnaryCall & { readonly request: Request },
 ): Promise<Response> {
   try {
-    return run(call.request, ofGrpc(call));
+    return run(call.request, callContextOf(call));
   } catch (error) {
     return Promise.reject(error);
   }

@@ -4,18 +4,18 @@ import { revisionOf } from './names.js';
 /**
  * Parses a stored media type. It is ignored unless its revision matches, because other clients update only the value.
  */
-export function typeBeside(
-  beside: Uint8Array | null | undefined,
+export function parseStoredType(
+  storedType: Uint8Array | null | undefined,
   revision: number,
 ): Pick<Found, 'flags' | 'contentType'> {
-  const [, of, flags, contentType] =
-    /^(\d+) (\d+) (.*)$/s.exec(beside ? Buffer.from(beside).toString('latin1') : '') ?? [];
-  if (Number(of) !== revision) return { flags: 0 };
+  const [, storedRevision, flags, contentType] =
+    /^(\d+) (\d+) (.*)$/s.exec(storedType ? Buffer.from(storedType).toString('latin1') : '') ?? [];
+  if (Number(storedRevision) !== revision) return { flags: 0 };
   return { flags: Number(flags), ...(contentType ? { contentType } : {}) };
 }
 
 /** Splits a value from its media type, which is stored under a separate key. The type is empty if there is none. */
-export function besideValue(
+export function splitMediaType(
   stored: Uint8Array,
   flags: number,
 ): { readonly value: Uint8Array; readonly type: Uint8Array } {
