@@ -185,7 +185,10 @@ export const serverBugs = [
     isSlow: true,
     file: 'server/dist/log/log-time.js',
     edits: [
-      ['return this.#isKnown ? slewedMs : Math.max(slewedMs, this.#adjustForTransit(this.#agreedMs() ?? 0));', 'return slewedMs;'],
+      [
+        'return this.#isKnown ? slewedMs : Math.max(slewedMs, this.#adjustForTransit(this.#agreedMs() ?? 0));',
+        'return slewedMs;',
+      ],
     ],
   },
   {

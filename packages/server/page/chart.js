@@ -3,7 +3,7 @@ const svgNamespace = 'http://www.w3.org/2000/svg';
 /** Space for the labels, in pixels. */
 const margin = { left: 44, right: 4, top: 10, bottom: 22 };
 
-function make(name, attributes, parent) {
+function svgElement(name, attributes, parent) {
   const element = document.createElementNS(svgNamespace, name);
   for (const [key, value] of Object.entries(attributes)) element.setAttribute(key, value);
   parent.append(element);
@@ -68,26 +68,28 @@ export class Chart {
     svg.setAttribute('viewBox', `0 0 ${width} ${height}`);
     for (const share of [0, 0.5, 1]) {
       const at = Math.round(y(top * share)) + 0.5;
-      make('line', { class: 'grid', x1: margin.left, x2: right, y1: at, y2: at }, svg);
-      make('text', { x: margin.left - 8, y: at + 4, 'text-anchor': 'end' }, svg).textContent = format(top * share);
+      svgElement('line', { class: 'grid', x1: margin.left, x2: right, y1: at, y2: at }, svg);
+      svgElement('text', { x: margin.left - 8, y: at + 4, 'text-anchor': 'end' }, svg).textContent = format(
+        top * share,
+      );
     }
     const minutes = spanMs / 60_000;
-    make('text', { x: margin.left, y: height - 4 }, svg).textContent = `${minutes} min ago`;
-    make('text', { x: right, y: height - 4, 'text-anchor': 'end' }, svg).textContent = 'now';
+    svgElement('text', { x: margin.left, y: height - 4 }, svg).textContent = `${minutes} min ago`;
+    svgElement('text', { x: right, y: height - 4, 'text-anchor': 'end' }, svg).textContent = 'now';
     series.forEach(({ className }, i) => {
       for (const run of runs(this.#points, i)) {
         const line = run.map(({ atMs, values }) => `${x(atMs).toFixed(1)} ${y(values[i]).toFixed(1)}`).join('L');
         const area = `M${x(run[0].atMs).toFixed(1)} ${bottom}L${line}L${x(run.at(-1).atMs).toFixed(1)} ${bottom}Z`;
-        make('path', { class: `area ${className}`, d: area }, svg);
-        make('path', { class: `line ${className}`, d: `M${line}` }, svg);
+        svgElement('path', { class: `area ${className}`, d: area }, svg);
+        svgElement('path', { class: `line ${className}`, d: `M${line}` }, svg);
       }
     });
     const parts = [svg];
-    const near = this.#nearest(x);
-    if (near) {
-      const at = x(near.atMs);
-      make('line', { class: 'cross', x1: at, x2: at, y1: margin.top, y2: bottom }, svg);
-      parts.push(this.#tip(near, at, width));
+    const nearest = this.#nearest(x);
+    if (nearest) {
+      const at = x(nearest.atMs);
+      svgElement('line', { class: 'cross', x1: at, x2: at, y1: margin.top, y2: bottom }, svg);
+      parts.push(this.#tip(nearest, at, width));
     }
     this.#host.replaceChildren(...parts);
   }
@@ -102,8 +104,10 @@ export class Chart {
     const { series, format } = this.#options;
     const tip = document.createElement('div');
     tip.className = 'tip';
-    const told = series.map(({ name }, i) => `${name} ${point.values[i] === null ? '–' : format(point.values[i])}`);
-    tip.textContent = [...told, ago((this.#nowMs - point.atMs) / 1_000)].join(' · ');
+    const tooltipLines = series.map(
+      ({ name }, i) => `${name} ${point.values[i] === null ? '–' : format(point.values[i])}`,
+    );
+    tip.textContent = [...tooltipLines, ago((this.#nowMs - point.atMs) / 1_000)].join(' · ');
     if (at > width / 2) tip.style.right = `${width - at + 8}px`;
     else tip.style.left = `${at + 8}px`;
     return tip;

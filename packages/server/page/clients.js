@@ -21,7 +21,7 @@ function stateOf(client) {
   return client.flags.includes('x') ? 'in a transaction' : '';
 }
 
-/** The Redis clients of all nodes, the waiting ones first. Asks only while the list is on the screen. */
+/** Lists the Redis clients of all nodes, blocked clients first. Polls only while the list is visible. */
 export class Clients {
   #redis;
   #content;
@@ -59,9 +59,9 @@ export class Clients {
   }
 
   #show(clients) {
-    const about = [`${count(clients.length)} on all nodes`, `${count(clients.filter(isWaiting).length)} waiting`];
-    if (clients.length > maxRows) about.push(`showing the first ${maxRows}`);
-    this.#status.textContent = about.join(' · ');
+    const summary = [`${count(clients.length)} on all nodes`, `${count(clients.filter(isWaiting).length)} waiting`];
+    if (clients.length > maxRows) summary.push(`showing the first ${maxRows}`);
+    this.#status.textContent = summary.join(' · ');
     const rows = clients
       .toSorted((a, b) => isWaiting(b) - isWaiting(a))
       .slice(0, maxRows)
@@ -84,7 +84,9 @@ export class Clients {
       Command: 'code',
     };
     const { scrollTop = 0, scrollLeft = 0 } = this.#content.firstElementChild ?? {};
-    this.#content.replaceChildren(rows.length > 0 ? table(columns, rows) : element('p', 'quiet', 'No clients are connected.'));
+    this.#content.replaceChildren(
+      rows.length > 0 ? table(columns, rows) : element('p', 'quiet', 'No clients are connected.'),
+    );
     this.#content.firstElementChild.scrollTo(scrollLeft, scrollTop);
   }
 }

@@ -2,11 +2,13 @@ import { element } from './dom.js';
 import { count, fromHex, fromText, shown } from './format.js';
 
 /** Limits for what is shown: the lines of a reply, the bytes of a string, and the commands of the log. */
-const [maxLines, maxStringBytes, maxCommands] = [500, 16_384, 50];
+const maxLines = 500;
+const maxStringBytes = 16_384;
+const maxCommands = 50;
 
 const escapes = { n: '\n', r: '\r', t: '\t' };
 
-/** Divides a line as redis-cli does. Double quotes allow `\n` and `\xff`; single quotes only `\'`. */
+/** Splits a line as redis-cli does. Double quotes allow `\n` and `\xff`; single quotes only `\'`. */
 function wordsOf(line) {
   const text = fromText(line);
   const word = /[ \t]*(?:"((?:[^"\\]|\\.)*)"|'((?:[^'\\]|\\.)*)'|([^ \t"'][^ \t]*))(?=[ \t]|$)/sy;
@@ -43,7 +45,7 @@ function linesOf(reply) {
   return lines;
 }
 
-/** Runs the commands that the user types, with the rights of the token of the page. */
+/** Runs the commands that the user types, with the permissions of the page's token. */
 export class Console {
   #redis;
   #log;

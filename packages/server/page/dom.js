@@ -1,19 +1,19 @@
-/** All text of users becomes text nodes here, never markup. */
+/** Creates an element. Strings become text nodes, so user data is never parsed as markup. */
 export function element(name, className, ...content) {
-  const made = document.createElement(name);
-  if (className) made.className = className;
-  made.append(...content.filter((part) => part !== undefined));
-  return made;
+  const node = document.createElement(name);
+  if (className) node.className = className;
+  node.append(...content.filter((part) => part !== undefined));
+  return node;
 }
 
 export function button(text, onClick, className = '') {
-  const made = element('button', className, text);
-  made.type = 'button';
-  made.addEventListener('click', onClick);
-  return made;
+  const node = element('button', className, text);
+  node.type = 'button';
+  node.addEventListener('click', onClick);
+  return node;
 }
 
-/** `columns` has the class of each column for its title. A cell is a text or an element. */
+/** `columns` maps each column title to its CSS class. A cell is a string or an element. */
 export function table(columns, rows) {
   const classes = Object.values(columns);
   const titles = Object.keys(columns).map((title, at) => element('th', classes[at], title));

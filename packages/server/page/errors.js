@@ -31,7 +31,7 @@ const meanings = {
 /** Shows the errors by protocol and code, the most frequent first. */
 export function showErrors(section, kinds) {
   section.hidden = kinds.length === 0;
-  // A new table would lose the selection and the position of the user.
+  // Rebuilding the table would reset the user's selection and scroll position.
   const state = JSON.stringify(kinds);
   if (section.dataset.state === state) return;
   section.dataset.state = state;

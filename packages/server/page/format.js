@@ -47,7 +47,7 @@ export const fromPercent = (text) => text.replace(/%([\da-f]{2})/gi, (_, digits)
 export const fromHex = (digits) => String.fromCharCode(Number.parseInt(digits, 16));
 const toHex = (character) => character.charCodeAt(0).toString(16).padStart(2, '0');
 
-/** Undefined for bytes that are no text. Unless `isWhole`, the last character may be cut. */
+/** Undefined for bytes that are not valid text. Unless `isWhole`, the last character may be cut. */
 function toText(binary, isWhole) {
   try {
     const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(toBytes(binary), {
@@ -59,9 +59,10 @@ function toText(binary, isWhole) {
   }
 }
 
-/** The first bytes as text, with `\xff` for those that are none, or that would change the direction of the text. */
+/** The first bytes as text, with `\xff` for bytes that are not text, or that would change the direction of the text. */
 export function shown(binary, maxLength = 400) {
-  const [start, isWhole] = [binary.slice(0, maxLength), binary.length <= maxLength];
+  const start = binary.slice(0, maxLength);
+  const isWhole = binary.length <= maxLength;
   const escaped = (part) => part.replace(/[^ -~]/g, (one) => `\\x${toHex(one)}`);
   const text =
     toText(start, isWhole)?.replace(/[\u202a-\u202e\u2066-\u2069]/g, (one) => escaped(fromText(one))) ?? escaped(start);

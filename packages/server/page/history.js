@@ -1,5 +1,5 @@
 const minuteMs = 60_000;
-/** Recent answers are a second apart. Older ones are thinned to the interval of the node's own samples. */
+/** Recent samples are a second apart. Older ones are thinned to the interval of the node's own samples. */
 const recentMs = 5 * minuteMs;
 const sampleMs = 5_000;
 const keptMs = 60 * minuteMs;
@@ -9,7 +9,8 @@ const gapMs = 2 * sampleMs;
 /** The rates between two readings of the node's counters. */
 function between(before, after, atMs) {
   const seconds = (after.monotonicMs - before.monotonicMs) / 1_000;
-  const [reads, writes] = [after.reads - before.reads, after.writes - before.writes];
+  const reads = after.reads - before.reads;
+  const writes = after.writes - before.writes;
   const hits = after.hits - before.hits;
   return {
     atMs,
@@ -21,7 +22,7 @@ function between(before, after, atMs) {
   };
 }
 
-/** The rates of one node during the last hour, oldest first. Times are those of the page. */
+/** The rates of one node during the last hour, oldest first. Times use the page's clock. */
 export class History {
   points = [];
   #last;
@@ -44,7 +45,7 @@ export class History {
     }
   }
 
-  /** Adds a reading of the counters. Those of a node that has restarted begin at 0. */
+  /** Adds a reading of the counters. They reset to 0 when the node restarts. */
   add(now, atMs) {
     const last = this.#last;
     if (last && last.id === now.id && now.monotonicMs > last.monotonicMs) this.points.push(between(last, now, atMs));

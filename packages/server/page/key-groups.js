@@ -1,7 +1,7 @@
 import { button, element, onVisible, table } from './dom.js';
 import { bytes, count, counted, percent, shown } from './format.js';
 
-const patienceMs = 60_000;
+const timeoutMs = 60_000;
 
 /** Shows the memory by key prefix, when the section first becomes visible. `onChoose` gets the group that was clicked. */
 export function showKeyGroups(section, ask, onChoose) {
@@ -9,7 +9,7 @@ export function showKeyGroups(section, ask, onChoose) {
   const load = async () => {
     status.textContent = 'counting';
     try {
-      const response = await ask('/-/memory', { signal: AbortSignal.timeout(patienceMs) });
+      const response = await ask('/-/memory', { signal: AbortSignal.timeout(timeoutMs) });
       if (!response.ok) throw new Error((await response.text()).trim());
       const result = await response.json();
       // With an engine, the node does not hold the keys.

@@ -1,8 +1,9 @@
 import { button, element, onVisible } from './dom.js';
 import { bytes, count, counted, fromText, shown, span } from './format.js';
 
-/** One search asks until it has this many keys, or has asked this often. */
-const [pageKeys, maxRounds] = [100, 50];
+/** A search stops after `pageKeys` keys or `maxRounds` requests. */
+const pageKeys = 100;
+const maxRounds = 50;
 
 /**
  * Finds keys by a pattern, and shows the value of one. The source is `RedisKeys` or `PlainKeys`:
@@ -20,7 +21,7 @@ export class KeySearch {
   #value;
   #more;
   #status;
-  /** The present search. A late answer to an earlier one is ignored. */
+  /** The current search. A late response to an earlier search is ignored. */
   #search;
 
   constructor(section, source) {
@@ -41,7 +42,7 @@ export class KeySearch {
     onVisible(section, (isVisible) => isVisible && !this.#search && begin());
   }
 
-  /** A text with wildcards is a pattern, and also a beginning, because keys such as `cart[items]` contain them. */
+  /** Input with wildcards is tried both as a pattern and as a prefix, because keys such as `cart[items]` contain them. */
   begin(text, isPrefix = false) {
     const patterns = [`${text.replace(/[*?[\\]/g, '\\$&')}*`];
     if (!isPrefix && /[*?[]/.test(text)) patterns.splice(0, text.includes('*') ? 1 : 0, text);
@@ -62,7 +63,7 @@ export class KeySearch {
       if (text && !seen.has(text) && (await this.#source.has?.(text))) keys.set(text, { key: text });
       for (let round = 0; round < maxRounds && keys.size < pageKeys && search === this.#search; round++) {
         const page = await this.#source.scan(patterns[0], search.cursor);
-        for (const one of page.keys) if (!seen.has(one.key)) keys.set(one.key, one);
+        for (const key of page.keys) if (!seen.has(key.key)) keys.set(key.key, key);
         search.cursor = page.cursor;
         if (page.cursor === undefined) patterns.shift();
         if (patterns.length === 0) break;
@@ -73,9 +74,7 @@ export class KeySearch {
       this.#list.append(...described.map((one) => this.#item(one)));
       this.#more.hidden = patterns.length === 0;
       this.#status.textContent =
-        patterns.length === 0
-          ? counted(seen.size, 'key')
-          : `partial results: ${counted(seen.size, 'key')} so far`;
+        patterns.length === 0 ? counted(seen.size, 'key') : `partial results: ${counted(seen.size, 'key')} so far`;
     } catch (error) {
       if (search === this.#search) this.#status.textContent = error.message;
     }

@@ -18,25 +18,25 @@ const spans = {
   hour: [5 * minuteMs, 15 * minuteMs, 60 * minuteMs],
 };
 const intervalMs = 1_000;
-/** Time limit for an answer. After that, the page shows that the node does not answer. */
-const patienceMs = 4_000;
+/** Request timeout, after which the page shows that the node is not responding. */
+const timeoutMs = 4_000;
 const tokenName = 'dcache-token';
 /** An application serves the page, so the browser probably cannot reach the addresses of the members. */
 const isMounted = new URL('.', import.meta.url).pathname !== '/-/';
 
-const by = (id) => document.getElementById(id);
-const say = (id, text) => {
-  if (by(id).textContent !== text) by(id).textContent = text;
+const byId = (id) => document.getElementById(id);
+const setText = (id, text) => {
+  if (byId(id).textContent !== text) byId(id).textContent = text;
 };
 
-const opsChart = new Chart(by('ops-chart'), {
+const opsChart = new Chart(byId('ops-chart'), {
   series: [
     { name: 'reads', className: 'read' },
     { name: 'writes', className: 'write' },
   ],
   format: short,
 });
-const ratioChart = new Chart(by('ratio-chart'), {
+const ratioChart = new Chart(byId('ratio-chart'), {
   series: [{ name: 'hits', className: 'hit' }],
   format: percent,
   max: 1,
@@ -44,15 +44,15 @@ const ratioChart = new Chart(by('ratio-chart'), {
 
 const history = new History();
 let spansMs = spans.recent;
-/** The page waits for the user to enter a token. Until then, further requests would only be refused. */
+/** The page waits for the user to enter a token. Until then, further requests would only be rejected. */
 let isLocked = false;
 
-/** Adds an answer to the charts, after the samples from before the page was opened. */
-async function take({ status, totals, monotonicMs }) {
+/** Adds a response to the charts, after the samples from before the page was opened. */
+async function addSample({ status, totals, monotonicMs }) {
   const atMs = performance.now();
   const now = { ...totals, monotonicMs, id: status.raftId };
   if (history.needsSamples(now)) {
-    const response = await ask('/-/history');
+    const response = await fetchFromNode('/-/history');
     history.load(response.ok ? (await response.json()).samples : [], now, atMs);
   }
   history.add(now, atMs);
@@ -62,8 +62,8 @@ async function take({ status, totals, monotonicMs }) {
 function render(overview, atMs) {
   const { status, store } = overview;
   document.title = `${status.id} · dcache`;
-  say('node', status.id);
-  say('cluster', status.cluster ? `cluster ${status.cluster.slice(0, 8)}` : '');
+  setText('node', status.id);
+  setText('cluster', status.cluster ? `cluster ${status.cluster.slice(0, 8)}` : '');
   showState(overview);
   showTiles(overview, atMs);
   showCharts(atMs);
@@ -72,11 +72,11 @@ function render(overview, atMs) {
   showMemoryHint(overview);
   showBackup(overview);
   showSlowest(overview.slowest);
-  showErrors(by('errors'), overview.errorKinds);
+  showErrors(byId('errors'), overview.errorKinds);
   openTools(overview);
-  say('entries', short(store.entries));
-  by('main').hidden = false;
-  by('main').classList.remove('stale');
+  setText('entries', short(store.entries));
+  byId('main').hidden = false;
+  byId('main').classList.remove('stale');
 }
 
 function showCharts(atMs) {
@@ -91,24 +91,24 @@ function showState({ status, members, backup }) {
   const full = members.filter(({ problem }) => problem === 'disk full').length;
   const lost = status.faultTolerance?.lostNodes.length ?? 0;
   const { warnings = [], outage, isOutOfSpace } = status.faultTolerance ?? {};
-  if (backup?.isHandedOver) tell('bad', 'Handed over');
-  else if (!status.leader) tell('bad', 'No leader');
-  else if (outage) tell('bad', isOutOfSpace ? 'Out of disk space' : 'Writes unavailable');
-  else if (!status.isReady) tell('warn', warnings.length > 0 ? 'Not ready' : 'Catching up');
-  else if (full > 0) tell('warn', full === 1 ? '1 disk is full' : `${full} disks are full`);
-  else if (failed > 0) tell('warn', `${failed} of ${members.length} not alive`);
-  else if (lost > 0) tell('warn', `${counted(lost, 'node')} lost`);
-  else if (backup?.error) tell('warn', 'Backup failing');
-  else if (warnings.length > 0) tell('warn', counted(warnings.length, 'warning'));
-  else tell('good', 'Healthy');
+  if (backup?.isHandedOver) setStatus('bad', 'Handed over');
+  else if (!status.leader) setStatus('bad', 'No leader');
+  else if (outage) setStatus('bad', isOutOfSpace ? 'Out of disk space' : 'Writes unavailable');
+  else if (!status.isReady) setStatus('warn', warnings.length > 0 ? 'Not ready' : 'Catching up');
+  else if (full > 0) setStatus('warn', full === 1 ? '1 disk is full' : `${full} disks are full`);
+  else if (failed > 0) setStatus('warn', `${failed} of ${members.length} not alive`);
+  else if (lost > 0) setStatus('warn', `${counted(lost, 'node')} lost`);
+  else if (backup?.error) setStatus('warn', 'Backup failing');
+  else if (warnings.length > 0) setStatus('warn', counted(warnings.length, 'warning'));
+  else setStatus('good', 'Healthy');
 }
 
-function tell(state, text) {
-  by('state').dataset.state = state;
-  say('state', text);
+function setStatus(state, text) {
+  byId('state').dataset.state = state;
+  setText('state', text);
 }
 
-/** The hit ratio of the last minute, or that since the node started if there were no reads. */
+/** The hit ratio of the last minute, or since the node started if there were no reads. */
 function showRatio({ hits, misses }, atMs) {
   const reads = history.sum('reads', atMs);
   const [share, note] =
@@ -117,23 +117,23 @@ function showRatio({ hits, misses }, atMs) {
       : hits + misses > 0
         ? [hits / (hits + misses), 'since the node started']
         : [undefined, 'no reads yet'];
-  say('ratio', share === undefined ? '–' : percent(share));
-  say('ratio-note', note);
+  setText('ratio', share === undefined ? '–' : percent(share));
+  setText('ratio-note', note);
 }
 
 function showTiles({ status, store, errors, hits, misses }, atMs) {
   const latest = history.points.at(-1);
   const done = history.sum('done', atMs);
-  say('ops', latest ? short(latest.values[0] + latest.values[1]) : '–');
+  setText('ops', latest ? short(latest.values[0] + latest.values[1]) : '–');
   showRatio({ hits, misses }, atMs);
   const [mean, unit] = done > 0 ? duration((history.sum('seconds', atMs) / done) * 1_000) : ['–', ''];
-  say('latency', mean);
-  say('latency-unit', unit);
-  say('entries-note', store.evictions > 0 ? `${short(store.evictions)} evicted` : '');
-  say('applied', count(status.appliedIndex));
-  say('applied-note', `term ${count(status.term)}`);
-  say('errors-link', counted(errors, 'error'));
-  by('errors-link').hidden = errors === 0;
+  setText('latency', mean);
+  setText('latency-unit', unit);
+  setText('entries-note', store.evictions > 0 ? `${short(store.evictions)} evicted` : '');
+  setText('applied', count(status.appliedIndex));
+  setText('applied-note', `term ${count(status.term)}`);
+  setText('errors-link', counted(errors, 'error'));
+  byId('errors-link').hidden = errors === 0;
 }
 
 const isVoter = ({ voteStatus }) => voteStatus === 'Voter';
@@ -145,8 +145,11 @@ const noLeaderAdvice =
   'follow docs/runbooks/lost-quorum.md. If this node has not joined yet, its log explains why.';
 
 function showMembers({ members, status, backup }) {
-  say('leader', status.leader ? `${counted(members.length, 'member')}, led by ${status.leader}` : 'no leader is known');
-  by('members').replaceChildren(
+  setText(
+    'leader',
+    status.leader ? `${counted(members.length, 'member')}, led by ${status.leader}` : 'no leader is known',
+  );
+  byId('members').replaceChildren(
     ...members.map((member) => {
       const { id, rpcAddr, isLeader, isSelf, gossip, lagEntries, problem } = member;
       const item = element('li');
@@ -172,10 +175,10 @@ function showMembers({ members, status, backup }) {
   );
   const { warnings = [], outage } = status.faultTolerance ?? {};
   const problems = status.leader ? [outage ?? [], warnings].flat() : backup?.isHandedOver ? [] : [noLeaderAdvice];
-  by('problems').replaceChildren(...problems.map((text) => element('p', 'notice', text)));
+  byId('problems').replaceChildren(...problems.map((text) => element('p', 'notice', text)));
   const tolerated = status.leader && !outage ? status.faultTolerance?.toleratedFailures : undefined;
-  by('tolerance').hidden = tolerated === undefined;
-  say(
+  byId('tolerance').hidden = tolerated === undefined;
+  setText(
     'tolerance',
     tolerated > 0
       ? `The cluster can tolerate ${tolerated} more ${tolerated === 1 ? 'failure' : 'failures'}.`
@@ -183,7 +186,7 @@ function showMembers({ members, status, backup }) {
   );
 }
 
-/** A node that has died, and is no member any more. */
+/** A node that has died, and is no longer a member. */
 function lostNode(name) {
   const item = element('li');
   item.append(
@@ -209,7 +212,7 @@ function stateDot(gossip, problem) {
 }
 
 function showMemory({ store, memory, uptimeSeconds, connections, version }) {
-  say('process', `up ${span(uptimeSeconds)} · ${counted(connections, 'connection')} · ${version}`);
+  setText('process', `up ${span(uptimeSeconds)} · ${counted(connections, 'connection')} · ${version}`);
   const rows = [
     ['Entries', `${bytes(store.liveBytes)} of ${bytes(store.maxBytes)}`, store.liveBytes / store.maxBytes],
     ['Allocated for entries', bytes(store.allocatedBytes), store.allocatedBytes / memory.rssBytes],
@@ -218,7 +221,7 @@ function showMemory({ store, memory, uptimeSeconds, connections, version }) {
     ['Evicted', counted(store.evictions, 'entry', 'entries'), undefined],
     ['Expired', counted(store.expirations, 'entry', 'entries'), undefined],
   ];
-  by('memory').replaceChildren(
+  byId('memory').replaceChildren(
     ...rows.map(([name, text, share]) => {
       const row = element('div');
       row.append(element('dt', '', name), element('dd', '', text));
@@ -233,29 +236,29 @@ function showMemory({ store, memory, uptimeSeconds, connections, version }) {
   );
 }
 
-/** Says so if at least one read in a hundred has missed a recently evicted key. */
+/** Shows a hint if at least one read in a hundred has missed a recently evicted key. */
 function showMemoryHint({ store: { evictedMisses }, hits, misses }) {
   const share = Math.min(1, evictedMisses / Math.max(1, hits + misses));
-  by('memory-hint').hidden = !(share >= 0.01);
-  say(
+  byId('memory-hint').hidden = !(share >= 0.01);
+  setText(
     'memory-hint',
     `More memory would help: since this node started, ${percent(share)} of its reads were misses on recently evicted keys.`,
   );
 }
 
 function showBackup({ backup }) {
-  by('backup').hidden = !backup;
+  byId('backup').hidden = !backup;
   if (!backup) return;
   const { ageMs, error, isHandedOver } = backup;
-  if (isHandedOver) say('backup-age', 'another cluster has taken over');
-  else if (ageMs === undefined) say('backup-age', "see the leader's web UI for the backup lag");
+  if (isHandedOver) setText('backup-age', 'another cluster has taken over');
+  else if (ageMs === undefined) setText('backup-age', "see the leader's web UI for the backup lag");
   else
-    say(
+    setText(
       'backup-age',
       ageMs === 0 ? 'all writes are backed up' : `missing the last ${span(Math.ceil(ageMs / 1_000))} of writes`,
     );
-  by('backup-error').hidden = !error;
-  say('backup-error', error ?? '');
+  byId('backup-error').hidden = !error;
+  setText('backup-error', error ?? '');
 }
 
 function showSlowest(slowest) {
@@ -275,17 +278,17 @@ function showSlowest(slowest) {
     row.append(cell);
     rows.push(row);
   }
-  by('slow').replaceChildren(...rows);
+  byId('slow').replaceChildren(...rows);
 }
 
-/** The node's own paths are resolved beside this file, which an application may serve under another path. */
-function ask(path, options = {}) {
+/** The node's own paths are resolved relative to this file, which an application may serve under another path. */
+function fetchFromNode(path, options = {}) {
   const token = sessionStorage.getItem(tokenName);
   const headers = { ...options.headers, ...(token ? { authorization: `Bearer ${token}` } : {}) };
   // With the policy of the page, `no-referrer`, a browser may send `Origin: null` with a POST.
   const referrerPolicy = 'same-origin';
   return fetch(path.startsWith('/-/') ? new URL(path.slice('/-/'.length), import.meta.url) : path, {
-    signal: AbortSignal.timeout(patienceMs),
+    signal: AbortSignal.timeout(timeoutMs),
     cache: 'no-store',
     referrerPolicy,
     ...options,
@@ -294,48 +297,48 @@ function ask(path, options = {}) {
 }
 
 async function poll() {
-  const response = await ask('/-/overview');
+  const response = await fetchFromNode('/-/overview');
   const needsToken = response.status === 401 || response.status === 403;
   isLocked = needsToken;
-  by('login').hidden = !needsToken;
+  byId('login').hidden = !needsToken;
   if (needsToken) {
-    tell('warn', sessionStorage.getItem(tokenName) ? 'Token rejected' : 'Locked');
-    by('main').hidden = true;
+    setStatus('warn', sessionStorage.getItem(tokenName) ? 'Token rejected' : 'Locked');
+    byId('main').hidden = true;
     return;
   }
   if (!response.ok) throw new Error(`the node returned status ${response.status}`);
   const overview = await response.json();
-  render(overview, await take(overview));
-  by('notice').hidden = true;
+  render(overview, await addSample(overview));
+  byId('notice').hidden = true;
 }
 
 /** The current request. A concurrent one would send a wrong token twice. */
-let present;
+let pendingPoll;
 
-function lookOnce() {
-  present ??= poll().finally(() => {
-    present = undefined;
+function pollOnce() {
+  pendingPoll ??= poll().finally(() => {
+    pendingPoll = undefined;
   });
-  return present;
+  return pendingPoll;
 }
 
 async function step() {
   try {
-    if (!document.hidden && !isLocked) await lookOnce();
+    if (!document.hidden && !isLocked) await pollOnce();
   } catch (error) {
     console.debug(error);
-    tell('bad', 'No response');
-    by('main').classList.add('stale');
-    by('notice').hidden = false;
-    say('notice', 'This node is not responding. Showing the last known data, and retrying every second.');
+    setStatus('bad', 'No response');
+    byId('main').classList.add('stale');
+    byId('notice').hidden = false;
+    setText('notice', 'This node is not responding. Showing the last known data, and retrying every second.');
   }
   setTimeout(step, intervalMs);
 }
 
-for (const button of by('spans').children)
+for (const button of byId('spans').children)
   button.addEventListener('click', () => {
     spansMs = spans[button.value];
-    for (const one of by('spans').children) one.setAttribute('aria-pressed', one === button);
+    for (const one of byId('spans').children) one.setAttribute('aria-pressed', one === button);
     showCharts(performance.now());
   });
 
@@ -343,54 +346,54 @@ let hasTools = false;
 
 /** The sections are hidden while the page loads, so the browser cannot follow the fragment of its address by itself. */
 function goTo(fragment) {
-  const section = /^#(prefixes|keys|clients|console)$/.test(fragment) ? by(fragment.slice(1)) : undefined;
+  const section = /^#(prefixes|keys|clients|console)$/.test(fragment) ? byId(fragment.slice(1)) : undefined;
   section?.scrollIntoView();
   section?.querySelector('input')?.focus({ preventScroll: true });
 }
 
-for (const link of by('sections').children) link.addEventListener('click', () => setTimeout(goTo, 0, link.hash));
+for (const link of byId('sections').children) link.addEventListener('click', () => setTimeout(goTo, 0, link.hash));
 
-/** The first answer tells whether the page can send Redis commands. Without them, it lists keys by plain HTTP. */
+/** The first response shows whether the page can send Redis commands. Without them, it lists keys by plain HTTP. */
 function openTools({ servesRedis }) {
   if (hasTools) return;
   hasTools = true;
-  by('sections').hidden = false;
+  byId('sections').hidden = false;
   setTimeout(goTo, 0, location.hash);
-  // Without a token, the node takes commands only from a page at an address, because anybody can point a name to it.
+  // Without a token, the node accepts commands only from a page opened by IP address, to prevent DNS rebinding.
   const isTrusted = sessionStorage.getItem(tokenName) || /^(localhost|[\d.]+|\[.*\])$/.test(location.hostname);
   if (!servesRedis || !isTrusted) {
     const remedy = servesRedis ? 'open the web UI by an IP address, or use tokens' : 'start the node with --resp';
-    say('plain', `For databases, tables, clients and a console, ${remedy}.`);
-    openKeys(new PlainKeys(ask));
+    setText('plain', `For databases, tables, clients and a console, ${remedy}.`);
+    openKeys(new PlainKeys(fetchFromNode));
     return;
   }
-  for (const id of ['database', 'type', 'clients', 'console', 'clients-link', 'console-link']) by(id).hidden = false;
-  const redis = new Redis(ask, by('database'));
-  openKeys(new RedisKeys(redis, by('type')), redis);
-  new Clients(by('clients'), redis);
-  new Console(by('console'), redis);
+  for (const id of ['database', 'type', 'clients', 'console', 'clients-link', 'console-link']) byId(id).hidden = false;
+  const redis = new Redis(fetchFromNode, byId('database'));
+  openKeys(new RedisKeys(redis, byId('type')), redis);
+  new Clients(byId('clients'), redis);
+  new Console(byId('console'), redis);
 }
 
 function openKeys(source, redis) {
-  const search = new KeySearch(by('keys'), source);
-  showKeyGroups(by('prefixes'), ask, ({ database, prefix }) => {
-    by('type').value = '';
-    by('pattern').value = shown(prefix);
+  const search = new KeySearch(byId('keys'), source);
+  showKeyGroups(byId('prefixes'), fetchFromNode, ({ database, prefix }) => {
+    byId('type').value = '';
+    byId('pattern').value = shown(prefix);
     if (redis && redis.database !== database) redis.select(database);
     search.begin(prefix, true);
     goTo('#keys');
   });
 }
 
-by('login').addEventListener('submit', (event) => {
+byId('login').addEventListener('submit', (event) => {
   event.preventDefault();
-  sessionStorage.setItem(tokenName, by('token').value);
-  by('token').value = '';
+  sessionStorage.setItem(tokenName, byId('token').value);
+  byId('token').value = '';
   // Set before the request, so that later ones use the token even if this one fails.
   isLocked = false;
   // A pending request uses no token or the previous one.
-  const before = present?.catch(() => {}) ?? Promise.resolve();
-  void before.then(lookOnce).catch(() => {});
+  const before = pendingPoll?.catch(() => {}) ?? Promise.resolve();
+  void before.then(pollOnce).catch(() => {});
 });
 
 await step();

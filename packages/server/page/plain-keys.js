@@ -2,8 +2,8 @@ import { fromBytes, fromPercent } from './format.js';
 import { readStart } from './redis.js';
 import { shownBytes, stringView } from './value.js';
 
-/** Whether a key fits a pattern in which `*` stands for any text. */
-function fits(key, pattern) {
+/** Whether a key matches a pattern in which `*` stands for any text. */
+function matches(key, pattern) {
   const [first, ...parts] = pattern.split('*');
   const last = parts.pop();
   if (last === undefined) return key === first;
@@ -32,8 +32,8 @@ export class PlainKeys {
       `/-/keys?prefix=${prefix}${cursor ? `&cursor=${encodeURIComponent(cursor)}` : ''}`,
     );
     const page = await response.json();
-    const keys = page.keys.map((one) => ({ ...one, path: one.key, key: fromPercent(one.key.replace(/^\?key=/, '')) }));
-    return { keys: keys.filter(({ key }) => fits(key, pattern)), cursor: page.cursor };
+    const keys = page.keys.map((key) => ({ ...key, path: key.key, key: fromPercent(key.key.replace(/^\?key=/, '')) }));
+    return { keys: keys.filter(({ key }) => matches(key, pattern)), cursor: page.cursor };
   }
 
   async describe(keys) {

@@ -56,7 +56,7 @@ const types = {
     length: 'LLEN',
     names: ['element'],
     columns: { Index: 'number', Element: 'data' },
-    page: ranked('LRANGE', [], (elements) => elements.map((one) => [one])),
+    page: ranked('LRANGE', [], (elements) => elements.map((element) => [element])),
   },
   zset: {
     length: 'ZCARD',
@@ -99,8 +99,8 @@ async function paged(columns, read) {
     const go = (text, to) => {
       const fail = (error) => frame.replaceChildren(element('p', 'quiet', error.message));
       const refocus = () => frame.querySelector(`[value=${text}]`).focus();
-      const made = button(text, () => void show(to).then(refocus, fail), 'more');
-      return Object.assign(made, { value: text, disabled: !to });
+      const control = button(text, () => void show(to).then(refocus, fail), 'more');
+      return Object.assign(control, { value: text, disabled: !to });
     };
     const previous = go('Previous', positions.length > 0 && positions.slice(0, -1));
     const following = go('Next', next !== undefined && [...positions, next]);
@@ -167,13 +167,13 @@ export class RedisKeys {
       throw new Error(type === 'none' ? 'This key no longer exists.' : `The web UI cannot show the type ${type}.`);
     const { length, names, columns, page } = types[type];
     const groups = type === 'stream' ? await run('XINFO', 'GROUPS', key) : undefined;
-    const about = [
+    const summary = [
       type,
       counted(await run(length, key), ...names),
       ...(groups ? [counted(groups.length, 'group')] : []),
     ];
     return [
-      element('p', 'quiet', about.join(' · ')),
+      element('p', 'quiet', summary.join(' · ')),
       ...(groups?.length > 0 ? [groupsTable(groups)] : []),
       await paged(columns, (position) => page(run, key, position)),
     ];

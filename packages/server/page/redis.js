@@ -1,8 +1,8 @@
 import { count, toBytes } from './format.js';
 
-const patienceMs = 30_000;
+const timeoutMs = 30_000;
 /** The page reads at most this much of an answer, in bytes. */
-const maxAnswerBytes = 32 * 1_048_576;
+const maxResponseBytes = 32 * 1_048_576;
 const databases = 16;
 
 /** The first bytes of a response. */
@@ -89,13 +89,13 @@ export class Redis extends EventTarget {
       method: 'POST',
       body,
       headers: { 'upstash-encoding': 'base64' },
-      signal: AbortSignal.timeout(patienceMs),
+      signal: AbortSignal.timeout(timeoutMs),
     });
-    const start = await readStart(response, maxAnswerBytes);
-    if (start.size === maxAnswerBytes) throw new Error('The reply is too large for the web UI.');
-    const answer = JSON.parse(await start.text(), exact);
-    if (!response.ok) throw new Error(answer.error);
-    return answer.map((one) => (one.result === 'OK' ? 'OK' : decoded('error' in one ? one : one.result)));
+    const start = await readStart(response, maxResponseBytes);
+    if (start.size === maxResponseBytes) throw new Error('The reply is too large for the web UI.');
+    const parsed = JSON.parse(await start.text(), exact);
+    if (!response.ok) throw new Error(parsed.error);
+    return parsed.map((one) => (one.result === 'OK' ? 'OK' : decoded('error' in one ? one : one.result)));
   }
 
   /** Like `pipeline`, but rejects with the first error. */

@@ -10,12 +10,12 @@ const cellBytes = 400;
 /** Shows the beginning of a string that has `length` bytes. `readWhole` resolves with all of it. */
 export function stringView(start, length, type, readWhole) {
   const isWhole = length <= start.length;
-  const about = [type, bytes(length)].filter(Boolean);
-  if (!isWhole) about.push(`showing the first ${bytes(start.length)}`);
+  const summary = [type, bytes(length)].filter(Boolean);
+  if (!isWhole) summary.push(`showing the first ${bytes(start.length)}`);
   const text = readable(start, isWhole);
   const json = isWhole ? indented(text) : undefined;
-  if (json !== undefined) about.push('JSON, formatted');
-  const view = element('div', '', element('p', 'quiet', about.join(' · ')), element('pre', '', json ?? text));
+  if (json !== undefined) summary.push('JSON, formatted');
+  const view = element('div', '', element('p', 'quiet', summary.join(' · ')), element('pre', '', json ?? text));
   if (!isWhole) view.append(wholeButton(view, length, type, readWhole));
   return [view];
 }

@@ -11,7 +11,7 @@ import { GroupCommit, type Settled } from '#src/log/group-commit.js';
 import { LogTime } from '#src/log/log-time.js';
 import type { ReplicatedLog } from '#src/log/replicated-log.js';
 import { decodeForwardRequest, encodeForwardResponse } from '#src/peers/forward-codec.js';
-import { handleForwarded, Forwarder } from '#src/peers/forwarder.js';
+import { Forwarder, handleForwarded } from '#src/peers/forwarder.js';
 
 export const self = 1;
 

@@ -477,7 +477,11 @@ test('tokens can be given to a running cluster node by node, and then each node 
     for (const node of nodes) await eventually('proofs are required', () => /all peers must/.test(node.output));
     await third.stop();
     third.start(...joins);
-    await eventually('it is refused', () => /"fault":"node3: peer authentication failed, because the nodes have no write token/.test(first.output + second.output));
+    await eventually('it is refused', () =>
+      /"fault":"node3: peer authentication failed, because the nodes have no write token/.test(
+        first.output + second.output,
+      ),
+    );
   } finally {
     await Promise.all(nodes.map((node) => node.kill()));
   }

@@ -64,7 +64,11 @@ async function fuzz(name: string, one: (random: SeededRandom, run: number) => Pr
   assert.equal((await node.get('alive')).text, 'yes');
   const grown = rssBytes() - before;
   assert.ok(grown < maxGrowthBytes, `${name} made the process ${Math.round(grown / 1_048_576)} MiB larger`);
-  assert.doesNotMatch(node.output, /HTTP request failed|failed to accept a connection/, 'nothing was an internal error');
+  assert.doesNotMatch(
+    node.output,
+    /HTTP request failed|failed to accept a connection/,
+    'nothing was an internal error',
+  );
 }
 
 /**

@@ -120,7 +120,10 @@ export class Admin implements AdminHandler {
       // The rest runs in one event loop turn, so that the position in the log matches the entries.
       const { appliedIndex, appliedTerm, isReadable } = log.status();
       if (!isReadable)
-        throw new DcacheError('not-ready', 'this node is installing a snapshot from another node; try again in a moment');
+        throw new DcacheError(
+          'not-ready',
+          'this node is installing a snapshot from another node; try again in a moment',
+        );
       const { store, stampMs, keyCount: entries } = this.#group.stateMachine;
       const { liveBytes } = store.stats();
       const { id, cluster } = this.diagnostics.status();
@@ -142,7 +145,8 @@ export class Admin implements AdminHandler {
   restoreSnapshot(): PendingRestore {
     const { router, requests } = this.#group;
     requests.check();
-    if (this.#isRestoring) throw new DcacheError('busy', 'this node is already restoring a snapshot for another client');
+    if (this.#isRestoring)
+      throw new DcacheError('busy', 'this node is already restoring a snapshot for another client');
     this.#isRestoring = true;
     const { stateMachine, time } = this.#group;
     const { maxValueBytes } = this.#context.settings;
@@ -195,7 +199,10 @@ export class Admin implements AdminHandler {
       const { appliedIndex } = log.status();
       if (appliedIndex >= commitIndex) return;
       if (clock.monotonicMs() >= deadlineMs)
-        throw new DcacheError('busy', `this node has applied only ${appliedIndex} of ${commitIndex} entries; try again`);
+        throw new DcacheError(
+          'busy',
+          `this node has applied only ${appliedIndex} of ${commitIndex} entries; try again`,
+        );
       await pause(clock, catchUpPollMs);
     }
   }
@@ -219,7 +226,10 @@ export class Admin implements AdminHandler {
     const hasFailed = gossipMember?.status === 'failed' || lostNodes.list().includes(name);
     if (id === undefined && !hasFailed) throw new DcacheError('not-found', `no member is named ${name}`);
     if (gossipMember?.status === 'alive')
-      throw new DcacheError('precondition-failed', `${name} is alive at ${gossipMember.rpcAddr}; send the leave request to that node`);
+      throw new DcacheError(
+        'precondition-failed',
+        `${name} is alive at ${gossipMember.rpcAddr}; send the leave request to that node`,
+      );
     if (id !== undefined) await membership.remove(id, 'client');
     if (hasFailed) await this.#gossip.forceLeave(name);
     this.#context.logger.info({ id: name }, "removed a member at a client's request");
@@ -229,7 +239,10 @@ export class Admin implements AdminHandler {
     if (log.leader() === log.id) return;
     const leader = servers.find((server) => server.isLeader);
     if (!leader) throw new DcacheError('no-leader', 'no leader is known; try again');
-    throw new DcacheError('not-leader', `this node is not the leader; send the request to ${leader.id} at ${leader.rpcAddr}`);
+    throw new DcacheError(
+      'not-leader',
+      `this node is not the leader; send the request to ${leader.id} at ${leader.rpcAddr}`,
+    );
   }
 
   #voterNamed(name: string, log: ReplicatedLog): number {

@@ -164,7 +164,7 @@ export class SnapshotRestore {
     if (value.length > this.#target.maxValueBytes) return 1;
     const { FunctionLibraries } = await import('@dcache/redis');
     const savedLibraries = FunctionLibraries.decode(value);
-const currentLibraries = FunctionLibraries.decode((await this.#target.settled()).get(librariesKey)?.value);
+    const currentLibraries = FunctionLibraries.decode((await this.#target.settled()).get(librariesKey)?.value);
     let libraries = replace && savedLibraries.all.length > 0 ? new FunctionLibraries([]) : currentLibraries;
     let skipped = 0;
     for (const library of savedLibraries.all) {

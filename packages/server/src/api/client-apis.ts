@@ -68,7 +68,10 @@ export class ClientApis {
   }
 
   /** Like `protocols`, but loads HTTP and gRPC on their first connection if `open` has not loaded them. */
-  protocolsOnDemand(http: ProtocolOptions<HttpApiOptions>, grpc: NonNullable<ProtocolContext['grpc']>): ClientProtocols {
+  protocolsOnDemand(
+    http: ProtocolOptions<HttpApiOptions>,
+    grpc: NonNullable<ProtocolContext['grpc']>,
+  ): ClientProtocols {
     return {
       ...this.protocols,
       http: this.#onDemand(async () => (this.http ??= await openHttp(this.#shared, http, this.resp))),
@@ -136,7 +139,11 @@ async function openGrpc(shared: SharedContext, options: NonNullable<ProtocolCont
 }
 
 /** Loads the HTTP server. With `resp`, it also accepts Redis commands. */
-async function openHttp(shared: SharedContext, options: ProtocolOptions<HttpApiOptions>, resp: RespApi | undefined): Promise<HttpApi> {
+async function openHttp(
+  shared: SharedContext,
+  options: ProtocolOptions<HttpApiOptions>,
+  resp: RespApi | undefined,
+): Promise<HttpApi> {
   const { HttpApi } = await import('./http/http.js');
   const accept = (socket: Socket): void => resp!.acceptHttpRequest(shared.guard.socket(socket));
   const rest = resp && new (await import('./rest/rest-api.js')).RestApi({ ...shared, accept });

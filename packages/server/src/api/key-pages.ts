@@ -53,7 +53,11 @@ export class KeyPages {
     const keys: FoundKey[] = [];
     const step = Math.ceil(limit / 4);
     let keyBytes = 0;
-    for (let scanned = 0; scanned < maxScanned && keys.length + step <= limit && keyBytes < maxKeyBytes; scanned += step) {
+    for (
+      let scanned = 0;
+      scanned < maxScanned && keys.length + step <= limit && keyBytes < maxKeyBytes;
+      scanned += step
+    ) {
       const { entries, next } = store.scanFrom(position, step, 0);
       for (const entry of entries) {
         keyBytes += entry.key.length;

@@ -6,7 +6,7 @@ import { silentLogger, systemClock } from '@dcache/base';
 import { until } from '@dcache/testing';
 import { peerPreface } from '../peers/handshake.js';
 import { InputGuard } from '../security/input-guard.js';
-import { clientLimit, makePort, LocalCount } from './port.js';
+import { clientLimit, LocalCount, makePort } from './port.js';
 
 const guard = new InputGuard(silentLogger, systemClock);
 

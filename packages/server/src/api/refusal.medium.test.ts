@@ -8,8 +8,8 @@ import {
   decodeHelloResponse,
   encodeHello,
   featureLevel,
-  HelloStatus,
   type GossipContact,
+  HelloStatus,
   takeHandshake,
 } from '../peers/handshake.js';
 

@@ -88,5 +88,8 @@ test('a node warns once of a limit that its host cannot hold beside the process'
   const logger = { ...silentLogger, warn: (_: object, line: string) => void lines.push(line) };
   const warnings = new LimitWarnings({ id: 'n1', asked: { maxBytes: undefined, eviction: undefined } }, logger);
   for (const mib of [64, 160, 160]) warnings.checkHost(mib * 2 ** 20, { memoryBytes: 2 ** 28, heapBytes: 2 ** 27 });
-  assert.match(lines.join('\n'), /^the memory limit is 160 MiB .* has only 256 MiB .* maxmemory 48mb, which evicts .*$/);
+  assert.match(
+    lines.join('\n'),
+    /^the memory limit is 160 MiB .* has only 256 MiB .* maxmemory 48mb, which evicts .*$/,
+  );
 });

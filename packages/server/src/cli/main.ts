@@ -115,7 +115,10 @@ function handleSignals(server: Server | EngineServer, logger: PinoLogger): void 
   const stop = (): void => {
     if (isStopping) return;
     isStopping = true;
-    setTimeout(() => exitWithError(logger, new Error(`shutdown timed out after ${stopTimeoutMs} ms`)), stopTimeoutMs).unref();
+    setTimeout(
+      () => exitWithError(logger, new Error(`shutdown timed out after ${stopTimeoutMs} ms`)),
+      stopTimeoutMs,
+    ).unref();
     server.stop().then(
       () => process.exit(0),
       (error) => exitWithError(logger, error),

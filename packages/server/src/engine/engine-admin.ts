@@ -31,12 +31,17 @@ export class EngineAdmin implements AdminHandler {
   }
 
   transferLeadership(): Promise<string> {
-    return Promise.reject(new DcacheError('unsupported', 'there is no leader with --engine; the engine elects its own primary'));
+    return Promise.reject(
+      new DcacheError('unsupported', 'there is no leader with --engine; the engine elects its own primary'),
+    );
   }
 
   async leave(id: string | undefined): Promise<() => void> {
     if (id === undefined || id === this.#node.settings.id) return this.#node.stop;
-    throw new DcacheError('unsupported', `nodes do not form a cluster with --engine; send the request directly to ${id}`);
+    throw new DcacheError(
+      'unsupported',
+      `nodes do not form a cluster with --engine; send the request directly to ${id}`,
+    );
   }
 
   async saveSnapshot(): Promise<SavedSnapshot> {
@@ -47,8 +52,8 @@ export class EngineAdmin implements AdminHandler {
     try {
       const store = await new EngineBackup(link, () => clock.wallMs(), logger, maxBytes).run();
       const entries = keyCountOf(store);
-const { liveBytes } = store.stats();
-const stampMs = store.nowMs;
+      const { liveBytes } = store.stats();
+      const stampMs = store.nowMs;
       const stored = store.snapshot();
       return {
         moment: { entries, liveBytes, id, cluster: undefined, appliedIndex: 0, appliedTerm: 0, stampMs },
@@ -84,7 +89,8 @@ const stampMs = store.nowMs;
   }
 
   #markBusy(): void {
-    if (this.#isBusy) throw new DcacheError('busy', 'this node is already saving or restoring a snapshot for another client');
+    if (this.#isBusy)
+      throw new DcacheError('busy', 'this node is already saving or restoring a snapshot for another client');
     this.#isBusy = true;
   }
 }

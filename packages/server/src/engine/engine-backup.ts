@@ -12,10 +12,10 @@ import {
 } from '@dcache/protocol/commands';
 import { type FunctionFlag, FunctionLibraries, fill, Stream } from '@dcache/redis';
 import { hasExpired, Store } from '@dcache/store';
-import { parseStoredType } from './media-type.js';
 import type { EngineLink } from './engine-link.js';
 import { bulkLane, describeKey, type UsedDatabase, usedDatabases } from './keyspace.js';
-import { isCompanionKey, companionKey, revisionOf } from './names.js';
+import { parseStoredType } from './media-type.js';
+import { companionKey, isCompanionKey, revisionOf } from './names.js';
 import { EngineError, type EngineReply } from './wire/reply.js';
 import { fieldsOf, textOf } from './wire/topology.js';
 
@@ -52,7 +52,7 @@ export class EngineBackup {
       throw new DcacheError(
         'unsupported',
         `the engine has keys in database ${unsupportedDatabase.database}, but snapshots support only databases 0 to ` +
-        `${databaseCount - 1}; move the keys, or use the engine's backup tools`,
+          `${databaseCount - 1}; move the keys, or use the engine's backup tools`,
       );
     this.#store.advance(this.#nowMs());
     await this.#copyLibraries();
@@ -146,7 +146,10 @@ export class EngineBackup {
       const { cause } = error as Error;
       // If the engine forbids or lacks this command, this node's clients cannot have functions.
       if (!(cause instanceof EngineError) || !/^(NOPERM|ERR unknown command)/.test(cause.message)) throw error;
-      this.#logger.info({ reason: cause.message }, "failed to list the engine's functions; saving the snapshot without them");
+      this.#logger.info(
+        { reason: cause.message },
+        "failed to list the engine's functions; saving the snapshot without them",
+      );
       return;
     }
     const all = (listed as readonly EngineReply[]).map(fieldsOf).map((library) => ({

@@ -36,7 +36,10 @@ export class EnginePages implements KeyScan {
           continue;
         }
         for (const key of keys.slice(0, remaining)) returned.add(fingerprintOf(key));
-        return { keys: await this.#describe(keys.slice(0, remaining)), cursor: formatCursor(engineCursor, node, returned) };
+        return {
+          keys: await this.#describe(keys.slice(0, remaining)),
+          cursor: formatCursor(engineCursor, node, returned),
+        };
       }
       found.push(...keys);
       returned = new Set();
@@ -68,7 +71,10 @@ async function read(
 ): Promise<[next: string, keys: readonly Uint8Array[]]> {
   const reply = await node.read(['SCAN', engineCursor, 'MATCH', patternOf(prefix), 'COUNT', `${count}`]);
   const [next, keys] = reply as unknown as readonly [Uint8Array, readonly Uint8Array[]];
-  return [Buffer.from(next).toString(), keys.filter((key) => !internalPrefix.equals(key.subarray(0, internalPrefix.length)))];
+  return [
+    Buffer.from(next).toString(),
+    keys.filter((key) => !internalPrefix.equals(key.subarray(0, internalPrefix.length))),
+  ];
 }
 
 /**

@@ -34,7 +34,9 @@ export class EngineRelay implements RespRelay {
 
   async start(): Promise<void> {
     await this.#link.listener.subscribe('subscribe', queryChannel, (_, message) => this.#onQuery(message));
-    await this.#link.listener.subscribe('subscribe', replyChannelOf(this.#name), (_, message) => this.#onReply(message));
+    await this.#link.listener.subscribe('subscribe', replyChannelOf(this.#name), (_, message) =>
+      this.#onReply(message),
+    );
   }
 
   send(): void {}

@@ -154,7 +154,7 @@ export class EngineRestore {
   async #restoreKey({ key: stored, expiresAtMs }: FrozenEntry, payload: Uint8Array): Promise<void> {
     const { link, clock } = this.#context;
     const database = databaseOf(stored);
-const key = Uint8Array.from(keyWithoutDatabase(stored));
+    const key = Uint8Array.from(keyWithoutDatabase(stored));
     this.#saved.delete(Uint8Array.from(stored));
     const nowMs = clock.wallMs();
     if (hasExpired(expiresAtMs, nowMs)) {

@@ -92,7 +92,8 @@ export class EngineStats {
     } catch (error) {
       // The engine is reachable, but this user may not call INFO, so there are no statistics.
       if ((error as DcacheError).cause instanceof EngineError) return;
-      if (!this.#isUnreachable) this.#logger.warn({ err: error }, 'the engine cannot be reached; requests will fail until it is back');
+      if (!this.#isUnreachable)
+        this.#logger.warn({ err: error }, 'the engine cannot be reached; requests will fail until it is back');
       this.#isUnreachable = true;
     } finally {
       this.#isRefreshing = false;

@@ -29,7 +29,8 @@ export function faultOf(thrown: unknown, isRead: boolean): Fault {
   }
   const message = errorOfScript(cause.message);
   const code = /^\w+/.exec(message)?.[0];
-  if (transientPattern.test(message)) return fault(true, 'no-leader', `the engine is temporarily unavailable: ${message}`);
+  if (transientPattern.test(message))
+    return fault(true, 'no-leader', `the engine is temporarily unavailable: ${message}`);
   switch (code) {
     case 'OOM':
       return fault(false, 'full', `the engine is full: ${message}`);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { slotOf } from '@dcache/redis';
-import { digestOf, isCompanionKey, companionKey, revisionFrom, revisionOf } from './names.js';
+import { companionKey, digestOf, isCompanionKey, revisionFrom, revisionOf } from './names.js';
 
 test('additional data of a key is in the same shard of the engine', () => {
   const text = (key: string): string => {

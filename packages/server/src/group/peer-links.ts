@@ -46,13 +46,17 @@ export function peersOf(
 /** Returns a node's current address from gossip. Falls back to the log if gossip does not list the node as alive. */
 function addressOf(group: Group, id: number): Address | undefined {
   const gossipMember = group.gossipOf(id);
-  const rpcAddr = gossipMember?.status === 'alive' ? gossipMember.rpcAddr : group.stateMachine.directory.get(id)?.rpcAddr;
+  const rpcAddr =
+    gossipMember?.status === 'alive' ? gossipMember.rpcAddr : group.stateMachine.directory.get(id)?.rpcAddr;
   return rpcAddr === undefined ? undefined : parseAddress(rpcAddr);
 }
 
 /** Returns the address at which a node with I/O threads accepts peers on its main thread. It uses the RPC host. */
 function directAddressOf(group: Group, id: number): Address | undefined {
   const gossipMember = group.gossipOf(id);
-  const host = gossipMember?.status === 'alive' && gossipMember.peerPort !== undefined ? parseAddress(gossipMember.rpcAddr)?.host : undefined;
+  const host =
+    gossipMember?.status === 'alive' && gossipMember.peerPort !== undefined
+      ? parseAddress(gossipMember.rpcAddr)?.host
+      : undefined;
   return host === undefined ? undefined : { host, port: gossipMember!.peerPort! };
 }

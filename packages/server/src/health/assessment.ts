@@ -47,7 +47,8 @@ export function assess(facts: ClusterFacts): Assessment {
     leader,
     confState,
     areLinked,
-    canCommit: (id) => memberOf(id).isAlive && memberOf(id).isConnected && memberOf(id).hasRoom && !memberOf(id).isLogStalled,
+    canCommit: (id) =>
+      memberOf(id).isAlive && memberOf(id).isConnected && memberOf(id).hasRoom && !memberOf(id).isLogStalled,
     backupVotesFor: (id) => memberOf(id).backup.canVote,
     mayFailOver: (id) => memberOf(id).isInMemory && memberOf(id).backup.reachesStore,
     reachesStore: (id) => memberOf(id).backup.reachesStore,
@@ -82,7 +83,8 @@ function outageOf(facts: ClusterFacts): string | undefined {
     const { length } = voters.filter(({ hasRoom, isConnected }) => hasRoom && isConnected);
     return `${length} of ${voters.length} voters have free disk space, so the cluster rejects writes; free up space or expand the volumes`;
   }
-  if (!facts.hasQuorum) return 'the cluster cannot accept writes, because the leader cannot reach a majority of the voters';
+  if (!facts.hasQuorum)
+    return 'the cluster cannot accept writes, because the leader cannot reach a majority of the voters';
   return facts.isCommitStalled ? stallMessage(!facts.hasDisks) : facts.rejection;
 }
 

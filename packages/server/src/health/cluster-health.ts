@@ -131,7 +131,9 @@ export class ClusterHealth {
     for (const [id, received] of this.#received) if (++received.age > maxMissedIntervals) this.#received.delete(id);
     const isReceiving = ({ id, matchIndex }: MemberProgress): boolean =>
       matchIndex < lastIndex && this.#transferring.has(id);
-    const indexes = progress.filter((member) => !isReceiving(member)).map(({ id, matchIndex }) => [id, matchIndex] as const);
+    const indexes = progress
+      .filter((member) => !isReceiving(member))
+      .map(({ id, matchIndex }) => [id, matchIndex] as const);
     this.#stalls.observe(indexes, lastIndex);
     const awaitsTransfer = progress.some((member) => !member.isLearner && isReceiving(member));
     if (!log.isLeader || awaitsTransfer) this.#commits.reset();

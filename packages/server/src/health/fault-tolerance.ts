@@ -26,7 +26,10 @@ export function toleratedFailures(facts: VoterFacts): number {
     return counted.some(facts.mayFailOver) ? Math.min(spare, counted.filter(facts.reachesStore).length - 1) : spare;
   };
   const { voters, votersOutgoing } = facts.confState;
-  return Math.max(0, Math.min(toleratedBy(voters), votersOutgoing.length > 0 ? toleratedBy(votersOutgoing) : voters.length));
+  return Math.max(
+    0,
+    Math.min(toleratedBy(voters), votersOutgoing.length > 0 ? toleratedBy(votersOutgoing) : voters.length),
+  );
 }
 
 /**

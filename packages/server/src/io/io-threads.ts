@@ -73,8 +73,7 @@ export class IoThreads implements ClientPort {
     const probe = new Mux({ routes: [] });
     const bound = await probe.listen(host, port);
     probe.close();
-    for (let slot = 0; slot < this.#options.settings.ioThreads; slot++)
-      if (!this.#threads.has(slot)) this.#start(slot);
+    for (let slot = 0; slot < this.#options.settings.ioThreads; slot++) if (!this.#threads.has(slot)) this.#start(slot);
     this.#addresses.push([host, bound.port]);
     await Promise.all([...this.#threads.values()].map((thread) => thread.listen(host, bound.port)));
     return bound;
@@ -232,7 +231,9 @@ export class IoThreads implements ClientPort {
       if (this.#addresses.length === 0 || this.#threads.has(slot)) return;
       const thread = this.#start(slot);
       for (const [host, port] of this.#addresses)
-        thread.listen(host, port).catch((fault: Error) => logger.error({ err: fault }, 'an I/O thread failed to listen'));
+        thread
+          .listen(host, port)
+          .catch((fault: Error) => logger.error({ err: fault }, 'an I/O thread failed to listen'));
     });
   }
 }

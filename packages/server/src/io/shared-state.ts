@@ -100,7 +100,6 @@ export class SharedState {
 
   /** Resets the counters of a thread that has ended. */
   clear(slot: number): void {
-    for (const count of Object.values(Count))
-      Atomics.store(this.#words, (headBytes + slot * cellBytes) / 4 + count, 0);
+    for (const count of Object.values(Count)) Atomics.store(this.#words, (headBytes + slot * cellBytes) / 4 + count, 0);
   }
 }

@@ -22,7 +22,7 @@ export async function describeTakenPorts(
   // The other process may have ended meanwhile.
   if (taken.length === 0) return error;
   const verb = taken.length === 1 ? 'is' : 'are';
-const alternative = taken.length === 1 ? 'another port' : 'other ports';
+  const alternative = taken.length === 1 ? 'another port' : 'other ports';
   const message = `${taken.join(' and ')} ${verb} in use by another process; choose ${alternative}, or stop that process`;
   return new StartError('address-in-use', message, { cause: error });
 }

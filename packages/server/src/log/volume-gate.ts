@@ -66,7 +66,10 @@ export class VolumeGate {
 
   /** Whether these commands may use the last space of a full disk. */
   freesSpace(commands: readonly Command[]): boolean {
-    return commands.some(({ type }) => type !== CommandType.touch) && commands.every((command) => this.#growthOf(command) <= 0);
+    return (
+      commands.some(({ type }) => type !== CommandType.touch) &&
+      commands.every((command) => this.#growthOf(command) <= 0)
+    );
   }
 
   /** Estimates the bytes that a command adds. Replacing a value counts as growth, as it does when Redis is full. */

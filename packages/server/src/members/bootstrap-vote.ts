@@ -52,7 +52,8 @@ export class BootstrapVote {
     const [lower] = participants.filter(({ name }) => name < this.#name).sort((a, b) => (a.name < b.name ? -1 : 1));
     const obstacle = founder
       ? `${founder.name} has a cluster, or is about to bootstrap one`
-      : (this.#describeShortfall(participants, alive.length + 1, listed) ?? (lower && `${lower.name} will bootstrap the cluster`));
+      : (this.#describeShortfall(participants, alive.length + 1, listed) ??
+        (lower && `${lower.name} will bootstrap the cluster`));
 
     const backed = this.#backed;
     if (backed && backed.name !== this.#name && isClaimActive(backed, others)) {

@@ -122,7 +122,10 @@ test('a node with client writes keeps its name against a node of another cluster
     clock.pass(1_000);
   }
   assert.equal(said.length, 1);
-  assert.match(said[0]!, /^gossip discovered a node in cluster cccc that is also named me; .*keeps its name, because clients have written/);
+  assert.match(
+    said[0]!,
+    /^gossip discovered a node in cluster cccc that is also named me; .*keeps its name, because clients have written/,
+  );
   assert.equal(keeps('cccc'), true);
   assert.deepEqual([said.length, ended], [2, []]);
 });

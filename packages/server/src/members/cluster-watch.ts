@@ -216,8 +216,8 @@ export class ClusterWatch {
         new StartError(
           'foreign',
           `this node bootstrapped cluster ${own} alone, but cluster ${cluster} of ${nodes} already existed; they ` +
-        `share no data. To join that cluster, start this node with ${settingName('join')}, with or without ` +
-        bootstrapName(),
+            `share no data. To join that cluster, start this node with ${settingName('join')}, with or without ` +
+            bootstrapName(),
         ),
       );
     } else if (log.isDurable && joins) {
@@ -228,8 +228,8 @@ export class ClusterWatch {
           new StartError(
             'foreign',
             `${settingName('data-dir')} ${log.dataDir} belongs to cluster ${own}, but ${settingName('join')} points ` +
-        `to cluster ${cluster} of ${nodes}; nothing was changed. Use a different ${settingName('data-dir')}, or ` +
-        "the addresses of this node's own cluster",
+              `to cluster ${cluster} of ${nodes}; nothing was changed. Use a different ${settingName('data-dir')}, or ` +
+              "the addresses of this node's own cluster",
           ),
         );
     }
@@ -311,7 +311,7 @@ export class ClusterWatch {
         logger.error(
           { name },
           `${name} runs with --standalone and will not add this node; start ${name} with ${bootstrapName()} ` +
-        `instead, or change this node's ${settingName('join')}`,
+            `instead, or change this node's ${settingName('join')}`,
         );
     }
   }

@@ -65,7 +65,9 @@ export async function isElectedToBootstrap(node: ExpectingNode): Promise<boolean
       if (JSON.stringify(vote.announcement) !== before) node.announce();
       if (clock.monotonicMs() < logAtMs) continue;
       logAtMs = clock.monotonicMs() + logAgainMs;
-      const obstacle = isChosen ? `no response from ${silent.join(', ')}, which may already have a cluster` : vote.obstacle;
+      const obstacle = isChosen
+        ? `no response from ${silent.join(', ')}, which may already have a cluster`
+        : vote.obstacle;
       logger.warn({ id: name, waitsForPeers: true }, `waiting for a cluster: ${obstacle}`);
     }
     return false;

@@ -3,7 +3,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { reasonToSkipWait, consumeFirstStartFile } from './first-start.js';
+import { consumeFirstStartFile, reasonToSkipWait } from './first-start.js';
 
 test('the file of a first start counts once, and one that cannot be deleted is an error', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'dcache-first-'));

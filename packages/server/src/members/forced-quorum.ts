@@ -30,7 +30,8 @@ export async function forceQuorum({ log, recovery, members, clock }: ForcedQuoru
     const gossip = members();
     const reports = recovery.survey(gossip);
     const memberWithLeader = gossip.find(({ raftId }) => reports.get(raftId)?.hasLeader);
-    if (memberWithLeader) throw preconditionError(`${memberWithLeader.name} has a leader, so the cluster has not lost its majority`);
+    if (memberWithLeader)
+      throw preconditionError(`${memberWithLeader.name} has a leader, so the cluster has not lost its majority`);
     for (const id of reports.keys()) remaining.add(id);
   }
   const { voters } = log.status().confState;
@@ -43,6 +44,7 @@ export async function forceQuorum({ log, recovery, members, clock }: ForcedQuoru
     recovery.survey(members(), remaining);
     obstacle = recovery.force(remaining);
   }
-  const why = voters.length === 0 ? 'this node has no data; run the command on a node that has data' : obstacle || 'try again';
+  const why =
+    voters.length === 0 ? 'this node has no data; run the command on a node that has data' : obstacle || 'try again';
   throw new DcacheError('no-leader', `the ${remaining.size} remaining nodes failed to elect a leader: ${why}`);
 }

@@ -75,8 +75,7 @@ export async function shouldBootstrap(node: BootstrapCandidate): Promise<boolean
       node.announce('founds');
       return true;
     }
-    if (other !== waitsFor)
-      logger.info({ id: name, founder: other }, `waiting for ${other} to bootstrap the cluster`);
+    if (other !== waitsFor) logger.info({ id: name, founder: other }, `waiting for ${other} to bootstrap the cluster`);
     waitsFor = other;
     await pause(clock, searchPollMs);
   }

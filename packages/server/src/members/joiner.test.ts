@@ -167,7 +167,10 @@ test('if the stream is closed without a response, the error names the probable r
   const { said, joiner, fail } = make([two[0]!]);
   joiner.start();
   fail(a, `${a} hung up without a response`, 'closed');
-  assert.match(said.warn[0]!, /use the port of the other node's --addr, not its --rpc-port, and the same --encrypt key/);
+  assert.match(
+    said.warn[0]!,
+    /use the port of the other node's --addr, not its --rpc-port, and the same --encrypt key/,
+  );
 });
 
 test('the number of different logged errors is limited', () => {

@@ -120,7 +120,10 @@ export class Joiner {
     this.#fault = fault;
     if (!isNew(this.#logged, fault)) return;
     const retryNote = `retrying about every ${lastWaitMs / 1000} s`;
-    this.#logger.warn({ waitsForPeers: true }, `cannot reach any peer at ${this.#addresses.join(', ')}; ${retryNote} (${fault})`);
+    this.#logger.warn(
+      { waitsForPeers: true },
+      `cannot reach any peer at ${this.#addresses.join(', ')}; ${retryNote} (${fault})`,
+    );
   }
 
   #logMissing(address: string): void {
@@ -128,8 +131,7 @@ export class Joiner {
     if (isSelf) return;
     const logged = this.#loggedMissing.get(address) ?? new Set();
     this.#loggedMissing.set(address, logged);
-    if (isNew(logged, fault))
-      this.#logger.info({ address, fault }, 'failed to join a node at this address; retrying');
+    if (isNew(logged, fault)) this.#logger.info({ address, fault }, 'failed to join a node at this address; retrying');
   }
 }
 
@@ -145,6 +147,6 @@ function withCause(fault: string): string {
   // bytes.
   return (
     `${fault}; use the port of the other node's ${settingName('addr')}, not its ${settingName('rpc-port')}, ` +
-        `and the same ${settingName('encrypt')} key`
+    `and the same ${settingName('encrypt')} key`
   );
 }

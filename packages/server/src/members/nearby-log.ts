@@ -149,7 +149,8 @@ export class NearbyLog {
     const { term, lastIndex, lastTerm, confState } = log.node.status();
     if (!confState.learners.includes(log.id)) return;
     const request = new ByteWriter(24).u64(term).u64(lastIndex).u64(lastTerm).copy();
-    if (links.sendFrame(this.#source, ForwardFrame.logRequest, request) === 'sent') this.#requestedMs = clock.monotonicMs();
+    if (links.sendFrame(this.#source, ForwardFrame.logRequest, request) === 'sent')
+      this.#requestedMs = clock.monotonicMs();
   }
 
   /** Chooses a source. Returns undefined if this node is a voter or has no leader, or if no voter is suitable. */

@@ -39,11 +39,14 @@ export class PoolMerger {
    * contacted recently.
    */
   mergeAt(name: string, stranger: Stranger | undefined): void {
-    if (this.#isStopped || stranger?.name !== name || this.#contacted.has(name) || this.#contacted.size >= maxContacted) return;
+    if (this.#isStopped || stranger?.name !== name || this.#contacted.has(name) || this.#contacted.size >= maxContacted)
+      return;
     const address = this.#addressOf(stranger);
     if (address === undefined) return;
     const abort = new AbortController();
-    const cancelTimeout = this.#clock.after(joinTimeoutMs, () => abort.abort(new Error(`no response within ${joinTimeoutMs} ms`)));
+    const cancelTimeout = this.#clock.after(joinTimeoutMs, () =>
+      abort.abort(new Error(`no response within ${joinTimeoutMs} ms`)),
+    );
     const cancelCooldown = this.#clock.after(cooldownMs, () => void this.#contacted.delete(name));
     this.#contacted.set(name, () => {
       cancelTimeout();
@@ -52,9 +55,7 @@ export class PoolMerger {
     });
     this.#serf
       .join([address], { signal: abort.signal })
-      .catch((error: unknown) =>
-        this.#logger.debug({ err: error, name, address }, 'failed to contact an unknown node'),
-      )
+      .catch((error: unknown) => this.#logger.debug({ err: error, name, address }, 'failed to contact an unknown node'))
       .finally(cancelTimeout);
   }
 

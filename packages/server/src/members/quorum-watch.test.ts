@@ -67,10 +67,7 @@ test('the loss is logged after some time and again every five minutes, and ends 
   assert.deepEqual([said, told, watch.fault], [[], [], undefined], 'not at once');
   clock.pass(settleMs);
   assert.equal(said.length, 1);
-  assert.match(
-    said[0]!,
-    /^cluster c cannot elect a leader: n1, n2, 2 of its 3 voters, were restarted without/,
-  );
+  assert.match(said[0]!, /^cluster c cannot elect a leader: n1, n2, 2 of its 3 voters, were restarted without/);
   assert.match(
     said[0]!,
     /"Lost quorum" in docs\/operations\.md\. The cluster cannot recover automatically: n1 keeps its log on disk$/,

@@ -31,7 +31,9 @@ export function lostVoters({ confState, identityOf, gossip, hasStopped }: Quorum
   const nameOfLost = (id: number): string | undefined => {
     const name = identityOf(id)?.name;
     if (hasStopped(id)) return name;
-    const isRestarted = gossip.some((member) => member.name === name && member.status === 'alive' && member.raftId !== id);
+    const isRestarted = gossip.some(
+      (member) => member.name === name && member.status === 'alive' && member.raftId !== id,
+    );
     return isRestarted && !gossip.some((member) => member.raftId === id) ? name : undefined;
   };
   // During a configuration change both majorities are needed.
@@ -109,12 +111,12 @@ export class QuorumWatch {
     if (nowMs - this.#sinceMs < settleMs) return;
     if (this.#fault === undefined) announce(true);
     const verb = lost.length === 1 ? 'was' : 'were';
-const pronoun = lost.length === 1 ? 'its' : 'their';
+    const pronoun = lost.length === 1 ? 'its' : 'their';
     this.#fault =
       `cluster ${cluster()} cannot elect a leader: ${lost.join(', ')}, ${lost.length} of its ${voters} voters, ` +
-        `${verb} restarted without ${pronoun} data, or stopped permanently. If the data still exists, start them ` +
-        `with their original ${settingName('data-dir')}. Otherwise, save this node's data before you stop it; ` +
-        `see "Lost quorum" in docs/operations.md. The cluster cannot recover automatically: ${obstacle}`;
+      `${verb} restarted without ${pronoun} data, or stopped permanently. If the data still exists, start them ` +
+      `with their original ${settingName('data-dir')}. Otherwise, save this node's data before you stop it; ` +
+      `see "Lost quorum" in docs/operations.md. The cluster cannot recover automatically: ${obstacle}`;
     if (this.#loggedMs !== undefined && nowMs - this.#loggedMs < logAgainMs) return;
     this.#loggedMs = nowMs;
     logger.error({ cluster: cluster(), lost }, this.#fault);

@@ -57,7 +57,11 @@ test('a minority without data is no reason', () => {
 });
 
 for (const [why, members, obstacle] of [
-  ['a failed node may return with its data', { 'n2=22': {}, 'n3=3 failed': undefined }, /^n3 is not responding, and may/],
+  [
+    'a failed node may return with its data',
+    { 'n2=22': {}, 'n3=3 failed': undefined },
+    /^n3 is not responding, and may/,
+  ],
   ['a node that gossip has forgotten may run elsewhere', { 'n2=22': {} }, /^n3 is not responding, and may have newer/],
   ['a node must say itself that it is empty', { 'n2=22': {}, 'n3=33': undefined }, /^n3 is not responding/],
   [

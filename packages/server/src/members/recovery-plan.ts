@@ -79,24 +79,28 @@ export function planRecovery(view: RecoveryView): RecoveryPlan {
   if (configurations.some(({ votersOutgoing }) => votersOutgoing.length > 0))
     return { obstacle: 'a membership change is incomplete' };
   const isRunning = (id: NodeId): boolean =>
-    id === selfId || (!leaveNotices.has(id) && gossip.some((member) => member.raftId === id && member.status === 'alive'));
+    id === selfId ||
+    (!leaveNotices.has(id) && gossip.some((member) => member.raftId === id && member.status === 'alive'));
   const lost = voters.filter((id) => !isRunning(id));
   const unknown = lost.find((id) => !leaveNotices.has(id) && !isRestarted(view, id));
-  if (unknown !== undefined && !view.isForced) return { obstacle: unresponsiveObstacle(identityOf(unknown)?.name ?? unknown) };
+  if (unknown !== undefined && !view.isForced)
+    return { obstacle: unresponsiveObstacle(identityOf(unknown)?.name ?? unknown) };
   if (2 * lost.length < voters.length) return { obstacle: '' };
 
   // An acknowledged write is on a majority. So among half of the voters, the newest log contains all of them.
   const isHalf = (counts: (id: NodeId) => boolean): boolean =>
     configurations.every((config) => 2 * config.voters.filter(counts).length >= config.voters.length);
   const isHalfRunning = isHalf(isRunning);
-  const competes = (id: NodeId): boolean => !isHalfRunning || configurations.some((config) => config.voters.includes(id));
+  const competes = (id: NodeId): boolean =>
+    !isHalfRunning || configurations.some((config) => config.voters.includes(id));
   if (!competes(selfId)) return { obstacle: 'the remaining voters can elect a leader' };
   const obstacle = findObstacle(view, competes);
   if (obstacle !== undefined) return { obstacle };
   if (view.isForced) return { lost, keepsData: true };
 
   // A leave notice counts as a vote for any log that is at least as new, unless a lost member led without a majority.
-  const isCovered = (id: NodeId): boolean => isRunning(id) || compare(leaveNotices.get(id) ?? unknownLogEnd, view.own) <= 0;
+  const isCovered = (id: NodeId): boolean =>
+    isRunning(id) || compare(leaveNotices.get(id) ?? unknownLogEnd, view.own) <= 0;
   // With the vote of the backup, a lost partner may have continued alone. Only the backup knows that.
   if (view.hasWitness && configurations.some((config) => config.voters.length === 2 && !config.voters.every(isCovered)))
     return { lost, keepsData: false };
@@ -150,7 +154,8 @@ function findObstacle(view: RecoveryView, competes: (id: NodeId) => boolean): st
     if (order > 0) return `${name} has a newer log, and is responsible for the recovery`;
     // Break ties so that only one learner tries to lead, because it may not need any votes.
     const isBefore = voters.includes(raftId) || (learners.includes(raftId) && raftId < selfId);
-    if (order === 0 && isBefore && !voters.includes(selfId)) return `${name} has the same log, and is responsible for the recovery`;
+    if (order === 0 && isBefore && !voters.includes(selfId))
+      return `${name} has the same log, and is responsible for the recovery`;
   }
   return undefined;
 }

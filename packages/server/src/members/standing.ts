@@ -28,7 +28,8 @@ export function hasDeadVoter(standing: Standing): boolean {
 export function isVoteNeeded(standing: Standing): boolean {
   const { selfId, confState, gossip } = standing;
   const { voters } = confState;
-  const isStopping = (id: number): boolean => id === selfId || gossip.some((member) => member.raftId === id && member.isStopping);
+  const isStopping = (id: number): boolean =>
+    id === selfId || gossip.some((member) => member.raftId === id && member.isStopping);
   const running = runningVoters(standing);
   if (!voters.includes(selfId) || 2 * running.length <= voters.length || running.every(isStopping)) return false;
   const rest = running.filter((id) => id > selfId || !isStopping(id)).length;

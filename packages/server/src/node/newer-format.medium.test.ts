@@ -112,10 +112,7 @@ test('a node whose name file has a newer format does not start and reports this;
   await durable(async ({ start, folder }) => {
     const path = join(folder, 'dcache.json');
     for (const [text, message] of [
-      [
-        '{"format":2,"id":"n1"}',
-        /dcache\.json has format 2, but this version reads format 1; run the newer version/,
-      ],
+      ['{"format":2,"id":"n1"}', /dcache\.json has format 2, but this version reads format 1; run the newer version/],
       ['{"format":1}', /dcache\.json is damaged/],
       ['null', /dcache\.json is damaged/],
       ['{"form', /dcache\.json is damaged/],

@@ -66,26 +66,26 @@ export class ServerNode {
   #isReplaced = false;
 
   constructor(nodeContext: NodeContext, context: ServerContext, owner: NodeOwner) {
-const { clock, metrics } = nodeContext;
-this.#nodeContext = nodeContext;
-this.#owner = owner;
-this.#onFatal = context.onFatal ?? throwFatal;
-const sharing = new StoreSharing();
-this.member = this.#createMember(context, sharing);
-const { localNode, group, backup } = this.member;
+    const { clock, metrics } = nodeContext;
+    this.#nodeContext = nodeContext;
+    this.#owner = owner;
+    this.#onFatal = context.onFatal ?? throwFatal;
+    const sharing = new StoreSharing();
+    this.member = this.#createMember(context, sharing);
+    const { localNode, group, backup } = this.member;
     if (context.onDataLost && !backup) onRenewal(group, context.onDataLost);
 
     // This also covers leader changes, which embedded nodes announce through gossip.
     localNode.onGossip(() => localNode.membersOf(localNode.log?.cluster).length > 0 && metrics.slow.expectDelays());
-this.#isCaughtUp = readinessOf(group, () => this.lifecycle.isServing && !this.member.isStandby, clock);
-this.diagnostics = this.#createDiagnostics(context);
+    this.#isCaughtUp = readinessOf(group, () => this.lifecycle.isServing && !this.member.isStandby, clock);
+    this.diagnostics = this.#createDiagnostics(context);
     // The backup already logs why the node is restoring or on standby.
     const needsNoReport = (): boolean =>
       this.diagnostics.isReady || (backup?.failover.view().state ?? 'active') !== 'active';
     this.#readiness = new ReadinessReporter({ ...nodeContext, localNode, group, isReady: needsNoReport });
-this.watches = this.#createWatches();
-this.apiServer = this.#createApiServer(context, sharing);
-this.lifecycle = this.#createLifecycle();
+    this.watches = this.#createWatches();
+    this.apiServer = this.#createApiServer(context, sharing);
+    this.lifecycle = this.#createLifecycle();
   }
 
   /**
@@ -105,13 +105,13 @@ this.lifecycle = this.#createLifecycle();
     };
   }
 
-#createMember(context: ServerContext, sharing: StoreSharing): ClusterNode {
-const nodeContext = this.#nodeContext;
-const owner = this.#owner;
-const { settings, clock, metrics } = nodeContext;
-const { platform } = owner;
-const hasThreads = settings.ioThreads > 0;
-return new ClusterNode({
+  #createMember(context: ServerContext, sharing: StoreSharing): ClusterNode {
+    const nodeContext = this.#nodeContext;
+    const owner = this.#owner;
+    const { settings, clock, metrics } = nodeContext;
+    const { platform } = owner;
+    const hasThreads = settings.ioThreads > 0;
+    return new ClusterNode({
       ...nodeContext,
       onFatal: (error) => this.#fail(error),
       yieldsToOlderCluster: context.yieldsToOlderCluster,
@@ -142,11 +142,11 @@ return new ClusterNode({
         owner.onRestart(restart);
       },
     });
-}
+  }
 
-#createDiagnostics(context: ServerContext): NodeDiagnostics {
-const { localNode, group, backup } = this.member;
-return new NodeDiagnostics(this.#nodeContext, context, {
+  #createDiagnostics(context: ServerContext): NodeDiagnostics {
+    const { localNode, group, backup } = this.member;
+    return new NodeDiagnostics(this.#nodeContext, context, {
       isReady: () => this.#canServe() && this.#isReady(),
       servers: () => group.requests.servers(),
       cluster: () => localNode.log?.cluster,
@@ -155,11 +155,11 @@ return new NodeDiagnostics(this.#nodeContext, context, {
       store: () => group.stateMachine.store,
       apiServer: () => this.apiServer,
     });
-}
+  }
 
-#createWatches(): WatchService {
-const { localNode, group } = this.member;
-return new WatchService({
+  #createWatches(): WatchService {
+    const { localNode, group } = this.member;
+    return new WatchService({
       watches: group.changes.watches,
       clock: this.#nodeContext.clock,
       cluster: () => localNode.log?.cluster,
@@ -168,20 +168,20 @@ return new WatchService({
       hasLeader: () => this.#canServe(),
       onCutOff: group.changes.interrupt,
     });
-}
+  }
 
-#createApiServer(context: ServerContext, sharing: StoreSharing): ApiServer {
-const nodeContext = this.#nodeContext;
-const owner = this.#owner;
-const { settings, security } = nodeContext;
-const { platform } = owner;
-const { application, onLeft } = context;
-const { member, diagnostics, watches } = this;
-const { localNode, group, backup } = member;
-const { links, requests, relay, near, time } = group;
-const leave = (): void => void owner.leave().then(onLeft, this.#onFatal);
-const admin = new Admin(group, localNode.serf, diagnostics, nodeContext, leave);
-return new ApiServer({
+  #createApiServer(context: ServerContext, sharing: StoreSharing): ApiServer {
+    const nodeContext = this.#nodeContext;
+    const owner = this.#owner;
+    const { settings, security } = nodeContext;
+    const { platform } = owner;
+    const { application, onLeft } = context;
+    const { member, diagnostics, watches } = this;
+    const { localNode, group, backup } = member;
+    const { links, requests, relay, near, time } = group;
+    const leave = (): void => void owner.leave().then(onLeft, this.#onFatal);
+    const admin = new Admin(group, localNode.serf, diagnostics, nodeContext, leave);
+    return new ApiServer({
       ...nodeContext,
       handler: requests,
       data: requests,
@@ -221,14 +221,14 @@ return new ApiServer({
         },
       }),
     });
-}
+  }
 
-#createLifecycle(): Lifecycle {
-const nodeContext = this.#nodeContext;
-const { security, logger } = nodeContext;
-const { member } = this;
-const { localNode, group, backup } = member;
-return new Lifecycle(nodeContext, {
+  #createLifecycle(): Lifecycle {
+    const nodeContext = this.#nodeContext;
+    const { security, logger } = nodeContext;
+    const { member } = this;
+    const { localNode, group, backup } = member;
+    return new Lifecycle(nodeContext, {
       requests: group.requests,
       apiServer: this.apiServer,
       startUp: () => this.#startUp(),
@@ -236,7 +236,8 @@ return new Lifecycle(nodeContext, {
         this.#readiness.stop();
         return member.resign();
       },
-      linger: async (signal) => (member.isStandby ? undefined : waitUntilSafeToStop(nodeContext, group, localNode, signal)),
+      linger: async (signal) =>
+        member.isStandby ? undefined : waitUntilSafeToStop(nodeContext, group, localNode, signal),
       interrupt: () => {
         this.#readiness.stop();
         member.interrupt();
@@ -254,32 +255,32 @@ return new Lifecycle(nodeContext, {
         if (this.#isReplaced && member.outage) group.stateMachine.store.clear();
       },
     });
-}
+  }
 
-#whyStuck(): string | undefined {
-const { group } = this.member;
-return group.health.node.whyStuck;
-}
+  #whyStuck(): string | undefined {
+    const { group } = this.member;
+    return group.health.node.whyStuck;
+  }
 
-/** Whether clients should use this node. All probes and PING share this rule. */
-#canServe(): boolean {
-return this.member.group.hasLeader && this.member.isAvailable && this.#whyStuck() === undefined;
-}
+  /** Whether clients should use this node. All probes and PING share this rule. */
+  #canServe(): boolean {
+    return this.member.group.hasLeader && this.member.isAvailable && this.#whyStuck() === undefined;
+  }
 
-/** Clients held during a failover are released when this returns true, so it must check every readiness condition. */
-#isReady(): boolean {
-const { capacity } = this.member;
-if (!capacity.hasTried) capacity.poll();
-return this.#isCaughtUp() && (capacity.hasTried || !this.#nodeContext.settings.followsOptions);
-}
+  /** Clients held during a failover are released when this returns true, so it must check every readiness condition. */
+  #isReady(): boolean {
+    const { capacity } = this.member;
+    if (!capacity.hasTried) capacity.poll();
+    return this.#isCaughtUp() && (capacity.hasTried || !this.#nodeContext.settings.followsOptions);
+  }
 
-#onAvailability(availability: Availability): void {
-this.member.outage?.update();
-if (!this.#respApi) return;
-this.#respApi.setAvailability(availability);
-if (availability.kind === 'failing-over') this.#owner.waitingClients.hold();
-else this.#owner.waitingClients.release();
-}
+  #onAvailability(availability: Availability): void {
+    this.member.outage?.update();
+    if (!this.#respApi) return;
+    this.#respApi.setAvailability(availability);
+    if (availability.kind === 'failing-over') this.#owner.waitingClients.hold();
+    else this.#owner.waitingClients.release();
+  }
 
   async #startUp(): Promise<void> {
     const { member, lifecycle } = this;
@@ -315,7 +316,9 @@ else this.#owner.waitingClients.release();
     const { inMemory, dataDir } = this.#nodeContext.settings;
     if (error instanceof SupersededError || error instanceof AbandonedError) void this.#yield(error);
     else
-      this.#onFatal(inMemory ? this.#owner.platform.withRescue(error, this.member.group.stateMachine.store, dataDir) : error);
+      this.#onFatal(
+        inMemory ? this.#owner.platform.withRescue(error, this.member.group.stateMachine.store, dataDir) : error,
+      );
   }
 
   /**

@@ -321,7 +321,9 @@ test('a founder with data does not end when nodes of another cluster join its go
   await own.write(set('k', 'kept'));
   const { server: third } = await make('n3', { join: [addr, ownAddr] });
   await third.start();
-  await until('it has seen them', () => said.some((line) => /stays in it, because clients have written to it/.test(line)));
+  await until('it has seen them', () =>
+    said.some((line) => /stays in it, because clients have written to it/.test(line)),
+  );
   await until('all of them', () => third.servers().length === 3);
   assert.deepEqual(ended, []);
   assert.equal(await read(own, 'k', ReadLevel.linearizable), 'kept');

@@ -14,7 +14,7 @@ const departureMessage = {
 
 const stillNeeded =
   'stopping but remaining a member, because no leader removed this node and the others may need its vote; ' +
-        'if the cluster is unavailable, restart this node or the missing nodes';
+  'if the cluster is unavailable, restart this node or the missing nodes';
 const noCluster = 'stopping; this node did not belong to a cluster';
 
 /**

@@ -32,7 +32,8 @@ export function standardError(): LogTarget {
   }
   return {
     writeSync: (bytes) => writeNow(2, bytes),
-    writeInThread: (bytes, done) => write(2, bytes, (error, written) => done(error ? bytesToDiscard(error, bytes) : written)),
+    writeInThread: (bytes, done) =>
+      write(2, bytes, (error, written) => done(error ? bytesToDiscard(error, bytes) : written)),
   };
 }
 

@@ -144,11 +144,7 @@ function serverFamilies({ isReady, sessions, revision, stampMs, droppedLogLines,
       Math.floor(revision / renewedBy),
     ),
     gauge('dcache_log_time_seconds', 'Log time of the last applied entry, as Unix time.', stampMs / 1_000),
-    counter(
-      'dcache_logger_lines_dropped_total',
-      'Log lines dropped because the output was too slow.',
-      droppedLogLines,
-    ),
+    counter('dcache_logger_lines_dropped_total', 'Log lines dropped because the output was too slow.', droppedLogLines),
     gauge('mux_connections', 'Open connections on the RPC port.', mux.open),
     counter(
       'mux_connections_accepted_total',
@@ -211,7 +207,11 @@ function raftFamilies({ raft, nameOf, failedMembers }: NodeStats): Family[] {
           value: Math.max(0, status.lastIndex - matchIndex),
         })),
     ),
-    counter('raft_leader_changes_total', 'Leader changes seen by this node, including losses of the leader.', stats.leaderChanges),
+    counter(
+      'raft_leader_changes_total',
+      'Leader changes seen by this node, including losses of the leader.',
+      stats.leaderChanges,
+    ),
     counter(
       'raft_timeout_elections_total',
       'Elections that this node has won after a timeout, not by a transfer.',
@@ -225,7 +225,11 @@ function raftFamilies({ raft, nameOf, failedMembers }: NodeStats): Family[] {
     ),
     gauge('raft_proposals_pending', 'Entries proposed on this node and not yet applied.', stats.pendingProposals),
     gauge('raft_reads_pending', 'Reads waiting for confirmation from a quorum.', stats.pendingReads),
-    counter('raft_read_rounds_total', 'Quorum round trips for reads. Many reads can share one round trip.', stats.readRounds),
+    counter(
+      'raft_read_rounds_total',
+      'Quorum round trips for reads. Many reads can share one round trip.',
+      stats.readRounds,
+    ),
     counter('raft_applied_entries_total', 'Entries applied since startup.', stats.appliedEntries),
     counter('raft_messages_sent_total', 'Messages sent to other nodes.', stats.messagesSent),
     counter('raft_messages_received_total', 'Messages received from other nodes.', stats.messagesReceived),
@@ -235,7 +239,11 @@ function raftFamilies({ raft, nameOf, failedMembers }: NodeStats): Family[] {
     counter('raft_snapshots_written_total', 'Snapshots written by this node.', stats.snapshotsWritten),
     gauge('raft_log_bytes', 'Size of the log in bytes.', stats.logBytes),
     gauge('raft_tick_delay_max_seconds', 'Maximum observed event loop delay.', stats.maxTickDelaySeconds),
-    latency('raft_commit_latency_seconds', 'Time from proposing an entry to applying it on this node.', 'commitLatency'),
+    latency(
+      'raft_commit_latency_seconds',
+      'Time from proposing an entry to applying it on this node.',
+      'commitLatency',
+    ),
     latency('raft_append_latency_seconds', 'Time for a log write to become durable.', 'appendLatency'),
   ];
 }

@@ -112,8 +112,10 @@ export class ReadinessReporter {
         `this node had left cluster ${cluster}, and needs a leader to rejoin it; if all members were shut down, ` +
         `start the one that stopped last, which has the latest data; ${this.#describePool()}`
       );
-    return `no leader has added this node to cluster ${cluster}; ${this.#describePool()}. Check the logs of this node and the ` +
-        'leader; common causes are a blocked connection and mismatched certificates or keys';
+    return (
+      `no leader has added this node to cluster ${cluster}; ${this.#describePool()}. Check the logs of this node and the ` +
+      'leader; common causes are a blocked connection and mismatched certificates or keys'
+    );
   }
 
   /** Returns advice on forcing a takeover. It includes the address, because an embedded node has a random port. */
@@ -121,8 +123,10 @@ export class ReadinessReporter {
     const { settings, localNode } = this.#options;
     const address = settings.resp ? parseAddress(localNode.rpcAddr ?? '') : undefined;
     if (address === undefined) return '';
-    return '. Only if the missing members are permanently lost, run this command to continue without them: ' +
-        `redis-cli -h ${address.host} -p ${address.port} CLUSTER FAILOVER TAKEOVER`;
+    return (
+      '. Only if the missing members are permanently lost, run this command to continue without them: ' +
+      `redis-cli -h ${address.host} -p ${address.port} CLUSTER FAILOVER TAKEOVER`
+    );
   }
 
   /** Members that announce that the cluster has lost its majority permanently. */

@@ -18,8 +18,8 @@ export interface RequestSample extends RequestTotals {
 
 export function requestTotals(metrics: RequestMetrics): RequestTotals {
   let reads = 0;
-let writes = 0;
-let seconds = 0;
+  let writes = 0;
+  let seconds = 0;
   for (const series of metrics.series) {
     const effect = metrics.effectOf(series);
     if (effect === undefined) continue;

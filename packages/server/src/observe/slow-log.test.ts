@@ -76,5 +76,8 @@ test('an old burst of slow requests does not hide newer requests', () => {
   for (let i = 0; i < 20; i++) metrics.done(series, 0, {}, 900);
   for (let minute = 0; minute < 11; minute++) clock.pass(60_000);
   metrics.done(series, 0, {}, 50);
-  assert.deepEqual(log.slowest().map(({ ms }) => ms), [50]);
+  assert.deepEqual(
+    log.slowest().map(({ ms }) => ms),
+    [50],
+  );
 });

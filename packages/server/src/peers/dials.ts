@@ -139,8 +139,7 @@ export class Dials {
         dial.retryMs = Math.min(lastRetryMs, dial.retryMs * 2);
         // The same fault is logged once, not at each attempt.
         const fields = { peer: id, address: formatAddress(address.host, address.port) };
-        if (dial.lastFailure !== error.message)
-          logger.warn({ ...fields, fault: error.message }, 'cannot reach a peer');
+        if (dial.lastFailure !== error.message) logger.warn({ ...fields, fault: error.message }, 'cannot reach a peer');
         dial.lastFailure = error.message;
         logger.debug({ ...fields, err: error }, 'failed to connect to a peer');
         if (error instanceof PeerRefusal) onRefusal(id, error, address);

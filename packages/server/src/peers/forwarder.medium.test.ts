@@ -15,7 +15,7 @@ import {
   type ForwardRequest,
   type Outcome,
 } from './forward-codec.js';
-import { handleForwarded, Forwarder, ForwardFrame } from './forwarder.js';
+import { Forwarder, ForwardFrame, handleForwarded } from './forwarder.js';
 
 const set = (key: string, valueBytes = 1): Command => ({
   type: CommandType.set,

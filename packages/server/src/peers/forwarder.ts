@@ -112,7 +112,9 @@ export class Forwarder {
     // The batch may have expired before this response. That is not an error of the sender.
     if (!batch || batch.to !== from) return;
     if (response.outcomes.length !== batch.waiting.length)
-      throw new BytesError(`received ${response.outcomes.length} outcomes for ${batch.waiting.length} forwarded commands`);
+      throw new BytesError(
+        `received ${response.outcomes.length} outcomes for ${batch.waiting.length} forwarded commands`,
+      );
     const writes = this.#end(response.batch, batch);
     for (let i = 0; i < writes.length; i++) settle(writes[i]!, response.outcomes[i]!);
   }

@@ -6,9 +6,9 @@ import fc from 'fast-check';
 import {
   decodeHello,
   decodeHelloResponse,
-  encodeResponseFields,
   encodeHello,
   encodeHelloResponse,
+  encodeResponseFields,
   HelloStatus,
   peerPreface,
   takeHandshake,

@@ -3,14 +3,14 @@ import { test } from 'node:test';
 import { BytesError } from '@dcache/base';
 import { oldestLevel } from '../log/feature-gate.js';
 import {
-  respondToHello,
   decodeHello,
   decodeHelloResponse,
-  encodeResponseFields,
   encodeHello,
   encodeHelloResponse,
+  encodeResponseFields,
   HelloStatus,
   peerPreface,
+  respondToHello,
   takeHandshake,
 } from './handshake.js';
 

@@ -2,14 +2,14 @@ import { connect, type Socket } from 'node:net';
 import { type Address, concatBytes, equalBytes, settingName } from '@dcache/base';
 import type { Tls } from '../security/tls.js';
 import {
-  respondToHello,
   busyProtocol,
   decodeHello,
   decodeHelloResponse,
-  encodeResponseFields,
   encodeHello,
   encodeHelloResponse,
+  encodeResponseFields,
   featureLevel,
+  type GossipContact,
   type Hello,
   type HelloResponse,
   HelloStatus,
@@ -17,8 +17,8 @@ import {
   type PeerTime,
   peerPreface,
   peerProtocol,
-  type GossipContact,
   refusalWith,
+  respondToHello,
   takeHandshake,
   tooOldMessage,
   withLength,
@@ -213,7 +213,9 @@ async function encrypt(
   const binding = concatBytes([nonces.dialNonce, nonces.answerNonce]);
   secure.write(withLength(binding));
   if (!equalBytes(await readHandshake(secure, 0), binding))
-    throw new Error('the TLS session belongs to another handshake; something between the nodes is altering their traffic');
+    throw new Error(
+      'the TLS session belongs to another handshake; something between the nodes is altering their traffic',
+    );
   return { socket: secure, nonces, hasDerivedTls: true };
 }
 
@@ -298,7 +300,9 @@ async function demandProof(
   const responseBytes = encodeHelloResponse(fields, ownProof, undefined, time);
   socket.write(responseBytes);
   const peerProof = await readHandshake(socket, 0);
-  if (!isProof(peerProof, keys, 'dial', hello.nonce, answer.nonce, concatBytes([helloBytes, responseBytes.subarray(2)])))
+  if (
+    !isProof(peerProof, keys, 'dial', hello.nonce, answer.nonce, concatBytes([helloBytes, responseBytes.subarray(2)]))
+  )
     throw new Error(`${hello.name} does not have this node's Serf key`);
 }
 
@@ -315,7 +319,10 @@ function readHandshake(socket: Socket, prefaceBytes: number): Promise<Uint8Array
     };
     const fail = (error: Error): void => done(() => reject(error));
     const closed = (): void => fail(new ClosedEarlyError('the connection closed during the handshake'));
-    const timer = setTimeout(() => fail(new Error(`the handshake timed out after ${handshakeTimeoutMs} ms`)), handshakeTimeoutMs);
+    const timer = setTimeout(
+      () => fail(new Error(`the handshake timed out after ${handshakeTimeoutMs} ms`)),
+      handshakeTimeoutMs,
+    );
     const poll = (): void => {
       const chunk = socket.read() as Buffer | null;
       if (chunk === null) return;

@@ -9,9 +9,9 @@ import { HandClock, turn, until } from '@dcache/testing';
 import { oldestLevel } from '../log/feature-gate.js';
 import {
   decodeHelloResponse,
-  encodeResponseFields,
   encodeHello,
   encodeHelloResponse,
+  encodeResponseFields,
   featureLevel,
   type HelloResponse,
   HelloStatus,

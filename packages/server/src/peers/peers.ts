@@ -110,7 +110,12 @@ export class Peers implements Transport, FrameSender {
     this.#guard = options.guard ?? new InputGuard(logger, clock);
     const unproven =
       members &&
-      new UnprovenPeers({ ...members, hasProved: (id) => this.#lastHandshakes.get(id)?.isProven === true, clock, logger });
+      new UnprovenPeers({
+        ...members,
+        hasProved: (id) => this.#lastHandshakes.get(id)?.isProven === true,
+        clock,
+        logger,
+      });
     this.#unproven = unproven;
     this.#security = unproven ? { ...security, refusalOf: (name) => unproven.refusal(name) } : security;
     this.#busyLinks = new BusyLinks({

@@ -55,7 +55,7 @@ export class TimeProbe {
     const { log, time, clock } = this.#context;
     const reader = new ByteReader(response);
     const number = reader.varint();
-const logMs = reader.varint();
+    const logMs = reader.varint();
     if (number === this.#lastProbe && from === log.leader() && logMs > 0)
       time.correct(logMs, clock.monotonicMs() - this.#sentMs);
   }

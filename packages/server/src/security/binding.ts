@@ -39,6 +39,6 @@ export function checkBindings(options: ResolvedOptions): void {
     if (!isLoopback(host) && !isProtected && !insecure)
       throw new TypeError(
         `${settingName(flag)} binds to ${host}, which other machines can reach, without ${protection}; set ` +
-        `${flags}, bind to 127.0.0.1, or use --insecure`,
+          `${flags}, bind to 127.0.0.1, or use --insecure`,
       );
 }

@@ -46,14 +46,14 @@ export class Security {
       logger.warn(
         {},
         `--auth-token-file ${options.authTokenFile} has no write token, so this node cannot authenticate to its ` +
-        'peers; add one, or start all nodes with --encrypt',
+          'peers; add one, or start all nodes with --encrypt',
       );
     // Without tokens, any node with a client certificate, or none, is made a member and receives everything.
     if (this.tls && !this.tokens && options.peerTlsCaFile === undefined && !this.keyring)
       logger.warn(
         {},
         'anyone who can reach the Serf port can join the cluster and read all data; use --encrypt, ' +
-        '--peer-tls-ca-file or --auth-token-file to authenticate nodes',
+          '--peer-tls-ca-file or --auth-token-file to authenticate nodes',
       );
   }
 

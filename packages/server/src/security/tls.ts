@@ -179,7 +179,8 @@ function load(files: TlsFiles, name: string, nowMs: number): Material {
 
 /** Throws if a certificate does not contain the name of this node. Peers would always refuse this node. */
 function checkOwnName(flag: string, file: string | undefined, { cert }: SecureContextOptions, name: string): void {
-  if (file === undefined) throw new TypeError(`--peer-tls-ca-file needs --${flag} and its key, because peers require a certificate`);
+  if (file === undefined)
+    throw new TypeError(`--peer-tls-ca-file needs --${flag} and its key, because peers require a certificate`);
   // The first certificate is that of the node. The others form the chain to the CA.
   const names = namesOf(certificatesOf(String(cert))[0]!.toLegacyObject());
   if (names.has(name)) return;
@@ -200,7 +201,8 @@ function contextOptions(
   const cert = readOptional(`${side}-tls-cert-file`, certFile, nowMs);
   const key = keyFile === undefined ? undefined : read(`${side}-tls-key-file`, keyFile);
   // Node.js treats an empty key as no key, and every handshake would fail.
-  if (key === '') throw new TypeError(`--${side}-tls-key-file ${keyFile} is empty; it must contain a private key in PEM format`);
+  if (key === '')
+    throw new TypeError(`--${side}-tls-key-file ${keyFile} is empty; it must contain a private key in PEM format`);
   try {
     const options: SecureContextOptions = {
       minVersion: 'TLSv1.2',
@@ -225,7 +227,9 @@ function readOptional(flag: string, file: string | undefined, nowMs: number): st
   try {
     certificates = certificatesOf(text);
   } catch (error) {
-    throw new TypeError(`--${flag} ${file} is invalid: ${(error as Error).message}; use a complete certificate in PEM format`);
+    throw new TypeError(
+      `--${flag} ${file} is invalid: ${(error as Error).message}; use a complete certificate in PEM format`,
+    );
   }
   if (certificates.length === 0) throw new TypeError(`--${flag} ${file} contains no certificate in PEM format`);
   for (const certificate of certificates) {

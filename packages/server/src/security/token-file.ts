@@ -59,7 +59,8 @@ function faultOf(words: readonly string[], token: string): string | undefined {
   if (!isWellFormed || token.length < minTokenLength)
     return `is not a valid token; each line must be TOKEN or read TOKEN, where TOKEN has at least ${minTokenLength} characters and no spaces`;
   const looksReadOnly = words.length === 1 && readOnlyPrefix.test(token);
-  const mistake =
-    tokenMistake(token) ?? (looksReadOnly ? 'looks read-only, but would grant write access' : undefined);
-  return mistake && `${mistake}; each line must be TOKEN for write access, or read TOKEN (with a space) for read-only access`;
+  const mistake = tokenMistake(token) ?? (looksReadOnly ? 'looks read-only, but would grant write access' : undefined);
+  return (
+    mistake && `${mistake}; each line must be TOKEN for write access, or read TOKEN (with a space) for read-only access`
+  );
 }

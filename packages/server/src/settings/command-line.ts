@@ -88,9 +88,12 @@ export function parseCommandLine(args: readonly string[], version: string): Comm
   parseArguments(program, normalizeArguments(args), [...ownCommands, ...completionShells]);
   const [command, shell] = program.args;
   if (command === 'true' || command === 'false')
-    program.error(`error: unexpected argument '${command}'; use = to give a boolean flag a value, as in --in-memory=${command}`);
+    program.error(
+      `error: unexpected argument '${command}'; use = to give a boolean flag a value, as in --in-memory=${command}`,
+    );
   if (command !== undefined && !ownCommands.includes(command)) {
-    const commandList = 'the commands are config, completion, run, certificate and dev; the last three must be the first argument';
+    const commandList =
+      'the commands are config, completion, run, certificate and dev; the last three must be the first argument';
     program.error(
       `error: unknown command '${command}'; ${strayValueAdvice(normalizeArguments(args), command) ?? serverCommandAdvice(command) ?? commandList}`,
     );

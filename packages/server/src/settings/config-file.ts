@@ -80,7 +80,8 @@ function formatOf(path: string): string {
  */
 export async function readConfigFile(path: string): Promise<FileValues> {
   const format = formatOf(path);
-  if (!parsers[format]) throw new TypeError(`--conf ${path} has an unknown format; the supported formats are ${formats}`);
+  if (!parsers[format])
+    throw new TypeError(`--conf ${path} has an unknown format; the supported formats are ${formats}`);
   let bytes: Buffer;
   try {
     bytes = readSmallFile(path);
@@ -95,7 +96,9 @@ export async function readConfigFile(path: string): Promise<FileValues> {
     // Point out invisible characters, which cause confusing errors in a file that looks correct in an editor.
     const cause = invisibleCharacterIn(text);
     throw cause
-      ? new TypeError(`--conf ${path}: ${cause}. This may be the cause of the following error: ${(error as Error).message}`)
+      ? new TypeError(
+          `--conf ${path}: ${cause}. This may be the cause of the following error: ${(error as Error).message}`,
+        )
       : error;
   }
 }
@@ -185,7 +188,7 @@ function throwUnknownKey(key: string, path: string): never {
   const names = settings.map((setting) => setting.name).join(', ');
   throw new TypeError(
     `--conf ${path} has the unknown key ${JSON.stringify(key)}; valid keys are ${names}. If other programs ` +
-        'share this file, put these keys in a dcache section, or prefix them with DCACHE_ in a dotenv file',
+      'share this file, put these keys in a dcache section, or prefix them with DCACHE_ in a dotenv file',
   );
 }
 
@@ -322,7 +325,9 @@ function explain({ message, line, column, linePos }: ParseError): string {
   const firstLine = message.split('\n', 1)[0] ?? '';
   if (line !== undefined) return `line ${line}, column ${column}: ${firstLine}`;
   const position = linePos?.[0];
-  return position ? `line ${position.line}, column ${position.col}: ${firstLine.replace(/ at line \d+, column \d+:$/, '')}` : firstLine;
+  return position
+    ? `line ${position.line}, column ${position.col}: ${firstLine.replace(/ at line \d+, column \d+:$/, '')}`
+    : firstLine;
 }
 
 function placeOf(text: string, offset: number): { readonly line: number; readonly column: number } {

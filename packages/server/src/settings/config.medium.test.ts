@@ -76,7 +76,10 @@ test('the Serf address has one documented name, and the alias addr in every sour
     assert.equal((await options([`--${name}`, '127.0.0.1:3'])).addr, '127.0.0.1:3', name);
   }
   const both = { DCACHE_ADDR: '127.0.0.1:1', DCACHE_SERF_ADDR: '127.0.0.1:2' };
-  await assert.rejects(options([], both), /DCACHE_ADDR and DCACHE_SERF_ADDR, which refer to the same setting; unset one/);
+  await assert.rejects(
+    options([], both),
+    /DCACHE_ADDR and DCACHE_SERF_ADDR, which refer to the same setting; unset one/,
+  );
 });
 
 test('a boolean that a file turns on is turned off by a flag', async () => {
@@ -181,7 +184,10 @@ test('an unknown key, flag or variable and an invalid value are refused, and the
   );
   await assert.rejects(load(['--conf', await file('l.json', '[1]')]), /contains no settings/);
   await assert.rejects(load(['--conf', await file('t.json', '{"id": "a", "ID": "b"}')]), /has id twice/);
-  await assert.rejects(load([], { DCACHE_RPCPORT: '1' }), /unknown variable DCACHE_RPCPORT; did you mean DCACHE_RPC_PORT/);
+  await assert.rejects(
+    load([], { DCACHE_RPCPORT: '1' }),
+    /unknown variable DCACHE_RPCPORT; did you mean DCACHE_RPC_PORT/,
+  );
   await assert.rejects(
     load([], { dcache_rpc_port: '1' }),
     /unknown variable dcache_rpc_port; did you mean DCACHE_RPC_PORT/,
@@ -319,7 +325,10 @@ test('a file above the size limit is refused, and so is an endless device', asyn
   await assert.rejects(load(['--conf', large]), /large\.json cannot be read: the file exceeds the 1048576-byte limit/);
   const endless = join(folder, 'endless.yaml');
   await symlink('/dev/zero', endless);
-  await assert.rejects(load(['--conf', endless]), /endless\.yaml cannot be read: the file exceeds the 1048576-byte limit/);
+  await assert.rejects(
+    load(['--conf', endless]),
+    /endless\.yaml cannot be read: the file exceeds the 1048576-byte limit/,
+  );
   const whole = await file('whole.json', `{"http": true}${' '.repeat(1_000_000)}`);
   assert.equal((await options(['--conf', whole])).http, true);
 });

@@ -54,7 +54,9 @@ interface Statement {
 export function parseDotenv(content: string, file: string, isSetting: (name: string) => boolean = hasPrefix): Dotenv {
   const statements = statementsOf(content.replace(/\r\n?/g, '\n'));
   const variables = dotenv.parse(statements.flatMap(({ texts, isHeading }) => (isHeading ? '#' : texts)).join('\n'));
-  const written = new Map(statements.flatMap((statement) => (statement.name ? [[statement.name, statement] as const] : [])));
+  const written = new Map(
+    statements.flatMap((statement) => (statement.name ? [[statement.name, statement] as const] : [])),
+  );
   const used = new Set([...written.keys()].filter(isSetting));
   // The loop also visits the names that it adds.
   for (const name of used) for (const other of placeholdersIn(written.get(name)?.value ?? '')) used.add(other);

@@ -21,7 +21,9 @@ export function parseEngine(text: string): EngineAddress {
         'credentials before the first host, as in redis://user:password@host:port',
     );
   if (login !== undefined && !/^([^%]|%[\da-f]{2})*$/i.test(login))
-    throw new TypeError('--engine: the user and password must be percent-encoded; write % as %25, : as %3A and @ as %40');
+    throw new TypeError(
+      '--engine: the user and password must be percent-encoded; write % as %25, : as %3A and @ as %40',
+    );
   const colon = login?.indexOf(':') ?? -1;
   const [username, password] = login === undefined ? [] : [login.slice(0, Math.max(0, colon)), login.slice(colon + 1)];
   return {

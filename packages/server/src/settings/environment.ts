@@ -57,14 +57,17 @@ export function readEnvironment(
     );
     if (setting) {
       const other = places.get(setting.name);
-      if (other) throw new TypeError(`${where} has ${other} and ${variable}, which refer to the same setting; unset one`);
+      if (other)
+        throw new TypeError(`${where} has ${other} and ${variable}, which refer to the same setting; unset one`);
       values.set(setting.name, value);
       places.set(setting.name, variable);
       continue;
     }
     const intended = program.settings.find((setting) => normalize(variableName(setting.name)) === normalize(variable));
     if (intended)
-      throw new TypeError(`${where} has the unknown variable ${variable}; did you mean ${variableName(intended.name)}?`);
+      throw new TypeError(
+        `${where} has the unknown variable ${variable}; did you mean ${variableName(intended.name)}?`,
+      );
     if (variable === 'DCACHE_BACKUP_KEY_FILE')
       warnings.push(`${variable} does not encrypt the backup; put the key itself in DCACHE_BACKUP_KEY`);
     else

@@ -18,7 +18,11 @@ export function openFileLimit(): number | undefined {
 }
 
 /** The maximum number of connections of the port. It leaves files for the node itself and its I/O threads. */
-export function connectionLimit(openFiles: number | undefined, ioThreads = 0, maxConnections: number = defaultMaxConnections): number {
+export function connectionLimit(
+  openFiles: number | undefined,
+  ioThreads = 0,
+  maxConnections: number = defaultMaxConnections,
+): number {
   if (openFiles === undefined) return maxConnections;
   const files = openFiles - ioThreads * threadFiles;
   return Math.max(2, Math.min(maxConnections, files - Math.min(reservedFiles, Math.ceil(files / 2))));
@@ -32,7 +36,9 @@ export function openFilesWarning(
 ): string | undefined {
   const connections = connectionLimit(openFiles, ioThreads, maxConnections);
   if (connections === maxConnections) return undefined;
-  return `the open file limit is ${openFiles}, which allows only ${connections} concurrent connections; for ` +
-        `${maxConnections} connections, raise it to ${maxConnections + reservedFiles + ioThreads * threadFiles} ` +
-        '(ulimit -n, LimitNOFILE=)';
+  return (
+    `the open file limit is ${openFiles}, which allows only ${connections} concurrent connections; for ` +
+    `${maxConnections} connections, raise it to ${maxConnections + reservedFiles + ioThreads * threadFiles} ` +
+    '(ulimit -n, LimitNOFILE=)'
+  );
 }

@@ -53,7 +53,10 @@ test('an option out of its range is an error that names it, its value and what i
     [{ lostMajority: 'stop' as 'wait' }, /--lost-majority must be one of renew, wait, got stop/],
     [{ fsync: 'no' as 'always' }, /--fsync must be one of always, everysec, got no/],
     [{ eviction: 'lru' as 'sieve' }, /--eviction must be one of sieve, s3fifo, fifo, volatile, none, got lru/],
-    [{ readConsistency: 'strong' as 'local' }, /--read-consistency must be one of local, lease, linearizable, got strong/],
+    [
+      { readConsistency: 'strong' as 'local' },
+      /--read-consistency must be one of local, lease, linearizable, got strong/,
+    ],
     [{ requestTimeoutMs: 0 }, /--request-timeout/],
     [{ trailingEntries: -1 }, /--trailing-entries/],
     [{ skipEntry: ['1234'] }, /--skip-entry must be the index and checksum/],
@@ -129,7 +132,10 @@ test('--engine excludes the options that need data on this node', () => {
     [{ join: ['127.0.0.1:1'] }, /--engine and --join exclude/],
     [{ bootstrap: true }, /--bootstrap/],
     [{ inMemory: false, dataDir: 'd' }, /--in-memory=false/],
-    [{ notifyKeyspaceEvents: 'KEA' }, /--notify-keyspace-events cannot be used together: configure this setting in the engine/],
+    [
+      { notifyKeyspaceEvents: 'KEA' },
+      /--notify-keyspace-events cannot be used together: configure this setting in the engine/,
+    ],
     [{ resp: true, defaultTtlMs: 1_000 }, /--default-ttl with --resp/],
     [{ engine: 'http://one' }, /--engine must be redis:/],
     [{ engine: 'redis://:50%@one:1' }, /write % as %25/],

@@ -247,9 +247,7 @@ export interface ResolvedOptions extends Omit<FilledOptions, 'addr' | 'join'> {
  */
 export function resolveOptions(options: ServerOptions): ResolvedOptions {
   if (!options.grpc && !options.http && !servesRedis(options))
-    throw new TypeError(
-      `at least one protocol must be enabled; use --grpc, ${settingName('http')} or --resp`,
-    );
+    throw new TypeError(`at least one protocol must be enabled; use --grpc, ${settingName('http')} or --resp`);
   const filled = withDefaults(options);
   const serfAddress = address('addr', filled.addr);
   const serfRpc = options.serfRpc === undefined ? undefined : address('serf-rpc', options.serfRpc);
@@ -259,7 +257,9 @@ export function resolveOptions(options: ServerOptions): ResolvedOptions {
   if (options.serfRpcAuth) checkRpcKey(options.serfRpcAuth, serfRpc);
   checkEngine(options);
   if (options.standalone && options.join?.length)
-    throw new TypeError(`--standalone cannot be used with ${settingName('join')}: a standalone node never joins other nodes`);
+    throw new TypeError(
+      `--standalone cannot be used with ${settingName('join')}: a standalone node never joins other nodes`,
+    );
   if (options.firstStartFile && !options.bootstrap)
     throw new TypeError('--first-start-file needs --bootstrap: only the bootstrap node uses it');
   if ((filled.backupRequired || filled.backupMaxAgeMs > 0) && !filled.backup)
@@ -370,8 +370,8 @@ export function ownPorts(settings: PortSettings): OwnPort[] {
 function checkPorts(ports: readonly OwnPort[]): void {
   for (const [i, { flag, host, port }] of ports.entries())
     for (const other of ports.slice(i + 1)) {
-      const meet = host === other.host || isUnspecified(host) || isUnspecified(other.host);
-      if (port !== 0 && port === other.port && meet)
+      const overlaps = host === other.host || isUnspecified(host) || isUnspecified(other.host);
+      if (port !== 0 && port === other.port && overlaps)
         throw new TypeError(
           `${settingName(flag)} and ${settingName(other.flag)} are both ${port}; use different ports`,
         );
@@ -394,17 +394,16 @@ function checkEngine(options: ServerOptions): void {
     return;
   }
   const { isTls } = parseEngine(engine);
-  if (tlsFile && !isTls)
-    throw new TypeError('--engine must begin with rediss:// when TLS files are set, got redis://');
+  if (tlsFile && !isTls) throw new TypeError('--engine must begin with rediss:// when TLS files are set, got redis://');
   if (!engineTlsCertFile !== !engineTlsKeyFile)
     throw new TypeError('--engine-tls-cert-file and --engine-tls-key-file must be used together');
-  const nodesAreAlone = 'the engine holds the data, and nodes do not form a cluster';
+  const noClusterReason = 'the engine holds the data, and nodes do not form a cluster';
   const excluded: readonly [flag: string, isGiven: unknown, why: string][] = [
-    ['--join', options.join?.length, nodesAreAlone],
-    ['--bootstrap', options.bootstrap, nodesAreAlone],
-    ['--bootstrap-expect', options.bootstrapExpect, nodesAreAlone],
-    ['--standalone', options.standalone, nodesAreAlone],
-    ['--in-memory=false', options.inMemory === false, nodesAreAlone],
+    ['--join', options.join?.length, noClusterReason],
+    ['--bootstrap', options.bootstrap, noClusterReason],
+    ['--bootstrap-expect', options.bootstrapExpect, noClusterReason],
+    ['--standalone', options.standalone, noClusterReason],
+    ['--in-memory=false', options.inMemory === false, noClusterReason],
     ['--backup', options.backup, 'the engine holds the data, so use its backups'],
     ['--io-threads', options.ioThreads, 'I/O threads read local data, but the engine holds all data'],
     ['--notify-keyspace-events', options.notifyKeyspaceEvents, 'configure this setting in the engine'],
@@ -433,7 +432,9 @@ function name(text: string): string {
 /** Checks the name of a zone. It is short, because gossip carries it with the other tags of a node. */
 function zone(text: string): string {
   if (Buffer.byteLength(text) > 64 || !/^[^\p{C}\s]*$/u.test(text))
-    throw new TypeError(`--zone must be at most 64 bytes without spaces or control characters, got ${JSON.stringify(text)}`);
+    throw new TypeError(
+      `--zone must be at most 64 bytes without spaces or control characters, got ${JSON.stringify(text)}`,
+    );
   return text;
 }
 

@@ -65,7 +65,10 @@ test('variables in a file and the home folder in a path are replaced, and what s
   assert.deepEqual(await read('a.yaml', 'id: $HOSTNAME'), [{ id: hostname() }, '']);
   writeFileSync(join(folder, 'dcache.json'), '{"format":1,"name":"$HOSTNAME"}');
   assert.equal((await read('a.yaml', 'id: $HOSTNAME', {}, '--data-dir', folder))[0]['id'], '$HOSTNAME');
-  assert.match((await read('a.yaml', '', { DCACHE_ID: '${HOSTNAME}' }))[1], /variables are expanded only in configuration files/);
+  assert.match(
+    (await read('a.yaml', '', { DCACHE_ID: '${HOSTNAME}' }))[1],
+    /variables are expanded only in configuration files/,
+  );
   assert.doesNotMatch((await read('a.yaml', 'encrypt: a${secret}', {}, '--data-dir', folder))[1], /secret/);
   const refused = read('a.yaml', 'encrypt: a${secret}', {}, '--data-dir', join(folder, 'new'));
   await assert.rejects(refused, /cannot be expanded: a variable in it is not set$/);

@@ -15,7 +15,8 @@ export function parseSetting(setting: Setting, written: Written): unknown {
         .map((one) => one.trim())
         .filter((one) => one !== ''),
     );
-  if (typeof written !== 'string') throw new TypeError(`${settingName(name)} must have exactly one value, got ${written.length}`);
+  if (typeof written !== 'string')
+    throw new TypeError(`${settingName(name)} must have exactly one value, got ${written.length}`);
   const text = written.trim();
   switch (kind) {
     case 'boolean':

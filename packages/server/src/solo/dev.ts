@@ -35,7 +35,8 @@ export async function dev(args: readonly string[]): Promise<number | undefined> 
       ...(password === undefined ? {} : { password }),
       ...(file === undefined ? {} : { file }),
     });
-    const persistenceNote = file === undefined ? 'The data is lost on exit; use --file to keep it.' : `The data is kept in ${file}.`;
+    const persistenceNote =
+      file === undefined ? 'The data is lost on exit; use --file to keep it.' : `The data is kept in ${file}.`;
     for (const signal of ['SIGINT', 'SIGTERM'] as const)
       process.on(signal, () => {
         redis.stop().then(

@@ -99,7 +99,10 @@ test('SORT takes steps by the work of its patterns, and that work is limited', a
     for (const store of [[], ['STORE', 'sorted']])
       await assert.rejects(client.call('sort', [...args, ...store]), /reads or creates more than \d+ bytes/);
   const itself = Array(200).fill(['GET', '#']).flat();
-  await assert.rejects(client.call('sort', ['ones', ...itself, 'STORE', 'sorted']), /reads or creates more than \d+ bytes/);
+  await assert.rejects(
+    client.call('sort', ['ones', ...itself, 'STORE', 'sorted']),
+    /reads or creates more than \d+ bytes/,
+  );
   // No key is as long as this name, so it costs nothing.
   await client.rpush('longer', long.repeat(20));
   assert.deepEqual(await client.call('sort_ro', ['longer', 'ALPHA', ...gets(3_000)]), Array(3_000).fill(null));

@@ -59,7 +59,11 @@ export function openSoloApis({ enabled, cache, status, authorize, clock, resp }:
     internal: (path) => (Object.hasOwn(pages, path) ? { status: 200, body: pages[path]!() } : undefined),
   };
   const admin = {
-    diagnostics: { isReady: true, status: throwNoCluster, identity: () => ({ id: cache.servers()[0]?.id ?? '', cluster }) },
+    diagnostics: {
+      isReady: true,
+      status: throwNoCluster,
+      identity: () => ({ id: cache.servers()[0]?.id ?? '', cluster }),
+    },
     transferLeadership: throwNoCluster,
     leave: throwNoCluster,
     saveSnapshot: throwNoCluster,

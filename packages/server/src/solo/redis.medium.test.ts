@@ -183,7 +183,10 @@ test('servers are independent of each other, and a taken port is named', async (
   const [one, other] = [await start(), await start()];
   await one.client.set('a', '1');
   assert.equal(await other.client.get('a'), null);
-  await assert.rejects(startRedis({ port: one.redis.port }), /cannot listen on 127\.0\.0\.1:\d+: the port is already in use/);
+  await assert.rejects(
+    startRedis({ port: one.redis.port }),
+    /cannot listen on 127\.0\.0\.1:\d+: the port is already in use/,
+  );
 });
 
 test('MONITOR shows the commands of all clients as Redis does', async () => {

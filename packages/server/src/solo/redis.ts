@@ -108,7 +108,8 @@ class SoloRedis implements TestRedis {
   #plan(fault: CommandFault, options: FaultOptions = {}): void {
     warnOfUnknownOptions('a startRedis fault', options, { count: true, command: true });
     const { count = 1, command } = options;
-    if (!Number.isSafeInteger(count) || count < 1) throw new ArgumentError(`count must be a positive integer, got ${count}`);
+    if (!Number.isSafeInteger(count) || count < 1)
+      throw new ArgumentError(`count must be a positive integer, got ${count}`);
     this.#context.faults.add(fault, count, command);
   }
 
@@ -227,7 +228,9 @@ export async function startRedis(options: RedisOptions = {}): Promise<TestRedis>
   if (!isLoopback(host) && !password)
     throw new ArgumentError(`other machines can reach the host ${host}; set a password`);
   if ((options.http || options.grpc) && password !== undefined && !/^[!-~]+$/.test(password))
-    throw new ArgumentError('with http or grpc, the password must contain only visible ASCII characters without spaces');
+    throw new ArgumentError(
+      'with http or grpc, the password must contain only visible ASCII characters without spaces',
+    );
   const clock = new MovingClock();
   const nodes: SoloNode[] = [];
   const servers = (): readonly ServerInfo[] =>

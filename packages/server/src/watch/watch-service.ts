@@ -76,7 +76,8 @@ export class WatchService {
     this.#checkServing();
     await caughtUp('local');
     const id = cluster();
-    if (id === undefined) throw new DcacheError('not-ready', 'this node has not joined a cluster yet; try another node');
+    if (id === undefined)
+      throw new DcacheError('not-ready', 'this node has not joined a cluster yet; try another node');
     const position = from === undefined || from === '' ? undefined : parsePosition(from, id);
     const isAhead = ({ index }: Position): boolean => index > Math.max(watches.position.index, appliedIndex());
     // The position may come from a node that is ahead of this one, but no node is ahead of the committed entries.

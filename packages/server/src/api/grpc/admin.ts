@@ -18,8 +18,8 @@ import {
 import { version } from '../../version.js';
 import type { HoldToken } from '../access.js';
 import type { Diagnostics } from '../http/internal.js';
-import { toServiceError, unary } from './unary.js';
 import { revocable } from './revocable.js';
+import { toServiceError, unary } from './unary.js';
 
 /** The administrative operations. Errors are `DcacheError`s. */
 export interface AdminHandler {

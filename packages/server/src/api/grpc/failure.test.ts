@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLogger } from '@dcache/base';
 import { DcacheError, type ErrorCode } from '@dcache/protocol';
-import { toServiceError } from './unary.js';
 import { withErrorTrailers } from './failure.js';
+import { toServiceError } from './unary.js';
 
 test('after its deadline, the message of a write says that it may have been applied, and that of a read does not', () => {
   const late = { code: 4, fault: 'unfinished', details: 'the deadline has passed' } as const;

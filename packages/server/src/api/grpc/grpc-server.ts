@@ -1,7 +1,7 @@
 import { GrpcServer, type GrpcServerOptions } from '@dcache/grpc';
 import { cacheServiceV1, keepByteOrderMarks } from '@dcache/protocol';
 import { valueLimitName } from '@dcache/protocol/commands';
-import { isReadOnlyCall, checkTokens } from '../access.js';
+import { checkTokens, isReadOnlyCall } from '../access.js';
 import type { ApiOptions } from '../api-options.js';
 import { withErrorTrailers } from './failure.js';
 

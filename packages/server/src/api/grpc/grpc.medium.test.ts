@@ -24,9 +24,9 @@ import { Leader } from '#test/leader.js';
 import { Watched } from '#test/watched.js';
 import { KeyPages } from '../key-pages.js';
 import type { AdminHandler } from './admin.js';
-import { unary } from './unary.js';
 import { GrpcApi } from './grpc.js';
 import { maxCalls } from './grpc-server.js';
+import { unary } from './unary.js';
 
 const cleanups: (() => void)[] = [];
 

@@ -34,7 +34,10 @@ export function nearCall(near: NearCaches | undefined, logger: Logger): (call: S
         send: (message) => {
           call.write(v1NearResponse(message));
           if (call.writableLength > maxUnread)
-            near.close(cache, new DcacheError('busy', `the client is reading too slowly: ${maxUnread} messages are unread`));
+            near.close(
+              cache,
+              new DcacheError('busy', `the client is reading too slowly: ${maxUnread} messages are unread`),
+            );
         },
         end,
       });

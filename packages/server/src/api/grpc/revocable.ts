@@ -1,6 +1,6 @@
 import type { Logger } from '@dcache/base';
 import type { StreamCall } from '@dcache/grpc';
-import { isReadOnlyCall, type HoldToken, revoked } from '../access.js';
+import { type HoldToken, isReadOnlyCall, revoked } from '../access.js';
 import { toServiceError } from './unary.js';
 
 /** The handler of a streaming method. `callback` receives the response if it is a single message. */

@@ -140,7 +140,11 @@ export function unaryCalls<Methods>(
 const deadlineMarginMs = 10;
 
 export function callContextOf(call: UnaryCall): CallContext {
-  return { metadata: call.metadata, deadlineMs: call.deadlineMs - deadlineMarginMs, admit: (bytes) => call.admit(bytes) };
+  return {
+    metadata: call.metadata,
+    deadlineMs: call.deadlineMs - deadlineMarginMs,
+    admit: (bytes) => call.admit(bytes),
+  };
 }
 
 /** Calls `run`, and turns a synchronous exception into a rejection. */

@@ -15,11 +15,7 @@ export interface ParseError extends Error {
 const requestLine = /(?:^|\n)[!#$%&'*+\-.^_`|~0-9A-Za-z]+ [!-~]+ HTTP\/1\.\d\r?$/;
 
 const longTargetResponse = (maxTargetBytes: number): string =>
-  refusal(
-    414,
-    'too-large',
-    `the request target is longer than the limit of ${maxTargetBytes} characters`,
-  );
+  refusal(414, 'too-large', `the request target is longer than the limit of ${maxTargetBytes} characters`);
 
 /** Responds to a malformed request and closes the connection. */
 export function refuseBrokenRequest(

@@ -138,7 +138,10 @@ export class NodeExchange implements HttpExchange {
 
   get reservation(): ResponseReservation {
     if (!this.#reservation) {
-      const reservation = new ResponseReservation(this.#resources.answersOf(this.#request.socket), this.#resources.slices);
+      const reservation = new ResponseReservation(
+        this.#resources.answersOf(this.#request.socket),
+        this.#resources.slices,
+      );
       this.#reservation = reservation;
       this.#response.once('close', () => reservation.release());
     }
@@ -163,7 +166,8 @@ export class NodeExchange implements HttpExchange {
     // A small body is sent as a Latin-1 string, so that node:http writes it and the headers as a single buffer. At 100
     // bytes, this reduces the processor time of a request from 27.1 µs to 21.4 µs.
     if (content instanceof Uint8Array && content.length <= joinedBytes) this.#response.end(toLatin1(content), 'latin1');
-    else if (content instanceof Uint8Array && this.#socketCopiesWrites) this.#response.end(content, () => returnBuffer(content));
+    else if (content instanceof Uint8Array && this.#socketCopiesWrites)
+      this.#response.end(content, () => returnBuffer(content));
     else this.#response.end(content);
   }
 

@@ -6,7 +6,7 @@ import { joinedBytes } from './exchange.js';
 import { isBrowser } from './origin.js';
 import type { PlainRequest } from './plain-request.js';
 import { PlainLines, passes, readTarget } from './plain-target.js';
-import { valueResponse, noSuchKeyResponse } from './responses.js';
+import { noSuchKeyResponse, valueResponse } from './responses.js';
 import type { HttpServiceOptions } from './service.js';
 
 /**

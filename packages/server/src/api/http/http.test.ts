@@ -53,7 +53,12 @@ test('every error is one line of text with its code in dcache-error, for keys, p
     [line('DELETE', '/-/live'), 405, 'method-not-allowed', /use GET, HEAD, OPTIONS\n$/],
     [line('GET', '/k?x=1'), 400, 'bad-argument', /has no parameter "x"; valid parameters: consistency /],
     [line('GET', '/-/live?verbose=1'), 400, 'bad-argument', /^\/-\/live accepts no parameters, got "verbose"/],
-    [line('PUT', '/k?tll=5s', 'Content-Length: 0\r\n'), 400, 'bad-argument', /has no parameter "tll"; valid parameters: ttl /],
+    [
+      line('PUT', '/k?tll=5s', 'Content-Length: 0\r\n'),
+      400,
+      'bad-argument',
+      /has no parameter "tll"; valid parameters: ttl /,
+    ],
     [line('GET', '/k', 'Origin: http://evil.example\r\n'), 403, 'forbidden', /cross-origin requests require/],
     [line('GET', '/-/live', 'Origin: http://evil.example\r\n'), 403, 'forbidden', /cross-origin requests require/],
     [line('PUT', '/k', 'Content-Length: 0\r\nIf-Match: *\r\n'), 412, 'precondition-failed', /does not exist\n$/],

@@ -21,7 +21,7 @@ export function hostCheck(advertised: readonly string[]): (host: string | undefi
       throw new DcacheError(
         'forbidden',
         `${JSON.stringify(host.slice(0, 100))} is not a name of this server; without a token, use localhost, an ` +
-        `IP address or its ${settingName('advertise')} name${insecureAdvice()}`,
+          `IP address or its ${settingName('advertise')} name${insecureAdvice()}`,
       );
     lastValidHost = host;
   };
@@ -56,10 +56,7 @@ export function checkFetchSite(headers: HttpHeaders): void {
   const { 'sec-fetch-site': site, 'sec-fetch-mode': mode, 'sec-fetch-dest': target } = headers;
   if (site !== 'cross-site' && site !== 'same-site') return;
   if (mode === 'navigate' && target === 'document') return;
-  throw new DcacheError(
-    'forbidden',
-    `cross-origin requests require a token${insecureAdvice()}`,
-  );
+  throw new DcacheError('forbidden', `cross-origin requests require a token${insecureAdvice()}`);
 }
 
 /**
@@ -107,7 +104,7 @@ export function checkOrigin(origin: string | undefined, host: string | undefined
  */
 export function checkCommandOrigin(method: string, headers: HttpHeaders, hasTokens: boolean): void {
   const origin = headers['origin']?.toString();
-const host = headers['host']?.toString();
+  const host = headers['host']?.toString();
   if (hasTokens && (origin === `https://${host}` || origin === `http://${host}`)) return;
   checkOrigin(origin, host);
   if (!hasTokens && method === 'GET' && (isBrowser(headers) || headers['sec-fetch-site'] !== undefined))

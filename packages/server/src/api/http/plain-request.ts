@@ -104,7 +104,7 @@ const valuePattern = /^(?:[!-~](?:[ -~]*[!-~])?)?$/;
 /** Trims spaces and tabs. A regular expression would try a match at each space within the text. */
 function trimWhitespace(text: string, from: number, to: number): string {
   let start = from;
-let end = to;
+  let end = to;
   while (start < end && isBlank(text.charCodeAt(start))) start++;
   while (end > start && isBlank(text.charCodeAt(end - 1))) end--;
   return text.slice(start, end);
@@ -202,7 +202,8 @@ function readLines(text: string): HeaderLines | undefined {
     const lower = name.toLowerCase();
     const value = trimWhitespace(text, colon + 1, end);
     if (!token.test(name) || !valuePattern.test(value) || lower in headers) return undefined;
-    if (unsupportedHeaders.has(lower) && !(lower === 'connection' && value.toLowerCase() === 'keep-alive')) return undefined;
+    if (unsupportedHeaders.has(lower) && !(lower === 'connection' && value.toLowerCase() === 'keep-alive'))
+      return undefined;
     headers[lower] = value;
     if (lower === 'content-length') lengthAt = text.indexOf(value, colon + 1);
     at = end + 2;

@@ -60,7 +60,14 @@ export class HttpSetFastPath {
     // The key begins after the method, a space and a slash.
     const keyStart = start + method.length + 2;
     const key = bytes.subarray(keyStart, keyStart + parts.keyBytes);
-    const request = { kind: 'write', key, ttlMs, contentType, condition: undefined, idempotencyKey: undefined } as const;
+    const request = {
+      kind: 'write',
+      key,
+      ttlMs,
+      contentType,
+      condition: undefined,
+      idempotencyKey: undefined,
+    } as const;
     handler.write(httpWriteCommand(request, bytes.subarray(bodyStart, end))).then(
       (reply) => this.#done(reply, client, startMs, key),
       (error: unknown) => this.#failed(error, client, startMs, key),

@@ -21,7 +21,11 @@ export function parseRestRequest(method: string, target: string, headers: HttpHe
   if (!restMethods.split(', ').includes(method))
     throw new DcacheError('method-not-allowed', `${method} is not supported here; use ${restMethods}`);
   const queryStart = target.indexOf('?');
-  const words = (queryStart === -1 ? target : target.slice(0, queryStart)).slice(restPath.length).split('/').slice(1).map(decode);
+  const words = (queryStart === -1 ? target : target.slice(0, queryStart))
+    .slice(restPath.length)
+    .split('/')
+    .slice(1)
+    .map(decode);
   const database = /^\d+$/.test(words[0] ?? '') ? words.shift() : undefined;
   const options: string[] = [];
   let authorization = headers['authorization']?.toString();

@@ -70,7 +70,7 @@ export class RestResponse {
   /** Sends the rest. Returns false, and sends nothing, if replies are missing. */
   end(): boolean {
     const exchange = this.#exchange;
-const format = this.#format;
+    const format = this.#format;
     this.#stopKeepAlive?.();
     if (!format.isDone && !this.#stopKeepAlive) return false;
     if (this.#stream) this.#hold(this.#stream.end(format.text, format.encoding).writableLength);

@@ -20,7 +20,7 @@ import type { HttpExchange } from '../http/exchange.js';
 import { checkCommandOrigin } from '../http/origin.js';
 import { InnerSocket } from './inner-socket.js';
 import { parseRestRequest, type RestRequest } from './request.js';
-import { respondWithError, RestResponse } from './response.js';
+import { RestResponse, respondWithError } from './response.js';
 
 export interface RestApiOptions {
   /** Serves a Redis client. */
@@ -105,7 +105,7 @@ export class RestApi {
         throw new DcacheError(
           'unknown-outcome',
           'the request was interrupted by a shutdown, CLIENT KILL or the client memory limit ' +
-        `(${settingName('client-memory')}); some commands may have run`,
+            `(${settingName('client-memory')}); some commands may have run`,
         );
     } finally {
       stopWatching();

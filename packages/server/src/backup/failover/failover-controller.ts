@@ -188,7 +188,8 @@ export class FailoverController {
   /** Lets an operator declare the lost voters gone. Resolves after the failover, or rejects with a `DcacheError`. */
   async permitFailover(): Promise<void> {
     const { group, chain, tasks, changes, timing } = this.#context;
-    const preconditionError = (why: string): Error => new DcacheError('precondition-failed', `${why}; nothing was done`);
+    const preconditionError = (why: string): Error =>
+      new DcacheError('precondition-failed', `${why}; nothing was done`);
     const withinMs = electionMs + checkMs + 3 * timing.takeoverMs;
     this.#permits++;
     await changes.until(() => this.isStandby || group.hasLeader || tasks.signal.aborted, withinMs);
@@ -196,7 +197,9 @@ export class FailoverController {
     if (hasUnsavedTail(this.#state)) return;
     if (this.isStandby) throw preconditionError('another cluster has taken over the backup');
     if (group.hasLeader) throw preconditionError('the cluster has a leader, so it has not lost its majority');
-    throw preconditionError(tasks.errors.get('handover')?.message ?? `a leader is still writing to ${chain.archive.url}`);
+    throw preconditionError(
+      tasks.errors.get('handover')?.message ?? `a leader is still writing to ${chain.archive.url}`,
+    );
   }
 
   /** Stops probing, and prevents a node that is shutting down from claiming the backup. Never rejects. */

@@ -100,8 +100,8 @@ export class LocationCheck {
     const names = [...new Set([...this.#separate].map((id) => group.nameOf(id) ?? id))].sort();
     return (
       `${chain.archive.url} is not shared with ${names.join(', ')}. Backups continue, but failover is ` +
-        `disabled. Use the same ${settingName('backup')} on all nodes: one bucket and prefix, or a directory on ` +
-        'a shared file system'
+      `disabled. Use the same ${settingName('backup')} on all nodes: one bucket and prefix, or a directory on ` +
+      'a shared file system'
     );
   }
 

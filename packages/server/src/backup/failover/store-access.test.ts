@@ -12,7 +12,7 @@ function twoMembers() {
   const announce = (change: Partial<Announcement>): void => {
     tags = new Map(Object.entries(encodeTags({ raftId: 1, ...change })));
   };
-  const lease = { state: 'valid' as LeaseState };
+  const lease = { state: 'valid' as LeaseState, checkState: (): LeaseState => lease.state };
   const silence = { isOutage: false };
   const errors = new Map<string, Error>();
   const accessOf = (term: number | undefined): StoreAccess =>
@@ -41,7 +41,7 @@ function twoMembers() {
 test('a follower has the lease state of its leader, but waits only a limited time for a confirmation', () => {
   const { clock, lease, tagAfter, follower } = twoMembers();
   for (const state of ['confirming', 'valid', 'expired', 'confirming'] as const) {
-    lease.checkState() = state;
+    lease.state = state;
     assert.equal(tagAfter(0), state === 'expired' ? state : undefined);
     assert.equal(follower.checkLeaseState(), state);
     assert.equal(follower.isLeaderFailing, state !== 'valid');

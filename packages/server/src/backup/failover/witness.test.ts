@@ -17,7 +17,8 @@ async function stepsOf(head: Partial<typeof record>, facts: Partial<typeof usual
   const create = async (name: string) => !isAtomic || (!objects.has(name) && objects.add(name) && true);
   const archive = { probe: async () => {}, storage: { create, delete: async () => {} } };
   const chain = { head: { ...record, ...head }, read: async () => {}, archive };
-  const warn = (_: object, text: string) => /not atomic.*Upgrade or replace the object store/.test(text) && steps.push('warns');
+  const warn = (_: object, text: string) =>
+    /not atomic.*Upgrade or replace the object store/.test(text) && steps.push('warns');
   const vote = async (): Promise<boolean> => {
     steps.push('asks');
     clock.pass(voteMs);

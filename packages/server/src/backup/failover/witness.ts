@@ -93,7 +93,10 @@ export class Witness {
       else if (!head || !(await lease.regain(() => uploader.vote(head, term)))) await chain.read();
       else {
         if (isInTime() && this.#isInPair() && node.leadWithWitness(term))
-          logger.warn({ term }, 'the other voter is not responding, so this node is continuing alone; no writes were lost');
+          logger.warn(
+            { term },
+            'the other voter is not responding, so this node is continuing alone; no writes were lost',
+          );
         return;
       }
     }

@@ -44,7 +44,7 @@ class Node {
   /** Returns the state of the lease after this time. */
   async run(ms: number, change: Partial<Node> = {}): Promise<string> {
     Object.assign(this, change);
-    let { state } = this.lease;
+    let state = this.lease.checkState();
     for (let passedMs = 0; passedMs < ms; passedMs += timing.tickMs) {
       this.clock.pass(timing.tickMs);
       this.lease.tick();

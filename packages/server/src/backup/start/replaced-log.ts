@@ -13,7 +13,10 @@ const unsavedName = /^replaced-\d{4}-\d\d-\d\dT\d{6}\.\d{3}Z$/;
  * disk. Of the other logs, the latest `maxUnsavedLogs` are kept.
  */
 export async function setLogAside(dataDir: string, isSaved: boolean, wallMs: number): Promise<string> {
-  const directory = join(dataDir, isSaved ? 'replaced' : `replaced-${new Date(wallMs).toISOString().replaceAll(':', '')}`);
+  const directory = join(
+    dataDir,
+    isSaved ? 'replaced' : `replaced-${new Date(wallMs).toISOString().replaceAll(':', '')}`,
+  );
   if (isSaved) await rm(join(directory, 'raft'), { recursive: true, force: true });
   else await deleteOldestUnsaved(dataDir);
   await mkdir(directory, { recursive: true, mode: 0o700 });

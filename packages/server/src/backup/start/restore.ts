@@ -53,7 +53,8 @@ export async function startFromBackup(context: Context, cluster: string, verdict
       await replay.run();
       // The new writer may be reachable, or another instance has joined the old writer during the download.
       const isJoinable = !hasWaited && replay.head !== undefined && hasNetwork(replay.head);
-      if (verdict?.kind === 'unreachable' && (replay.head?.cluster !== verdict.writer || isJoinable)) throw overtakenError();
+      if (verdict?.kind === 'unreachable' && (replay.head?.cluster !== verdict.writer || isJoinable))
+        throw overtakenError();
       if (replay.head || !context.settings.backupRequired) return replay.head;
       throw new BackupError(
         'not-found',
@@ -160,7 +161,7 @@ async function setTimeBack({ chain, machine, clock, logger }: Context, head: Hea
   logger.warn(
     {},
     `the backup ends at ${formatTime(head.timeMs)}, but this machine's time is ${formatTime(nowMs)}, so one ` +
-        "clock is wrong; continuing with this machine's clock",
+      "clock is wrong; continuing with this machine's clock",
   );
 }
 

@@ -8,7 +8,7 @@ import type { Discovery } from '../../members/discovery.js';
 export function handoverWarning(url: string, head: Head, usesDiscovery: boolean): string {
   const cost =
     `this instance requests a handover of ${url} from cluster ${head.cluster}. If that cluster is still ` +
-        'running, no writes are lost, but its clients will get errors from now on';
+    'running, no writes are lost, but its clients will get errors from now on';
   const remedy = settingAdvice('discovery', (name) => `${name} set to backup`, settingName('join'));
   if (!usesDiscovery)
     return `${cost}. To avoid this, let new instances join the running ones, with ${remedy} (docs/backup.md)`;
@@ -32,9 +32,9 @@ export function cannotJoinWarning({ cluster, addresses = [] }: Head, fault: Disc
 export function missingVolumeWarning(url: string, { cluster }: Head): string {
   return (
     `waiting for cluster ${cluster}, which has crashed: its persistent volume may have writes that are ` +
-        `missing from ${url}, and this process has no such volume. Start the instance that has the volume. If ` +
-        `the volume is lost, start an instance with ${settingName('data-dir')} on a new volume, or discard those ` +
-        'writes with: dcache-client backup-restore URL --to URL --replace, where URL is the backup location'
+    `missing from ${url}, and this process has no such volume. Start the instance that has the volume. If ` +
+    `the volume is lost, start an instance with ${settingName('data-dir')} on a new volume, or discard those ` +
+    'writes with: dcache-client backup-restore URL --to URL --replace, where URL is the backup location'
   );
 }
 

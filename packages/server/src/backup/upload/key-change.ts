@@ -48,7 +48,7 @@ export class KeyChange {
       logger.warn(
         {},
         `the backup ${keyId ? `still uses key ${keyId}` : 'stays unencrypted'}, because ${nodeWithoutKey} may not have ` +
-        `this node's first ${settingName('backup-key')}; that key takes effect once all instances have it`,
+          `this node's first ${settingName('backup-key')}; that key takes effect once all instances have it`,
       );
     this.#reported = nodeWithoutKey;
     return !nodeWithoutKey && clock.monotonicMs() >= this.#expectedUntilMs;
@@ -62,7 +62,9 @@ export class KeyChange {
     const announced = localNode.announcements();
     const alive = localNode.serf.members().filter(({ status }) => status === 'alive');
     const ids = [...group.log.others(), ...alive.flatMap((member) => announcementOf(member).raftId ?? [])];
-    const id = ids.find((candidate) => candidate !== group.log.id && !announced.get(candidate)?.backupKeys?.includes(label));
+    const id = ids.find(
+      (candidate) => candidate !== group.log.id && !announced.get(candidate)?.backupKeys?.includes(label),
+    );
     return id === undefined ? undefined : `node ${group.nameOf(id) ?? id}`;
   }
 }

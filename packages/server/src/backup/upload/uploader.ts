@@ -92,7 +92,10 @@ export class Uploader {
   /** Writes the first record of `term` as the backup's vote (see `Witness`). Returns false if another record won. */
   async vote(head: Head, term: number): Promise<boolean> {
     const { cluster, position, timeMs } = head;
-    assert(cluster === this.#node.cluster() && !head.isReleased, 'only a member of the cluster that writes the backup may request its vote');
+    assert(
+      cluster === this.#node.cluster() && !head.isReleased,
+      'only a member of the cluster that writes the backup may request its vote',
+    );
     const node = this.#node;
     const writer = { takeoverMs: node.takeoverMs, addresses: node.addresses(cluster), hosts: node.hosts() };
     const added = await this.#chain.archive.append(head, {

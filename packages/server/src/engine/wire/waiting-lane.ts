@@ -70,7 +70,7 @@ async function send(
   const [id] = await connection.send([['CLIENT', 'ID']]);
   // The PONG confirms receipt: both leave in one packet, and the engine runs all that it has read before replying.
   const pong = connection.send([['PING']]);
-const replies = connection.send(commands);
+  const replies = connection.send(commands);
   await Promise.race([pong, replies]);
   return { id: String(id), replies };
 }
