@@ -45,7 +45,7 @@ export const failoverBugs = [
     episode: 'promise',
     case: { ...oneFlaw, size: '3', flaw: 'hung disk' },
     file: assessment,
-    edits: [['!of(id).isLogStalled', 'true']],
+    edits: [['!memberOf(id).isLogStalled', 'true']],
   },
   {
     name: 'ready-with-a-full-disk',
@@ -117,7 +117,7 @@ export const failoverBugs = [
     episode: 'promise',
     case: { ...oneFlaw, size: '3', flaw: 'broken link' },
     file: assessment,
-    edits: [['of(one).hears(other) && of(other).hears(one)', 'true']],
+    edits: [['memberOf(one).hears(other) && memberOf(other).hears(one)', 'true']],
   },
   {
     name: 'counts-a-follower-without-the-backup',
@@ -125,7 +125,7 @@ export const failoverBugs = [
     episode: 'promise',
     case: { ...oneFlaw, size: '2', flaw: 'lost store' },
     file: assessment,
-    edits: [['of(id).backup.canVote', 'of(leader).backup.canVote']],
+    edits: [['memberOf(id).backup.canVote', 'of(leader).backup.canVote']],
   },
   {
     name: 'ignores-the-lease-of-survivors',
@@ -133,7 +133,7 @@ export const failoverBugs = [
     episode: 'promise',
     case: { ...oneFlaw, size: '3', disk: 'false', flaw: 'only one reaches the store', role: 'leader' },
     file: assessment,
-    edits: [['of(id).isInMemory', 'false']],
+    edits: [['memberOf(id).isInMemory', 'false']],
   },
   {
     name: 'terminated-node-is-lost',

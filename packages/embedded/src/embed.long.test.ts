@@ -50,7 +50,7 @@ test('errors name the options', async () => {
     [{ listen: '127.0.0.1:7946', peers: 'localhost' }, /^peers requires expect/],
     [{ expect: 3 }, /requires peers/],
     [{ secret: 'short' }, /^secret must be at least 16/],
-    [{ maxBytes: '64 apples' }, /^maxBytes is "64 apples"/],
+    [{ maxBytes: '64 apples' }, /^maxBytes must be .* got "64 apples"/],
   ];
   for (const [options, message] of wrong) await assert.rejects(embedRedis(options), { message });
 });

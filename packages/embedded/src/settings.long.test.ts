@@ -126,5 +126,5 @@ test('readConsistency sets the level of reads, and an unknown level is refused',
 
   const refused = new Application(t, { readConsistency: 'strong' as 'local' });
   assert.equal(await refused.ended(), 3);
-  assert.match(refused.output, /readConsistency is .?strong.*local, lease, linearizable/);
+  assert.match(refused.output, /readConsistency must be one of local, lease, linearizable, got .?strong/);
 });

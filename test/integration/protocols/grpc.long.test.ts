@@ -217,7 +217,7 @@ test('leadership is transferred to the named node, and only the leader can do th
   );
   assert.ok(refusal instanceof Error);
   assert.equal(codeOf(refusal), 'not-leader');
-  assert.match(refusal.details, new RegExp(`ask ${leader.name} at 127.0.0.1:${leader.rpcPort}`));
+  assert.match(refusal.details, new RegExp(`request to ${leader.name} at 127.0.0.1:${leader.rpcPort}`));
   const request = v1TransferLeadershipRequest(next.name);
   assert.equal((await call(leader, adminService.transferLeadership, request)).leader, next.name);
   await eventually('all see the new leader', async () => (await other.status()).leader === next.name);

@@ -61,8 +61,8 @@ test('both spellings of a flag work, and so does --help', async () => {
     assert.equal(code, 0);
     assert.match(stdout, /--in-memory/);
   }
-  assert.match((await dcache('-addr', 'x', '-http')).stderr, /--addr is "x"/);
-  assert.match((await dcache('-serf-addr', 'x', '-http')).stderr, /--serf-addr is "x"/);
+  assert.match((await dcache('-addr', 'x', '-http')).stderr, /--addr must be .* got "x"/);
+  assert.match((await dcache('-serf-addr', 'x', '-http')).stderr, /--serf-addr must be .* got "x"/);
 });
 
 test('an empty key gets 400, a value above the limit 413, and the node continues to work', async () => {
@@ -203,7 +203,7 @@ test('a durable node without --data-dir warns that it uses a temporary folder', 
     const { stderr } = await run(process.execPath, args, { env: { TMPDIR: folder } });
     const { level, msg } = JSON.parse(stderr.split('\n')[0]!);
     assert.equal(level, 40);
-    assert.ok(msg.startsWith(`the log is stored in ${join(folder, 'dcache')}, the default --data-dir: temporary`), msg);
+    assert.ok(msg.startsWith(`the log is stored in ${join(folder, 'dcache')}, the default --data-dir; temporary`), msg);
   } finally {
     await rm(folder, { recursive: true });
   }

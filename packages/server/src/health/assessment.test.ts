@@ -60,7 +60,7 @@ test('a cluster that takes no writes promises nothing, and says why', () => {
     { rejection: 'no writes without a lease' },
   ]) {
     assert.equal(assessed({}, cluster).toleratedFailures, 0);
-    assert.match(assessed({}, cluster).outage!, /(no|rejects) writes/);
+    assert.match(assessed({}, cluster).outage!, /(no|cannot accept|rejects) writes/);
   }
 });
 

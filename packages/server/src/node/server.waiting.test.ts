@@ -218,7 +218,7 @@ test('a founder that finds a larger cluster ends with instructions, and the clus
   await until('it ends', () => ended.length > 0);
   assert.match(
     ended[0]!.message,
-    new RegExp(`this node bootstrapped cluster ${cluster} alone, but cluster .* of . nodes was`),
+    new RegExp(`this node bootstrapped cluster ${cluster} alone, but cluster .* of . nodes already`),
   );
   assert.match(ended[0]!.message, /start this node with --join, with or without --bootstrap/);
   assert.equal((await first.write(set('k', 'v'))).type, ReplyType.ok);

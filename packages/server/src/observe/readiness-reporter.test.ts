@@ -63,7 +63,7 @@ test('a node without --bootstrap and --join reports at once what is missing and 
   const [line, ...more] = make({}).said;
   assert.match(
     line!,
-    /^neither --bootstrap nor --join was given: .* until a cluster member contacts it at 127\.0\.0\.1:9000/,
+    /^neither --bootstrap nor --join was given, .* until a cluster member contacts it at 127\.0\.0\.1:9000/,
   );
   assert.match(line!, /--bootstrap\. To join a cluster, start it with --join HOST:PORT/);
   assert.deepEqual(more, []);

@@ -91,7 +91,7 @@ test('another cluster, another node and another protocol are refused with the re
   assert.equal(respondToHello(hello, { id: 6, cluster: undefined }).status, HelloStatus.noCluster);
   const newer = respondToHello({ ...hello, protocolMin: 3, protocolMax: 4 }, { id: 6, cluster: 'c1' });
   assert.equal(newer.status, HelloStatus.protocol);
-  assert.match(newer.message, /3 to 4 asked, 2 to 2 spoken/);
+  assert.match(newer.message, /3 to 4, but this node supports 2 to 2/);
 });
 
 test('a handshake with a long stated length is refused before memory is allocated', () => {

@@ -159,7 +159,7 @@ test('a refused node learns the reason, but not the cluster id or the Raft id', 
 test('peers with a key use TLS 1.3, and refuse the protocol without it', async () => {
   const { address } = await host(keyed(k1));
   assert.equal(((await dial(address, keyed(k1))) as TLSSocket).getProtocol(), 'TLSv1.3');
-  await assert.rejects(dialPeer(address, 2, self, undefined, keyed(k1), { min: 1, max: 1 }), /1 to 1 asked/);
+  await assert.rejects(dialPeer(address, 2, self, undefined, keyed(k1), { min: 1, max: 1 }), /versions 1 to 1/);
 });
 
 test('a relay without the key cannot force a plain connection', async () => {

@@ -45,7 +45,7 @@ test('once every member has proved itself, proofs are required and announced', (
   peers.poll();
   peers.poll();
   assert.equal(state.announced, 1);
-  assert.match(peers.refusal('node3')!, /no write token in common .*: give node3 the same --auth/);
+  assert.match(peers.refusal('node3')!, /no write token in common; give node3 the same --auth/);
   // What is required once stays required.
   state.proved.clear();
   assert.ok(peers.checkRequired());

@@ -9,9 +9,9 @@ const key = 'a-key-for-serf-rpc';
 test('a port that other machines can reach needs its own secret', () => {
   const authTokenFile = '/tokens';
   for (const [options, message] of [
-    [{ addr: '0.0.0.0:9000' }, /^--addr binds to 0.0.0.0, .* without TLS or tokens; give .*--auth-token-file/],
+    [{ addr: '0.0.0.0:9000' }, /^--addr binds to 0.0.0.0, .* without TLS or tokens; set .*--auth-token-file/],
     [{ addr: '[::]:9000' }, /^--addr binds to ::, /],
-    [{ serfRpc: '0.0.0.0:7373' }, /^--serf-rpc binds to 0.0.0.0, .* without a key.*; give --serf-rpc-auth/],
+    [{ serfRpc: '0.0.0.0:7373' }, /^--serf-rpc binds to 0.0.0.0, .* without a key.*; set --serf-rpc-auth/],
     // Tokens and TLS protect the client port only.
     [{ addr: '10.0.0.1:9000', authTokenFile, serfRpc: '10.0.0.1:7373' }, /^--serf-rpc binds to 10.0.0.1, /],
     [{ addr: '10.0.0.1:9000', serfRpc: '10.0.0.1:7373', serfRpcAuth: key }, /^--addr binds to 10.0.0.1, /],

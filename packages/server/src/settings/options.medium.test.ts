@@ -32,10 +32,10 @@ test('an option out of its range is an error that names it, its value and what i
   const wrong: [Partial<ServerOptions>, RegExp][] = [
     [{ addr: 'nowhere' }, /--addr must be host:port, .* got "nowhere"/],
     [{ addr: '127.0.0.1:65536' }, /--addr/],
-    [{ join: ['127.0.0.1:9000', 'x:y'] }, /--join is "x:y"/],
+    [{ join: ['127.0.0.1:9000', 'x:y'] }, /--join must be .* got "x:y"/],
     [{ rpcPort: 65_536 }, /--rpc-port must be an integer from 0 to 65535, got 65536/],
     [{ rpcPort: -1 }, /--rpc-port/],
-    [{ redisPort: 65_536 }, /--redis-port is 65536/],
+    [{ redisPort: 65_536 }, /--redis-port must be .* got 65536/],
     [{ redisClusterPort: 9_200 }, /--rpc-port and --redis-cluster-port are both 9200/],
     [{ sentinelPort: 26_379, resp: true }, /--sentinel-port needs --redis-port/],
     [{ rpcPort: 1.5 }, /--rpc-port/],
@@ -44,7 +44,7 @@ test('an option out of its range is an error that names it, its value and what i
     [{ id: 'a\nb' }, /--id/],
     [{ id: 'a/b' }, /--id/],
     [{ id: 'ä'.repeat(65) }, /1 to 128 bytes/],
-    [{ maxValueBytes: 0 }, /--max-value-bytes is 0/],
+    [{ maxValueBytes: 0 }, /--max-value-bytes must be .* got 0/],
     [{ maxValueBytes: 33 * 1_048_576 }, /--max-value-bytes/],
     [{ maxBytes: 1_000 }, /--max-bytes/],
     [{ maxBytes: Number.NaN }, /--max-bytes/],
@@ -91,7 +91,7 @@ test('sizes are read with and without a unit, which is a power of 1,024; anythin
   assert.equal(parseBytes('2 g', 'x'), 2_147_483_648);
   assert.equal(parseBytes('0', 'x'), 0);
   for (const text of ['', '-1', '1e9', 'mb', '1pb', '1kbps', '0x10', ' 1', '1 1', '9999999999999t'])
-    assert.throws(() => parseBytes(text, 'max-bytes'), { name: 'TypeError', message: /--max-bytes is "/ });
+    assert.throws(() => parseBytes(text, 'max-bytes'), { name: 'TypeError', message: /--max-bytes must be .* got "/ });
 });
 
 test('durations are read as in a request, and the error for an invalid one names the flag', () => {
@@ -129,7 +129,7 @@ test('--engine excludes the options that need data on this node', () => {
   const http = { id: 'n', http: true, engine };
   assert.equal(resolveOptions({ ...http, engineReplicas: 1 }).engine, engine);
   for (const [more, message] of [
-    [{ join: ['127.0.0.1:1'] }, /--engine and --join exclude/],
+    [{ join: ['127.0.0.1:1'] }, /--engine and --join cannot be used/],
     [{ bootstrap: true }, /--bootstrap/],
     [{ inMemory: false, dataDir: 'd' }, /--in-memory=false/],
     [

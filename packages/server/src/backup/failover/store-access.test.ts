@@ -19,7 +19,7 @@ function twoMembers() {
     new StoreAccess(
       {
         clock,
-        lease: term === undefined ? { state: 'valid' } : lease,
+        lease: term === undefined ? { checkState: () => 'valid' } : lease,
         node: { leaderTerm: () => term, cluster: () => 'c' },
         group: { log: { leader: () => 1, status: () => ({ confState: { voters: [1, 2] } }) } },
         localNode: { membersOf: () => [{ tags }], announce },
