@@ -132,7 +132,7 @@ test('a node without --bootstrap and --join immediately reports what it waits fo
   const [lonely, founder] = [await Node.create('lonely'), await Node.create('founder')];
   lonely.start();
   try {
-    await eventually('it says so', () => lonely.output.includes('neither --bootstrap nor --join was given: '));
+    await eventually('it says so', () => lonely.output.includes('neither --bootstrap nor --join was given, '));
     assert.match(lonely.output, new RegExp(`a cluster member contacts it at ${lonely.serfAddress}`));
     founder.start('--bootstrap', '--join', lonely.serfAddress);
     await eventually('it is taken in', async () => (await lonely.status()).isReady);

@@ -35,7 +35,7 @@ test('LATENCY returns the slow requests of the last ten minutes, by their second
   ]);
   const report = latency('DOCTOR');
   assert.ok(report instanceof RespVerbatim);
-  assert.match(String(report.text), /100 ms.* EVAL k with 150 ms/);
+  assert.match(String(report.text), /100 ms.* EVAL k at 150 ms/);
   assert.deepEqual([latency('RESET fork'), latency('RESET'), latency('RESET')], [0, 1, 0]);
   assert.deepEqual(latency('LATEST'), []);
 });

@@ -43,8 +43,9 @@ export class FillWarning {
     if (nowMs < next[kind] || (kind === 'near' && usedBytes < warningShare * maxBytes)) return;
     next.near = next[kind] = nowMs + reminderMs;
     const prefixes = largestPrefixes();
+    const headline = kind === 'near' ? 'writes will soon be refused' : 'writes are refused';
     const sentences = [
-      `writes ${kind === 'near' ? 'will soon be' : 'are'} refused: the keys use ${formatMib(usedBytes)}, and ${limit} is ${formatMib(maxBytes)}`,
+      `${headline}: the keys use ${formatMib(usedBytes)}, and ${limit} is ${formatMib(maxBytes)}`,
       prefixes && `Largest key groups: ${prefixes}`,
       `Delete keys or let them expire (BullMQ: removeOnComplete, removeOnFail and queue.clean), or ${remedy}`,
     ];

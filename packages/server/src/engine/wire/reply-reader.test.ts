@@ -63,7 +63,7 @@ test('a reply above the limit becomes an error, and the next one is read', () =>
     for (let at = 0; at < bytes.length; at += size) {
       reader.push(bytes.subarray(at, at + size));
       for (let reply = reader.next(); reply !== undefined; reply = reader.next())
-        replies.push(reply instanceof EngineError ? /more than 200 bytes/.test(reply.message) : reply);
+        replies.push(reply instanceof EngineError ? /exceeds 200 bytes/.test(reply.message) : reply);
     }
     assert.deepEqual(replies, [true, 1, true, 2, true, 3], `chunks of ${size} bytes`);
   }
