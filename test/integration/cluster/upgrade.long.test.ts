@@ -8,7 +8,7 @@ import { after, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { SeededRandom } from '@dcache/base';
 import { Client } from '@dcache/client';
-import { encodeLogEntry } from '@dcache/protocol';
+import { encodeLogEntry, errorTable } from '@dcache/protocol';
 import {
   type Command,
   CommandType,
@@ -504,6 +504,41 @@ test('version 0.7.0 is refused with the way to upgrade it', {
     await old.kill();
     await cluster.destroy();
   }
+});
+
+test('the released client classifies the errors of this version', { skip: whyNotReleased() }, async (t) => {
+  const { client: bin } = await builtRelease();
+  const load = (name: string) => import(pathToFileURL(join(bin, '../../..', name, 'dist/index.js')).href);
+  // The client classifies an error by this code, so it must know every code.
+  assert.deepEqual(errorTable, (await load('protocol')).errorTable);
+
+  const cluster = await Cluster.start(2, [
+    '--max-bytes',
+    '1mb',
+    '--max-value-bytes',
+    '400kb',
+    '--eviction',
+    'none',
+    '--request-timeout',
+    '3s',
+  ]);
+  t.after(() => cluster.destroy());
+  const address = addressOf(cluster.nodes[0]!);
+  await using client: Client = new (await load('client')).Client({ address, discover: false, timeoutMs: 60_000 });
+  await client.set('text', 'a');
+  await assert.rejects(client.set('text', 'b', { ifAbsent: true }), { code: 'precondition-failed' });
+  await assert.rejects(client.increment('text'), { code: 'precondition-failed' });
+  for (const bytes of [500_000, 20_000_000])
+    await assert.rejects(client.set('large', Buffer.alloc(bytes)), { code: 'too-large' });
+  for (const key of ['a', 'b']) await client.set(key, Buffer.alloc(400_000));
+  await assert.rejects(client.set('c', Buffer.alloc(400_000)), { code: 'full' });
+  await cluster.nodes[1]!.kill();
+  await eventually('the client reports the missing leader', () =>
+    client.get('text', { timeoutMs: 4_000 }).then(
+      () => false,
+      ({ code, reason }) => code === 'unavailable' && reason === 'no-leader',
+    ),
+  );
 });
 
 test('the released client shows the status of an embedded node with a secret', { skip: whyNotReleased() }, async () => {
