@@ -57,7 +57,7 @@ export const changeBugs = [
     options: steady,
     story: 'a near cache counts its lease from the response instead of the request',
     file: 'client/dist/near/near-lease.js',
-    edits: [['this.#near.extend(moment, leaseMs);', 'this.#near.extend(this.#near.now(), leaseMs);']],
+    edits: [['this.#near.extend(sentAt, leaseMs);', 'this.#near.extend(this.#near.now(), leaseMs);']],
   },
   {
     name: 'forgets-a-closed-cache',

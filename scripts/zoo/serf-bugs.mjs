@@ -6,7 +6,7 @@ export const serfBugs = [
     file: 'serf/dist/core/leaving.js',
     edits: [
       ["swim.sendToPeers({ type: 'user', body: intent });", ''],
-      ['() => timers.at(Math.max(timers.nowMs, earliestMs), spread)', 'spread'],
+      ['() => timers.at(Math.max(timers.nowMs, earliestMs), afterIntent)', 'afterIntent'],
     ],
   },
   {

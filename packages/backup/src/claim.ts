@@ -46,28 +46,28 @@ export async function claim(archive: Archive, options: Claim): Promise<Head> {
   await archive.probe();
   let head = await follow();
   /** The writer that was asked, and when. */
-  let asked: { readonly writer: string | undefined; readonly atMs: number } | undefined;
+  let request: { readonly writer: string | undefined; readonly atMs: number } | undefined;
   let heartbeat: string | undefined;
   let silentMs = 0;
   for (;;) {
-    if (!asked || asked.writer !== head?.cluster) {
+    if (!request || request.writer !== head?.cluster) {
       await archive.request(cluster);
-      asked = { writer: head?.cluster, atMs: clock.monotonicMs() };
+      request = { writer: head?.cluster, atMs: clock.monotonicMs() };
       if (head && !head.isReleased) onWait?.(head.cluster);
     }
     const nowMs = clock.monotonicMs();
-    const isLate = silentMs >= takeoverMs || nowMs - asked.atMs >= maxWaits * takeoverMs;
+    const isLate = silentMs >= takeoverMs || nowMs - request.atMs >= maxWaits * takeoverMs;
     if (!head || head.isReleased || (isLate && options.mayReplace?.(head) !== false)) {
-      const own = await appendFirst(archive, head, await begin(head));
-      if (own) return own;
+      const claimed = await appendFirst(archive, head, await begin(head));
+      if (claimed) return claimed;
     } else {
       await pause(clock, isLate ? maxStepMs : pollMs);
       const reads = [archive.requester(), archive.signal('heartbeat'), archive.has(head.sequence + 1)] as const;
-      const [requester, heard, hasNext] = await Promise.all(reads);
+      const [requester, latestHeartbeat, hasNext] = await Promise.all(reads);
       // Renew the request if the writer has deleted it as abandoned, or a resumed standby has overwritten it.
       if (!isRequest(requester, head)) await archive.request(cluster);
-      silentMs = heard === heartbeat ? silentMs + Math.min(maxStepMs, clock.monotonicMs() - nowMs) : 0;
-      heartbeat = heard;
+      silentMs = latestHeartbeat === heartbeat ? silentMs + Math.min(maxStepMs, clock.monotonicMs() - nowMs) : 0;
+      heartbeat = latestHeartbeat;
       if (!hasNext) continue;
     }
     head = await follow();
@@ -86,10 +86,10 @@ export async function claimAfter(
   options: Claim,
 ): Promise<Head | undefined> {
   const head = await options.follow();
-  const own = head?.hash === hash ? await appendFirst(archive, head, await options.begin(head)) : undefined;
+  const claimed = head?.hash === hash ? await appendFirst(archive, head, await options.begin(head)) : undefined;
   // Overwrite any request from a dead instance. If this fails, writes pause once, but no data is lost.
-  if (own) await archive.request(options.cluster).catch(() => {});
-  return own;
+  if (claimed) await archive.request(options.cluster).catch(() => {});
+  return claimed;
 }
 
 /**
@@ -117,7 +117,7 @@ export function isRequest(requester: string | undefined, head: Head): boolean {
 }
 
 async function appendFirst(archive: Archive, head: Head | undefined, addition: Addition): Promise<Head | undefined> {
-  const own = await archive.append(head, addition);
-  if (own && addition.snapshot) await archive.announce(own, addition.snapshot);
-  return own;
+  const claimed = await archive.append(head, addition);
+  if (claimed && addition.snapshot) await archive.announce(claimed, addition.snapshot);
+  return claimed;
 }

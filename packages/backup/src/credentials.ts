@@ -35,22 +35,23 @@ export type CredentialsCache = (rejected?: Credentials) => Promise<Credentials>;
  * Caches credentials, and renews them in the background before they expire, as an exiting application cannot respond.
  */
 export function cachedCredentials(provide: CredentialsProvider, clock: Clock = systemClock): CredentialsCache {
-  let known: Credentials | undefined;
+  let cached: Credentials | undefined;
   let renewAtMs = 0;
   let renewal: Promise<Credentials> | undefined;
   const renew = async (): Promise<Credentials> => {
     renewAtMs = clock.wallMs() + providerTimeoutMs;
-    const late = (): Error => new Error(`the credential provider did not respond within ${providerTimeoutMs} ms`);
-    const given = await inTime(clock, providerTimeoutMs, (async () => provide())(), late);
-    if (typeof given?.accessKeyId !== 'string' || typeof given.secretAccessKey !== 'string')
+    const timeoutError = (): Error =>
+      new Error(`the credential provider did not respond within ${providerTimeoutMs} ms`);
+    const provided = await inTime(clock, providerTimeoutMs, (async () => provide())(), timeoutError);
+    if (typeof provided?.accessKeyId !== 'string' || typeof provided.secretAccessKey !== 'string')
       throw new Error('the credentials function must return accessKeyId and secretAccessKey');
-    known = given;
-    renewAtMs = Math.max(renewAtMs, Math.min(clock.wallMs() + renewMs, expiryOf(given) - renewMs));
-    return given;
+    cached = provided;
+    renewAtMs = Math.max(renewAtMs, Math.min(clock.wallMs() + renewMs, expiryOf(provided) - renewMs));
+    return provided;
   };
   return (rejected) => {
-    if (rejected === known) known = undefined;
-    const valid = known && expiryOf(known) > clock.wallMs() ? known : undefined;
+    if (rejected === cached) cached = undefined;
+    const valid = cached && expiryOf(cached) > clock.wallMs() ? cached : undefined;
     if (!renewal && (!valid || clock.wallMs() >= renewAtMs)) {
       renewal = renew();
       const done = (): void => {

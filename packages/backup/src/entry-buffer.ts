@@ -10,7 +10,7 @@ const blockCount = 32;
 const maxSpare = 6;
 
 /** An applied entry, or a snapshot. Only a snapshot has a hash. */
-type Place = Pick<Position, 'index' | 'stampMs'> & Partial<Pick<Position, 'hash'>>;
+type EntryPosition = Pick<Position, 'index' | 'stampMs'> & Partial<Pick<Position, 'hash'>>;
 
 /** Entries in the format of a record. */
 interface Block {
@@ -34,9 +34,9 @@ export class EntryBuffer {
   readonly #maxBytes: number;
   readonly #blockBytes: number;
   readonly #spare: ByteWriter[] = [];
-  /** Invariant: they have all entries after `#start`. */
+  /** Invariant: the blocks contain all entries after `#start`. */
   #blocks: Block[] = [];
-  #start: Place = { index: 0, stampMs: 0 };
+  #start: EntryPosition = { index: 0, stampMs: 0 };
   #bytes = 0;
 
   constructor(maxBytes: number) {
@@ -49,12 +49,12 @@ export class EntryBuffer {
   }
 
   /** The buffer has the entries after this one. */
-  get start(): Place {
+  get start(): EntryPosition {
     return this.#start;
   }
 
   /** The last entry, or the snapshot if none has followed it. */
-  get last(): Place {
+  get last(): EntryPosition {
     const block = this.#blocks.at(-1);
     return block ? { index: block.lastIndex, stampMs: block.lastStampMs } : this.#start;
   }
@@ -78,7 +78,7 @@ export class EntryBuffer {
   }
 
   /** Empties the buffer after a snapshot has replaced the state. */
-  restart(position: Place): void {
+  restart(position: EntryPosition): void {
     this.#blocks = [];
     this.#bytes = 0;
     this.#start = position;

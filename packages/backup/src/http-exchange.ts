@@ -15,7 +15,7 @@ export interface HttpResponse {
   readonly body: Buffer;
 }
 
-/** A request fails if no byte moves for this many milliseconds. */
+/** A request fails if no data is transferred for this many milliseconds. */
 const idleMs = 15_000;
 /** No object of a backup is this large. */
 const maxBodyBytes = 256 * 1_048_576;
@@ -36,7 +36,7 @@ export function agentFor(url: URL): Agent {
 /** Returns proxy advice to append to a connection error. It omits the proxy's URL, which may contain a password. */
 export function proxyAdvice(url: URL): string {
   const name = `${url.protocol.slice(0, -1)}_proxy`;
-  const variable = [name, name.toUpperCase()].find((one) => process.env[one]);
+  const variable = [name, name.toUpperCase()].find((candidate) => process.env[candidate]);
   if (!variable) return '';
   return proxyEnvOf(url)
     ? `; check the proxy settings in ${variable} and NO_PROXY`
@@ -49,18 +49,18 @@ export function proxyAdvice(url: URL): string {
  */
 export function exchange(url: URL, { chunks = [], ...options }: HttpRequest): Promise<HttpResponse> {
   return new Promise((resolve, reject) => {
-    const sent = moduleOf(url).request(url, { agent: false, ...options, timeout: idleMs });
-    sent.on('error', reject);
-    sent.on('timeout', () => sent.destroy(new Error(`no data received for ${idleMs} ms`)));
-    sent.on('response', (response) => {
+    const request = moduleOf(url).request(url, { agent: false, ...options, timeout: idleMs });
+    request.on('error', reject);
+    request.on('timeout', () => request.destroy(new Error(`no data received for ${idleMs} ms`)));
+    request.on('response', (response) => {
       bodyOf(response).then((body) => {
         // The server has responded before the end of the request.
-        if (!sent.writableFinished) sent.destroy();
+        if (!request.writableFinished) request.destroy();
         resolve({ status: response.statusCode!, headers: response.headers, body });
       }, reject);
     });
-    for (const chunk of chunks) sent.write(chunk);
-    sent.end();
+    for (const chunk of chunks) request.write(chunk);
+    request.end();
   });
 }
 

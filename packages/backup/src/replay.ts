@@ -34,7 +34,7 @@ export class Replay {
   readonly #untilMs: number;
   #hasEnded = false;
   /** The names of the snapshots that existed when the replay began. */
-  #began = '';
+  #initialCheckpoints = '';
 
   constructor(archive: Archive, machine: CacheStateMachine, options: ReplayOptions = {}) {
     this.#archive = archive;
@@ -56,22 +56,22 @@ export class Replay {
     } catch (error) {
       if (!isDamage(error)) throw error;
       // Start over if the snapshots have changed, because the writer may have pruned or repaired the backup.
-      if (namesOf(await this.#archive.checkpoints()) !== this.#began) {
+      if (namesOf(await this.#archive.checkpoints()) !== this.#initialCheckpoints) {
         this.head = undefined;
         return this.run();
       }
       const time = this.head && formatTime(this.head.timeMs);
-      const rest = time
+      const advice = time
         ? `The state at ${time} is intact; restore it with dcache-client backup-restore --at ${time}`
         : 'No earlier state is intact';
-      throw new BackupError('damaged', `the backup is damaged: ${error.message}. ${rest}`, { cause: error });
+      throw new BackupError('damaged', `the backup is damaged: ${error.message}. ${advice}`, { cause: error });
     }
   }
 
   /** Restores the latest snapshot that is intact. */
   async #begin(): Promise<void> {
     const all = await this.#archive.checkpoints();
-    this.#began = namesOf(all);
+    this.#initialCheckpoints = namesOf(all);
     const usable = all.filter(({ timeMs }) => timeMs <= this.#untilMs);
     // Sort by time, which can differ from the record order if a clock was wrong.
     if (Number.isFinite(this.#untilMs)) usable.sort((a, b) => a.timeMs - b.timeMs);
@@ -96,27 +96,27 @@ export class Replay {
 
   async #beginAt({ name, sequence }: Checkpoint): Promise<void> {
     const { header } = await this.#archive.read<Head>(name);
-    if (header.sequence !== sequence || !header.snapshot) throw this.#foreign(name);
+    if (header.sequence !== sequence || !header.snapshot) throw this.#inconsistencyError(name);
     // Reject a snapshot from another backup, even if no later record would reveal it.
     const record = await this.#archive.record(sequence).catch(undefinedIfDamaged);
-    if (record && record.hash !== header.hash) throw this.#foreign(name);
+    if (record && record.hash !== header.hash) throw this.#inconsistencyError(name);
     await this.#restore(header.snapshot);
-    this.#reach(header);
+    this.#verifyAndAdvance(header);
   }
 
   async #applyThrough(last: number): Promise<void> {
     const first = this.head!.sequence + 1;
     const ahead: Promise<Decoded<RecordHeader>>[] = [];
-    let count = 2;
+    let readAhead = 2;
     for (let sequence = first; sequence <= last && !this.#hasEnded; sequence++) {
       // Restoring to exactly this record's time must not require the next record, so that users can avoid a damaged
       // record.
       const mayEnd = this.head!.timeMs >= this.#untilMs;
-      while (ahead.length < count && sequence + ahead.length <= last)
+      while (ahead.length < readAhead && sequence + ahead.length <= last)
         ahead.push(handledLater(this.#archive.record(sequence + ahead.length)));
       const record = await (mayEnd ? ahead.shift()!.catch(undefinedIfDamaged) : ahead.shift()!);
       if (!record || (mayEnd && record.header.previous !== this.head!.hash)) return;
-      count = Math.max(2, Math.min(count + 1, aheadRecords, aheadBytes / (record.entries.length + 1)));
+      readAhead = Math.max(2, Math.min(readAhead + 1, aheadRecords, aheadBytes / (record.entries.length + 1)));
       await this.#apply(record);
       const done = sequence - first + 1;
       const all = last - first + 1;
@@ -126,7 +126,7 @@ export class Replay {
 
   async #apply(record: Decoded<RecordHeader>): Promise<void> {
     const { sequence, previous, snapshot, timeMs } = record.header;
-    if (previous !== (this.head?.hash ?? '')) throw this.#foreign(recordName(sequence));
+    if (previous !== (this.head?.hash ?? '')) throw this.#inconsistencyError(recordName(sequence));
     this.#hasEnded = snapshot !== undefined && Math.max(timeMs, this.head?.timeMs ?? 0) > this.#untilMs;
     if (this.#hasEnded) return;
     if (snapshot) await this.#restore(snapshot);
@@ -140,10 +140,10 @@ export class Replay {
       this.#machine.tidy();
       await turn();
     }
-    this.#reach(headOf(record));
+    this.#verifyAndAdvance(headOf(record));
   }
 
-  #reach(head: Head): void {
+  #verifyAndAdvance(head: Head): void {
     const { revision, hash } = head.position;
     if (this.#machine.store.stateHash() !== hash || this.#machine.revision > revision)
       throw new BackupError(
@@ -176,7 +176,7 @@ export class Replay {
     }
   }
 
-  #foreign(name: string): BackupError {
+  #inconsistencyError(name: string): BackupError {
     return new BackupError('damaged', `${this.#archive.url}/${name} is inconsistent with the preceding objects`);
   }
 }

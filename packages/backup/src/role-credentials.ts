@@ -53,7 +53,7 @@ async function fetchContainerCredentials(
 ): Promise<Credentials> {
   const file = env['AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE'];
   const token = (file ? await readFile(file, 'utf8') : env['AWS_CONTAINER_AUTHORIZATION_TOKEN'])?.trim();
-  return ask(url, { method: 'GET', headers: token ? { authorization: token } : {}, signal }, (text) => {
+  return requestCredentials(url, { method: 'GET', headers: token ? { authorization: token } : {}, signal }, (text) => {
     const { AccessKeyId, SecretAccessKey, Token, Expiration } = JSON.parse(text);
     return [AccessKeyId, SecretAccessKey, Token, Expiration];
   });
@@ -74,12 +74,12 @@ async function fetchWebIdentityCredentials(
   });
   const body = Buffer.from(String(form));
   const headers = { 'content-type': 'application/x-www-form-urlencoded', 'content-length': body.length };
-  return ask(url, { method: 'POST', headers, chunks: [body], agent: agentFor(url), signal }, (xml) =>
+  return requestCredentials(url, { method: 'POST', headers, chunks: [body], agent: agentFor(url), signal }, (xml) =>
     ['AccessKeyId', 'SecretAccessKey', 'SessionToken', 'Expiration'].map((name) => elementsOf(xml, name)[0]?.trim()),
   );
 }
 
-async function ask(
+async function requestCredentials(
   url: URL,
   request: HttpRequest,
   parse: (text: string) => (string | undefined)[],

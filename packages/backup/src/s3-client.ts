@@ -43,8 +43,8 @@ export class S3Client {
     this.#options = options;
   }
 
-  /** Sends a request with retries. On failure, the `BackupError` says "cannot" followed by `what`. */
-  async send(what: string, request: S3Request): Promise<HttpResponse> {
+  /** Sends a request with retries. On failure, the `BackupError` says "cannot" followed by `operation`. */
+  async send(operation: string, request: S3Request): Promise<HttpResponse> {
     const { place, base, signal, credentials } = this.#options;
     const headers = { ...request.headers, ...(request.content && (await checksumOf(request.content))) };
     let rejected: Credentials | undefined;
@@ -78,7 +78,7 @@ export class S3Client {
       }
       const pauseMs = retryMs[attempt];
       if (!isRetryable || pauseMs === undefined || signal?.aborted)
-        throw new BackupError(status === 501 ? 'unsupported' : 'storage', `${place}: cannot ${what}: ${fault}`, {
+        throw new BackupError(status === 501 ? 'unsupported' : 'storage', `${place}: cannot ${operation}: ${fault}`, {
           isFull,
         });
       const minPauseMs = status === 429 ? throttledMs : 0;
@@ -106,8 +106,11 @@ export class S3Client {
     }).sign();
     this.#agent ??= agentFor(base);
     const chunks = content?.chunks ?? [];
-    const all = { ...Object.fromEntries(signed.headers), ...(content && { 'content-length': sizeOf(chunks) }) };
-    return exchange(new URL(url), { method, headers: all, chunks, agent: this.#agent, signal });
+    const signedHeaders = {
+      ...Object.fromEntries(signed.headers),
+      ...(content && { 'content-length': sizeOf(chunks) }),
+    };
+    return exchange(new URL(url), { method, headers: signedHeaders, chunks, agent: this.#agent, signal });
   }
 }
 
@@ -126,9 +129,9 @@ function isOutdated(code: string | undefined): boolean {
 function adviceOf(
   { status, code, region = '' }: { status: number; code: string | undefined; region: string | undefined },
   { method, path }: S3Request,
-  own: S3ClientOptions,
+  options: S3ClientOptions,
 ): string | undefined {
-  if (/^[\w-]{1,40}$/.test(region) && region !== own.region)
+  if (/^[\w-]{1,40}$/.test(region) && region !== options.region)
     return `the bucket is in ${region}, so add region=${region} to the URL`;
   if (status >= 300 && status < 400) return 'redirects are not followed, so check the region and the endpoint';
   if (status === 501)
@@ -137,7 +140,7 @@ function adviceOf(
     return 'the credentials are invalid or have expired; credentials from environment variables are never renewed';
   if (code === 'RequestTimeTooSkewed') return "correct this machine's clock";
   const style =
-    own.base.pathname === '/'
+    options.base.pathname === '/'
       ? ''
       : '; an object store that expects the bucket in its host name needs style=virtual in the URL';
   if (status === 400) return `check the region and the credentials${style}`;

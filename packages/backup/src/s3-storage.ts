@@ -49,8 +49,8 @@ export class S3Storage implements ObjectStorage {
   /** Lists all pages. A page may be empty, so only `IsTruncated` shows whether it is the last. */
   async *list(directory: string, after = ''): AsyncGenerator<string> {
     const prefix = `${this.#prefix}${directory}/`;
-    const invalidListing = (what: string): BackupError =>
-      new BackupError('storage', `${this.url}: cannot list ${directory}: the response ${what}; check the endpoint`);
+    const invalidListing = (problem: string): BackupError =>
+      new BackupError('storage', `${this.url}: cannot list ${directory}: the response ${problem}; check the endpoint`);
     let last = prefix + after;
     for (let token: string | undefined; ; ) {
       const from = token ? { 'continuation-token': token } : after ? { 'start-after': prefix + after } : {};

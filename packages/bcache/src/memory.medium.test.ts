@@ -4,7 +4,7 @@ import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { local } from '#test/local.js';
 import type { Cache } from './cache.js';
-import { ownText } from './value/own-text.js';
+import { detachedCopy } from './value/own-text.js';
 
 setFlagsFromString('--expose-gc');
 const collect = runInNewContext('gc') as () => void;
@@ -58,7 +58,7 @@ test('tags count towards maxBytes', async () => {
   await cache.close();
 });
 
-test('ownText returns an equal text, whatever its characters are', () => {
+test('detachedCopy returns an equal text, whatever its characters are', () => {
   for (const text of [
     '',
     'short',
@@ -67,5 +67,5 @@ test('ownText returns an equal text, whatever its characters are', () => {
     'half \ud800 of a pair',
     '😀'.repeat(9_000),
   ])
-    assert.equal(ownText(text), text);
+    assert.equal(detachedCopy(text), text);
 });

@@ -12,7 +12,7 @@ export interface ClientStoreOptions {
   readonly prefix?: string | undefined;
 }
 
-const known: Known<ClientStoreOptions> = { prefix: true };
+const optionNames: Known<ClientStoreOptions> = { prefix: true };
 /** Number of values that `iterator` reads in one call. */
 const pageKeys = 100;
 
@@ -35,12 +35,12 @@ export class ClientStore {
   readonly #prefix: string;
   #namespace: string | undefined;
   readonly #namespaces = new Set<string | undefined>();
-  #users = 0;
+  #keyvInstances = 0;
   /** Whether keys arrive without their namespace, as with `useKeyPrefix: false`. */
   #addsNamespace = false;
 
   constructor(client: Client, options: ClientStoreOptions = {}) {
-    checkKnown('new ClientStore', options, known);
+    checkKnown('new ClientStore', options, optionNames);
     const { prefix = '' } = options;
     checkText('prefix', prefix, 'a string');
     this.#client = client;
@@ -58,7 +58,7 @@ export class ClientStore {
 
   /** Called once by each Keyv instance. The store emits no events; failures reject the affected call instead. */
   on(_event: string, _listener: (...args: never[]) => void): this {
-    this.#users++;
+    this.#keyvInstances++;
     return this;
   }
 
@@ -117,7 +117,7 @@ export class ClientStore {
 
   /** Whether several instances of Keyv 5 have overwritten each other's namespace. */
   get #isShared(): boolean {
-    return this.#users > 1 && this.#namespaces.size > 1;
+    return this.#keyvInstances > 1 && this.#namespaces.size > 1;
   }
 
   #scopeOf(call: string, namespace: string | undefined): string {

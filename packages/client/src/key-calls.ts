@@ -100,10 +100,10 @@ export class KeyCalls {
   }
 
   async *scan(prefix: Uint8Array, level: ReadLevel | undefined, options: TracedOptions): AsyncGenerator<ScannedKey> {
-    const isDoomed = this.deletions.isRunning && this.deletions.doomedKeys();
+    const isBeingDeleted = this.deletions.isRunning && this.deletions.pendingDeletionFilter();
     await this.#scheduler.afterWrites(keyName(prefix), this.#caller.limit(options, false));
     for await (const page of scanPages(this.#caller, prefix, level, options))
-      yield* isDoomed ? page.filter(({ key }) => !isDoomed(keyName(key))) : page;
+      yield* isBeingDeleted ? page.filter(({ key }) => !isBeingDeleted(keyName(key))) : page;
   }
 
   deletePrefix(prefix: Uint8Array, options: TracedOptions): Promise<number> {

@@ -23,11 +23,11 @@ export function callSiteOf(callee: (...args: never[]) => unknown): CallSite | un
   const [first] = frames;
   const name = first && nameOf(first);
   if (!name) return undefined;
-  const own = frames.filter((frame) => nameOf(frame) === name);
+  const framesInFile = frames.filter((frame) => nameOf(frame) === name);
   return {
     file: pathOf(name),
     version: `${name} ${first.getScriptHash?.()}`,
-    position: own.map((frame) => `${frame.getLineNumber()}:${frame.getColumnNumber()}`).join(),
+    position: framesInFile.map((frame) => `${frame.getLineNumber()}:${frame.getColumnNumber()}`).join(),
     // Vite and webpack evaluate the text of modules, and Turbopack writes files. Test runners set NODE_ENV to `test`.
     isHot: process.env['NODE_ENV'] === 'development' && (first.isEval() || /[\\/]\.next[\\/]/.test(name)),
   };

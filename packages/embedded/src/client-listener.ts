@@ -82,7 +82,9 @@ export class ClientListener {
     const untilMs = systemClock.monotonicMs() + waitMs;
     const options = { noDelay: true, allowHalfOpen: true, pauseOnConnect: true };
     for (;;) {
-      const open = [host, ...wildcards].map((one) => this.#servers.get(formatAddress(one, port))).find(Boolean);
+      const open = [host, ...wildcards]
+        .map((candidate) => this.#servers.get(formatAddress(candidate, port)))
+        .find(Boolean);
       if (open) return (open.address() as AddressInfo).port;
       // Another process can ask for the port that the system has chosen for this process.
       if (host === loopback && port === this.#ownPort && this.#servers.has(formatAddress(loopback, 0))) return port;
@@ -107,8 +109,8 @@ export class ClientListener {
             'bind-failed',
             `cannot use port ${port}: ${message}; choose another port, 1024 or higher`,
           );
-        const taken = `${address} (${settingName('port')}) is in use; stop the program that is using it, or choose another port`;
-        if (systemClock.monotonicMs() >= untilMs) throw new StartError('address-in-use', taken);
+        const inUseMessage = `${address} (${settingName('port')}) is in use; stop the program that is using it, or choose another port`;
+        if (systemClock.monotonicMs() >= untilMs) throw new StartError('address-in-use', inUseMessage);
         await pause(systemClock, 5 * pollIntervalMs);
       }
     }
@@ -153,7 +155,7 @@ export class ClientListener {
    */
   async drain(withinMs: number): Promise<void> {
     const untilMs = systemClock.monotonicMs() + withinMs;
-    const isOwn = (one: Socket): boolean => one.localPort === this.#ownPort && isFromThisMachine(one);
+    const isOwn = (socket: Socket): boolean => socket.localPort === this.#ownPort && isFromThisMachine(socket);
     while ([...this.#sockets].some(isOwn) && systemClock.monotonicMs() < untilMs)
       await pause(systemClock, pollIntervalMs);
   }

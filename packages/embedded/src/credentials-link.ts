@@ -21,7 +21,7 @@ export async function provideCredentials(provide: CredentialsProvider | undefine
 /** Requests credentials from within the worker thread. Any response settles the most recent request. */
 export class CredentialsLink {
   readonly #report: (report: FromWorker) => void;
-  #take: ((reply: CredentialsReply) => void) | undefined;
+  #settle: ((reply: CredentialsReply) => void) | undefined;
 
   constructor(report: (report: FromWorker) => void) {
     this.#report = report;
@@ -29,12 +29,12 @@ export class CredentialsLink {
 
   readonly ask: CredentialsProvider = () =>
     new Promise((resolve, reject) => {
-      this.#take = ({ credentials, failure }) =>
+      this.#settle = ({ credentials, failure }) =>
         credentials ? resolve(credentials) : reject(new Error(`backupCredentials failed: ${failure}`));
       this.#report({ kind: 'needs-credentials' });
     });
 
   receive(reply: CredentialsReply): void {
-    this.#take?.(reply);
+    this.#settle?.(reply);
   }
 }

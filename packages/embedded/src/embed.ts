@@ -182,13 +182,13 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
   }
 
   async status(): Promise<EmbeddedStatus> {
-    const text = await this.#ask('status');
+    const text = await this.#query('status');
     const status = text === undefined ? { isReady: false } : (JSON.parse(text) as EmbeddedStatus);
     return { ...status, isReady: status.isReady && !this.#isStopping };
   }
 
   async metrics(): Promise<string> {
-    const text = await this.#ask('metrics');
+    const text = await this.#query('metrics');
     if (text === undefined) throw new Error('cannot get metrics: the embedded Redis has stopped or is not responding');
     return text;
   }
@@ -202,7 +202,7 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
   }
 
   /** Sends a request to the worker thread. Resolves to undefined if no node responds in time. */
-  async #ask(question: Question): Promise<string | undefined> {
+  async #query(question: Question): Promise<string | undefined> {
     if (this.#thread.threadId === -1) return undefined;
     const id = ++this.#lastId;
     let timer: NodeJS.Timeout | undefined;
@@ -263,24 +263,24 @@ export async function embedWith(
     resolveOptions(options, isWorkerProcess(), entryPoint),
   );
   const redis = await keepOrStart(site, config, () => new Embedded(config, acceleratorClass));
-  const onConsole = new ConsoleLogger();
+  const consoleLogger = new ConsoleLogger();
   if (entryPoint === 'embedRedis' && 'secret' in options && config.secret === undefined)
-    (options.logger ?? onConsole).warn({}, emptySecretWarning);
+    (options.logger ?? consoleLogger).warn({}, emptySecretWarning);
   const hasEmptyKey = 'backupKey' in options && !/[^\s,]/.test(String(options.backupKey ?? ''));
   if (entryPoint === 'embedRedis' && config.backup && hasEmptyKey)
-    (options.logger ?? onConsole).warn({}, emptyKeyWarning);
+    (options.logger ?? consoleLogger).warn({}, emptyKeyWarning);
   const stop = (): Promise<void> => redis.stop().catch(() => {});
   signal?.addEventListener('abort', stop);
   try {
-    const started = redis.adopt(options.logger ?? onConsole, options.backupCredentials);
+    const started = redis.adopt(options.logger ?? consoleLogger, options.backupCredentials);
     if (signal?.aborted) void stop();
     await started;
     signal?.throwIfAborted();
-    onConsole.forget();
+    consoleLogger.forget();
     return redis;
   } catch (error) {
     await stop();
-    onConsole.release();
+    consoleLogger.release();
     throw signal?.aborted ? signal.reason : error;
   } finally {
     signal?.removeEventListener('abort', stop);

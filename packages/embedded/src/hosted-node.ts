@@ -9,7 +9,7 @@ import type { Server } from 'dcache/embedding/worker';
 import type { ClientListener } from './client-listener.js';
 import { type LocalPort, openLocalPort } from './local-port.js';
 import type { EventFeed } from './node-events.js';
-import { answersOf } from './questions.js';
+import { queryHandlerOf } from './questions.js';
 import type { ResolvedOptions } from './resolved-options.js';
 
 /** Timeout for a connection that sends no request, in milliseconds. */
@@ -52,7 +52,7 @@ export class HostedNode {
     backup,
   }: ResolvedOptions): Promise<Pick<Owner, 'address' | 'questions'>> {
     const { address } = await this.#openPort(this.accept);
-    const { port } = await this.#openPort((socket) => this.#readQuestion(socket));
+    const { port } = await this.#openPort((socket) => this.#readQuery(socket));
     const ports = { address, questions: { port, key: this.#key } };
     this.#entryPath = await registerNode({
       ...ports,
@@ -86,25 +86,25 @@ export class HostedNode {
     return port;
   }
 
-  #readQuestion(socket: Socket): void {
+  #readQuery(socket: Socket): void {
     socket.setTimeout(idleMs, () => socket.destroy()).resume();
     socket.once('data', (line) => {
       const [key, question, ...args] = String(line).trimEnd().split(' ');
       if (key !== this.#key) socket.destroy();
       else if (question === 'events') this.#events.subscribe(socket.setTimeout(0), Number(args[0]));
       else
-        this.#answer(question, args).then(
+        this.#handleQuery(question, args).then(
           (body) => socket.end(JSON.stringify(body)),
           () => socket.destroy(),
         );
     });
   }
 
-  async #answer(question: string | undefined, args: readonly string[]): Promise<string> {
+  async #handleQuery(question: string | undefined, args: readonly string[]): Promise<string> {
     switch (question) {
       case 'status':
       case 'metrics':
-        return answersOf(this.#server)(question);
+        return queryHandlerOf(this.#server)(question);
       case 'open':
         return this.#listener.open(Number(args[0]), args[1]).then(
           () => '',

@@ -20,18 +20,18 @@ const responseTimeoutMs = 5_000;
 /** Connects to the owner's node. Resolves to undefined if it does not respond, and rejects if its secret differs. */
 export async function linkTo(owner: Owner, secret: string | undefined): Promise<OwnerLink | undefined> {
   const dial = (allowHalfOpen: boolean): Socket => connect({ ...localAddressOf(owner), noDelay: true, allowHalfOpen });
-  const watch = dial(false).on('error', () => {});
-  const closed = new Promise<void>((resolve) => watch.once('close', () => resolve()));
+  const monitor = dial(false).on('error', () => {});
+  const closed = new Promise<void>((resolve) => monitor.once('close', () => resolve()));
   const words = secret === undefined ? ['PING'] : ['AUTH', secret];
-  watch.write(`*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`);
-  watch.setTimeout(responseTimeoutMs, () => watch.destroy());
-  const answer = await Promise.race([closed, new Promise<Buffer>((resolve) => watch.on('data', resolve))]);
-  watch.setTimeout(0);
+  monitor.write(`*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`);
+  monitor.setTimeout(responseTimeoutMs, () => monitor.destroy());
+  const reply = await Promise.race([closed, new Promise<Buffer>((resolve) => monitor.on('data', resolve))]);
+  monitor.setTimeout(0);
   // A node without a leader is still the node of this host.
-  if (/^(\+|-CLUSTERDOWN)/.test(String(answer)))
-    return { closed, relay: (client) => relay(client, dial(true)), close: () => void watch.destroy() };
-  watch.destroy();
-  if (/^-(NOAUTH|WRONGPASS|ERR AUTH)/.test(String(answer)))
+  if (/^(\+|-CLUSTERDOWN)/.test(String(reply)))
+    return { closed, relay: (client) => relay(client, dial(true)), close: () => void monitor.destroy() };
+  monitor.destroy();
+  if (/^-(NOAUTH|WRONGPASS|ERR AUTH)/.test(String(reply)))
     throw new StartError(
       'conflict',
       `process ${owner.pid} uses the same ${settingName('data-dir')} with a different secret; stop it first`,
@@ -50,8 +50,8 @@ function localAddressOf({ address, listen = '', options }: Owner): Address {
 }
 
 /**
- * Checks that the node of `owner` can serve this process, and lets it open the fixed port of this one. Returns false if
- * the owner has gone meanwhile. Throws if their options conflict.
+ * Checks that the node of `owner` can serve this process, and asks it to open this process's fixed port. Returns false
+ * if the owner has gone meanwhile. Throws if their options conflict.
  */
 export async function negotiateWith(
   owner: Owner,
@@ -60,24 +60,24 @@ export async function negotiateWith(
   logger: Logger,
 ): Promise<boolean> {
   const { listen, port, host } = config;
-  const uses = `process ${owner.pid} uses ${settingName('data-dir')} ${path}`;
+  const prefix = `process ${owner.pid} uses ${settingName('data-dir')} ${path}`;
   if (!owner.options || !owner.questions)
     throw new StartError(
       'unsupported',
-      `${uses} with a version before 0.6.0; stop it first, or upgrade it to 0.6.0. This version can read its data`,
+      `${prefix} with a version before 0.6.0; stop it first, or upgrade it to 0.6.0. This version can read its data`,
     );
   const ask = askOwner(owner.questions);
   if (owner.listen !== listen)
     throw new StartError(
       'conflict',
-      `${uses} with ${settingName('listen')} ${owner.listen ?? 'unset'}; stop it first, or give each instance ` +
+      `${prefix} with ${settingName('listen')} ${owner.listen ?? 'unset'}; stop it first, or give each instance ` +
         `its own ${settingName('data-dir')}`,
     );
   const differing = differingOptions(owner, config);
   if (differing.length > 0)
     logger.warn(
       {},
-      `${uses} with a different value for ${differing.join(', ')}. Only the options of the process that hosts the node apply, and any ` +
+      `${prefix} with a different value for ${differing.join(', ')}. Only the options of the process that hosts the node apply, and any ` +
         'process can become the host, so use the same options in all of them',
     );
   if (config.http && (await ask('http').catch(() => undefined)) === undefined) return false;

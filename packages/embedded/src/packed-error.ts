@@ -31,7 +31,7 @@ export function packError(thrown: unknown, depth = 0): PackedError {
   );
   return {
     className: error.constructor.name,
-    ancestor: sharedClasses.findIndex((one) => error instanceof one),
+    ancestor: sharedClasses.findIndex((errorClass) => error instanceof errorClass),
     name: error.name,
     message: error.message,
     stack: error.stack,

@@ -3,12 +3,12 @@ import type { Server } from 'dcache/embedding/worker';
 import type { Question } from './resolved-options.js';
 
 /** Returns the text of a response. */
-export type Answerer = (question: Question) => Promise<string>;
+export type QueryHandler = (question: Question) => Promise<string>;
 
 /**
  * Serves a server's status and metrics. Process metrics are omitted, because the application may export the same names.
  */
-export function answersOf(server: Server): Answerer {
+export function queryHandlerOf(server: Server): QueryHandler {
   return async (question) => {
     if (question === 'status') return JSON.stringify(server.status());
     const { text } = await server.metrics();
@@ -17,7 +17,7 @@ export function answersOf(server: Server): Answerer {
 }
 
 export function askOwner(
-  at: QuestionPort,
+  port: QuestionPort,
 ): (question: Question | 'http' | `tls ${boolean} ${string}` | `open ${number} ${string}`) => Promise<string> {
-  return (question) => askAt(at, question);
+  return (question) => askAt(port, question);
 }

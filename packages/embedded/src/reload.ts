@@ -38,16 +38,16 @@ export async function keepOrStart<Node extends Reloadable>(
   const options = JSON.stringify({ ...config, hasEnded: undefined });
   const needs = needsOf(config);
   for (;;) {
-    const earlier = [...all].filter((one) => isEarlierRun(one.site, site));
-    const kept = earlier.find((one) => one.options === options && !one.node.isStopping);
-    if (kept) {
-      kept.site = site;
-      return kept.node;
+    const earlier = [...all].filter((entry) => isEarlierRun(entry.site, site));
+    const reusable = earlier.find((entry) => entry.options === options && !entry.node.isStopping);
+    if (reusable) {
+      reusable.site = site;
+      return reusable.node;
     }
-    const rival = earlier.find((one) => one.needs.some((need) => needs.includes(need)));
-    if (!rival) break;
-    rival.node.abandon();
-    await rival.node.ended;
+    const conflicting = earlier.find((entry) => entry.needs.some((need) => needs.includes(need)));
+    if (!conflicting) break;
+    conflicting.node.abandon();
+    await conflicting.node.ended;
   }
   const started = { node: start(), options, needs, site };
   all.add(started);

@@ -18,7 +18,7 @@ interface IncomingRequest {
   body(): Readable;
 }
 
-interface Answer {
+interface ProxyResponse {
   readonly status: number;
   readonly headers: Record<string, string>;
   readonly body: Readable;
@@ -45,7 +45,7 @@ export class Routes {
   }
 
   readonly forNode: NodeHandler = (request, response, next) => {
-    const responding = this.#answer(toIncomingRequest(request));
+    const responding = this.#handle(toIncomingRequest(request));
     if (!responding && next) return next();
     void Promise.resolve(responding ?? notFound()).then((reply) => send(reply, response));
   };
@@ -53,7 +53,7 @@ export class Routes {
   readonly forFetch: FetchHandler = async (request) => {
     const { method, url } = request;
     const body = (): Readable => Readable.from(request.body ?? []);
-    const reply = await (this.#answer({ method, url, header: (name) => request.headers.get(name), body }) ??
+    const reply = await (this.#handle({ method, url, header: (name) => request.headers.get(name), body }) ??
       notFound());
     const { status, headers } = reply;
     if (status !== 204 && status !== 304)
@@ -63,7 +63,7 @@ export class Routes {
   };
 
   /** Handles a request, or returns undefined if its path is outside this route. Never rejects. */
-  #answer(incoming: IncomingRequest): Promise<Answer> | undefined {
+  #handle(incoming: IncomingRequest): Promise<ProxyResponse> | undefined {
     const url = parse(incoming.url);
     if (!url || !`${url.pathname}/`.startsWith(`${this.#base}/`)) return undefined;
     const path = url.pathname.slice(this.#base.length);
@@ -73,12 +73,12 @@ export class Routes {
       return Promise.resolve({ status: 302, headers: { location }, body: Readable.from([]) });
     }
     return this.#forward(incoming, `/-${path === '/ui' ? '/' : path}${url.search}`).catch((error: Error) =>
-      plain(503, `the embedded Redis is not responding: ${error.message}`),
+      textResponse(503, `the embedded Redis is not responding: ${error.message}`),
     );
   }
 
   /** Proxies a request to the node on a new connection. An idle pooled connection would delay `stop`. */
-  #forward(incoming: IncomingRequest, path: string): Promise<Answer> {
+  #forward(incoming: IncomingRequest, path: string): Promise<ProxyResponse> {
     const { method } = incoming;
     const given = passedHeaders.flatMap((name) =>
       incoming.header(name) ? [[name, incoming.header(name)!] as const] : [],
@@ -97,7 +97,7 @@ export class Routes {
       const request = http
         .request(target, (body) => {
           const headers = Object.entries(body.headers).filter(([name]) => !connectionHeaders.has(name));
-          resolve({ status: body.statusCode!, headers: Object.fromEntries(headers) as Answer['headers'], body });
+          resolve({ status: body.statusCode!, headers: Object.fromEntries(headers) as ProxyResponse['headers'], body });
         })
         .on('error', reject);
       if (method !== 'POST' && method !== 'PUT') return void request.end();
@@ -112,8 +112,8 @@ export class Routes {
 
 /** Resolves the segments `.` and `..`, so that a request stays below its route. */
 function parse(url: string): URL | undefined {
-  const whole = url.startsWith('/') ? `http://localhost${url}` : url;
-  return URL.canParse(whole) ? new URL(whole) : undefined;
+  const absolute = url.startsWith('/') ? `http://localhost${url}` : url;
+  return URL.canParse(absolute) ? new URL(absolute) : undefined;
 }
 
 /** Adapts a Node.js request. Express strips the mount path from `url`, and its parsers may have consumed the body. */
@@ -131,12 +131,12 @@ function toIncomingRequest(
   };
 }
 
-function send({ status, headers, body }: Answer, response: ServerResponse): void {
+function send({ status, headers, body }: ProxyResponse, response: ServerResponse): void {
   if (response.headersSent || response.destroyed) return void body.destroy();
   pipeline(body, response.writeHead(status, headers), () => {});
 }
 
-function plain(status: number, text: string): Answer {
+function textResponse(status: number, text: string): ProxyResponse {
   return {
     status,
     headers: { 'content-type': 'text/plain; charset=utf-8' },
@@ -144,6 +144,6 @@ function plain(status: number, text: string): Answer {
   };
 }
 
-function notFound(): Answer {
-  return plain(404, 'no such page');
+function notFound(): ProxyResponse {
+  return textResponse(404, 'no such page');
 }

@@ -47,7 +47,7 @@ parentPort!.on('message', (command: ToWorker | null) => {
   else if (command?.kind === 'crashed') instance.noteCrash();
   else if (command?.kind === 'credentials') credentials.receive(command);
   else if (command?.kind === 'ask')
-    void instance.answer(command.question).then((text) => report({ kind: 'answer', id: command.id, text }));
+    void instance.query(command.question).then((text) => report({ kind: 'answer', id: command.id, text }));
 });
 process.on('exit', () => {
   Atomics.store(config.hasEnded, 0, 1);

@@ -16,10 +16,12 @@ export function tlsOptionsOf(options: Pick<EmbeddedOptions, keyof TlsOptions>, h
   const { tlsOnly = false } = options;
   const namesOption = settingName('tls-names');
   const given: readonly unknown[] = [options.tlsNames ?? []].flat();
-  const tlsNames = given.flatMap((one) => (typeof one === 'string' ? one.split(/[\s,]+/).filter(Boolean) : [one]));
+  const tlsNames = given.flatMap((entry) =>
+    typeof entry === 'string' ? entry.split(/[\s,]+/).filter(Boolean) : [entry],
+  );
   if (!tlsNames.every(isName))
     throw new ArgumentError(
-      `${namesOption} contains the invalid name ${show(tlsNames.find((one) => !isName(one)))}; specify the host names or IP addresses ` +
+      `${namesOption} contains the invalid name ${show(tlsNames.find((name) => !isName(name)))}; specify the host names or IP addresses ` +
         "that clients connect to, without a port, such as 'web'",
     );
   if (tlsNames.length > maxNames)

@@ -19,8 +19,8 @@ export async function workerDirectory(listen: string | undefined): Promise<strin
   const uid = process.getuid?.();
   const parent = join(tmpdir(), `dcache-workers-${uid ?? 'user'}`);
   await mkdir(parent, { recursive: true, mode: 0o700 });
-  const found = await lstat(parent);
-  if (!found.isDirectory() || (uid !== undefined && found.uid !== uid))
+  const stats = await lstat(parent);
+  if (!stats.isDirectory() || (uid !== undefined && stats.uid !== uid))
     throw new StartError(
       'foreign',
       `${parent} belongs to another user, so the workers cannot store their data there; set ` +

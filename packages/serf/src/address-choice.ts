@@ -29,7 +29,7 @@ export class AddressChoice {
     const { roster, self } = this.#core;
     if (roster.count('alive') > 1) return [];
     if (roster.withStatus('failed').some(({ address }) => address !== self.address)) return [];
-    return otherAddresses(self.address).filter((one) => this.#acceptsIpv6 || !one.includes(':'));
+    return otherAddresses(self.address).filter((address) => this.#acceptsIpv6 || !address.includes(':'));
   }
 
   /** Returns the address to announce from now on, or undefined to keep the current one. */

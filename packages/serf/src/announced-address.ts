@@ -52,7 +52,7 @@ export function otherAddresses(
     family === 'IPv4' ? !address.startsWith('169.254.') : /^f[cd]..:/i.test(address);
   return addresses
     .filter(({ name = '' }) => !/^(docker|br-|virbr|lx[cd]br|podman|cni|bridge\d|vmnet|vboxnet)/.test(name))
-    .filter((one) => isStable(one) && (one.name !== own?.name || one.family !== own?.family))
+    .filter((candidate) => isStable(candidate) && (candidate.name !== own?.name || candidate.family !== own?.family))
     .map(({ address }) => address);
 }
 

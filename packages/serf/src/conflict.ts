@@ -25,7 +25,7 @@ export interface ConflictVoteSetup {
   /** Whether this member has only just joined. It is then the second one with this name. */
   readonly isNewcomer: () => boolean;
   /** Whether a member with this name responds at this address. */
-  readonly answers: (to: Endpoint, name: string) => Promise<boolean>;
+  readonly isReachable: (to: Endpoint, name: string) => Promise<boolean>;
   /** Whether this member keeps its name, regardless of the vote. */
   readonly keepsName: (report: ConflictReport) => boolean;
   readonly report: (report: ConflictReport) => void;
@@ -65,13 +65,13 @@ export class ConflictVote {
 
   onConflict(event: Extract<SerfEvent, { type: 'conflict' }>): void {
     const { name, mine, tags } = event;
-    const place = { name, mine, existing: describe(event.existing), other: describe(event.other) };
-    if (this.#isNew(`${name} ${place.other}`))
+    const conflict = { name, mine, existing: describe(event.existing), other: describe(event.other) };
+    if (this.#isNew(`${name} ${conflict.other}`))
       this.#setup.logger.warn(
-        place,
+        conflict,
         'member name seen at two addresses; either the member moved or two members share the name',
       );
-    const report = { ...place, tags };
+    const report = { ...conflict, tags };
     this.#setup.report(report);
     if (!mine || this.#running || this.#setup.keepsName(report)) return;
     this.#running = true;
@@ -95,14 +95,14 @@ export class ConflictVote {
 
   async #vote(report: ConflictReport, other: Endpoint): Promise<void> {
     const { name } = report;
-    const { keepsName, lost, answers, nowMs } = this.#setup;
+    const { keepsName, lost, isReachable, nowMs } = this.#setup;
     const sinceMs = nowMs();
     for (;;) {
       const fault = await this.#collectVotes(name);
       // Check `keepsName` again, because its result may have changed during the vote.
       if (fault === undefined || keepsName(report)) return;
       // The loop needs no delay, because each vote takes a few seconds.
-      if ((await answers(other, name)) || nowMs() - sinceMs >= detectionMs)
+      if ((await isReachable(other, name)) || nowMs() - sinceMs >= detectionMs)
         return lost(new SerfError('conflict', fault));
     }
   }
@@ -117,9 +117,9 @@ export class ConflictVote {
     for await (const item of ask('_serf_conflict', utf8(name))) {
       if (item.type !== 'response') continue;
       try {
-        const where = decodeConflictResponse(item.payload);
+        const votedEndpoint = decodeConflictResponse(item.payload);
         answers++;
-        if (where !== undefined && sameEndpoint(where, own)) matching++;
+        if (votedEndpoint !== undefined && sameEndpoint(votedEndpoint, own)) matching++;
       } catch (error) {
         if (!(error instanceof WireError)) throw error;
         logger.warn({ from: item.from, error: error.message }, 'failed to decode a name conflict vote');

@@ -36,7 +36,7 @@ interface PushPullOptions {
   readonly ignoreOldEvents?: boolean;
   readonly signal?: AbortSignal | undefined;
   /** Called with each response, before it is merged. */
-  readonly onAnswer?: () => void;
+  readonly onResponse?: () => void;
 }
 
 export interface DriverCounters {
@@ -156,7 +156,7 @@ export class Driver {
 
   /** Exchanges the complete state with a member. Rejects with a `SerfError`. */
   async pushPull(to: Endpoint, join: boolean, options: PushPullOptions = {}): Promise<void> {
-    const { ignoreOldEvents = false, signal, onAnswer, onConnect, timeoutMs } = options;
+    const { ignoreOldEvents = false, signal, onResponse, onConnect, timeoutMs } = options;
     const { transport, streamTimeoutMs, addressChoice = { pendingExchanges: 0 } } = this.#setup;
     if (options.checksPool && this.#guard) await this.#checkPool(this.#guard, to, options);
     this.counters.streamsOut++;
@@ -175,7 +175,7 @@ export class Driver {
       throw new SerfError('protocol', `${describe(to)} responded to a push/pull with ${response.type}`);
     if (this.#stopped) throw new SerfError('not-running', 'the node has stopped');
     this.counters.pushPulls++;
-    this.#merge(response.state, ignoreOldEvents, onAnswer);
+    this.#merge(response.state, ignoreOldEvents, onResponse);
   }
 
   /** Reads a node's member list by sending an empty list, so that the node does not learn about this pool. */
@@ -213,13 +213,13 @@ export class Driver {
     return encodePushPull(core.localState(join));
   }
 
-  #merge(state: PushPullState, ignoreOldEvents: boolean, onAnswer?: () => void): void {
+  #merge(state: PushPullState, ignoreOldEvents: boolean, onResponse?: () => void): void {
     const fault = this.#setup.core.incompatible(state);
     if (fault !== undefined) {
       this.#setup.logger.error({ fault }, 'failed to merge push/pull state');
       throw new SerfError('incompatible', fault);
     }
-    onAnswer?.();
+    onResponse?.();
     this.run((core, nowMs) => core.merge(nowMs, state, ignoreOldEvents));
   }
 
@@ -257,7 +257,7 @@ export class Driver {
   }
 
   /** Whether a member with this name responds at an address. */
-  async answers(to: Endpoint, node: string): Promise<boolean> {
+  async isReachable(to: Endpoint, node: string): Promise<boolean> {
     const ping = encodeMessage({ type: 'ping', seqNo: 0, node, ...this.#source() });
     this.counters.streamsOut++;
     return this.#setup.transport.exchange(to, ping, pingTimeoutMs).then(

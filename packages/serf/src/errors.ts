@@ -61,6 +61,8 @@ export function joinError(
   faults: readonly Error[],
   message: string = faults.map((fault) => fault.message).join('; '),
 ): SerfError {
-  const reason = joinReasons.find((one) => faults.some((fault) => fault instanceof SerfError && fault.reason === one));
+  const reason = joinReasons.find((candidate) =>
+    faults.some((fault) => fault instanceof SerfError && fault.reason === candidate),
+  );
   return new SerfError('join-failed', message, { reason });
 }

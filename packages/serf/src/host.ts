@@ -31,8 +31,8 @@ export async function resolveEndpoints(text: string, defaultPort: number): Promi
   const literal = parseAddress(parsed.host);
   if (literal !== undefined) return [{ addr: literal, port }];
   try {
-    const found = await lookUp(parsed.host);
-    const endpoints = found.map(({ address }) => ({ addr: parseAddress(address)!, port }));
+    const resolved = await lookUp(parsed.host);
+    const endpoints = resolved.map(({ address }) => ({ addr: parseAddress(address)!, port }));
     // Several addresses can belong to one machine. Put IPv4 first, because most members announce it.
     return endpoints.sort((a, b) => a.addr.length - b.addr.length);
   } catch (cause) {
@@ -49,15 +49,15 @@ export async function resolveEndpoints(text: string, defaultPort: number): Promi
  * only IPv6, `0.0.0.0` includes the announced address.
  */
 export async function listenAddresses(host: string): Promise<readonly string[]> {
-  const found = (await resolveEndpoints(host.includes(':') ? `[${host}]` : host, 0)).map(({ addr }) => addr);
-  const [first, ...others] = found.map(formatAddress);
+  const resolved = (await resolveEndpoints(host.includes(':') ? `[${host}]` : host, 0)).map(({ addr }) => addr);
+  const [first, ...others] = resolved.map(formatAddress);
   const announced = first === '0.0.0.0' ? announcedAddress('IPv4') : undefined;
   if (announced?.includes(':')) return [first!, announced];
-  if (!found.every(isLoopback)) return [first!];
+  if (!resolved.every(isLoopback)) return [first!];
   // The hosts file may contain an address of a disabled family.
-  const isHere = (address: string): boolean =>
-    Object.values(networkInterfaces()).some((list) => list?.some((one) => one.address === address));
-  const other = others.find((address) => address.includes(':') !== first!.includes(':') && isHere(address));
+  const isLocal = (address: string): boolean =>
+    Object.values(networkInterfaces()).some((list) => list?.some((entry) => entry.address === address));
+  const other = others.find((address) => address.includes(':') !== first!.includes(':') && isLocal(address));
   return other === undefined ? [first!] : [first!, other];
 }
 
@@ -74,9 +74,9 @@ const lookups = new Map<string, Promise<LookupAddress[]>>();
 export function lookUp(host: string): Promise<LookupAddress[]> {
   const known = lookups.get(host);
   if (known !== undefined) return known;
-  const asked = lookup(host, { all: true }).finally(() => lookups.delete(host));
-  lookups.set(host, asked);
-  return asked;
+  const pending = lookup(host, { all: true }).finally(() => lookups.delete(host));
+  lookups.set(host, pending);
+  return pending;
 }
 
 /** Whether the address means all interfaces, such as 0.0.0.0. It cannot be announced. */

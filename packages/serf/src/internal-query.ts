@@ -23,7 +23,7 @@ export interface InternalQueryContext {
 /** Upper bound for the size of a response without its payload. */
 const responseOverheadBytes = 300;
 
-export function answerInternalQuery(query: IncomingQuery, context: InternalQueryContext): void {
+export function handleInternalQuery(query: IncomingQuery, context: InternalQueryContext): void {
   const { core, keys, logger } = context;
   switch (query.name) {
     case '_serf_ping':

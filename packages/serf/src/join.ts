@@ -19,13 +19,13 @@ export interface JoinOptions {
 
 /**
  * Exchanges state with every node that an address resolves to. Returns undefined if any of them responded, or otherwise
- * one error that combines all failures. Never rejects. `onAnswer` is called for each response, before it is merged.
+ * one error that combines all failures. Never rejects. `onResponse` is called for each response, before it is merged.
  */
 export async function joinAddress(
   address: string,
   { driver, endpoint }: Pick<RunningNode, 'driver' | 'endpoint'>,
   { signal, replay = false, timeoutMs, onConnect, checksPool }: JoinOptions,
-  onAnswer: () => void,
+  onResponse: () => void,
 ): Promise<Error | undefined> {
   const faults: Error[] = [];
   let isReached = false;
@@ -35,7 +35,7 @@ export async function joinAddress(
       if (sameEndpoint(target, endpoint)) faults.push(new Error("this is the member's own address"));
       else
         await driver
-          .pushPull(target, true, { ignoreOldEvents: !replay, signal, onAnswer, timeoutMs, onConnect, checksPool })
+          .pushPull(target, true, { ignoreOldEvents: !replay, signal, onResponse, timeoutMs, onConnect, checksPool })
           .then(
             () => {
               isReached = true;

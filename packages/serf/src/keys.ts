@@ -45,21 +45,21 @@ export class KeyManager {
 
   /** Adds the key to all members. `key` is in base64. */
   install(key: string): Promise<KeyReport> {
-    return this.#ask('_serf_install-key', parseKey(key));
+    return this.#queryAll('_serf_install-key', parseKey(key));
   }
 
   /** Makes all members use the key for sending. */
   use(key: string): Promise<KeyReport> {
-    return this.#ask('_serf_use-key', parseKey(key));
+    return this.#queryAll('_serf_use-key', parseKey(key));
   }
 
   /** Removes the key from all members. */
   remove(key: string): Promise<KeyReport> {
-    return this.#ask('_serf_remove-key', parseKey(key));
+    return this.#queryAll('_serf_remove-key', parseKey(key));
   }
 
   list(): Promise<KeyReport> {
-    return this.#ask('_serf_list-keys', new Uint8Array(0));
+    return this.#queryAll('_serf_list-keys', new Uint8Array(0));
   }
 
   /** This member's response to a key query. Changes are on disk before it resolves. */
@@ -92,7 +92,7 @@ export class KeyManager {
     return save;
   }
 
-  async #ask(name: string, key: Uint8Array): Promise<KeyReport> {
+  async #queryAll(name: string, key: Uint8Array): Promise<KeyReport> {
     const nodes = this.#setup.memberCount();
     const messages = new Map<string, string>();
     const keys = new Map<string, number>();
@@ -107,7 +107,7 @@ export class KeyManager {
         const response = decodeKeyResponse(item.payload);
         if (!response.ok) errors++;
         if (response.message !== '') messages.set(item.from, response.message);
-        for (const one of response.keys) keys.set(one, (keys.get(one) ?? 0) + 1);
+        for (const listedKey of response.keys) keys.set(listedKey, (keys.get(listedKey) ?? 0) + 1);
         if (response.primary !== '') primaryKeys.set(response.primary, (primaryKeys.get(response.primary) ?? 0) + 1);
       } catch (error) {
         if (!(error instanceof WireError)) throw error;

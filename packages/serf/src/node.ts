@@ -8,7 +8,7 @@ import type { Coordinate } from './core/message.js';
 import type { Member } from './core/roster.js';
 import { joinError, SerfError } from './errors.js';
 import { describe, resolveEndpoints } from './host.js';
-import { answerInternalQuery, isInternal } from './internal-query.js';
+import { handleInternalQuery, isInternal } from './internal-query.js';
 import { type JoinOptions, joinAddress } from './join.js';
 import type { KeyManager } from './keys.js';
 import { OpenQueries } from './open-queries.js';
@@ -51,7 +51,7 @@ export class Serf extends EventEmitter<SerfEvents> {
   readonly #seekers = new Set<Seeker>();
   readonly #vote: ConflictVote;
   /** The address of the last other node that has used this member's name. */
-  #namesake: string | undefined;
+  #conflictingAddress: string | undefined;
   #tags: ReadonlyMap<string, string>;
   #state: State = 'new';
   #running: RunningNode | undefined;
@@ -70,7 +70,7 @@ export class Serf extends EventEmitter<SerfEvents> {
       ask: (name, payload) => this.query(name, payload),
       endpoint: () => this.#requireRunning().endpoint,
       isNewcomer: () => this.#options.clock.monotonicMs() - this.#joinedMs < newcomerMs,
-      answers: (to, name) => this.#requireRunning().driver.answers(to, name),
+      isReachable: (to, name) => this.#requireRunning().driver.isReachable(to, name),
       keepsName: this.#options.keepsName,
       report: (report) => this.emit('conflict', report),
       lost: (reason) => this.#loseName(reason),
@@ -132,7 +132,7 @@ export class Serf extends EventEmitter<SerfEvents> {
         const { reached, faults } = await this.#join([target], { signal, onConnect, timeoutMs, checksPool });
         if (reached === 0) throw joinError(faults);
         if (core.roster.withStatus('alive').some(({ name }) => name !== core.self.name)) return 'other';
-        if (target !== this.#namesake) return 'self';
+        if (target !== this.#conflictingAddress) return 'self';
         throw new SerfError(
           'conflict',
           `the node at ${target} also has the name ${core.self.name}; give each node its own id`,
@@ -267,17 +267,17 @@ export class Serf extends EventEmitter<SerfEvents> {
   ): Promise<{ readonly reached: number; readonly faults: readonly Error[] }> {
     const node = this.#requireRunning();
     const { driver, core } = node;
-    const onAnswer = (): void => {
+    const onResponse = (): void => {
       // Called before the response is merged, because the response may contain a conflict over this member's name. A
       // member that already knows others does not count as new: it has found a lost member, or extends its pool.
       if (core.roster.size === 1) this.#joinedMs = this.#options.clock.monotonicMs();
     };
-    const faults = await Promise.all(addresses.map((address) => joinAddress(address, node, options, onAnswer)));
-    const told = faults.filter((fault) => fault !== undefined);
-    const reached = addresses.length - told.length;
+    const faults = await Promise.all(addresses.map((address) => joinAddress(address, node, options, onResponse)));
+    const failures = faults.filter((fault) => fault !== undefined);
+    const reached = addresses.length - failures.length;
     // If the node was stopped meanwhile, it sends nothing more.
     if (reached > 0 && this.#state === 'running') driver.run((_, nowMs) => core.announceJoin(nowMs));
-    return { reached, faults: told };
+    return { reached, faults: failures };
   }
 
   async #start(): Promise<void> {
@@ -327,10 +327,10 @@ export class Serf extends EventEmitter<SerfEvents> {
       case 'query-ack':
       case 'query-response':
       case 'query-done':
-        this.#queries.onNews(event);
+        this.#queries.onEvent(event);
         break;
       case 'conflict':
-        if (event.mine) this.#namesake = describe(event.other);
+        if (event.mine) this.#conflictingAddress = describe(event.other);
         this.#vote.onConflict(event);
         break;
       case 'replaced': {
@@ -356,7 +356,7 @@ export class Serf extends EventEmitter<SerfEvents> {
       return driver.run((_, nowMs) => core.respond(nowMs, query.lTime, query.id, new Uint8Array(payload)));
     });
     if (!isInternal(query.name)) this.emit('query', incoming);
-    else answerInternalQuery(incoming, { core, keys, logger: this.#options.logger, responseBytes: limit });
+    else handleInternalQuery(incoming, { core, keys, logger: this.#options.logger, responseBytes: limit });
   }
 
   /** Waits until a change has been gossiped, but not longer than `broadcastTimeoutMs`. */

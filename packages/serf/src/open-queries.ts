@@ -28,30 +28,30 @@ export class OpenQueries {
     if (size > this.#maxBytes)
       throw new SerfError('too-large', `query ${name} is ${size} bytes; the limit is ${this.#maxBytes}`);
     // The handle is registered before the query runs, because this member may respond to itself within the call.
-    let asked = { lTime: 0, id: 0 };
+    let sent = { lTime: 0, id: 0 };
     const handle = new QueryHandle(() => {
-      this.#handles.delete(keyOf(asked));
-      core.closeQuery(asked.lTime);
+      this.#handles.delete(keyOf(sent));
+      core.closeQuery(sent.lTime);
     });
     driver.run((_, nowMs) => {
-      asked = core.query(nowMs, request);
-      this.#handles.set(keyOf(asked), handle);
+      sent = core.query(nowMs, request);
+      this.#handles.set(keyOf(sent), handle);
     });
     return handle;
   }
 
-  onNews(news: QueryEvent): void {
-    const handle = this.#handles.get(keyOf(news));
-    switch (news.type) {
+  onEvent(event: QueryEvent): void {
+    const handle = this.#handles.get(keyOf(event));
+    switch (event.type) {
       case 'query-ack':
-        handle?.push({ type: 'ack', from: news.from });
+        handle?.push({ type: 'ack', from: event.from });
         break;
       case 'query-response':
-        handle?.push({ type: 'response', from: news.from, payload: news.payload });
+        handle?.push({ type: 'response', from: event.from, payload: event.payload });
         break;
       case 'query-done':
         handle?.finish();
-        this.#handles.delete(keyOf(news));
+        this.#handles.delete(keyOf(event));
     }
   }
 

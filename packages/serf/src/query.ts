@@ -109,8 +109,8 @@ export function incomingQuery(query: QueryMessage, respond: (payload: Uint8Array
     from,
     lTime,
     timeoutMs,
-    respond(answer) {
-      if (!respond(answer))
+    respond(response) {
+      if (!respond(response))
         throw new SerfError('timeout', `query ${name} from ${from} has expired or was already answered`);
     },
   };

@@ -59,7 +59,7 @@ export async function assemble({ options, codec, tags, onEvent, query }: NodeSet
   const transport = new Transport({
     keyring,
     label,
-    answerPart: labelsAnswers ? 'request' : 'answer',
+    responsePart: labelsAnswers ? 'request' : 'response',
     compress,
     clock,
     streamTimeoutMs,

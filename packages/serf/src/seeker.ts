@@ -52,7 +52,7 @@ export interface SeekerOptions extends SeekOptions {
   readonly random: Random;
 }
 
-interface Place {
+interface Target {
   readonly address: string;
   endpoints: readonly string[];
   state: 'trying' | 'waiting' | 'reached';
@@ -62,7 +62,7 @@ interface Place {
   /** Whether the last attempt led only to this member. */
   isSelf: boolean;
   /** The last reported error since the address was reached. */
-  told: string;
+  lastFault: string;
   cancel: () => void;
 }
 
@@ -86,20 +86,20 @@ const defaults = {
  */
 export class Seeker {
   readonly #options: SeekerOptions & Required<SeekOptions>;
-  readonly #places: readonly Place[];
+  readonly #targets: readonly Target[];
   #isStopped = false;
   #onJoined: () => void = () => {};
 
   constructor(options: SeekerOptions) {
     this.#options = { ...defaults, onFault: () => {}, onFound: () => {}, onAllTried: () => {}, ...options };
-    this.#places = [...new Set(options.addresses)].map((address) => ({
+    this.#targets = [...new Set(options.addresses)].map((address) => ({
       address,
       endpoints: [],
       state: 'waiting',
       waitMs: this.#options.firstWaitMs,
       lost: new Set(),
       isSelf: false,
-      told: '',
+      lastFault: '',
       cancel: () => {},
     }));
   }
@@ -108,7 +108,7 @@ export class Seeker {
   start(): Promise<readonly string[]> {
     return new Promise((resolve) => {
       this.#onJoined = () => resolve([]);
-      void Promise.all(this.#places.map((place) => this.#try(place))).then((faults) => {
+      void Promise.all(this.#targets.map((target) => this.#try(target))).then((faults) => {
         resolve(faults.filter((fault) => fault !== undefined));
         this.#options.onAllTried();
       });
@@ -117,58 +117,58 @@ export class Seeker {
 
   /** The endpoints to which an address last resolved. */
   endpointsOf(address: string): readonly string[] {
-    return this.#places.find((place) => place.address === address)?.endpoints ?? [];
+    return this.#targets.find((target) => target.address === address)?.endpoints ?? [];
   }
 
   /** Called when the member at an endpoint is gone. */
   lost(endpoint: string): void {
     if (!this.#options.again) return;
-    for (const place of this.#places) {
-      if (!place.endpoints.includes(endpoint)) continue;
-      place.lost.add(endpoint);
-      if (place.state === 'reached') this.#wait(place);
+    for (const target of this.#targets) {
+      if (!target.endpoints.includes(endpoint)) continue;
+      target.lost.add(endpoint);
+      if (target.state === 'reached') this.#scheduleRetry(target);
     }
   }
 
   stop(): void {
     this.#isStopped = true;
-    for (const { cancel } of this.#places) cancel();
+    for (const { cancel } of this.#targets) cancel();
     this.#options.onStop();
   }
 
   /** Returns undefined if the address was reached, otherwise the error. */
-  async #try(place: Place): Promise<string | undefined> {
-    place.state = 'trying';
+  async #try(target: Target): Promise<string | undefined> {
+    target.state = 'trying';
     const { isSelf, isMember, onFault } = this.#options;
     const abort = new AbortController();
     // Each endpoint of a name adds listeners.
     setMaxListeners(0, abort.signal);
     const connected = new Set<string>();
-    const cancelTimeout = this.#limit(place, abort, connected);
-    place.cancel = () => {
+    const cancelTimeout = this.#startTimeout(target, abort, connected);
+    target.cancel = () => {
       cancelTimeout();
       abort.abort(new Error('peer discovery was stopped'));
     };
-    const error = await this.#reach(place, abort.signal, connected);
+    const error = await this.#reach(target, abort.signal, connected);
     const fault = error?.message;
     cancelTimeout();
     if (this.#isStopped) return fault;
     if (fault === undefined) {
-      place.state = 'reached';
-      place.told = '';
-      if (place.endpoints.some((endpoint) => place.lost.has(endpoint) && !isSelf(endpoint) && !isMember(endpoint)))
-        this.#wait(place);
+      target.state = 'reached';
+      target.lastFault = '';
+      if (target.endpoints.some((endpoint) => target.lost.has(endpoint) && !isSelf(endpoint) && !isMember(endpoint)))
+        this.#scheduleRetry(target);
       else {
-        place.lost.clear();
-        this.#repeat(place);
+        target.lost.clear();
+        this.#repeat(target);
       }
       return undefined;
     }
-    place.isSelf = false;
+    target.isSelf = false;
     // Schedule the next attempt before reporting the error, because a listener may stop the search.
-    this.#wait(place);
-    if (place.told !== fault) onFault(place.address, fault, error?.reason);
-    place.told = fault;
+    this.#scheduleRetry(target);
+    if (target.lastFault !== fault) onFault(target.address, fault, error?.reason);
+    target.lastFault = fault;
     return fault;
   }
 
@@ -176,7 +176,7 @@ export class Seeker {
    * Aborts an attempt at its time limit. `connected` contains the endpoints that accepted the connection but have not
    * replied. Returns a function that cancels.
    */
-  #limit({ address }: Place, abort: AbortController, connected: ReadonlySet<string>): () => void {
+  #startTimeout({ address }: Target, abort: AbortController, connected: ReadonlySet<string>): () => void {
     const { clock, tryMs, slowMs } = this.#options;
     const wait = (totalMs: number): (() => void) => {
       const lateMs = clock.monotonicMs() + tryMs * 1.1;
@@ -196,42 +196,46 @@ export class Seeker {
   /**
    * Called when an address was reached. Schedules another attempt if the address may lead to another member next time.
    */
-  #repeat(place: Place): void {
+  #repeat(target: Target): void {
     const { clock, random, repeatMs, firstWaitMs, isSelf, isMember } = this.#options;
-    if (place.isSelf && repeatMs !== Number.POSITIVE_INFINITY) {
-      this.#wait(place);
+    if (target.isSelf && repeatMs !== Number.POSITIVE_INFINITY) {
+      this.#scheduleRetry(target);
       return;
     }
-    place.waitMs = firstWaitMs;
-    if (repeatMs === Number.POSITIVE_INFINITY || place.endpoints.every((at) => isSelf(at) || isMember(at))) return;
-    place.cancel = clock.after(repeatMs * (0.5 + random.next() / 2), () => void this.#try(place));
+    target.waitMs = firstWaitMs;
+    if (
+      repeatMs === Number.POSITIVE_INFINITY ||
+      target.endpoints.every((endpoint) => isSelf(endpoint) || isMember(endpoint))
+    )
+      return;
+    target.cancel = clock.after(repeatMs * (0.5 + random.next() / 2), () => void this.#try(target));
   }
 
-  #wait(place: Place): void {
+  #scheduleRetry(target: Target): void {
     if (this.#isStopped) return;
     const { clock, random, lastWaitMs, repeatMs } = this.#options;
-    place.state = 'waiting';
+    target.state = 'waiting';
     // Nodes often have their own address in the list.
-    const maxMs = place.isSelf && repeatMs !== Number.POSITIVE_INFINITY ? repeatMs : lastWaitMs;
-    const waitMs = Math.min(maxMs, place.waitMs);
-    place.cancel = clock.after(waitMs * (0.5 + random.next() / 2), () => void this.#try(place));
-    place.waitMs = waitMs * 2;
+    const maxMs = target.isSelf && repeatMs !== Number.POSITIVE_INFINITY ? repeatMs : lastWaitMs;
+    const waitMs = Math.min(maxMs, target.waitMs);
+    target.cancel = clock.after(waitMs * (0.5 + random.next() / 2), () => void this.#try(target));
+    target.waitMs = waitMs * 2;
   }
 
-  async #reach(place: Place, signal: AbortSignal, connected: Set<string>): Promise<SerfError | undefined> {
+  async #reach(target: Target, signal: AbortSignal, connected: Set<string>): Promise<SerfError | undefined> {
     const { resolve, join, isSelf, isMember, onFound, repeatMs } = this.#options;
     try {
       // Resolve the name again, because it may have another address now.
-      place.endpoints = await untilAborted(resolve(place.address), signal);
-      place.isSelf = true;
+      target.endpoints = await untilAborted(resolve(target.address), signal);
+      target.isSelf = true;
       const faults = await Promise.all(
-        place.endpoints.map(async (endpoint) => {
+        target.endpoints.map(async (endpoint) => {
           let found: 'self' | 'other' = isSelf(endpoint) ? 'self' : 'other';
           if (found === 'other' && !isMember(endpoint)) {
             try {
               const joining = join(endpoint, signal, () => connected.add(endpoint));
-              const answer = await untilAborted(joining, signal);
-              if (answer === 'self' && repeatMs !== Number.POSITIVE_INFINITY) found = 'self';
+              const result = await untilAborted(joining, signal);
+              if (result === 'self' && repeatMs !== Number.POSITIVE_INFINITY) found = 'self';
             } catch (error) {
               return error as Error;
             } finally {
@@ -239,12 +243,12 @@ export class Seeker {
             }
             if (found === 'other') this.#onJoined();
           }
-          if (found === 'other') place.isSelf = false;
-          if (!this.#isStopped) onFound(place.address, found);
+          if (found === 'other') target.isSelf = false;
+          if (!this.#isStopped) onFound(target.address, found);
           return undefined;
         }),
       );
-      return isReached(place.endpoints, faults) ? undefined : joinError(faults.filter((fault) => fault !== undefined));
+      return isReached(target.endpoints, faults) ? undefined : joinError(faults.filter((fault) => fault !== undefined));
     } catch (error) {
       return joinError([error as Error]);
     }
@@ -253,12 +257,12 @@ export class Seeker {
 
 /**
  * A name can belong to many nodes, which must all be reached, or to one node with IPv4 and IPv6, for which one is
- * sufficient. So all endpoints of one address family must answer.
+ * sufficient. So all endpoints of one address family must respond.
  */
 function isReached(endpoints: readonly string[], faults: readonly (Error | undefined)[]): boolean {
   const isV6 = (endpoint: string): boolean => endpoint.startsWith('[');
   return [true, false].some((family) => {
-    const own = endpoints.flatMap((endpoint, i) => (isV6(endpoint) === family ? [faults[i]] : []));
-    return own.length > 0 && own.every((fault) => fault === undefined);
+    const familyFaults = endpoints.flatMap((endpoint, i) => (isV6(endpoint) === family ? [faults[i]] : []));
+    return familyFaults.length > 0 && familyFaults.every((fault) => fault === undefined);
   });
 }

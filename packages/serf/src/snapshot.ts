@@ -21,7 +21,7 @@ const compactBytesPerMember = 256;
 /** Maximum number of lines that wait for a slow disk. With more, the whole file is written again instead. */
 const maxPendingLines = 65_536;
 
-export interface SnapshotLife {
+export interface SnapshotHost {
   readonly clock: Clock;
   readonly clocks: () => ClockTimes;
   readonly alive: () => readonly Member[];
@@ -43,7 +43,7 @@ export class Snapshot {
   #pending: string[] = [];
   #writing: Promise<void> = Promise.resolve();
   #compactWanted = false;
-  #life: SnapshotLife | undefined;
+  #host: SnapshotHost | undefined;
   #cancel: (() => void)[] = [];
   #last: ClockTimes = { member: 0, event: 0, query: 0 };
   #hasLeft = false;
@@ -77,13 +77,13 @@ export class Snapshot {
   }
 
   /** Starts to write. Contacts the members of the last run one after the other, until a join succeeds. */
-  start(life: SnapshotLife): void {
-    this.#life = life;
+  start(host: SnapshotHost): void {
+    this.#host = host;
     this.#cancel = [
-      life.clock.every(clockCheckMs, () => this.#checkClocks()),
-      life.clock.every(flushMs, () => this.#flush()),
+      host.clock.every(clockCheckMs, () => this.#checkClocks()),
+      host.clock.every(flushMs, () => this.#flush()),
     ];
-    this.#rejoin(life).catch((error: Error) =>
+    this.#rejoin(host).catch((error: Error) =>
       this.#logger.warn({ error: error.message }, 'failed to rejoin the previous pool'),
     );
   }
@@ -108,12 +108,12 @@ export class Snapshot {
     await this.#file.close();
   }
 
-  async #rejoin(life: SnapshotLife): Promise<void> {
+  async #rejoin(host: SnapshotHost): Promise<void> {
     for (const [name, address] of this.#known) {
-      if (!life.isRunning()) return;
-      if (name === life.name) continue;
+      if (!host.isRunning()) return;
+      if (name === host.name) continue;
       try {
-        await life.rejoin(address);
+        await host.rejoin(address);
         this.#logger.info({ name, address }, 'rejoined the previous pool');
         return;
       } catch (error) {
@@ -126,7 +126,7 @@ export class Snapshot {
   }
 
   #checkClocks(): void {
-    const now = this.#life?.clocks();
+    const now = this.#host?.clocks();
     if (now === undefined) return;
     // The clocks show the next time, so the last one seen is one less.
     if (now.member !== this.#last.member) this.#append(`clock: ${now.member - 1}`);
@@ -159,7 +159,7 @@ export class Snapshot {
   async #write(text: string): Promise<void> {
     await this.#file.appendFile(text);
     this.#bytes += Buffer.byteLength(text);
-    const members = this.#life?.alive() ?? [];
+    const members = this.#host?.alive() ?? [];
     const limit = Math.max(minCompactBytes, compactBytesPerMember * members.length);
     if ((this.#bytes > limit || this.#compactWanted) && !this.#hasLeft) await this.#compact(members);
   }
@@ -212,8 +212,8 @@ export function replay(text: string, rejoinAfterLeave: boolean): Replayed {
     const [, kind, value] = entry as unknown as [string, string, string];
     const number = /^\d{1,15}$/.test(value) ? Number(value) : 0;
     // The address contains no space, but a name can.
-    const blank = value.lastIndexOf(' ');
-    if (kind === 'alive' && blank > 0) alive.set(value.slice(0, blank), value.slice(blank + 1));
+    const separator = value.lastIndexOf(' ');
+    if (kind === 'alive' && separator > 0) alive.set(value.slice(0, separator), value.slice(separator + 1));
     else if (kind === 'not-alive') alive.delete(value);
     else if (kind === 'clock') clocks.member = Math.max(clocks.member, number);
     else if (kind === 'event-clock') clocks.event = Math.max(clocks.event, number);

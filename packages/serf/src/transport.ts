@@ -8,11 +8,11 @@ import { describe } from './host.js';
 import type { GuestProtocol } from './options.js';
 import { MismatchError, WireError } from './wire/msgpack.js';
 import type { PacketOptions } from './wire/packet.js';
-import { encodeRefusal, encodeStream, type StreamMessage, type StreamPart, StreamReader } from './wire/stream.js';
+import { encodeRejection, encodeStream, type StreamMessage, type StreamPart, StreamReader } from './wire/stream.js';
 
 export interface TransportSetup extends PacketOptions {
   /** The format of responses: normal, or with the label of a request. */
-  readonly answerPart: StreamPart;
+  readonly responsePart: StreamPart;
   readonly compress: boolean;
   readonly streamTimeoutMs: number;
   readonly guest: GuestProtocol | undefined;
@@ -77,7 +77,7 @@ export class Transport {
   send(to: Endpoint, bytes: Uint8Array): void {
     const address = formatAddress(to.addr);
     const isV6 = address.includes(':');
-    const from = this.#udp.find((one) => one.isV6 === isV6) ?? this.#udp[0];
+    const from = this.#udp.find((udp) => udp.isV6 === isV6) ?? this.#udp[0];
     // An IPv6 socket reaches IPv4 members at IPv4-mapped addresses.
     const host = from?.isV6 && !isV6 ? `::ffff:${address}` : address;
     from?.socket.send(bytes, to.port, host, (error) => {
@@ -93,10 +93,10 @@ export class Transport {
     signal?: AbortSignal,
   ): Promise<StreamMessage> {
     return new Promise((resolve, reject) => {
-      const where = describe(to);
+      const address = describe(to);
       const socket = createConnection({ host: formatAddress(to.addr), port: to.port, noDelay: true });
       this.#streams.add(socket);
-      const reader = new StreamReader(this.#setup, maxStreamBytes, 'answer');
+      const reader = new StreamReader(this.#setup, maxStreamBytes, 'response');
       const settle = (finish: () => void): void => {
         cancel();
         signal?.removeEventListener('abort', onAbort);
@@ -106,7 +106,7 @@ export class Transport {
       };
       const fail = (error: Error): void => settle(() => reject(error));
       const cancel = this.#setup.clock.after(timeoutMs, () =>
-        fail(new SerfError('timeout', `${where} did not respond within ${timeoutMs} ms`, { reason: 'no-answer' })),
+        fail(new SerfError('timeout', `${address} did not respond within ${timeoutMs} ms`, { reason: 'no-answer' })),
       );
       const onAbort = (): void => fail(signal!.reason as Error);
       if (signal?.aborted) return onAbort();
@@ -117,14 +117,14 @@ export class Transport {
       // Node's message may already end with the address.
       socket.on('error', (cause) =>
         fail(
-          new SerfError('refused', `${where}: ${cause.message.replace(` ${where}`, '')}`, {
+          new SerfError('refused', `${address}: ${cause.message.replace(` ${address}`, '')}`, {
             cause,
             reason: socketReason(cause),
           }),
         ),
       );
       socket.on('close', () =>
-        fail(new SerfError('refused', `${where} closed the stream without a response`, { reason: 'closed' })),
+        fail(new SerfError('refused', `${address} closed the stream without a response`, { reason: 'closed' })),
       );
       socket.on('data', (chunk) => {
         try {
@@ -132,14 +132,14 @@ export class Transport {
           if (response === undefined) return;
           if (response.type === 'error')
             fail(
-              new SerfError('refused', `${where} rejected the request: ${response.error}`, {
-                reason: refusalReason(response.error),
+              new SerfError('refused', `${address} rejected the request: ${response.error}`, {
+                reason: rejectionReason(response.error),
               }),
             );
           else settle(() => resolve(response));
         } catch (cause) {
           fail(
-            new SerfError('protocol', `${where} sent an invalid response: ${(cause as Error).message}`, {
+            new SerfError('protocol', `${address} sent an invalid response: ${(cause as Error).message}`, {
               cause,
               reason: cause instanceof MismatchError ? cause.reason : undefined,
             }),
@@ -200,28 +200,28 @@ export class Transport {
     this.#streams.add(socket);
     const { streamTimeoutMs, clock, guest, onStream, onFault } = this.#setup;
     const reader = new StreamReader(this.#setup, maxStreamBytes, 'request');
-    let counted = 0;
+    let receivedBytes = 0;
     const cancel = clock.after(2 * streamTimeoutMs, () => socket.destroy());
     const forget = (): void => {
       cancel();
       this.#inboundStreams--;
-      this.#inboundBytes -= counted;
+      this.#inboundBytes -= receivedBytes;
       this.#streams.delete(socket);
     };
     const fail = (error: Error): void => onFault('stream', error);
     socket.on('close', forget);
     socket.on('error', fail);
-    const take = (chunk: Buffer): void => {
-      if (counted === 0 && guest?.firstBytes.includes(chunk[0]!)) {
+    const onData = (chunk: Buffer): void => {
+      if (receivedBytes === 0 && guest?.firstBytes.includes(chunk[0]!)) {
         // `removeAllListeners('data')` would lose the bytes that are put back.
-        socket.off('close', forget).off('error', fail).off('data', take);
+        socket.off('close', forget).off('error', fail).off('data', onData);
         forget();
         socket.pause();
         socket.unshift(chunk);
         guest.accept(socket);
         return;
       }
-      counted += chunk.length;
+      receivedBytes += chunk.length;
       this.#inboundBytes += chunk.length;
       try {
         if (this.#inboundBytes > maxInboundBytes)
@@ -231,14 +231,14 @@ export class Transport {
         socket.removeAllListeners('data');
         const reply = onStream(message, socket);
         if (reply === undefined) socket.end();
-        else socket.end(encodeStream(reply, this.#setup, this.#setup.answerPart));
+        else socket.end(encodeStream(reply, this.#setup, this.#setup.responsePart));
       } catch (error) {
         socket.removeAllListeners('data');
         onFault('stream', error as Error);
-        socket.end(encodeStream(encodeRefusal((error as Error).message), this.#setup, this.#setup.answerPart));
+        socket.end(encodeStream(encodeRejection((error as Error).message), this.#setup, this.#setup.responsePart));
       }
     };
-    socket.on('data', take);
+    socket.on('data', onData);
   }
 }
 
@@ -251,15 +251,15 @@ function socketReason({ code = '' }: NodeJS.ErrnoException): JoinReason | undefi
  * Classifies a peer's rejection. In memberlist's protocol, a rejection is only the text of the stream reader's error.
  * These words are therefore part of the protocol, including in the rejections that this package sends.
  */
-function refusalReason(text: string): JoinReason | undefined {
+function rejectionReason(text: string): JoinReason | undefined {
   if (/label/.test(text)) return 'label';
   return /encrypt|key/i.test(text) ? 'key' : undefined;
 }
 
 function bindError(protocol: string, host: string, port: number, cause: Error): SerfError {
   const { code } = cause as NodeJS.ErrnoException;
-  const where = host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
+  const address = host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
   if (code === 'EADDRINUSE')
-    return new SerfError('address-in-use', `${where} is in use (${protocol}); choose another port`, { cause });
-  return new SerfError('io', `cannot bind ${where} (${protocol}): ${cause.message}`, { cause });
+    return new SerfError('address-in-use', `${address} is in use (${protocol}); choose another port`, { cause });
+  return new SerfError('io', `cannot bind ${address} (${protocol}): ${cause.message}`, { cause });
 }

@@ -30,8 +30,8 @@ export class KeyvBcache extends EventEmitter {
   constructor(cache: Namespace<unknown>) {
     super();
     if (typeof (cache as Partial<Namespace<unknown>> | undefined)?.getOrSet !== 'function') {
-      const got = cache instanceof Promise ? 'a promise; await createCache first' : show(cache);
-      throw new ArgumentError(`KeyvBcache requires a cache or one of its namespaces, got ${got}`);
+      const actual = cache instanceof Promise ? 'a promise; await createCache first' : show(cache);
+      throw new ArgumentError(`KeyvBcache requires a cache or one of its namespaces, got ${actual}`);
     }
     this.#cache = cache;
   }
@@ -52,8 +52,8 @@ export class KeyvBcache extends EventEmitter {
 
   async getMany<T>(keys: readonly string[]): Promise<Stored<T>[]> {
     const names = keys.map((key) => this.#keyOf(key));
-    const found = await this.#cache.async.getMany(names);
-    return names.map((name) => found.get(name) as Stored<T>);
+    const values = await this.#cache.async.getMany(names);
+    return names.map((name) => values.get(name) as Stored<T>);
   }
 
   /** Stores a value. `ttl` is in milliseconds; if you omit it, the value never expires. */

@@ -56,11 +56,11 @@ export function nextIsrCacheHandler(source: NextCacheSource): new (context?: Nex
         ? await pagesOf(next, this.#setup).get(this.#setup, cacheKey, context)
         : next.entries.get(cacheKey);
       if (stored === undefined) return null;
-      const all = [...stored.tags, ...(context.tags ?? []), ...(context.softTags ?? [])];
-      if (isPage) all.push(pageTag(cacheKey));
-      const state = next.tags.judge(all, stored.builtMs ?? stored.lastModified);
-      if (state === 'expired' || all.some((tag) => this.#setup.revalidatedTags?.includes(tag))) return null;
-      return state === 'stale' ? aged(stored) : entryOf(stored);
+      const allTags = [...stored.tags, ...(context.tags ?? []), ...(context.softTags ?? [])];
+      if (isPage) allTags.push(pageTag(cacheKey));
+      const state = next.tags.freshnessOf(allTags, stored.builtMs ?? stored.lastModified);
+      if (state === 'expired' || allTags.some((tag) => this.#setup.revalidatedTags?.includes(tag))) return null;
+      return state === 'stale' ? asStale(stored) : entryOf(stored);
     }
 
     async set(cacheKey: string, data: unknown, context: NextContext = {}): Promise<void> {
@@ -89,18 +89,18 @@ function isData(kind: string | undefined): boolean {
 function entryOf({ lastModified: wallMs, value, cacheControl }: StoredEntry): NextIsrEntry {
   // The image optimizer uses the wall clock.
   const lastModified = value?.kind === 'IMAGE' ? wallMs : toNextMs(wallMs);
-  const own = value === null ? null : { ...value, ...(value.headers && { headers: { ...value.headers } }) };
-  return { lastModified, value: own, ...(cacheControl && { cacheControl }) };
+  const copy = value === null ? null : { ...value, ...(value.headers && { headers: { ...value.headers } }) };
+  return { lastModified, value: copy, ...(cacheControl && { cacheControl }) };
 }
 
 /**
  * Backdates an entry so that its age exceeds its lifetime. Next.js then treats it as stale: it serves the entry and
  * renders it again.
  */
-function aged(stored: StoredEntry): NextIsrEntry {
+function asStale(stored: StoredEntry): NextIsrEntry {
   const entry = entryOf(stored);
   // A fetch may use another route's lifetime, which can be as long as a hundred years.
-  if (stored.value?.kind === 'FETCH') return { ...entry, lastModified: beforeAllMs };
+  if (stored.value?.kind === 'FETCH') return { ...entry, lastModified: distantPastMs };
   const { revalidate, expire } = stored.cacheControl ?? {};
   // A static page has no lifetime. A `lastModified` of -1 makes Next.js render it again before responding.
   if (typeof revalidate !== 'number' && !usesLifetimeOfEntry()) return { ...entry, lastModified: -1 };
@@ -127,4 +127,4 @@ function usesLifetimeOfEntry(): boolean {
 }
 
 /** An entry from this time is older than any lifetime. */
-const beforeAllMs = -1e13;
+const distantPastMs = -1e13;

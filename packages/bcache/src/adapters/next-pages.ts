@@ -63,16 +63,13 @@ export class NextPages {
     context: NextContext,
     copyKey: string,
   ): Promise<StoredEntry | undefined> {
-    const found = (await this.#build.readPage(setup, cacheKey, context)) as
-      | Omit<StoredEntry, 'tags'>
-      | null
-      | undefined;
-    if (!found) return undefined;
+    const page = (await this.#build.readPage(setup, cacheKey, context)) as Omit<StoredEntry, 'tags'> | null | undefined;
+    if (!page) return undefined;
     const key = this.#keyOf(cacheKey);
     const builtMs = this.#builtMs();
     this.#prerendered.add(key);
     if (this.#build.isReplaced(key) || !this.#next.tags.remembers(builtMs)) return undefined;
-    const copy = { ...toStoredEntry(found.value, found, found.lastModified), builtMs };
+    const copy = { ...toStoredEntry(page.value, page, page.lastModified), builtMs };
     try {
       this.#copies.set(copyKey, copy, { ttl: '1d' });
     } catch {

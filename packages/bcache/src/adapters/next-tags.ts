@@ -52,7 +52,7 @@ export class NextTags {
   }
 
   /** The state of an entry that was created at `fromMs` and has these tags. */
-  judge(tags: readonly string[], fromMs: number): 'fresh' | 'stale' | 'expired' {
+  freshnessOf(tags: readonly string[], fromMs: number): 'fresh' | 'stale' | 'expired' {
     const states = this.#statesOf(tags);
     const now = Date.now();
     // In the same millisecond, the order is unknown. Rendering an entry once too often is safe.

@@ -61,7 +61,7 @@ export function nextCacheHandler(source: NextCacheSource): NextCacheHandler {
       const stored = entries.get(key);
       // After `revalidate`, Next.js serves the entry and refreshes it in the background.
       if (stored === undefined || Date.now() >= expiresAtMs(stored)) return undefined;
-      const state = tags.judge([...stored.tags, ...softTags], stored.timestamp);
+      const state = tags.freshnessOf([...stored.tags, ...softTags], stored.timestamp);
       if (state === 'expired') return undefined;
       renew(entries, key, expiresAtMs(stored));
       const { bytes, ...rest } = stored;
@@ -76,7 +76,7 @@ export function nextCacheHandler(source: NextCacheSource): NextCacheHandler {
     },
 
     async set(cacheKey, pendingEntry) {
-      const write = stores.then(({ entries }) => keep(entries, cacheKey, pendingEntry));
+      const write = stores.then(({ entries }) => storeEntry(entries, cacheKey, pendingEntry));
       pending.set(cacheKey, write);
       try {
         await write;
@@ -100,7 +100,7 @@ export function nextCacheHandler(source: NextCacheSource): NextCacheHandler {
 }
 
 /** Reads a stream and stores the entry. If the stream fails, the previous entry stays. */
-async function keep(
+async function storeEntry(
   entries: Namespace<StoredEntry>,
   cacheKey: string,
   pendingEntry: Promise<NextCacheEntry>,

@@ -48,8 +48,8 @@ export class ExpressRateLimitStore {
   }
 
   async get(key: string): Promise<Hits | undefined> {
-    const found = this.#counters.get(key);
-    return found && hits(found);
+    const counter = this.#counters.get(key);
+    return counter && hits(counter);
   }
 
   async increment(key: string): Promise<Hits> {

@@ -59,11 +59,11 @@ export class PubSub {
         };
     this.#publisher = client.duplicate(options);
     this.#subscriber = client.duplicate(options);
-    for (const own of [this.#publisher, this.#subscriber]) {
-      own.on('error', this.#onFailure);
-      own.on('end', () => this.#onFailure(new Error('the connection was closed')));
+    for (const connection of [this.#publisher, this.#subscriber]) {
+      connection.on('error', this.#onFailure);
+      connection.on('end', () => this.#onFailure(new Error('the connection was closed')));
       // node-redis cannot cancel a connection attempt.
-      own.on('connect', () => this.#isClosed && this.close());
+      connection.on('connect', () => this.#isClosed && this.close());
     }
   }
 
@@ -95,7 +95,8 @@ export class PubSub {
   close(): void {
     this.#isClosed = true;
     // node-redis throws or rejects if the connection is already closed.
-    const end = async (own: Client): Promise<unknown> => (own.destroy ? own.destroy() : own.disconnect());
-    for (const own of [this.#publisher, this.#subscriber]) end(own).catch(() => {});
+    const end = async (connection: Client): Promise<unknown> =>
+      connection.destroy ? connection.destroy() : connection.disconnect();
+    for (const connection of [this.#publisher, this.#subscriber]) end(connection).catch(() => {});
   }
 }

@@ -91,7 +91,7 @@ const maxPendingBytes = 256 * 1024 * 1024;
 
 /** Reassembles the messages of all senders. A message with a missing part is dropped. */
 export class Assembler {
-  readonly #pending = new Map<string, { readonly position: number; readonly whole: Uint8Array; filled: number }>();
+  readonly #pending = new Map<string, { readonly position: number; readonly buffer: Uint8Array; filled: number }>();
   #bytes = 0;
 
   /** Returns the message once it is complete. It has its own memory. */
@@ -102,17 +102,17 @@ export class Assembler {
       this.#drop(lane);
       if (this.#bytes + size > maxPendingBytes) return undefined;
       this.#bytes += size;
-      this.#pending.set(lane, { position, whole: new Uint8Array(size), filled: 0 });
+      this.#pending.set(lane, { position, buffer: new Uint8Array(size), filled: 0 });
     }
     const message = this.#pending.get(lane);
-    const isNext = message?.position === position && message.filled === offset && message.whole.length === size;
+    const isNext = message?.position === position && message.filled === offset && message.buffer.length === size;
     if (isNext) {
-      message.whole.set(bytes, offset);
+      message.buffer.set(bytes, offset);
       message.filled += bytes.length;
       if (message.filled < size) return undefined;
     }
     this.#drop(lane);
-    return isNext ? message.whole : undefined;
+    return isNext ? message.buffer : undefined;
   }
 
   forget(instance: string): void {
@@ -120,7 +120,7 @@ export class Assembler {
   }
 
   #drop(lane: string): void {
-    this.#bytes -= this.#pending.get(lane)?.whole.length ?? 0;
+    this.#bytes -= this.#pending.get(lane)?.buffer.length ?? 0;
     this.#pending.delete(lane);
   }
 }

@@ -109,9 +109,9 @@ export class Session {
       member.startedMs === other.startedMs ? instance > otherInstance : member.startedMs! > other.startedMs!;
     if (member.id === own.id && isNewerThan(own, this.#setup.instance)) this.#stepAside();
     if (member.id === own.id || this.#replacedTicks > 0) return;
-    const held = this.#byId.get(member.id);
-    if (held === undefined ? this.#byId.size >= maxPeers : !isNewerThan(held.member, held.instance)) return;
-    if (held !== undefined) this.#remove(held, 'member-failed');
+    const existing = this.#byId.get(member.id);
+    if (existing === undefined ? this.#byId.size >= maxPeers : !isNewerThan(existing.member, existing.instance)) return;
+    if (existing !== undefined) this.#remove(existing, 'member-failed');
     const lane = new Lane('direct', maxQueueBytes, (frame) => publish(instance, frame));
     const peer = { instance, member, lane, silentTicks: 0 };
     this.#byId.set(member.id, peer);

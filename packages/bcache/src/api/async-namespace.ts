@@ -22,26 +22,26 @@ export class AsyncNamespace<V> {
   readonly #recover: Recover<V>;
 
   /** @internal */
-  constructor(held: MemoryNamespace<V>, recover: Recover<V>) {
-    this.#memory = held;
+  constructor(memory: MemoryNamespace<V>, recover: Recover<V>) {
+    this.#memory = memory;
     this.#recover = recover;
   }
 
   /** Returns the value, or undefined if the key is missing or expired. */
   async get<T extends V = V>(key: string): Promise<T | undefined> {
-    const held = this.#memory.get(key);
-    if (isComplete(held)) return held as T;
-    const found = await this.#recover([key]);
-    return (found.has(key) ? found.get(key) : held) as T | undefined;
+    const cached = this.#memory.get(key);
+    if (isComplete(cached)) return cached as T;
+    const recovered = await this.#recover([key]);
+    return (recovered.has(key) ? recovered.get(key) : cached) as T | undefined;
   }
 
   /** Returns a Map of keys to values. Missing keys are omitted. */
   async getMany(keys: Iterable<string>): Promise<Map<string, V>> {
     const all = typeof keys === 'string' ? keys : [...new Set(keys)];
-    const held = this.#memory.getMany(all);
-    const found = await this.#recover([...all].filter((key) => !isComplete(held.get(key))));
-    const present = [...all].filter((key) => found.has(key) || held.has(key));
-    return new Map(present.map((key) => [key, (found.has(key) ? found : held).get(key)!]));
+    const cached = this.#memory.getMany(all);
+    const recovered = await this.#recover([...all].filter((key) => !isComplete(cached.get(key))));
+    const present = [...all].filter((key) => recovered.has(key) || cached.has(key));
+    return new Map(present.map((key) => [key, (recovered.has(key) ? recovered : cached).get(key)!]));
   }
 
   /** Returns whether the key has an unexpired value. */
@@ -71,6 +71,6 @@ export class AsyncNamespace<V> {
 }
 
 /** Whether the in-memory value is known to be complete. A number may be a counter that lost parts in an eviction. */
-function isComplete(held: unknown): boolean {
-  return held !== undefined && typeof held !== 'number';
+function isComplete(value: unknown): boolean {
+  return value !== undefined && typeof value !== 'number';
 }

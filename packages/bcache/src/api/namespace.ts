@@ -15,7 +15,7 @@ import {
 import { type WrapOptions, type Wrapped, type WrapTarget, wrapFunction } from '../fill/wrap.js';
 import type { Count, Counted } from '../update/count.js';
 import { type SureUpdater, type UpdateOptions, type Updater, updateNames } from '../update/options.js';
-import { ownText } from '../value/own-text.js';
+import { detachedCopy } from '../value/own-text.js';
 import { AsyncNamespace } from './async-namespace.js';
 import { MemoryNamespace } from './memory-namespace.js';
 import { type Filled, fillOptions, iterable, type NamespaceOptions, namespaceNames } from './namespace-options.js';
@@ -59,12 +59,12 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
     this.checkReplicated('update');
     const options = typeof given === 'object' ? given : { ttl: given };
     const { ttlMs, graceMs, tags, hardTimeoutMs } = resolveFill(options, this.defaults, updateNames, 'update');
-    const own = {
+    const overrides = {
       ...(options.ttl === undefined ? {} : { ttlMs }),
       ...(options.grace === undefined ? {} : { graceMs }),
       ...(options.tags === undefined ? {} : { tags }),
     };
-    const update = { space: this.space, key, updater, given: own, defaults: this.defaults };
+    const update = { space: this.space, key, updater, given: overrides, defaults: this.defaults };
     return this.driver.parts.updates.update(update, hardTimeoutMs, options.signal);
   }
 
@@ -134,13 +134,13 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
     if (typeof filler !== 'function')
       throw new ArgumentError(`the getOrSetMany filler must be a function, got ${kindOf(filler)}`);
     const fill = resolveFill(options, this.defaults, fillNames, 'getOrSetMany');
-    const found = this.getMany(all);
-    const missing = all.filter((key) => !found.has(key));
-    if (fill.refreshAhead > 0) this.driver.parts.loader.refreshManyAhead(this.space, [...found.keys()], filler, fill);
-    if (missing.length === 0) return found;
+    const values = this.getMany(all);
+    const missing = all.filter((key) => !values.has(key));
+    if (fill.refreshAhead > 0) this.driver.parts.loader.refreshManyAhead(this.space, [...values.keys()], filler, fill);
+    if (missing.length === 0) return values;
     const loaded = await this.driver.parts.loader.loadMany(this.space, missing, filler, fill, options?.signal);
-    for (const [index, key] of missing.entries()) if (loaded[index] !== undefined) found.set(key, loaded[index]);
-    return new Map(all.flatMap((key) => (found.has(key) ? [[key, found.get(key)!]] : [])));
+    for (const [index, key] of missing.entries()) if (loaded[index] !== undefined) values.set(key, loaded[index]);
+    return new Map(all.flatMap((key) => (values.has(key) ? [[key, values.get(key)!]] : [])));
   }
 
   /** Like `getOrSet`, but accepts a TTL instead of options. */
@@ -192,12 +192,12 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
     const defaults = resolveDefaults(options, this.defaults, namespaceNames, 'namespace');
     const mode = options.mode === undefined ? undefined : oneOf('mode', options.mode, ['replicate', 'invalidate']);
     const { maxKeys, maxBytes, version } = options;
-    const own = `${name}${versionMark(version)}`;
-    const full = ownText(this.name === '' ? own : `${this.name}:${own}`);
+    const versionedName = `${name}${versionMark(version)}`;
+    const fullName = detachedCopy(this.name === '' ? versionedName : `${this.name}:${versionedName}`);
     const limits =
       maxKeys === undefined && maxBytes === undefined ? undefined : resolveLimits({ maxKeys, maxBytes }, noLimits);
-    const namespace = new Namespace<T>(this.driver, full, defaults, mode);
-    if (limits !== undefined) this.driver.limit(full, limits);
+    const namespace = new Namespace<T>(this.driver, fullName, defaults, mode);
+    if (limits !== undefined) this.driver.limit(fullName, limits);
     return namespace;
   }
 

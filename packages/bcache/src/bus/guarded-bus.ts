@@ -1,5 +1,5 @@
 import { CacheError } from '../errors.js';
-import { callForeign, toError } from '../events/foreign.js';
+import { callSafely, toError } from '../events/foreign.js';
 import { type Bus, noStats } from './bus.js';
 
 /**
@@ -33,11 +33,11 @@ export function guardBus(bus: Bus, onFault: (error: Error) => void): Bus {
         },
         settings,
       ),
-    members: () => callForeign(() => bus.members(), report) ?? [],
-    broadcast: (bytes) => callForeign(() => bus.broadcast(bytes), report),
-    send: (to, bytes) => callForeign(() => bus.send(to, bytes), report),
-    ...(bus.search && { search: () => callForeign(() => bus.search?.(), report) }),
-    stats: () => callForeign(() => bus.stats(), report) ?? noStats,
+    members: () => callSafely(() => bus.members(), report) ?? [],
+    broadcast: (bytes) => callSafely(() => bus.broadcast(bytes), report),
+    send: (to, bytes) => callSafely(() => bus.send(to, bytes), report),
+    ...(bus.search && { search: () => callSafely(() => bus.search?.(), report) }),
+    stats: () => callSafely(() => bus.stats(), report) ?? noStats,
     stop: async (timeoutMs) => {
       try {
         await bus.stop(timeoutMs);

@@ -15,14 +15,14 @@ export class MemoryHub {
   }
 
   /** Members that are separated from the rest by a partition. They still reach each other. */
-  readonly #cut = new Set<string>();
+  readonly #partitioned = new Set<string>();
 
   cut(id: string): void {
-    this.#change(() => this.#cut.add(id));
+    this.#change(() => this.#partitioned.add(id));
   }
 
   heal(id: string): void {
-    this.#change(() => this.#cut.delete(id));
+    this.#change(() => this.#partitioned.delete(id));
   }
 
   enter(bus: MemoryBus, handlers: BusHandlers): void {
@@ -38,19 +38,21 @@ export class MemoryHub {
 
   /** As in a network, a later node takes over an id, and the earlier one works alone. */
   #replace(id: string): void {
-    const held = this.#buses.get(id);
-    if (held === undefined) return;
-    this.leave(held.bus);
-    held.handlers.peers([]);
-    held.handlers.error(
+    const existing = this.#buses.get(id);
+    if (existing === undefined) return;
+    this.leave(existing.bus);
+    existing.handlers.peers([]);
+    existing.handlers.error(
       new CacheError('duplicate-id', `another cache uses the id '${id}'; give each cache a unique id`),
     );
-    held.handlers.alone();
+    existing.handlers.alone();
   }
 
   others(id: string): string[] {
     if (!this.#buses.has(id)) return [];
-    return [...this.#buses.keys()].filter((other) => other !== id && this.#cut.has(id) === this.#cut.has(other));
+    return [...this.#buses.keys()].filter(
+      (other) => other !== id && this.#partitioned.has(id) === this.#partitioned.has(other),
+    );
   }
 
   /** Returns whether the bus is started and has not been replaced by a newer bus with the same ID. */
@@ -69,14 +71,14 @@ export class MemoryHub {
     const before = new Map([...this.#buses.keys()].map((id) => [id, this.others(id)]));
     change();
     for (const [id, { handlers }] of this.#buses) {
-      const was = before.get(id) ?? [];
-      const now = this.others(id);
-      handlers.peers(now);
-      for (const other of now.filter((name) => !was.includes(name))) {
+      const previous = before.get(id) ?? [];
+      const current = this.others(id);
+      handlers.peers(current);
+      for (const other of current.filter((name) => !previous.includes(name))) {
         handlers.member('member-join', { id: other, address: '' });
         handlers.connected(other);
       }
-      for (const other of was.filter((name) => !now.includes(name)))
+      for (const other of previous.filter((name) => !current.includes(name)))
         handlers.member('member-failed', { id: other, address: '' });
     }
   }

@@ -4,7 +4,7 @@ import type { BusMember } from '../bus/bus.js';
 import type { EvictReason } from '../core/record/entry.js';
 import { CacheError } from '../errors.js';
 import { afterThisCall } from '../time/turn.js';
-import { callForeign } from './foreign.js';
+import { callSafely } from './foreign.js';
 
 /** A key and its namespace. The root namespace is `''`. */
 export interface KeyEvent {
@@ -56,11 +56,11 @@ export const eventNames: Known<CacheEvents> = {
 };
 
 /**
- * Limit for the events that listeners cause by changing the cache: `maxCaused`, plus `maxCausedByEach` for each event
- * with another cause.
+ * Limit for the events that listeners cause by changing the cache: `baseCascadeLimit`, plus `cascadeLimitPerEvent` for
+ * each event with another cause.
  */
-const maxCaused = 1_000;
-const maxCausedByEach = 16;
+const baseCascadeLimit = 1_000;
+const cascadeLimitPerEvent = 16;
 
 interface PendingEvent {
   readonly type: keyof CacheEvents;
@@ -78,18 +78,18 @@ export class Events extends EventEmitter<CacheEvents> {
   #waiting: PendingEvent[] = [];
   #isEmitting = false;
   /** The number of events that listeners may still cause. */
-  #mayCause = 0;
+  #cascadeBudget = 0;
   readonly #onFault: (fault: unknown, type: keyof CacheEvents) => void;
 
   constructor(onFault: (fault: unknown, type: keyof CacheEvents) => void) {
     super();
     this.#onFault = onFault;
-    const own = this as unknown as EventEmitter;
-    own.on('newListener', (event: string) => {
+    const emitter = this as unknown as EventEmitter;
+    emitter.on('newListener', (event: string) => {
       if (event === 'hit' || event === 'miss') this.watchesReads = true;
       afterThisCall(() => this.#updateWatchesReads());
     });
-    own.on('removeListener', () => this.#updateWatchesReads());
+    emitter.on('removeListener', () => this.#updateWatchesReads());
   }
 
   /** Stops emitting key events, because their listeners can no longer use the cache. */
@@ -101,7 +101,7 @@ export class Events extends EventEmitter<CacheEvents> {
   /** Records an event during a change. */
   note<E extends keyof CacheEvents>(type: E, event: CacheEvents[E][0]): void {
     if (this.listenerCount(type) === 0 || (this.#isClosed && 'namespace' in event)) return;
-    if (this.#isEmitting && this.#mayCause-- <= 0) return;
+    if (this.#isEmitting && this.#cascadeBudget-- <= 0) return;
     this.#waiting.push({ type, event });
     this.watchesReads = true;
   }
@@ -110,7 +110,7 @@ export class Events extends EventEmitter<CacheEvents> {
   settle(): void {
     if (this.#isEmitting || this.#waiting.length === 0) return;
     this.#isEmitting = true;
-    this.#mayCause = this.#waiting.length * maxCausedByEach + maxCaused;
+    this.#cascadeBudget = this.#waiting.length * cascadeLimitPerEvent + baseCascadeLimit;
     let last: PendingEvent | undefined;
     while (this.#waiting.length > 0) {
       const batch = this.#waiting;
@@ -120,7 +120,7 @@ export class Events extends EventEmitter<CacheEvents> {
     }
     this.#isEmitting = false;
     this.#updateWatchesReads();
-    if (this.#mayCause >= 0 || last === undefined) return;
+    if (this.#cascadeBudget >= 0 || last === undefined) return;
     const message = `'${last.type}' listeners are modifying the cache in an infinite loop; dropping further events`;
     // Reported as an error of an `error` listener, so that it is logged and no listener is called again.
     this.#onFault(new CacheError('endless-events', message), 'error');
@@ -134,7 +134,7 @@ export class Events extends EventEmitter<CacheEvents> {
 
   #callListeners({ type, event }: PendingEvent): void {
     for (const listener of this.rawListeners(type as never))
-      callForeign(
+      callSafely(
         () => Reflect.apply(listener, this, [event]) as unknown,
         (fault) => this.#onFault(fault, type),
       );

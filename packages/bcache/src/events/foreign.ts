@@ -3,7 +3,7 @@ import { type Logger, silentLogger } from '@dcache/base';
 /**
  * Safely calls application code, such as a listener, logger or bus. Exceptions and promise rejections go to `onFault`.
  */
-export function callForeign<T>(call: () => T, onFault: (fault: unknown) => void): T | undefined {
+export function callSafely<T>(call: () => T, onFault: (fault: unknown) => void): T | undefined {
   try {
     const result = call();
     // A rejection without a handler would end the process.
@@ -25,7 +25,7 @@ export function guardLogger(logger: Logger): Logger {
   const guard =
     (level: keyof Logger) =>
     (fields: object, message: string): void =>
-      void callForeign(
+      void callSafely(
         () => logger[level](fields, message),
         () => {},
       );

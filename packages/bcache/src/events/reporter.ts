@@ -59,9 +59,9 @@ export class Reporter {
   }
 
   /** Reports an error that will persist until the application or network is fixed. */
-  reportLasting(error: CacheError): void {
+  reportPersistent(error: CacheError): void {
     this.report(error);
-    if (!this.#isSeen) this.#warn(error);
+    if (!this.#isObserved) this.#warn(error);
   }
 
   log(error: Error, fields: object): void {
@@ -127,14 +127,14 @@ export class Reporter {
   }
 
   #emit(error: Error, { key }: ReportFields): void {
-    const isSeen = this.#isSeen;
+    const isObserved = this.#isObserved;
     this.#options.events.emitNow('error', error);
-    if (!isSeen && warnedCodes.has(codeOf(error)))
+    if (!isObserved && warnedCodes.has(codeOf(error)))
       this.#warn(error, key === undefined ? '' : `. The key is ${show(redactKey(key))}`);
   }
 
   /** Whether the application sees errors, through a listener or a logger. */
-  get #isSeen(): boolean {
+  get #isObserved(): boolean {
     return this.#options.events.listenerCount('error') > 0 || this.#options.logger !== silentLogger;
   }
 

@@ -53,8 +53,8 @@ export class S3FifoPolicy implements Policy {
     const entries = this.#small.length + this.#main.length - 1;
     const smallTarget = Math.max(1, Math.floor(entries * smallShare));
     for (;;) {
-      const isMainSpent = this.#main.length === 0 || (this.#main.length === 1 && this.#main.head === written);
-      if (isMainSpent || this.#small.length > smallTarget) {
+      const isMainExhausted = this.#main.length === 0 || (this.#main.length === 1 && this.#main.head === written);
+      if (isMainExhausted || this.#small.length > smallTarget) {
         const slot = this.#small.head;
         if (slot === written) this.#small.moveToTail(slot);
         else if ((marks[slot]! & readBit) === 0) {

@@ -20,7 +20,7 @@ export type ManyFiller<V> = (
 const unrequestedKeys =
   'the getOrSetMany filler returned keys that were not requested, and their values are discarded. Return each key as the string that the filler received, and store other keys with setMany';
 
-interface Taken {
+interface Member {
   readonly key: string;
   readonly flight: Flight;
   readonly settle: (value: Promise<unknown>) => void;
@@ -37,7 +37,7 @@ export class Batch<V> {
   readonly #filler: ManyFiller<V>;
   readonly #activities: Activities;
   readonly #reporter: Reporter;
-  #taken: Taken[] = [];
+  #members: Member[] = [];
   #reported: unknown;
 
   constructor(
@@ -64,7 +64,7 @@ export class Batch<V> {
   /** Returns the value of the key from the filler. */
   take(key: string, flight: Flight): Promise<V | undefined> {
     return new Promise((settle) => {
-      this.#taken.push({ key, flight, settle: settle as (value: unknown) => void });
+      this.#members.push({ key, flight, settle: settle as (value: unknown) => void });
       this.#undecided.delete(key);
       if (this.#undecided.size === 0) this.#call();
     });
@@ -76,20 +76,21 @@ export class Batch<V> {
   }
 
   #call(): void {
-    const taken = this.#taken;
-    this.#taken = [];
-    const [first] = taken;
+    const members = this.#members;
+    this.#members = [];
+    const [first] = members;
     if (first === undefined) return;
     const { flight } = first;
-    for (const other of taken.slice(1)) other.flight.follow(flight);
-    const signal = abortOfAll(taken.map((one) => one.flight.signal));
-    const keys = taken.map(({ key }) => key);
+    for (const other of members.slice(1)) other.flight.follow(flight);
+    const signal = abortOfAll(members.map((member) => member.flight.signal));
+    const keys = members.map(({ key }) => key);
     const filled = this.#activities.run(flight, async () => {
       const values = valuesOf(await this.#filler(keys, { signal }));
-      if (values.size > taken.filter(({ key }) => values.has(key)).length) this.#reporter.mistakenCall(unrequestedKeys);
+      if (values.size > members.filter(({ key }) => values.has(key)).length)
+        this.#reporter.mistakenCall(unrequestedKeys);
       return values;
     });
-    for (const { key, settle } of taken) settle(filled.then((values) => values.get(key)));
+    for (const { key, settle } of members) settle(filled.then((values) => values.get(key)));
   }
 }
 

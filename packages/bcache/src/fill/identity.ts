@@ -6,7 +6,7 @@ import { extraProperty, hiddenInClass, hiddenProperty, isNative, omittedField } 
 export type Loading = (...args: never[]) => unknown;
 
 /** Longer arguments are replaced by their hash. */
-const longestText = 1_000;
+const maxTextLength = 1_000;
 const maxDepth = 100;
 
 /**
@@ -32,8 +32,8 @@ export function identityOf(load: Loading, wrapped: Map<string, Loading>): string
  */
 export function textOf(name: string, args: readonly unknown[], classes: Classes = new Map()): string {
   const given = args.slice(0, args.findLastIndex((arg) => arg !== undefined) + 1);
-  const text = given.map((arg, index) => write(arg, { name, index, classes, above: [] })).join();
-  return text.length > longestText ? `[#${digest(text)}]` : `[${text}]`;
+  const text = given.map((arg, index) => write(arg, { name, index, classes, ancestors: [] })).join();
+  return text.length > maxTextLength ? `[#${digest(text)}]` : `[${text}]`;
 }
 
 /**
@@ -41,15 +41,15 @@ export function textOf(name: string, args: readonly unknown[], classes: Classes 
  */
 export type Classes = Map<string, object | 'native'>;
 
-interface Place {
+interface ArgumentContext {
   readonly classes: Classes;
   readonly name: string;
   readonly index: number;
   /** The objects that enclose the current value. */
-  readonly above: readonly object[];
+  readonly ancestors: readonly object[];
 }
 
-function write(value: unknown, place: Place): string {
+function write(value: unknown, context: ArgumentContext): string {
   switch (typeof value) {
     case 'string':
       return JSON.stringify(value);
@@ -61,25 +61,25 @@ function write(value: unknown, place: Place): string {
     case 'undefined':
       return String(value);
     case 'object':
-      return value === null ? 'null' : writeObject(value, place);
+      return value === null ? 'null' : writeObject(value, context);
     default:
-      throw unsupportedArgumentError(place, `a ${typeof value}`);
+      throw unsupportedArgumentError(context, `a ${typeof value}`);
   }
 }
 
-function writeObject(value: object, place: Place): string {
-  const { above } = place;
-  if (above.includes(value)) throw unsupportedArgumentError(place, 'a circular reference');
-  if (above.length > maxDepth)
-    throw unsupportedArgumentError(place, `an object nested more than ${maxDepth} levels deep`);
-  const inner: Place = { ...place, above: [...above, value] };
-  const list = (values: Iterable<unknown>): string => Array.from(values, (one) => write(one, inner)).join();
-  const refuse = (what: string | undefined): void => {
-    if (what !== undefined) throw unsupportedArgumentError(place, what);
+function writeObject(value: object, context: ArgumentContext): string {
+  const { ancestors } = context;
+  if (ancestors.includes(value)) throw unsupportedArgumentError(context, 'a circular reference');
+  if (ancestors.length > maxDepth)
+    throw unsupportedArgumentError(context, `an object nested more than ${maxDepth} levels deep`);
+  const inner: ArgumentContext = { ...context, ancestors: [...ancestors, value] };
+  const list = (values: Iterable<unknown>): string => Array.from(values, (item) => write(item, inner)).join();
+  const rejectIf = (problem: string | undefined): void => {
+    if (problem !== undefined) throw unsupportedArgumentError(context, problem);
   };
   const prototype = Object.getPrototypeOf(value) as object | null;
   const fields = (): string => {
-    refuse(hiddenProperty(value));
+    rejectIf(hiddenProperty(value));
     return Object.keys(value)
       .sort()
       .map((key) => `${JSON.stringify(key)}:${write((value as Record<string, unknown>)[key], inner)}`)
@@ -88,28 +88,28 @@ function writeObject(value: object, place: Place): string {
   if (Array.isArray(value)) {
     // The text of an array does not name its class.
     if (prototype !== Array.prototype && !isNative(prototype?.constructor))
-      refuse('an instance of a subclass of Array');
-    refuse(extraProperty(value));
+      rejectIf('an instance of a subclass of Array');
+    rejectIf(extraProperty(value));
     return `[${list(value)}]`;
   }
   if (prototype === Object.prototype || prototype === null) return `{${fields()}}`;
   const type = (value.constructor as { name?: string } | undefined)?.name ?? 'object';
-  refuse(otherClass(type, prototype, place.classes));
+  rejectIf(otherClass(type, prototype, context.classes));
   const content = contentOf(value, list);
   if (content !== undefined) {
-    refuse(extraProperty(value) ?? hiddenInClass(prototype));
+    rejectIf(extraProperty(value) ?? hiddenInClass(prototype));
     return `${type}(${content})`;
   }
   const { toJSON } = value as { toJSON?: unknown };
   if (typeof toJSON === 'function') {
     const json: unknown = toJSON.call(value);
     const text = write(json, inner);
-    refuse(omittedField(value, json, text));
+    rejectIf(omittedField(value, json, text));
     return `${type}(${text})`;
   }
   // The text of an instance without own properties would not contain its data.
-  if (Object.keys(value).length === 0) refuse(`a ${type} without fields`);
-  refuse(hiddenInClass(prototype));
+  if (Object.keys(value).length === 0) rejectIf(`a ${type} without fields`);
+  rejectIf(hiddenInClass(prototype));
   return `${type}{${fields()}}`;
 }
 
@@ -128,14 +128,16 @@ function contentOf(value: object, list: (values: Iterable<unknown>) => string): 
 function otherClass(type: string, prototype: object, classes: Classes): string | undefined {
   const known = classes.get(type);
   if (known === prototype) return undefined;
-  const own = isNative(prototype.constructor) ? 'native' : prototype;
-  if (known === undefined) classes.set(type, own);
-  return known === undefined || known === own ? undefined : `an instance of a second class with the name '${type}'`;
+  const identity = isNative(prototype.constructor) ? 'native' : prototype;
+  if (known === undefined) classes.set(type, identity);
+  return known === undefined || known === identity
+    ? undefined
+    : `an instance of a second class with the name '${type}'`;
 }
 
-function unsupportedArgumentError({ name, index }: Place, what: string): ArgumentError {
+function unsupportedArgumentError({ name, index }: ArgumentContext, problem: string): ArgumentError {
   return new ArgumentError(
-    `wrap requires the key option for '${name}': argument ${index + 1} is or contains ${what}, which cannot be part of a unique key`,
+    `wrap requires the key option for '${name}': argument ${index + 1} is or contains ${problem}, which cannot be part of a unique key`,
   );
 }
 

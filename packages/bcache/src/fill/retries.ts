@@ -18,7 +18,7 @@ interface Failure {
 
 /** The first retry delay, capped at an eighth of the grace period. The delay doubles after each failure. */
 const firstDelayMs = 1_000;
-const longestDelayMs = 60_000;
+const maxDelayMs = 60_000;
 const maxFailures = 10_000;
 
 export interface RetriesOptions {
@@ -48,13 +48,13 @@ export class Retries {
   /** Records a failed refresh. Returns whether it is the first known failure for this value. */
   failed(space: string, key: string, expired: Expired = this.#options.expiredOf(space, key)): boolean {
     const { stamp, graceMs } = expired;
-    const known = this.#of(space, key, stamp);
+    const known = this.#failureOf(space, key, stamp);
     const count = (known?.count ?? 0) + 1;
     const firstMs = graceMs > 0 ? Math.min(firstDelayMs, graceMs / 8) : firstDelayMs;
     this.#set(space, key, {
       stamp,
       count,
-      untilMs: this.#nowMs + Math.min(longestDelayMs, firstMs * 2 ** (count - 1)),
+      untilMs: this.#nowMs + Math.min(maxDelayMs, firstMs * 2 ** (count - 1)),
     });
     return known === undefined;
   }
@@ -62,7 +62,7 @@ export class Retries {
   /** Postpones the next refresh, because another node is refreshing the value or recently failed to. */
   denied(space: string, key: string): void {
     const { stamp } = this.#options.expiredOf(space, key);
-    const count = this.#of(space, key, stamp)?.count ?? 0;
+    const count = this.#failureOf(space, key, stamp)?.count ?? 0;
     this.#set(space, key, { stamp, count, untilMs: this.#nowMs + firstDelayMs });
   }
 
@@ -78,7 +78,7 @@ export class Retries {
     return this.#options.clock.monotonicMs();
   }
 
-  #of(space: string, key: string, stamp: number): Failure | undefined {
+  #failureOf(space: string, key: string, stamp: number): Failure | undefined {
     const failure = this.#failures.get(fullKey(space, key));
     return failure?.stamp === stamp ? failure : undefined;
   }

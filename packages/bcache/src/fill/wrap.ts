@@ -45,7 +45,7 @@ export interface WrapTarget<V> {
 }
 
 const wrapNames: Known<WrapOptions<[], unknown>> = { ...fillNames, name: true, version: true, key: true };
-const longestName = 1_000;
+const maxNameLength = 1_000;
 
 export function wrapFunction<A extends readonly unknown[], V>(
   target: WrapTarget<V>,
@@ -92,8 +92,8 @@ function keysOf<A extends readonly unknown[]>(
   if (key !== undefined && typeof key !== 'function')
     throw new ArgumentError(`key must be a function that maps the arguments to a key, got ${showRedacted(key)}`);
   if (name !== undefined) {
-    if (typeof name !== 'string' || name === '' || name.length > longestName)
-      throw new ArgumentError(`name must be a string of 1 to ${longestName} characters, got ${show(name)}`);
+    if (typeof name !== 'string' || name === '' || name.length > maxNameLength)
+      throw new ArgumentError(`name must be a string of 1 to ${maxNameLength} characters, got ${show(name)}`);
     checkWellFormed('name', name);
   }
   if (key !== undefined) return name === undefined ? key : (...args) => `${name}:${key(...args)}`;

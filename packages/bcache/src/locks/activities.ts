@@ -10,7 +10,7 @@ import type { Flight } from './flight.js';
 export class Activities {
   readonly #storage = new AsyncLocalStorage<Flight>();
   readonly #running = new Set<Flight>();
-  #isForgetting = false;
+  #isDisableScheduled = false;
 
   /** The fill or update whose function is making the current call. */
   get current(): Flight | undefined {
@@ -29,7 +29,7 @@ export class Activities {
   /** Returns false if the flight had ended before. */
   ended(flight: Flight): boolean {
     if (!this.#running.delete(flight)) return false;
-    if (this.#running.size === 0 && !this.#isForgetting) this.#forget();
+    if (this.#running.size === 0 && !this.#isDisableScheduled) this.#scheduleDisable();
     return true;
   }
 
@@ -37,11 +37,11 @@ export class Activities {
     for (const flight of this.#running) flight.abort(reason);
   }
 
-  #forget(): void {
-    this.#isForgetting = true;
+  #scheduleDisable(): void {
+    this.#isDisableScheduled = true;
     // Disable tracking in the next turn, because toggling it for each of many fills is more expensive.
     inNextTurn(() => {
-      this.#isForgetting = false;
+      this.#isDisableScheduled = false;
       if (this.#running.size === 0) this.#storage.disable();
     });
   }

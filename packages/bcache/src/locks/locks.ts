@@ -37,10 +37,10 @@ interface Queue<C> {
 /** A holder loses its lock after being unresponsive for this long, or for a quarter of its lease if that is shorter. */
 const silenceMs = 1_000;
 /** The maximum delay of a Node.js timer. */
-const longestMs = 2 ** 31 - 1;
+const maxTimerMs = 2 ** 31 - 1;
 
 /** How long the holder of a lock, or its coordinator, may be unresponsive. */
-export function patienceMs(leaseMs: number): number {
+export function maxSilenceMs(leaseMs: number): number {
   return Math.min(silenceMs, leaseMs / 4);
 }
 
@@ -115,9 +115,9 @@ export class Locks<C extends Claim> {
 
   /** Removes the claims of departed nodes. */
   setPeers(peers: readonly string[]): void {
-    const living = new Set([this.#options.node, ...peers]);
+    const live = new Set([this.#options.node, ...peers]);
     for (const [name, { claims }] of this.#queues)
-      for (const [id, { peer }] of claims) if (!living.has(peer)) this.#remove(name, id);
+      for (const [id, { peer }] of claims) if (!live.has(peer)) this.#remove(name, id);
   }
 
   close(): void {
@@ -142,12 +142,13 @@ export class Locks<C extends Claim> {
     const { peer, leaseMs } = claim;
     const remove = (): void => this.#remove(name, idOf(peer, claim.id));
     const timers: (() => void)[] = [];
-    const time = (onOver: () => void): unknown => timers.push(clock.after(Math.min(leaseMs, longestMs), onOver));
-    if (onExpired !== undefined) time(() => onExpired(claim));
+    const startLeaseTimer = (onTimeout: () => void): unknown =>
+      timers.push(clock.after(Math.min(leaseMs, maxTimerMs), onTimeout));
+    if (onExpired !== undefined) startLeaseTimer(() => onExpired(claim));
     // This node always releases its own locks.
-    else if (peer !== node) time(remove);
-    if (peer !== node) timers.push(watch.watch(peer, patienceMs(leaseMs), remove));
-    if (onSlow !== undefined) timers.push(clock.after(Math.min(leaseMs * 0.75, longestMs), () => onSlow(claim)));
+    else if (peer !== node) startLeaseTimer(remove);
+    if (peer !== node) timers.push(watch.watch(peer, maxSilenceMs(leaseMs), remove));
+    if (onSlow !== undefined) timers.push(clock.after(Math.min(leaseMs * 0.75, maxTimerMs), () => onSlow(claim)));
     queue.cancel = () => {
       for (const cancel of timers) cancel();
       onEnd?.(claim);

@@ -103,8 +103,8 @@ export class Waits {
       const request = this.#requests.get(id);
       if (request === undefined || !this.#isNew(probe, id)) continue;
       const { owner, isFill, space, key } = request;
-      const worse = worseOf(victim, { node, id, isFill });
-      this.#send(owner, { ...probe, isFill, space, key, victim: worse, isForHolder: false });
+      const nextVictim = chooseVictim(victim, { node, id, isFill });
+      this.#send(owner, { ...probe, isFill, space, key, victim: nextVictim, isForHolder: false });
     }
   }
 
@@ -123,7 +123,7 @@ export class Waits {
 }
 
 /** Chooses which of two requests gives up. The choice is deterministic, so all nodes in a cycle agree. */
-function worseOf(a: Waiter, b: Waiter): Waiter {
+function chooseVictim(a: Waiter, b: Waiter): Waiter {
   if (a.isFill !== b.isFill) return a.isFill ? a : b;
   if (a.node !== b.node) return a.node > b.node ? a : b;
   return a.id > b.id ? a : b;

@@ -21,8 +21,8 @@ export function messageReader(maxBytes: number, onMessage: (message: Uint8Array)
     maxBytes,
     (bytes, start, end) => {
       // A message that arrived in several parts already has its own memory.
-      const isAlone = bytes.buffer.byteLength === bytes.length && start === 4 && end === bytes.length;
-      onMessage(isAlone ? new Uint8Array(bytes.buffer, 4) : new Uint8Array(bytes.subarray(start, end)));
+      const ownsBuffer = bytes.buffer.byteLength === bytes.length && start === 4 && end === bytes.length;
+      onMessage(ownsBuffer ? new Uint8Array(bytes.buffer, 4) : new Uint8Array(bytes.subarray(start, end)));
     },
     (message) => new CacheError('nonsense', message),
   );

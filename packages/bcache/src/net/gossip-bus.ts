@@ -46,7 +46,7 @@ export class GossipBus implements Bus {
   #running: Serf | undefined;
   #streamPort = 0;
   #handlers!: BusHandlers;
-  readonly #links = new Map<string, { link: Link; place: string; member: BusMember }>();
+  readonly #links = new Map<string, { link: Link; instance: string; member: BusMember }>();
   #isStopped = false;
   #seeker: Seeker | undefined;
   readonly #former: FormerMembers;
@@ -69,7 +69,7 @@ export class GossipBus implements Bus {
     this.#ports = readListen(options.listen).ports;
     this.#pool = new OwnPool(options.peers, this.#ports.length > 1, () => this.#running);
     this.#listener = new Listener({
-      own: this.#own,
+      own: this.#identity,
       tls: options.tls,
       clock: this.#clock,
       onMessage: (from, message) => {
@@ -80,7 +80,7 @@ export class GossipBus implements Bus {
     });
   }
 
-  get #own(): Identity {
+  get #identity(): Identity {
     const { cluster, node, incarnation, keyring } = this.#options;
     return { cluster, node, incarnation, keys: () => keyring?.keys ?? [] };
   }
@@ -93,7 +93,7 @@ export class GossipBus implements Bus {
       const [host] = await listenAddresses(readListen(this.#options.listen).host);
       const port = await this.#listener.listen(host!, this.#options.streamPort, this.#ports);
       this.#streamPort = port;
-      this.#running = await this.#gossip(port);
+      this.#running = await this.#startGossip(port);
     } catch (error) {
       await this.#listener.close().catch(() => {});
       throw startFault(error as Error, this.#options);
@@ -113,11 +113,11 @@ export class GossipBus implements Bus {
     return [...this.#options.peers, ...range.filter((other) => other !== address)];
   }
 
-  #gossip(port: number): Promise<Serf> {
-    return onFirstFree(this.#options.listen, (bind) => this.#gossipOn(bind, port));
+  #startGossip(port: number): Promise<Serf> {
+    return onFirstFree(this.#options.listen, (bind) => this.#startGossipOn(bind, port));
   }
 
-  async #gossipOn(bind: string, port: number): Promise<Serf> {
+  async #startGossipOn(bind: string, port: number): Promise<Serf> {
     const { node, advertise, incarnation, cluster, keyring, logger } = this.#options;
     const serf = new Serf({
       ...lan(),
@@ -150,7 +150,7 @@ export class GossipBus implements Bus {
   async #restartGossip(port: number): Promise<void> {
     if (this.#isStopped) return;
     try {
-      this.#running = await this.#gossip(port);
+      this.#running = await this.#startGossip(port);
     } catch (error) {
       this.#report('restart', error as Error);
       this.#clock.after(restartMs, () => void this.#restartGossip(port));
@@ -247,8 +247,8 @@ export class GossipBus implements Bus {
     const onMember = (member: Member): void => this.#link(member);
     serf.on('member-join', onMember);
     serf.on('member-update', onMember);
-    serf.on('member-leave', (member) => this.#gone('member-leave', member));
-    serf.on('member-failed', (member) => this.#gone('member-failed', member));
+    serf.on('member-leave', (member) => this.#onMemberGone('member-leave', member));
+    serf.on('member-failed', (member) => this.#onMemberGone('member-failed', member));
     serf.on('member-reap', (member) => this.#unlink(member.name));
     // Serf itself logs the conflicts of other nodes.
     serf.on('conflict', ({ name, mine, existing, other }) => {
@@ -269,9 +269,9 @@ export class GossipBus implements Bus {
   #link(member: Member): void {
     const port = Number(member.tags.get(portTag) ?? 0);
     if (member.name === this.#options.node || port === 0 || this.#isStopped) return;
-    const place = `${member.address}:${port}/${member.tags.get(incarnationTag)}`;
-    const held = this.#links.get(member.name);
-    if (held?.place === place) return;
+    const instance = `${member.address}:${port}/${member.tags.get(incarnationTag)}`;
+    const existing = this.#links.get(member.name);
+    if (existing?.instance === instance) return;
     const protocol = Number(member.tags.get(protocolTag) ?? 1);
     if (protocol < minProtocol) {
       this.#rejectMember(member);
@@ -280,7 +280,7 @@ export class GossipBus implements Bus {
     this.#rejected.delete(member.name);
     this.#unlink(member.name);
     const link = new Link({
-      own: this.#own,
+      own: this.#identity,
       peer: member.name,
       peerIncarnation: member.tags.get(incarnationTag),
       host: member.address,
@@ -295,7 +295,7 @@ export class GossipBus implements Bus {
       },
       onError: (error) => this.#report(member.name, error, member.name),
     });
-    const described = {
+    const busMember = {
       id: member.name,
       address: endpointOf(member.address, member.port),
       streams: endpointOf(member.address, port),
@@ -303,9 +303,9 @@ export class GossipBus implements Bus {
       startedMs: startedMsOf(member.tags.get(incarnationTag)),
     };
     this.#hasHadPeers = true;
-    this.#links.set(member.name, { link, place, member: described });
+    this.#links.set(member.name, { link, instance, member: busMember });
     this.#handlers.peers([...this.#links.keys()]);
-    if (held === undefined) this.#handlers.member('member-join', described);
+    if (existing === undefined) this.#handlers.member('member-join', busMember);
   }
 
   /** Rejects a member whose protocol is too old, because its data could be inconsistent with the cluster's. */
@@ -316,24 +316,24 @@ export class GossipBus implements Bus {
     this.#report(name, new CacheError('handshake-refused', message), name);
   }
 
-  #gone(type: 'member-leave' | 'member-failed', { name }: Member): void {
-    const held = this.#links.get(name);
-    if (held === undefined) return;
-    this.#former.add(held.member.address);
+  #onMemberGone(type: 'member-leave' | 'member-failed', { name }: Member): void {
+    const existing = this.#links.get(name);
+    if (existing === undefined) return;
+    this.#former.add(existing.member.address);
     // Gossip cannot tell a paused process from a dead one.
-    if (type === 'member-failed') this.#searchAt([held.member.address]);
+    if (type === 'member-failed') this.#searchAt([existing.member.address]);
     this.#unlink(name);
-    this.#handlers.member(type, held.member);
+    this.#handlers.member(type, existing.member);
     // This node may have been waiting for the state of the member that has gone.
     this.#checkAlone();
   }
 
   #unlink(name: string): void {
-    const held = this.#links.get(name);
-    if (held === undefined) return;
-    held.link.close();
-    this.#overflows += held.link.overflows;
-    this.#bytesSent += held.link.bytesSent;
+    const existing = this.#links.get(name);
+    if (existing === undefined) return;
+    existing.link.close();
+    this.#overflows += existing.link.overflows;
+    this.#bytesSent += existing.link.bytesSent;
     this.#links.delete(name);
     this.#listener.drop(name);
     if (this.#isStopped) return;

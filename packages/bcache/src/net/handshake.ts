@@ -56,9 +56,9 @@ export function writeHello(own: Identity, nonce: Uint8Array): { bytes: Uint8Arra
 export function readHello(own: Identity, bytes: Uint8Array): Hello {
   const reader = new ByteReader(bytes);
   if (reader.text() !== magic) throw new CacheError('handshake-refused', 'the peer does not use the bcache protocol');
-  const theirs = reader.u8();
-  if (theirs !== version)
-    throw refusal(`the peer uses protocol version ${theirs}, but this node uses version ${version}`);
+  const peerVersion = reader.u8();
+  if (peerVersion !== version)
+    throw handshakeError(`the peer uses protocol version ${peerVersion}, but this node uses version ${version}`);
   const cluster = reader.text();
   const node = reader.text();
   const incarnation = reader.text();
@@ -66,15 +66,15 @@ export function readHello(own: Identity, bytes: Uint8Array): Hello {
   const id = reader.bytes();
   reader.end();
   if (cluster !== own.cluster)
-    throw refusal(`the peer belongs to cluster '${cluster}', but this node belongs to '${own.cluster}'`);
+    throw handshakeError(`the peer belongs to cluster '${cluster}', but this node belongs to '${own.cluster}'`);
   if (node === own.node)
     throw new CacheError('duplicate-id', `the peer has the same id as this node, '${node}'; ids must be unique`);
-  if (nonce.length !== nonceBytes) throw refusal(`invalid nonce length: ${nonce.length} bytes`);
+  if (nonce.length !== nonceBytes) throw handshakeError(`invalid nonce length: ${nonce.length} bytes`);
   const keys = own.keys();
-  if (keys.length === 0 && id.length > 0) throw refusal('the peer has a key, but this node has none');
+  if (keys.length === 0 && id.length > 0) throw handshakeError('the peer has a key, but this node has none');
   const key = keys.find((candidate) => sameBytes(keyId(candidate), id));
   if (keys.length > 0 && key === undefined)
-    throw refusal(id.length === 0 ? 'the peer has no key' : 'the peer has a different key');
+    throw handshakeError(id.length === 0 ? 'the peer has no key' : 'the peer has a different key');
   return { node, incarnation, bytes, nonce, key };
 }
 
@@ -95,19 +95,19 @@ export function readReply(
   expectedIncarnation?: string,
 ): { readonly proof: Uint8Array; readonly streamKey: Buffer | undefined } {
   const reader = new ByteReader(bytes);
-  if (reader.u8() !== 0) throw refusal(`the peer rejected this node, reporting: ${reader.text().slice(0, 200)}`);
+  if (reader.u8() !== 0) throw handshakeError(`the peer rejected this node, reporting: ${reader.text().slice(0, 200)}`);
   const node = reader.text();
   const incarnation = reader.text();
   const nonce = reader.bytes();
   const proof = reader.bytes();
   reader.end();
-  if (node !== expectedNode) throw refusal(`expected peer '${expectedNode}', but reached '${node}'`);
+  if (node !== expectedNode) throw handshakeError(`expected peer '${expectedNode}', but reached '${node}'`);
   // The new process may belong to another pool. If not, gossip announces it.
   if (incarnation !== (expectedIncarnation ?? incarnation))
     throw new CacheError('unreachable', `another process with the id '${node}' has taken over its address`);
   if (hello.key === undefined) return { proof: noProof, streamKey: undefined };
   if (!sameBytes(proof, prove(hello.key, 'server', hello.bytes, node, nonce)))
-    throw refusal('the peer failed to prove that it has the key');
+    throw handshakeError('the peer failed to prove that it has the key');
   return {
     proof: prove(hello.key, 'client', hello.bytes, node, nonce),
     streamKey: streamKey(hello.key, hello.nonce, nonce),
@@ -118,7 +118,7 @@ export function readReply(
 export function readProof(own: Identity, hello: Hello, nonce: Uint8Array, bytes: Uint8Array): Buffer | undefined {
   if (hello.key === undefined) return undefined;
   if (!sameBytes(bytes, prove(hello.key, 'client', hello.bytes, own.node, nonce)))
-    throw refusal('the peer failed to prove that it has the key');
+    throw handshakeError('the peer failed to prove that it has the key');
   return streamKey(hello.key, hello.nonce, nonce);
 }
 
@@ -142,6 +142,6 @@ function sameBytes(a: Uint8Array, b: Uint8Array): boolean {
   return a.length === b.length && timingSafeEqual(a, b);
 }
 
-function refusal(reason: string): CacheError {
+function handshakeError(reason: string): CacheError {
   return new CacheError('handshake-refused', reason);
 }

@@ -97,14 +97,14 @@ export class Listener {
       socket,
       this.#options.own,
       () => {
-        known();
+        endHandshake();
         this.#peers.get(stream.peer)?.destroy();
         this.#peers.set(stream.peer, socket);
       },
       (message) => this.#options.onMessage(stream.peer, message),
     );
     let isUnauthenticated = true;
-    const known = (): void => {
+    const endHandshake = (): void => {
       if (isUnauthenticated) this.#unauthenticated--;
       isUnauthenticated = false;
       cancelTimeout();
@@ -115,25 +115,26 @@ export class Listener {
       try {
         stream.push(chunk);
       } catch (error) {
-        this.#refuse(socket, stream, error as Error);
+        this.#reject(socket, stream, error as Error);
       }
     });
     socket.on('error', () => {});
     socket.once('close', () => {
-      known();
+      endHandshake();
       this.#sockets.delete(socket);
       if (this.#peers.get(stream.peer) === socket) this.#peers.delete(stream.peer);
     });
   }
 
-  #refuse(socket: Socket, stream: Incoming, error: Error): void {
+  #reject(socket: Socket, stream: Incoming, error: Error): void {
     this.refusals++;
-    const isTheirs = error instanceof CacheError || error instanceof BytesError;
-    if (!stream.isProved && isTheirs) socket.end(frame(writeRejection(error.message)), () => socket.destroy());
+    const isPeerFault = error instanceof CacheError || error instanceof BytesError;
+    if (!stream.isAuthenticated && isPeerFault)
+      socket.end(frame(writeRejection(error.message)), () => socket.destroy());
     else socket.destroy();
-    const code = error instanceof CacheError ? error.code : isTheirs ? 'nonsense' : undefined;
-    const who = stream.peer === '' ? `a peer at ${socket.remoteAddress}` : `peer '${stream.peer}'`;
-    const message = `dropped the connection from ${who}: ${error.message}`;
+    const code = error instanceof CacheError ? error.code : isPeerFault ? 'nonsense' : undefined;
+    const sender = stream.peer === '' ? `a peer at ${socket.remoteAddress}` : `peer '${stream.peer}'`;
+    const message = `dropped the connection from ${sender}: ${error.message}`;
     this.#options.onError(code === undefined ? error : new CacheError(code, message, { cause: error }));
   }
 }
@@ -142,18 +143,18 @@ export class Listener {
 class Incoming {
   readonly #own: Identity;
   readonly #socket: Socket;
-  readonly #onProved: () => void;
+  readonly #onAuthenticated: () => void;
   readonly #onMessage: (message: Uint8Array) => void;
-  readonly #reader = messageReader(maxHandshakeBytes, (bytes) => this.#take(bytes));
+  readonly #reader = messageReader(maxHandshakeBytes, (bytes) => this.#onFrame(bytes));
   readonly #nonce = randomBytes(16);
   #hello: Hello | undefined;
   #seal: FrameSeal | undefined;
-  isProved = false;
+  isAuthenticated = false;
 
-  constructor(socket: Socket, own: Identity, onProved: () => void, onMessage: (message: Uint8Array) => void) {
+  constructor(socket: Socket, own: Identity, onAuthenticated: () => void, onMessage: (message: Uint8Array) => void) {
     this.#socket = socket;
     this.#own = own;
-    this.#onProved = onProved;
+    this.#onAuthenticated = onAuthenticated;
     this.#onMessage = onMessage;
   }
 
@@ -165,17 +166,17 @@ class Incoming {
     this.#reader.push(chunk);
   }
 
-  #take(bytes: Uint8Array): void {
-    if (this.isProved) this.#onMessage(this.#seal === undefined ? bytes : this.#seal.open(bytes));
+  #onFrame(bytes: Uint8Array): void {
+    if (this.isAuthenticated) this.#onMessage(this.#seal === undefined ? bytes : this.#seal.open(bytes));
     else if (this.#hello === undefined) {
       this.#hello = readHello(this.#own, bytes);
       this.#socket.write(frame(writeReply(this.#own, this.#hello, this.#nonce)));
     } else {
       const key = readProof(this.#own, this.#hello, this.#nonce, bytes);
       this.#seal = key === undefined ? undefined : new FrameSeal(key);
-      this.isProved = true;
+      this.isAuthenticated = true;
       this.#reader.maxBytes = maxMessageBytes;
-      this.#onProved();
+      this.#onAuthenticated();
     }
   }
 }

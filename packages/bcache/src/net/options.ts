@@ -61,7 +61,7 @@ export interface ResolvedNetwork {
 
 /** Options that need an address to listen on. */
 const needListen = ['advertise', 'streamPort', 'peers', 'keyring', 'tls'] as const;
-const longestCluster = 128;
+const maxClusterLength = 128;
 /** Maximum size of the name in Serf's label, which begins with `bcache/`. */
 const maxClusterBytes = 248;
 
@@ -150,10 +150,10 @@ function checkAddress(option: string, value: unknown, isPortOptional: boolean): 
 }
 
 function checkCluster(cluster: unknown): string {
-  const isText = typeof cluster === 'string' && cluster.length >= 1 && cluster.length <= longestCluster;
+  const isText = typeof cluster === 'string' && cluster.length >= 1 && cluster.length <= maxClusterLength;
   if (!isText || Buffer.byteLength(cluster) > maxClusterBytes)
     throw new ArgumentError(
-      `cluster must be 1 to ${longestCluster} characters and at most ${maxClusterBytes} bytes, got ${show(cluster)}`,
+      `cluster must be 1 to ${maxClusterLength} characters and at most ${maxClusterBytes} bytes, got ${show(cluster)}`,
     );
   checkWellFormed('cluster', cluster);
   return cluster;

@@ -29,7 +29,7 @@ export function startFault(
   const streams = streamPort === 0 ? '' : ` (streams on port ${streamPort})`;
   const remedy =
     remedies[code] ?? (code === 'io' ? remedies[(error.cause as NodeJS.ErrnoException)?.code ?? ''] : undefined);
-  const why = code === 'EADDRNOTAVAIL' ? remedy : remedy === undefined ? message : `${message}; ${remedy}`;
-  const text = `cannot listen on ${listen}${streams}: ${why}${isTaken ? reloadAdvice : ''}`;
+  const reason = code === 'EADDRNOTAVAIL' ? remedy : remedy === undefined ? message : `${message}; ${remedy}`;
+  const text = `cannot listen on ${listen}${streams}: ${reason}${isTaken ? reloadAdvice : ''}`;
   return new CacheError(isTaken ? 'address-in-use' : 'cannot-listen', text, { cause: error });
 }

@@ -46,7 +46,7 @@ export class Network {
     this.#contacts = new Contacts({
       clock: options.clock,
       own: () => this.members()[0]!,
-      onSilent: (error) => reporter.reportLasting(error),
+      onSilent: (error) => reporter.reportPersistent(error),
     });
   }
 

@@ -27,11 +27,11 @@ export interface ReadySource {
   readonly isClosed: boolean;
 }
 
-const names: Known<ReadyOptions> = { members: true, timeout: true, signal: true };
+const optionNames: Known<ReadyOptions> = { members: true, timeout: true, signal: true };
 const maxMembers = 100_000;
 
 export async function waitUntilReady(source: ReadySource, options: ReadyOptions): Promise<void> {
-  checkKnown(options, names, 'ready');
+  checkKnown(options, optionNames, 'ready');
   const { members, timeout, signal } = options;
   const wanted = members === undefined ? 1 : checkInteger('members', members, 1, maxMembers);
   const timeoutMs = toTimerMs(timeout ?? (members === undefined ? Infinity : 30_000), 'timeout', 0, true);
@@ -42,8 +42,8 @@ export async function waitUntilReady(source: ReadySource, options: ReadyOptions)
     );
   signal?.throwIfAborted();
   let isOver = false;
-  const late = (): Promise<never> => Promise.reject(timeoutError(source, wanted, timeoutMs));
-  const isJoined = async (): Promise<void> => {
+  const onTimeout = (): Promise<never> => Promise.reject(timeoutError(source, wanted, timeoutMs));
+  const waitForMembers = async (): Promise<void> => {
     await source.ready;
     for (;;) {
       if (source.isClosed) throw new CacheError('closed', 'the cache was closed');
@@ -52,7 +52,7 @@ export async function waitUntilReady(source: ReadySource, options: ReadyOptions)
     }
   };
   try {
-    await untilAborted(within(source.options.clock, timeoutMs, isJoined(), late), signal);
+    await untilAborted(within(source.options.clock, timeoutMs, waitForMembers(), onTimeout), signal);
   } finally {
     isOver = true;
   }

@@ -86,34 +86,34 @@ export async function* readChunks(path: string, file: FileHandle): AsyncGenerato
   // Some file systems give a directory the size 0, so it would look like a damaged file. Reading it throws EISDIR.
   if (stats.isDirectory()) await file.read(Buffer.alloc(1), 0, 1, 0);
   const { size } = stats;
-  const fault = (why: string): CacheError =>
-    new CacheError('damaged-file', `cannot load ${path}: ${why}; nothing was loaded`);
+  const damagedError = (reason: string): CacheError =>
+    new CacheError('damaged-file', `cannot load ${path}: ${reason}; nothing was loaded`);
   let at = 0;
   const next = async (length: number): Promise<Buffer> => {
     if (at + length > size)
-      throw fault(`the file is truncated at offset ${size}: expected ${length} bytes at offset ${at}`);
+      throw damagedError(`the file is truncated at offset ${size}: expected ${length} bytes at offset ${at}`);
     const bytes = Buffer.allocUnsafe(length);
     for (let done = 0; done < length; ) {
       const { bytesRead } = await file.read(bytes, done, length - done, at);
-      if (bytesRead === 0) throw fault(`the file is truncated at offset ${at}`);
+      if (bytesRead === 0) throw damagedError(`the file is truncated at offset ${at}`);
       done += bytesRead;
       at += bytesRead;
     }
     return bytes;
   };
   const start = await next(magic.length);
-  if (!start.subarray(0, 7).equals(magic.subarray(0, 7))) throw fault('not a saved cache file');
+  if (!start.subarray(0, 7).equals(magic.subarray(0, 7))) throw damagedError('not a saved cache file');
   if (start[7] !== magic[7])
-    throw fault(`the file has format ${start[7]}, but this version supports format ${magic[7]}`);
+    throw damagedError(`the file has format ${start[7]}, but this version supports format ${magic[7]}`);
   for (let count = 0; ; count++) {
     const [length, check] = numbersOf(await next(headBytes));
     if (length === 0) {
-      if (check !== count) throw fault(`expected ${check} parts, got ${count}`);
+      if (check !== count) throw damagedError(`expected ${check} parts, got ${count}`);
       return;
     }
-    if (length > maxChunkBytes) throw fault(`the part at offset ${at} has an invalid length of ${length} bytes`);
+    if (length > maxChunkBytes) throw damagedError(`the part at offset ${at} has an invalid length of ${length} bytes`);
     const chunk = await next(length);
-    if (crc32(chunk) !== check) throw fault(`checksum mismatch in ${length} bytes at offset ${at - length}`);
+    if (crc32(chunk) !== check) throw damagedError(`checksum mismatch in ${length} bytes at offset ${at - length}`);
     yield chunk;
   }
 }

@@ -8,8 +8,8 @@ export interface BreakerOptions {
 
 /** Number of consecutive failures that open the breaker. */
 const maxFailures = 5;
-const firstPauseMs = 500;
-const lastPauseMs = 10_000;
+const initialPauseMs = 500;
+const maxPauseMs = 10_000;
 
 /**
  * A circuit breaker. After several consecutive failures, it rejects calls for a while. Then it allows a single trial
@@ -64,7 +64,7 @@ export class Breaker {
     this.#failures += count;
     if (!this.isOpen && this.#failures < maxFailures) return;
     const wasOpen = this.isOpen;
-    this.#pauseMs = wasOpen ? Math.min(lastPauseMs, this.#pauseMs * 2) : firstPauseMs;
+    this.#pauseMs = wasOpen ? Math.min(maxPauseMs, this.#pauseMs * 2) : initialPauseMs;
     this.#openUntilMs = this.#options.clock.monotonicMs() + this.#pauseMs;
     if (!wasOpen) this.#options.onOpen(cause);
   }

@@ -89,7 +89,7 @@ export class OldMarks {
 
   #shrink(): void {
     if (this.#stamps.size <= maxHashes) return;
-    const newestFirst = [...this.#stamps].sort(([, one], [, other]) => other - one);
+    const newestFirst = [...this.#stamps].sort(([, a], [, b]) => b - a);
     for (const [id, stamp] of newestFirst.slice(maxHashes - 1_024)) {
       this.#stamps.delete(id);
       this.#raise(this.#familyStamps, id % familyCount, stamp);

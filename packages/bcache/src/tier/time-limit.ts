@@ -17,7 +17,7 @@ export class TimeLimit {
   /** In the order in which they are due. */
   readonly #waiting = new Set<Waiting>();
   /** When the timer is due. This is in the past if no timer is set, or if it was discarded with a test's fake clock. */
-  #timedUntilMs = Number.NEGATIVE_INFINITY;
+  #timerDueMs = Number.NEGATIVE_INFINITY;
 
   constructor(ms: number, clock: Clock) {
     this.ms = ms;
@@ -31,7 +31,7 @@ export class TimeLimit {
     const waiting = { untilMs: nowMs + this.ms, run };
     this.#waiting.add(waiting);
     this.#keepAlive.begin();
-    if (nowMs >= this.#timedUntilMs) this.#time(waiting.untilMs, nowMs);
+    if (nowMs >= this.#timerDueMs) this.#startTimer(waiting.untilMs, nowMs);
     return () => this.#remove(waiting);
   }
 
@@ -41,8 +41,8 @@ export class TimeLimit {
     return isRemoved;
   }
 
-  #time(untilMs: number, nowMs: number): void {
-    this.#timedUntilMs = untilMs;
+  #startTimer(untilMs: number, nowMs: number): void {
+    this.#timerDueMs = untilMs;
     this.#clock.after(untilMs - nowMs, () => this.#endDue());
   }
 
@@ -50,12 +50,12 @@ export class TimeLimit {
     const nowMs = this.#clock.monotonicMs();
     for (const waiting of this.#waiting) {
       if (waiting.untilMs > nowMs) {
-        this.#time(waiting.untilMs, nowMs);
+        this.#startTimer(waiting.untilMs, nowMs);
         return;
       }
       this.#remove(waiting);
       waiting.run();
     }
-    this.#timedUntilMs = Number.NEGATIVE_INFINITY;
+    this.#timerDueMs = Number.NEGATIVE_INFINITY;
   }
 }

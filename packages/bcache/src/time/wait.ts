@@ -12,17 +12,18 @@ export function afterWait(clock: Clock, delayMs: number, run: () => void): () =>
 }
 
 /**
- * Settles like `promise`, or like `late` after `delayMs`. Keeps the process alive until then. Infinity for no limit.
+ * Settles like `promise`, or like `onTimeout` after `delayMs`. Keeps the process alive until then. Infinity for no
+ * limit.
  */
 export function within<T>(
   clock: Clock,
   delayMs: number,
   promise: Promise<T>,
-  late: () => T | Promise<never>,
+  onTimeout: () => T | Promise<never>,
 ): Promise<T> {
   if (delayMs === Number.POSITIVE_INFINITY) return promise;
   return new Promise((resolve, reject) => {
-    const cancel = afterWait(clock, delayMs, () => resolve(late()));
+    const cancel = afterWait(clock, delayMs, () => resolve(onTimeout()));
     promise.then(resolve, reject).finally(cancel);
   });
 }
@@ -70,7 +71,7 @@ export class KeepAlive {
   }
 
   begin(): void {
-    if (this.#isNeeded) this.#timer ??= setInterval(() => {}, longestMs);
+    if (this.#isNeeded) this.#timer ??= setInterval(() => {}, maxTimerMs);
   }
 
   end(): void {
@@ -80,4 +81,4 @@ export class KeepAlive {
 }
 
 /** The longest interval of a timer. */
-const longestMs = 2 ** 31 - 1;
+const maxTimerMs = 2 ** 31 - 1;

@@ -39,7 +39,7 @@ interface UpdateClaim extends Claim {
   readonly known: number;
 }
 
-type Reply = Extract<UpdateMessage, { type: 49 | 51 | 53 }>;
+type Reply = Extract<UpdateMessage, { type: (typeof UpdateType)['locked' | 'written' | 'counted'] }>;
 
 /** Delay before retrying a failed lock request, which gives the nodes time to agree on the membership. */
 const disagreementMs = 50;
@@ -52,7 +52,7 @@ const maxWritten = 10_000;
 
 /**
  * Lets one node at a time change a key. Each key has a coordinator that grants the lock and writes the new value
- * itself. A node that was paused can therefore not overwrite a newer value after it has lost the lock.
+ * itself. A node that was paused therefore cannot overwrite a newer value after it has lost the lock.
  *
  * Example: a and b both add an item to the list k, which c coordinates. a gets the lock with the current list, and
  * sends the longer one to c. c writes it, and gives b the lock with this list. So both items are in the list at the
@@ -68,7 +68,7 @@ export class Coordinator {
   readonly #locks: Locks<UpdateClaim>;
   readonly #requests: Requests<Reply>;
   /** IDs of the locks that this node has requested or holds. */
-  readonly #used = new Set<number>();
+  readonly #activeIds = new Set<number>();
   readonly #written = new QueueSet<string>();
   /** The updates whose locks this node has granted, by their claims. */
   readonly #running = new Map<string, RunningFill>();
@@ -116,9 +116,9 @@ export class Coordinator {
     const id = this.#nextId++;
     const slot = store.entries.findFresh(store.space(space), key);
     const known = slot < 0 ? 0 : store.entries.stampAt(slot);
-    this.#used.add(id);
+    this.#activeIds.add(id);
     const message = { type: UpdateType.lock, id, space, key, known, leaseMs } as const;
-    const reply = await this.#ask(owner, message, UpdateType.locked, leaseMs);
+    const reply = await this.#request(owner, message, UpdateType.locked, leaseMs);
     if (reply?.type !== UpdateType.locked) {
       this.release({ owner, id, space, key });
       await pause(this.#host.options.clock, disagreementMs);
@@ -136,8 +136,8 @@ export class Coordinator {
    */
   async write({ owner, id, space, key }: Lock, record: Change, limitMs: number): Promise<boolean | undefined> {
     const message = { type: UpdateType.write, id, space, key, record } as const;
-    const reply = await this.#ask(owner, message, UpdateType.written, limitMs);
-    this.#used.delete(id);
+    const reply = await this.#request(owner, message, UpdateType.written, limitMs);
+    this.#activeIds.delete(id);
     return reply?.type === UpdateType.written ? reply.isWritten : undefined;
   }
 
@@ -148,7 +148,7 @@ export class Coordinator {
 
   /** Releases a lock without writing. */
   release({ owner, id, space, key }: Pick<Lock, 'owner' | 'id' | 'space' | 'key'>): void {
-    if (this.#used.delete(id)) this.#send(owner, { type: UpdateType.write, id, space, key, record: undefined });
+    if (this.#activeIds.delete(id)) this.#send(owner, { type: UpdateType.write, id, space, key, record: undefined });
   }
 
   /**
@@ -159,12 +159,12 @@ export class Coordinator {
     const { replica, peerId } = this.#host;
     const space = replica.store.space(name);
     // A total only grows until it expires, so a request above the limit can be rejected without asking the coordinator.
-    const present = peekCount(replica, space, key, change, this.#host.options.clock.monotonicMs());
-    if (present === undefined || !present.isCounted) return present;
+    const current = peekCount(replica, space, key, change, this.#host.options.clock.monotonicMs());
+    if (current === undefined || !current.isCounted) return current;
     const owner = this.ownerOf(name, key);
     if (owner !== peerId && !this.#options.watch.isSilent(owner)) {
       const message = { type: UpdateType.count, id: this.#nextId++, space: name, key, ...change } as const;
-      const reply = await this.#ask(owner, message, UpdateType.counted, countMs);
+      const reply = await this.#request(owner, message, UpdateType.counted, countMs);
       if (reply?.type === UpdateType.counted) return reply.leftMs > 0 ? reply : undefined;
     }
     return this.#count(name, key, change);
@@ -197,7 +197,7 @@ export class Coordinator {
         return;
       case UpdateType.locked: {
         const { id, space, key } = message;
-        if (this.#used.has(id)) this.#requests.settle(id, message);
+        if (this.#activeIds.has(id)) this.#requests.settle(id, message);
         // The caller has given up, and its release message was lost. Release the lock again.
         else this.#send(from, { type: UpdateType.write, id, space, key, record: undefined });
         return;
@@ -216,14 +216,19 @@ export class Coordinator {
     this.#locks.close();
   }
 
-  #ask(owner: string, message: UpdateMessage, wants: Reply['type'], limitMs: number): Promise<Reply | undefined> {
+  #request(
+    owner: string,
+    message: UpdateMessage,
+    replyType: Reply['type'],
+    limitMs: number,
+  ): Promise<Reply | undefined> {
     const isCount = message.type === UpdateType.count;
     return this.#requests.ask({
       owner,
       id: message.id,
       send: () => this.#send(owner, message),
       // A coordinator rejects a request by replying with `written`.
-      accepts: ({ type }) => type === wants || type === UpdateType.written,
+      accepts: ({ type }) => type === replyType || type === UpdateType.written,
       limitMs,
       repeatMs: isCount ? limitMs / 4 : repeatMs,
       // Never resend an increment, which would be counted twice. Watch for an unresponsive coordinator, so that later
@@ -260,16 +265,16 @@ export class Coordinator {
     replicator.observe(known);
     if (!this.#running.has(idOf(peer, id))) this.#running.set(idOf(peer, id), this.#host.replica.beginFill(space, key));
     // A node that is still syncing must not serve values to peers, because they may have been deleted.
-    const held = replicator.isSyncing ? undefined : store.recordOf(space, key);
-    const isKnown = held?.stamp === known && !isCounter(held.tags);
+    const current = replicator.isSyncing ? undefined : store.recordOf(space, key);
+    const isKnown = current?.stamp === known && !isCounter(current.tags);
     // Only deletions count. An evicted value can still be held by the other node.
     const deletedAt = Math.max(space.tombstones.get(key)?.stamp ?? 0, space.cleared?.stamp ?? 0);
-    const floor = held === undefined ? deletedAt : 0;
-    const record = isKnown || peer === this.#host.peerId ? undefined : held;
+    const floor = current === undefined ? deletedAt : 0;
+    const record = isKnown || peer === this.#host.peerId ? undefined : current;
     this.#send(peer, { type: UpdateType.locked, id, space: name, key, stamp: replicator.stamp(), floor, record });
   }
 
-  #onWrite(from: string, { id, space, key, record }: Extract<UpdateMessage, { type: 50 }>): void {
+  #onWrite(from: string, { id, space, key, record }: Extract<UpdateMessage, { type: typeof UpdateType.write }>): void {
     const name = idOf(from, id);
     if (record !== undefined && this.#locks.isHeldBy(space, key, from, id) && this.#coordinates(record)) {
       this.#running.get(name)?.vouch();
@@ -284,7 +289,7 @@ export class Coordinator {
     this.#host.changed();
   }
 
-  async #onCount(from: string, message: Extract<UpdateMessage, { type: 52 }>): Promise<void> {
+  async #onCount(from: string, message: Extract<UpdateMessage, { type: typeof UpdateType.count }>): Promise<void> {
     const counted = await this.#count(message.space, message.key, message);
     const none = { total: 0, leftMs: 0, isCounted: false };
     this.#send(from, { type: UpdateType.counted, id: message.id, ...(counted ?? none) });

@@ -24,10 +24,10 @@ export interface Counted {
  * number.
  */
 export function count(replica: Replica, space: Space, key: string, change: Count, nowMs: number): Counted | undefined {
-  const present = peekCount(replica, space, key, change, nowMs);
-  if (present === undefined || !present.isCounted) return present;
+  const current = peekCount(replica, space, key, change, nowMs);
+  if (current === undefined || !current.isCounted) return current;
   const total = replica.increment(space, key, change.by, change.ttlMs);
-  return total === undefined ? undefined : { ...present, total };
+  return total === undefined ? undefined : { ...current, total };
 }
 
 /** Returns the current total, and whether a change would be counted. */

@@ -3,7 +3,7 @@ import { cloneValue } from './clone.js';
 import { decodeValue } from './decode.js';
 import { encodeValue } from './encode.js';
 import { ValueMeter } from './meter.js';
-import { ownText } from './own-text.js';
+import { detachedCopy } from './own-text.js';
 
 /**
  * Controls whether the readers of a value share the same object.
@@ -85,7 +85,7 @@ function codecCopier(mode: CopyMode, codec: Codec): Omit<Copier, 'measure'> {
 }
 
 function storePlain(value: unknown): Stored {
-  return { value: typeof value === 'string' ? ownText(value) : value, cloneOnGet: false };
+  return { value: typeof value === 'string' ? detachedCopy(value) : value, cloneOnGet: false };
 }
 
 function isObject(value: unknown): boolean {

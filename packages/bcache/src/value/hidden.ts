@@ -20,8 +20,8 @@ const unsupportedClasses = [
  * iterator, or an instance with only private fields. Undefined for other objects.
  */
 export function hiddenData(value: object): string | undefined {
-  const refused = unsupportedClasses.find((type) => value instanceof type);
-  if (refused !== undefined) return `a ${refused.name}`;
+  const unsupported = unsupportedClasses.find((type) => value instanceof type);
+  if (unsupported !== undefined) return `a ${unsupported.name}`;
   // If an object has methods or accessors but no visible properties, its data must be hidden.
   if (Object.keys(value).length > 0 || !classesOf(value, 1).some(hasMembers)) return undefined;
   const name = nameOf(value);

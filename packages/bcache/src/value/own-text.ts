@@ -1,16 +1,16 @@
 import { isLatin1 } from './writer.js';
 
 /** V8 always copies substrings shorter than this. */
-const shortest = 13;
+const minSlicedLength = 13;
 const scratch = Buffer.allocUnsafe(16 * 1024);
 
 /**
  * Returns a copy of a string that shares no memory with other strings. A substring from `slice` or a regular expression
  * otherwise keeps its whole parent string in memory.
  */
-export function ownText(text: string): string {
+export function detachedCopy(text: string): string {
   const { length } = text;
-  if (length < shortest) return text;
+  if (length < minSlicedLength) return text;
   const encoding = isLatin1(text) ? 'latin1' : 'utf16le';
   const bytes = length * 2 <= scratch.length ? scratch : Buffer.allocUnsafe(length * 2);
   return bytes.toString(encoding, 0, bytes.write(text, encoding));

@@ -77,7 +77,7 @@ export class Admin {
     const request = v1StatusRequest();
     if (address !== undefined)
       return fromGrpcStatus(
-        await this.#direct(address, adminService.status, request, 'read', this.#caller.limit(options, false)),
+        await this.#callServer(address, adminService.status, request, 'read', this.#caller.limit(options, false)),
       );
     const limit = this.#caller.limit(options, false);
     const response = await this.#caller.call(adminService.status, request, 'any', 'read', limit);
@@ -128,7 +128,7 @@ export class Admin {
     const request = v1LeaveRequest(name);
     try {
       if (member && member.rpcAddr !== '') {
-        await this.#direct(member.rpcAddr, adminService.leave, request, 'once', limit);
+        await this.#callServer(member.rpcAddr, adminService.leave, request, 'once', limit);
         return;
       }
     } catch (error) {
@@ -215,7 +215,7 @@ export class Admin {
     }
   }
 
-  async #direct<Request, Response>(
+  async #callServer<Request, Response>(
     address: string,
     method: GrpcMethod<Request, Response>,
     request: Request,

@@ -37,26 +37,26 @@ export class RunningCalls {
     if (this.#onIdle) throw stopped(undefined);
     const { signal } = options;
     const span = operation === undefined ? undefined : startSpan(operation);
-    const ending = new AbortController();
-    const abort = (): void => ending.abort(signal?.reason);
+    const controller = new AbortController();
+    const abort = (): void => controller.abort(signal?.reason);
     if (signal) setMaxListeners(0, signal);
     if (signal?.aborted) abort();
     signal?.addEventListener('abort', abort);
     try {
       // The stream is registered only while it waits, because the application may drop it without ending it.
-      this.#streams.add(ending);
-      for await (const item of open({ ...options, signal: ending.signal, span })) {
-        this.#streams.delete(ending);
+      this.#streams.add(controller);
+      for await (const item of open({ ...options, signal: controller.signal, span })) {
+        this.#streams.delete(controller);
         yield item;
         if (this.#onIdle) throw stopped(undefined);
-        this.#streams.add(ending);
+        this.#streams.add(controller);
       }
     } catch (cause) {
       const error = this.#onIdle ? stopped(signal) : cause;
       span?.fail(error);
       throw error;
     } finally {
-      this.#streams.delete(ending);
+      this.#streams.delete(controller);
       signal?.removeEventListener('abort', abort);
       span?.end();
     }

@@ -39,9 +39,10 @@ export async function* scanPages(
       } catch (error) {
         if (!(error instanceof AttemptError)) throw error;
         const { failure } = error;
-        const isForeign = failure.error.code === 'bad-argument' && cursor !== '';
+        const isCursorRejected = failure.error.code === 'bad-argument' && cursor !== '';
         const isOver = options.signal?.aborted || caller.isClosed || limit.deadlineMs - performance.now() < 1;
-        if (isOver || (failure.kind === 'final' && !isForeign)) throw finalError(failure, 'read', false, link.address);
+        if (isOver || (failure.kind === 'final' && !isCursorRejected))
+          throw finalError(failure, 'read', false, link.address);
         link = undefined;
         cursor = '';
         await caller.pause(limit);

@@ -43,15 +43,15 @@ export interface Change extends Omit<WatchedChange, 'kind'> {
   readonly kind: WatchedChange['kind'] | 'compacted';
 }
 
-const known: Known<WatchOptions> = { prefix: true, keys: true, position: true, onStart: true, signal: true };
+const optionNames: Known<WatchOptions> = { prefix: true, keys: true, position: true, onStart: true, signal: true };
 
 /**
  * The watch moves to another server after this many milliseconds of silence. Servers send a message every 2 seconds.
  */
 const silenceMs = 10_000;
 /** The initial and maximum backoff before trying the next server. */
-const firstWaitMs = 50;
-const lastWaitMs = 1_000;
+const initialWaitMs = 50;
+const maxWaitMs = 1_000;
 /** How many `unsupported` errors to tolerate. During a rolling upgrade, another server may support watches. */
 const maxUnsupported = 10;
 /** Temporary errors, after which a watch continues. */
@@ -63,7 +63,7 @@ export function watch(
   calls: RunningCalls,
   options: WatchOptions,
 ): AsyncGenerator<Change, void, undefined> {
-  checkCall('watch', options, known);
+  checkCall('watch', options, optionNames);
   const { prefix, keys, position, onStart, signal } = options;
   if (prefix !== undefined && keys !== undefined) throw new ArgumentError('prefix and keys cannot be used together');
   if (keys) checkArray('keys', keys, 'keys');
@@ -85,12 +85,12 @@ async function* changes(
   signal: AbortSignal | undefined,
   onStart: ((position: string) => void) | undefined,
 ): AsyncGenerator<Change, void, undefined> {
-  let hasBegun = false;
-  for await (const { changes: told, position, isCompacted } of watchNews(caller, filter, from, signal)) {
+  let hasStarted = false;
+  for await (const { changes: batch, position, isCompacted } of watchNews(caller, filter, from, signal)) {
     if (isCompacted) yield { kind: 'compacted', key: new Uint8Array(), revision: 0, position };
-    if (!hasBegun) onStart?.(position);
-    hasBegun = true;
-    yield* told;
+    if (!hasStarted) onStart?.(position);
+    hasStarted = true;
+    yield* batch;
   }
 }
 
@@ -106,19 +106,19 @@ export async function* watchNews(
   clock: Clock = systemClock,
 ): AsyncGenerator<WatchedNews, void, undefined> {
   let position = from;
-  let hasBegun = false;
+  let hasStarted = false;
   /** Whether the next message comes from a different cluster than the previous message. */
   let isNewCluster = false;
   let unsupported = 0;
-  let waitMs = firstWaitMs;
+  let waitMs = initialWaitMs;
   for (;;) {
     let link: ServerLink | undefined;
     try {
       link = await caller.reach({ signal });
       for await (const news of receiveNews(link, filter, position, signal, clock)) {
         position = news.position;
-        hasBegun = true;
-        waitMs = firstWaitMs;
+        hasStarted = true;
+        waitMs = initialWaitMs;
         // What the caller has read before this position may be outdated.
         yield isNewCluster ? { ...news, isCompacted: true } : news;
         isNewCluster = false;
@@ -126,15 +126,15 @@ export async function* watchNews(
     } catch (error) {
       const isOver = signal?.aborted || caller.isClosed;
       if (error instanceof ClientError) {
-        if (isOver || !hasBegun || !transientCodes.has(error.code)) throw error;
+        if (isOver || !hasStarted || !transientCodes.has(error.code)) throw error;
       } else if (!(error instanceof AttemptError)) throw error;
       else {
         const { failure } = error;
         const { code } = failure.error;
         // The position belongs to an earlier cluster, and a new cluster now uses these addresses.
-        const isFromEarlierCluster = hasBegun && code === 'bad-argument';
+        const isFromEarlierCluster = hasStarted && code === 'bad-argument';
         const isUpgrading = code === 'unsupported' && ++unsupported < maxUnsupported;
-        const isTransient = hasBegun && transientCodes.has(code);
+        const isTransient = hasStarted && transientCodes.has(code);
         if (isOver || (failure.kind === 'final' && !isFromEarlierCluster && !isUpgrading && !isTransient))
           throw finalError(failure, 'read', false, link!.address);
         if (isFromEarlierCluster) {
@@ -145,7 +145,7 @@ export async function* watchNews(
       }
     }
     await caller.pause(caller.limit({ signal }, false), waitMs * (0.5 + Math.random()));
-    waitMs = Math.min(lastWaitMs, waitMs * 2);
+    waitMs = Math.min(maxWaitMs, waitMs * 2);
   }
 }
 
@@ -158,8 +158,8 @@ async function* receiveNews(
   clock: Clock,
 ): AsyncGenerator<WatchedNews, void, undefined> {
   const silence = new AbortController();
-  const ends = signal ? AbortSignal.any([signal, silence.signal]) : silence.signal;
-  const responses = link.download(cacheServiceV1.watch, v1WatchRequest(filter, position), ends);
+  const combinedSignal = signal ? AbortSignal.any([signal, silence.signal]) : silence.signal;
+  const responses = link.download(cacheServiceV1.watch, v1WatchRequest(filter, position), combinedSignal);
   try {
     for (;;) {
       // The timer runs only while waiting for the server, and not while the caller processes a change.

@@ -53,7 +53,7 @@ export async function bench(
   const ttlMs = durationMs + 600_000 * Math.ceil(keys / 1_000_000);
   const set = (key: number) => client.set(`dcache-bench-${key}`, value, { ttlMs, signal });
   let filled = 0;
-  await together(clients, async () => {
+  await runConcurrently(clients, async () => {
     while (filled < keys && !signal?.aborted) {
       const key = filled++;
       await set(key).catch((error) => {
@@ -68,7 +68,7 @@ export async function bench(
   let misses = 0;
   const startMs = performance.now();
   const endMs = startMs + durationMs;
-  await together(clients, async () => {
+  await runConcurrently(clients, async () => {
     for (;;) {
       const nowMs = performance.now();
       if (nowMs >= endMs || signal?.aborted) return;
@@ -92,11 +92,11 @@ export async function bench(
 
 /** Formats the result as human-readable text. */
 export function formatBench(result: BenchResult): string[] {
-  const row = (name: string, one: BenchFigures): string =>
+  const row = (name: string, stats: BenchFigures): string =>
     [
       name.padEnd(7),
-      String(Math.round(one.operationsPerSecond)).padStart(10),
-      ...[one.p50Us, one.p99Us, one.maxUs].map((us) => (us / 1_000).toFixed(2).padStart(9)),
+      String(Math.round(stats.operationsPerSecond)).padStart(10),
+      ...[stats.p50Us, stats.p99Us, stats.maxUs].map((us) => (us / 1_000).toFixed(2).padStart(9)),
     ].join(' ');
   const lines = [
     `${''.padEnd(7)} ${'ops/s'.padStart(10)} ${'p50 ms'.padStart(9)} ${'p99 ms'.padStart(9)} ${'max ms'.padStart(9)}`,
@@ -105,7 +105,7 @@ export function formatBench(result: BenchResult): string[] {
   if (result.reads.operations > 0) lines.push(row('reads', result.reads));
   if (result.writes.operations > 0) lines.push(row('writes', result.writes));
   if (result.misses > 0) lines.push(`${result.misses} reads missed because the cache is evicting keys`);
-  for (const [code, times] of Object.entries(result.errors)) lines.push(`${times} operations failed: ${code}`);
+  for (const [code, count] of Object.entries(result.errors)) lines.push(`${count} operations failed: ${code}`);
   lines.push(
     `the benchmark keys, dcache-bench-0 to dcache-bench-${result.keys - 1}, expire within ${Math.ceil(result.ttlMs / 60_000)} minutes`,
   );
@@ -127,6 +127,6 @@ function record(histogram: RecordableHistogram, ms: number): void {
   histogram.record(Math.max(1, Math.round(ms * 1_000)));
 }
 
-async function together(count: number, run: () => Promise<void>): Promise<void> {
+async function runConcurrently(count: number, run: () => Promise<void>): Promise<void> {
   await Promise.all(Array.from({ length: count }, run));
 }

@@ -31,7 +31,7 @@ const effects: Readonly<Record<Action['kind'], Effect>> = {
 };
 
 /** These commands read no key, so they lack the flag `readonly`. */
-const reports =
+const informationalCommands =
   /^(ping|echo|info|time|role|lastsave|command|monitor|pubsub|xinfo|object|[ps]?subscribe|(config|slowlog|client|function|memory|latency|cluster) (get|len|list|info|stats|usage|latest|nodes))( |$)/i;
 
 export function effectOf(action: Action): Effect {
@@ -41,7 +41,7 @@ export function effectOf(action: Action): Effect {
 }
 
 export async function onlyReads(wire: Wire, words: readonly string[]): Promise<boolean> {
-  if (reports.test(words.join(' '))) return true;
+  if (informationalCommands.test(words.join(' '))) return true;
   const [description] = listOf(await wire.call('COMMAND', 'INFO', words[0]!));
   return listOf(listOf(description)[2]).map(textOf).includes('readonly');
 }

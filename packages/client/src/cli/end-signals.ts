@@ -1,37 +1,39 @@
 /** The signals that end a process, with their numbers. */
-const numbers = { SIGINT: 2, SIGTERM: 15 } as const;
-type Ending = keyof typeof numbers;
+const signalNumbers = { SIGINT: 2, SIGTERM: 15 } as const;
+type SignalName = keyof typeof signalNumbers;
 
 /**
  * Converts the first SIGINT or SIGTERM to an abort, so that an incomplete operation can clean up. The second signal
  * ends the process as usual.
  */
 export class EndSignals {
-  readonly #aborting = new AbortController();
-  readonly #listeners: readonly (readonly [Ending, () => void])[];
-  #by: Ending | undefined;
+  readonly #controller = new AbortController();
+  readonly #listeners: readonly (readonly [SignalName, () => void])[];
+  #received: SignalName | undefined;
 
   constructor() {
-    this.#listeners = (Object.keys(numbers) as Ending[]).map((name) => [name, () => this.#end(name)] as const);
+    this.#listeners = (Object.keys(signalNumbers) as SignalName[]).map(
+      (name) => [name, () => this.#end(name)] as const,
+    );
     for (const [name, listener] of this.#listeners) process.on(name, listener);
   }
 
   get signal(): AbortSignal {
-    return this.#aborting.signal;
+    return this.#controller.signal;
   }
 
   /** The received signal, with the exit code that shells use for it. Undefined if there was none. */
-  get by(): { readonly name: Ending; readonly exitCode: number } | undefined {
-    return this.#by && { name: this.#by, exitCode: 128 + numbers[this.#by] };
+  get received(): { readonly name: SignalName; readonly exitCode: number } | undefined {
+    return this.#received && { name: this.#received, exitCode: 128 + signalNumbers[this.#received] };
   }
 
   [Symbol.dispose](): void {
     for (const [name, listener] of this.#listeners) process.off(name, listener);
   }
 
-  #end(name: Ending): void {
-    this.#by = name;
+  #end(name: SignalName): void {
+    this.#received = name;
     this[Symbol.dispose]();
-    this.#aborting.abort(new Error(name));
+    this.#controller.abort(new Error(name));
   }
 }

@@ -106,18 +106,20 @@ export function faultSeenBy(view: Pick<NodeStatus, 'id' | 'leader' | 'faultToler
  * the correct ids. Older servers report no ids; then no node counts as restarted.
  */
 function findRestarted(responses: readonly StatusReply[]): ReadonlyMap<string, string | undefined> {
-  const told = responses.filter((view) => view.servers.length > 0);
-  const furthest = told.reduce<StatusReply | undefined>(
+  const withMembers = responses.filter((view) => view.servers.length > 0);
+  const mostRecent = withMembers.reduce<StatusReply | undefined>(
     (best, view) => (best === undefined || view.appliedIndex > best.appliedIndex ? view : best),
     undefined,
   );
   const members = new Map(
-    furthest?.servers.flatMap(({ id, voteStatus, raftId }) => (voteStatus === 'Voter' ? [[id, raftId] as const] : [])),
+    mostRecent?.servers.flatMap(({ id, voteStatus, raftId }) =>
+      voteStatus === 'Voter' ? [[id, raftId] as const] : [],
+    ),
   );
   return new Map(
     responses
       .filter(({ id, raftId }) => members.get(id) !== undefined && members.get(id) !== raftId)
-      .map(({ id }) => [id, furthest?.cluster]),
+      .map(({ id }) => [id, mostRecent?.cluster]),
   );
 }
 
@@ -132,9 +134,9 @@ function describeRestarted(names: readonly string[], restartedNodes: ReadonlyMap
 /** A server that is not in a cluster yet, or has just started, does not know the members. */
 function noMembers(responses: readonly StatusReply[]): ClusterFault {
   if (responses.length === 0) return noLeader("no server reported the cluster's members");
-  const one = responses.length === 1;
+  const isSingle = responses.length === 1;
   return noLeader(
-    `${formatList(responses.map((view) => view.id))} ${one ? 'has' : 'have'} not joined a cluster yet. If a node is still joining, its log shows what it is waiting for (docs/troubleshooting.md). To inspect a cluster, point --addr at one of its members. If all nodes were restarted without their data, the cluster is lost (docs/operations.md, Lost quorum)`,
+    `${formatList(responses.map((view) => view.id))} ${isSingle ? 'has' : 'have'} not joined a cluster yet. If a node is still joining, its log shows what it is waiting for (docs/troubleshooting.md). To inspect a cluster, point --addr at one of its members. If all nodes were restarted without their data, the cluster is lost (docs/operations.md, Lost quorum)`,
   );
 }
 

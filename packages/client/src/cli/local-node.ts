@@ -19,7 +19,7 @@ export interface Destination extends Connection {
   /** Where an embedded node has its data, for messages. */
   readonly description?: string;
   /** Set if the node may belong to another application. Writes then fail with this error. */
-  readonly doubt?: ClientError | undefined;
+  readonly ownershipError?: ClientError | undefined;
 }
 
 /**
@@ -29,8 +29,8 @@ export interface Destination extends Connection {
 export async function withLocalNode(given: Connection, action: Action): Promise<Destination> {
   const effect = effectOf(action);
   const destination = await destinationOf(given, action.kind === 'ui' ? 'ui' : 'clients', effect === 'bulk');
-  const { addresses, description, doubt } = destination;
-  if (doubt && (effect === 'write' || effect === 'bulk')) throw doubt;
+  const { addresses, description, ownershipError } = destination;
+  if (ownershipError && (effect === 'write' || effect === 'bulk')) throw ownershipError;
   const isImplicit = given.isDefaultAddress || process.env['DCACHE_CLIENT_ADDR'] === addresses.join();
   if (effect === 'bulk' && isImplicit && !given.isJson)
     hint(`running ${action.kind} against ${addresses.join()}${description ? ` (${description})` : ''}`);
@@ -39,7 +39,7 @@ export async function withLocalNode(given: Connection, action: Action): Promise<
 
 async function destinationOf(given: Connection, purpose: 'clients' | 'ui', isBulk: boolean): Promise<Destination> {
   const { dataDir, isDefaultAddress } = given;
-  const at = (address: string, secret = secretOfShell()): Connection => ({
+  const connectionTo = (address: string, secret = secretOfShell()): Connection => ({
     ...given,
     addresses: [address],
     token: given.token ?? secret,
@@ -48,13 +48,13 @@ async function destinationOf(given: Connection, purpose: 'clients' | 'ui', isBul
   const enclosing = process.env['DCACHE_RUN_NODE'];
   if (maySearch && enclosing && purpose === 'clients') {
     const { address, password } = parseSourceUrl(enclosing);
-    return { ...at(address, password || undefined), description: 'the node started by dcache run' };
+    return { ...connectionTo(address, password || undefined), description: 'the node started by dcache run' };
   }
   const candidates = maySearch || purpose === 'ui' ? await matchingNodes(given) : [];
   // Scripts rely on the default address, so a server there has priority.
   if (candidates.length > 0 && purpose === 'clients' && (await isOpen(given.addresses[0]!))) {
     const shell = shellOf(given);
-    if (isBulk && (shell.dataDir || shell.backup) && !doubtOf(candidates[0]!, given))
+    if (isBulk && (shell.dataDir || shell.backup) && !ownershipErrorOf(candidates[0]!, given))
       throw new ClientError(
         'bad-argument',
         `a server is listening at the default address, but the environment variables refer to an embedded node; choose --addr ${given.addresses[0]} or --addr ${candidates[0]!.address}`,
@@ -68,12 +68,12 @@ async function destinationOf(given: Connection, purpose: 'clients' | 'ui', isBul
       'unavailable',
       `the node for ${node.dataDir} runs in another container; run ui in that container`,
     );
-  if (node && purpose === 'ui') return at(await askAt(node.questions, 'ui'));
+  if (node && purpose === 'ui') return connectionTo(await askAt(node.questions, 'ui'));
   if (node)
     return {
-      ...at(node.address),
+      ...connectionTo(node.address),
       description: describe(node),
-      doubt: dataDir === undefined ? doubtOf(node, given) : undefined,
+      ownershipError: dataDir === undefined ? ownershipErrorOf(node, given) : undefined,
     };
   if (purpose === 'ui')
     throw new ClientError(
@@ -92,7 +92,7 @@ export async function localBackup(given: Connection, action: Action): Promise<st
   const { backup } = shellOf(given);
   if (backup) return backup;
   const node = chosenNode(await matchingNodes(given));
-  const isDoubtful = node && given.isDefaultAddress && effectOf(action) !== 'read' && doubtOf(node, given);
+  const isDoubtful = node && given.isDefaultAddress && effectOf(action) !== 'read' && ownershipErrorOf(node, given);
   if (node?.backup && !isDoubtful) return node.backup;
   throw new ArgumentError('the backup location is missing; pass its URL as an argument, or set DCACHE_BACKUP');
 }
@@ -101,7 +101,7 @@ function shellOf({ token, dataDir = process.env['DCACHE_DATA_DIR'] }: Connection
   return { dataDir, backup: process.env['DCACHE_BACKUP'], secret: token ?? secretOfShell() };
 }
 
-function doubtOf(node: LocalNodeEntry, given: Connection): ClientError | undefined {
+function ownershipErrorOf(node: LocalNodeEntry, given: Connection): ClientError | undefined {
   if (evidenceFor(node, shellOf(given)) === 'proven') return undefined;
   return new ClientError(
     'bad-argument',
@@ -145,10 +145,10 @@ async function matchingNodes(given: Connection): Promise<RunningNode[]> {
     (node) => isSameDirectory(node.cwd, '.'),
   ];
   const related = (await registeredNodes(secret)).filter((node) =>
-    given.isDefaultAddress ? criteria.some((fits) => fits(node)) : given.addresses.includes(node.address),
+    given.isDefaultAddress ? criteria.some((matches) => matches(node)) : given.addresses.includes(node.address),
   );
-  const asked = await Promise.all(related.map(async (node) => ({ ...node, status: await statusOf(node) })));
-  let nodes = asked.filter((node): node is RunningNode => node.status !== undefined);
+  const queried = await Promise.all(related.map(async (node) => ({ ...node, status: await statusOf(node) })));
+  let nodes = queried.filter((node): node is RunningNode => node.status !== undefined);
   if (given.isDefaultAddress) {
     // A node in another container is not in the registry.
     if (dataDir && !nodes.some(criteria[0]!)) nodes = nodes.concat(await nodeIn(dataDir).catch(() => []));
@@ -159,7 +159,7 @@ async function matchingNodes(given: Connection): Promise<RunningNode[]> {
         `ignoring the embedded node at --addr ${first.address}, which has a different ${dataDir ? 'data directory' : 'backup location'}`,
       );
   }
-  for (const fits of criteria) if (nodes.some(fits)) nodes = nodes.filter(fits);
+  for (const matches of criteria) if (nodes.some(matches)) nodes = nodes.filter(matches);
   return nodes;
 }
 

@@ -52,7 +52,7 @@ export async function main(args: readonly string[]): Promise<number> {
     const { database = 0 } = connection;
     speaksRedis = database !== 0 || ['redis', 'import', 'export'].includes(action.kind);
     if (action.kind === 'redis' || database !== 0)
-      return await runRedis(action, database, clusterSettings(connection, signal), connection.doubt);
+      return await runRedis(action, database, clusterSettings(connection, signal), connection.ownershipError);
     // An interrupt is the normal way to finish `--follow`.
     if (action.kind === 'import' || action.kind === 'export') {
       const side = action.kind === 'import' ? 'source' : 'target';
@@ -68,12 +68,12 @@ export async function main(args: readonly string[]): Promise<number> {
       progress: process.stderr,
       localBackup: () => localBackup(given, action),
     });
-    return signals.by?.exitCode ?? code;
+    return signals.received?.exitCode ?? code;
   } catch (error) {
-    if (signals.by && error instanceof ClientError) {
-      const message = `interrupted by ${signals.by.name}: ${error.message}`;
+    if (signals.received && error instanceof ClientError) {
+      const message = `interrupted by ${signals.received.name}: ${error.message}`;
       reportError(isJson, message, { code: error.code, message });
-      return signals.by.exitCode;
+      return signals.received.exitCode;
     }
     // Commander has printed its message. It also throws for the help, with exit code 0.
     if (error instanceof CommanderError) return error.exitCode === 0 ? ExitCode.ok : ExitCode.usage;
@@ -83,7 +83,7 @@ export async function main(args: readonly string[]): Promise<number> {
         error.code,
         error,
         exitCodes[error.code] ?? ExitCode.error,
-        speaksRedis ? `${error.message} [${error.code}]` : explain(error, timeoutMs) + strayAddress(error),
+        speaksRedis ? `${error.message} [${error.code}]` : explain(error, timeoutMs) + addressVariableHint(error),
       );
     if (error instanceof FileError || isSystemError(error)) return fail('file', error, ExitCode.error);
     throw error;
@@ -176,9 +176,9 @@ function withFlags<Result>({ caFile, certFile, keyFile }: TlsFiles, side: string
 }
 
 /** The user may have set the server's variable instead of the client's. */
-function strayAddress({ code }: ClientError): string {
-  const { DCACHE_ADDR: servers, DCACHE_CLIENT_ADDR: own } = process.env;
-  if (code !== 'unavailable' || servers === undefined || own !== undefined) return '';
+function addressVariableHint({ code }: ClientError): string {
+  const { DCACHE_ADDR: serverAddress, DCACHE_CLIENT_ADDR: clientAddress } = process.env;
+  if (code !== 'unavailable' || serverAddress === undefined || clientAddress !== undefined) return '';
   return " (the client reads DCACHE_CLIENT_ADDR and ignores DCACHE_ADDR, which is the servers' Serf address)";
 }
 

@@ -29,9 +29,9 @@ export function isSameDirectory(first: string | undefined, second: string | unde
   if (!first || !second) return false;
   if (resolve(first) === resolve(second)) return true;
   try {
-    const one = statSync(first, { bigint: true });
-    const other = statSync(second, { bigint: true });
-    return one.ino !== 0n && one.ino === other.ino && one.dev === other.dev;
+    const firstStats = statSync(first, { bigint: true });
+    const secondStats = statSync(second, { bigint: true });
+    return firstStats.ino !== 0n && firstStats.ino === secondStats.ino && firstStats.dev === secondStats.dev;
   } catch {
     return false;
   }

@@ -15,7 +15,7 @@ import type { RestoreResult } from '@dcache/protocol';
 import type { BackupAction } from '../command-line/command-backup.js';
 import { ExitCode } from '../command-line/command-line.js';
 import { reportError } from '../output/error-report.js';
-import { counted, formatBytes } from '../output/format.js';
+import { formatBytes, formatEntryCount } from '../output/format.js';
 import { json, line } from '../output/output.js';
 import { Progress } from '../output/progress.js';
 
@@ -57,7 +57,7 @@ class BackupRun {
   readonly damage = new Set<string>();
   readonly progress: Progress;
   /** The errors of intact objects whose keys were not given. */
-  readonly #locked: BackupError[] = [];
+  readonly #unknownKeyErrors: BackupError[] = [];
   readonly #keys = new BackupKeys([process.env['DCACHE_BACKUP_KEY']], 'DCACHE_BACKUP_KEY');
   readonly #archive: Archive;
   readonly #environment: BackupEnvironment;
@@ -70,8 +70,8 @@ class BackupRun {
 
   async list(): Promise<void> {
     const states = await listBackup(this.#archive, this.#onUnreadable);
-    if (this.#locked.length > 0 && states.at(-1)?.kind !== 'latest') throw this.#locked.at(-1);
-    for (const error of this.#locked) this.report(error);
+    if (this.#unknownKeyErrors.length > 0 && states.at(-1)?.kind !== 'latest') throw this.#unknownKeyErrors.at(-1);
+    for (const error of this.#unknownKeyErrors) this.report(error);
     if (states.length === 0 && this.damage.size === 0)
       throw new BackupError('not-found', `${this.#archive.url} has no backup`);
     if (this.#environment.isJson) return json(states.map((state) => ({ time: formatTime(state.timeMs), ...state })));
@@ -88,10 +88,10 @@ class BackupRun {
     const objects =
       atMs === undefined ? await verifyObjects(this.#archive, this.#onUnreadable, this.#onProgress) : undefined;
     const { timeMs, entries } = await this.#rebuild(atMs);
-    const all = objects === undefined ? '' : `; ${this.damage.size || 'none'} of ${objects} objects damaged`;
-    const withUnknownKey = this.#locked.length;
-    const locked = withUnknownKey === 0 ? '' : `; ${withUnknownKey} older objects require a missing backup key`;
-    const text = `the state at ${formatTime(timeMs)} is intact and has ${counted(entries)}${all}${locked}`;
+    const damageNote = objects === undefined ? '' : `; ${this.damage.size || 'none'} of ${objects} objects damaged`;
+    const withUnknownKey = this.#unknownKeyErrors.length;
+    const keyNote = withUnknownKey === 0 ? '' : `; ${withUnknownKey} older objects require a missing backup key`;
+    const text = `the state at ${formatTime(timeMs)} is intact and has ${formatEntryCount(entries)}${damageNote}${keyNote}`;
     this.#print({ time: formatTime(timeMs), entries, objects, damaged: this.damage.size, withUnknownKey }, text);
   }
 
@@ -115,7 +115,7 @@ class BackupRun {
       onWait: (writer) => this.progress.show(`requesting a handover from cluster ${writer}`),
     });
     const time = formatTime(timeMs);
-    const text = `the next cluster that starts from ${target.url} will restore the state at ${time}, with ${counted(entries)}`;
+    const text = `the next cluster that starts from ${target.url} will restore the state at ${time}, with ${formatEntryCount(entries)}`;
     this.#print({ time, entries, to: target.url }, text);
   }
 
@@ -138,7 +138,7 @@ class BackupRun {
 
   readonly #onUnreadable = (error: BackupError): void => {
     if (error.code === 'unknown-key') {
-      this.#locked.push(error);
+      this.#unknownKeyErrors.push(error);
       return;
     }
     if (!this.damage.has(error.message)) this.report(error);

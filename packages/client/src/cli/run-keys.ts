@@ -38,14 +38,14 @@ export async function runKeys(
         position: action.position,
         signal,
       })) {
-        const ofAll = kind === 'clear' || kind === 'compacted';
-        const about = { kind, ...(ofAll ? {} : nameOf(key)), revision, position };
-        if (isJson) await print(JSON.stringify(about), '\n', signal);
+        const affectsAllKeys = kind === 'clear' || kind === 'compacted';
+        const event = { kind, ...(affectsAllKeys ? {} : nameOf(key)), revision, position };
+        if (isJson) await print(JSON.stringify(event), '\n', signal);
         else {
-          const text = ofAll
+          const text = affectsAllKeys
             ? kind
             : Buffer.concat([Buffer.from(`${kind} `), Buffer.from(keyText(key, action.isNull))]);
-          await print(text, endOf(action.isNull), signal);
+          await print(text, terminatorOf(action.isNull), signal);
         }
       }
       return ExitCode.ok;
@@ -69,7 +69,7 @@ export async function printKeys(
   for await (const { key, revision, ttlMs } of keys) {
     isEmpty = false;
     if (isJson) await print(JSON.stringify({ ...nameOf(key), revision, ttlMs }), '\n', signal);
-    else await print(keyText(key, isNull), endOf(isNull), signal);
+    else await print(keyText(key, isNull), terminatorOf(isNull), signal);
   }
   if (isEmpty && !isJson) explainPattern(prefix);
   return ExitCode.ok;
@@ -83,7 +83,7 @@ function explainPattern(prefix: string): void {
     );
 }
 
-function endOf(isNull: boolean): '\0' | '\n' {
+function terminatorOf(isNull: boolean): '\0' | '\n' {
   return isNull ? '\0' : '\n';
 }
 

@@ -13,20 +13,20 @@ import { onlyReads } from './effects.js';
 import { printEntry } from './run.js';
 import { printKeys } from './run-keys.js';
 
-/** These commands have further replies until the user ends the program. */
+/** These commands keep sending replies until the user stops the program. */
 const streaming = /^([ps]?subscribe|monitor)$/i;
 /** These commands have their own time limit, so --timeout does not apply. */
 const blocking = /^(b[lrz]m?pop\w*|blmove|xread(group)?|wait(aof)?)$/i;
 
 /**
- * Runs `redis`, and commands with `--db`, because gRPC can only access database 0. If `doubt` is set, a write fails
- * with that error.
+ * Runs `redis`, and commands with `--db`, because gRPC can only access database 0. If `ownershipError` is set, a write
+ * fails with that error.
  */
 export async function runRedis(
   action: Action,
   database: number,
   settings: ClusterSettings,
-  doubt?: ClientError,
+  ownershipError?: ClientError,
 ): Promise<ExitCode> {
   if (action.kind !== 'redis' && ((action.kind !== 'get' && action.kind !== 'scan') || action.level))
     throw new ArgumentError(
@@ -36,7 +36,7 @@ export async function runRedis(
   const close = (): void => wire.close();
   settings.signal.addEventListener('abort', close);
   try {
-    if (doubt && action.kind === 'redis' && !(await onlyReads(wire, action.words))) throw doubt;
+    if (ownershipError && action.kind === 'redis' && !(await onlyReads(wire, action.words))) throw ownershipError;
     if (database !== 0) await wire.call('SELECT', String(database));
     if (action.kind === 'redis') return await send(wire, action.words, settings);
     if (action.kind === 'scan') return await printKeys(keysOf(wire, action.prefix), action, settings);
@@ -77,7 +77,7 @@ function send(wire: Wire, words: readonly string[], { isJson, timeoutMs }: Clust
   return new Promise((resolve, reject) => {
     wire.onClose = (error) =>
       reject(isStreaming ? error : new ClientError('unknown-outcome', `${error.message}; the command may have run`));
-    wire.takeMessage = (reply) => {
+    wire.interceptReply = (reply) => {
       if (reply instanceof ServerError) {
         const { message } = reply;
         reportError(isJson, formatValue(Buffer.from(message)).text.trimEnd(), { code: 'redis', message });
@@ -89,7 +89,7 @@ function send(wire: Wire, words: readonly string[], { isJson, timeoutMs }: Clust
       if (!isStreaming) resolve(ExitCode.ok);
       return true;
     };
-    wire.tell(...words);
+    wire.post(...words);
   });
 }
 

@@ -6,8 +6,8 @@ import { reportError } from '../output/error-report.js';
 import { FileError, isSystemError } from '../output/file-error.js';
 import { openFor, rejectTerminal, replaceFile, targetKind, writeThrough } from '../output/files.js';
 import {
-  counted,
   formatBytes,
+  formatEntryCount,
   formatSaved,
   formatServer,
   formatStatus,
@@ -155,10 +155,11 @@ async function set(client: Client, action: ActionOf<'set'>, { isJson, signal }: 
 
 /** Prints the status of every server, and why the cluster accepts no writes, if that is the case. */
 async function status(client: Client, { addresses, isJson, signal }: RunEnvironment): Promise<ExitCode> {
-  const { views, unasked, fault } = await statusOf(client, addresses, signal);
+  const { views, unqueried, fault } = await statusOf(client, addresses, signal);
   if (isJson) json(views.map((view) => ('error' in view ? view : { ...view, servers: undefined })));
   else for (const text of formatStatus(views)) line(text);
-  if (unasked && !isJson) line(`other members: ${unasked.join(', ')}; run this command on their machines for details`);
+  if (unqueried && !isJson)
+    line(`other members: ${unqueried.join(', ')}; run this command on their machines for details`);
   if (!isJson) for (const text of formatSummary(views.flatMap((view) => ('error' in view ? [] : view)))) line(text);
   if (fault === undefined) return ExitCode.ok;
   reportError(isJson, `${fault.message} [${fault.reason ?? fault.code}]`, fault);
@@ -195,8 +196,8 @@ async function save(client: Client, action: ActionOf<'snapshot-save'>, environme
     else await replaceFile(file, copyTo);
   } catch (error) {
     if (!(error instanceof ClientError)) throw error;
-    const left = kind === 'file' ? `${file} is unchanged` : 'the written snapshot is incomplete';
-    throw new ClientError(error.code, `${error.message}; ${left}`, { cause: error, reason: error.reason });
+    const outcome = kind === 'file' ? `${file} is unchanged` : 'the written snapshot is incomplete';
+    throw new ClientError(error.code, `${error.message}; ${outcome}`, { cause: error, reason: error.reason });
   } finally {
     progress.clear();
   }
@@ -218,7 +219,7 @@ async function restore(
   const { signal } = environment;
   const handle = file === '-' ? undefined : await openFor('read', file, 'r', { signal });
   const source = handle ? handle.createReadStream({ highWaterMark: 262_144 }) : process.stdin;
-  const watched = async function* (): AsyncGenerator<Uint8Array> {
+  const withProgress = async function* (): AsyncGenerator<Uint8Array> {
     let bytes = 0;
     for await (const chunk of source) {
       bytes += (chunk as Buffer).length;
@@ -229,7 +230,7 @@ async function restore(
   };
   try {
     rejectTerminal(handle?.fd ?? process.stdin.fd, handle ? file : 'standard input', 'read');
-    const restoring = client.admin.restoreSnapshot(watched(), { replace, signal });
+    const restoring = client.admin.restoreSnapshot(withProgress(), { replace, signal });
     const result = await withCliMessage(restoring, (error) =>
       error.code === 'bad-argument'
         ? `${handle ? file : 'standard input'}: ${error.message}`
@@ -253,7 +254,7 @@ function withReplace({ code, message }: ClientError, replace: boolean): string {
 
 function formatRestored({ restored, expired, skipped, evicted }: RestoreResult): string {
   const evictionNote = evicted === 0 ? '' : `, ${evicted} were evicted because the cache is smaller than the snapshot`;
-  return `restored ${counted(restored)}; ${expired} had expired, ${skipped} were skipped${evictionNote}`;
+  return `restored ${formatEntryCount(restored)}; ${expired} had expired, ${skipped} were skipped${evictionNote}`;
 }
 
 /** Waits for the promise. `toText` converts the message of a `ClientError` for the command line. */

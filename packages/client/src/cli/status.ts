@@ -18,8 +18,8 @@ const unknownName = '-';
 /** The output of `dcache-client status`. */
 export interface ClusterStatus {
   readonly views: readonly ReportedView[];
-  /** The members that were not asked, because the node does not report their addresses. */
-  readonly unasked?: readonly string[];
+  /** The members that were not queried, because the node does not report their addresses. */
+  readonly unqueried?: readonly string[];
   /** Why the cluster accepts no writes. Undefined if it does. */
   readonly fault: ClusterFault | undefined;
 }
@@ -33,30 +33,31 @@ export async function statusOf(
   let servers: readonly Pick<ServerInfo, 'id' | 'rpcAddr' | 'voteStatus'>[] = await client.servers({ signal });
   if (servers.length > 0 && servers.every(({ rpcAddr }) => rpcAddr === '')) {
     const view = await client.admin.status(undefined, { signal });
-    const unasked = servers.map(({ id }) => id).filter((id) => id !== view.id);
-    return unasked.length === 0
+    const unqueried = servers.map(({ id }) => id).filter((id) => id !== view.id);
+    return unqueried.length === 0
       ? { views: [view], fault: faultOf(servers, [view]) }
-      : { views: [view], unasked, fault: faultSeenBy(view) };
+      : { views: [view], unqueried, fault: faultSeenBy(view) };
   }
-  let asked: readonly ReportedView[] | undefined;
+  let seedViews: readonly ReportedView[] | undefined;
   if (servers.length === 0) {
     // The server that responded knows no members. Another of the given addresses may know them.
-    asked = await viewsOf(
+    seedViews = await viewsOf(
       client,
       addresses.map((rpcAddr) => ({ id: unknownName, rpcAddr })),
       signal,
     );
     if (addresses.length > 1)
       servers =
-        asked.flatMap((view) => ('error' in view ? [] : [view.servers])).find((reported) => reported.length > 0) ?? [];
+        seedViews.flatMap((view) => ('error' in view ? [] : [view.servers])).find((reported) => reported.length > 0) ??
+        [];
   }
-  const views = servers.length === 0 && asked ? asked : await viewsOf(client, servers, signal);
+  const views = servers.length === 0 && seedViews ? seedViews : await viewsOf(client, servers, signal);
   const fault = faultOf(servers, views);
-  const answers = views.flatMap((view) => ('error' in view ? [] : view));
+  const responses = views.flatMap((view) => ('error' in view ? [] : view));
   // A node without gRPC votes and can lead, but reports no status, so only the others know whether there is a leader.
   const isIncomplete = views.some((view) => 'isGrpcDisabled' in view);
-  const led = isIncomplete && answers.find(({ leader }) => leader !== undefined);
-  return { views, fault: led && fault?.reason === 'no-leader' ? faultSeenBy(led) : fault };
+  const viewWithLeader = isIncomplete && responses.find(({ leader }) => leader !== undefined);
+  return { views, fault: viewWithLeader && fault?.reason === 'no-leader' ? faultSeenBy(viewWithLeader) : fault };
 }
 
 function viewsOf(

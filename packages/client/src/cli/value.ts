@@ -19,7 +19,7 @@ export async function readValue(
   file: string | undefined,
   signal: AbortSignal,
   input: Input = process.stdin,
-  tell: (text: string) => void = (text) => process.stderr.write(text),
+  notify: (text: string) => void = (text) => process.stderr.write(text),
 ): Promise<Buffer> {
   const isFile = file !== undefined && file !== '-';
   const name = isFile ? file : 'standard input';
@@ -28,7 +28,7 @@ export async function readValue(
     throw new ArgumentError('standard input is a directory; it must be a file or a pipe');
   // Tell the user that the program waits for input.
   if (!isFile && input.isTTY)
-    tell('dcache-client: reading the value from standard input; press Ctrl-D on an empty line to finish\n');
+    notify('dcache-client: reading the value from standard input; press Ctrl-D on an empty line to finish\n');
   const parts: Buffer[] = [];
   let bytes = 0;
   try {

@@ -16,12 +16,12 @@ export type BackupAction =
       readonly replace: boolean;
     };
 
-/** `command` adds a command to the program. `act` receives the requested action. */
+/** `command` adds a command to the program. `onAction` receives the requested action. */
 export function addBackupCommands(
   command: (name: string, description: string) => Command,
-  act: (action: BackupAction) => void,
+  onAction: (action: BackupAction) => void,
 ): void {
-  const at = (): Option =>
+  const atOption = (): Option =>
     new Option(
       '--at <time>',
       'point in time, such as 2030-01-31T14:05:00Z, or 10m for ten minutes ago (default: latest)',
@@ -29,24 +29,24 @@ export function addBackupCommands(
   command(
     'backup-list [url]',
     'list the snapshots and latest state of the backup at s3://bucket/prefix or file:///directory',
-  ).action((url: string | undefined) => act({ kind: 'backup-list', url }));
+  ).action((url: string | undefined) => onAction({ kind: 'backup-list', url }));
   command(
     'backup-check [url]',
     'verify a backup by reading all its objects and rebuilding its state; with --at, verify only that point in time',
   )
-    .addOption(at())
+    .addOption(atOption())
     .action((url: string | undefined, options: { at?: number }) =>
-      act({ kind: 'backup-check', url, atMs: options.at }),
+      onAction({ kind: 'backup-check', url, atMs: options.at }),
     );
   command('backup-restore [url]', 'restore a backup to the cluster; use --at for point-in-time recovery')
-    .addOption(at())
+    .addOption(atOption())
     .option(
       '--to <url>',
       'instead of restoring to a cluster, write the data as the latest state of this backup, which may be the source backup; no server is required',
     )
     .option('--replace', 'replace existing data; otherwise the cluster or the --to location must be empty')
     .action((url: string | undefined, options: { at?: number; to?: string; replace?: true }) =>
-      act({ kind: 'backup-restore', url, atMs: options.at, to: options.to, replace: options.replace ?? false }),
+      onAction({ kind: 'backup-restore', url, atMs: options.at, to: options.to, replace: options.replace ?? false }),
     );
 }
 

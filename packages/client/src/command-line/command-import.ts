@@ -1,7 +1,7 @@
 import { type Command, Option } from 'commander';
 import { isUrl, parseSourceUrl, type SourceUrl } from '../redis/source-url.js';
 
-/** The files of TLS for one side. */
+/** The TLS files for one side. */
 export interface TlsFiles {
   readonly caFile: string | undefined;
   readonly certFile: string | undefined;
@@ -34,12 +34,12 @@ type Side = 'source' | 'target';
 type Flags = Partial<Record<'dryRun' | 'follow' | 'sync' | 'replace' | 'merge', boolean>> &
   Partial<Record<`${Side}${'CaFile' | 'CertFile' | 'KeyFile' | 'ServerName'}`, string>>;
 
-/** `command` adds a command to the program. `act` receives the requested action. */
+/** `command` adds a command to the program. `onAction` receives the requested action. */
 export function addImportCommand(
   command: (name: string, description: string) => Command,
-  act: (action: ImportAction) => void,
+  onAction: (action: ImportAction) => void,
 ): void {
-  const importing = command(
+  const importCommand = command(
     'import <source...>',
     'import Redis or Valkey data from RDB files, standard input (-), or redis://[[user]:password@]host[:port]; use rediss:// for TLS',
   )
@@ -50,13 +50,13 @@ export function addImportCommand(
       ),
     )
     .option('--no-sync', 'with --follow: avoid connecting as a replica, which can cause the source to fork');
-  addCopyOptions(importing, 'source').action((sources: string[], flags: Flags, self: Command) => {
+  addCopyOptions(importCommand, 'source').action((sources: string[], flags: Flags, self: Command) => {
     const given = sources.find(isUrl);
     const url = given === undefined ? undefined : parseSourceUrl(given);
     if (url && sources.length > 1)
       self.error('error: specify either files or a single URL; for a cluster, the URL of any node is enough');
     if (flags.follow && !url) self.error('error: --follow needs a running server, such as redis://old-host:6379');
-    act({
+    onAction({
       kind: 'import',
       files: url ? [] : sources,
       url,
@@ -69,19 +69,19 @@ export function addImportCommand(
 
 export function addExportCommand(
   command: (name: string, description: string) => Command,
-  act: (action: ExportAction) => void,
+  onAction: (action: ExportAction) => void,
 ): void {
-  const exporting = command(
+  const exportCommand = command(
     'export <url>',
     'export all data to Redis or Valkey at redis://[[user]:password@]host[:port] or rediss://, then compare source and target',
   ).option('--follow', 'keep copying changes until you press Ctrl-C, then compare source and target');
-  addCopyOptions(exporting, 'target').action((text: string) => {
+  addCopyOptions(exportCommand, 'target').action((text: string) => {
     const url = parseSourceUrl(text, 'the target');
     if (url.database)
-      exporting.error(
+      exportCommand.error(
         'error: the URL must not include a database, because keys are exported to their original databases',
       );
-    act({ kind: 'export', url, ...copyOptionsOf(exporting, 'target', url) });
+    onAction({ kind: 'export', url, ...copyOptionsOf(exportCommand, 'target', url) });
   });
 }
 

@@ -23,34 +23,34 @@ export type KeyAction =
 const nullDescription =
   'print keys unquoted and null-terminated, for xargs -0; by default, keys that contain a newline are quoted';
 
-/** `command` adds a command to the program. `act` receives the requested action. */
+/** `command` adds a command to the program. `onAction` receives the requested action. */
 export function addKeyCommands(
   command: (name: string, description: string) => Command,
-  act: (action: KeyAction) => void,
+  onAction: (action: KeyAction) => void,
 ): void {
   command('increment <key>', 'increment a counter and print its new value; a missing key counts as 0')
     .option('--by <amount>', 'amount to add; may be negative', integer, 1n)
     .option('--ttl <time>', 'TTL if the key is created, such as 30s; an existing key keeps its TTL', timeToLive)
     .action((key: string, { by, ttl }: { by: bigint; ttl?: number }) => {
-      act({ kind: 'increment', key, amount: by, ttlMs: ttl });
+      onAction({ kind: 'increment', key, amount: by, ttlMs: ttl });
     });
   command(
     'touch <key> <ttl>',
     "set a key's TTL (none for no expiry); exits with code 3 if the key does not exist",
-  ).action((key: string, ttl: string) => act({ kind: 'touch', key, ttlMs: timeToLive(ttl) }));
+  ).action((key: string, ttl: string) => onAction({ kind: 'touch', key, ttlMs: timeToLive(ttl) }));
   command('scan [prefix]', 'list the keys with this prefix, one per line, in no particular order')
     .addOption(levelOption())
     .option('--null', nullDescription)
     .action((prefix: string | undefined, options: { consistency?: ReadLevel; null?: true }) => {
-      act({ kind: 'scan', prefix: prefix ?? '', level: options.consistency, isNull: options.null ?? false });
+      onAction({ kind: 'scan', prefix: prefix ?? '', level: options.consistency, isNull: options.null ?? false });
     });
   command('watch [prefix]', 'print changes to keys with this prefix, one per line, until interrupted')
     .option('--from <position>', 'resume after a position printed by an earlier watch --json')
     .option('--null', nullDescription)
     .action((prefix: string | undefined, options: { from?: string; null?: true }) => {
-      act({ kind: 'watch', prefix: prefix ?? '', position: options.from, isNull: options.null ?? false });
+      onAction({ kind: 'watch', prefix: prefix ?? '', position: options.from, isNull: options.null ?? false });
     });
   command('delete-prefix <prefix>', 'delete all keys with this prefix and print how many were deleted').action(
-    (prefix: string) => act({ kind: 'delete-prefix', prefix }),
+    (prefix: string) => onAction({ kind: 'delete-prefix', prefix }),
   );
 }

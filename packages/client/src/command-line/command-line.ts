@@ -188,8 +188,8 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
     .action((key: string, { ifRevision }: ConditionOptions) => {
       action = { kind: 'delete', key, ifRevision };
     });
-  addKeyCommands(command, (asked) => {
-    action = asked;
+  addKeyCommands(command, (parsed) => {
+    action = parsed;
   });
   command(
     'redis <command> [arguments...]',
@@ -239,14 +239,14 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
     .action((file: string, { replace }: { replace?: boolean }) => {
       action = { kind: 'snapshot-restore', file, replace: replace ?? false };
     });
-  addBackupCommands(command, (asked) => {
-    action = asked;
+  addBackupCommands(command, (parsed) => {
+    action = parsed;
   });
-  addImportCommand(command, (asked) => {
-    action = asked;
+  addImportCommand(command, (parsed) => {
+    action = parsed;
   });
-  addExportCommand(command, (asked) => {
-    action = asked;
+  addExportCommand(command, (parsed) => {
+    action = parsed;
   });
   command('bench', 'measure throughput and latency; writes expiring keys with the prefix dcache-bench-')
     .addOption(durationOption('--duration <time>', 'how long to run; at least 100ms', 5_000, minBenchMs))
@@ -264,7 +264,7 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
     (shell: string) => {
       if (!completionShells.includes(shell))
         program.error(`error: the shell must be one of ${completionShells.join(', ')}`);
-      action = { kind: 'completion', script: completionScript(shell, completed(program)) };
+      action = { kind: 'completion', script: completionScript(shell, toCompletion(program)) };
     },
   );
 
@@ -272,16 +272,16 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
   return { connection: toConnection(program), action: action! };
 }
 
-function completed(command: Command): CompletedCommand {
+function toCompletion(command: Command): CompletedCommand {
   return {
     name: command.name(),
     description: command.description(),
     flags: command.options
-      .filter((one) => one.long)
+      .filter((option) => option.long)
       .map(({ long, description, required, optional, argChoices = [] }) => {
         return { name: long!, description, takesValue: required || optional, choices: argChoices };
       }),
-    commands: command.commands.map(completed),
+    commands: command.commands.map(toCompletion),
   };
 }
 

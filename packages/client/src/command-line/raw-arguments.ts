@@ -49,7 +49,7 @@ function withTwoDashes(args: readonly string[], program: Command): string[] {
   for (let at = 0; at < args.length && args[at] !== '--'; at++) {
     const arg = args[at]!;
     const long = arg.split('=')[0]!.replace(/^--?/, '--');
-    const option = arg.startsWith('-') ? options.find((one) => one.long === long) : undefined;
+    const option = arg.startsWith('-') ? options.find((candidate) => candidate.long === long) : undefined;
     if (option || arg === '-help') result[at] = arg.replace(/^--?/, '--');
     if (option?.required && !arg.includes('=')) at++;
   }

@@ -5,7 +5,7 @@ import { WaitingCalls } from './waiting-calls.js';
  * Limits the number of concurrent calls. Further calls wait in order, within their timeouts. Ten thousand calls at the
  * same time would take so long that all of them time out and are sent again.
  *
- * Reads and writes have separate queues, because writes may wait for a leader while reads are answered.
+ * Reads and writes have separate queues, because writes may wait for a leader while reads are served.
  */
 export class CallQueue {
   readonly #maxRunning: number;

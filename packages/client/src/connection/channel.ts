@@ -16,8 +16,8 @@ import { proxyFor } from './proxy.js';
 import { Resolver } from './resolver.js';
 
 /** The initial and maximum backoff after a failed connection, in milliseconds. */
-const firstBackoffMs = 100;
-const lastBackoffMs = 2_000;
+const initialBackoffMs = 100;
+const maxBackoffMs = 2_000;
 const backoffFactor = 1.6;
 /** Timeout for the test connection to an address. */
 const probeMs = 1_000;
@@ -63,12 +63,13 @@ export class Channel {
 
   /**
    * Waits for a connection until `byMs` on the clock of `performance.now()`. Rejects with a `ConnectError`, immediately
-   * during the pause after a failure. If the time is over or `signal` aborts, the attempt continues for a later call.
+   * during the pause after a failure. If the deadline passes or `signal` aborts, the attempt continues for a later
+   * call.
    */
   async connect(byMs: number, signal: AbortSignal | undefined): Promise<ClientSession> {
     if (!this.isClosed && !signal?.aborted) {
       if (!this.#isDialing && performance.now() >= this.#retryAtMs) this.#dial();
-      if (this.#isDialing) await this.#dialed(byMs, signal);
+      if (this.#isDialing) await this.#waitForDial(byMs, signal);
     }
     // A server may reject calls as soon as it has accepted the connection. The session then reports that.
     if (this.#current) return this.#current;
@@ -76,8 +77,8 @@ export class Channel {
     const { proxy } = this.#route;
     // A test connection would bypass the proxy.
     if (proxy) throw new ConnectError(throughProxy(fault, proxy), cause);
-    const known = fault.isGuess && !this.isClosed && !signal?.aborted ? await this.#probe(byMs, signal) : undefined;
-    throw new ConnectError(known ?? fault, cause);
+    const probed = fault.isGuess && !this.isClosed && !signal?.aborted ? await this.#probe(byMs, signal) : undefined;
+    throw new ConnectError(probed ?? fault, cause);
   }
 
   /** Ends all calls, connections and connection attempts. */
@@ -99,7 +100,7 @@ export class Channel {
     };
     const onFailed = (error: ConnectError): void => {
       this.#error = error;
-      this.#backoffMs = Math.min(lastBackoffMs, Math.max(firstBackoffMs, this.#backoffMs * backoffFactor));
+      this.#backoffMs = Math.min(maxBackoffMs, Math.max(initialBackoffMs, this.#backoffMs * backoffFactor));
       // The jitter separates clients that have lost their server at the same time.
       this.#retryAtMs = performance.now() + this.#backoffMs * (0.8 + 0.4 * Math.random());
     };
@@ -115,7 +116,7 @@ export class Channel {
       });
   }
 
-  #dialed(byMs: number, signal: AbortSignal | undefined): Promise<void> {
+  #waitForDial(byMs: number, signal: AbortSignal | undefined): Promise<void> {
     return new Promise((resolve) => {
       const wake = (): void => {
         clearTimeout(timer);
@@ -135,10 +136,10 @@ export class Channel {
     const ms = Math.min(probeMs, byMs - performance.now());
     // A probe without any time would fail, and later calls would reuse that result.
     if (ms <= 0) return this.#probing;
-    const ends = signal ? AbortSignal.any([signal, this.#closing.signal]) : this.#closing.signal;
+    const combinedSignal = signal ? AbortSignal.any([signal, this.#closing.signal]) : this.#closing.signal;
     this.#probing ??= tls
-      ? speaksHttp2(target, ms, ends).then((isSupported) => (isSupported ? speaksNoTls : undefined))
-      : speaksTls(target, ms, ends).then((isSupported) => (isSupported ? wantsTls : undefined));
+      ? speaksHttp2(target, ms, combinedSignal).then((isSupported) => (isSupported ? speaksNoTls : undefined))
+      : speaksTls(target, ms, combinedSignal).then((isSupported) => (isSupported ? wantsTls : undefined));
     return this.#probing;
   }
 }

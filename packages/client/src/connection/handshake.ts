@@ -64,11 +64,11 @@ export async function handshake(
   };
   signal.addEventListener('abort', destroy);
   try {
-    await connected(plain, isAwaited);
+    await waitForConnect(plain, isAwaited);
     if (proxy) await openTunnel(plain, proxy, target);
     if (tls) {
       socket = encrypt(plain, tls);
-      await reached(socket, 'secureConnect', (error) => tlsFault(error, tls.name, tls.hasCertificate));
+      await waitForEvent(socket, 'secureConnect', (error) => tlsFault(error, tls.name, tls.hasCertificate));
     }
     return await startSession(socket, tls, pingInterval, onClose);
   } catch (error) {
@@ -98,17 +98,17 @@ function openSocket(address: Address, sharesBuffer: boolean): Socket {
   return socket;
 }
 
-/** A pending TCP connection keeps the process alive despite `unref`, so it is given up if no call waits for it. */
-function connected(socket: Socket, isAwaited: () => boolean): Promise<void> {
+/** A pending TCP connection keeps the process alive despite `unref`, so it is abandoned if no call waits for it. */
+function waitForConnect(socket: Socket, isAwaited: () => boolean): Promise<void> {
   let timer: NodeJS.Timeout;
   return new Promise<void>((resolve, reject) => {
     timer = setInterval(() => isAwaited() || reject(new ConnectError(noAnswer)), awaitedCheckMs).unref();
-    reached(socket, 'connect', socketFault).then(resolve, reject);
+    waitForEvent(socket, 'connect', socketFault).then(resolve, reject);
   }).finally(() => clearInterval(timer));
 }
 
 /** Keep the error listener, because an unhandled socket error would crash the process. */
-function reached(socket: Socket, event: string, faultOf: (error: Error) => ConnectFault): Promise<void> {
+function waitForEvent(socket: Socket, event: string, faultOf: (error: Error) => ConnectFault): Promise<void> {
   return new Promise((resolve, reject) => {
     socket.once(event, resolve);
     socket.on('error', (cause) => reject(new ConnectError(faultOf(cause), cause)));

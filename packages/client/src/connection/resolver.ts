@@ -41,5 +41,5 @@ export class Resolver {
 function alternateFamilies(addresses: readonly dns.LookupAddress[]): string[] {
   const first = addresses.filter(({ family }) => family === addresses[0]!.family);
   const others = addresses.filter(({ family }) => family !== addresses[0]!.family);
-  return addresses.flatMap((_, at) => [first[at], others[at]].flatMap((one) => one?.address ?? []));
+  return addresses.flatMap((_, at) => [first[at], others[at]].flatMap((entry) => entry?.address ?? []));
 }

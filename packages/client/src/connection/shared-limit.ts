@@ -23,7 +23,7 @@ export class SharedLimit {
   readonly #limits: readonly CallLimit[];
   readonly #last: CallLimit;
   /** The time from which a queue or a retry may give up on the first limit. */
-  readonly #overAtMs: number;
+  readonly #giveUpAtMs: number;
   readonly #onStop: (at: number, error: ClientError) => void;
   readonly #cleanups: (() => void)[] = [];
 
@@ -40,10 +40,14 @@ export class SharedLimit {
     const firstMs = limits.reduce((ms, limit) => Math.min(ms, limit.deadlineMs), lastMs);
     const endsEarly = isUnavailable || lastMs - firstMs < earlyMs;
     const deadlineMs = endsEarly ? Math.min(lastMs, Math.max(firstMs, performance.now() + minAttemptMs)) : lastMs;
-    this.#overAtMs = deadlineMs - (deadlineMs - performance.now()) * (1 - waitingShare) - earlyMs;
+    this.#giveUpAtMs = deadlineMs - (deadlineMs - performance.now()) * (1 - waitingShare) - earlyMs;
     const span = { metadata: [], onAttempt };
     this.first = { deadlineMs, timeoutMs, signal: undefined, needsLeader: true, outage, span };
-    this.#last = { ...this.first, deadlineMs: lastMs, outage: limits.every((one) => one.outage) ? outage : undefined };
+    this.#last = {
+      ...this.first,
+      deadlineMs: lastMs,
+      outage: limits.every((limit) => limit.outage) ? outage : undefined,
+    };
     for (const [at, limit] of limits.entries()) {
       if (limit.signal) this.#stopOn(limit.signal, at, stopped);
       if (limit.deadlineMs < deadlineMs) this.#stopAtDeadline(at);
@@ -52,7 +56,7 @@ export class SharedLimit {
 
   /** Whether the first limit has ended the request. */
   get isOver(): boolean {
-    return this.first.outage?.aborted || performance.now() > this.#overAtMs;
+    return this.first.outage?.aborted || performance.now() > this.#giveUpAtMs;
   }
 
   /** Whether a call can still wait for another request. */

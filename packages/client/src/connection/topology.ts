@@ -31,8 +31,8 @@ const retryMs = 1_000;
  * The known servers of the cluster. Selects the server for each call.
  *
  * The seeds define the cluster. Behind a tunnel or NAT, an address that a server announces can lead to another cluster,
- * or nowhere. So it is used only on a connection on which the cluster of the seeds has responded. This is checked in
- * the background, while calls go to the seeds.
+ * or nowhere. Such an address is therefore used only after its connection has been verified to reach the seeds'
+ * cluster. This is checked in the background, while calls go to the seeds.
  */
 export class Topology {
   readonly #options: TopologyOptions;
@@ -96,10 +96,10 @@ export class Topology {
     }
     const known = this.#usable();
     return (
-      this.#round(known, (link) => !tried.has(link) && !link.isDown) ??
-      this.#round(seeds, (link) => !tried.has(link) && !link.isDown) ??
-      this.#round([...known, ...seeds], (link) => !tried.has(link)) ??
-      this.#round([...known, ...seeds], () => true)!
+      this.#roundRobin(known, (link) => !tried.has(link) && !link.isDown) ??
+      this.#roundRobin(seeds, (link) => !tried.has(link) && !link.isDown) ??
+      this.#roundRobin([...known, ...seeds], (link) => !tried.has(link)) ??
+      this.#roundRobin([...known, ...seeds], () => true)!
     );
   }
 
@@ -213,7 +213,7 @@ export class Topology {
     this.#links.delete(address);
   }
 
-  #round(addresses: readonly string[], isWanted: (link: Link) => boolean): Link | undefined {
+  #roundRobin(addresses: readonly string[], isWanted: (link: Link) => boolean): Link | undefined {
     for (let i = 0; i < addresses.length; i++) {
       const link = this.link(addresses[(this.#next + i) % addresses.length]!);
       if (!isWanted(link)) continue;

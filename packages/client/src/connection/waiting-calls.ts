@@ -19,13 +19,13 @@ interface Waiting {
 /** Calls that wait for other calls of their client, within their limits. */
 export class WaitingCalls {
   readonly #closing: AbortSignal;
-  readonly #lateMessage: string;
+  readonly #timeoutMessage: string;
   readonly #waiting = new QueueMap<object, Waiting>();
   #bytes = 0;
 
-  constructor(closing: AbortSignal, lateMessage: string) {
+  constructor(closing: AbortSignal, timeoutMessage: string) {
     this.#closing = closing;
-    this.#lateMessage = lateMessage;
+    this.#timeoutMessage = timeoutMessage;
     closing.addEventListener('abort', this.#stopAll);
   }
 
@@ -50,7 +50,7 @@ export class WaitingCalls {
       };
       const abort = (): void => settle(stopReason(limit, this.#closing));
       const timer = setTimeout(
-        () => settle(new ClientError('unavailable', this.#lateMessage, { reason: 'no-answer' })),
+        () => settle(new ClientError('unavailable', this.#timeoutMessage, { reason: 'no-answer' })),
         Math.max(0, deadlineMs - performance.now()) * waitingShare,
       );
       signal?.addEventListener('abort', abort, { once: true });

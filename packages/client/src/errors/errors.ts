@@ -73,7 +73,7 @@ export interface Failure {
  * Servers up to 0.7.0 report these details only in the error text. Match the text only if the trailing metadata does
  * not contain the detail.
  */
-const earlierTexts = {
+const legacyPatterns = {
   noLeader: /leader/,
   undone: /nothing was/,
   doubt: /may or may not/,
@@ -102,7 +102,7 @@ export function toFailure(error: CallFailure, address: string): Failure {
   const fail = (kind: Failure['kind'], code: ClientErrorCode, isLinkDown: boolean, message = details): Failure => ({
     kind,
     isLinkDown,
-    isForeign: kind === 'final' && !earlierTexts.noMethod.test(details),
+    isForeign: kind === 'final' && !legacyPatterns.noMethod.test(details),
     error: new ClientError(code, `${address}: ${message}`, { cause: error }),
   });
   switch (error.code) {
@@ -117,7 +117,7 @@ export function toFailure(error: CallFailure, address: string): Failure {
     case Status.dataLoss:
       return fail('unknown', 'internal', false);
     case Status.resourceExhausted:
-      if (earlierTexts.tooLarge.test(details)) return tooLarge(error, address);
+      if (legacyPatterns.tooLarge.test(details)) return tooLarge(error, address);
       if (/larger than max/.test(details)) return { ...tooLarge(error, address), isForeign: true };
       return fail('final', 'busy', false);
     case Status.unimplemented:
@@ -125,7 +125,7 @@ export function toFailure(error: CallFailure, address: string): Failure {
         'final',
         'unsupported',
         false,
-        earlierTexts.noMethod.test(details) ? unknownMethod(details) : details,
+        legacyPatterns.noMethod.test(details) ? unknownMethod(details) : details,
       );
     default:
       return fail('final', statuses[error.code] ?? 'internal', false);
@@ -160,7 +160,7 @@ function unknownMethod(details: string): string {
   return `this server does not support ${name} because it runs an earlier version; upgrade every node in the cluster, then try again`;
 }
 
-/** Detects an HTTP/2 server without gRPC, by a status that gRPC servers never send, or by a page. */
+/** Detects an HTTP/2 server without gRPC, by a status that gRPC servers never send, or by an ordinary web page. */
 function nonGrpcFault({ status }: NonNullable<CallFailure['http']>): ConnectFault | undefined {
   // 408 and 429 mean "try again later". They come from a proxy and concern a server behind it.
   if (status >= 300 && status < 500 && status !== 408 && status !== 429)
@@ -187,22 +187,22 @@ function factsOf(
 ): { readonly isLeaderless: boolean; readonly stated?: Failure['stated'] } {
   const reason = metadata?.get(reasonMetadata)[0] as FailureReason | undefined;
   if (isUnknownOutcome(code))
-    return { isLeaderless: false, stated: reason || earlierTexts.doubt.test(details) ? 'unknown' : undefined };
+    return { isLeaderless: false, stated: reason || legacyPatterns.doubt.test(details) ? 'unknown' : undefined };
   if (code !== 'timeout') return { isLeaderless: code === 'no-leader' };
   // This attempt has timed out, possibly because there is no leader.
-  const isLeaderless = reason ? reason === 'no-leader' : earlierTexts.noLeader.test(details);
-  const isUndone = reason ? isLeaderless || reason === 'too-late' : earlierTexts.undone.test(details);
+  const isLeaderless = reason ? reason === 'no-leader' : legacyPatterns.noLeader.test(details);
+  const isUndone = reason ? isLeaderless || reason === 'too-late' : legacyPatterns.undone.test(details);
   return { isLeaderless, stated: isUndone ? 'undone' : undefined };
 }
 
 function fromServer(code: ErrorCode, error: CallFailure, address: string): Failure {
   const { isLeaderless, stated } = factsOf(code, error);
-  const fail = (kind: Failure['kind'], ours: ClientErrorCode): Failure => ({
+  const fail = (kind: Failure['kind'], clientCode: ClientErrorCode): Failure => ({
     kind,
     stated,
     // A server that stops or has no leader may soon work again. Keep its connection, but try others first.
     isLinkDown: code === 'stopping',
-    error: new ClientError(ours, isSameOnAllServers(code) ? error.details : `${address}: ${error.details}`, {
+    error: new ClientError(clientCode, isSameOnAllServers(code) ? error.details : `${address}: ${error.details}`, {
       cause: error,
       reason: isLeaderless ? 'no-leader' : undefined,
     }),

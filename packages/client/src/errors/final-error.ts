@@ -8,7 +8,7 @@ import { ClientError, type ClientErrorCode, type Failure } from './errors.js';
 export type Repeat = 'read' | 'prepare' | 'stamped' | 'once';
 
 /** Errors that can only result from applying a write. They are final, however often the write was sent. */
-const answers: ReadonlySet<ClientErrorCode> = new Set(['precondition-failed', 'full'] as const);
+const appliedCodes: ReadonlySet<ClientErrorCode> = new Set(['precondition-failed', 'full'] as const);
 
 /** Codes that concern a single attempt and do not tell whether the write was applied. */
 const inconclusiveCodes: ReadonlySet<ClientErrorCode> = new Set(['timeout', 'unknown-outcome', 'internal'] as const);
@@ -24,7 +24,7 @@ export function isChange(repeat: Repeat): repeat is 'stamped' | 'once' {
 
 /** Whether a failure is the result of applying the write. */
 function isOutcome({ kind, isForeign, error }: Failure): boolean {
-  return kind === 'final' && !isForeign && answers.has(error.code);
+  return kind === 'final' && !isForeign && appliedCodes.has(error.code);
 }
 
 /** Whether an attempt may have changed something. A handler may have done so before an internal error. */
@@ -53,7 +53,7 @@ export function finalError(failure: Failure, repeat: Repeat, mayBeApplied: boole
   // The server's message is about a write, but this is a read.
   const message = error.code === 'unknown-outcome' ? `${address}: no response in time` : error.message;
   if (repeat === 'read') return isTimeout ? new ClientError('timeout', message, { cause: error }) : error;
-  const nothing = stated === 'undone' ? message : `${message}; nothing was written`;
+  const writeMessage = stated === 'undone' ? message : `${message}; nothing was written`;
   const reason = error.reason ?? (isTimeout ? 'no-answer' : undefined);
-  return new ClientError('unavailable', repeat === 'once' ? message : nothing, { cause: error, reason });
+  return new ClientError('unavailable', repeat === 'once' ? message : writeMessage, { cause: error, reason });
 }

@@ -4,11 +4,11 @@ import { ClientError, type Failure } from './errors.js';
 /** The error if no server can be reached. Fails early, because the address is probably wrong or no server runs. */
 export function noServer(addresses: readonly string[], unreached: readonly Failure[], last: Failure): ClientError {
   // Prefer an error that persists until the configuration is changed.
-  const mostUseful = unreached.find((one) => one.fault?.isPermanent) ?? last;
+  const mostUseful = unreached.find((failure) => failure.fault?.isPermanent) ?? last;
   const { error, fault } = mostUseful;
   if (fault?.isPermanent && addresses.length === 1) return error;
-  const why = addresses.length === 1 && fault ? `it ${fault.text}` : error.message;
-  const message = `cannot reach any server at ${addresses.join(', ')} (${why})`;
+  const reason = addresses.length === 1 && fault ? `it ${fault.text}` : error.message;
+  const message = `cannot reach any server at ${addresses.join(', ')} (${reason})`;
   return new ClientError('unavailable', message, { cause: error, reason: error.reason });
 }
 

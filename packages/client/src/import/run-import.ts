@@ -15,9 +15,9 @@ import { importFiles } from './files/from-files.js';
 import { Follower } from './follow/follow.js';
 import { directions } from './report/direction.js';
 import { Display } from './report/display.js';
-import { amount, notEmptyText, Report } from './report/report.js';
+import { formatCount, notEmptyText, Report } from './report/report.js';
 import { Source } from './source/source.js';
-import { leftOut } from './source/source-extras.js';
+import { describeOmissions } from './source/source-extras.js';
 import { hasNeverSynchronized, linkFault } from './source/source-replica.js';
 import { restrictedUsers } from './source/source-users.js';
 import { checkImportReplacement } from './target/import-checks.js';
@@ -133,10 +133,10 @@ async function openTarget(
   report: Report,
   display: Display,
 ): Promise<Target | undefined> {
-  const tell = (text: string): void => display.tell(text);
-  if (report.direction.verb === 'export') return RedisTarget.open(addresses[0]!, access, tell);
+  const notify = (text: string): void => display.print(text);
+  if (report.direction.verb === 'export') return RedisTarget.open(addresses[0]!, access, notify);
   try {
-    return await NodeTarget.open(addresses, access, tell);
+    return await NodeTarget.open(addresses, access, notify);
   } catch (error) {
     if (!isDryRun || !(error instanceof ClientError) || error.code !== 'unavailable') throw error;
     report.notes.add(`no node serves Redis clients at ${addresses.join()}, so the default limits are assumed`);
@@ -145,26 +145,26 @@ async function openTarget(
 }
 
 class Copy {
-  readonly #action: CopyPlan;
+  readonly #plan: CopyPlan;
   readonly #settings: ClusterSettings;
   readonly #report: Report;
   readonly #display: Display;
   readonly #target: Target | undefined;
   readonly #writer: KeyWriter;
 
-  constructor(action: CopyPlan, settings: ClusterSettings, report: Report, display: Display, target?: Target) {
-    this.#action = action;
+  constructor(plan: CopyPlan, settings: ClusterSettings, report: Report, display: Display, target?: Target) {
+    this.#plan = plan;
     this.#settings = settings;
     this.#report = report;
     this.#display = display;
     this.#target = target;
-    this.#writer = new KeyWriter(report, target, !action.isDryRun);
+    this.#writer = new KeyWriter(report, target, !plan.isDryRun);
     // With --follow, the signal asks for the comparison, which needs the cluster.
-    if (target && !action.isFollowing) target.signal = settings.signal;
+    if (target && !plan.isFollowing) target.signal = settings.signal;
   }
 
   async run(): Promise<void> {
-    const { source, files, isDryRun, existing } = this.#action;
+    const { source, files, isDryRun, existing } = this.#plan;
     const before = await this.#target?.info();
     const keys = (await this.#target?.size()) ?? 0;
     if (keys > 0 && existing === 'refuse') {
@@ -197,13 +197,13 @@ class Copy {
     const writer = this.#writer;
     const target = this.#target;
     const { signal } = this.#settings;
-    const { isFollowing, isDryRun, maySync, existing } = this.#action;
+    const { isFollowing, isDryRun, maySync, existing } = this.#plan;
     const clocks = new Clocks(target, (text) => report.notes.add(text));
     const reconnect = (known: readonly string[]): Promise<Source> =>
       Source.open([...new Set([...addresses, ...known])], { access, clocks, signal });
     using source = await reconnect([]);
     if (target instanceof RedisTarget)
-      await prepareExport({ source, target, existing, report, signal, database: this.#action.target.database });
+      await prepareExport({ source, target, existing, report, signal, database: this.#plan.target.database });
     else if (source.info.has('dcache_version') && existing === 'replace')
       throw new ClientError('bad-argument', `${addresses[0]} is a dcache node, so --replace might delete the source`);
     // Check that the source is readable before deleting anything.
@@ -217,13 +217,14 @@ class Copy {
       await source.read(primary, database ?? 0, [Buffer.from('dcache-import')]).next();
     }
     const mirror = new Mirror({ writer, report, target, database });
-    if (isDryRun || !target) return await this.#plan(source, mirror);
+    if (isDryRun || !target) return await this.#dryRun(source, mirror);
     if (existing === 'replace' && target instanceof NodeTarget)
       await checkImportReplacement(target, database, () => this.#estimate(source, database));
     if (existing === 'replace') await target.clear();
     const parts = { mirror, target, clocks, report, display, reconnect, signal };
     await new Follower({ ...parts, isFollowing, maySync, isMerging: existing === 'merge' }).run(source);
-    [report.keys, report.expired] = [report.compared!, 0];
+    report.keys = report.compared!;
+    report.expired = 0;
   }
 
   async #estimate(source: Source, database: number | undefined): Promise<number> {
@@ -234,16 +235,16 @@ class Copy {
   }
 
   #readAll(source: Source, mirror: Mirror): Promise<void> {
-    const between = (read: number, total: number): void => {
+    const onProgress = (read: number, total: number): void => {
       this.#settings.signal.throwIfAborted();
-      this.#display.progress(`read ${amount(read, 'key')}`, read / total);
+      this.#display.progress(`read ${formatCount(read, 'key')}`, read / total);
     };
-    return mirror.pass(source, { between });
+    return mirror.pass(source, { onProgress });
   }
 
-  async #plan(source: Source, mirror: Mirror): Promise<void> {
+  async #dryRun(source: Source, mirror: Mirror): Promise<void> {
     await this.#readAll(source, mirror);
-    for (const text of await leftOut(source)) this.#report.problems.add(text);
+    for (const text of await describeOmissions(source)) this.#report.problems.add(text);
     const users = await restrictedUsers(source);
     if (users) this.#report.notes.add(users);
   }
@@ -251,14 +252,14 @@ class Copy {
   async #checkMemory(before: Info): Promise<void> {
     const { problems, neededBytes, isDryRun } = this.#report;
     const maxBytes = Number(before.get('maxmemory'));
-    const freeBytes = maxBytes - (this.#action.existing === 'merge' ? Number(before.get('used_memory')) : 0);
+    const freeBytes = maxBytes - (this.#plan.existing === 'merge' ? Number(before.get('used_memory')) : 0);
     if (isDryRun && maxBytes > 0 && neededBytes > freeBytes)
       problems.add(`${this.#report.direction.target} has only ${formatBytes(freeBytes)} free; raise --max-bytes`);
     if (isDryRun) return;
     const evicted = Number((await this.#target!.info()).get('evicted_keys')) - Number(before.get('evicted_keys'));
     if (evicted > 0)
       problems.add(
-        `${this.#report.direction.target} evicted ${amount(evicted, 'key')} during the copy; ${this.#report.direction.memoryAdvice}`,
+        `${this.#report.direction.target} evicted ${formatCount(evicted, 'key')} during the copy; ${this.#report.direction.memoryAdvice}`,
       );
   }
 }

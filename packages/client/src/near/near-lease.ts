@@ -30,7 +30,7 @@ export class NearLease {
   readonly #caller: Servers;
   readonly #clock: Clock;
   /** The id of this cache on the leader, or 0. */
-  #cache = 0;
+  #cacheId = 0;
 
   constructor(caller: Servers, clock: Clock = systemClock) {
     this.#caller = caller;
@@ -41,10 +41,10 @@ export class NearLease {
   async follow(near: Near, signal: AbortSignal): Promise<void> {
     const leader = await this.#caller.reachLeader({ signal });
     const silence = new AbortController();
-    const ends = AbortSignal.any([signal, silence.signal]);
+    const combinedSignal = AbortSignal.any([signal, silence.signal]);
     let stop = (): void => {};
     try {
-      await leader.duplexStream(cacheServiceV1.near, ends, (send) => {
+      await leader.duplexStream(cacheServiceV1.near, combinedSignal, (send) => {
         const requests = new LeaseRequests(near, (ask, forgotten) => send(v1NearRequest({ ask, forgotten })));
         stop = this.#clock.every(requestIntervalMs, () => {
           if (!requests.ask()) silence.abort(new Error('the server stopped responding'));
@@ -52,26 +52,26 @@ export class NearLease {
         requests.ask();
         return (response) => {
           const news = fromV1NearResponse(response);
-          if (news.cache !== 0) this.#cache = news.cache;
+          if (news.cache !== 0) this.#cacheId = news.cache;
           requests.onNews(news);
         };
       });
     } finally {
       stop();
-      this.#cache = 0;
+      this.#cacheId = 0;
     }
   }
 
   /** Reads a key from the leader. Undefined if there is no leader with leases. */
   async read(key: Uint8Array, limit: CallLimit): Promise<Read | undefined> {
-    const cache = this.#cache;
+    const cache = this.#cacheId;
     if (cache === 0) return undefined;
     try {
       const request = v1GetNearRequest(key, cache);
       const response = await this.#caller.call(cacheServiceV1.getNear, request, 'leader', 'read', limit);
       if (response === again) return undefined;
       const { entry, keep } = fromV1GetNearResponse(response);
-      return { entry: entry as EntryView | undefined, keep: keep && cache === this.#cache };
+      return { entry: entry as EntryView | undefined, keep: keep && cache === this.#cacheId };
     } catch (error) {
       // The new leader runs an earlier version.
       if (error instanceof ClientError && error.code === 'unsupported') return undefined;
@@ -85,8 +85,8 @@ export class LeaseRequests {
   readonly #near: Near;
   readonly #send: (ask: number, forgotten: number) => void;
   /** The unanswered lease requests, with the time at which each was sent. */
-  readonly #asked = new Map<number, ClockReading>();
-  #asks = 0;
+  readonly #pending = new Map<number, ClockReading>();
+  #lastRequestId = 0;
 
   constructor(near: Near, send: (ask: number, forgotten: number) => void) {
     this.#near = near;
@@ -95,13 +95,13 @@ export class LeaseRequests {
 
   /** Requests a lease if the cache is in use. Returns false if there was no response for too long. */
   ask(): boolean {
-    const moment = this.#near.now();
-    const [oldest] = this.#asked.values();
-    if (oldest && moment.monotonicMs - oldest.monotonicMs > silenceMs) return false;
-    if (moment.monotonicMs - this.#near.usedMs > idleMs) return true;
+    const now = this.#near.now();
+    const [oldest] = this.#pending.values();
+    if (oldest && now.monotonicMs - oldest.monotonicMs > silenceMs) return false;
+    if (now.monotonicMs - this.#near.usedMs > idleMs) return true;
     // Take the time before sending the request, because the lease starts there.
-    this.#asked.set(++this.#asks, moment);
-    this.#send(this.#asks, 0);
+    this.#pending.set(++this.#lastRequestId, now);
+    this.#send(this.#lastRequestId, 0);
     return true;
   }
 
@@ -109,9 +109,9 @@ export class LeaseRequests {
     if (isAll) this.#near.forgetAll();
     for (const key of keys) this.#near.forget(nameOf(key));
     if (number !== 0) this.#send(0, number);
-    const moment = this.#asked.get(ask);
-    this.#asked.delete(ask);
-    if (moment) this.#near.extend(moment, leaseMs);
+    const sentAt = this.#pending.get(ask);
+    this.#pending.delete(ask);
+    if (sentAt) this.#near.extend(sentAt, leaseMs);
     // From now on, the leader informs this cache about changes.
     else if (cache !== 0) this.#near.extend(this.#near.now(), 0);
   }

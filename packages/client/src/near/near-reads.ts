@@ -32,11 +32,11 @@ export class NearReads {
     limit: () => CallLimit,
     read: () => Promise<EntryView | undefined>,
   ): Promise<EntryView | undefined> {
-    const held = this.near.view(key);
-    if (held) return held;
+    const cached = this.near.view(key);
+    if (cached) return cached;
     return this.near.fill(key, async () => {
-      const lent = await this.#lease?.read(toBytes('key', key), limit());
-      return lent ?? { entry: await read(), keep: !this.#lease };
+      const leased = await this.#lease?.read(toBytes('key', key), limit());
+      return leased ?? { entry: await read(), keep: !this.#lease };
     });
   }
 }

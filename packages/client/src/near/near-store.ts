@@ -20,7 +20,7 @@ const spanMs = 50;
 
 /**
  * Entries with a total size limit. Evicts the oldest one that was not read since the last check (CLOCK; Corbató, 1968).
- * So a hit moves no entry, and only every fourth one sets a flag.
+ * A hit never moves an entry, and only every fourth hit sets a flag.
  *
  * The cost of a hit is mostly that of memory accesses outside of the CPU cache. So a hit needs a single lookup, which
  * returns an existing promise. Expired entries are removed separately, and need no check.
@@ -54,9 +54,9 @@ export class NearStore {
 
   /** The value for a read. */
   answer(name: string): Promise<Uint8Array> | undefined {
-    const answer = this.#promises.get(name);
-    if (answer !== undefined && (++this.#hits & 3) === 0) this.#entries.get(name)!.isUsed = true;
-    return answer;
+    const promise = this.#promises.get(name);
+    if (promise !== undefined && (++this.#hits & 3) === 0) this.#entries.get(name)!.isUsed = true;
+    return promise;
   }
 
   put(name: string, entry: NearEntry): void {

@@ -44,7 +44,7 @@ export class Near {
   readonly #fills = new Map<string, Set<Fill>>();
   /** The keys that this client is writing, with the number of writes in progress. */
   readonly #writing = new Map<string, number>();
-  readonly #ending = new AbortController();
+  readonly #stopping = new AbortController();
   /** Cached values may be used until this time, on both clocks. */
   #freshUntilMs = Number.NEGATIVE_INFINITY;
   #freshUntilWallMs = Number.NEGATIVE_INFINITY;
@@ -52,7 +52,7 @@ export class Near {
   #polledWallMs = Number.NaN;
   /** Whether all changes are being reported. */
   #isFollowing = false;
-  #hasBegun = false;
+  #hasStarted = false;
   readonly #isLocal: boolean;
   /** Number of hits that may follow without reading the clock. */
   #uncheckedHits = 0;
@@ -76,7 +76,7 @@ export class Near {
   /** Returns the cached value if it may be used now. Callers share it and must copy it. */
   answer(key: Bytes): Promise<Buffer> | undefined {
     if (!this.#mayUse()) return undefined;
-    // `toHeld` creates all values of the store.
+    // `toNearEntry` creates all values of the store.
     return this.#store.answer(typeof key === 'string' ? key : nameOf(key)) as Promise<Buffer> | undefined;
   }
 
@@ -92,9 +92,9 @@ export class Near {
     const entry = this.find(key);
     if (!entry) return undefined;
     const { value, revision, expiresAtMs } = entry;
-    const isEndless = expiresAtMs === Number.POSITIVE_INFINITY;
+    const neverExpires = expiresAtMs === Number.POSITIVE_INFINITY;
     const leftMs = expiresAtMs - this.#clock.monotonicMs();
-    return { value: value as Buffer, revision, ttlMs: isEndless ? undefined : Math.max(1, Math.floor(leftMs)) };
+    return { value: value as Buffer, revision, ttlMs: neverExpires ? undefined : Math.max(1, Math.floor(leftMs)) };
   }
 
   /** Whether values of this key are cached. */
@@ -110,10 +110,10 @@ export class Near {
       const { entry, keep } = await read();
       if (!keep || !entry || entry.revision < fill.minRevision) return entry;
       // The time to live starts before the request, so that the entry never expires later here than on the server.
-      const held = toHeld(entry, sentMs);
-      this.#store.put(fill.name, held);
+      const cached = toNearEntry(entry, sentMs);
+      this.#store.put(fill.name, cached);
       // Return the cached bytes, so that later hits return the same ones.
-      return { ...entry, value: held.value };
+      return { ...entry, value: cached.value };
     } finally {
       const fills = this.#fills.get(fill.name)!;
       fills.delete(fill);
@@ -141,8 +141,8 @@ export class Near {
   }
 
   stop(): void {
-    this.#ending.abort();
-    this.#lose();
+    this.#stopping.abort();
+    this.#invalidate();
   }
 
   // The following members are for the watch or lease that reports changes.
@@ -161,9 +161,11 @@ export class Near {
     return this.#usedMs;
   }
 
-  /** All changes until `moment` were reported. Cached values may be used for `forMs` after it. */
+  /**
+   * Records that all changes up to this clock reading were reported. Cached values may be used for `forMs` after it.
+   */
   extend({ monotonicMs, wallMs }: ClockReading, forMs: number): void {
-    if (this.#ending.signal.aborted) return;
+    if (this.#stopping.signal.aborted) return;
     this.#isFollowing = true;
     if (monotonicMs + forMs <= this.#freshUntilMs) return;
     this.#freshUntilMs = monotonicMs + forMs;
@@ -175,8 +177,8 @@ export class Near {
    * remain.
    */
   forget(name: string, minRevision: number = Number.POSITIVE_INFINITY): void {
-    const held = this.#store.find(name);
-    if (held && held.revision < minRevision) this.#store.drop(name);
+    const cached = this.#store.find(name);
+    if (cached && cached.revision < minRevision) this.#store.drop(name);
     for (const fill of this.#fills.get(name) ?? []) fill.minRevision = Math.max(fill.minRevision, minRevision);
   }
 
@@ -223,32 +225,32 @@ export class Near {
 
   #begin(key: Bytes): Fill {
     this.#usedMs = this.#clock.monotonicMs();
-    if (!this.#hasBegun) void this.#run();
+    if (!this.#hasStarted) void this.#run();
     const name = nameOf(key);
     // Before all changes are reported, a value may change without notice.
-    const isVoid = !this.#isFollowing || this.#writing.has(name);
-    const fill = { name, minRevision: isVoid ? Number.POSITIVE_INFINITY : 0 };
+    const isUncacheable = !this.#isFollowing || this.#writing.has(name);
+    const fill = { name, minRevision: isUncacheable ? Number.POSITIVE_INFINITY : 0 };
     const fills = this.#fills.get(name) ?? new Set();
     this.#fills.set(name, fills.add(fill));
     return fill;
   }
 
   async #run(): Promise<void> {
-    this.#hasBegun = true;
-    const { signal } = this.#ending;
+    this.#hasStarted = true;
+    const { signal } = this.#stopping;
     while (!signal.aborted) {
       try {
         await this.#follow(this, signal);
       } catch {
         // Reads report the error. Until the next report, all of them go to a server.
       }
-      this.#lose();
+      this.#invalidate();
       if (signal.aborted) return;
       await pause(this.#clock, retryMs, signal);
     }
   }
 
-  #lose(): void {
+  #invalidate(): void {
     this.#isFollowing = false;
     this.#freshUntilMs = Number.NEGATIVE_INFINITY;
     this.#polledWallMs = Number.NaN;
@@ -265,7 +267,7 @@ const systemNow: typeof Date.now | undefined = /\[native code\]/.test(Function.p
   ? Date.now
   : undefined;
 
-function toHeld(
+function toNearEntry(
   { value: received, revision, ttlMs }: EntryView,
   sentMs: number,
 ): NearEntry & { readonly value: Buffer } {

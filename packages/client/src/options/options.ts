@@ -76,7 +76,7 @@ export interface ResolvedOptions {
   readonly sessionTtlMs: number;
 }
 
-const known: Known<ClientOptions> = {
+const optionNames: Known<ClientOptions> = {
   address: true,
   timeoutMs: true,
   attemptTimeoutMs: true,
@@ -98,7 +98,7 @@ const nearOptionNames: Known<NearOptions> = { maxBytes: true, prefix: true, leve
  * invalid option.
  */
 export function resolveOptions(options: ClientOptions): ResolvedOptions {
-  checkKnown('new Client', options, known);
+  checkKnown('new Client', options, optionNames);
   const addresses = resolveAddresses(options.address);
   const { level, discover = true, waitForReady = true } = options;
   checkLevel(level);
@@ -129,7 +129,7 @@ function resolveAddresses(address: ClientOptions['address']): string[] {
   if (addresses.length === 0)
     throw new ArgumentError('address is empty; it must be the host:port of at least one server');
   const copy = Array.from<string>(addresses);
-  for (const one of copy) checkAddress(one);
+  for (const entry of copy) checkAddress(entry);
   return copy;
 }
 

@@ -12,7 +12,7 @@ export interface TlsOptions {
   readonly serverName?: string | undefined;
 }
 
-const known: Known<TlsOptions> = { ca: true, cert: true, key: true, serverName: true };
+const optionNames: Known<TlsOptions> = { ca: true, cert: true, key: true, serverName: true };
 
 /** Throws OpenSSL's error for an invalid certificate or key. */
 export function secureContext({ ca, cert, key }: TlsOptions): SecureContext {
@@ -26,7 +26,7 @@ export function secureContext({ ca, cert, key }: TlsOptions): SecureContext {
 
 /** Checks certificates and keys before the first call. Throws an `ArgumentError` that names the invalid one. */
 export function checkTls(tls: TlsOptions): void {
-  checkKnown('tls', tls, known);
+  checkKnown('tls', tls, optionNames);
   const { ca, cert, key, serverName } = tls;
   for (const [name, pem] of Object.entries({ ca, cert, key })) if (pem !== undefined) toBytes(`tls.${name}`, pem);
   if (serverName !== undefined) checkText('tls.serverName', serverName, "a name in the server's certificate");

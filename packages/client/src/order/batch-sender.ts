@@ -36,8 +36,8 @@ export class BatchSender {
 
   /** Returns the calls that had no effect and must be queued again, and settles all others. Never rejects. */
   async send(members: readonly QueuedCall[]): Promise<Set<QueuedCall>> {
-    const open = new Set(members);
-    const fail = (member: QueuedCall, error: unknown): void => void (open.delete(member) && member.reject(error));
+    const unsettled = new Set(members);
+    const fail = (member: QueuedCall, error: unknown): void => void (unsettled.delete(member) && member.reject(error));
     const limits = members.map(({ call }) => call.limit);
     const shared = new SharedLimit(limits, this.#writer.isUnavailable, (at, error) =>
       fail(members[at]!, members[at]!.call.isWrite ? unknownOutcome(error, 'stamped') : error),
@@ -49,28 +49,32 @@ export class BatchSender {
       const error = thrown as ClientError;
       if (isTransportLimit(error)) this.#reducedUntilMs = performance.now() + reducedMs;
       if (error.code !== 'unknown-outcome') {
-        for (const member of open) if (!this.#mayRequeue(member, members.length, error, shared)) fail(member, error);
-        return open;
+        for (const member of unsettled)
+          if (!this.#mayRequeue(member, members.length, error, shared)) fail(member, error);
+        return unsettled;
       }
-      for (const member of open) if (member.call.isWrite) fail(member, error);
+      for (const member of unsettled) if (member.call.isWrite) fail(member, error);
     } finally {
       shared.end();
     }
-    const overtaken = outcomes.length > 0 && outcomes.every((one) => one.case) ? [] : overtakenReads(members, outcomes);
+    const overtaken =
+      outcomes.length > 0 && outcomes.every((outcome) => outcome.case) ? [] : overtakenReads(members, outcomes);
     for (const read of overtaken) fail(read, stopReason(read.call.limit, this.#caller.closing) ?? lostRead());
     for (const [at, outcome] of outcomes.entries()) {
       const member = members[at]!;
       const { toResult } = member.call;
       if (outcome.case === 'error') fail(member, batchedError(outcome.value, shared.address));
       else if (!outcome.case) member.maxCalls = 1;
-      else if (open.delete(member)) member.resolve(toResult ? toResult(outcome.value as never) : outcome.value);
+      else if (unsettled.delete(member)) member.resolve(toResult ? toResult(outcome.value as never) : outcome.value);
     }
-    return open;
+    return unsettled;
   }
 
   async #request(members: readonly QueuedCall[], shared: SharedLimit): Promise<BatchOutcome[]> {
     const calls = members.map(({ call }) => call);
-    const parts = calls.map((one) => v1BatchCall(one.method as BatchMethod, one.toRequest(), one.limit.span?.metadata));
+    const parts = calls.map((call) =>
+      v1BatchCall(call.method as BatchMethod, call.toRequest(), call.limit.span?.metadata),
+    );
     const written = calls.flatMap(({ isWrite, names }) => (isWrite ? names : []));
     const { results } = await this.#writer.write(written, shared.first, (stamp) => {
       const request = v1BatchRequest(parts, stamp);
@@ -108,7 +112,8 @@ function overtakenReads(members: readonly QueuedCall[], outcomes: readonly Batch
     if (outcome?.case === 'error' || (outcome?.value as { revision?: bigint })?.revision === 0n) return false;
     // A touch does not change the value, unless the key can expire before a repeated read has finished.
     const { ttlMs, noTtl } = call.toRequest() as { ttlMs: bigint; noTtl: boolean };
-    const keepsValue = call.method === 'touch' && (noTtl || members.every((one) => ttlMs > one.call.limit.timeoutMs));
+    const keepsValue =
+      call.method === 'touch' && (noTtl || members.every((member) => ttlMs > member.call.limit.timeoutMs));
     for (const name of call.names) (keepsValue ? touched : changed).add(name);
     return false;
   });

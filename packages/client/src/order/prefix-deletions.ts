@@ -68,7 +68,7 @@ export class PrefixDeletions {
   }
 
   /** Returns a test for the keys that a scan must omit if it starts now, because they are about to be deleted. */
-  doomedKeys(): (name: string) => boolean {
+  pendingDeletionFilter(): (name: string) => boolean {
     const earlier = [...this.#running].map((deletion) => ({ deletion, claimed: new Set(deletion.claimed) }));
     return (name) => earlier.some(({ deletion, claimed }) => covers(deletion, name, claimed));
   }

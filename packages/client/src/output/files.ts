@@ -20,18 +20,18 @@ export type Fill = (put: (chunk: Uint8Array) => Promise<unknown>) => Promise<voi
  * terminal, because some of the bytes would control it.
  */
 export async function targetKind(file: string): Promise<'file' | 'stream' | 'stdout'> {
-  if (file === '-') return ownOutput();
-  const found = await stat(file).catch((error: NodeJS.ErrnoException) => {
+  if (file === '-') return checkedStdout();
+  const stats = await stat(file).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'ENOENT') throw new FileError(file, 'written', error);
   });
-  if (!found) return 'file';
-  if (isStandardOutput(found)) return ownOutput();
-  if (found.isFile()) return 'file';
-  if (found.isFIFO() || found.isCharacterDevice()) return 'stream';
+  if (!stats) return 'file';
+  if (isStandardOutput(stats)) return checkedStdout();
+  if (stats.isFile()) return 'file';
+  if (stats.isFIFO() || stats.isCharacterDevice()) return 'stream';
   throw new FileError(file, 'written', new Error('it is neither a file nor a pipe; - writes to standard output'));
 }
 
-function ownOutput(): 'stdout' {
+function checkedStdout(): 'stdout' {
   rejectTerminal(process.stdout.fd, 'standard output', 'written');
   return 'stdout';
 }
@@ -39,24 +39,24 @@ function ownOutput(): 'stdout' {
 /** Throws a `FileError` if `name` is a terminal, because a snapshot is binary data. */
 export function rejectTerminal(fd: number, name: string, purpose: 'read' | 'written'): void {
   if (!isatty(fd)) return;
-  const instead =
+  const advice =
     purpose === 'read'
       ? 'specify a file, or redirect the input from a file'
       : 'specify a file, or redirect the output to a file';
-  throw new FileError(name, purpose, new Error(`it is a terminal; ${instead}`));
+  throw new FileError(name, purpose, new Error(`it is a terminal; ${advice}`));
 }
 
 function isStandardOutput({ dev, ino, rdev }: Stats): boolean {
   try {
-    const own = fstatSync(process.stdout.fd);
-    return own.dev === dev && own.ino === ino && own.rdev === rdev;
+    const stdout = fstatSync(process.stdout.fd);
+    return stdout.dev === dev && stdout.ino === ino && stdout.rdev === rdev;
   } catch {
     // The file descriptor is closed.
     return false;
   }
 }
 
-/** Writes to a pipe or a device. Waits for the reader of a pipe until the signal. */
+/** Writes to a pipe or a device. Waits for the reader of a pipe until `signal` aborts. */
 export async function writeThrough(file: string, fill: Fill, signal: AbortSignal): Promise<void> {
   const handle = await openFor('written', file, constants.O_WRONLY, { signal });
   try {
@@ -125,12 +125,12 @@ function isRunning(pid: number): boolean {
 }
 
 async function isOld(path: string): Promise<boolean> {
-  const found = await stat(path).catch(() => undefined);
-  return found !== undefined && Date.now() - found.mtimeMs > abandonedMs;
+  const stats = await stat(path).catch(() => undefined);
+  return stats !== undefined && Date.now() - stats.mtimeMs > abandonedMs;
 }
 
 /**
- * Opens `path`. Messages use the name `file`. Waits for the other side of a pipe until the signal. Rejects with a
+ * Opens `path`. Messages use the name `file`. Waits for the other side of a pipe until `signal` aborts. Rejects with a
  * `FileError`.
  */
 export async function openFor(

@@ -35,7 +35,7 @@ export function formatStatus(
       .join('  ')
       .trimEnd(),
   );
-  const disks = views.filter((view) => !('error' in view) && view.isDiskFull);
+  const withFullDisk = views.filter((view) => !('error' in view) && view.isDiskFull);
   return [
     ...table,
     ...views.flatMap((view) =>
@@ -43,7 +43,7 @@ export function formatStatus(
         ? []
         : `connections from ${view.id} to ${view.unencryptedPeers.join(', ')} are not encrypted; upgrade these nodes`,
     ),
-    ...disks.map(
+    ...withFullDisk.map(
       ({ id }) =>
         `the disk of ${id} is full: it accepts no more log entries, and becomes leader only if no other node can`,
     ),
@@ -69,8 +69,8 @@ export function formatSummary(views: readonly NodeStatus[]): string[] {
     Boolean(backup?.error && text.endsWith(backup.error)) ||
     views.some(({ id, isDiskFull }) => isDiskFull && text.startsWith(`the disk of ${id} is full`));
   lines.push(...(faultTolerance?.warnings ?? []).filter((text) => !isShown(text)));
-  const writableRoles = views.some(({ leader }) => leader !== undefined) && !faultTolerance?.outage;
-  const tolerated = writableRoles ? faultTolerance?.toleratedFailures : undefined;
+  const acceptsWrites = views.some(({ leader }) => leader !== undefined) && !faultTolerance?.outage;
+  const tolerated = acceptsWrites ? faultTolerance?.toleratedFailures : undefined;
   if (tolerated === 0) lines.push('fault tolerance: none; one more voter failure will stop the cluster');
   else if (tolerated !== undefined)
     lines.push(`fault tolerance: the cluster survives ${tolerated} more ${tolerated === 1 ? 'failure' : 'failures'}`);
@@ -158,13 +158,13 @@ export function formatBytes(bytes: number): string {
  * compared.
  */
 export function formatSaved(bytes: number, level: SaveLevel, moment: SavedMoment): string {
-  const saved = `saved ${counted(moment.entries)}, ${formatBytes(bytes)}`;
+  const saved = `saved ${formatEntryCount(moment.entries)}, ${formatBytes(bytes)}`;
   if (level !== 'local') return saved;
   const { id, appliedIndex, appliedTerm, stampMs } = moment;
-  const place = `applied index ${appliedIndex}, term ${appliedTerm}, log time ${new Date(stampMs).toISOString()}`;
-  return `${saved}, from the local state of ${id}: ${place}\nthe last acknowledged writes may be missing; if several nodes survived, use the snapshot with the highest applied index`;
+  const position = `applied index ${appliedIndex}, term ${appliedTerm}, log time ${new Date(stampMs).toISOString()}`;
+  return `${saved}, from the local state of ${id}: ${position}\nthe last acknowledged writes may be missing; if several nodes survived, use the snapshot with the highest applied index`;
 }
 
-export function counted(entries: number): string {
+export function formatEntryCount(entries: number): string {
   return entries === 1 ? '1 entry' : `${entries} entries`;
 }

@@ -23,7 +23,7 @@ export async function write(target: NodeJS.WritableStream, chunk: Uint8Array, si
     await once(target, 'drain', { signal });
   } catch (error) {
     if (!signal.aborted) throw error;
-    throw new ClientError('aborted', 'the output pipe was closed early', { cause: error });
+    throw new ClientError('aborted', 'the output is incomplete', { cause: error });
   }
 }
 

@@ -6,7 +6,7 @@ import { splitAddress } from '../options/address.js';
 import { LostError, listOf, textOf } from './wire.js';
 
 /*
- * The primaries of a Redis Cluster. One that owns no slot yet can have keys, too: those of a slot that is moving to it.
+ * The primaries of a Redis Cluster. A primary without slots can still hold the keys of a slot that is migrating to it.
  */
 
 interface Member {
@@ -37,12 +37,14 @@ export function addressOf(host: string, port: string, from: string): string {
 
 /** The addresses of all primaries, from the replies of `from` to `CLUSTER SLOTS` and `CLUSTER NODES`. */
 export function primariesIn(slots: ServerReply, nodes: ServerReply, from: string): string[] {
-  const places = listOf(slots).map((range) => listOf(listOf(range)[2]));
-  if (places.length === 0) throw new LostError(`${from} reports no slots for its cluster`);
-  const usesNames = isIP(textOf(places[0]![0])) === 0;
-  const withoutSlots = membersIn(nodes).filter((one) => isPrimary(one) && one.slots.every((slot) => slot[0] === '['));
+  const owners = listOf(slots).map((range) => listOf(listOf(range)[2]));
+  if (owners.length === 0) throw new LostError(`${from} reports no slots for its cluster`);
+  const usesNames = isIP(textOf(owners[0]![0])) === 0;
+  const withoutSlots = membersIn(nodes).filter(
+    (member) => isPrimary(member) && member.slots.every((slot) => slot[0] === '['),
+  );
   const all = [
-    ...places.map((place) => addressInSlots(place, from)),
+    ...owners.map((server) => addressInSlots(server, from)),
     ...withoutSlots.map(({ host, port, hostname }) => addressOf((usesNames && hostname) || host, port, from)),
   ];
   return [...new Set(all)].sort();
@@ -60,7 +62,7 @@ export function unreadKeys(
       listOf(slots).flatMap((range) =>
         listOf(range)
           .slice(2)
-          .map((place) => listOf(place).slice(0, 2).map(textOf).join()),
+          .map((server) => listOf(server).slice(0, 2).map(textOf).join()),
       ),
     );
     if (Number(/cluster_known_nodes:(\d+)/.exec(textOf(info))?.[1]) <= listed.size) return undefined;
@@ -69,7 +71,7 @@ export function unreadKeys(
   const members = membersIn(nodes);
   for (const text of members.find(({ flags }) => flags.includes('myself'))?.slots ?? []) {
     const [, slot, id] = /^\[(\d+)-[<>]-(\w+)\]$/.exec(text) ?? [];
-    if (id && !members.some((one) => one.id === id && isPrimary(one)))
+    if (id && !members.some((member) => member.id === id && isPrimary(member)))
       return `slot ${slot} is migrating between ${address} and node ${id}, which cannot be read; repair it with redis-cli --cluster fix`;
   }
   return undefined;
@@ -84,13 +86,13 @@ function membersIn(nodes: ServerReply): Member[] {
   if (nodes instanceof ServerError) return [];
   return Array.from(
     textOf(nodes).matchAll(/^(\w+) (\S*?):(\d+)(?:@\d+(?:,([^,\s]*)\S*)?)? (\S+)(?: \S+){5}(.*)$/gm),
-    (found) => ({
-      id: found[1]!,
-      host: found[2]!,
-      port: found[3]!,
-      hostname: found[4] ?? '',
-      flags: found[5]!.split(','),
-      slots: found[6]!.split(' ').filter(Boolean),
+    (match) => ({
+      id: match[1]!,
+      host: match[2]!,
+      port: match[3]!,
+      hostname: match[4] ?? '',
+      flags: match[5]!.split(','),
+      slots: match[6]!.split(' ').filter(Boolean),
     }),
   );
 }

@@ -42,9 +42,9 @@ export class Wire {
   /** Set when the connection has ended. */
   failure: LostError | undefined;
   /** Called first for each reply. Returns true for a push message, which belongs to no command. */
-  takeMessage: ((reply: ServerReply) => boolean) | undefined;
+  interceptReply: ((reply: ServerReply) => boolean) | undefined;
   /** If set, it receives all bytes, and replies are not parsed. It can throw to close the connection. */
-  takeBytes: ((chunk: Buffer) => void) | undefined;
+  onBytes: ((chunk: Buffer) => void) | undefined;
   onClose: ((failure: LostError) => void) | undefined;
 
   /** Connects and authenticates. Rejects with a `ClientError`. `signal` ends the attempt. */
@@ -98,7 +98,7 @@ export class Wire {
     this.#socket.on('close', () => this.close());
     this.#socket.on('data', (chunk: Buffer) => {
       try {
-        if (this.takeBytes) this.takeBytes(chunk);
+        if (this.onBytes) this.onBytes(chunk);
         else this.#read(chunk);
       } catch (error) {
         this.close((error as Error).message);
@@ -127,12 +127,12 @@ export class Wire {
   /** Sends one command. Rejects with a `ClientError` for an error reply. */
   async call(...args: RequestArguments): Promise<ServerReply> {
     const [reply] = await this.send([args]);
-    if (reply instanceof ServerError) throw refusal(this.address, String(args[0]), reply);
+    if (reply instanceof ServerError) throw rejectionError(this.address, String(args[0]), reply);
     return reply!;
   }
 
-  /** Sends a command whose reply `takeBytes` reads, or that has none. */
-  tell(...args: RequestArguments): void {
+  /** Sends a command whose reply `onBytes` reads, or that has none. */
+  post(...args: RequestArguments): void {
     this.#socket.write(requestBytes(args));
   }
 
@@ -148,7 +148,7 @@ export class Wire {
     this.#reader.push(chunk);
     for (let reply = this.#reader.next(); reply !== undefined; reply = this.#reader.next()) {
       this.#stage = undefined;
-      if (this.takeMessage?.(reply)) continue;
+      if (this.interceptReply?.(reply)) continue;
       const first = this.#waiting[0];
       if (!first)
         throw new Error(reply instanceof ServerError ? reply.message : 'the server sent an unsolicited reply');
@@ -157,7 +157,7 @@ export class Wire {
   }
 }
 
-export function refusal(address: string, command: string, { message }: ServerError): ClientError {
+export function rejectionError(address: string, command: string, { message }: ServerError): ClientError {
   const codes: Record<string, ClientError['code']> = { NOPERM: 'forbidden', OOM: 'full', MISCONF: 'disk-full' };
   return new ClientError(codes[message.split(' ')[0]!] ?? 'unsupported', `${address} rejected ${command}: ${message}`);
 }
@@ -176,7 +176,7 @@ export function fieldOf(row: readonly ServerReply[], name: string): ServerReply 
   return row.find((_, at) => at % 2 === 1 && textOf(row[at - 1]) === name);
 }
 
-/** The code of the libraries by their names, from the reply to `FUNCTION LIST WITHCODE`. */
+/** Each library's code, keyed by name, from the reply to `FUNCTION LIST WITHCODE`. */
 export function librariesIn(reply: ServerReply | undefined): Map<string, Uint8Array> {
   const rows = listOf(reply).map(listOf);
   return new Map(rows.map((row) => [textOf(fieldOf(row, 'library_name')), fieldOf(row, 'library_code') as Uint8Array]));

@@ -2,7 +2,7 @@ import type { Clock } from '@dcache/base';
 import type { ApplicationRead } from '@dcache/redis/thread';
 import { type ApplicationCache, unknown } from './application-cache.js';
 import { LocalReplies } from './local-replies.js';
-import { type ReplyShape, shaped } from './reply-shape.js';
+import { type ReplyShape, toClientReply } from './reply-shape.js';
 
 /** What all accelerated clients of a node share. */
 export interface Acceleration {
@@ -14,7 +14,7 @@ export interface Acceleration {
   readonly clock: Pick<Clock, 'monotonicMs'>;
   accelerate(client: object): void;
   /** Warns the application, once per reason, that a client cannot be accelerated. */
-  refuse(why: string): void;
+  warnUnsupported(reason: string): void;
 }
 
 /** The adapter for a specific client library. */
@@ -25,7 +25,7 @@ export interface Library {
   /** Whether no command of the client waits for its reply. */
   isIdle(): boolean;
   /** Sends a command to the node. Resolves with the reply as the library decodes it by default. */
-  ask(args: readonly string[]): Promise<unknown>;
+  query(args: readonly string[]): Promise<unknown>;
 }
 
 /** What a read needs to know about the connection. */
@@ -34,8 +34,8 @@ export interface Connection extends Pick<ReplyShape, 'nestsPairs' | 'mapPrototyp
 }
 
 /** After these commands, the node is asked for the state of the connection again. */
-const changingState = /^(select|client|hello|auth|reset|monitor|[ps]?(un)?subscribe|quit)$/i;
-const endingTransaction = /^(exec|discard|reset)$/i;
+const stateCommands = /^(select|client|hello|auth|reset|monitor|[ps]?(un)?subscribe|quit)$/i;
+const transactionEndCommands = /^(exec|discard|reset)$/i;
 /** A state query can fail transiently, for example on a client timeout. It is retried after this many reads. */
 const readsUntilRetry = 100;
 
@@ -54,10 +54,10 @@ export class AcceleratedClient {
   readonly #shared: Acceleration;
   readonly #library: Library;
   /**
-   * The connection's state, or a promise during the query. `unfit` means that all reads must go to the node, and
+   * The connection's state, or a promise during the query. `ineligible` means that all reads must go to the node, and
    * `failed` that the query failed.
    */
-  #state: Connection | Promise<unknown> | 'unknown' | 'unfit' | 'failed' = 'unknown';
+  #state: Connection | Promise<unknown> | 'unknown' | 'ineligible' | 'failed' = 'unknown';
   #readsSinceQuery = 0;
   #isInTransaction = false;
 
@@ -71,7 +71,7 @@ export class AcceleratedClient {
    * Returns the reply as the library would decode it, or `unknown` if the command must go to the node. The client must
    * be ready to send. The arguments are in `given` from the position `from` on.
    */
-  answer(
+  tryRead(
     name: string,
     given: readonly unknown[],
     from: number,
@@ -87,7 +87,7 @@ export class AcceleratedClient {
       try {
         const reply = cache.read(read, given, from, state.database);
         if (reply !== unknown) {
-          const value = shaped(reply, shapeOf(state));
+          const value = toClientReply(reply, shapeOf(state));
           cache.countServed(read);
           return value;
         }
@@ -99,10 +99,10 @@ export class AcceleratedClient {
   }
 
   /** Tracks a command's effect on the connection. Call this before the command is sent to the node. */
-  passes(name: string): void {
+  beforeSend(name: string): void {
     this.replies.flush();
-    if (changingState.test(name)) this.forgetState();
-    if (this.#isInTransaction) this.#isInTransaction = !endingTransaction.test(name);
+    if (stateCommands.test(name)) this.forgetState();
+    if (this.#isInTransaction) this.#isInTransaction = !transactionEndCommands.test(name);
     else this.#isInTransaction = name.length === 5 && name.toLowerCase() === 'multi';
   }
 
@@ -123,7 +123,7 @@ export class AcceleratedClient {
     const query: Promise<void> = Promise.resolve()
       .then(async () => {
         if (this.#state !== query || this.#isInTransaction) return 'unknown' as const;
-        const [hello, info] = await Promise.all([library.ask(['HELLO']), library.ask(['CLIENT', 'INFO'])]);
+        const [hello, info] = await Promise.all([library.query(['HELLO']), library.query(['CLIENT', 'INFO'])]);
         return this.#connectionOf(hello, String(info));
       })
       .catch(() => 'failed' as const)
@@ -134,22 +134,22 @@ export class AcceleratedClient {
     this.#readsSinceQuery = 0;
   }
 
-  #connectionOf(hello: unknown, info: string): Connection | 'unfit' {
+  #connectionOf(hello: unknown, info: string): Connection | 'ineligible' {
     const { name, newestMajor } = this.#library;
-    const field = (named: string): string | undefined => new RegExp(`\\b${named}=(\\S*)`).exec(info)?.[1];
+    const field = (key: string): string | undefined => new RegExp(`\\b${key}=(\\S*)`).exec(info)?.[1];
     const version = field('lib-name')?.startsWith(name) ? field('lib-ver') : undefined;
     if (field('node') === undefined || field('laddr') !== this.#shared.address)
-      this.#shared.refuse('is not connected to redis.url');
+      this.#shared.warnUnsupported('is not connected to redis.url');
     else if (Number.parseInt(version ?? '', 10) > newestMajor)
-      this.#shared.refuse(
+      this.#shared.warnUnsupported(
         `is ${name} ${version}, but this version of dcache supports ${name} only up to ${newestMajor}`,
       );
     else if (field('redir') !== '-1')
-      this.#shared.refuse('uses key tracking, such as clientSideCache, so its reads must go to the node');
+      this.#shared.warnUnsupported('uses key tracking, such as clientSideCache, so its reads must go to the node');
     else if (field('flags') === 'N') {
       const mapPrototype = Array.isArray(hello) ? undefined : Object.getPrototypeOf(hello);
       return { database: Number(field('db')), nestsPairs: field('resp') === '3', mapPrototype };
     }
-    return 'unfit';
+    return 'ineligible';
   }
 }

@@ -29,12 +29,12 @@ export class Accelerator implements Acceleration {
     this.#node = node;
     this.address = address;
     this.#warn = warn;
-    node.on('message', (message: ToApplication) => this.#take(message));
+    node.on('message', (message: ToApplication) => this.#onMessage(message));
     node.on('close', () => {
       this.cache = undefined;
     });
     node.unref();
-    this.#tell('open');
+    this.#notify('open');
   }
 
   accelerate(client: object): void {
@@ -43,24 +43,24 @@ export class Accelerator implements Acceleration {
     this.#clients.add(base);
     if (isNodeRedis(base)) accelerateNodeRedis(base, this);
     else if (isIoredis(base)) accelerateIoredis(base, this);
-    else this.refuse('is not a standalone ioredis 5 or 6 or node-redis 5 or 6 client');
+    else this.warnUnsupported('is not a standalone ioredis 5 or 6 or node-redis 5 or 6 client');
   }
 
-  refuse(reason: string): void {
+  warnUnsupported(reason: string): void {
     if (!this.#warned.has(reason))
       this.#warn(`the client passed to accelerate() ${reason}; it still works, but its reads are not accelerated`);
     this.#warned.add(reason);
   }
 
-  #take(message: ToApplication): void {
+  #onMessage(message: ToApplication): void {
     if (message.kind === 'start') {
       this.cache?.close();
-      this.cache = new ApplicationCache(message, this.clock, (kind) => this.#tell(kind));
+      this.cache = new ApplicationCache(message, this.clock, (kind) => this.#notify(kind));
     } else if (this.cache)
       this.#send({ kind: 'report', atMs: this.clock.monotonicMs(), report: this.cache.takeReport() });
   }
 
-  #tell(kind: 'open' | 'renew' | 'active'): void {
+  #notify(kind: 'open' | 'renew' | 'active'): void {
     this.#send({ kind, atMs: this.clock.monotonicMs() });
   }
 

@@ -33,7 +33,7 @@ export class ApplicationCache {
   readonly #numbers: SharedNumbers;
   readonly #frequencies: KeyFrequencies;
   readonly #clock: Pick<Clock, 'monotonicMs' | 'wallMs'>;
-  readonly #tell: (kind: 'renew' | 'active') => void;
+  readonly #notify: (kind: 'renew' | 'active') => void;
   /** A message of the store that the port has delivered as an event. */
   #arrived: SharingMessage | undefined;
   /** The keys that the current command has read. `isComplete` is false if the node must read any of them. */
@@ -44,15 +44,15 @@ export class ApplicationCache {
   constructor(
     start: ApplicationStart,
     clock: Pick<Clock, 'monotonicMs' | 'wallMs'>,
-    tell: (kind: 'renew' | 'active') => void,
+    notify: (kind: 'renew' | 'active') => void,
   ) {
     const { storePort } = start;
     const numbers = new SharedNumbers(start.numbers);
     this.#numbers = numbers;
     this.#clock = { monotonicMs: () => clock.monotonicMs() + numbers.load(Shared.clockAhead), wallMs: clock.wallMs };
-    this.#tell = tell;
-    const lease = new LeaseView(start.lease, this.#clock, () => tell('renew'));
-    this.#findLeased = lease.guard((key) => this.#reader.entry(key), this.#soonMs);
+    this.#notify = notify;
+    const lease = new LeaseView(start.lease, this.#clock, () => notify('renew'));
+    this.#findLeased = lease.guard((key) => this.#reader.entry(key), this.#maxLogTimeMs);
     this.#frequencies = new KeyFrequencies(start.frequencies);
     this.#reader = new SharedReader(start.store, () => {
       const message = this.#arrived ?? receiveMessageOnPort(storePort)?.message;
@@ -86,8 +86,8 @@ export class ApplicationCache {
       const args = read.argumentsOf(given, from, database);
       if (!args) return unknown;
       const run = (): RespReply => read.run(args, database, this.#find, this.#reader);
-      const looked = read.hasOneKey ? ({ result: run() } as const) : this.#reader.together<RespReply>(run);
-      return looked && access.isComplete ? looked.result : unknown;
+      const outcome = read.hasOneKey ? ({ result: run() } as const) : this.#reader.together<RespReply>(run);
+      return outcome && access.isComplete ? outcome.result : unknown;
     } catch {
       // The node will hit the same error and report it.
       return unknown;
@@ -110,14 +110,14 @@ export class ApplicationCache {
   }
 
   takeReport(): ApplicationReport {
-    const counts = this.#counts ?? noCounts();
+    const counts = this.#counts ?? emptyCounts();
     this.#counts = undefined;
     return { ...counts, reads: this.#reader.takeReads(), missedKeys: this.#reader.takeMisses() };
   }
 
-  #beginCounts(): ReturnType<typeof noCounts> {
-    this.#counts = noCounts();
-    this.#tell('active');
+  #beginCounts(): ReturnType<typeof emptyCounts> {
+    this.#counts = emptyCounts();
+    this.#notify('active');
     return this.#counts;
   }
 
@@ -138,7 +138,7 @@ export class ApplicationCache {
   /**
    * Returns an upper bound on log time. It uses both clocks, because the monotonic clock may stop during a suspension.
    */
-  readonly #soonMs = (): number => {
+  readonly #maxLogTimeMs = (): number => {
     const numbers = this.#numbers;
     const byMonotonic = this.#clock.monotonicMs() + numbers.load(Shared.logAhead);
     const logMs = Math.max(byMonotonic, this.#clock.wallMs() + numbers.load(Shared.logAheadOfWall));
@@ -146,6 +146,6 @@ export class ApplicationCache {
   };
 }
 
-function noCounts() {
+function emptyCounts() {
   return { calls: new Map<string, number>(), sent: 0, hits: 0, misses: 0 };
 }

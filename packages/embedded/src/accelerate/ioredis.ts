@@ -34,7 +34,7 @@ interface Ioredis extends EventEmitter {
 
 export function isIoredis(client: object): client is Ioredis {
   const { sendCommand, call, duplicate, commandQueue, options } = client as Partial<Ioredis>;
-  const hasMethods = [sendCommand, call, duplicate].every((one) => typeof one === 'function');
+  const hasMethods = [sendCommand, call, duplicate].every((method) => typeof method === 'function');
   // Detect version 4 by this option, which later versions removed. It does not report its version to the node.
   const isOld = options?.dropBufferSupport !== undefined;
   return hasMethods && typeof commandQueue?.length === 'number' && options !== undefined && !isOld;
@@ -42,10 +42,10 @@ export function isIoredis(client: object): client is Ioredis {
 
 export function accelerateIoredis(client: Ioredis, shared: Acceleration): void {
   if (client.options.enableAutoPipelining)
-    return shared.refuse('uses enableAutoPipelining, and pipelines always go to the node');
+    return shared.warnUnsupported('uses enableAutoPipelining, and pipelines always go to the node');
   const { sendCommand, duplicate } = client;
   let isQuerying = false;
-  const ask = (args: readonly string[]): Promise<unknown> => {
+  const query = (args: readonly string[]): Promise<unknown> => {
     isQuerying = true;
     try {
       return client.call(...args);
@@ -54,7 +54,7 @@ export function accelerateIoredis(client: Ioredis, shared: Acceleration): void {
     }
   };
   const isIdle = (): boolean => client.commandQueue.length === 0;
-  const accelerated = new AcceleratedClient(shared, { name: 'ioredis', newestMajor: 6, isIdle, ask });
+  const accelerated = new AcceleratedClient(shared, { name: 'ioredis', newestMajor: 6, isIdle, query });
   let socket = client.stream;
   const isReady = (): boolean => client.status === 'ready' && client.stream === socket && socket?.writable === true;
   const hasStringNumbers = client.options.stringNumbers === true;
@@ -72,9 +72,9 @@ export function accelerateIoredis(client: Ioredis, shared: Acceleration): void {
       socket = client.stream;
       accelerated.reset();
     }
-    const reply = !stream && isReady() ? accelerated.answer(command.name, command.args, 0, shapeOf) : unknown;
+    const reply = !stream && isReady() ? accelerated.tryRead(command.name, command.args, 0, shapeOf) : unknown;
     if (reply === unknown) {
-      accelerated.passes(command.name);
+      accelerated.beforeSend(command.name);
       return sendCommand.call(client, command, stream, ...rest);
     }
     command.setReplyContext?.(client.condition);

@@ -58,7 +58,7 @@ const bulk = String('$'.charCodeAt(0));
 export function isNodeRedis(client: object): client is NodeRedis {
   const { sendCommand, _executeMulti, _executePipeline, duplicate, socketEpoch, _self } = client as Partial<NodeRedis>;
   const hasMethods = [sendCommand, _executeMulti, _executePipeline, duplicate].every(
-    (one) => typeof one === 'function',
+    (method) => typeof method === 'function',
   );
   return hasMethods && typeof socketEpoch === 'number' && _self !== undefined;
 }
@@ -66,32 +66,32 @@ export function isNodeRedis(client: object): client is NodeRedis {
 /** `base` is the `_self` of a client. */
 export function accelerateNodeRedis(base: NodeRedis, shared: Acceleration): void {
   const { sendCommand, duplicate } = base;
-  const ask = (args: readonly string[]): Promise<unknown> => sendCommand.call(base, args, { typeMapping: {} });
+  const query = (args: readonly string[]): Promise<unknown> => sendCommand.call(base, args, { typeMapping: {} });
   let pending = 0;
   const accelerated = new AcceleratedClient(shared, {
     name: 'node-redis',
     newestMajor: 6,
     isIdle: () => pending === 0,
-    ask,
+    query,
   });
-  const replied = (reply: unknown): unknown => {
+  const onReply = (reply: unknown): unknown => {
     pending--;
     return reply;
   };
-  const failed = (error: unknown): never => {
+  const onError = (error: unknown): never => {
     pending--;
     // The client has stopped waiting, but the node may still run the command. The next read must not overtake it.
     if (/Timeout|Abort/.test(Object(error).constructor.name)) accelerated.forgetState();
     throw error;
   };
-  const tracked = (reply: Promise<unknown>): Promise<unknown> => {
+  const track = (reply: Promise<unknown>): Promise<unknown> => {
     pending++;
-    return reply.then(replied, failed);
+    return reply.then(onReply, onError);
   };
 
   base.sendCommand = function (args, options) {
     const name = String(args[0]);
-    const hasBuffers = buffersOf(options, [this._commandOptions, base._commandOptions]);
+    const hasBuffers = returnsBuffers(options, [this._commandOptions, base._commandOptions]);
     const shapeOf = ({ nestsPairs, mapPrototype }: Connection): ReplyShape => ({
       hasBuffers: hasBuffers === true,
       hasSimpleBuffers: false,
@@ -100,16 +100,16 @@ export function accelerateNodeRedis(base: NodeRedis, shared: Acceleration): void
       mapPrototype,
     });
     const mayRead = hasBuffers !== undefined && base.isOpen && base.isReady;
-    const reply = mayRead ? accelerated.answer(name, args, 1, shapeOf) : unknown;
+    const reply = mayRead ? accelerated.tryRead(name, args, 1, shapeOf) : unknown;
     if (reply !== unknown) return new Promise((resolve) => accelerated.replies.add(() => resolve(reply)));
-    accelerated.passes(name);
-    return tracked(sendCommand.call(this, args, options));
+    accelerated.beforeSend(name);
+    return track(sendCommand.call(this, args, options));
   };
   for (const method of ['_executeMulti', '_executePipeline'] as const) {
     const run = base[method];
     base[method] = function (commands, ...rest) {
-      for (const { args } of commands) accelerated.passes(String(args[0]));
-      return tracked(run.call(this, commands, ...rest));
+      for (const { args } of commands) accelerated.beforeSend(String(args[0]));
+      return track(run.call(this, commands, ...rest));
     };
   }
   const methods = base as unknown as Record<string, (...args: unknown[]) => unknown>;
@@ -117,28 +117,28 @@ export function accelerateNodeRedis(base: NodeRedis, shared: Acceleration): void
     const run = methods[method];
     if (!run) continue;
     methods[method] = function (...args) {
-      accelerated.passes(name);
+      accelerated.beforeSend(name);
       return run.apply(this, args);
     };
   }
   // Keep the transaction flag if commands were queued while disconnected, because they may include an open MULTI.
   base.on('ready', () => (pending === 0 ? accelerated.reset() : accelerated.forgetState()));
   base.duplicate = function (...args) {
-    const twin = duplicate.apply(this, args);
-    shared.accelerate(twin);
-    return twin;
+    const copy = duplicate.apply(this, args);
+    shared.accelerate(copy);
+    return copy;
   };
 }
 
 /** Whether a command with these options returns bulk strings as buffers. Undefined if they rule out acceleration. */
-function buffersOf(
+function returnsBuffers(
   own: CommandOptions | undefined,
   defaults: readonly (CommandOptions | undefined)[],
 ): boolean | undefined {
   if (isSpecial(own) || defaults.some(isSpecial)) return undefined;
   const mapping = own?.typeMapping;
   // The versions differ in which defaults apply to a command without options.
-  if (!mapping) return defaults.some((one) => one?.typeMapping) ? undefined : false;
+  if (!mapping) return defaults.some((options) => options?.typeMapping) ? undefined : false;
   const types = Object.keys(mapping);
   if (types.length === 0) return false;
   return types.length === 1 && mapping[bulk] === Buffer ? true : undefined;

@@ -37,8 +37,8 @@ export class CommandError extends Error {
 export function checkCommand(file: string, path: string | undefined): void {
   // In these cases, the system has additional lookup rules, so only spawning the command can tell.
   if (process.platform === 'win32' || path === undefined) return;
-  const places = file.includes('/') ? [file] : path.split(delimiter).map((directory) => join(directory, file));
-  if (!places.some(isExecutable)) throw new CommandError(file, !places.some(existsSync));
+  const candidates = file.includes('/') ? [file] : path.split(delimiter).map((directory) => join(directory, file));
+  if (!candidates.some(isExecutable)) throw new CommandError(file, !candidates.some(existsSync));
 }
 
 function isExecutable(path: string): boolean {

@@ -51,11 +51,11 @@ export function expandSettings(
         .flatMap((file) => assignmentsIn(file, flag, warn)),
     )
     .filter(([name]) => !environment[name]);
-  const assignments = new Map(all.filter(([name, { flag }]) => flag === 'env-file' || isOwn(name)));
+  const assignments = new Map(all.filter(([name, { flag }]) => flag === 'env-file' || isDcacheVariable(name)));
   const file = Object.fromEntries(all.map(([name, { text }]) => [name, text]));
   const overridden = new Set([...given.keys()].map(variableName));
-  const own = [...assignments].filter(([name]) => isOwn(name) && !overridden.has(name));
-  const fileSettings = own.flatMap(([name, found]) => valuesOf(name, found));
+  const own = [...assignments].filter(([name]) => isDcacheVariable(name) && !overridden.has(name));
+  const fileSettings = own.flatMap(([name, assignment]) => valuesOf(name, assignment));
   const { effective, warnings } = withoutPlaceholders([...fileSettings, ...directValues(given, environment)], {
     environment: Object.fromEntries(Object.entries(environment).filter(([name]) => !Object.hasOwn(file, name))),
     file,
@@ -63,9 +63,9 @@ export function expandSettings(
   });
   for (const warning of warnings) warn(warning);
   const loaded = Object.fromEntries(Array.from(assignments, ([name, { text }]) => [name, text]));
-  for (const [name, found] of own) {
+  for (const [name, assignment] of own) {
     loaded[name] = effective.flatMap(({ setting, written }) => (setting.name === name ? written : [])).join(' ');
-    checkLoaded(name, found, loaded[name], warn);
+    checkLoaded(name, assignment, loaded[name], warn);
   }
   return {
     loaded,
@@ -77,21 +77,21 @@ export function expandSettings(
 export function variablesInDotenv(): string[] {
   try {
     // Password managers serve this file through a named pipe, which would block.
-    const found = statSync('.env').isFile() ? assignmentsIn('.env', 'env-file', () => {}) : [];
-    return found.flatMap(([name, { text }]) => (text && isOwn(name) ? name : []));
+    const assignments = statSync('.env').isFile() ? assignmentsIn('.env', 'env-file', () => {}) : [];
+    return assignments.flatMap(([name, { text }]) => (text && isDcacheVariable(name) ? name : []));
   } catch {
     return [];
   }
 }
 
-const isOwn = (name: string): boolean => /^DCACHE_/i.test(name);
+const isDcacheVariable = (name: string): boolean => /^DCACHE_/i.test(name);
 
 function assignmentsIn(file: string, flag: FileFlag, warn: Warn): [name: string, assignment: Assignment][] {
   const { variables, lines, quoted, warnings } = parseDotenv(readTextFile(file, `--${flag} ${file}`), file);
   const places = new Map<string | undefined, string>();
   const rejectedLines: string[] = [];
   // Only warn for `--env-file`, which must keep accepting such files.
-  const refuse = (message: string): void => {
+  const reject = (message: string): void => {
     if (flag === 'dotenv') throw new TypeError(message);
     warn(message);
   };
@@ -99,10 +99,10 @@ function assignmentsIn(file: string, flag: FileFlag, warn: Warn): [name: string,
     if (!hasPrefix) continue;
     const place = `${file} line ${index + 1}`;
     const invisible = invisibleCharacterIn(text);
-    if (invisible) refuse(invisible.replace('line 1', () => place));
-    else if (name === undefined) refuse(`${place} is not NAME=value; correct it, or comment it out with #`);
-    else if (places.has(name)) refuse(`${place} sets ${name} again; remove one of the lines`);
-    else if (variables[name]?.includes('\ufffd')) refuse(`${place} is not valid UTF-8; save the file as UTF-8`);
+    if (invisible) reject(invisible.replace('line 1', () => place));
+    else if (name === undefined) reject(`${place} is not NAME=value; correct it, or comment it out with #`);
+    else if (places.has(name)) reject(`${place} sets ${name} again; remove one of the lines`);
+    else if (variables[name]?.includes('\ufffd')) reject(`${place} is not valid UTF-8; save the file as UTF-8`);
     places.set(name, place);
     if (name === undefined) rejectedLines.push(`${place}:`);
   }
@@ -115,7 +115,7 @@ function assignmentsIn(file: string, flag: FileFlag, warn: Warn): [name: string,
 
 /** Returns a variable's setting. Variables without a flag are secrets: the node's secret and the object store keys. */
 function settingOf(name: string): Setting {
-  const row = flags.find((one) => variableName(one.name) === name);
+  const row = flags.find((flag) => variableName(flag.name) === name);
   return { ...(row ?? { kind: 'text', description: '', group: 'security', isSecret: true }), name };
 }
 

@@ -12,7 +12,7 @@ type Name = Exclude<keyof EmbeddedOptions, (typeof withoutFlag)[number]>;
  * Overrides for the server's flag definitions. The type requires a row for every option that the server does not have,
  * so that `dcache run` always covers all `embedRedis` options.
  */
-const own: Record<Exclude<Name, keyof ServerOptions>, Pick<Setting, 'kind' | 'description'>> &
+const overrides: Record<Exclude<Name, keyof ServerOptions>, Pick<Setting, 'kind' | 'description'>> &
   Partial<Record<Name, Partial<Setting>>> = {
   dataDir: {
     description: 'data directory; commands that use the same directory share one node',
@@ -66,10 +66,14 @@ const own: Record<Exclude<Name, keyof ServerOptions>, Pick<Setting, 'kind' | 'de
 
 /** One flag for each option of `embedRedis`. `optionName` maps a flag back to its option. */
 export const nodeFlags: readonly Setting[] = Object.keys(known)
-  .filter((option) => !withoutFlag.some((one) => one === option))
+  .filter((option) => !withoutFlag.some((excluded) => excluded === option))
   .map((option) => {
     const name = settingIdOf(option);
-    return { name, ...settings.find((one) => optionName(one) === option), ...own[option as Name] } as Setting;
+    return {
+      name,
+      ...settings.find((setting) => optionName(setting) === option),
+      ...overrides[option as Name],
+    } as Setting;
   });
 
 export const flags: readonly Setting[] = [

@@ -65,7 +65,7 @@ export class GroupWatcher {
       }
     });
     shell.once('exit', (_, signal) => {
-      // A signal has come before its trap was set.
+      // A signal arrived before its trap was set.
       if (signal) this.#seenMs.set(signal, systemClock.monotonicMs());
       this.#shell = undefined;
     });
@@ -78,9 +78,9 @@ export class GroupWatcher {
     const shell = this.#shell;
     if (shell) {
       // The shell runs its traps before it responds, however busy the machine is.
-      const answered = new Promise<void>((resolve) => this.#waiting.push(resolve));
+      const responded = new Promise<void>((resolve) => this.#waiting.push(resolve));
       shell.stdin.write('\n');
-      await inTime(systemClock, responseTimeoutMs, answered, () => new Error('late')).catch(() => {});
+      await inTime(systemClock, responseTimeoutMs, responded, () => new Error('late')).catch(() => {});
     }
     if ((this.#seenMs.get(signal) ?? Number.NEGATIVE_INFINITY) >= sinceMs) return true;
     return !shell && isLikelyFromTerminal(signal);

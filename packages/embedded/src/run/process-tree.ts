@@ -44,9 +44,9 @@ export class ProcessTree {
       send(this.root, signal);
       return;
     }
-    const targets = (root ? [root] : this.#orphans(all)).flatMap((one) => applicationsBelow(one, all, signal));
+    const targets = (root ? [root] : this.#orphans(all)).flatMap((entry) => applicationsBelow(entry, all, signal));
     const ending = targets.filter(({ caught = -1 }) => isShutdown || !hasSignal(caught, signal));
-    for (const { pid } of new Set([...ending.flatMap((one) => scriptsAbove(one, all)), ...targets])) {
+    for (const { pid } of new Set([...ending.flatMap((entry) => scriptsAbove(entry, all)), ...targets])) {
       send(pid, signal);
       if (isShutdown) this.#signalled.add(pid);
     }
@@ -83,7 +83,7 @@ export class ProcessTree {
     const orphans = this.#orphans(all).filter(({ ignored = 0 }) => signal === 'SIGTERM' || !hasSignal(ignored, signal));
     if (isForwarded)
       this.#signalOnce(
-        orphans.flatMap((one) => applicationsBelow(one, all, signal)),
+        orphans.flatMap((entry) => applicationsBelow(entry, all, signal)),
         signal,
       );
     return orphans;
@@ -97,9 +97,9 @@ export class ProcessTree {
       await pause(systemClock, settleMs);
       const all = this.#list();
       const root = all.find(({ pid }) => pid === this.root);
-      const next = root ? applicationsBelow(root, all, signal).filter((one) => !isPackageManager(one)) : [];
+      const next = root ? applicationsBelow(root, all, signal).filter((entry) => !isPackageManager(entry)) : [];
       // A shell survives SIGINT if its child handles it.
-      for (const { pid } of next.flatMap((one) => scriptsAbove(one, all))) send(pid, 'SIGTERM');
+      for (const { pid } of next.flatMap((entry) => scriptsAbove(entry, all))) send(pid, 'SIGTERM');
       this.#signalOnce(next, signal);
     }
   }
@@ -113,19 +113,19 @@ export class ProcessTree {
 
   #orphans(all: readonly ProcessInfo[]): ProcessInfo[] {
     const isAttached = ({ pid, group }: ProcessInfo): boolean => this.#groups.has(group) || this.#signalled.has(pid);
-    return all.filter((one) => isAttached(one) && !all.some(({ pid }) => pid === one.parent));
+    return all.filter((entry) => isAttached(entry) && !all.some(({ pid }) => pid === entry.parent));
   }
 
   #list(): ProcessInfo[] {
     if (systemClock.monotonicMs() - this.#seenAtMs > 2 * settleMs) this.#seen.clear();
     const table = listProcesses(this.mark);
     for (const { pid, group } of table) if (pid === process.pid || pid === this.root) this.#groups.add(group);
-    const own = new Set(table.filter(({ pid, isMarked }) => isMarked || pid === this.root || this.#seen.has(pid)));
+    const members = new Set(table.filter(({ pid, isMarked }) => isMarked || pid === this.root || this.#seen.has(pid)));
     // The iteration also visits the children that it adds.
-    for (const { pid } of own) for (const one of table) if (one.parent === pid) own.add(one);
-    this.#seen = new Set([...own].map(({ pid }) => pid));
+    for (const { pid } of members) for (const entry of table) if (entry.parent === pid) members.add(entry);
+    this.#seen = new Set([...members].map(({ pid }) => pid));
     this.#seenAtMs = systemClock.monotonicMs();
-    return [...own];
+    return [...members];
   }
 }
 

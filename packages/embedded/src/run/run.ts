@@ -74,9 +74,9 @@ async function runWithNode(line: RunLine): Promise<Ending> {
   }
   const ended = runChild(command, commandEnvironment(line.variables, options, redis), failure.signal);
   // Remove these only after `runChild` has added its own, so that the process always has a listener.
-  for (const one of endingSignals) process.off(one, interrupt);
+  for (const name of endingSignals) process.off(name, interrupt);
   const noteCrash = (ending: Ending): Ending => {
-    if (ending !== 0 && !endingSignals.some((one) => one === ending)) redis.noteCrash();
+    if (ending !== 0 && !endingSignals.some((name) => name === ending)) redis.noteCrash();
     return ending;
   };
   const ending = await ended.then(noteCrash).finally(() => redis.stop());

@@ -11,7 +11,10 @@ export function formatAddress(addr: Uint8Array): string {
   for (let i = 0; i < 8; i++) {
     let run = 0;
     while (i + run < 8 && groups[i + run] === 0) run++;
-    if (run > length) [start, length] = [i, run];
+    if (run > length) {
+      start = i;
+      length = run;
+    }
     if (run > 0) i += run - 1;
   }
   const hex = groups.map((group) => group.toString(16));

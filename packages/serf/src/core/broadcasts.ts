@@ -13,7 +13,7 @@ export interface Broadcast {
   transmits: number;
 }
 
-const smallestBytes = 16;
+const minMessageBytes = 16;
 
 /**
  * Number of times that each message is sent: `mult · ceil(log10(n + 1))`. After O(log n) transmissions, all members
@@ -64,8 +64,8 @@ export class BroadcastQueue {
     let used = 0;
     if (this.#length === 0) return used;
     const taken: Broadcast[] = [];
-    // No message is smaller than `smallestBytes`, so stop when less is left.
-    for (let t = 0; t < this.#tiers.length && used + smallestBytes <= budgetBytes; t++) {
+    // No message is smaller than `minMessageBytes`, so stop when less is left.
+    for (let t = 0; t < this.#tiers.length && used + minMessageBytes <= budgetBytes; t++) {
       const tier = this.#tiers[t]!;
       if (tier.length === 0) continue;
       let kept = 0;
@@ -109,14 +109,14 @@ export class BroadcastQueue {
 
   #insert(broadcast: Broadcast): void {
     while (this.#tiers.length <= broadcast.transmits) this.#tiers.push([]);
-    const place = this.#place(broadcast);
+    const index = this.#indexOf(broadcast);
     const tier = this.#tiers[broadcast.transmits]!;
-    if (place === tier.length) tier.push(broadcast);
-    else tier.splice(place, 0, broadcast);
+    if (index === tier.length) tier.push(broadcast);
+    else tier.splice(index, 0, broadcast);
   }
 
   /** The position of the broadcast in its tier, or where to insert it. */
-  #place(broadcast: Broadcast): number {
+  #indexOf(broadcast: Broadcast): number {
     const tier = this.#tiers[broadcast.transmits]!;
     let low = 0;
     let high = tier.length;
@@ -129,7 +129,7 @@ export class BroadcastQueue {
   }
 
   #drop(broadcast: Broadcast): void {
-    this.#tiers[broadcast.transmits]!.splice(this.#place(broadcast), 1);
+    this.#tiers[broadcast.transmits]!.splice(this.#indexOf(broadcast), 1);
     this.#forget(broadcast);
   }
 

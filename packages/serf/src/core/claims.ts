@@ -7,7 +7,7 @@ import { areVersionsSane, isUp, type NodeRecord, protocolMax, sameEndpoint } fro
 import { type Alive, type Claim, type Dead, type NodeRow, NodeState, type Suspect } from './message.js';
 
 /** The highest incarnation. It could not be refuted, so claims with it are ignored. */
-const lastIncarnation = 0xffff_ffff;
+const maxIncarnation = 0xffff_ffff;
 const noBytes: Uint8Array = new Uint8Array(0);
 
 /**
@@ -181,7 +181,7 @@ export class Claims {
     const { self } = this.#context;
     for (const row of rows) {
       const { name: node, incarnation } = row;
-      if (incarnation >= lastIncarnation) continue;
+      if (incarnation >= maxIncarnation) continue;
       if (row.state === NodeState.alive) {
         const { addr, port, meta, vsn } = row;
         this.alive({ type: 'alive', node, incarnation, addr, port, meta, vsn });
@@ -191,7 +191,7 @@ export class Claims {
   }
 
   handle(claim: Claim): void {
-    if (claim.incarnation >= lastIncarnation) {
+    if (claim.incarnation >= maxIncarnation) {
       this.#context.counters.claimsRefused++;
       return;
     }

@@ -9,7 +9,7 @@ const forceWeight = 0.25;
 const adjustmentWindow = 20;
 const latencySamples = 3;
 const gravityRho = 150;
-const smallest = 1e-6;
+const epsilon = 1e-6;
 /** A longer round trip is treated as an error and not as a distance. */
 const maxRttSeconds = 10;
 /** Maximum number of members whose latest samples are kept. */
@@ -45,7 +45,7 @@ export class CoordinateClient {
   /** Returns false if the coordinate or the round-trip time is invalid, and ignores the sample. */
   update(name: string, other: Coordinate, rttSeconds: number): boolean {
     if (!isValidCoordinate(other) || !(rttSeconds >= 0 && rttSeconds <= maxRttSeconds)) return false;
-    const rtt = Math.max(smallest, this.#median(name, rttSeconds));
+    const rtt = Math.max(epsilon, this.#median(name, rttSeconds));
     let own = this.#pull(this.#own, other, rtt);
     own = this.#adjust(own, other, rtt);
     own = this.#towardsOrigin(own);
@@ -73,7 +73,7 @@ export class CoordinateClient {
   #pull(own: Coordinate, other: Coordinate, rtt: number): Coordinate {
     const estimate = estimateRttSeconds(own, other);
     const relativeError = Math.abs(estimate - rtt) / rtt;
-    const totalError = Math.max(own.error + other.error, smallest);
+    const totalError = Math.max(own.error + other.error, epsilon);
     const weight = own.error / totalError;
     const error = Math.min(maxError, errorWeight * weight * relativeError + own.error * (1 - errorWeight * weight));
     return this.#push({ ...own, error }, other, forceWeight * weight * (rtt - estimate));
@@ -84,7 +84,7 @@ export class CoordinateClient {
     const { unit, magnitude } = this.#direction(own.vec, other.vec);
     const vec = own.vec.map((component, i) => component + unit[i]! * force);
     const height =
-      magnitude > smallest
+      magnitude > epsilon
         ? Math.max(minHeight, ((own.height + other.height) * force) / magnitude + own.height)
         : own.height;
     return { ...own, vec, height };
@@ -93,10 +93,10 @@ export class CoordinateClient {
   #direction(from: readonly number[], to: readonly number[]): { unit: number[]; magnitude: number } {
     const difference = from.map((component, i) => component - to[i]!);
     const magnitude = length(difference);
-    if (magnitude > smallest) return { unit: difference.map((component) => component / magnitude), magnitude };
+    if (magnitude > epsilon) return { unit: difference.map((component) => component / magnitude), magnitude };
     const randomVector = difference.map(() => this.#random.next() - 0.5);
     const size = length(randomVector);
-    if (size > smallest) return { unit: randomVector.map((component) => component / size), magnitude: 0 };
+    if (size > epsilon) return { unit: randomVector.map((component) => component / size), magnitude: 0 };
     return { unit: difference.map((_, i) => (i === 0 ? 1 : 0)), magnitude: 0 };
   }
 

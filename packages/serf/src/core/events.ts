@@ -36,13 +36,13 @@ export class EventBuffer {
     const size = this.#slots.length;
     if (event.lTime < this.#minTime) return false;
     if (clockTime > size && event.lTime < clockTime - size) return false;
-    const place = event.lTime % size;
+    const index = event.lTime % size;
     const { name, payload } = event;
     const bytes = name.length + payload.length;
     if (bytes > maxBytesPerSlot) return false;
-    const slot = this.#slots[place];
+    const slot = this.#slots[index];
     if (slot === undefined || slot.lTime !== event.lTime) {
-      this.#slots[place] = { lTime: event.lTime, bytes, events: [{ name, payload }] };
+      this.#slots[index] = { lTime: event.lTime, bytes, events: [{ name, payload }] };
       return true;
     }
     if (slot.events.some((seen) => seen.name === name && equalBytes(seen.payload, payload))) return false;

@@ -29,11 +29,11 @@ export class Gossip {
     this.#nextMs = nowMs + random.next() * timing.gossipIntervalMs;
     // If all members leave at the same time, each must still send its leave. Then only members that have just left can
     // receive it.
-    const isHearing = ({ state }: NodeRecord): boolean =>
+    const mayStillReceive = ({ state }: NodeRecord): boolean =>
       state === NodeState.dead || (state === NodeState.left && context.isDeparting);
     this.#gossipTo = (record) =>
       record !== self &&
-      (isUp(record) || (isHearing(record) && context.nowMs - record.stateChangeMs < timing.gossipToTheDeadMs));
+      (isUp(record) || (mayStillReceive(record) && context.nowMs - record.stateChangeMs < timing.gossipToTheDeadMs));
   }
 
   /** Starts after a random part of the interval, so that members that start together do not send at the same time. */

@@ -43,22 +43,22 @@ export class Leaving {
     swim.depart();
     const isAlone = !swim.hasPeers;
     const finish = (): void => effects.event({ type: 'left' });
-    const farewell = (): void => swim.leave(isAlone ? () => {} : linger);
+    const announceDeath = (): void => swim.leave(isAlone ? () => {} : linger);
     const linger = once(() => timers.at(timers.nowMs + timing.leavePropagateDelayMs, finish));
-    const spread = once(() => {
+    const afterIntent = once(() => {
       timers.at(timers.nowMs + timing.broadcastTimeoutMs, linger);
-      farewell();
+      announceDeath();
     });
     if (isAlone) {
       announceIntent(() => {});
-      farewell();
+      announceDeath();
       finish();
       return;
     }
-    timers.at(timers.nowMs + timing.broadcastTimeoutMs, spread);
+    timers.at(timers.nowMs + timing.broadcastTimeoutMs, afterIntent);
     const earliestMs = timers.nowMs + timing.gossipIntervalMs;
     // The callback runs while the last packet with the intent is built. The timer lets that packet go first.
-    const intent = announceIntent(() => timers.at(Math.max(timers.nowMs, earliestMs), spread));
+    const intent = announceIntent(() => timers.at(Math.max(timers.nowMs, earliestMs), afterIntent));
     swim.sendToPeers({ type: 'user', body: intent });
   }
 }

@@ -62,7 +62,7 @@ export class Suspicion {
   readonly #minMs: number;
   readonly #maxMs: number;
   #startMs: number;
-  #answeringSinceMs: number | undefined;
+  #respondingSinceMs: number | undefined;
 
   constructor(from: string, startMs: number, expected: number, minMs: number, maxMs: number) {
     this.#accusers = [from];
@@ -96,13 +96,13 @@ export class Suspicion {
 
   /**
    * The suspected member responded, so the timeout starts again. Returns true if it has responded for at least
-   * `minAnsweringMs` without a refutation: then the refutation must be fetched.
+   * `minRespondingMs` without a refutation: then the refutation must be fetched.
    */
-  restart(nowMs: number, minAnsweringMs: number): boolean {
+  restart(nowMs: number, minRespondingMs: number): boolean {
     this.#startMs = nowMs;
-    this.#answeringSinceMs ??= nowMs;
-    if (nowMs - this.#answeringSinceMs < minAnsweringMs) return false;
-    this.#answeringSinceMs = nowMs;
+    this.#respondingSinceMs ??= nowMs;
+    if (nowMs - this.#respondingSinceMs < minRespondingMs) return false;
+    this.#respondingSinceMs = nowMs;
     return true;
   }
 

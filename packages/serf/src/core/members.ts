@@ -97,38 +97,38 @@ export class MemberTable {
    */
   add(record: NodeRecord): void {
     this.#byName.set(record.name, record);
-    const place = this.#random.below(this.#probeOrder.length + 1);
-    this.#probeOrder.push(this.#probeOrder[place] ?? record);
-    this.#probeOrder[place] = record;
+    const index = this.#random.below(this.#probeOrder.length + 1);
+    this.#probeOrder.push(this.#probeOrder[index] ?? record);
+    this.#probeOrder[index] = record;
     this.#drawOrder.push(record);
   }
 
   /**
-   * The next member to probe for which `wanted` is true. Undefined if there is none in a whole round. Calls `wrapped`
-   * at the end of each round.
+   * The next member to probe for which `isEligible` is true. Undefined if there is none in a whole round. Calls
+   * `onRoundEnd` at the end of each round.
    */
-  nextToProbe(wanted: (record: NodeRecord) => boolean, wrapped: () => void): NodeRecord | undefined {
+  nextToProbe(isEligible: (record: NodeRecord) => boolean, onRoundEnd: () => void): NodeRecord | undefined {
     for (let checked = 0; checked <= this.#probeOrder.length; checked++) {
       if (this.#probeIndex >= this.#probeOrder.length) {
         this.#probeIndex = 0;
-        wrapped();
+        onRoundEnd();
         shuffle(this.#probeOrder, this.#random);
       }
       const record = this.#probeOrder[this.#probeIndex++];
-      if (record !== undefined && wanted(record)) return record;
+      if (record !== undefined && isEligible(record)) return record;
     }
     return undefined;
   }
 
-  /** Removes the members for which `gone` is true. */
-  remove(gone: (record: NodeRecord) => boolean): void {
-    let any = false;
+  /** Removes the members for which `isGone` is true. */
+  remove(isGone: (record: NodeRecord) => boolean): void {
+    let hasRemoved = false;
     for (const record of this.#byName.values()) {
-      if (!gone(record)) continue;
+      if (!isGone(record)) continue;
       this.#byName.delete(record.name);
-      any = true;
+      hasRemoved = true;
     }
-    if (!any) return;
+    if (!hasRemoved) return;
     for (const list of [this.#probeOrder, this.#drawOrder]) {
       const kept = list.filter((record) => this.#byName.get(record.name) === record);
       list.length = 0;
@@ -136,8 +136,8 @@ export class MemberTable {
     }
   }
 
-  /** A random set of up to `count` members for which `wanted` is true. */
-  draw(count: number, wanted: (record: NodeRecord) => boolean): NodeRecord[] {
+  /** A random set of up to `count` members for which `isEligible` is true. */
+  draw(count: number, isEligible: (record: NodeRecord) => boolean): NodeRecord[] {
     const drawn: NodeRecord[] = [];
     const order = this.#drawOrder;
     // A partial Fisher-Yates shuffle. It has no bias, and finds every suitable member if necessary.
@@ -146,7 +146,7 @@ export class MemberTable {
       const record = order[j]!;
       order[j] = order[i]!;
       order[i] = record;
-      if (wanted(record)) drawn.push(record);
+      if (isEligible(record)) drawn.push(record);
     }
     return drawn;
   }

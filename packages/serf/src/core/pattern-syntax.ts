@@ -4,15 +4,15 @@
  * Can Be Simple And Fast, 2007).
  */
 export type Pattern =
-  /** Matches one code point for which `takes` is true. */
-  | { readonly kind: 'one'; readonly takes: (code: number) => boolean }
-  | { readonly kind: 'at'; readonly place: Place }
-  | { readonly kind: 'then'; readonly parts: readonly Pattern[] }
-  | { readonly kind: 'or'; readonly choices: readonly Pattern[] }
+  /** Matches one code point for which `matches` is true. */
+  | { readonly kind: 'character'; readonly matches: (code: number) => boolean }
+  | { readonly kind: 'anchor'; readonly anchor: Anchor }
+  | { readonly kind: 'sequence'; readonly parts: readonly Pattern[] }
+  | { readonly kind: 'alternation'; readonly choices: readonly Pattern[] }
   | { readonly kind: 'repeat'; readonly part: Pattern; readonly min: number; readonly max: number };
 
 /** A position in the text. It matches without consuming a character. */
-export type Place = 'text-start' | 'text-end' | 'line-start' | 'line-end' | 'word-edge' | 'no-word-edge';
+export type Anchor = 'text-start' | 'text-end' | 'line-start' | 'line-end' | 'word-boundary' | 'no-word-boundary';
 
 type CharacterTest = (code: number) => boolean;
 
@@ -44,9 +44,9 @@ export function isWord(code: number | undefined): boolean {
 const isDigit: CharacterTest = (code) => code >= 48 && code <= 57;
 const isSpace: CharacterTest = (code) => code === 32 || (code >= 9 && code <= 13 && code !== 11);
 const not =
-  (takes: CharacterTest): CharacterTest =>
+  (matches: CharacterTest): CharacterTest =>
   (code) =>
-    !takes(code);
+    !matches(code);
 const within =
   (low: number, high: number): CharacterTest =>
   (code) =>
@@ -54,7 +54,7 @@ const within =
 const either =
   (choices: readonly CharacterTest[]): CharacterTest =>
   (code) =>
-    choices.some((takes) => takes(code));
+    choices.some((matches) => matches(code));
 
 const classes: Readonly<Record<string, CharacterTest>> = {
   d: isDigit,
@@ -105,7 +105,7 @@ class Parser {
     const choices = [this.#sequence()];
     while (this.#take('|')) choices.push(this.#sequence());
     this.#depth--;
-    return choices.length === 1 ? choices[0]! : { kind: 'or', choices };
+    return choices.length === 1 ? choices[0]! : { kind: 'alternation', choices };
   }
 
   #sequence(): Pattern {
@@ -114,7 +114,7 @@ class Parser {
       const part = this.#atom();
       if (part !== undefined) parts.push(this.#repeated(part));
     }
-    return parts.length === 1 ? parts[0]! : { kind: 'then', parts };
+    return parts.length === 1 ? parts[0]! : { kind: 'sequence', parts };
   }
 
   #repeated(part: Pattern): Pattern {
@@ -147,13 +147,13 @@ class Parser {
     const { multiLine, dotAll } = this.#flags;
     switch (character) {
       case '.':
-        return { kind: 'one', takes: dotAll ? () => true : (code) => code !== newline };
+        return { kind: 'character', matches: dotAll ? () => true : (code) => code !== newline };
       case '^':
-        return { kind: 'at', place: multiLine ? 'line-start' : 'text-start' };
+        return { kind: 'anchor', anchor: multiLine ? 'line-start' : 'text-start' };
       case '$':
-        return { kind: 'at', place: multiLine ? 'line-end' : 'text-end' };
+        return { kind: 'anchor', anchor: multiLine ? 'line-end' : 'text-end' };
       case '[':
-        return { kind: 'one', takes: this.#set() };
+        return { kind: 'character', matches: this.#set() };
       case '(':
         return this.#group();
       case '\\':
@@ -192,19 +192,19 @@ class Parser {
       else if (flag === 'i') this.#flags = { ...this.#flags, ignoreCase: isOn };
       else if (flag === 'm') this.#flags = { ...this.#flags, multiLine: isOn };
       else if (flag === 's') this.#flags = { ...this.#flags, dotAll: isOn };
-      else if (flag !== 'U') throw new PatternError(`a group (?${flag}`);
+      else if (flag !== 'U') throw new PatternError(`unsupported group syntax (?${flag}`);
     }
   }
 
   #escape(): Pattern {
     const character = this.#next();
-    if (character === 'b') return { kind: 'at', place: 'word-edge' };
-    if (character === 'B') return { kind: 'at', place: 'no-word-edge' };
-    if (character === 'A') return { kind: 'at', place: 'text-start' };
-    if (character === 'z') return { kind: 'at', place: 'text-end' };
+    if (character === 'b') return { kind: 'anchor', anchor: 'word-boundary' };
+    if (character === 'B') return { kind: 'anchor', anchor: 'no-word-boundary' };
+    if (character === 'A') return { kind: 'anchor', anchor: 'text-start' };
+    if (character === 'z') return { kind: 'anchor', anchor: 'text-end' };
     if (character === 'Q') return this.#quoted();
     const set = this.#escapedSet(character);
-    return set === undefined ? this.#literal(this.#escapedCode(character)) : { kind: 'one', takes: set };
+    return set === undefined ? this.#literal(this.#escapedCode(character)) : { kind: 'character', matches: set };
   }
 
   #quoted(): Pattern {
@@ -212,7 +212,7 @@ class Parser {
     while (this.#peek() !== undefined && !(this.#peek() === '\\' && this.#text[this.#at + 1] === 'E'))
       parts.push(this.#literal(this.#next().codePointAt(0)!));
     this.#at += 2;
-    return { kind: 'then', parts };
+    return { kind: 'sequence', parts };
   }
 
   #escapedSet(character: string): CharacterTest | undefined {
@@ -225,8 +225,8 @@ class Parser {
       for (let part = this.#next(); part !== '}'; part = this.#next()) name += part;
     }
     const isNegated = (character === 'P') !== name.startsWith('^');
-    const one = propertyTest(name.replace(/^\^/, ''));
-    return isNegated ? not(one) : one;
+    const hasProperty = propertyTest(name.replace(/^\^/, ''));
+    return isNegated ? not(hasProperty) : hasProperty;
   }
 
   #escapedCode(character: string): number {
@@ -282,15 +282,17 @@ class Parser {
   }
 
   #literal(code: number): Pattern {
-    return { kind: 'one', takes: this.#folded(within(code, code)) };
+    return { kind: 'character', matches: this.#folded(within(code, code)) };
   }
 
-  #folded(takes: CharacterTest): CharacterTest {
-    if (!this.#flags.ignoreCase) return takes;
+  #folded(matches: CharacterTest): CharacterTest {
+    if (!this.#flags.ignoreCase) return matches;
     return (code) => {
       const character = String.fromCodePoint(code);
       return (
-        takes(code) || takes(character.toLowerCase().codePointAt(0)!) || takes(character.toUpperCase().codePointAt(0)!)
+        matches(code) ||
+        matches(character.toLowerCase().codePointAt(0)!) ||
+        matches(character.toUpperCase().codePointAt(0)!)
       );
     };
   }

@@ -1,4 +1,4 @@
-import { isWord, type Pattern, PatternError, type Place, parsePattern } from './pattern-syntax.js';
+import { type Anchor, isWord, type Pattern, PatternError, parsePattern } from './pattern-syntax.js';
 
 /** Limits for the length of an expression, and for the number of steps that it compiles to. */
 const maxExpressionLength = 1024;
@@ -7,8 +7,8 @@ const newline = 10;
 
 /** A step of a compiled expression. */
 type Step =
-  | { readonly kind: 'one'; readonly takes: (code: number) => boolean; readonly next: number }
-  | { readonly kind: 'at'; readonly place: Place; readonly next: number }
+  | { readonly kind: 'character'; readonly matches: (code: number) => boolean; readonly next: number }
+  | { readonly kind: 'anchor'; readonly anchor: Anchor; readonly next: number }
   | { kind: 'fork'; left: number; right: number }
   | { readonly kind: 'match' };
 
@@ -49,13 +49,13 @@ function compile(expression: string): Program {
     // Repeats of an empty group add no steps, so the work needs its own limit.
     if (++visits > 20 * maxSteps) throw new PatternError('the expression has too many repeats');
     switch (pattern.kind) {
-      case 'one':
-        return add({ kind: 'one', takes: pattern.takes, next });
-      case 'at':
-        return add({ kind: 'at', place: pattern.place, next });
-      case 'then':
+      case 'character':
+        return add({ kind: 'character', matches: pattern.matches, next });
+      case 'anchor':
+        return add({ kind: 'anchor', anchor: pattern.anchor, next });
+      case 'sequence':
         return pattern.parts.reduceRight((after, part) => build(part, after), next);
-      case 'or':
+      case 'alternation':
         return pattern.choices
           .map((choice) => build(choice, next))
           .reduce((left, right) => add({ kind: 'fork', left, right }));
@@ -80,7 +80,7 @@ function run({ steps, start }: Program, text: readonly number[]): boolean {
   // Each step is in the list at most once for each position in the text. `seen` contains the last position at which it
   // was added.
   const seen = new Int32Array(steps.length).fill(-1);
-  let now: number[] = [];
+  let current: number[] = [];
   let next: number[] = [];
   const pending: number[] = [];
   /** Follows all steps from `first` that consume no character. Returns true if this leads to a match. */
@@ -91,26 +91,26 @@ function run({ steps, start }: Program, text: readonly number[]): boolean {
       seen[index] = at;
       const step = steps[index]!;
       if (step.kind === 'match') return true;
-      if (step.kind === 'one') into.push(index);
+      if (step.kind === 'character') into.push(index);
       else if (step.kind === 'fork') pending.push(step.right, step.left);
-      else if (holds(step.place, text, at)) pending.push(step.next);
+      else if (holds(step.anchor, text, at)) pending.push(step.next);
     }
     return false;
   };
   for (let at = 0; ; at++) {
-    if (follow(start, at, now)) return true;
+    if (follow(start, at, current)) return true;
     if (at >= text.length) return false;
-    for (const index of now) {
+    for (const index of current) {
       const step = steps[index]!;
-      if (step.kind === 'one' && step.takes(text[at]!) && follow(step.next, at + 1, next)) return true;
+      if (step.kind === 'character' && step.matches(text[at]!) && follow(step.next, at + 1, next)) return true;
     }
-    [now, next] = [next, now];
+    [current, next] = [next, current];
     next.length = 0;
   }
 }
 
-function holds(place: Place, text: readonly number[], at: number): boolean {
-  switch (place) {
+function holds(anchor: Anchor, text: readonly number[], at: number): boolean {
+  switch (anchor) {
     case 'text-start':
       return at === 0;
     case 'text-end':
@@ -119,9 +119,9 @@ function holds(place: Place, text: readonly number[], at: number): boolean {
       return at === 0 || text[at - 1] === newline;
     case 'line-end':
       return at === text.length || text[at] === newline;
-    case 'word-edge':
+    case 'word-boundary':
       return isWord(text[at - 1]) !== isWord(text[at]);
-    case 'no-word-edge':
+    case 'no-word-boundary':
       return isWord(text[at - 1]) === isWord(text[at]);
   }
 }

@@ -57,7 +57,7 @@ export class Prober {
   #seqNo = 0;
   #roundMs = Number.POSITIVE_INFINITY;
   #probe: Probe | undefined;
-  #tickWaits = false;
+  #isRoundPending = false;
   #stopped = false;
 
   constructor(context: SwimContext, claims: Claims, gossip: Gossip) {
@@ -105,16 +105,16 @@ export class Prober {
     if (this.#stopped || this.#relayedProbes.size >= maxRelayedProbes) return;
     const { timers, timing, nowMs } = this.#context;
     const { node, nack } = request;
-    const own = this.#nextSeqNo();
+    const relaySeqNo = this.#nextSeqNo();
     const replyTo = request.source ?? from;
     const timer = timers.at(nowMs + timing.probeTimeoutMs, () => {
-      this.#relayedProbes.delete(own);
+      this.#relayedProbes.delete(relaySeqNo);
       if (!nack) return;
       this.#context.counters.nacks++;
       this.#gossip.sendDirect(replyTo, { type: 'nack', seqNo: request.seqNo });
     });
-    this.#relayedProbes.set(own, { seqNo: request.seqNo, replyTo, timer });
-    this.#gossip.sendDirect(request.target, this.#ping(own, node));
+    this.#relayedProbes.set(relaySeqNo, { seqNo: request.seqNo, replyTo, timer });
+    this.#gossip.sendDirect(request.target, this.#ping(relaySeqNo, node));
   }
 
   onAck(ack: Ack): void {
@@ -156,7 +156,7 @@ export class Prober {
     timers.at(this.#roundMs, () => this.#round());
     // Only one probe runs at a time. If it takes longer than an interval, one more round starts after it, and further
     // ones are skipped.
-    if (this.#probe !== undefined) this.#tickWaits = true;
+    if (this.#probe !== undefined) this.#isRoundPending = true;
     else this.#begin();
   }
 
@@ -276,8 +276,8 @@ export class Prober {
 
   #finish(): void {
     this.#endProbe();
-    if (!this.#tickWaits) return;
-    this.#tickWaits = false;
+    if (!this.#isRoundPending) return;
+    this.#isRoundPending = false;
     this.#begin();
   }
 

@@ -22,10 +22,10 @@ export class QueryBuffer {
     const size = this.#slots.length;
     if (query.lTime < this.#minTime) return false;
     if (clockTime > size && query.lTime < clockTime - size) return false;
-    const place = query.lTime % size;
-    const slot = this.#slots[place];
+    const index = query.lTime % size;
+    const slot = this.#slots[index];
     if (slot === undefined || slot.lTime !== query.lTime) {
-      this.#slots[place] = { lTime: query.lTime, ids: new Set([query.id]) };
+      this.#slots[index] = { lTime: query.lTime, ids: new Set([query.id]) };
       return true;
     }
     if (slot.ids.has(query.id) || slot.ids.size >= maxIdsPerSlot) return false;
@@ -53,7 +53,7 @@ export function filtersMatch(filters: readonly QueryFilter[], name: string, tags
 interface PendingQuery {
   readonly id: number;
   readonly acks: Set<string>;
-  readonly answers: Set<string>;
+  readonly responses: Set<string>;
 }
 
 /**
@@ -70,7 +70,7 @@ export class PendingQueries {
   }
 
   open(lTime: number, id: number): void {
-    this.#byTime.set(lTime, { id, acks: new Set(), answers: new Set() });
+    this.#byTime.set(lTime, { id, acks: new Set(), responses: new Set() });
   }
 
   /** Returns whether the query was still open. */
@@ -81,13 +81,13 @@ export class PendingQueries {
   /**
    * The kind of a response. Undefined if its query is closed or its sender has already sent a response of this kind.
    */
-  take(response: QueryResponse): 'ack' | 'answer' | undefined {
+  take(response: QueryResponse): 'ack' | 'response' | undefined {
     const pending = this.#byTime.get(response.lTime);
     if (pending === undefined || pending.id !== response.id) return undefined;
     const isAck = (response.flags & 1) !== 0;
-    const seen = isAck ? pending.acks : pending.answers;
+    const seen = isAck ? pending.acks : pending.responses;
     if (seen.has(response.from) || seen.size >= maxResponders) return undefined;
     seen.add(response.from);
-    return isAck ? 'ack' : 'answer';
+    return isAck ? 'ack' : 'response';
   }
 }

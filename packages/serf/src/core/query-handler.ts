@@ -134,9 +134,9 @@ export class QueryHandler {
 
   receiveResponse(response: QueryResponse): void {
     const { lTime, id, from, payload } = response;
-    const taken = this.#pending.take(response);
-    if (taken === 'ack') this.#setup.effects.event({ type: 'query-ack', lTime, id, from });
-    else if (taken === 'answer') this.#setup.effects.event({ type: 'query-response', lTime, id, from, payload });
+    const kind = this.#pending.take(response);
+    if (kind === 'ack') this.#setup.effects.event({ type: 'query-ack', lTime, id, from });
+    else if (kind === 'response') this.#setup.effects.event({ type: 'query-response', lTime, id, from, payload });
   }
 
   #respond(query: QueryMessage, flags: number, payload: Uint8Array): void {

@@ -171,19 +171,19 @@ export class SerfCore {
    */
   tick(nowMs: number): void {
     const lateMs = nowMs - this.#timers.nextMs;
-    this.#enter(nowMs);
+    this.#setTime(nowMs);
     if (lateMs > this.#timing.probeTimeoutMs) this.#swim.stalled(lateMs);
     this.#timers.run(nowMs);
   }
 
   step(nowMs: number, from: Endpoint, message: SwimMessage): void {
-    this.#enter(nowMs);
+    this.#setTime(nowMs);
     this.#swim.step(from, message);
   }
 
   /** The member responded to a ping over a stream. */
   streamAck(nowMs: number, seqNo: number): void {
-    this.#enter(nowMs);
+    this.#setTime(nowMs);
     this.#swim.streamAck(seqNo);
   }
 
@@ -213,21 +213,21 @@ export class SerfCore {
    * are not delivered.
    */
   merge(nowMs: number, state: PushPullState, ignoreOldEvents: boolean): void {
-    this.#enter(nowMs);
+    this.#setTime(nowMs);
     this.#swim.merge(state.nodes);
     if (state.serf !== undefined) mergeSerfState(state.serf, this.#exchange, ignoreOldEvents);
   }
 
   /** Announces the join to the pool. The time is higher than all known ones for this name. */
   announceJoin(nowMs: number): void {
-    this.#enter(nowMs);
+    this.#setTime(nowMs);
     this.#intents.announceJoin();
   }
 
   // ---- commands
 
   setTags(nowMs: number, tags: Tags, done: () => void): void {
-    this.#enter(nowMs);
+    this.#setTime(nowMs);
     this.#tags = tags;
     const hasPeers = this.#swim.hasPeers;
     this.#swim.setMeta(this.#setup.codec.encodeTags(tags), hasPeers ? done : () => {});
@@ -246,12 +246,12 @@ export class SerfCore {
   }
 
   userEvent(nowMs: number, name: string, payload: Uint8Array, coalesce: boolean): void {
-    this.#enter(nowMs);
+    this.#setTime(nowMs);
     this.#events.send(name, payload, coalesce);
   }
 
   query(nowMs: number, request: QueryRequest): { readonly lTime: number; readonly id: number } {
-    this.#enter(nowMs);
+    this.#setTime(nowMs);
     return this.#queries.send(request);
   }
 
@@ -275,19 +275,19 @@ export class SerfCore {
 
   /** Responds to a received query. Returns false if it has expired or was already answered. */
   respond(nowMs: number, lTime: number, id: number, payload: Uint8Array): boolean {
-    this.#enter(nowMs);
+    this.#setTime(nowMs);
     return this.#queries.respond(lTime, id, payload);
   }
 
   /** Declares that a failed member has left. With `prune`, also removes it. */
   forceLeave(nowMs: number, node: string, prune: boolean, done: () => void): void {
-    this.#enter(nowMs);
+    this.#setTime(nowMs);
     this.#intents.forceLeave(node, prune, this.#swim.hasPeers, done);
   }
 
   /** Leaves the pool gracefully, and emits `left` when done. */
   leave(nowMs: number): void {
-    this.#enter(nowMs);
+    this.#setTime(nowMs);
     this.#leaving.start();
   }
 
@@ -360,7 +360,7 @@ export class SerfCore {
     return { roster: this.#roster, intents: this.#intents, events: this.#events, queries: this.#queries };
   }
 
-  #enter(nowMs: number): void {
+  #setTime(nowMs: number): void {
     this.#timers.nowMs = nowMs;
   }
 }

@@ -182,26 +182,26 @@ export class Swim {
 
   /** Describes the member of a push/pull that uses an incompatible protocol version. Undefined if there is none. */
   incompatible(rows: readonly NodeRow[]): string | undefined {
-    const mine = this.table.rows();
-    let maxPMin = 0;
-    let minPMax = 255;
-    let maxDMin = 0;
-    let minDMax = 255;
-    for (const row of [...mine, ...rows]) {
+    const localRows = this.table.rows();
+    let lowestProtocol = 0;
+    let highestProtocol = 255;
+    let lowestDelegate = 0;
+    let highestDelegate = 255;
+    for (const row of [...localRows, ...rows]) {
       if (row.state !== NodeState.alive || row.vsn.length !== 6) continue;
       const versions = readVersions(row.vsn);
-      maxPMin = Math.max(maxPMin, versions.protocolMin);
-      minPMax = Math.min(minPMax, versions.protocolMax);
-      maxDMin = Math.max(maxDMin, versions.delegateMin);
-      minDMax = Math.min(minDMax, versions.delegateMax);
+      lowestProtocol = Math.max(lowestProtocol, versions.protocolMin);
+      highestProtocol = Math.min(highestProtocol, versions.protocolMax);
+      lowestDelegate = Math.max(lowestDelegate, versions.delegateMin);
+      highestDelegate = Math.min(highestDelegate, versions.delegateMax);
     }
-    for (const row of [...mine, ...rows]) {
+    for (const row of [...localRows, ...rows]) {
       if (row.vsn.length !== 6) continue;
       const { protocolCur, delegateCur } = readVersions(row.vsn);
-      if (protocolCur < maxPMin || protocolCur > minPMax)
-        return `member ${row.name} uses protocol ${protocolCur}, but the pool supports ${maxPMin} to ${minPMax}`;
-      if (delegateCur < maxDMin || delegateCur > minDMax)
-        return `member ${row.name} uses Serf protocol ${delegateCur}, but the pool supports ${maxDMin} to ${minDMax}`;
+      if (protocolCur < lowestProtocol || protocolCur > highestProtocol)
+        return `member ${row.name} uses protocol ${protocolCur}, but the pool supports ${lowestProtocol} to ${highestProtocol}`;
+      if (delegateCur < lowestDelegate || delegateCur > highestDelegate)
+        return `member ${row.name} uses Serf protocol ${delegateCur}, but the pool supports ${lowestDelegate} to ${highestDelegate}`;
     }
     return undefined;
   }

@@ -55,11 +55,11 @@ export class Timers {
 
   /** Calls `run` repeatedly at this interval, starting after one interval. */
   every(intervalMs: number, run: () => void): void {
-    const again = (): void => {
-      this.at(this.nowMs + intervalMs, again);
+    const repeat = (): void => {
+      this.at(this.nowMs + intervalMs, repeat);
       run();
     };
-    this.at(this.nowMs + intervalMs, again);
+    this.at(this.nowMs + intervalMs, repeat);
   }
 
   /** Cancels the call. Has no effect if it has already run. */
@@ -70,10 +70,10 @@ export class Timers {
     this.#cancelled++;
     this.#trim();
     if (this.#cancelled <= sweepAbove || this.#cancelled <= this.#heap.length / 2) return;
-    const kept = this.#heap.filter((one) => one.run !== undefined);
+    const kept = this.#heap.filter((active) => active.run !== undefined);
     this.#heap = [];
     this.#cancelled = 0;
-    for (const one of kept) this.#push(one);
+    for (const active of kept) this.#push(active);
   }
 
   #push(entry: Entry): void {

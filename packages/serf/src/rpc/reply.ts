@@ -16,7 +16,7 @@ export function header(seq: number, error = ''): MsgpackWriter {
 export function writeMembers(out: MsgpackWriter, members: readonly Member[]): MsgpackWriter {
   out.array(members.length);
   for (const member of members) {
-    out.map(11).text('Addr').bytes(wideAddress(member.address));
+    out.map(11).text('Addr').bytes(addressBytes(member.address));
     out.text('DelegateCur').int(member.delegateCur).text('DelegateMax').int(member.delegateMax);
     out.text('DelegateMin').int(member.delegateMin).text('Name').text(member.name).text('Port').int(member.port);
     out.text('ProtocolCur').int(member.protocolCur).text('ProtocolMax').int(member.protocolMax);
@@ -74,6 +74,6 @@ function writeCounts(out: MsgpackWriter, counts: ReadonlyMap<string, number>): M
 }
 
 /** The command line accepts both forms. Go stores IPv4 addresses in four or sixteen bytes. */
-function wideAddress(address: string): Uint8Array {
+function addressBytes(address: string): Uint8Array {
   return parseAddress(address) ?? new Uint8Array(0);
 }

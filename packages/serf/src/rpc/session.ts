@@ -30,14 +30,14 @@ export class RpcSession {
   readonly #socket: Socket;
   readonly #reader = new RequestReader();
   readonly #streams = new Map<number, RpcStream>();
-  #hasShakenHands = false;
-  #isTrusted: boolean;
+  #isHandshakeDone = false;
+  #isAuthenticated: boolean;
   #waiting = 0;
 
   constructor(socket: Socket, setup: SessionSetup) {
     this.#socket = socket;
     this.#setup = setup;
-    this.#isTrusted = setup.authKey === undefined;
+    this.#isAuthenticated = setup.authKey === undefined;
     socket.on('data', (chunk) => this.#onData(chunk));
     socket.on('error', () => socket.destroy());
     socket.on('close', () => {
@@ -62,30 +62,30 @@ export class RpcSession {
       return;
     }
     this.#waiting++;
-    this.#answer(request)
+    this.#handle(request)
       .catch((error: Error) => this.#send(header(seq, error.message)))
       .finally(() => {
         this.#waiting--;
       });
   }
 
-  async #answer({ command, seq, body }: RpcRequest): Promise<void> {
+  async #handle({ command, seq, body }: RpcRequest): Promise<void> {
     const { serf, authKey, queries } = this.#setup;
     if (command === 'handshake') {
-      if (this.#hasShakenHands) throw new Error('Handshake already performed');
+      if (this.#isHandshakeDone) throw new Error('Handshake already performed');
       if (body.version !== rpcVersion) throw new Error('Unsupported IPC version');
-      this.#hasShakenHands = true;
+      this.#isHandshakeDone = true;
       this.#send(header(seq));
       return;
     }
-    if (!this.#hasShakenHands) throw new Error('Handshake required');
+    if (!this.#isHandshakeDone) throw new Error('Handshake required');
     if (command === 'auth') {
       if (authKey !== undefined && !sameSecret(body.authKey, authKey)) throw new Error('Invalid authentication token');
-      this.#isTrusted = true;
+      this.#isAuthenticated = true;
       this.#send(header(seq));
       return;
     }
-    if (!this.#isTrusted) throw new Error('Authentication required');
+    if (!this.#isAuthenticated) throw new Error('Authentication required');
 
     switch (command) {
       case 'members':

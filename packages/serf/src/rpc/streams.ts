@@ -27,18 +27,18 @@ export class EventStream implements RpcStream {
   ) {
     this.#subscriptions = new Subscriptions(serf);
     const wanted = types.split(',').map((type) => type.trim());
-    const takes = (kind: string, name?: string): boolean =>
+    const isWanted = (kind: string, name?: string): boolean =>
       wanted.some((type) => type === '*' || type === kind || (name !== undefined && type === `${kind}:${name}`));
     for (const kind of memberEvents)
-      if (takes(kind))
+      if (isWanted(kind))
         this.#subscriptions.add(kind, (member: Member) =>
           send((out) => writeMembers(out.map(2).text('Event').text(kind).text('Members'), [member])),
         );
     this.#subscriptions.add('user', (event: UserEvent) => {
-      if (takes('user', event.name)) send((out) => writeUserEvent(out, event));
+      if (isWanted('user', event.name)) send((out) => writeUserEvent(out, event));
     });
     this.#subscriptions.add('query', (query: IncomingQuery) => {
-      if (takes('query', query.name)) send((out) => writeQuery(out, queries.idOf(query), query));
+      if (isWanted('query', query.name)) send((out) => writeQuery(out, queries.idOf(query), query));
     });
   }
 

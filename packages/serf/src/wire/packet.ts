@@ -24,7 +24,7 @@ export interface PacketOptions {
 }
 
 /** Maximum size of the decompressed data of a datagram. */
-const maxUnfoldedBytes = 1 << 20;
+const maxDecompressedBytes = 1 << 20;
 /** Smaller packets rarely become shorter when compressed. Most packets are pings and acks. */
 const minCompressBytes = 128;
 const maxDepth = 8;
@@ -68,9 +68,9 @@ export function decodePacket(datagram: Uint8Array, options: PacketOptions): Deco
     const actual = crc32(packet);
     if (stated !== actual) throw new WireError(`checksum mismatch: expected ${stated}, got ${actual}`);
   }
-  const unfolding = { messages: [] as SwimMessage[], faults: [] as WireError[], leftBytes: maxUnfoldedBytes };
-  unfold(packet, 0, unfolding);
-  return unfolding;
+  const state = { messages: [] as SwimMessage[], faults: [] as WireError[], leftBytes: maxDecompressedBytes };
+  unpack(packet, 0, state);
+  return state;
 }
 
 export function encodeLabel(label: Uint8Array): Uint8Array {
@@ -89,20 +89,20 @@ export function stripLabel(bytes: Uint8Array, label: Uint8Array): Uint8Array {
   return bytes.subarray(2 + length);
 }
 
-interface Unfolding {
+interface UnpackState {
   readonly messages: SwimMessage[];
   readonly faults: WireError[];
   leftBytes: number;
 }
 
-function unfold(bytes: Uint8Array, depth: number, into: Unfolding): void {
+function unpack(bytes: Uint8Array, depth: number, into: UnpackState): void {
   try {
     if (depth > maxDepth) throw new WireError(`messages are nested more than ${maxDepth} levels deep`);
-    if (bytes[0] === MessageType.compound) unfoldCompound(bytes, depth, into);
+    if (bytes[0] === MessageType.compound) unpackCompound(bytes, depth, into);
     else if (bytes[0] === MessageType.compress) {
       const { message } = decompressMessage(bytes, into.leftBytes);
       into.leftBytes -= message.length;
-      unfold(message, depth + 1, into);
+      unpack(message, depth + 1, into);
     } else into.messages.push(decodeMessage(bytes));
   } catch (error) {
     if (!(error instanceof WireError)) throw error;
@@ -111,7 +111,7 @@ function unfold(bytes: Uint8Array, depth: number, into: Unfolding): void {
 }
 
 /** Complete parts are used, even if the last one is incomplete. */
-function unfoldCompound(bytes: Uint8Array, depth: number, into: Unfolding): void {
+function unpackCompound(bytes: Uint8Array, depth: number, into: UnpackState): void {
   const parts = bytes[1];
   if (parts === undefined || bytes.length < 2 + 2 * parts)
     throw new WireError(`compound message header is truncated: ${parts ?? 'no'} parts in ${bytes.length} bytes`);
@@ -120,7 +120,7 @@ function unfoldCompound(bytes: Uint8Array, depth: number, into: Unfolding): void
     const length = (bytes[2 + 2 * part]! << 8) | bytes[3 + 2 * part]!;
     if (at + length > bytes.length)
       throw new WireError(`compound message is truncated: ${parts - part} of ${parts} parts are missing`);
-    unfold(bytes.subarray(at, at + length), depth + 1, into);
+    unpack(bytes.subarray(at, at + length), depth + 1, into);
     at += length;
   }
 }

@@ -8,7 +8,7 @@ import { Keyring } from './keyring.js';
 import { MsgpackWriter, WireError } from './msgpack.js';
 import type { PacketOptions } from './packet.js';
 import { encodePushPull } from './push-pull.js';
-import { encodeRefusal, encodeStream, type StreamMessage, StreamReader } from './stream.js';
+import { encodeRejection, encodeStream, type StreamMessage, StreamReader } from './stream.js';
 
 const none: Uint8Array = new Uint8Array(0);
 const open: PacketOptions = { keyring: undefined, label: none };
@@ -65,17 +65,17 @@ test('only the dialing side sends the label, as in memberlist; both sides authen
   for (const ring of [undefined, keyring]) {
     const options = { keyring: ring, label, compress: false };
     const request = encodeStream(message, options, 'request');
-    const answer = encodeStream(message, options, 'answer');
+    const answer = encodeStream(message, options, 'response');
     assert.deepEqual(Buffer.from(request.subarray(0, 6)), header);
     assert.equal(answer[0], ring === undefined ? 6 : 10);
     assert.equal(request.length, answer.length + 6);
     const readAnswer = (bytes: Uint8Array): StreamMessage | undefined =>
-      new StreamReader(options, 1e6, 'answer').push(bytes);
+      new StreamReader(options, 1e6, 'response').push(bytes);
     assert.deepEqual(readAnswer(answer), { type: 'push-pull', state });
     assert.deepEqual(readAnswer(request), { type: 'push-pull', state }, 'as earlier versions of this package answer');
     assert.throws(() => read(answer, 10, options), /label is missing/);
     assert.throws(() => readAnswer(encodeStream(message, { ...options, label: utf8('green') }, 'request')), /label/);
-    const foreign = encodeStream(message, { ...options, label: utf8('green') }, 'answer');
+    const foreign = encodeStream(message, { ...options, label: utf8('green') }, 'response');
     if (ring) assert.throws(() => readAnswer(foreign), WireError, 'the label is part of what is sealed');
   }
 });
@@ -83,7 +83,7 @@ test('only the dialing side sends the label, as in memberlist; both sides authen
 test('pings, acks, user messages and refusals are decoded', () => {
   const ping = encodeMessage({ type: 'ping', seqNo: 3, node: 'a' });
   assert.deepEqual(read(ping, 2), { type: 'ping', seqNo: 3, node: 'a' });
-  assert.deepEqual(read(encodeRefusal('no'), 3), { type: 'error', error: 'no' });
+  assert.deepEqual(read(encodeRejection('no'), 3), { type: 'error', error: 'no' });
   const join = encodeMessage({ type: 'user', body: { type: 'join', lTime: 1, node: 'a' } });
   const user = new MsgpackWriter()
     .u8(8)

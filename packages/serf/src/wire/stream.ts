@@ -22,13 +22,13 @@ export type StreamMessage =
   | { readonly type: 'error'; readonly error: string };
 
 const maxSealedBytes = 20 * 1024 * 1024;
-const maxUnfoldedBytes = 40 * 1024 * 1024;
+const maxDecompressedBytes = 40 * 1024 * 1024;
 /** Maximum size of pings, acks and rejections. */
 const maxSmallBytes = 64 * 1024;
 const maxUserBytes = 20 * 1024 * 1024;
 
 /** The message of the dialing side, or the response. */
-export type StreamPart = 'request' | 'answer';
+export type StreamPart = 'request' | 'response';
 
 /** Encodes a message for a stream. */
 export function encodeStream(
@@ -50,7 +50,7 @@ export function encodeStream(
 }
 
 /** `0d` and the reason. */
-export function encodeRefusal(error: string): Uint8Array {
+export function encodeRejection(error: string): Uint8Array {
   return new MsgpackWriter().u8(MessageType.error).map(1).text('Error').text(error).copy();
 }
 
@@ -99,7 +99,7 @@ export class StreamReader {
     const { keyring, label } = this.#options;
     const all = this.#buffer.subarray(0, this.#length);
     if (all.length === 0) return undefined;
-    const bytes = this.#part === 'answer' && all[0] !== MessageType.label ? all : this.#unlabelled(all);
+    const bytes = this.#part === 'response' && all[0] !== MessageType.label ? all : this.#unlabelled(all);
     if (bytes === undefined) return undefined;
     if (bytes[0] === MessageType.encrypt) {
       if (keyring === undefined)
@@ -155,7 +155,7 @@ export class StreamReader {
 function readWhole(bytes: Uint8Array): StreamMessage {
   switch (bytes[0]) {
     case MessageType.compress: {
-      const { message } = decompressMessage(bytes, maxUnfoldedBytes);
+      const { message } = decompressMessage(bytes, maxDecompressedBytes);
       if (message[0] === MessageType.compress) throw new WireError('nested compression is not allowed');
       try {
         return readWhole(message);

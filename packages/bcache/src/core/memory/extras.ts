@@ -1,7 +1,7 @@
 // Stores the optional fields of entries in parallel arrays, like `slots.ts`. Every filled value has two of these
 // fields, and an object per entry would use more memory than the entry itself.
 //
-// Example: a fills k, and the filler takes 20 ms. The time of the filler and the dot are stored at the slot of k. As
+// Example: a fills k, and the filler takes 20 ms. The filler's duration and the dot are stored at the slot of k. As
 // long as no value has tags, the array of tags is empty.
 
 import { noTags } from '../record/change.js';

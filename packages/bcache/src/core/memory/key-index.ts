@@ -14,7 +14,7 @@ import type { Slots } from './slots.js';
  * and more for its chain. JavaScript cannot read the hash that V8 keeps with a string, so each call computes one. This
  * takes about a nanosecond for two characters, less than one cache miss.
  *
- * Users choose the keys. Therefore the seed is secret, and a key that would be further than `farthest` from its home
+ * Users choose the keys. Therefore the seed is secret, and a key that would be further than `maxProbes` from its home
  * bucket is stored in a `Map`.
  */
 export class KeyIndex {
@@ -23,7 +23,7 @@ export class KeyIndex {
   #table: Int32Array = new Int32Array(16);
   #mask = 15;
   #size = 0;
-  #far: Map<string, number> | undefined;
+  #overflow: Map<string, number> | undefined;
 
   constructor(slots: Slots, seed: number) {
     this.#slots = slots;
@@ -37,7 +37,7 @@ export class KeyIndex {
     const mask = this.#mask;
     const { pairs } = this.#slots;
     let at = hash & mask;
-    for (let steps = farthest; steps > 0; steps--) {
+    for (let steps = maxProbes; steps > 0; steps--) {
       const entry = table[at]!;
       if (entry === 0) break;
       if (((entry ^ hash) & hashBits) === 0) {
@@ -46,7 +46,7 @@ export class KeyIndex {
       }
       at = (at + 1) & mask;
     }
-    return this.#far === undefined ? -1 : (this.#far.get(key) ?? -1);
+    return this.#overflow === undefined ? -1 : (this.#overflow.get(key) ?? -1);
   }
 
   get size(): number {
@@ -55,7 +55,7 @@ export class KeyIndex {
 
   /** The slots of all keys at this moment. */
   slots(): number[] {
-    const slots = this.#far === undefined ? [] : [...this.#far.values()];
+    const slots = this.#overflow === undefined ? [] : [...this.#overflow.values()];
     for (const entry of this.#table) if (entry !== 0) slots.push((entry & slotBits) - 1);
     return slots;
   }
@@ -65,7 +65,7 @@ export class KeyIndex {
     if (++this.#size * 2 > this.#mask) this.#grow();
     const hash = hashOf(key, this.#seed);
     this.#slots.hashes[slot] = hash;
-    if (!this.#place(slot, hash)) this.#placeFar(key, slot);
+    if (!this.#place(slot, hash)) this.#placeInOverflow(key, slot);
   }
 
   remove(key: string, slot: number): void {
@@ -75,8 +75,8 @@ export class KeyIndex {
     const mask = this.#mask;
     let hole = hashes[slot]! & mask;
     for (let steps = 0; (table[hole]! & slotBits) !== slot + 1; steps++) {
-      if (steps === farthest || table[hole] === 0) {
-        this.#far?.delete(key);
+      if (steps === maxProbes || table[hole] === 0) {
+        this.#overflow?.delete(key);
         return;
       }
       hole = (hole + 1) & mask;
@@ -96,14 +96,14 @@ export class KeyIndex {
     this.#table = new Int32Array(16);
     this.#mask = 15;
     this.#size = 0;
-    this.#far = undefined;
+    this.#overflow = undefined;
   }
 
   #place(slot: number, hash: number): boolean {
     const table = this.#table;
     const mask = this.#mask;
     let at = hash & mask;
-    for (let steps = farthest; steps > 0; steps--) {
+    for (let steps = maxProbes; steps > 0; steps--) {
       if (table[at] === 0) {
         table[at] = (hash & hashBits) | (slot + 1);
         return true;
@@ -113,30 +113,30 @@ export class KeyIndex {
     return false;
   }
 
-  #placeFar(key: string, slot: number): void {
-    this.#far ??= new Map();
-    this.#far.set(key, slot);
+  #placeInOverflow(key: string, slot: number): void {
+    this.#overflow ??= new Map();
+    this.#overflow.set(key, slot);
   }
 
   #grow(): void {
     const old = this.#table;
-    const far = this.#far;
+    const overflow = this.#overflow;
     const { hashes, pairs } = this.#slots;
     this.#table = new Int32Array(old.length * 2);
     this.#mask = this.#table.length - 1;
-    this.#far = undefined;
+    this.#overflow = undefined;
     const place = (slot: number): void => {
-      if (!this.#place(slot, hashes[slot]!)) this.#placeFar(pairs[slot * 2] as string, slot);
+      if (!this.#place(slot, hashes[slot]!)) this.#placeInOverflow(pairs[slot * 2] as string, slot);
     };
     for (let at = 0; at < old.length; at++) if (old[at] !== 0) place((old[at]! & slotBits) - 1);
-    if (far !== undefined) for (const slot of far.values()) place(slot);
+    if (overflow !== undefined) for (const slot of overflow.values()) place(slot);
   }
 }
 
 const slotBits = 0xff_ffff;
 const hashBits = 0xff00_0000;
 /** Maximum probe distance. In a half-full table, one in 250,000 keys exceeds it. */
-const farthest = 64;
+const maxProbes = 64;
 
 /** A seeded 32-bit hash, two characters at a time: multiply, then fold the high half down. */
 function hashOf(key: string, seed: number): number {

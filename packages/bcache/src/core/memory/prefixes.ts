@@ -10,19 +10,19 @@ const maxRetired = 1_024;
 
 /** Deleted prefixes. A key finds its prefixes with one lookup for each length that occurs. */
 export class Prefixes {
-  readonly #held = new Set<string>();
+  readonly #prefixes = new Set<string>();
   /** Prefixes whose deletion is old. New nodes need them, because a hashed tombstone does not contain the prefix. */
   readonly retired: Map<string, Tombstone> = new Map();
   /** Number of prefixes of each length. */
   readonly #lengths = new Map<number, number>();
 
   get isEmpty(): boolean {
-    return this.#held.size === 0;
+    return this.#prefixes.size === 0;
   }
 
   add(prefix: string): void {
-    if (!this.#held.has(prefix)) this.#lengths.set(prefix.length, (this.#lengths.get(prefix.length) ?? 0) + 1);
-    this.#held.add(prefix);
+    if (!this.#prefixes.has(prefix)) this.#lengths.set(prefix.length, (this.#lengths.get(prefix.length) ?? 0) + 1);
+    this.#prefixes.add(prefix);
     this.retired.delete(prefix);
   }
 
@@ -34,7 +34,7 @@ export class Prefixes {
 
   delete(prefix: string): void {
     this.retired.delete(prefix);
-    if (!this.#held.delete(prefix)) return;
+    if (!this.#prefixes.delete(prefix)) return;
     const count = this.#lengths.get(prefix.length)! - 1;
     if (count === 0) this.#lengths.delete(prefix.length);
     else this.#lengths.set(prefix.length, count);
@@ -45,7 +45,7 @@ export class Prefixes {
     for (const length of this.#lengths.keys()) {
       if (length > key.length) continue;
       const prefix = key.slice(0, length);
-      if (this.#held.has(prefix) && matches(prefix)) return true;
+      if (this.#prefixes.has(prefix) && matches(prefix)) return true;
     }
     return false;
   }

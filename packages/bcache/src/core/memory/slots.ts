@@ -6,7 +6,7 @@
 /**
  * The fields that all entries have; `extras.ts` has the others.
  *
- * The time of a `get` is mostly memory access. It reads the key and the value, which are adjacent, and three arrays
+ * The cost of a `get` is mostly memory access. It reads the key and the value, which are adjacent, and three arrays
  * that are small enough for the CPU cache. Fields that only writes need are in other arrays. 53 bytes for each slot.
  */
 export class Slots {
@@ -31,8 +31,8 @@ export class Slots {
   capacity = 0;
   #limit: number;
   /** Slots from this one on were never used. */
-  #fresh = 0;
-  #free = -1;
+  #highWater = 0;
+  #firstFree = -1;
 
   constructor(limit: number) {
     this.#limit = limit;
@@ -41,7 +41,7 @@ export class Slots {
 
   /** All slots that were ever used are below this one. */
   get highWater(): number {
-    return this.#fresh;
+    return this.#highWater;
   }
 
   keyAt(slot: number): string | undefined {
@@ -54,16 +54,16 @@ export class Slots {
   }
 
   take(): number {
-    if (this.#free >= 0) {
-      const slot = this.#free;
-      this.#free = this.links[slot * 2]!;
+    if (this.#firstFree >= 0) {
+      const slot = this.#firstFree;
+      this.#firstFree = this.links[slot * 2]!;
       return slot;
     }
-    if (this.#fresh === this.capacity) {
+    if (this.#highWater === this.capacity) {
       if (this.capacity === this.#limit) throw new RangeError(`all ${this.#limit} slots are in use`);
       this.#resize(Math.min(this.#limit, this.capacity * 2));
     }
-    return this.#fresh++;
+    return this.#highWater++;
   }
 
   give(slot: number): void {
@@ -71,14 +71,14 @@ export class Slots {
     this.pairs[slot * 2 + 1] = undefined;
     this.marks[slot] = 0;
     this.deadlines[slot] = Infinity;
-    this.links[slot * 2] = this.#free;
-    this.#free = slot;
+    this.links[slot * 2] = this.#firstFree;
+    this.#firstFree = slot;
   }
 
   /** Frees all memory. No slot can be taken after this. */
   release(): void {
-    this.#fresh = 0;
-    this.#free = -1;
+    this.#highWater = 0;
+    this.#firstFree = -1;
     this.#resize(0);
   }
 

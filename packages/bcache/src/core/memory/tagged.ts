@@ -6,15 +6,15 @@ export class Tagged {
   readonly #byTag = new Map<string, number | Set<number>>();
 
   slots(tag: string): number[] {
-    const held = this.#byTag.get(tag);
-    return held === undefined ? [] : typeof held === 'number' ? [held] : [...held];
+    const slots = this.#byTag.get(tag);
+    return slots === undefined ? [] : typeof slots === 'number' ? [slots] : [...slots];
   }
 
   add(tag: string, slot: number): void {
-    const held = this.#byTag.get(tag);
-    if (held === undefined || held === slot) this.#byTag.set(tag, slot);
-    else if (typeof held === 'number') this.#byTag.set(tag, new Set([held, slot]));
-    else held.add(slot);
+    const slots = this.#byTag.get(tag);
+    if (slots === undefined || slots === slot) this.#byTag.set(tag, slot);
+    else if (typeof slots === 'number') this.#byTag.set(tag, new Set([slots, slot]));
+    else slots.add(slot);
   }
 
   clear(): void {
@@ -22,8 +22,8 @@ export class Tagged {
   }
 
   remove(tag: string, slot: number): void {
-    const held = this.#byTag.get(tag);
-    if (typeof held === 'object') held.delete(slot);
-    if (held === slot || (typeof held === 'object' && held.size === 0)) this.#byTag.delete(tag);
+    const slots = this.#byTag.get(tag);
+    if (typeof slots === 'object') slots.delete(slot);
+    if (slots === slot || (typeof slots === 'object' && slots.size === 0)) this.#byTag.delete(tag);
   }
 }

@@ -14,16 +14,16 @@ import { assert } from '@dcache/base';
  * (Kulkarni, Demirbas, Madappa, Avva, Leone: Logical Physical Clocks, OPODIS 2014; §6 for the packed form.)
  */
 const epochMs = 1_577_836_800_000;
-const perMs = 4096;
+const stampsPerMs = 4096;
 
 /** The smallest stamp of a millisecond. */
 export function stampOf(wallMs: number): number {
-  return Math.max(0, Math.floor(wallMs) - epochMs) * perMs;
+  return Math.max(0, Math.floor(wallMs) - epochMs) * stampsPerMs;
 }
 
 /** The millisecond of a stamp, since 1970. */
 export function msOf(stamp: number): number {
-  return Math.floor(stamp / perMs) + epochMs;
+  return Math.floor(stamp / stampsPerMs) + epochMs;
 }
 
 /** 2088-01-01. A later stamp is malformed: the 53 bits end in 2089. */
@@ -35,7 +35,7 @@ const latestStartMs = 3_471_292_800_000;
 /**
  * If the wall clock and the monotonic clock diverge by more than this between readings, the wall clock was adjusted.
  */
-export const settingMs = 250;
+export const clockStepMs = 250;
 
 /**
  * Time differences between nodes above this threshold indicate a wrong clock. Smaller differences may be network delay.
@@ -63,10 +63,10 @@ export class ClusterTime {
   advance(wallMs: number, monotonicMs: number): void {
     if (this.#monotonicMs < 0) this.#offsetMs = Math.min(Math.max(wallMs, epochMs), latestStartMs) - wallMs;
     else {
-      const setByMs = wallMs - this.#wallMs - (monotonicMs - this.#monotonicMs);
+      const stepMs = wallMs - this.#wallMs - (monotonicMs - this.#monotonicMs);
       // Keep the offset in whole milliseconds, like the wall clock. Otherwise, deadlines in cluster time would be
       // rounded.
-      if (Math.abs(setByMs) > settingMs) this.#offsetMs -= Math.round(setByMs);
+      if (Math.abs(stepMs) > clockStepMs) this.#offsetMs -= Math.round(stepMs);
     }
     this.#wallMs = wallMs;
     this.#monotonicMs = monotonicMs;

@@ -47,7 +47,7 @@ export function mergeCounters(a: Counter, b: Counter): Counter {
     const known = parts.get(id);
     if (known === undefined || isLater(part, known)) parts.set(id, part);
   }
-  return above(higherFloor(a.floor, b.floor), parts);
+  return withFloor(higherFloor(a.floor, b.floor), parts);
 }
 
 export function higherFloor(a: Floor, b: Floor): Floor {
@@ -57,7 +57,7 @@ export function higherFloor(a: Floor, b: Floor): Floor {
 /** Applies a deletion to a counter, which removes the parts that started before it. */
 export function cutCounter(counter: Counter, floor: Floor): Counter {
   const higher = higherFloor(counter.floor, floor);
-  return higher === counter.floor ? counter : above(higher, counter.parts);
+  return higher === counter.floor ? counter : withFloor(higher, counter.parts);
 }
 
 /** Returns the counter with `by` added to a part. Creates the part if necessary. */
@@ -114,7 +114,7 @@ export function partId(stamp: number, rank: number): string {
   return `${stamp.toString(36)}.${rank.toString(36)}`;
 }
 
-function above(floor: Floor, all: ReadonlyMap<string, Part>): Counter {
+function withFloor(floor: Floor, all: ReadonlyMap<string, Part>): Counter {
   // For a number that was set, `changed` is the stamp plus the rank.
   const isAbove = ([id, { born, changed }]: [string, Part]): boolean =>
     born > floor.stamp || (born === floor.stamp && (!isSet(id) || changed - born >= floor.rank));
@@ -143,10 +143,10 @@ export function isOwnTag(tag: string): boolean {
 export function writeCounter({ floor, parts }: Counter, tags: readonly string[]): string[] {
   const partTags = Array.from(parts, ([id, { born, changed, amount, expiresAtMs }]) =>
     // `join` and `concat` return compact copies. Template literals and `push` would double the memory of a counter.
-    [partMark + id, text(born), text(changed - born), amount, text(expiresAtMs)].join(':'),
+    [partMark + id, toBase36(born), toBase36(changed - born), amount, toBase36(expiresAtMs)].join(':'),
   );
-  const floorTags = floor.rank === 0 ? [] : [rankMark + text(floor.rank)];
-  return tags.filter(isOwnTag).concat(partTags, floorTags, floorMark + text(floor.stamp));
+  const floorTags = floor.rank === 0 ? [] : [rankMark + toBase36(floor.rank)];
+  return tags.filter(isOwnTag).concat(partTags, floorTags, floorMark + toBase36(floor.stamp));
 }
 
 /** Reads what `writeCounter` wrote. Throws a `BytesError` for anything else. */
@@ -172,12 +172,12 @@ export function readCounter(tags: readonly string[]): Counter {
   return { floor: { stamp: floor, rank }, parts };
 }
 
-function text(integer: number): string {
+function toBase36(integer: number): string {
   return Math.ceil(integer).toString(36);
 }
 
-function integer(written: string | undefined, tag: string): number {
-  const value = written === undefined ? -1 : Number.parseInt(written, 36);
+function integer(digits: string | undefined, tag: string): number {
+  const value = digits === undefined ? -1 : Number.parseInt(digits, 36);
   if (!Number.isSafeInteger(value) || value < 0) throw invalidPartError(tag);
   return value;
 }

@@ -1,5 +1,5 @@
 import { type Change, maxTags } from './change.js';
-import { msOf, settingMs } from './cluster-time.js';
+import { clockStepMs, msOf } from './cluster-time.js';
 import { isCounter, lastBirthOf, readCounter, writeCounter } from './counter.js';
 
 const maxRemembered = 64;
@@ -23,11 +23,11 @@ export class Suspensions {
    * Returns how much time cluster time has missed since the record's TTL started, or 0 if a peer has since corrected
    * it.
    */
-  missedMs({ tags, dot }: Change, presentOffsetMs: number): number {
+  missedMs({ tags, dot }: Change, currentOffsetMs: number): number {
     if (this.#all.length === 0) return 0;
     const begun = isCounter(tags) ? lastBirthOf(readCounter(tags)) || dot : dot;
-    const missedMs = (this.#all.find(({ stamp }) => begun <= stamp)?.offsetMs ?? presentOffsetMs) - presentOffsetMs;
-    return missedMs > settingMs ? Math.round(missedMs) : 0;
+    const missedMs = (this.#all.find(({ stamp }) => begun <= stamp)?.offsetMs ?? currentOffsetMs) - currentOffsetMs;
+    return missedMs > clockStepMs ? Math.round(missedMs) : 0;
   }
 }
 
@@ -41,7 +41,7 @@ export class Suspensions {
 const lagMark = '\0lag:';
 
 export function withLag(record: Change, lagMs: number): Change {
-  if (record.expiresAtMs === 0 || lagMs <= settingMs || record.tags.length >= maxTags) return record;
+  if (record.expiresAtMs === 0 || lagMs <= clockStepMs || record.tags.length >= maxTags) return record;
   return { ...record, tags: [lagMark + Math.round(lagMs), ...record.tags] };
 }
 
@@ -54,13 +54,13 @@ export function withoutLag(record: Change, lagMs: number, nowMs: number): Change
   if (!mark?.startsWith(lagMark)) return undefined;
   // If the writer's clock was wrong, a value still gets no more than its whole TTL.
   const shiftMs = Math.round(Math.min(Number(mark.slice(lagMark.length)) - lagMs, nowMs - msOf(record.dot)));
-  return Math.abs(shiftMs) > settingMs ? shifted({ ...record, tags }, shiftMs) : { ...record, tags };
+  return Math.abs(shiftMs) > clockStepMs ? shifted({ ...record, tags }, shiftMs) : { ...record, tags };
 }
 
 /** Moves all expiry times of a record. */
 export function shifted(record: Change, shiftMs: number): Change {
-  const moved = <Timed extends { readonly expiresAtMs: number }>(one: Timed): Timed =>
-    one.expiresAtMs === 0 ? one : { ...one, expiresAtMs: Math.max(1, one.expiresAtMs + shiftMs) };
+  const moved = <Timed extends { readonly expiresAtMs: number }>(timed: Timed): Timed =>
+    timed.expiresAtMs === 0 ? timed : { ...timed, expiresAtMs: Math.max(1, timed.expiresAtMs + shiftMs) };
   if (!isCounter(record.tags)) return moved(record);
   const counter = readCounter(record.tags);
   const parts = new Map(Array.from(counter.parts, ([id, part]) => [id, moved(part)]));

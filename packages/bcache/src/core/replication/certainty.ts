@@ -56,7 +56,7 @@ class Unseen {
   /** For each origin, the last update that the peer has seen, or that was read. */
   readonly #done: Map<string, LastPosition>;
   readonly #except: string | undefined;
-  #read = 0;
+  #readCount = 0;
 
   constructor(entries: readonly PositionEntry[], except: string | undefined) {
     this.#done = new Map(entries.map((entry) => [entry.origin, entry]));
@@ -75,9 +75,9 @@ class Unseen {
     // Add this node's pending updates to the log first.
     flush(context);
     for (const [origin, { dot }] of context.positions.last())
-      if (dot > (this.#done.get(origin)?.dot ?? 0)) this.#miss(dot);
+      if (dot > (this.#done.get(origin)?.dot ?? 0)) this.#markUnreadable(dot);
     for (const [origin, dot] of context.positions.ahead())
-      if (origin !== this.#except && dot > (this.#done.get(origin)?.dot ?? 0)) this.#miss(dot);
+      if (origin !== this.#except && dot > (this.#done.get(origin)?.dot ?? 0)) this.#markUnreadable(dot);
     for (const position of context.positions.all())
       if (position.origin !== this.#except) this.#add(context.log, position);
   }
@@ -85,28 +85,28 @@ class Unseen {
   #add(log: UpdateLog, { origin, seen, latest, dot, early }: Position): void {
     const done = this.#done.get(origin) ?? { seen: 0, dot: 0 };
     if (early.size === 0 && dot <= done.dot) return;
-    this.#read += Math.max(0, latest - done.seen);
-    if (this.#read > maxRead) {
-      this.#miss(Infinity);
+    this.#readCount += Math.max(0, latest - done.seen);
+    if (this.#readCount > maxRead) {
+      this.#markUnreadable(Infinity);
       return;
     }
-    const found = new Set<number>();
+    const logged = new Set<number>();
     for (const batch of log.range(origin, done.seen + 1, latest, Infinity)) {
       let sequence = batch.first - 1;
       for (const change of changesOf(batch)) {
         if (++sequence <= done.seen) continue;
-        found.add(sequence);
+        logged.add(sequence);
         this.#hashes.add(hashOf(change));
         const prefix = change.kind === ChangeKind.invalidate ? prefixOf(change.key) : undefined;
         if (prefix !== undefined) this.#prefixes.add(prefix);
       }
     }
     for (let sequence = done.seen + 1; sequence <= latest; sequence++)
-      if (!found.has(sequence)) this.#miss(sequence <= seen ? dot : (early.get(sequence) ?? 0));
+      if (!logged.has(sequence)) this.#markUnreadable(sequence <= seen ? dot : (early.get(sequence) ?? 0));
     if (dot > done.dot) this.#done.set(origin, { seen, dot });
   }
 
-  #miss(dot: number): void {
+  #markUnreadable(dot: number): void {
     this.unknownUpTo = Math.max(this.unknownUpTo, dot);
   }
 }
@@ -121,9 +121,9 @@ export function dotSharedWith(context: ReplicatorContext, entries: readonly Posi
   flush(context);
   const ofPeer = new Map<string, LastPosition>(entries.map((entry) => [entry.origin, entry]));
   const { positions, log } = context;
-  const living = Array.from(positions.all(), ({ origin, latest }) => [origin, { seen: latest }] as const);
+  const live = Array.from(positions.all(), ({ origin, latest }) => [origin, { seen: latest }] as const);
   let shared = Infinity;
-  for (const [origin, own] of [...living, ...positions.last()]) {
+  for (const [origin, own] of [...live, ...positions.last()]) {
     const { seen, dot } = ofPeer.get(origin) ?? { seen: 0, dot: 0 };
     if (own.seen <= seen) continue;
     const [batch] = log.range(origin, seen + 1, seen + 1, Infinity);

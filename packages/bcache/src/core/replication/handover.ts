@@ -8,8 +8,8 @@ import { covers } from './positions.js';
 import { requestAllPositions } from './send.js';
 
 export function beginHandover(context: ReplicatorContext): void {
-  const living = Array.from(context.positions.all(), ({ origin, seen, dot }) => ({ origin, seen, dot, reach: 0 }));
-  context.handover = living;
+  const live = Array.from(context.positions.all(), ({ origin, seen, dot }) => ({ origin, seen, dot, reach: 0 }));
+  context.handover = live;
   // A peer may have crashed since its last report.
   for (const [peer, { status }] of context.peerReports)
     if (status?.isClosing !== true) context.peerReports.delete(peer);
@@ -23,11 +23,11 @@ export function beginHandover(context: ReplicatorContext): void {
 export function isHandedOver(context: ReplicatorContext): boolean {
   if (context.store.entries.size === 0) return true;
   // A stale node sends no updates until it has received a full state.
-  const hasTaken = (report: PeerReport | undefined): boolean =>
+  const hasData = (report: PeerReport | undefined): boolean =>
     !context.isStale && report?.isSource === true && covers(report.entries, context.handover ?? []);
   const staying = context.peers
     .map((peer) => context.peerReports.get(peer))
     .filter((report) => report?.status?.isClosing !== true);
-  if (staying.some((report) => hasTaken(report) && report?.status?.isPartial === false)) return true;
-  return !context.isSearching && staying.every(hasTaken);
+  if (staying.some((report) => hasData(report) && report?.status?.isPartial === false)) return true;
+  return !context.isSearching && staying.every(hasData);
 }

@@ -77,17 +77,17 @@ export class UpdateLog {
    */
   range(origin: string, from: number, to: number, maxBytes: number): Batch[] {
     const batches = this.#origins.get(origin)?.batches ?? new BatchList();
-    const found: Batch[] = [];
+    const result: Batch[] = [];
     let bytes = 0;
     for (let at = Math.max(0, indexFrom(batches, from) - 1); at < batches.length; at++) {
       const batch = batches.at(at)!;
       if (batch.first > to) break;
       if (batch.first + batch.count <= from) continue;
-      if (found.length > 0 && bytes + batch.bytes.length > maxBytes) break;
-      found.push(batch);
+      if (result.length > 0 && bytes + batch.bytes.length > maxBytes) break;
+      result.push(batch);
       bytes += batch.bytes.length;
     }
-    return found;
+    return result;
   }
 
   /** Frees all memory. */

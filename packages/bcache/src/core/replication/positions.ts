@@ -82,12 +82,12 @@ export class Positions {
 
   /** The number of updates of an origin that this node has seen. */
   seen(origin: string): number {
-    return this.#of(origin)?.seen ?? 0;
+    return this.#find(origin)?.seen ?? 0;
   }
 
   /** Whether this node has seen the record that `origin` issued at `dot`. */
   hasSeen(origin: string, dot: number): boolean {
-    return dot <= (this.#of(origin)?.dot ?? 0);
+    return dot <= (this.#find(origin)?.dot ?? 0);
   }
 
   /** Whether this node has missed updates from a departed origin, given a peer's final position for it. */
@@ -113,7 +113,7 @@ export class Positions {
    */
   receivedOutOfSequence(origin: string, dot: number): void {
     this.cameAhead(origin, dot);
-    if (this.#of(origin) !== undefined && !this.hasSeen(origin, dot)) this.get(origin).hasOutOfSequence = true;
+    if (this.#find(origin) !== undefined && !this.hasSeen(origin, dot)) this.get(origin).hasOutOfSequence = true;
   }
 
   /** A record was merged without its update: from a full state, with a lease, or from the second tier. */
@@ -162,7 +162,7 @@ export class Positions {
   /** Like `raise`, for a departed origin. */
   raiseLast(origin: string, seen: number, dot: number): void {
     if (this.#table.has(origin)) this.raise(origin, seen, dot);
-    else if (seen > this.seen(origin)) this.#keep(origin, { seen, dot });
+    else if (seen > this.seen(origin)) this.#rememberLast(origin, { seen, dot });
   }
 
   /** No longer counts the updates above a gap as seen. */
@@ -176,20 +176,24 @@ export class Positions {
     const { origin, seen, dot } = position;
     this.dropEarly(position);
     this.#table.delete(origin);
-    this.#keep(origin, { seen, dot });
+    this.#rememberLast(origin, { seen, dot });
   }
 
-  #of(origin: string): LastPosition | undefined {
+  #find(origin: string): LastPosition | undefined {
     return this.#table.get(origin) ?? this.#last.get(origin);
   }
 
   /** If the list is full, the origin that wrote longest ago is dropped, so that all nodes drop the same. */
-  #keep(origin: string, last: LastPosition): void {
+  #rememberLast(origin: string, last: LastPosition): void {
     this.#last.set(origin, last);
     if (this.#last.size <= this.#maxLast) return;
     let oldest = '';
     let lowestDot = Infinity;
-    for (const [name, { dot }] of this.#last) if (dot < lowestDot) [oldest, lowestDot] = [name, dot];
+    for (const [name, { dot }] of this.#last)
+      if (dot < lowestDot) {
+        oldest = name;
+        lowestDot = dot;
+      }
     this.#last.delete(oldest);
     this.#droppedDot = Math.max(this.#droppedDot, lowestDot);
   }

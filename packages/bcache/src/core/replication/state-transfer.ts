@@ -16,7 +16,7 @@ import { type Message, type MessageType, type PositionEntry, statusOf } from './
 const chunkBytes = 64 * 1024;
 const chunkRecords = 1024;
 /** Chunks that are sent before the receiver has to ask for more. */
-const window = 8;
+const windowChunks = 8;
 const maxOrigins = 100_000;
 
 const part = { change: 0, hashedTombstone: 1 } as const;
@@ -35,7 +35,7 @@ export class StateDonor {
   readonly #records: Iterator<Change>;
   readonly #hashedTombstones: Iterator<HashedTombstone>;
   readonly #origins = new Map<string, number>();
-  #credit = window;
+  #credit = windowChunks;
   /** Number of the next chunk. `stateBegin` has the number 0. */
   index = 1;
   /** Monotonic time of the receiver's last message. */
@@ -132,7 +132,7 @@ export class StateReceiver {
 
   /** Buffers a part, and yields all parts that can now be processed in order. */
   *due(index: number, part: StatePart): Generator<StatePart> {
-    if (index < this.#next || index > this.#next + window + 1) return;
+    if (index < this.#next || index > this.#next + windowChunks + 1) return;
     this.#early.set(index, part);
     for (;;) {
       const next = this.#early.get(this.#next);
@@ -155,26 +155,26 @@ export class StateReceiver {
     for (const slot of entries.all()) this.#unseenSlots[slot] = 1;
   }
 
-  /** Passes each record of a chunk to `take`, and each hashed tombstone to `takeTombstone`. */
-  read(body: Uint8Array, take: (change: Change) => void, takeTombstone: (tombstone: HashedTombstone) => void): void {
+  /** Passes each record of a chunk to `onRecord`, and each hashed tombstone to `onTombstone`. */
+  read(body: Uint8Array, onRecord: (change: Change) => void, onTombstone: (tombstone: HashedTombstone) => void): void {
     const reader = new ByteReader(body);
     while (reader.remaining > 0) {
       const kind = reader.u8();
       if (kind === part.hashedTombstone) {
-        takeTombstone(readTombstone(reader));
+        onTombstone(readTombstone(reader));
         this.#hasNewTombstones = true;
       } else if (kind === part.change) {
         this.#applyTombstones();
         const origin = this.#readOrigin(reader);
         const change = readChange(reader, { dot: 0, space: undefined }, origin);
         this.records++;
-        take(change);
-        this.#name(change);
+        onRecord(change);
+        this.#markSeen(change);
       } else throw new BytesError(`state transfer contains unknown part kind ${kind}`);
     }
   }
 
-  #name({ space, key }: Change): void {
+  #markSeen({ space, key }: Change): void {
     if (this.#store === undefined || this.#unseenSlots.length === 0) return;
     const slot = this.#store.space(space).index.find(key);
     if (slot >= 0 && slot < this.#unseenSlots.length) this.#unseenSlots[slot] = 0;

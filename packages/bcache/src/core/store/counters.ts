@@ -8,7 +8,7 @@ import { keyHash } from '../deletions/hashed-tombstones.js';
 import type { Entries } from '../memory/entries.js';
 import type { Space } from '../memory/space.js';
 import type { Change } from '../record/change.js';
-import { settingMs } from '../record/cluster-time.js';
+import { clockStepMs } from '../record/cluster-time.js';
 import {
   type Counter,
   cutCounter,
@@ -82,7 +82,7 @@ export class Counters {
    * not continue after its deadline.
    */
   #nowMs(offsetMs: number = this.#options.clusterOffset()): number {
-    return Math.ceil(this.#options.now() + offsetMs - inexactMs);
+    return Math.ceil(this.#options.now() + offsetMs - epsilonMs);
   }
 
   /**
@@ -91,14 +91,14 @@ export class Counters {
    * suspension. The entry's deadline predates the suspension, and reveals the earlier offset.
    */
   #offsetAt(slot: number, counter: Counter): number {
-    const presentMs = this.#options.clusterOffset();
+    const currentMs = this.#options.clusterOffset();
     const earlierMs = endsOf(counter).firstMs - this.#options.entries.deadlineAt(slot);
-    return earlierMs > presentMs + settingMs ? earlierMs : presentMs;
+    return earlierMs > currentMs + clockStepMs ? earlierMs : currentMs;
   }
 
   /** The counter in a slot, without the parts that have expired during a suspension. */
   #stateAt(slot: number): Counter {
-    const counter = stateOf(this.#at(slot));
+    const counter = stateOf(this.#entryAt(slot));
     const offsetMs = this.#offsetAt(slot, counter);
     return offsetMs > this.#options.clusterOffset() ? freshCounter(counter, this.#nowMs(offsetMs)) : counter;
   }
@@ -112,10 +112,10 @@ export class Counters {
     if (firstMs === 0) return Number.POSITIVE_INFINITY;
     const { entries, clusterOffset } = this.#options;
     const deadlineMs = exactOrBefore(firstMs - clusterOffset());
-    if (slot < 0 || entries.deadlineAt(slot) >= deadlineMs - settingMs) return deadlineMs;
+    if (slot < 0 || entries.deadlineAt(slot) >= deadlineMs - clockStepMs) return deadlineMs;
     // The deadline would be extended. That is correct for a new window, but not for a window that started before a
     // suspension.
-    const old = stateOf(this.#at(slot));
+    const old = stateOf(this.#entryAt(slot));
     const isOld = [...counter.parts].some(([id, { expiresAtMs }]) => expiresAtMs === firstMs && old.parts.has(id));
     return isOld ? exactOrBefore(firstMs - this.#offsetAt(slot, old)) : deadlineMs;
   }
@@ -126,7 +126,7 @@ export class Counters {
 
   /** The last deletion that the counter in a slot contains. */
   floorAt(slot: number): Floor {
-    return stateOf(this.#at(slot)).floor;
+    return stateOf(this.#entryAt(slot)).floor;
   }
 
   /**
@@ -136,16 +136,16 @@ export class Counters {
   read(space: Space, key: string): State | undefined {
     const { entries } = this.#options;
     const slot = entries.findFresh(space, key);
-    const held = slot < 0 ? undefined : this.#at(slot);
-    if (held?.value !== undefined && typeof held.value !== 'number') return undefined;
-    const tags = (held?.tags ?? []).filter(isOwnTag);
-    const state = held === undefined ? noCounter : stateOf(held);
+    const current = slot < 0 ? undefined : this.#entryAt(slot);
+    if (current?.value !== undefined && typeof current.value !== 'number') return undefined;
+    const tags = (current?.tags ?? []).filter(isOwnTag);
+    const state = current === undefined ? noCounter : stateOf(current);
     const expired = slot < 0 ? entries.find(space, key) : -1;
     let floor = this.#options.deletions.floorOf(space, key, tags);
     // An expired entry that is still stored records the last deletion.
     if (expired >= 0) floor = higherFloor(floor, this.floorAt(expired));
     const counter = freshCounter(cutCounter(state, floor), this.#nowMs());
-    return { counter, stamp: held?.stamp ?? 0, tags, begun: entries.begunAt(slot) };
+    return { counter, stamp: current?.stamp ?? 0, tags, begun: entries.begunAt(slot) };
   }
 
   /** Stores a counter that this process has changed. It began its part at the stamp `begun`. */
@@ -171,12 +171,12 @@ export class Counters {
       this.#write(space, change.key, incoming, fresh, 0, change);
       return 'merged';
     }
-    const held = this.#at(slot);
-    const order = compareVersions(incoming, held);
-    const heldState = this.#stateAt(slot);
-    const merged = mergeCounters(state, heldState);
+    const current = this.#entryAt(slot);
+    const order = compareVersions(incoming, current);
+    const currentState = this.#stateAt(slot);
+    const merged = mergeCounters(state, currentState);
     // The record adds nothing, for example because its increments predate the value that was set.
-    if (isSame(merged, heldState)) return 'late';
+    if (isSame(merged, currentState)) return 'late';
     if (isPlain && isSame(merged, state)) return 'replace';
     const fresh = this.#fresh(space, change.key, merged);
     if (fresh.parts.size === 0) {
@@ -185,7 +185,7 @@ export class Counters {
       this.#keepFloor(space, change.key, merged.floor);
       return 'late';
     }
-    const version = { ...(order > 0 ? incoming : held), tags: [...new Set([...incoming.tags, ...held.tags])] };
+    const version = { ...(order > 0 ? incoming : current), tags: [...new Set([...incoming.tags, ...current.tags])] };
     this.#write(space, change.key, version, fresh, entries.begunAt(slot), change);
     return 'merged';
   }
@@ -210,7 +210,7 @@ export class Counters {
     const { entries } = this.#options;
     const space = entries.spaceAt(slot);
     const key = entries.slots.keyAt(slot)!;
-    const counter = stateOf(this.#at(slot));
+    const counter = stateOf(this.#entryAt(slot));
     this.#keepFloor(space, key, counter.floor);
     this.#keepCounts(space, key, counter);
   }
@@ -228,18 +228,18 @@ export class Counters {
   renew(slot: number): boolean {
     const { entries } = this.#options;
     if (!this.has(slot)) return false;
-    const held = this.#at(slot);
+    const current = this.#entryAt(slot);
     const key = entries.slots.keyAt(slot)!;
     const counter = this.#fresh(entries.spaceAt(slot), key, this.#stateAt(slot));
     if (counter.parts.size === 0) return false;
-    entries.put(entries.spaceAt(slot), key, this.#putOf(held, counter, entries.begunAt(slot), key, slot));
+    entries.put(entries.spaceAt(slot), key, this.#putOf(current, counter, entries.begunAt(slot), key, slot));
     return true;
   }
 
   /** Removes the parts that are older than a deletion. False if nothing remains. */
   cut(space: Space, slot: number, floor: Floor): boolean {
     const { entries } = this.#options;
-    const held = this.#at(slot);
+    const current = this.#entryAt(slot);
     const counter = this.#fresh(space, entries.slots.keyAt(slot)!, cutCounter(this.#stateAt(slot), floor));
     if (counter.parts.size === 0) {
       // Remember the deletion that the counter recorded.
@@ -247,7 +247,7 @@ export class Counters {
       // The version of the entry is not kept: writes between the deletion and the counter's last change can still
       // arrive.
       entries.remove(slot, 'delete', false);
-    } else this.#write(space, entries.slots.keyAt(slot)!, held, counter, entries.begunAt(slot), undefined);
+    } else this.#write(space, entries.slots.keyAt(slot)!, current, counter, entries.begunAt(slot), undefined);
     return counter.parts.size > 0;
   }
 
@@ -285,28 +285,28 @@ export class Counters {
     };
   }
 
-  #at(slot: number): Mergeable {
+  #entryAt(slot: number): Mergeable {
     const { entries, clusterOffset } = this.#options;
     const deadlineMs = entries.deadlineAt(slot);
     const { tags } = entries.extraAt(slot);
-    const isEndless = deadlineMs === Number.POSITIVE_INFINITY || isCounter(tags);
+    const hasNoExpiry = deadlineMs === Number.POSITIVE_INFINITY || isCounter(tags);
     return {
       ...entries.versionAt(slot),
       tags,
       // Each part of a counter has its own expiry time.
-      expiresAtMs: isEndless ? 0 : Math.max(1, Math.round(deadlineMs + clusterOffset())),
+      expiresAtMs: hasNoExpiry ? 0 : Math.max(1, Math.round(deadlineMs + clusterOffset())),
       value: entries.storedAt(slot).value,
     };
   }
 }
 
 /** Upper bound on the floating-point error of arithmetic on Unix times in milliseconds. */
-const inexactMs = 2 ** -10;
+const epsilonMs = 2 ** -10;
 
 /** Compensates for floating-point error, so that a deadline is never later than its exact value. */
 function exactOrBefore(ms: number): number {
   const whole = Math.round(ms);
-  return Math.abs(ms - whole) < inexactMs ? whole : ms - inexactMs;
+  return Math.abs(ms - whole) < epsilonMs ? whole : ms - epsilonMs;
 }
 
 /**

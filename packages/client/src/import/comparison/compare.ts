@@ -1,6 +1,6 @@
 import { type KeyHead, PayloadError, ServerError, type ServerReply, visitDump } from '@dcache/protocol';
 import { librariesIn } from '../../redis/wire.js';
-import { amount, lossText, type Report } from '../report/report.js';
+import { formatCount, lossText, type Report } from '../report/report.js';
 import type { Target } from '../target/target.js';
 import { Digest } from './digest.js';
 import { type LargeValue, readLarge } from './large-values.js';
@@ -27,16 +27,16 @@ export function newDigest(target: Pick<Target, 'nowMs'>): Digest {
 /** Compares keys with the target. Returns each key's difference, or undefined if it is equal. */
 export async function differences(target: Target, keys: readonly Expected[]): Promise<(string | undefined)[]> {
   const faults: (string | undefined)[] = [];
-  for (const some of requestsOf(keys)) {
-    const commands = some.flatMap((one) => [
-      [isLarge(one) ? 'EXISTS' : 'DUMP', one.key],
-      ['PEXPIRETIME', one.key],
+  for (const batch of requestsOf(keys)) {
+    const commands = batch.flatMap((expected) => [
+      [isLarge(expected) ? 'EXISTS' : 'DUMP', expected.key],
+      ['PEXPIRETIME', expected.key],
     ]);
-    const replies = await target.read(some[0]!.database, commands);
-    for (const [at, one] of some.entries()) {
+    const replies = await target.read(batch[0]!.database, commands);
+    for (const [at, expected] of batch.entries()) {
       const reply = replies[2 * at]!;
-      const found = reply === 1 ? await digestOfLarge(target, one) : digestOf(reply, one.digest);
-      faults.push(differenceOf(one, found, Number(replies[2 * at + 1]), target));
+      const actual = reply === 1 ? await digestOfLarge(target, expected) : digestOf(reply, expected.digest);
+      faults.push(differenceOf(expected, actual, Number(replies[2 * at + 1]), target));
     }
   }
   return faults;
@@ -49,11 +49,11 @@ export async function compareLibraries(
   report: Report,
 ): Promise<void> {
   if (expected.size === 0) return;
-  for (const found of (await target.askShards(['FUNCTION', 'LIST', 'WITHCODE'])).map(librariesIn))
+  for (const actual of (await target.sendToShards(['FUNCTION', 'LIST', 'WITHCODE'])).map(librariesIn))
     for (const [name, code] of expected)
-      if (Buffer.compare(code, found.get(name) ?? new Uint8Array()) !== 0)
+      if (Buffer.compare(code, actual.get(name) ?? new Uint8Array()) !== 0)
         report.problems.add(
-          `the library ${name} ${found.has(name) ? 'differs' : 'is missing'} in ${target.direction.product}`,
+          `the library ${name} ${actual.has(name) ? 'differs' : 'is missing'} in ${target.direction.product}`,
         );
 }
 
@@ -67,10 +67,10 @@ export function isPermanent({ expiresAtMs, digest }: Expected): boolean {
  * repaired.
  */
 export async function confirmTarget(target: Target, report: Report, losses: number): Promise<void> {
-  const missing = report.lasting - (await target.size('lasting'));
+  const missing = report.permanentKeys - (await target.size('permanent'));
   if (missing > 0 && report.isComplete)
     report.problems.add(
-      `${amount(missing, 'key')} disappeared from ${target.direction.target} during the comparison; keep clients disconnected until it finishes`,
+      `${formatCount(missing, 'key')} disappeared from ${target.direction.target} during the comparison; keep clients disconnected until it finishes`,
     );
   await target.check();
   if (target.losses > losses)
@@ -82,7 +82,7 @@ function isLarge({ digest }: Expected): boolean {
 }
 
 function* requestsOf(keys: readonly Expected[]): Generator<readonly Expected[]> {
-  for (let [start, end] = [0, 0]; start < keys.length; start = end) {
+  for (let start = 0, end = 0; start < keys.length; start = end) {
     const isFull = (bytes: number): boolean => bytes > largeBytes || end - start === maxRequestKeys;
     for (let bytes = 0; keys[end]?.database === keys[start]!.database && !isFull(bytes); end++)
       bytes += keys[end]!.digest.bytes;
@@ -90,8 +90,11 @@ function* requestsOf(keys: readonly Expected[]): Generator<readonly Expected[]> 
   }
 }
 
-async function digestOfLarge(target: Target, { database, key, digest: like }: Expected): Promise<Digest | Error> {
-  const { type, items, bytes, hasTimedFields, horizonMs } = like;
+async function digestOfLarge(
+  target: Target,
+  { database, key, digest: expectedDigest }: Expected,
+): Promise<Digest | Error> {
+  const { type, items, bytes, hasTimedFields, horizonMs } = expectedDigest;
   const send: LargeValue['send'] = async (args) => (await target.read(database, [args]))[0]!;
   const digest = new Digest(horizonMs);
   for await (const part of readLarge({
@@ -109,9 +112,9 @@ async function digestOfLarge(target: Target, { database, key, digest: like }: Ex
   return digest;
 }
 
-function digestOf(dump: ServerReply, like: Digest): Digest | Error | ServerError {
+function digestOf(dump: ServerReply, expectedDigest: Digest): Digest | Error | ServerError {
   if (dump instanceof ServerError) return dump;
-  const digest = new Digest(like.horizonMs);
+  const digest = new Digest(expectedDigest.horizonMs);
   try {
     const isIntact = !(dump instanceof Uint8Array) || visitDump(dump, (part) => digest.add(part));
     return isIntact ? digest : new Error('checksum mismatch');
@@ -121,20 +124,20 @@ function digestOf(dump: ServerReply, like: Digest): Digest | Error | ServerError
   }
 }
 
-/** `time` is the reply to `PEXPIRETIME`. */
+/** `actualExpiry` is the reply to `PEXPIRETIME`. */
 function differenceOf(
   { digest, expiresAtMs }: Expected,
-  found: Digest | Error | ServerError,
-  time: number,
+  actual: Digest | Error | ServerError,
+  actualExpiry: number,
   target: Target,
 ): string | undefined {
   const soonMs = target.nowMs + toleranceMs;
-  const endsSoon = (timeMs: number): boolean => timeMs > 0 && timeMs < soonMs;
-  const isGone = time === -2 || endsSoon(time);
-  if (isGone && (endsSoon(expiresAtMs) || digest.items === 0)) return undefined;
-  if (time === -2) return `it is missing in ${target.direction.product}`;
-  if (!(found instanceof Digest)) return `it cannot be compared: ${found.message}`;
-  if (found.text !== digest.text) return 'its value differs';
-  const isSame = digest.items === 0 || Math.abs(Math.max(0, time) - expiresAtMs) <= toleranceMs;
+  const expiresSoon = (timeMs: number): boolean => timeMs > 0 && timeMs < soonMs;
+  const isGone = actualExpiry === -2 || expiresSoon(actualExpiry);
+  if (isGone && (expiresSoon(expiresAtMs) || digest.items === 0)) return undefined;
+  if (actualExpiry === -2) return `it is missing in ${target.direction.product}`;
+  if (!(actual instanceof Digest)) return `it cannot be compared: ${actual.message}`;
+  if (actual.text !== digest.text) return 'its value differs';
+  const isSame = digest.items === 0 || Math.abs(Math.max(0, actualExpiry) - expiresAtMs) <= toleranceMs;
   return isSame ? undefined : 'its expiry time differs';
 }

@@ -7,7 +7,7 @@ const scoreWords = new Int32Array(score.buffer);
 const itemBytes = 32;
 
 /**
- * A checksum of 64 bits that is the same for equal values in any encoding. It is the sum of the hashes of the items, so
+ * A 64-bit checksum that is the same for equal values in any encoding. It is the sum of the hashes of the items, so
  * they may arrive in any order and in pieces. It omits the times of a stream's consumers and deliveries, and fields
  * that expire by `horizonMs`.
  */
@@ -16,7 +16,7 @@ export class Digest {
   /** Undefined for a string. */
   type: CollectionType | undefined;
   items = 0;
-  /** About the size of the replies that return the value. */
+  /** The approximate size of the replies that return the value. */
   bytes = 0;
   /** The earliest expiry time among the included fields. */
   firstExpiryMs: number = Number.POSITIVE_INFINITY;
@@ -44,18 +44,18 @@ export class Digest {
 
   add(part: ValuePart): void {
     if ('value' in part) this.#addItem(0, [part.value]);
-    else if ('items' in part) for (const one of part.items) this.addItem(part.collection, one);
+    else if ('items' in part) for (const item of part.items) this.addItem(part.collection, item);
     else if ('entries' in part) for (const { id, fields } of part.entries) this.addEntry(idText(id), fields);
     else if ('end' in part) {
       this.addLastId(idText(part.end.about.lastId));
       for (const { name, lastId, pending } of part.end.groups) {
         this.addGroup(name, idText(lastId));
-        for (const one of pending) this.addPending(name, idText(one.id), one.consumer, one.deliveries);
+        for (const entry of pending) this.addPending(name, idText(entry.id), entry.consumer, entry.deliveries);
       }
     }
   }
 
-  /** The items of a list must arrive in their order. */
+  /** The items of a list must arrive in order. */
   addItem(type: CollectionType, { member, value, score }: Item): void {
     this.type = type;
     const isTimed = type === CollectionType.hash && score !== 0;

@@ -13,12 +13,12 @@ import {
 import { fieldOf, listOf, textOf } from '../../redis/wire.js';
 
 const pageBytes = 262_144;
-const raw = new Uint8Array();
+const noBytes = new Uint8Array();
 
 export interface LargeValue {
   readonly key: Uint8Array;
   readonly type: CollectionType;
-  /** The approximate size, which decides the length of a page. */
+  /** The approximate size, which determines the page size. */
   readonly items: number;
   readonly bytes: number;
   /** False if no field can have an expiry time. */
@@ -39,23 +39,23 @@ export async function* readLarge(value: LargeValue): AsyncGenerator<ValuePart> {
   if (value.type === CollectionType.stream) yield* readStream(pager, value);
   else if (value.type === CollectionType.list) yield* readList(pager, value);
   else yield* readMembers(pager, value);
-  if (pager.refusal) yield { fault: pager.refusal.message };
+  if (pager.error) yield { fault: pager.error.message };
 }
 
 class Pager {
   readonly #send: LargeValue['send'];
   /** The number of items in a page. */
   count: number;
-  refusal: ServerError | undefined;
+  error: ServerError | undefined;
 
   constructor({ send, items, bytes }: LargeValue) {
     this.#send = send;
     this.count = Math.ceil((pageBytes * Math.max(1, items)) / bytes);
   }
 
-  async ask(...args: RequestArguments): Promise<Row> {
+  async call(...args: RequestArguments): Promise<Row> {
     const reply = await this.#send(args);
-    if (reply instanceof ServerError) this.refusal ??= reply;
+    if (reply instanceof ServerError) this.error ??= reply;
     return listOf(reply);
   }
 
@@ -65,7 +65,7 @@ class Pager {
       const reply = await this.#send(request(this.count));
       if (!(reply instanceof ServerError)) return listOf(reply);
     }
-    return this.ask(...request(1));
+    return this.call(...request(1));
   }
 
   /** The pages of a range whose rows begin with their id. */
@@ -105,14 +105,14 @@ async function* readMembers(pager: Pager, { key, type, hasTimedFields }: LargeVa
     const words = listOf(page).map(bytesOf);
     const members = isSet ? words : words.filter((_, at) => at % 2 === 0);
     const isTimed = hasTimedFields && members.length > 0;
-    const times = isTimed ? await pager.ask('HPEXPIRETIME', key, 'FIELDS', String(members.length), ...members) : [];
+    const times = isTimed ? await pager.call('HPEXPIRETIME', key, 'FIELDS', String(members.length), ...members) : [];
     const items: Item[] = [];
     for (const [at, member] of members.entries()) {
-      const second = words[2 * at + 1];
+      const valueOrScore = words[2 * at + 1];
       // -2 means that the field has just expired.
       if (times[at] === -2) continue;
-      if (isHash) items.push(item(member, second, Math.max(0, Number(times[at] ?? 0))));
-      else items.push(item(member, undefined, isSet ? 0 : parseDouble(textOf(second))));
+      if (isHash) items.push(item(member, valueOrScore, Math.max(0, Number(times[at] ?? 0))));
+      else items.push(item(member, undefined, isSet ? 0 : parseDouble(textOf(valueOrScore))));
     }
     yield { collection: type, items };
   } while (cursor !== '0');
@@ -121,16 +121,19 @@ async function* readMembers(pager: Pager, { key, type, hasTimedFields }: LargeVa
 async function* readStream(pager: Pager, value: LargeValue): AsyncGenerator<ValuePart> {
   const { key } = value;
   for await (const rows of pager.range((from, count) => ['XRANGE', key, from, '+', 'COUNT', count]))
-    yield { entries: rows.map(([id, fields]) => ({ id: idIn(id), fields: listOf(fields).map(bytesOf) })), raw };
+    yield {
+      entries: rows.map(([id, fields]) => ({ id: idIn(id), fields: listOf(fields).map(bytesOf) })),
+      raw: noBytes,
+    };
   const groups: Group[] = [];
-  for (const row of await pager.ask('XINFO', 'GROUPS', key)) groups.push(await readGroup(pager, value, listOf(row)));
-  const info = await pager.ask('XINFO', 'STREAM', key);
+  for (const row of await pager.call('XINFO', 'GROUPS', key)) groups.push(await readGroup(pager, value, listOf(row)));
+  const info = await pager.call('XINFO', 'STREAM', key);
   const about = {
     lastId: idIn(fieldOf(info, 'last-generated-id')),
     highestDeletedId: idIn(fieldOf(info, 'max-deleted-entry-id')),
     added: Number(fieldOf(info, 'entries-added')),
   };
-  if (!pager.refusal) yield { end: { about, groups, hasProducers: false }, type: streamTypes.current, raw };
+  if (!pager.error) yield { end: { about, groups, hasProducers: false }, type: streamTypes.current, raw: noBytes };
 }
 
 type Group = StreamEnd['groups'][number];
@@ -146,7 +149,7 @@ async function readGroup(pager: Pager, { key, nowMs }: LargeValue, info: Row): P
         deliveredMs: nowMs() - Number(idleMs),
         deliveries: Number(deliveries),
       });
-  const consumers = (await pager.ask('XINFO', 'CONSUMERS', key, name)).map(listOf).map((row) => ({
+  const consumers = (await pager.call('XINFO', 'CONSUMERS', key, name)).map(listOf).map((row) => ({
     name: bytesOf(fieldOf(row, 'name')),
     seenMs: nowMs() - Number(fieldOf(row, 'idle')),
     activeMs: undefined,

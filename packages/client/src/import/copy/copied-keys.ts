@@ -14,8 +14,8 @@ const maxLoad = 0.7;
 
 /**
  * Remembers in which state each key was copied, so that a key is written only if it has changed in the source. A hash
- * table with open addressing outside of the heap. It has 64 bits of a hash instead of the key, and takes 30 to 60 bytes
- * for each one.
+ * table with open addressing outside of the heap. It stores a 64-bit hash instead of the key, and uses 30 to 60 bytes
+ * per key.
  */
 export class CopiedKeys {
   readonly #seed = randomInt(2 ** 31);
@@ -43,8 +43,8 @@ export class CopiedKeys {
   }
 
   /** Whether `note` would report a change. */
-  differs(name: KeyName, sum: number, expiresAtMs: number, toleranceMs: number): boolean {
-    return this.#differsAt(this.#find(name), sum, expiresAtMs, toleranceMs);
+  differs(name: KeyName, checksum: number, expiresAtMs: number, toleranceMs: number): boolean {
+    return this.#differsAt(this.#find(name), checksum, expiresAtMs, toleranceMs);
   }
 
   beginPass(): void {
@@ -53,10 +53,10 @@ export class CopiedKeys {
   }
 
   /**
-   * Records the state of a key. Returns whether it is new, or has another value, or an expiry time that differs by more
-   * than `toleranceMs`.
+   * Records the state of a key. Returns whether it is new, or has a different value, or an expiry time that differs by
+   * more than `toleranceMs`.
    */
-  note(name: KeyName, sum: number, expiresAtMs: number, toleranceMs: number): boolean {
+  note(name: KeyName, checksum: number, expiresAtMs: number, toleranceMs: number): boolean {
     if (this.#usedSlots * slotWords >= this.#words.length * maxLoad) this.#rebuild();
     const at = this.#find(name);
     const words = this.#words;
@@ -64,12 +64,12 @@ export class CopiedKeys {
     if (pass === free) this.#usedSlots++;
     if (pass <= removed) this.#size++;
     if (pass !== this.#pass) this.#seen++;
-    const differs = this.#differsAt(at, sum, expiresAtMs, toleranceMs);
+    const differs = this.#differsAt(at, checksum, expiresAtMs, toleranceMs);
     words[at + Word.pass] = this.#pass;
     if (!differs) return false;
     words[at + Word.high] = this.#high;
     words[at + Word.low] = this.#low;
-    words[at + Word.sum] = sum;
+    words[at + Word.sum] = checksum;
     words[at + Word.expiry] = expiresAtMs;
     return true;
   }
@@ -92,11 +92,11 @@ export class CopiedKeys {
     for (let at = 0; at < this.#words.length; at += slotWords) if (this.#isUnseenAt(at)) this.#removeAt(at);
   }
 
-  #differsAt(at: number, sum: number, expiresAtMs: number, toleranceMs: number): boolean {
+  #differsAt(at: number, checksum: number, expiresAtMs: number, toleranceMs: number): boolean {
     const words = this.#words;
     // Only the lowest 32 bits of the time are stored.
     const shiftMs = Math.abs((words[at + Word.expiry]! - expiresAtMs) | 0);
-    return words[at + Word.pass]! <= removed || words[at + Word.sum] !== (sum | 0) || shiftMs > toleranceMs;
+    return words[at + Word.pass]! <= removed || words[at + Word.sum] !== (checksum | 0) || shiftMs > toleranceMs;
   }
 
   #isUnseenAt(at: number): boolean {

@@ -33,17 +33,17 @@ import { MemoryEstimate } from './memory-estimate.js';
 /** A collection is written in pieces of about this size. Each item counts `itemBytes` more than its content. */
 const pieceBytes = 262_144;
 const itemBytes = 64;
-/** A stream up to this size is one `RESTORE`, which also keeps the times of its consumers. */
+/** A stream up to this size is sent as one `RESTORE`, which also keeps the times of its consumers. */
 const wholeStreamBytes = 2 * 1_048_576;
 
 /**
- * Versions of Redis encode a stream item of these sizes differently, and abort at the other form.
+ * Versions of Redis encode a stream item of these sizes differently, and crash on each other's encoding.
  * (docs/design/commands.md#copies-for-redis)
  */
 const ambiguousSizes = [16_378, 2_097_146];
 
 /** The key that is being read. */
-interface Current extends Outgoing {
+interface CurrentKey extends Outgoing {
   /** Whether the rest of the key is ignored, because it has expired or cannot be imported. */
   isDropped: boolean;
   hasWrites: boolean;
@@ -59,7 +59,7 @@ interface Current extends Outgoing {
   items: Item[];
   entries: DumpedEntry[];
   nodes: Uint8Array[];
-  heldBytes: number;
+  bufferedBytes: number;
 }
 
 /**
@@ -74,9 +74,9 @@ export class KeyWriter implements FileVisitor {
   readonly #libraries: Uint8Array[] = [];
   /** The libraries that the target has accepted. */
   readonly loaded: Map<string, Uint8Array> = new Map();
-  #current!: Current;
+  #current!: CurrentKey;
   /** The keys seen so far, to detect duplicates across files. */
-  earlier: CopiedKeys | undefined;
+  seenKeys: CopiedKeys | undefined;
 
   constructor(report: Report, target: Target | undefined, isWriting: boolean) {
     this.#report = report;
@@ -105,9 +105,9 @@ export class KeyWriter implements FileVisitor {
       items: [],
       entries: [],
       nodes: [],
-      heldBytes: 0,
+      bufferedBytes: 0,
     };
-    if (!this.earlier) this.#report.partial.delete(this.#current);
+    if (!this.seenKeys) this.#report.partial.delete(this.#current);
     if (hasExpired) this.#report.expired++;
     else if (fault) this.#report.skipped.add(this.#current, fault);
   }
@@ -129,14 +129,14 @@ export class KeyWriter implements FileVisitor {
     if (items.length > 0) this.#writeItems();
     if (!current.hasWrites) return;
     current.isCounted = true;
-    if (this.earlier?.note(current, 0, 0, 0) === false)
+    if (this.seenKeys?.note(current, 0, 0, 0) === false)
       this.#report.partial.add(current, 'it occurs in several files, and only the last value is kept');
     else this.#report.keys++;
     this.#report.neededBytes += current.memory.bytes;
     if (type !== undefined && expiresAtMs !== 0) this.#write([{ args: ['PEXPIREAT', key, String(expiresAtMs)] }]);
   }
 
-  /** Writes what `DUMP` has returned. Returns false if the key has expired or cannot be imported. */
+  /** Writes a `DUMP` payload. Returns false if the key has expired or cannot be imported. */
   restore(head: SourceKey, payload: Uint8Array): boolean {
     this.begin(head);
     try {
@@ -222,7 +222,7 @@ export class KeyWriter implements FileVisitor {
 
   #addString(value: Uint8Array): void {
     const { key, expiresAtMs, memory } = this.#current;
-    if (!this.#fits(value.length)) return;
+    if (!this.#checkValueSize(value.length)) return;
     memory.addString(value.length);
     this.#write([{ args: expiresAtMs === 0 ? ['SET', key, value] : ['SET', key, value, 'PXAT', String(expiresAtMs)] }]);
   }
@@ -230,13 +230,13 @@ export class KeyWriter implements FileVisitor {
   #addItems(type: CollectionType, items: readonly Item[]): void {
     const current = this.#current;
     current.type = type;
-    for (const one of items) {
-      const bytes = one.value.length + (type === CollectionType.list ? 0 : one.member.length);
-      if (!this.#fits(Math.max(one.member.length, one.value.length))) return;
-      current.memory.addItem(type, bytes, type === CollectionType.hash && one.score !== 0 ? one.member.length : -1);
-      if (current.items.length > 0 && current.heldBytes + bytes > pieceBytes) this.#writeItems();
-      current.items.push(one);
-      current.heldBytes += bytes + itemBytes;
+    for (const item of items) {
+      const bytes = item.value.length + (type === CollectionType.list ? 0 : item.member.length);
+      if (!this.#checkValueSize(Math.max(item.member.length, item.value.length))) return;
+      current.memory.addItem(type, bytes, type === CollectionType.hash && item.score !== 0 ? item.member.length : -1);
+      if (current.items.length > 0 && current.bufferedBytes + bytes > pieceBytes) this.#writeItems();
+      current.items.push(item);
+      current.bufferedBytes += bytes + itemBytes;
     }
   }
 
@@ -244,7 +244,9 @@ export class KeyWriter implements FileVisitor {
     const current = this.#current;
     const { key, type, items, written } = current;
     this.#write(itemWrites(key, type!, items, written));
-    [current.written, current.items, current.heldBytes] = [written + items.length, [], 0];
+    current.written = written + items.length;
+    current.items = [];
+    current.bufferedBytes = 0;
   }
 
   #addEntries(entries: readonly DumpedEntry[], raw: Uint8Array): void {
@@ -253,29 +255,30 @@ export class KeyWriter implements FileVisitor {
     current.firstId ??= entries[0]?.id;
     for (const entry of entries) {
       const bytes = entry.fields.reduce((sum, field) => sum + field.length, 0);
-      if (!this.#fits(bytes)) return;
+      if (!this.#checkValueSize(bytes)) return;
       current.memory.addEntry(bytes + entry.fields.length);
       current.entries.push(entry);
       current.topId = entry.id;
       if (this.#report.direction.verb === 'export')
         current.needsCommands ||= entry.fields.some(({ length }) => ambiguousSizes.includes(length));
-      current.heldBytes += bytes + itemBytes;
+      current.bufferedBytes += bytes + itemBytes;
     }
-    if (!this.#isWhole(raw)) this.#writeEntries();
+    if (!this.#fitsOneCommand(raw)) this.#writeEntries();
     else current.nodes.push(raw);
   }
 
-  /** Whether the stream, with these bytes, is still small enough for one command. */
-  #isWhole(raw: Uint8Array): boolean {
+  /** Adds these bytes to the buffered size. Returns whether the stream is still small enough for one command. */
+  #fitsOneCommand(raw: Uint8Array): boolean {
     const current = this.#current;
-    current.heldBytes += raw.length;
-    return !current.needsCommands && current.heldBytes <= Math.min(wholeStreamBytes, this.#limits.maxValueBytes);
+    current.bufferedBytes += raw.length;
+    return !current.needsCommands && current.bufferedBytes <= Math.min(wholeStreamBytes, this.#limits.maxValueBytes);
   }
 
   #writeEntries(): void {
     const current = this.#current;
     for (const entry of current.entries) this.#write([entryWrite(current.key, entry)]);
-    [current.written, current.entries] = [current.written + current.entries.length, []];
+    current.written += current.entries.length;
+    current.entries = [];
   }
 
   #endStream(end: StreamEnd, type: number, raw: Uint8Array): void {
@@ -284,7 +287,7 @@ export class KeyWriter implements FileVisitor {
     current.type = CollectionType.stream;
     memory.addGroups(end.groups);
     if (end.hasProducers) this.#report.partial.add(current, 'the idempotency IDs of XADD … IDMP are not copied');
-    if (this.#isWhole(raw)) {
+    if (this.#fitsOneCommand(raw)) {
       const payload = sealed([Uint8Array.of(type), lengthBytes(nodes.length), ...nodes, raw]);
       this.#write([{ args: ['RESTORE', key, '0', payload, 'REPLACE'] }]);
       return;
@@ -314,7 +317,7 @@ export class KeyWriter implements FileVisitor {
     this.#batches?.add(current, writes);
   }
 
-  #fits(bytes: number): boolean {
+  #checkValueSize(bytes: number): boolean {
     const fault = valueSizeFault(bytes, this.#limits);
     if (fault) this.#drop(fault);
     return fault === undefined;

@@ -3,7 +3,10 @@ import { type DumpedGroup, databasePrefixBytes } from '@dcache/protocol';
 
 /** The overhead per entry that counts toward `--max-bytes`. */
 const entryBytes = 40;
-/** A collection up to these sizes is packed into its entry. A larger one is a tree, where an item takes more. */
+/**
+ * A collection up to these sizes is packed into its entry. A larger collection is stored as a tree, with more overhead
+ * per item.
+ */
 const packedItems = 128;
 const packedBytes = 4_096;
 const treeItemBytes = 16;
@@ -29,12 +32,12 @@ export class MemoryEstimate {
     this.#keyBytes += bytes;
   }
 
-  /** `timedBytes` is the length of the name of a field that expires, else -1. */
-  addItem(type: CollectionType, bytes: number, timedBytes: number): void {
+  /** `expiringFieldBytes` is the length of the name of a field that expires, else -1. */
+  addItem(type: CollectionType, bytes: number, expiringFieldBytes: number): void {
     const isSorted = type === CollectionType.sortedSet;
     this.#add(bytes + (isSorted ? 9 : type === CollectionType.hash ? 2 : 1));
     if (isSorted) this.#indexBytes += bytes + 8 + treeItemBytes;
-    if (timedBytes >= 0) this.addItem(CollectionType.sortedSet, timedBytes, -1);
+    if (expiringFieldBytes >= 0) this.addItem(CollectionType.sortedSet, expiringFieldBytes, -1);
   }
 
   addEntry(bytes: number): void {

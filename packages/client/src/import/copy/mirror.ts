@@ -8,7 +8,7 @@ import {
   newDigest,
   toleranceMs,
 } from '../comparison/compare.js';
-import { amount, type Report } from '../report/report.js';
+import { formatCount, type Report } from '../report/report.js';
 import { PagedValue } from '../source/paged-value.js';
 import type { Source } from '../source/source.js';
 import { readLibraries } from '../source/source-extras.js';
@@ -28,13 +28,13 @@ export interface MirrorOptions {
 
 export interface PassOptions {
   /** Called after each chunk, with the number of keys read and the total. It can reject to cancel the pass. */
-  readonly between: (read: number, total: number) => Promise<void> | void;
+  readonly onProgress: (read: number, total: number) => Promise<void> | void;
   readonly isComparing?: boolean;
 }
 
 /**
  * Copies keys of a running server. It writes or deletes a key only if the key has changed in the source since its last
- * copy. So repeating any step does no harm. (docs/design/commands.md#import-and-export)
+ * copy. Every step is therefore idempotent. (docs/design/commands.md#import-and-export)
  */
 export class Mirror {
   readonly #options: MirrorOptions;
@@ -91,42 +91,47 @@ export class Mirror {
   }
 
   /** Reads all keys, and deletes those that are gone. */
-  async pass(source: Source, { between, isComparing = false }: PassOptions): Promise<void> {
+  async pass(source: Source, { onProgress, isComparing = false }: PassOptions): Promise<void> {
     const { report, writer } = this.#options;
     const parts: { address: string; database: number }[] = [];
     let read = 0;
     let total = 0;
     for (const address of source.primaries)
-      for (const [database, count] of await this.#countsOf(source, address)) {
+      for (const [database, count] of await this.#discoverDatabases(source, address)) {
         parts.push({ address, database });
         total += count;
       }
     this.#copied.beginPass();
     if (isComparing) {
-      [report.compared, report.lasting] = [0, 0];
+      report.compared = 0;
+      report.permanentKeys = 0;
       report.different.clear();
     }
-    const lasting = isComparing ? await this.#countLasting(source) : 0;
+    const permanentKeys = isComparing ? await this.#countPermanent(source) : 0;
     for (const { address, database } of parts)
       for await (const page of source.pages(address, database))
         for await (const keys of source.read(address, database, page)) {
-          const fresh = isComparing ? keys.filter((one) => !this.#copied.has(one) || this.#copied.isUnseen(one)) : [];
+          const fresh = isComparing
+            ? keys.filter((entry) => !this.#copied.has(entry) || this.#copied.isUnseen(entry))
+            : [];
           await this.#copy(keys, source.hasExactTimes(address) ? 0 : toleranceMs / 2);
           if (isComparing) await this.#compare(source, address, fresh);
           read += keys.length;
-          await between(read, total);
+          await onProgress(read, total);
         }
     await writer.flush();
     if (total === 0 && read > 0 && this.hasAllDatabases) await this.#noteHiddenDatabases(source, source.primaries[0]!);
-    if (read < lasting && read < (await this.#countLasting(source)))
-      report.problems.add(`SCAN returned ${amount(read, 'key')}, but the source reports ${lasting} without a TTL`);
+    if (read < permanentKeys && read < (await this.#countPermanent(source)))
+      report.problems.add(
+        `SCAN returned ${formatCount(read, 'key')}, but the source reports ${permanentKeys} without a TTL`,
+      );
     if (this.#copied.hasUnseen) await this.#deleteGone(source);
     await this.copyLibraries(source);
   }
 
-  /** Copies these keys of all databases. */
+  /** Copies these keys in all databases. */
   async refresh(source: Source, address: string, names: readonly Uint8Array[]): Promise<void> {
-    await this.#countsOf(source, address);
+    await this.#discoverDatabases(source, address);
     for (const database of this.#databases)
       for await (const keys of source.read(address, database, names)) await this.#copy(keys, 0);
     await this.#options.writer.flush();
@@ -134,21 +139,21 @@ export class Mirror {
 
   async copyLibraries(source: Source): Promise<void> {
     const { writer, target } = this.#options;
-    const { libraries: now } = await readLibraries(source);
+    const { libraries: current } = await readLibraries(source);
     for (const [name, before] of this.#libraries) {
-      const code = now.get(name);
+      const code = current.get(name);
       if (code && Buffer.compare(code, before) === 0) continue;
       this.#libraries.delete(name);
       writer.loaded.delete(name);
       await target!.write([{ database: 0, args: ['FUNCTION', 'DELETE', name] }]);
       if (this.#changes !== undefined) this.#changes++;
     }
-    for (const [name, code] of now) {
+    for (const [name, code] of current) {
       if (this.#libraries.has(name)) continue;
       writer.library(code);
       if (this.#changes !== undefined) this.#changes++;
     }
-    this.#libraries = now;
+    this.#libraries = current;
     await writer.loadLibraries();
   }
 
@@ -168,16 +173,16 @@ export class Mirror {
           );
   }
 
-  /** The databases of a server that are copied, with the numbers of their keys. */
-  async #countsOf(source: Source, address: string): Promise<Map<number, number>> {
-    const { database: only, report } = this.#options;
+  /** Records which of a server's databases are copied, and returns their key counts. */
+  async #discoverDatabases(source: Source, address: string): Promise<Map<number, number>> {
+    const { database: selected, report } = this.#options;
     const counts = await source.keyCounts(address);
     // A proxy may leave the databases out of INFO.
-    if (!counts.has(only ?? 0)) counts.set(only ?? 0, 0);
+    if (!counts.has(selected ?? 0)) counts.set(selected ?? 0, 0);
     for (const database of counts.keys())
-      if ((only ?? database) === database) this.#databases.add(database);
+      if ((selected ?? database) === database) this.#databases.add(database);
       else if (counts.delete(database))
-        report.notes.add(`database ${database} is not imported, because the URL ends with /${only}`);
+        report.notes.add(`database ${database} is not imported, because the URL ends with /${selected}`);
     return counts;
   }
 
@@ -190,7 +195,7 @@ export class Mirror {
   }
 
   /** The number of keys without a TTL that the source counts in the databases that are copied. */
-  async #countLasting(source: Source): Promise<number> {
+  async #countPermanent(source: Source): Promise<number> {
     const counts: number[] = [];
     for (const address of source.primaries) {
       const info = await source.infoOf(address, 'keyspace');
@@ -202,31 +207,31 @@ export class Mirror {
 
   async #copy(keys: readonly SourceKey[], expiryToleranceMs: number): Promise<void> {
     const { writer, report } = this.#options;
-    for (const one of keys)
-      if (one.payload instanceof PagedValue && (this.#copied.has(one) || this.#changes !== undefined))
-        await one.payload.measure();
+    for (const entry of keys)
+      if (entry.payload instanceof PagedValue && (this.#copied.has(entry) || this.#changes !== undefined))
+        await entry.payload.measure();
     if (this.#changes !== undefined) {
-      const changed = keys.filter((one) =>
-        one.payload
-          ? this.#copied.differs(one, checksumOf(one), one.expiresAtMs, expiryToleranceMs)
-          : this.#copied.has(one),
+      const changed = keys.filter((entry) =>
+        entry.payload
+          ? this.#copied.differs(entry, checksumOf(entry), entry.expiresAtMs, expiryToleranceMs)
+          : this.#copied.has(entry),
       );
-      this.#changes += (await this.#compared(changed)).filter(([, fault]) => fault).length;
+      this.#changes += (await this.#findDifferences(changed)).filter(([, fault]) => fault).length;
     }
-    for (const one of keys) {
-      const { payload, database, key } = one;
-      if (payload instanceof ServerError) report.skipped.add(one, payload.message);
+    for (const entry of keys) {
+      const { payload, database, key } = entry;
+      if (payload instanceof ServerError) report.skipped.add(entry, payload.message);
       else if (payload === null) {
-        report.skipped.delete(one);
-        if (!this.#copied.remove(one)) continue;
+        report.skipped.delete(entry);
+        if (!this.#copied.remove(entry)) continue;
         writer.delete({ database, key });
         this.deletions++;
       } else {
-        const wasCopied = this.#copied.has(one);
-        if (!this.#copied.note(one, checksumOf(one), one.expiresAtMs, expiryToleranceMs)) continue;
-        report.skipped.delete(one);
+        const wasCopied = this.#copied.has(entry);
+        if (!this.#copied.note(entry, checksumOf(entry), entry.expiresAtMs, expiryToleranceMs)) continue;
+        report.skipped.delete(entry);
         const isWritten =
-          payload instanceof PagedValue ? await this.#copyPages(one, payload) : writer.restore(one, payload);
+          payload instanceof PagedValue ? await this.#copyPages(entry, payload) : writer.restore(entry, payload);
         if (!isWritten && wasCopied) writer.delete({ database, key });
         this.writes++;
       }
@@ -238,36 +243,36 @@ export class Mirror {
    * Records the checksum of the written value. Until the value is complete, the recorded checksum is deliberately
    * wrong, because the source may fail between two pages.
    */
-  async #copyPages(one: SourceKey, value: PagedValue): Promise<boolean> {
-    this.#copied.note(one, ~value.checksum, one.expiresAtMs, 0);
-    const isWritten = await this.#options.writer.writePages(one, value.parts());
-    this.#copied.note(one, value.checksum, one.expiresAtMs, 0);
+  async #copyPages(entry: SourceKey, value: PagedValue): Promise<boolean> {
+    this.#copied.note(entry, ~value.checksum, entry.expiresAtMs, 0);
+    const isWritten = await this.#options.writer.writePages(entry, value.parts());
+    this.#copied.note(entry, value.checksum, entry.expiresAtMs, 0);
     return isWritten;
   }
 
   async #compare(source: Source, address: string, keys: readonly SourceKey[]): Promise<void> {
     const { report } = this.#options;
-    const results = await this.#compared(keys.filter(({ payload }) => payload));
-    const doubtful = results.filter(([, fault]) => fault).map(([{ key }]) => key);
-    report.lasting += results.filter(([one, fault]) => !fault && isPermanent(one)).length;
-    report.compared! += keys.filter((one) => one.payload && !report.skipped.has(one)).length;
+    const results = await this.#findDifferences(keys.filter(({ payload }) => payload));
+    const mismatched = results.filter(([, fault]) => fault).map(([{ key }]) => key);
+    report.permanentKeys += results.filter(([entry, fault]) => !fault && isPermanent(entry)).length;
+    report.compared! += keys.filter((entry) => entry.payload && !report.skipped.has(entry)).length;
     // A key can have changed between the reads of the two sides.
-    for await (const again of source.read(address, keys[0]?.database ?? 0, doubtful)) {
-      await this.#copy(again, toleranceMs / 2);
-      for (const [one, fault] of await this.#compared(again))
-        if (fault) report.different.add(one, fault);
-        else if (isPermanent(one)) report.lasting++;
+    for await (const reread of source.read(address, keys[0]?.database ?? 0, mismatched)) {
+      await this.#copy(reread, toleranceMs / 2);
+      for (const [entry, fault] of await this.#findDifferences(reread))
+        if (fault) report.different.add(entry, fault);
+        else if (isPermanent(entry)) report.permanentKeys++;
     }
   }
 
   /** Returns each key with its difference, if any. Omits keys that are already reported as skipped or incomplete. */
-  async #compared(keys: readonly SourceKey[]): Promise<(readonly [Expected, string | undefined])[]> {
+  async #findDifferences(keys: readonly SourceKey[]): Promise<(readonly [Expected, string | undefined])[]> {
     const { writer, report, target } = this.#options;
     if (keys.length === 0) return [];
     await writer.flush();
-    const expected = keys.filter((one) => report.isWhole(one)).map((one) => expectedOf(one, target!));
+    const expected = keys.filter((entry) => report.isFullyCopied(entry)).map((entry) => expectedOf(entry, target!));
     const faults = await differences(target!, expected);
-    return expected.map((one, at) => [one, faults[at]]);
+    return expected.map((entry, at) => [entry, faults[at]]);
   }
 
   /** Only hashes are stored here, so the names of the keys that a pass has not seen must come from the target. */

@@ -4,7 +4,7 @@ import type { ExportAction } from '../../command-line/command-import.js';
 import { ClientError } from '../../errors/errors.js';
 import { formatBytes } from '../../output/format.js';
 import { keyCounts, sumOf } from '../../redis/wire.js';
-import { amount, notEmptyText, type Report } from '../report/report.js';
+import { formatCount, notEmptyText, type Report } from '../report/report.js';
 import { PagedValue } from '../source/paged-value.js';
 import type { Source } from '../source/source.js';
 import { readLibraries } from '../source/source-extras.js';
@@ -27,7 +27,7 @@ const abilityOf: Readonly<Record<CollectionType, Ability>> = {
   [CollectionType.hash]: 'hashes',
   [CollectionType.stream]: 'streams',
 };
-/** Redis may store a text up to this length as a smaller integer. */
+/** Redis may store a string up to this length as a smaller integer. */
 const maxIntegerDigits = 20;
 
 /**
@@ -50,7 +50,7 @@ export async function prepareExport(check: ExportCheck): Promise<void> {
     if (keys > 0 && existing === 'replace' && database !== (check.database ?? database))
       throw new ClientError(
         'precondition-failed',
-        `the URL selects database 0, but --replace would also delete ${amount(keys, 'key')} in database ${database}; to confirm that, remove /0`,
+        `the URL selects database 0, but --replace would also delete ${formatCount(keys, 'key')} in database ${database}; to confirm that, remove /0`,
       );
   }
   const hasLibraries = await target.hasLibraries();
@@ -81,18 +81,18 @@ export async function prepareExport(check: ExportCheck): Promise<void> {
 async function checkReplacement(check: ExportCheck, missing: ReadonlyMap<Ability, string>): Promise<void> {
   const { source, target, signal } = check;
   const advice = 'nothing was deleted. To export what fits, empty the target yourself, or use --merge';
-  const need = (ability: Ability): void => {
+  const requireAbility = (ability: Ability): void => {
     if (missing.has(ability))
       throw new ClientError(
         'unsupported',
         `the source has ${ability}, which the target rejects: ${missing.get(ability)}; ${advice}`,
       );
   };
-  need('functions');
+  requireAbility('functions');
   const maxBytes = Number((await target.info()).get('maxmemory'));
   let minBytes = 0;
   const visit = (part: ValuePart): void => {
-    for (const ability of abilitiesFor(part)) need(ability);
+    for (const ability of abilitiesFor(part)) requireAbility(ability);
     minBytes += sumOf(contentOf(part).map(({ length }) => (length > maxIntegerDigits ? length : 0)));
     if (maxBytes > 0 && minBytes > maxBytes)
       throw new ClientError('full', `the data exceeds the target's maxmemory of ${formatBytes(maxBytes)}; ${advice}`);

@@ -9,7 +9,7 @@ import {
   LostError,
   listOf,
   pagesOf,
-  refusal,
+  rejectionError,
   sumOf,
 } from '../../redis/wire.js';
 import { directions } from '../report/direction.js';
@@ -26,13 +26,13 @@ const sampledKeys = 1_000;
 export class RedisTarget extends Target {
   readonly #shards: Shards;
   /** The `run_id` of each primary. */
-  #runs: readonly (string | undefined)[] = [];
+  #runIds: readonly (string | undefined)[] = [];
   #isConnected = false;
   #isReleased = false;
   losses = 0;
   /** The databases that the export writes. */
   readonly databases: Set<number> = new Set();
-  /** Whether a database with keys may be added to them later. */
+  /** Whether a non-empty database may be added to `databases` later. */
   isMerging = false;
 
   /** Rejects with a `ClientError` unless this kind of server can receive an export. */
@@ -57,7 +57,7 @@ export class RedisTarget extends Target {
 
   async write(writes: readonly TargetWrite[]): Promise<ServerReply[]> {
     if (writes[0]?.args[0] === 'FUNCTION') {
-      const replies = await this.askShards(writes[0].args);
+      const replies = await this.sendToShards(writes[0].args);
       return [replies.find((reply) => reply instanceof ServerError) ?? replies[0]!];
     }
     const replies = new Map<number, Iterator<ServerReply>>();
@@ -74,8 +74,8 @@ export class RedisTarget extends Target {
     return this.#repeat(() => this.#shards.route(database, commands));
   }
 
-  askShards(args: RequestArguments, database = 0): Promise<ServerReply[]> {
-    return this.#repeat(() => this.#askShards(args, database));
+  sendToShards(args: RequestArguments, database = 0): Promise<ServerReply[]> {
+    return this.#repeat(() => this.#sendToShards(args, database));
   }
 
   /** Functions belong to no database, so they stay if another application has keys here. */
@@ -83,7 +83,7 @@ export class RedisTarget extends Target {
     for (const database of this.databases)
       if ((await this.sizeOf(database)) > 0) await this.#call(['FLUSHDB'], database);
     // The keys are gone, so a rejection must not end the export. A library that conflicts is reported later.
-    if ((await this.otherDatabases()).length === 0) await this.askShards(['FUNCTION', 'FLUSH']);
+    if ((await this.otherDatabases()).length === 0) await this.sendToShards(['FUNCTION', 'FLUSH']);
   }
 
   /** Returns the first shard's information, with the memory and evictions summed over all shards. */
@@ -102,22 +102,22 @@ export class RedisTarget extends Target {
         const scan = async (args: RequestArguments): Promise<ServerReply> => {
           // The shard has failed over, which counts as a loss.
           if (!this.#shards.primaries.includes(address)) return ['0', []];
-          return accepted(args, await this.#shards.send(address, database, [args]))[0]!;
+          return throwOnError(args, await this.#shards.send(address, database, [args]))[0]!;
         };
         for await (const page of pagesOf((args) => this.#repeat(() => scan(args)))) yield { database, page };
       }
   }
 
-  async size(kind: 'all' | 'lasting' = 'all'): Promise<number> {
+  async size(kind: 'all' | 'permanent' = 'all'): Promise<number> {
     let keys = 0;
     for (const database of this.databases) keys += await this.sizeOf(database);
     // Read this last, so that a key that expires in between is not mistaken for a lost key without a TTL.
-    for (const info of kind === 'lasting' ? await this.#infos() : [])
+    for (const info of kind === 'permanent' ? await this.#infos() : [])
       for (const database of this.databases) keys -= keyCounts(info, 'expires').get(database) || 0;
     return keys;
   }
 
-  /** It uses `DBSIZE`, because the `INFO` of a proxy may name no databases. */
+  /** Uses `DBSIZE`, because a proxy's `INFO` may not list databases. */
   async sizeOf(database: number): Promise<number> {
     return sumOf((await this.#call(['DBSIZE'], database)).map(Number));
   }
@@ -129,7 +129,7 @@ export class RedisTarget extends Target {
   }
 
   async hasLibraries(): Promise<boolean> {
-    return (await this.askShards(['FUNCTION', 'LIST'])).some((reply) => listOf(reply).length > 0);
+    return (await this.sendToShards(['FUNCTION', 'LIST'])).some((reply) => listOf(reply).length > 0);
   }
 
   /** An unused key for each shard. Rejects if the target redirects to shards that it has not named. */
@@ -179,21 +179,21 @@ export class RedisTarget extends Target {
   async #connect(check?: (info: Info) => void): Promise<void> {
     const shards = this.#shards;
     await shards.discover(check);
-    const runs = (await this.#askShards(['INFO', 'server'], 0)).map((reply) => infoOf(reply).get('run_id'));
-    if (this.#runs.some((run) => !runs.includes(run))) this.losses++;
-    this.#runs = runs;
+    const runIds = (await this.#sendToShards(['INFO', 'server'], 0)).map((reply) => infoOf(reply).get('run_id'));
+    if (this.#runIds.some((runId) => !runIds.includes(runId))) this.losses++;
+    this.#runIds = runIds;
     await this.readClock(await shards.wireTo(shards.primaries[0]!));
     this.#isConnected = true;
   }
 
-  async #askShards(args: RequestArguments, database: number): Promise<ServerReply[]> {
+  async #sendToShards(args: RequestArguments, database: number): Promise<ServerReply[]> {
     const replies: ServerReply[] = [];
     for (const address of this.#shards.primaries) replies.push(...(await this.#shards.send(address, database, [args])));
     return replies;
   }
 
   async #call(args: RequestArguments, database = 0): Promise<ServerReply[]> {
-    return accepted(args, await this.askShards(args, database));
+    return throwOnError(args, await this.sendToShards(args, database));
   }
 
   async #infos(): Promise<Info[]> {
@@ -201,8 +201,9 @@ export class RedisTarget extends Target {
   }
 }
 
-function accepted([name]: RequestArguments, replies: ServerReply[]): ServerReply[] {
-  for (const reply of replies) if (reply instanceof ServerError) throw refusal('the target', String(name), reply);
+function throwOnError([name]: RequestArguments, replies: ServerReply[]): ServerReply[] {
+  for (const reply of replies)
+    if (reply instanceof ServerError) throw rejectionError('the target', String(name), reply);
   return replies;
 }
 
@@ -216,14 +217,14 @@ function checkPrimary(replies: ServerReply[]): ServerReply[] {
 function checkKind(address: string, info: Info): void {
   const mode = info.get('redis_mode') ?? info.get('server_mode');
   const version = info.get('redis_version') ?? '';
-  const refuse = (fault: string): never => {
+  const reject = (fault: string): never => {
     throw new ClientError('bad-argument', `${address} ${fault}; nothing was written`);
   };
   if (info.has('dcache_version'))
-    refuse('is a dcache node and might be the source; use import to copy between dcache clusters');
+    reject('is a dcache node and might be the source; use import to copy between dcache clusters');
   if (mode === 'sentinel' || (info.get('role') === 'slave' && !isInClusterMode(info)))
-    refuse('is a Sentinel or a replica; specify its primary instead');
+    reject('is a Sentinel or a replica; specify its primary instead');
   // Other products report the version that they imitate, so rely on the probe instead.
   if (Number.parseInt(version, 10) < 7 && !info.has('dragonfly_version') && !info.has('upstash_version'))
-    refuse(`runs Redis ${version}; export needs Redis 7.0 or later, or Valkey`);
+    reject(`runs Redis ${version}; export needs Redis 7.0 or later, or Valkey`);
 }

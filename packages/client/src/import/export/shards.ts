@@ -20,7 +20,7 @@ interface Connection {
 interface Route {
   readonly positions: number[];
   readonly address: string;
-  readonly isAsking: boolean;
+  readonly needsAsking: boolean;
 }
 
 /**
@@ -65,7 +65,7 @@ export class Shards {
   /** Sends a pipeline to one server. Errors are among the replies. */
   async send(address: string, database: number, commands: readonly RequestArguments[]): Promise<ServerReply[]> {
     const connection = await this.#connect(address);
-    // Not in the pipeline: if it fails, the commands would change another database.
+    // Send SELECT separately. If it failed in a pipeline, the commands would change the wrong database.
     if (connection.database !== database) {
       const [reply] = await connection.wire.send([['SELECT', String(database)]]);
       if (reply instanceof ServerError)
@@ -90,7 +90,7 @@ export class Shards {
     for (const [position, args] of commands.entries()) {
       const key = args[args[0] === 'XGROUP' || args[0] === 'XINFO' ? 2 : 1] as Uint8Array;
       const name = textOf(key);
-      if (!byKey.has(name)) byKey.set(name, { positions: [], address: this.ownerOf(key), isAsking: false });
+      if (!byKey.has(name)) byKey.set(name, { positions: [], address: this.ownerOf(key), needsAsking: false });
       byKey.get(name)!.positions.push(position);
     }
     const replies = new Array<ServerReply>(commands.length);
@@ -101,7 +101,7 @@ export class Shards {
         // A position of -1 stands for ASKING.
         const positions = routes
           .filter((route) => route.address === address)
-          .flatMap((route) => (route.isAsking ? route.positions.flatMap((at) => [-1, at]) : route.positions));
+          .flatMap((route) => (route.needsAsking ? route.positions.flatMap((at) => [-1, at]) : route.positions));
         const received = await this.send(
           address,
           database,
@@ -128,15 +128,15 @@ export class Shards {
       const [, kind, slot, host, port] = match;
       const address = addressOf(host!, port!, from);
       if (kind === 'MOVED') this.#owners[Number(slot)] = address;
-      return { positions, address, isAsking: kind === 'ASK' };
+      return { positions, address, needsAsking: kind === 'ASK' };
     }
     return undefined;
   }
 
   async #readSlots(wire: Wire, info: Info): Promise<void> {
     const { address } = wire;
-    const questions = isInClusterMode(info) ? ['SLOTS', 'NODES'] : [];
-    const [slots, nodes] = await wire.send(questions.map((name) => ['CLUSTER', name]));
+    const subcommands = isInClusterMode(info) ? ['SLOTS', 'NODES'] : [];
+    const [slots, nodes] = await wire.send(subcommands.map((name) => ['CLUSTER', name]));
     // A proxy can report cluster mode and still accept all keys.
     if (!Array.isArray(slots)) {
       this.primaries = [this.#seed];

@@ -57,12 +57,12 @@ export async function missingAbilities(target: RedisTarget, needsFunctions: bool
     for (const [ability, lines] of Object.entries(probes))
       if (!missing.has('keys')) note(ability as Ability, await target.read(database, [...lines, 'DEL KEY'].map(parse)));
   }
-  note('keys', await target.askShards(['SCAN', '0'], database));
+  note('keys', await target.sendToShards(['SCAN', '0'], database));
   if (needsFunctions) {
     const name = `dcache_export_${randomUUID().replaceAll('-', '')}`;
     const code = `#!lua name=${name}\nredis.register_function('${name}', function() end)`;
-    note('functions', await target.askShards(['FUNCTION', 'LOAD', code]));
-    await target.askShards(['FUNCTION', 'DELETE', name]);
+    note('functions', await target.sendToShards(['FUNCTION', 'LOAD', code]));
+    await target.sendToShards(['FUNCTION', 'DELETE', name]);
   }
   return missing;
 }

@@ -9,7 +9,7 @@ const batchKeys = 4_000;
 export class FileComparison implements FileVisitor {
   readonly #target: Target;
   readonly #report: Report;
-  readonly #held: Expected[] = [];
+  readonly #buffered: Expected[] = [];
   #current!: Expected;
 
   constructor(target: Target, report: Report) {
@@ -27,7 +27,7 @@ export class FileComparison implements FileVisitor {
   }
 
   end(): void {
-    this.#held.push(this.#current);
+    this.#buffered.push(this.#current);
   }
 
   library(): void {}
@@ -35,32 +35,32 @@ export class FileComparison implements FileVisitor {
   leaveOut(): void {}
 
   async advance(): Promise<void> {
-    if (this.#held.length >= batchKeys) await this.flush();
+    if (this.#buffered.length >= batchKeys) await this.flush();
   }
 
   /** Compares the buffered keys. */
   async flush(): Promise<void> {
     const report = this.#report;
-    while (this.#held.length > 0) {
-      const keys = this.#held.splice(-batchKeys).filter((one) => this.#isComparable(one));
-      keys.sort((one, other) => one.database - other.database);
+    while (this.#buffered.length > 0) {
+      const keys = this.#buffered.splice(-batchKeys).filter((expected) => this.#isComparable(expected));
+      keys.sort((a, b) => a.database - b.database);
       const faults = await differences(this.#target, keys);
-      for (const [at, one] of keys.entries()) {
+      for (const [at, expected] of keys.entries()) {
         const fault = faults[at];
-        if (fault && one.digest.firstExpiryMs < this.#target.nowMs + toleranceMs) {
+        if (fault && expected.digest.firstExpiryMs < this.#target.nowMs + toleranceMs) {
           report.notes.add('hashes whose fields have expired since they were read from the pipe are not compared');
           continue;
         }
-        if (fault) report.different.add(one, fault);
-        if (isPermanent(one)) report.lasting++;
+        if (fault) report.different.add(expected, fault);
+        if (isPermanent(expected)) report.permanentKeys++;
         report.compared!++;
       }
     }
   }
 
-  /** The other keys are already in the report. */
-  #isComparable(one: Expected): boolean {
-    const hasExpired = one.expiresAtMs !== 0 && one.expiresAtMs <= this.#target.nowMs;
-    return !hasExpired && one.digest.items > 0 && this.#report.isWhole(one);
+  /** Keys that cannot be compared are already listed in the report. */
+  #isComparable(expected: Expected): boolean {
+    const hasExpired = expected.expiresAtMs !== 0 && expected.expiresAtMs <= this.#target.nowMs;
+    return !hasExpired && expected.digest.items > 0 && this.#report.isFullyCopied(expected);
   }
 }

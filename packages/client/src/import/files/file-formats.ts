@@ -4,21 +4,21 @@ import { aofAdvice } from '@dcache/protocol';
 /** The number of leading bytes that identify a file's format. */
 export const headBytes = 512;
 
-const packedWith = (name: string, command: string): string =>
+const compressionAdvice = (name: string, command: string): string =>
   `it is compressed with ${name}; unpack it with "${command}", and import the RDB file`;
-const archiveOf = (name: string, command: string): string =>
+const archiveAdvice = (name: string, command: string): string =>
   `it is a ${name} archive; unpack it with "${command}", and import the RDB files in it`;
 
 /** The format, by its first bytes in hexadecimal. */
-const marks: readonly (readonly [mark: RegExp, advice: string])[] = [
-  [/^504b0[35]0[46]/, archiveOf('zip', 'unzip')],
-  [/^377abcaf271c/, archiveOf('7z', '7z x')],
-  [/^.{514}7573746172/, archiveOf('tar', 'tar xf')],
-  [/^1f8b/, packedWith('gzip twice', 'gunzip')],
-  [/^425a68/, packedWith('bzip2', 'bunzip2')],
-  [/^fd377a585a00/, packedWith('xz', 'unxz')],
-  [/^28b52ffd/, packedWith('zstd', 'unzstd')],
-  [/^04224d18/, packedWith('lz4', 'unlz4')],
+const signatures: readonly (readonly [signature: RegExp, advice: string])[] = [
+  [/^504b0[35]0[46]/, archiveAdvice('zip', 'unzip')],
+  [/^377abcaf271c/, archiveAdvice('7z', '7z x')],
+  [/^.{514}7573746172/, archiveAdvice('tar', 'tar xf')],
+  [/^1f8b/, compressionAdvice('gzip twice', 'gunzip')],
+  [/^425a68/, compressionAdvice('bzip2', 'bunzip2')],
+  [/^fd377a585a00/, compressionAdvice('xz', 'unxz')],
+  [/^28b52ffd/, compressionAdvice('zstd', 'unzstd')],
+  [/^04224d18/, compressionAdvice('lz4', 'unlz4')],
 ];
 
 export function isGzip(head: Uint8Array): boolean {
@@ -32,7 +32,7 @@ export function otherFormat(head: Buffer): string | undefined {
   if (/^(\*\d+\r?\n\$|#TS:)/.test(text)) return `it is an append-only file (AOF); ${aofAdvice}`;
   if (/^file .* seq \d+ type /.test(text)) return `it is the manifest of append-only files (AOF); ${aofAdvice}`;
   const hex = head.toString('hex', 0, headBytes);
-  return marks.find(([mark]) => mark.test(hex))?.[1];
+  return signatures.find(([signature]) => signature.test(hex))?.[1];
 }
 
 /** Returns advice for a user who has passed a directory with these entries. */

@@ -4,7 +4,7 @@ import { compareLibraries, confirmTarget } from '../comparison/compare.js';
 import { CopiedKeys } from '../copy/copied-keys.js';
 import { KeyWriter } from '../copy/key-writer.js';
 import type { Display } from '../report/display.js';
-import { amount, Report } from '../report/report.js';
+import { formatCount, Report } from '../report/report.js';
 import { checkImportReplacement } from '../target/import-checks.js';
 import type { Target } from '../target/target.js';
 import { FileComparison } from './file-comparison.js';
@@ -53,8 +53,8 @@ export async function importFiles({
   }
 
   const comparison = target && new FileComparison(target, report);
-  if (files.length > 1) writer.earlier = new CopiedKeys();
-  for (const file of files) await read(file, comparison && pipes.has(file) ? both(writer, comparison) : writer, 'read');
+  if (files.length > 1) writer.seenKeys = new CopiedKeys();
+  for (const file of files) await read(file, comparison && pipes.has(file) ? tee(writer, comparison) : writer, 'read');
   await writer.flush();
   await writer.loadLibraries();
   if (!comparison) return;
@@ -63,10 +63,10 @@ export async function importFiles({
   for (const file of regular) await read(file, comparison, 'compared');
   await comparison.flush();
   await compareLibraries(target, writer.loaded, report);
-  const others = existing === 'merge' ? 0 : (await target.size()) - report.keys;
-  if (others > 0)
+  const extraKeys = existing === 'merge' ? 0 : (await target.size()) - report.keys;
+  if (extraKeys > 0)
     report.problems.add(
-      `the cluster has ${amount(others, 'key')} more than the files, which means that clients are writing to it`,
+      `the cluster has ${formatCount(extraKeys, 'key')} more than the files, which means that clients are writing to it`,
     );
   await confirmTarget(target, report, 0);
   const aheadMs = target.nowMs - Date.now();
@@ -77,17 +77,17 @@ export async function importFiles({
 }
 
 /** The comparison only buffers digests for now, because the keys are not written yet. */
-function both(writer: KeyWriter, comparison: FileComparison): FileConsumer {
-  const each = [writer, comparison];
+function tee(writer: KeyWriter, comparison: FileComparison): FileConsumer {
+  const consumers = [writer, comparison];
   return {
     begin(head) {
-      for (const one of each) one.begin(head);
+      for (const consumer of consumers) consumer.begin(head);
     },
     add(part) {
-      for (const one of each) one.add(part);
+      for (const consumer of consumers) consumer.add(part);
     },
     end() {
-      for (const one of each) one.end();
+      for (const consumer of consumers) consumer.end();
     },
     library: (code) => writer.library(code),
     leaveOut: (text) => writer.leaveOut(text),

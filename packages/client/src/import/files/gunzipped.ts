@@ -2,7 +2,7 @@ import { createGunzip, type Gunzip } from 'node:zlib';
 
 /**
  * The content of all members of a gzip file. Tapes and block devices pad a member with zeros. A `Gunzip` ends there
- * without an error, and drops whatever follows. So a new one continues after the zeros.
+ * without an error, and drops whatever follows. A new `Gunzip` therefore continues after the zeros.
  */
 export async function* gunzipped(chunks: AsyncIterable<Buffer>, chunkSize: number): AsyncGenerator<Buffer> {
   let gunzip: Gunzip | undefined;
@@ -28,19 +28,19 @@ export async function* gunzipped(chunks: AsyncIterable<Buffer>, chunkSize: numbe
 
 /** Writes one chunk, and yields the output until the stream stops consuming the chunk. */
 async function* outputFor(gunzip: Gunzip, input: Buffer): AsyncGenerator<Buffer> {
-  let isTaken = false;
+  let isConsumed = false;
   let wake = (): void => {};
   const onEvent = (): void => wake();
   gunzip.on('readable', onEvent).on('close', onEvent);
   gunzip.write(input, () => {
-    isTaken = true;
+    isConsumed = true;
     wake();
   });
   for (;;) {
     if (gunzip.errored) throw gunzip.errored;
     const output: Buffer | null = gunzip.read();
     if (output) yield output;
-    else if (isTaken) break;
+    else if (isConsumed) break;
     else await new Promise<void>((resolve) => (wake = resolve));
   }
   gunzip.off('readable', onEvent).off('close', onEvent);

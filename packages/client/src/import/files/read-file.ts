@@ -48,9 +48,9 @@ export async function readFile(
     const isGzipError = String((error as NodeJS.ErrnoException).code).startsWith('Z_');
     if (!isGzipError && isSystemError(error)) throw new FileError(file, 'read', error);
     if (!isGzipError && !(error instanceof PayloadError)) throw error;
-    const place = reader.position > 9 ? ` at byte ${reader.position}` : '';
+    const location = reader.position > 9 ? ` at byte ${reader.position}` : '';
     const reason = `${isGzipError ? 'its gzip data is corrupt: ' : ''}${(error as Error).message}`;
-    throw new ClientError('bad-argument', `${name} cannot be imported${place}: ${reason}`, { cause: error });
+    throw new ClientError('bad-argument', `${name} cannot be imported${location}: ${reason}`, { cause: error });
   } finally {
     stream.destroy();
   }
@@ -65,7 +65,7 @@ async function* contentOf(stream: AsyncIterable<Buffer>): AsyncGenerator<Buffer>
   yield* chunks;
 }
 
-/** The first bytes, and all bytes including these. */
+/** Peeks at the first bytes. Also returns the complete stream. */
 async function withHead(stream: AsyncIterable<Buffer>): Promise<[head: Buffer, all: AsyncIterable<Buffer>]> {
   const rest = stream[Symbol.asyncIterator]();
   let head = Buffer.alloc(0);

@@ -1,8 +1,8 @@
 import { fromLatin1 } from '@dcache/base';
 
-/** Beyond this size of their names, keys are no longer listed. Each counts `keyBytes` more than its length. */
+/** Memory limit for the tracked keys. Above it, a full pass is scheduled instead. */
 const maxBytes = 128 * 1_048_576;
-const keyBytes = 64;
+const keyOverheadBytes = 64;
 
 /** The keys that may have changed in the source, in any of its databases. */
 export class Changes {
@@ -21,7 +21,7 @@ export class Changes {
     const keys = this.#keys.get(address) ?? new Set();
     const { size } = keys;
     this.#keys.set(address, keys.add(fromLatin1(key)));
-    if (keys.size > size) this.#bytes += key.length + keyBytes;
+    if (keys.size > size) this.#bytes += key.length + keyOverheadBytes;
   }
 
   /** Calls `copy` with each server's changed keys, and then clears them. They are kept if `copy` rejects. */
@@ -30,7 +30,8 @@ export class Changes {
       address,
       keys: Array.from(names, (name) => Buffer.from(name, 'latin1')),
     }));
-    [this.#keys, this.#bytes] = [new Map(), 0];
+    this.#keys = new Map();
+    this.#bytes = 0;
     try {
       for (const { address, keys } of taken) await copy(address, keys);
     } catch (error) {
@@ -41,7 +42,9 @@ export class Changes {
 
   /** Call it when a server is no longer followed. */
   forget(): void {
-    [this.#keys, this.#bytes, this.needsPass] = [new Map(), 0, true];
+    this.#keys = new Map();
+    this.#bytes = 0;
+    this.needsPass = true;
   }
 }
 

@@ -1,9 +1,9 @@
 import { confirmTarget } from '../comparison/compare.js';
 import type { Mirror } from '../copy/mirror.js';
 import type { Display } from '../report/display.js';
-import { amount, type Report } from '../report/report.js';
+import { formatCount, type Report } from '../report/report.js';
 import type { Source } from '../source/source.js';
-import { leftOut } from '../source/source-extras.js';
+import { describeOmissions } from '../source/source-extras.js';
 import { awaitPrimary } from '../source/source-replica.js';
 import type { Target } from '../target/target.js';
 
@@ -36,12 +36,12 @@ export async function compareSides(options: FinalComparison): Promise<void> {
   const { losses } = target;
   await source.check();
   await copyChanges();
-  await mirror.pass(source, { between: progress(options, 'compared'), isComparing: true });
+  await mirror.pass(source, { onProgress: progress(options, 'compared'), isComparing: true });
   if (!isMerging) await mirror.reportOwnKeys();
   await mirror.compareLibraries();
   await confirmSource(options);
   await source.check();
-  for (const text of await leftOut(source)) report.problems.add(text);
+  for (const text of await describeOmissions(source)) report.problems.add(text);
   await confirmTarget(target, report, losses);
 }
 
@@ -55,7 +55,7 @@ async function confirmSource(options: FinalComparison): Promise<void> {
     let hasSeenAll = false;
     const changes = await mirror.countChanges(async () => {
       hasSeenAll = await copyChanges();
-      if (!hasSeenAll) await mirror.pass(source, { between: progress(options, 'checked') });
+      if (!hasSeenAll) await mirror.pass(source, { onProgress: progress(options, 'checked') });
     });
     if (changes > 0) report.problems.add(`the source changed during the comparison, ${stillWriting}`);
     for (const address of source.primaries) await awaitPrimary(source, address, report);
@@ -81,6 +81,6 @@ async function confirmSource(options: FinalComparison): Promise<void> {
 function progress({ display, signal }: FinalComparison, verb: string): (read: number, total: number) => void {
   return (read, total) => {
     signal?.throwIfAborted();
-    display.progress(`${verb} ${amount(read, 'key')}`, read / total);
+    display.progress(`${verb} ${formatCount(read, 'key')}`, read / total);
   };
 }

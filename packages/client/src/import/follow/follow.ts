@@ -4,7 +4,7 @@ import { ClientError } from '../../errors/errors.js';
 import { LostError, sumOf } from '../../redis/wire.js';
 import type { Mirror } from '../copy/mirror.js';
 import type { Display } from '../report/display.js';
-import { amount, lossText, type Report } from '../report/report.js';
+import { formatCount, lossText, type Report } from '../report/report.js';
 import type { Source } from '../source/source.js';
 import { linkFault } from '../source/source-replica.js';
 import type { Target } from '../target/target.js';
@@ -36,8 +36,8 @@ export interface FollowOptions {
 }
 
 /**
- * The pause after a round is as long as the round, within these limits. So a large busy key leaves the source time for
- * its clients.
+ * The pause after a round is as long as the round, within these limits. This keeps a large, frequently changed key from
+ * starving the source's clients.
  */
 const minPauseMs = 50;
 const maxPauseMs = 1_000;
@@ -47,7 +47,7 @@ const maxReconnects = 20;
 /** Interval of the checks of both sides. */
 const checkMs = 2_000;
 
-const asReplica =
+const replicaNotice =
   'the source lists the import as a replica without a port. A Sentinel that starts monitoring the source remembers this replica until SENTINEL RESET; use --no-sync to avoid this';
 
 const blindSpots = {
@@ -70,9 +70,9 @@ export class Follower {
   #isStale = false;
   #clockChanges = 0;
   /** The number of keys that the source had at the start. */
-  #firstSize = 0;
+  #initialKeyCount = 0;
   /** The cluster has all changes before this time. Undefined until the first copy is complete. */
-  #currentAtMs: number | undefined;
+  #syncedUntilMs: number | undefined;
   #changedAtMs = 0;
   #changeCount = 0;
 
@@ -84,13 +84,14 @@ export class Follower {
   async run(first: Source): Promise<void> {
     const { display, reconnect, isFollowing, signal } = this.#options;
     let reconnects = 0;
-    this.#firstSize = await sizeOf(first);
-    for (let [source, last]: [Source | undefined, Source] = [first, first]; ; source = undefined)
+    this.#initialKeyCount = await countKeys(first);
+    let last = first;
+    for (let source: Source | undefined = first; ; source = undefined)
       try {
         if (!source) {
           source = await reconnect(last.primaries);
-          await this.#checkSame(source, last);
-          display.tell('reconnected to the source');
+          await this.#checkDataRetained(source, last);
+          display.print('reconnected to the source');
           last = source;
         }
         if (isFollowing) await this.#openFeeds(source);
@@ -98,12 +99,12 @@ export class Follower {
         return await this.#finish(source);
       } catch (error) {
         if (!(error instanceof LostError)) throw error;
-        if (this.#ending?.aborted || ((signal.aborted || !isFollowing) && ++reconnects > maxReconnects))
+        if (this.#cancelSignal?.aborted || ((signal.aborted || !isFollowing) && ++reconnects > maxReconnects))
           throw new ClientError(
             'unknown-outcome',
             `${error.message}; the last changes may be missing, and nothing was compared`,
           );
-        display.tell(`${error.message}; reconnecting to the source`);
+        display.print(`${error.message}; reconnecting to the source`);
         this.#showLag();
         await delay(reconnectMs);
       } finally {
@@ -113,12 +114,12 @@ export class Follower {
   }
 
   /** Returns the signal while an interrupt would cancel the import instead of starting the comparison. */
-  get #ending(): AbortSignal | undefined {
-    return this.#currentAtMs === undefined ? this.#options.signal : undefined;
+  get #cancelSignal(): AbortSignal | undefined {
+    return this.#syncedUntilMs === undefined ? this.#options.signal : undefined;
   }
 
   /** A source that has restarted without its data must not empty the cluster. */
-  async #checkSame(source: Source, last: Source): Promise<void> {
+  async #checkDataRetained(source: Source, last: Source): Promise<void> {
     if (source.primaries.join() !== last.primaries.join()) {
       this.#changes.forget();
       this.#positions.clear();
@@ -127,37 +128,38 @@ export class Follower {
     if (restarted.length === 0 && source.info.get('run_id') === last.info.get('run_id')) return;
     for (const address of restarted)
       this.#options.report.notes.add(`${address} restarted; any writes that it lost are also removed from the copy`);
-    const keys = await sizeOf(source);
-    const size = this.#currentAtMs === undefined ? this.#firstSize : this.#options.mirror.size;
+    const keys = await countKeys(source);
+    const size = this.#syncedUntilMs === undefined ? this.#initialKeyCount : this.#options.mirror.size;
     if (keys < size / 2)
       throw new ClientError(
         'precondition-failed',
-        `the source restarted with ${amount(keys, 'key')} instead of ${size}; ${this.#options.report.direction.target} keeps the data copied so far. Use --replace to start over`,
+        `the source restarted with ${formatCount(keys, 'key')} instead of ${size}; ${this.#options.report.direction.target} keeps the data copied so far. Use --replace to start over`,
       );
   }
 
   async #openFeeds(source: Source): Promise<void> {
     const { display, maySync } = this.#options;
-    [this.#seesChanges, this.#seesAll] = [true, true];
+    this.#seesChanges = true;
+    this.#seesAll = true;
     for (const address of source.primaries) {
       display.progress(`requesting changes from ${address}`);
-      const harm = maySync ? await replicaHarm(source, address) : undefined;
-      if (harm) display.printOnce(`not connecting as a replica of ${address}, because ${harm}`);
+      const risk = maySync ? await replicaHarm(source, address) : undefined;
+      if (risk) display.printOnce(`not connecting as a replica of ${address}, because ${risk}`);
       const replica =
-        maySync && !harm
-          ? await ReplicationFeed.open(source, address, this.#changes, this.#positions.get(address), this.#ending)
+        maySync && !risk
+          ? await ReplicationFeed.open(source, address, this.#changes, this.#positions.get(address), this.#cancelSignal)
           : undefined;
       if (replica instanceof ReplicationFeed) {
         this.#positions.set(address, replica.position);
         this.#feeds.push(replica);
-        display.printOnce(asReplica);
+        display.printOnce(replicaNotice);
         continue;
       }
       this.#seesAll = false;
-      if (replica) display.printOnce(`${address} does not accept replicas: ${shortened(replica)}`);
+      if (replica) display.printOnce(`${address} does not accept replicas: ${withoutArguments(replica)}`);
       const feed = await trackingFeed(source, address, this.#changes);
       if (feed instanceof ServerError) {
-        display.printOnce(`${address} does not support key tracking: ${shortened(feed)}`);
+        display.printOnce(`${address} does not support key tracking: ${withoutArguments(feed)}`);
         this.#seesChanges = false;
       } else this.#feeds.push(feed);
       display.printOnce(feed instanceof ServerError ? blindSpots.scan : blindSpots.tracking);
@@ -167,20 +169,20 @@ export class Follower {
   async #follow(source: Source): Promise<void> {
     const { signal, display } = this.#options;
     let checkedAtMs = performance.now();
-    while (!signal.aborted || this.#currentAtMs === undefined) {
+    while (!signal.aborted || this.#syncedUntilMs === undefined) {
       const startMs = performance.now();
       await this.#copyChanges(source);
       if (this.#changes.needsPass || !this.#seesChanges) await this.#pass(source);
-      if (this.#currentAtMs === undefined)
-        display.tell(
+      if (this.#syncedUntilMs === undefined)
+        display.print(
           'all keys are copied. Stop all clients that use the source, then press Ctrl-C to compare both sides',
         );
-      if (this.#currentAtMs === undefined || performance.now() - checkedAtMs > checkMs) {
-        this.#currentAtMs ??= startMs;
+      if (this.#syncedUntilMs === undefined || performance.now() - checkedAtMs > checkMs) {
+        this.#syncedUntilMs ??= startMs;
         await this.#check(source);
         checkedAtMs = performance.now();
       }
-      if (!this.#changes.needsPass && !this.#isStale) this.#currentAtMs = startMs;
+      if (!this.#changes.needsPass && !this.#isStale) this.#syncedUntilMs = startMs;
       this.#showLag();
       await delay(Math.max(minPauseMs, Math.min(maxPauseMs, performance.now() - startMs)));
     }
@@ -189,7 +191,7 @@ export class Follower {
   async #check(source: Source): Promise<void> {
     const { mirror, clocks, display } = this.#options;
     if (await mirror.checkTarget()) {
-      display.tell(`${lossText(this.#options.report.direction)}; copying all keys again`);
+      display.print(`${lossText(this.#options.report.direction)}; copying all keys again`);
       this.#changes.needsPass = true;
     }
     await source.check();
@@ -198,7 +200,7 @@ export class Follower {
     this.#isStale = false;
     for (const address of source.primaries) {
       const fault = linkFault(address, await source.infoOf(address, 'replication'));
-      if (fault) display.tell(fault);
+      if (fault) display.print(fault);
       this.#isStale ||= fault !== undefined;
     }
   }
@@ -208,17 +210,17 @@ export class Follower {
     let copiedAtMs = performance.now();
     this.#changes.needsPass = false;
     this.#clockChanges = this.#options.clocks.changes;
-    const between = async (read: number, total: number): Promise<void> => {
-      if (this.#currentAtMs !== undefined) this.#showLag();
+    const onProgress = async (read: number, total: number): Promise<void> => {
+      if (this.#syncedUntilMs !== undefined) this.#showLag();
       else {
         signal.throwIfAborted();
-        display.progress(`copied ${amount(read, 'key')}`, read / total);
+        display.progress(`copied ${formatCount(read, 'key')}`, read / total);
       }
       if (performance.now() - copiedAtMs < maxPauseMs) return;
       await this.#copyChanges(source);
       copiedAtMs = performance.now();
     };
-    await mirror.pass(source, { between }).catch((error: unknown) => {
+    await mirror.pass(source, { onProgress }).catch((error: unknown) => {
       this.#changes.needsPass = true;
       throw error;
     });
@@ -238,7 +240,7 @@ export class Follower {
 
   async #finish(source: Source): Promise<void> {
     const { display, isFollowing } = this.#options;
-    if (isFollowing) display.tell('copying the last changes and comparing both sides');
+    if (isFollowing) display.print('copying the last changes and comparing both sides');
     const copyChanges = async (): Promise<boolean> => {
       await this.#copyChanges(source);
       const hasSeenAll = this.#seesAll && !this.#changes.needsPass;
@@ -246,29 +248,29 @@ export class Follower {
       this.#changes.needsPass = false;
       return hasSeenAll;
     };
-    await compareSides({ ...this.#options, source, copyChanges, signal: this.#ending });
+    await compareSides({ ...this.#options, source, copyChanges, signal: this.#cancelSignal });
   }
 
   #showLag(): void {
     const { mirror, display } = this.#options;
-    if (this.#currentAtMs === undefined) return;
+    if (this.#syncedUntilMs === undefined) return;
     const nowMs = performance.now();
     if (mirror.writes + mirror.deletions !== this.#changeCount) this.#changedAtMs = nowMs;
     this.#changeCount = mirror.writes + mirror.deletions;
     display.lag({
-      lagMs: Math.round(nowMs - this.#currentAtMs),
+      lagMs: Math.round(nowMs - this.#syncedUntilMs),
       keys: mirror.size,
       quietMs: Math.round(nowMs - this.#changedAtMs),
     });
   }
 }
 
-async function sizeOf(source: Source): Promise<number> {
+async function countKeys(source: Source): Promise<number> {
   let keys = 0;
   for (const address of source.primaries) keys += sumOf((await source.keyCounts(address)).values());
   return keys;
 }
 
-function shortened({ message }: ServerError): string {
+function withoutArguments({ message }: ServerError): string {
   return message.replace(/, with args.*/s, '');
 }

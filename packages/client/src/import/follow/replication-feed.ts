@@ -19,13 +19,13 @@ const acknowledgeMs = 250;
 const maxSilenceMs = 90_000;
 const pollMs = 5;
 const markBytes = 40;
-const withoutKeys = new Set(['select', 'ping', 'multi', 'exec', 'publish', 'spublish', 'script']);
-const withAllKeys = new Set(['flushall', 'flushdb', 'swapdb', 'sflush', 'trimslots', 'cluster']);
+const keylessCommands = new Set(['select', 'ping', 'multi', 'exec', 'publish', 'spublish', 'script']);
+const globalCommands = new Set(['flushall', 'flushdb', 'swapdb', 'sflush', 'trimslots', 'cluster']);
 
 /**
  * Connects as a replica, and reports the keys of the commands that it gets. It requests a partial resync from the
  * current offset, which costs the server nothing. A server that never had a replica sends a file first, which is
- * dropped, because keys are read in one way only.
+ * discarded, because `Source` reads all keys.
  */
 export class ReplicationFeed implements Feed {
   readonly #wire: Wire;
@@ -37,13 +37,13 @@ export class ReplicationFeed implements Feed {
   /** Advances with each command. */
   readonly position: Position;
   #state: 'reply' | 'size' | 'file' | 'commands' = 'reply';
-  #held: Buffer = Buffer.alloc(0);
+  #buffered: Buffer = Buffer.alloc(0);
   /** The end of the file: its remaining length, or the bytes that follow it. */
   #fileEnd: number | Buffer = 0;
-  #refusal: ServerError | undefined;
+  #rejection: ServerError | undefined;
   /** Whether the server has asked for an acknowledgement. It does so for `WAIT`, and before it shuts down. */
   #isAckRequested = false;
-  #heardAtMs = performance.now();
+  #lastDataMs = performance.now();
 
   /** Resumes at `from` if possible. Returns the server's error if it does not accept a replica. */
   static async open(
@@ -66,17 +66,17 @@ export class ReplicationFeed implements Feed {
     const feed = new ReplicationFeed(wire, source, changes, keyPositions, position);
     try {
       // Without REPLCONF, the server would disconnect a replica as silent.
-      if (reply instanceof ServerError) feed.#refusal = reply;
-      else wire.tell('PSYNC', position.id, String(position.offset + 1));
-      await feed.#until(() => feed.#state === 'commands' || feed.#refusal !== undefined || signal?.aborted === true);
+      if (reply instanceof ServerError) feed.#rejection = reply;
+      else wire.post('PSYNC', position.id, String(position.offset + 1));
+      await feed.#until(() => feed.#state === 'commands' || feed.#rejection !== undefined || signal?.aborted === true);
       signal?.throwIfAborted();
-      if (!feed.#refusal) return feed;
+      if (!feed.#rejection) return feed;
     } catch (error) {
       feed.close();
       throw error;
     }
     feed.close();
-    return feed.#refusal;
+    return feed.#rejection;
   }
 
   private constructor(
@@ -91,7 +91,7 @@ export class ReplicationFeed implements Feed {
     this.#changes = changes;
     this.#keyPositions = keyPositions;
     this.position = position;
-    wire.takeBytes = (chunk) => this.#take(chunk);
+    wire.onBytes = (chunk) => this.#onData(chunk);
   }
 
   async catchUp(): Promise<void> {
@@ -108,16 +108,16 @@ export class ReplicationFeed implements Feed {
 
   async #until(isDone: () => boolean): Promise<void> {
     while (!this.#wire.failure && !isDone()) await delay(pollMs);
-    if (this.#wire.failure && !this.#refusal) throw this.#wire.failure;
+    if (this.#wire.failure && !this.#rejection) throw this.#wire.failure;
   }
 
   #acknowledge(): void {
     // If the server is unreachable, the next request reports that.
     if (this.#isAckRequested) this.#leaveAtShutdown().catch(() => {});
     this.#isAckRequested = false;
-    if (performance.now() - this.#heardAtMs > maxSilenceMs) this.#wire.close('its replication stream timed out');
+    if (performance.now() - this.#lastDataMs > maxSilenceMs) this.#wire.close('its replication stream timed out');
     // With the offset 0, WAIT never counts this connection as a copy of a write.
-    else if (this.#state === 'commands') this.#wire.tell('REPLCONF', 'ACK', '0');
+    else if (this.#state === 'commands') this.#wire.post('REPLCONF', 'ACK', '0');
   }
 
   /** A server that is shutting down waits for lagging replicas. The import always appears to lag, so it disconnects. */
@@ -127,24 +127,24 @@ export class ReplicationFeed implements Feed {
     if (isShuttingDown(info)) this.#wire.close('it is shutting down');
   }
 
-  #take(chunk: Buffer): void {
-    this.#heardAtMs = performance.now();
+  #onData(chunk: Buffer): void {
+    this.#lastDataMs = performance.now();
     let rest = chunk;
     while (rest.length > 0 && this.#state !== 'commands')
       rest = this.#state === 'file' ? this.#dropFile(rest) : this.#readLine(rest);
     if (rest.length === 0) return;
     this.#reader.push(rest);
     for (let command = this.#reader.next(); command !== undefined; command = this.#reader.next())
-      this.#note(listOf(command) as readonly Uint8Array[]);
+      this.#onCommand(listOf(command) as readonly Uint8Array[]);
   }
 
   /** Returns the bytes after the line. While the server prepares the file, it sends empty lines. */
   #readLine(chunk: Buffer): Buffer {
     const end = chunk.indexOf('\n') + 1;
-    this.#held = Buffer.concat([this.#held, chunk.subarray(0, end || chunk.length)]);
+    this.#buffered = Buffer.concat([this.#buffered, chunk.subarray(0, end || chunk.length)]);
     if (end === 0) return Buffer.alloc(0);
-    const line = this.#held.toString('latin1').trim();
-    this.#held = Buffer.alloc(0);
+    const line = this.#buffered.toString('latin1').trim();
+    this.#buffered = Buffer.alloc(0);
     const [word = '', id, offset] = line.split(' ');
     if (word === '+CONTINUE') {
       this.position.id = id ?? this.position.id;
@@ -156,7 +156,7 @@ export class ReplicationFeed implements Feed {
     } else if (word.startsWith('$')) {
       this.#fileEnd = word.startsWith('$EOF:') ? Buffer.from(word.slice(5), 'latin1') : Number(word.slice(1));
       this.#state = 'file';
-    } else if (line !== '') this.#refusal = new ServerError(line.slice(1));
+    } else if (line !== '') this.#rejection = new ServerError(line.slice(1));
     return chunk.subarray(end);
   }
 
@@ -165,22 +165,25 @@ export class ReplicationFeed implements Feed {
     const end = this.#fileEnd;
     const taken = typeof end === 'number' ? Math.min(end, chunk.length) : chunk.length;
     if (typeof end === 'number') this.#fileEnd = end - taken;
-    else this.#held = Buffer.concat([this.#held, chunk.subarray(-markBytes)]).subarray(-markBytes);
-    if (typeof end === 'number' ? end === taken : this.#held.equals(end)) {
+    else this.#buffered = Buffer.concat([this.#buffered, chunk.subarray(-markBytes)]).subarray(-markBytes);
+    if (typeof end === 'number' ? end === taken : this.#buffered.equals(end)) {
       this.#state = 'commands';
       this.#acknowledge();
     }
     return chunk.subarray(taken);
   }
 
-  #note(args: readonly Uint8Array[]): void {
-    const sizeOf = (count: number): number => String(count).length + 3;
-    this.position.offset += args.reduce((sum, { length }) => sum + sizeOf(length) + length + 2, sizeOf(args.length));
+  #onCommand(args: readonly Uint8Array[]): void {
+    const headerBytes = (count: number): number => String(count).length + 3;
+    this.position.offset += args.reduce(
+      (sum, { length }) => sum + headerBytes(length) + length + 2,
+      headerBytes(args.length),
+    );
     const name = textOf(args[0]).toLowerCase();
     if (name === 'replconf') this.#isAckRequested = true;
     else if (name === 'function') this.#changes.needsLibraries = true;
-    else if (withAllKeys.has(name)) this.#changes.needsPass = true;
-    else if (!withoutKeys.has(name)) {
+    else if (globalCommands.has(name)) this.#changes.needsPass = true;
+    else if (!keylessCommands.has(name)) {
       // If the key positions are unknown, every argument may be a key.
       const [first, last, step] = this.#keyPositions.get(name) ?? [1, -1, 1];
       for (let at = first; at < args.length && at <= (last < 0 ? args.length + last : last); at += step)

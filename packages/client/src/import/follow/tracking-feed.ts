@@ -11,7 +11,7 @@ const pingMs = 500;
  */
 export async function trackingFeed(source: Source, address: string, changes: Changes): Promise<Feed | ServerError> {
   const wire = await source.connect(address);
-  wire.takeMessage = (reply) => {
+  wire.interceptReply = (reply) => {
     const [kind, , keys] = listOf(reply);
     if (textOf(kind) !== 'message') return false;
     // A message without keys follows FLUSHALL and FLUSHDB.

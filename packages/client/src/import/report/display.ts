@@ -1,5 +1,5 @@
 import { Progress } from '../../output/progress.js';
-import { amount } from './report.js';
+import { formatCount } from './report.js';
 
 export interface Lag {
   /** The cluster has all changes that are older than this. */
@@ -18,8 +18,8 @@ export class Display {
   readonly #output: NodeJS.WriteStream;
   readonly #isJson: boolean;
   readonly #progress: Progress;
-  readonly #lastMessage = new Set<string>();
-  #last = '';
+  readonly #printed = new Set<string>();
+  #lastMessage = '';
   #lineAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(output: NodeJS.WriteStream, isJson: boolean) {
@@ -35,19 +35,19 @@ export class Display {
   }
 
   /** Prints a message, unless it is the same as the last one. */
-  tell(message: string): void {
-    if (message !== this.#last) this.#line(`dcache-client: ${message}`, { message });
-    this.#last = message;
+  print(message: string): void {
+    if (message !== this.#lastMessage) this.#line(`dcache-client: ${message}`, { message });
+    this.#lastMessage = message;
   }
 
   printOnce(message: string): void {
-    if (!this.#lastMessage.has(message)) this.tell(message);
-    this.#lastMessage.add(message);
+    if (!this.#printed.has(message)) this.print(message);
+    this.#printed.add(message);
   }
 
   lag(lag: Lag): void {
     const seconds = (ms: number): string => `${(ms / 1_000).toFixed(1)} s`;
-    const text = `lag ${seconds(lag.lagMs)}, ${amount(lag.keys, 'key')}, last change ${seconds(lag.quietMs)} ago`;
+    const text = `lag ${seconds(lag.lagMs)}, ${formatCount(lag.keys, 'key')}, last change ${seconds(lag.quietMs)} ago`;
     if (this.#output.isTTY && !this.#isJson) this.#progress.show(text);
     else if (performance.now() - this.#lineAtMs >= lineMs) {
       this.#lineAtMs = performance.now();

@@ -8,7 +8,7 @@ export interface KeyName {
   readonly key: Uint8Array;
 }
 
-/** The memory of a list is bounded. Further keys are only counted. */
+/** Limits a list's memory. Further keys are only counted. */
 const maxListed = 200_000;
 const maxNameBytes = 1_024;
 
@@ -50,14 +50,14 @@ export class KeyList {
     if (this.size === 0) return [];
     const rows = Array.from(this.#rows.values(), ({ database, key, reason }) => `  db ${database} ${key}: ${reason}`);
     return [
-      `${title}: ${amount(this.size, 'key')}`,
+      `${title}: ${formatCount(this.size, 'key')}`,
       ...rows,
       ...(this.#unlisted ? [`  and ${this.#unlisted} more`] : []),
     ];
   }
 }
 
-export function amount(count: number, noun: string, plural = `${noun}s`): string {
+export function formatCount(count: number, noun: string, plural = `${noun}s`): string {
   return `${count.toLocaleString('en-US')} ${count === 1 ? noun : plural}`;
 }
 
@@ -65,7 +65,7 @@ export const lossText = ({ target }: Direction): string =>
   `${target} lost keys during the copy: it restarted without its data, or the keys were flushed or evicted`;
 
 export const notEmptyText = ({ target }: Direction, keys: number): string =>
-  `${target} has ${amount(keys, 'key')}; use --replace to delete existing keys first, or --merge to keep those that are not in the source`;
+  `${target} has ${formatCount(keys, 'key')}; use --replace to delete existing keys first, or --merge to keep those that are not in the source`;
 
 /** The result of an import or an export. */
 export class Report {
@@ -79,7 +79,7 @@ export class Report {
   /** The number of keys that were compared. Undefined without a comparison. */
   compared: number | undefined;
   /** The number of compared keys that have no TTL. */
-  lasting = 0;
+  permanentKeys = 0;
   readonly skipped: KeyList = new KeyList();
   /** Keys that were only partly imported. */
   readonly partial: KeyList = new KeyList();
@@ -99,7 +99,7 @@ export class Report {
   }
 
   /** Whether a key is listed neither as skipped nor as partly imported. */
-  isWhole(name: KeyName): boolean {
+  isFullyCopied(name: KeyName): boolean {
     return name.database < databaseCount && !this.skipped.has(name) && !this.partial.has(name);
   }
 
@@ -123,8 +123,8 @@ export class Report {
 
   lines(): string[] {
     const { isDryRun, compared, different, neededBytes } = this;
-    const content = `${amount(this.keys, 'key')} and ${amount(this.libraries, 'function library', 'function libraries')}`;
-    const expired = this.expired > 0 ? `; ${amount(this.expired, 'key')} had expired` : '';
+    const content = `${formatCount(this.keys, 'key')} and ${formatCount(this.libraries, 'function library', 'function libraries')}`;
+    const expired = this.expired > 0 ? `; ${formatCount(this.expired, 'key')} had expired` : '';
     const outcome = this.isComplete
       ? 'both sides are equal'
       : different.size > 0
@@ -133,7 +133,7 @@ export class Report {
     return [
       `${isDryRun ? 'would import' : `${this.direction.verb}ed`} ${content}${expired}`,
       ...(isDryRun ? [`memory needed: about ${formatBytes(neededBytes)} of --max-bytes`] : []),
-      ...(compared === undefined ? [] : [`compared ${amount(compared, 'key')}: ${outcome}`]),
+      ...(compared === undefined ? [] : [`compared ${formatCount(compared, 'key')}: ${outcome}`]),
       ...Array.from(this.notes, (text) => `note: ${text}`),
       ...this.skipped.lines(isDryRun ? 'would skip' : 'skipped'),
       ...this.partial.lines(isDryRun ? 'would partially import' : `partially ${this.direction.verb}ed`),

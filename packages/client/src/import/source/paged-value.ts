@@ -26,17 +26,17 @@ export class PagedValue {
   digest: Digest | undefined;
   checksum = 0;
 
-  /** Undefined unless the key has a collection. */
+  /** Returns undefined unless the key holds a collection. */
   static async open(
-    place: Pick<LargeValue, 'key' | 'bytes' | 'send' | 'nowMs'>,
+    options: Pick<LargeValue, 'key' | 'bytes' | 'send' | 'nowMs'>,
     shiftMs: number,
   ): Promise<PagedValue | undefined> {
-    const { key, send } = place;
-    const found = collections.get(textOf(await send(['TYPE', key])));
-    if (!found) return undefined;
-    const [type, command] = found;
+    const { key, send } = options;
+    const collection = collections.get(textOf(await send(['TYPE', key])));
+    if (!collection) return undefined;
+    const [type, command] = collection;
     const items = Number(await send([command, key])) || 1;
-    return new PagedValue({ ...place, type, items, hasTimedFields: type === CollectionType.hash }, shiftMs);
+    return new PagedValue({ ...options, type, items, hasTimedFields: type === CollectionType.hash }, shiftMs);
   }
 
   private constructor(value: LargeValue, shiftMs: number) {
@@ -48,17 +48,17 @@ export class PagedValue {
   async *parts(): AsyncGenerator<ValuePart> {
     const digest = newDigest({ nowMs: this.#value.nowMs() });
     // Also covers what the comparison omits: consumers, and fields that expire soon.
-    const whole = new Digest(0);
+    const fullDigest = new Digest(0);
     for await (const read of readLarge(this.#value)) {
       const part = shiftedPart(read, this.#shiftMs);
       digest.add(part);
-      whole.add(part);
+      fullDigest.add(part);
       for (const group of 'end' in part ? part.end.groups : [])
-        for (const { name } of group.consumers) whole.addPending(group.name, '', name, 0);
+        for (const { name } of group.consumers) fullDigest.addPending(group.name, '', name, 0);
       yield part;
     }
     this.digest = digest;
-    this.checksum = whole.checksum;
+    this.checksum = fullDigest.checksum;
   }
 
   /** Reads the value only for its digest and its checksum. */

@@ -31,7 +31,7 @@ export async function readLibraries(source: Source): Promise<SourceLibraries> {
 }
 
 /** Describes the source's current data that an import does not copy. */
-export async function leftOut(source: Source): Promise<string[]> {
+export async function describeOmissions(source: Source): Promise<string[]> {
   const texts = [...(await source.unreadKeys()), ...(await readLibraries(source)).faults];
   // A node would log the next command as unknown.
   if (source.info.has('dcache_version')) return texts;

@@ -41,9 +41,10 @@ export function hasNeverSynchronized(info: Info): boolean {
 export async function awaitPrimary(source: Source, address: string, report: Report): Promise<void> {
   let info = await source.infoOf(address, 'replication');
   const isDcache = source.info.has('dcache_version');
-  const known = isReplica(info) && !isDcache && !linkFault(address, info) ? await topOffset(source, info) : undefined;
+  const primaryOffset =
+    isReplica(info) && !isDcache && !linkFault(address, info) ? await topOffset(source, info) : undefined;
   // Without the offset of the primary, anything that it sends from now on shows that the link works.
-  const wanted = known ?? offsetOf(info) + 1;
+  const targetOffset = primaryOffset ?? offsetOf(info) + 1;
   for (const startMs = performance.now(); isReplica(info); await delay(pollMs)) {
     const isLate = performance.now() - startMs > maxSilenceMs;
     const fault =
@@ -53,16 +54,16 @@ export async function awaitPrimary(source: Source, address: string, report: Repo
         : undefined);
     if (fault) report.problems.add(fault);
     if (fault || isDcache) return;
-    if (offsetOf(info) >= wanted) break;
+    if (offsetOf(info) >= targetOffset) break;
     info = await source.infoOf(address, 'replication');
   }
-  if (isReplica(info) && known === undefined)
+  if (isReplica(info) && primaryOffset === undefined)
     report.notes.add(
       `${address} is a replica. Its replication link is up, but its primary ${primaryOf(info)} cannot be queried for pending writes`,
     );
 }
 
-/** The offset of the primary at the top of a chain of replicas. Undefined if it cannot be asked. */
+/** The offset of the primary at the top of a chain of replicas. Undefined if it cannot be queried. */
 async function topOffset(source: Source, replica: Info): Promise<number | undefined> {
   let info = replica;
   try {

@@ -2,7 +2,16 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { type RequestArguments, ServerError, type ServerReply } from '@dcache/protocol';
 import { ClientError } from '../../errors/errors.js';
 import { addressOf, primariesIn, unreadKeys } from '../../redis/source-cluster.js';
-import { type Access, type Info, infoOf, keyCounts, LostError, pagesOf, refusal, Wire } from '../../redis/wire.js';
+import {
+  type Access,
+  type Info,
+  infoOf,
+  keyCounts,
+  LostError,
+  pagesOf,
+  rejectionError,
+  Wire,
+} from '../../redis/wire.js';
 import type { Clocks } from '../time/clocks.js';
 import { shifted } from '../time/shifted-times.js';
 import { PagedValue } from './paged-value.js';
@@ -39,8 +48,8 @@ const agreementPauseMs = 250;
  */
 export class Source {
   readonly #options: SourceOptions;
-  /** The `run_id` of each server when it was first asked. */
-  readonly #runs = new Map<string, string | undefined>();
+  /** The `run_id` of each server at the first connection. */
+  readonly #runIds = new Map<string, string | undefined>();
   readonly #wires = new Map<string, Wire>();
   readonly #selected = new WeakMap<Wire, number>();
   #isClosed = false;
@@ -58,7 +67,7 @@ export class Source {
     for (const [at, seed] of seeds.entries()) {
       const source = new Source(options);
       try {
-        await source.#learn(seed);
+        await source.#discover(seed);
         return source;
       } catch (error) {
         source[Symbol.dispose]();
@@ -74,7 +83,9 @@ export class Source {
 
   /** The servers that have restarted, or were replaced, since `earlier` queried them. */
   restartedSince(earlier: Source): string[] {
-    return this.primaries.filter((one) => earlier.#runs.has(one) && earlier.#runs.get(one) !== this.#runs.get(one));
+    return this.primaries.filter(
+      (address) => earlier.#runIds.has(address) && earlier.#runIds.get(address) !== this.#runIds.get(address),
+    );
   }
 
   /** Opens another connection, which the caller closes. */
@@ -106,8 +117,8 @@ export class Source {
 
   /** Reads the clocks again. Rejects with a `LostError` if the cluster has other primaries now. */
   async check(): Promise<void> {
-    const now = await this.#primariesOf(this.primaries[0]!);
-    if (now.join() !== this.primaries.join()) throw new LostError("the source's primaries have changed");
+    const current = await this.#primariesOf(this.primaries[0]!);
+    if (current.join() !== this.primaries.join()) throw new LostError("the source's primaries have changed");
     await this.#readClocks();
   }
 
@@ -119,12 +130,14 @@ export class Source {
       info.has('dcache_version') ? 'dcache_revision' : 'rdb_changes_since_last_save';
     if (infos.some((info) => !info.has(counterOf(info)))) return undefined;
     const isDcache = infos.some((info) => info.has('dcache_version'));
-    const of = (...names: string[]): string => infos.map((info) => names.map((name) => info.get(name))).join();
+    const valuesOf = (...names: string[]): string => infos.map((info) => names.map((name) => info.get(name))).join();
     return {
       // Saving a file resets the first number.
-      writes: isDcache ? of('dcache_revision') : of('rdb_changes_since_last_save', 'rdb_last_save_time', 'rdb_saves'),
-      expiredFields: of('expired_subkeys', 'expired_fields'),
-      countsExpiries: isDcache || of('role').includes('slave'),
+      writes: isDcache
+        ? valuesOf('dcache_revision')
+        : valuesOf('rdb_changes_since_last_save', 'rdb_last_save_time', 'rdb_saves'),
+      expiredFields: valuesOf('expired_subkeys', 'expired_fields'),
+      countsExpiries: isDcache || valuesOf('role').includes('slave'),
     };
   }
 
@@ -145,7 +158,7 @@ export class Source {
   pages(address: string, database: number): AsyncGenerator<readonly Uint8Array[]> {
     return pagesOf(async (args) => {
       const [reply] = await this.send(address, database, [args]);
-      if (reply instanceof ServerError) throw refusal(address, 'SCAN', reply);
+      if (reply instanceof ServerError) throw rejectionError(address, 'SCAN', reply);
       return reply!;
     });
   }
@@ -154,13 +167,13 @@ export class Source {
   async *read(address: string, database: number, keys: readonly Uint8Array[]): AsyncGenerator<SourceKey[]> {
     if (this.info.has('dcache_version')) return yield* this.#readBySize(address, database, keys);
     for (let at = 0; at < keys.length; ) {
-      const some = keys.slice(at, at + this.#requestKeys);
-      at += some.length;
-      const found = await this.#read(address, database, some, false, 0);
-      const bytes = found.reduce((sum, { payload }) => sum + (payload instanceof Uint8Array ? payload.length : 0), 1);
-      const fitting = Math.ceil((replyBytes * some.length) / bytes);
+      const chunk = keys.slice(at, at + this.#requestKeys);
+      at += chunk.length;
+      const results = await this.#read(address, database, chunk, false, 0);
+      const bytes = results.reduce((sum, { payload }) => sum + (payload instanceof Uint8Array ? payload.length : 0), 1);
+      const fitting = Math.ceil((replyBytes * chunk.length) / bytes);
       this.#requestKeys = Math.min(fitting, 2 * this.#requestKeys, maxRequestKeys);
-      yield found;
+      yield results;
     }
   }
 
@@ -174,19 +187,19 @@ export class Source {
    * cursor.
    */
   async #use<Result>(address: string, use: (wire: Wire) => Promise<Result>): Promise<Result> {
-    const known = this.#wires.get(address);
+    const existing = this.#wires.get(address);
     try {
-      if (known) return await use(known);
+      if (existing) return await use(existing);
     } catch (error) {
-      if (!known?.failure || this.#isClosed) throw error;
+      if (!existing?.failure || this.#isClosed) throw error;
     }
     const wire = await this.connect(address);
     this.#wires.get(address)?.close();
     this.#wires.set(address, wire);
     try {
-      const run = infoOf(await wire.call('INFO', 'server')).get('run_id');
-      if (!this.#runs.has(address)) this.#runs.set(address, run);
-      if (run !== this.#runs.get(address)) throw new LostError(`${address} has restarted`);
+      const runId = infoOf(await wire.call('INFO', 'server')).get('run_id');
+      if (!this.#runIds.has(address)) this.#runIds.set(address, runId);
+      if (runId !== this.#runIds.get(address)) throw new LostError(`${address} has restarted`);
       await this.#options.clocks.measure(wire);
     } catch (error) {
       wire.close();
@@ -195,7 +208,7 @@ export class Source {
     return use(wire);
   }
 
-  async #learn(seed: string): Promise<void> {
+  async #discover(seed: string): Promise<void> {
     this.info = await this.infoOf(seed);
     if ((this.info.get('redis_mode') ?? this.info.get('server_mode')) === 'sentinel')
       throw new ClientError('bad-argument', `${seed} is a Sentinel; specify the address of its primary`);
@@ -228,22 +241,22 @@ export class Source {
       0,
       ['SLOTS', 'NODES'].map((name) => ['CLUSTER', name]),
     );
-    if (slots instanceof ServerError) throw refusal(address, 'CLUSTER SLOTS', slots);
+    if (slots instanceof ServerError) throw rejectionError(address, 'CLUSTER SLOTS', slots);
     return primariesIn(slots!, nodes!, address);
   }
 
   /** Check sizes first: a dcache node may have little memory, and it reports sizes cheaply. */
   async *#readBySize(address: string, database: number, keys: readonly Uint8Array[]): AsyncGenerator<SourceKey[]> {
     for (let at = 0; at < keys.length; at += maxRequestKeys) {
-      const some = keys.slice(at, at + maxRequestKeys);
+      const chunk = keys.slice(at, at + maxRequestKeys);
       const sizes = await this.send(
         address,
         database,
-        some.map((key) => ['MEMORY', 'USAGE', key]),
+        chunk.map((key) => ['MEMORY', 'USAGE', key]),
       );
       const batch: Uint8Array[] = [];
       let batchBytes = 0;
-      for (const [index, key] of some.entries()) {
+      for (const [index, key] of chunk.entries()) {
         const bytes = Number(sizes[index]) || 0;
         const paged = bytes > pagedBytes && (await this.#openPaged(address, database, key, bytes));
         if (paged) {
@@ -274,34 +287,35 @@ export class Source {
     address: string,
     database: number,
     keys: readonly Uint8Array[],
-    isAsking: boolean,
+    needsAsking: boolean,
     redirections: number,
   ): Promise<SourceKey[]> {
     if (redirections > maxRedirections) throw new LostError(`${address} and its cluster disagree about slot ownership`);
     const isExact = this.hasExactTimes(address);
     const names = ['DUMP', isExact ? 'PEXPIRETIME' : 'PTTL'];
     const commands = keys.flatMap((key) =>
-      names.flatMap((name) => (isAsking ? [['ASKING'], [name, key]] : [[name, key]])),
+      names.flatMap((name) => (needsAsking ? [['ASKING'], [name, key]] : [[name, key]])),
     );
     const all = await this.send(address, database, commands);
-    const replies = isAsking ? all.filter((_, at) => at % 2 === 1) : all;
+    const replies = needsAsking ? all.filter((_, at) => at % 2 === 1) : all;
     const { clocks } = this.#options;
     const shiftMs = clocks.shiftOf(address) ?? 0;
     const nowMs = clocks.nowMs;
-    const found: SourceKey[] = [];
-    const elsewhere = new Map<string, Uint8Array[]>();
+    const results: SourceKey[] = [];
+    const redirected = new Map<string, Uint8Array[]>();
     for (const [at, key] of keys.entries()) {
       const payload = replies[2 * at] as SourceKey['payload'];
       const time = replies[2 * at + 1];
       const error = payload instanceof ServerError ? payload : time instanceof ServerError ? time : undefined;
-      if (error && /unknown command|to run the/.test(error.message)) throw refusal(address, names.join(' or '), error);
-      const place = error && /^(MOVED|ASK) \d+ (.*):(\d+)$/.exec(error.message)?.slice(1).join(' ');
+      if (error && /unknown command|to run the/.test(error.message))
+        throw rejectionError(address, names.join(' or '), error);
+      const redirection = error && /^(MOVED|ASK) \d+ (.*):(\d+)$/.exec(error.message)?.slice(1).join(' ');
       // This server is not receiving the slot, so its owner was right.
-      if (place && isAsking && redirections === 0)
-        found.push({ database, key, shiftMs, expiresAtMs: 0, payload: null });
-      else if (place) elsewhere.get(place)?.push(key) ?? elsewhere.set(place, [key]);
+      if (redirection && needsAsking && redirections === 0)
+        results.push({ database, key, shiftMs, expiresAtMs: 0, payload: null });
+      else if (redirection) redirected.get(redirection)?.push(key) ?? redirected.set(redirection, [key]);
       else
-        found.push({
+        results.push({
           database,
           key,
           shiftMs,
@@ -309,9 +323,9 @@ export class Source {
           payload: error ?? (time === -2 ? null : payload),
         });
     }
-    for (const [place, moved] of elsewhere) {
-      const [kind, host, port] = place.split(' ');
-      const there = await this.#read(
+    for (const [redirection, moved] of redirected) {
+      const [kind, host, port] = redirection.split(' ');
+      const atOwner = await this.#read(
         addressOf(host!, port!, address),
         database,
         moved,
@@ -319,12 +333,12 @@ export class Source {
         redirections + 1,
       );
       // The owner of a slot may not know that this server has taken some of its keys.
-      const isAskedHere = kind === 'MOVED' && redirections === 0 && !isAsking;
-      const missing = isAskedHere ? there.filter(({ payload }) => payload === null).map(({ key }) => key) : [];
-      found.push(...there.filter(({ payload }) => payload !== null || !isAskedHere));
-      if (missing.length > 0) found.push(...(await this.#read(address, database, missing, true, 0)));
+      const shouldRetryHere = kind === 'MOVED' && redirections === 0 && !needsAsking;
+      const missing = shouldRetryHere ? atOwner.filter(({ payload }) => payload === null).map(({ key }) => key) : [];
+      results.push(...atOwner.filter(({ payload }) => payload !== null || !shouldRetryHere));
+      if (missing.length > 0) results.push(...(await this.#read(address, database, missing, true, 0)));
     }
-    return found;
+    return results;
   }
 
   #expiryOf(time: ServerReply | undefined, shiftMs: number): number {

@@ -30,9 +30,9 @@ const batchBytes = 524_288;
 export class Batches {
   readonly #target: Target;
   readonly #report: Report;
-  readonly #full: Batch[] = [];
-  #open: Batch = [];
-  #openBytes = 0;
+  readonly #fullBatches: Batch[] = [];
+  #current: Batch = [];
+  #currentBytes = 0;
   #sending: Promise<void> = Promise.resolve();
 
   constructor(target: Target, report: Report) {
@@ -43,15 +43,15 @@ export class Batches {
   /** Adds writes that must be repeated together. */
   add(owner: Outgoing, writes: readonly Write[]): void {
     for (const write of writes) {
-      this.#open.push({ owner, write });
-      for (const arg of write.args) this.#openBytes += arg.length + 16;
+      this.#current.push({ owner, write });
+      for (const arg of write.args) this.#currentBytes += arg.length + 16;
     }
-    if (this.#open.length >= batchCommands || this.#openBytes >= batchBytes) this.#close();
+    if (this.#current.length >= batchCommands || this.#currentBytes >= batchBytes) this.#sealBatch();
   }
 
   /** Waits until the last full batch has been sent. */
   async advance(): Promise<void> {
-    for (const batch of this.#full.splice(0)) {
+    for (const batch of this.#fullBatches.splice(0)) {
       await this.#sending;
       this.#sending = this.#send(batch);
       // The next call reports its failure.
@@ -61,14 +61,15 @@ export class Batches {
 
   /** Waits until all writes are applied. */
   async flush(): Promise<void> {
-    this.#close();
+    this.#sealBatch();
     await this.advance();
     await this.#sending;
   }
 
-  #close(): void {
-    if (this.#open.length > 0) this.#full.push(this.#open);
-    [this.#open, this.#openBytes] = [[], 0];
+  #sealBatch(): void {
+    if (this.#current.length > 0) this.#fullBatches.push(this.#current);
+    this.#current = [];
+    this.#currentBytes = 0;
   }
 
   async #send(all: Batch): Promise<void> {
@@ -87,7 +88,7 @@ export class Batches {
       failed.push(owner);
     }
     // Do not leave a partial value behind.
-    await this.#run(toEach(failed, 'DEL'));
+    await this.#run(commandForEach(failed, 'DEL'));
     await this.#removeDefaultTtl(batch);
   }
 
@@ -96,8 +97,8 @@ export class Batches {
     const isPermanent = ({ owner }: Batch[number]): boolean =>
       owner.expiresAtMs === 0 && owner.isCounted && !owner.hasFailed;
     const sample = batch.findLast(isPermanent);
-    if (!sample || (await this.#run(toEach([sample.owner], 'PTTL')))[0] === -1) return;
-    await this.#run(toEach([...new Set(batch.filter(isPermanent).map(({ owner }) => owner))], 'PERSIST'));
+    if (!sample || (await this.#run(commandForEach([sample.owner], 'PTTL')))[0] === -1) return;
+    await this.#run(commandForEach([...new Set(batch.filter(isPermanent).map(({ owner }) => owner))], 'PERSIST'));
   }
 
   /** Runs each write in the database of its key. */
@@ -110,7 +111,7 @@ export class Batches {
   }
 }
 
-function toEach(owners: readonly Outgoing[], command: string): Batch {
+function commandForEach(owners: readonly Outgoing[], command: string): Batch {
   return owners.map((owner) => ({ owner, write: { args: [command, owner.key] } }));
 }
 

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { databaseCount, nullArray, type RequestArguments, ServerError, type ServerReply } from '@dcache/protocol';
-import { refusal, type Wire } from '../../redis/wire.js';
+import { rejectionError, type Wire } from '../../redis/wire.js';
 
 /** A hash with one field for each running import. It is deleted when the last one ends. */
 export const fenceKey = 'dcache-import-fence';
@@ -43,7 +43,7 @@ export class Fence {
 
   /** Sends a pipeline that may contain one transaction. Its `EXEC` returns null if the key has changed. */
   async send(wire: Wire, commands: readonly RequestArguments[]): Promise<ServerReply[]> {
-    while (this.#watcher !== wire) await this.#take(wire);
+    while (this.#watcher !== wire) await this.#acquire(wire);
     return this.#sendAndWatch(wire, commands);
   }
 
@@ -58,16 +58,16 @@ export class Fence {
     return [['SELECT', String(this.database)], ['UNWATCH'], ['WATCH', fenceKey]];
   }
 
-  async #take(wire: Wire): Promise<void> {
+  async #acquire(wire: Wire): Promise<void> {
     const exists = (await wire.send([...this.#watch(), ['EXISTS', fenceKey]])).at(-1);
     if (exists === 0 && this.#wasWritten) this.losses++;
     // This also removes the fields of killed imports. A running import writes its field again.
-    const cleaning = this.#changes === 0 ? [['DEL', fenceKey]] : [];
+    const cleanup = this.#changes === 0 ? [['DEL', fenceKey]] : [];
     if (exists === 0) this.#wasWritten = false;
-    const writes = [...cleaning, this.mark(), ['PERSIST', fenceKey]];
+    const writes = [...cleanup, this.mark(), ['PERSIST', fenceKey]];
     const replies = await this.#sendAndWatch(wire, [['MULTI'], ...writes, ['EXEC']]);
     const error = replies.flat().find((reply) => reply instanceof ServerError);
-    if (error) throw refusal(wire.address, 'writes', error);
+    if (error) throw rejectionError(wire.address, 'writes', error);
     if (replies.at(-1) === nullArray) this.#watcher = undefined;
     else this.#wasWritten = true;
   }

@@ -1,7 +1,7 @@
 import { ClientError } from '../../errors/errors.js';
 import { formatBytes } from '../../output/format.js';
 import { keyCounts } from '../../redis/wire.js';
-import { amount } from '../report/report.js';
+import { formatCount } from '../report/report.js';
 import type { Target } from './target.js';
 
 /** The memory estimate can be too high by this factor. */
@@ -17,7 +17,7 @@ export async function checkImportReplacement(
   estimate: () => Promise<number>,
 ): Promise<void> {
   if ((await target.size()) === 0) return;
-  const refusal = (code: ClientError['code'], fault: string): ClientError =>
+  const rejectionError = (code: ClientError['code'], fault: string): ClientError =>
     new ClientError(
       code,
       `${fault}; nothing was deleted. To import anyway, use --merge, after FLUSHDB or FLUSHALL if necessary`,
@@ -25,16 +25,16 @@ export async function checkImportReplacement(
   const info = await target.info();
   for (const [other, keys] of keyCounts(info))
     if (other !== (database ?? other))
-      throw refusal(
+      throw rejectionError(
         'precondition-failed',
-        `the URL selects database ${database}, but --replace would also delete ${amount(keys, 'key')} in database ${other}`,
+        `the URL selects database ${database}, but --replace would also delete ${formatCount(keys, 'key')} in database ${other}`,
       );
   const maxBytes = Number(info.get('maxmemory'));
   // With eviction enabled, a partial copy is still useful.
   if (!maxBytes || info.get('maxmemory_policy') !== 'noeviction') return;
   const neededBytes = await estimate();
   if (neededBytes > maxOverestimate * maxBytes)
-    throw refusal(
+    throw rejectionError(
       'full',
       `the data needs about ${formatBytes(neededBytes)}, but the memory limit is ${formatBytes(maxBytes)}`,
     );

@@ -8,7 +8,7 @@ import {
   LostError,
   listOf,
   pagesOf,
-  refusal,
+  rejectionError,
   sumOf,
   textOf,
   Wire,
@@ -29,7 +29,7 @@ export class NodeTarget extends Target {
   #isFenced = false;
   #isReleased = false;
 
-  /** Rejects with a `ClientError` if no node serves. `notify` receives messages for the user. */
+  /** Rejects with a `ClientError` if no node is available. `notify` receives messages for the user. */
   static async open(addresses: readonly string[], access: Access, notify: (text: string) => void): Promise<NodeTarget> {
     const failures: string[] = [];
     for (const address of addresses) {
@@ -37,7 +37,7 @@ export class NodeTarget extends Target {
       try {
         wire = await Wire.open(address, access);
         const target = new NodeTarget(addresses, access, notify, wire);
-        await target.#learn();
+        await target.#initialize();
         return target;
       } catch (error) {
         wire?.close();
@@ -68,7 +68,7 @@ export class NodeTarget extends Target {
   async write(writes: readonly TargetWrite[]): Promise<ServerReply[]> {
     if (writes.length === 0) return [];
     const commands: RequestArguments[] = [['MULTI']];
-    const places = writes.map(({ database, args }, at) => {
+    const replyIndexes = writes.map(({ database, args }, at) => {
       if (database > this.#fence.database)
         throw new ClientError(
           'unsupported',
@@ -82,7 +82,7 @@ export class NodeTarget extends Target {
     do replies = await this.read(writes[0]!.database, [...commands, ['EXEC']]);
     while (replies.at(-1) === nullArray);
     const result = replies.at(-1);
-    if (Array.isArray(result)) return places.map((place) => result[place]!);
+    if (Array.isArray(result)) return replyIndexes.map((index) => result[index]!);
     // The cluster has rejected the whole transaction. Bisect it to find the responsible write.
     const error = replies.find((reply) => reply instanceof ServerError)!;
     if (writes.length === 1 || /^(OOM|MISCONF|NOPERM) /.test(error.message)) return writes.map(() => error);
@@ -95,7 +95,7 @@ export class NodeTarget extends Target {
     const { database } = this.#fence;
     const commands = [['FLUSHALL'], ['FUNCTION', 'FLUSH'], this.#fence.mark(), ['PERSIST', fenceKey]];
     for (const reply of await this.write(commands.map((args) => ({ database, args }))))
-      if (reply instanceof ServerError) throw refusal(this.#wire.address, 'FLUSHALL', reply);
+      if (reply instanceof ServerError) throw rejectionError(this.#wire.address, 'FLUSHALL', reply);
   }
 
   async read(database: number, commands: readonly RequestArguments[]): Promise<ServerReply[]> {
@@ -105,11 +105,11 @@ export class NodeTarget extends Target {
     const [selected, ...replies] = await this.#repeat((wire) =>
       this.#isFenced ? this.#fence.send(wire, all) : wire.send(all),
     );
-    if (selected instanceof ServerError) throw refusal(this.#wire.address, `SELECT ${database}`, selected);
+    if (selected instanceof ServerError) throw rejectionError(this.#wire.address, `SELECT ${database}`, selected);
     return replies;
   }
 
-  async askShards(args: RequestArguments): Promise<ServerReply[]> {
+  async sendToShards(args: RequestArguments): Promise<ServerReply[]> {
     return [await this.#call(args)];
   }
 
@@ -124,7 +124,7 @@ export class NodeTarget extends Target {
     return infoOf(await this.#call(['INFO']));
   }
 
-  async size(kind: 'all' | 'lasting' = 'all'): Promise<number> {
+  async size(kind: 'all' | 'permanent' = 'all'): Promise<number> {
     const fences = Number(await this.#call(['EXISTS', fenceKey], this.#fence.database));
     const info = await this.info();
     return sumOf(keyCounts(info).values()) - fences - (kind === 'all' ? 0 : sumOf(keyCounts(info, 'expires').values()));
@@ -139,7 +139,7 @@ export class NodeTarget extends Target {
   }
 
   /**
-   * Removes the fence, which also cancels a batch that is still on its way. It asks each node once if `shouldRetry` is
+   * Removes the fence, which also cancels a batch that is still in flight. Tries each node once if `shouldRetry` is
    * false.
    */
   async release(shouldRetry: boolean): Promise<void> {
@@ -156,7 +156,7 @@ export class NodeTarget extends Target {
   /** Sends a read. Rejects with a `ClientError` for an error reply. */
   async #call(args: RequestArguments, database = 0): Promise<ServerReply> {
     const [reply] = await this.read(database, [args]);
-    if (reply instanceof ServerError) throw refusal(this.#wire.address, String(args[0]), reply);
+    if (reply instanceof ServerError) throw rejectionError(this.#wire.address, String(args[0]), reply);
     return reply!;
   }
 
@@ -168,7 +168,7 @@ export class NodeTarget extends Target {
     }, maxAttempts);
   }
 
-  async #learn(): Promise<void> {
+  async #initialize(): Promise<void> {
     const wire = this.#wire;
     if (!infoOf(await wire.call('INFO', 'server')).has('dcache_version'))
       throw new ClientError(

@@ -7,7 +7,7 @@ import type { KeyName } from '../report/report.js';
 import { type ClockReading, readClock } from '../time/clocks.js';
 
 /** An import waits this long for a cluster that has stopped serving. */
-const patienceMs = 120_000;
+const reconnectTimeoutMs = 120_000;
 const retryMs = 200;
 
 export interface TargetWrite {
@@ -26,7 +26,7 @@ export abstract class Target {
   readonly #notify: (text: string) => void;
   #clock: ClockReading = { offsetMs: Date.now() - performance.now(), errorMs: 0 };
   /** Pipelines run one after the other. */
-  #turn: Promise<unknown> = Promise.resolve();
+  #queue: Promise<unknown> = Promise.resolve();
   limits: Limits = defaultLimits;
   /** Whether `RESTORE` accepts a stream. */
   canRestore = true;
@@ -58,14 +58,14 @@ export abstract class Target {
   /** Sends a pipeline to one database. Errors are among the replies. */
   abstract read(database: number, commands: readonly RequestArguments[]): Promise<ServerReply[]>;
   /** Sends a command without a key, and returns the reply of each shard. */
-  abstract askShards(args: RequestArguments): Promise<ServerReply[]>;
+  abstract sendToShards(args: RequestArguments): Promise<ServerReply[]>;
   /** Deletes what `--replace` replaces. */
   abstract clear(): Promise<void>;
   abstract info(): Promise<Info>;
   /** The keys of the databases that belong to the copy. */
   abstract pages(): AsyncGenerator<TargetPage>;
   /** The number of these keys, or of those without a TTL. */
-  abstract size(kind?: 'all' | 'lasting'): Promise<number>;
+  abstract size(kind?: 'all' | 'permanent'): Promise<number>;
   /** Brings `losses` and the clock up to date. */
   abstract check(): Promise<void>;
   /** Ends the copy. Later commands are rejected. */
@@ -84,7 +84,7 @@ export abstract class Target {
 
   /** Runs `attempt` until it ends without a `LostError`. */
   protected repeat<Result>(attempt: () => Promise<Result>, maxAttempts?: number): Promise<Result> {
-    const result = this.#turn.then(async () => {
+    const result = this.#queue.then(async () => {
       for (let count = 1, failedAtMs: number | undefined; ; count++, await delay(retryMs))
         try {
           return await attempt();
@@ -93,13 +93,17 @@ export abstract class Target {
           this[Symbol.dispose]();
           if (failedAtMs === undefined) this.#notify(`${error.message}; reconnecting to ${this.direction.target}`);
           failedAtMs ??= performance.now();
-          if (maxAttempts ? count >= maxAttempts : this.signal?.aborted || performance.now() - failedAtMs > patienceMs)
+          if (
+            maxAttempts
+              ? count >= maxAttempts
+              : this.signal?.aborted || performance.now() - failedAtMs > reconnectTimeoutMs
+          )
             throw new ClientError('unknown-outcome', `${error.message}; the ${this.direction.verb} is incomplete`, {
               cause: error,
             });
         }
     });
-    this.#turn = result.catch(() => {});
+    this.#queue = result.catch(() => {});
     return result;
   }
 }

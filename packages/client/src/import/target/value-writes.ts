@@ -3,14 +3,14 @@ import { type DumpedEntry, idText, type StreamEnd, type StreamId } from '@dcache
 import type { Write } from './batches.js';
 
 /*
- * The commands that create a collection piece by piece. Each piece has the same effect if it is sent twice.
+ * The commands that create a collection piece by piece. Each piece is idempotent.
  */
 
-/** `before` is the number of items in earlier pieces. */
-export function itemWrites(key: Uint8Array, type: CollectionType, items: readonly Item[], before: number): Write[] {
+/** `offset` is the number of items in earlier pieces. */
+export function itemWrites(key: Uint8Array, type: CollectionType, items: readonly Item[], offset: number): Write[] {
   const args: (string | Uint8Array)[] = [commandOf(type), key];
-  const writes: Write[] = [type === CollectionType.list ? { args, expects: before + items.length } : { args }];
-  if (type === CollectionType.list && before > 0) writes.unshift({ args: ['LTRIM', key, '0', String(before - 1)] });
+  const writes: Write[] = [type === CollectionType.list ? { args, expects: offset + items.length } : { args }];
+  if (type === CollectionType.list && offset > 0) writes.unshift({ args: ['LTRIM', key, '0', String(offset - 1)] });
   for (const { member, value, score } of items) {
     if (type === CollectionType.sortedSet) args.push(String(score).replace('Infinity', 'inf'));
     if (type !== CollectionType.list) args.push(member);

@@ -38,7 +38,7 @@ export class Clocks {
   readonly #cluster: () => ClockReading;
   readonly #note: (text: string) => void;
   readonly #shifts = new Map<string, number>();
-  /** How often a shift has changed. */
+  /** How many times a shift has changed. */
   changes = 0;
 
   /** Without a cluster, this machine's clock is used. `note` receives messages for the user. */
