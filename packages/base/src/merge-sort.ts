@@ -25,7 +25,9 @@ export function* mergeSort<One>(
     for (let from = 0; from < items.length; from += 2 * length) {
       const middle = Math.min(from + length, items.length);
       const end = Math.min(from + 2 * length, items.length);
-      for (let [left, right] = [from, middle]; left < middle || right < end; ) {
+      let left = from;
+let right = middle;
+while (left < middle || right < end) {
         // Equal items keep their order.
         const isLeft = right === end || (left < middle && compare(sorted[left]!, sorted[right]!) <= 0);
         merged[count++] = sorted[isLeft ? left++ : right++]!;

@@ -12,7 +12,7 @@ const prefix = new Uint8Array(5);
 
 /** Sends a message, and before the first one the headers. Returns false if the sender should wait. */
 export function sendMessage(host: CallHost, stream: Stream<StreamOwner>, message: Buffer, isFirst: boolean): boolean {
-  if (isFirst) host.connection.respond(stream, 200, host.sharedHeaders.grpc, [], false);
+  if (isFirst) host.connection.respond(stream, 200, host.sharedHeaders.forGrpc(), [], false);
   const { length } = message;
   prefix[1] = length >>> 24;
   prefix[2] = length >>> 16;

@@ -61,11 +61,11 @@ export class HttpRefusal implements StreamOwner {
     const { status, isHead, error, headers } = this.#answer;
     const body = Buffer.from(`${error.details}\n`);
     const others = [
-      ...['content-type', 'text/plain; charset=utf-8', 'content-length', String(body.length)],
+      'content-type', 'text/plain; charset=utf-8', 'content-length', String(body.length),
       ...headers,
       ...this.#host.errorHeaders(error),
     ];
-    connection.respond(this.#stream, status, sharedHeaders.date, others, isHead);
+    connection.respond(this.#stream, status, sharedHeaders.forHttp(), others, isHead);
     if (isHead) return;
     connection.send(this.#stream, body);
     connection.end(this.#stream);

@@ -12,29 +12,29 @@ import { type ClientState, KeepaliveWatch } from './keepalive.js';
  * The result of each tick. A row contains the bytes that were received and accepted until then, and whether more are
  * waiting.
  */
-function pulses(...rows: (readonly [heard: number, taken: number, isWaiting?: boolean])[]): ClientState[] {
+function statesOf(...rows: (readonly [received: number, accepted: number, isWaiting?: boolean])[]): ClientState[] {
   const watch = new KeepaliveWatch(10_000, 3);
-  return rows.map(([heard, taken, isWaiting = false]) => watch.tick(heard, taken, isWaiting));
+  return rows.map(([received, accepted, isWaiting = false]) => watch.tick(received, accepted, isWaiting));
 }
 
 test('after three silent ticks, the client gets a PING, and one tick later it is dead; any received or accepted byte resets this', () => {
   const silent = [1, 1] as const;
-  assert.deepEqual(pulses(silent, silent, silent, silent, silent), ['alive', 'alive', 'alive', 'ask', 'dead']);
+  assert.deepEqual(statesOf(silent, silent, silent, silent, silent), ['alive', 'alive', 'alive', 'ask', 'dead']);
   const reading = Array.from({ length: 50 }, (_, i) => [1, i, true] as const);
-  assert.ok(pulses(...reading).every((pulse) => pulse === 'alive'));
+  assert.ok(statesOf(...reading).every((state) => state === 'alive'));
   const unread = Array.from({ length: 50 }, (_, i) => [1, i] as const);
-  assert.ok(pulses(...unread).includes('dead'), 'the system took it, the client may be gone');
-  assert.deepEqual(pulses(silent, silent, silent, silent, [2, 1], silent), [
-    ...['alive', 'alive', 'alive', 'ask', 'alive', 'alive'],
+  assert.ok(statesOf(...unread).includes('dead'), 'data that the operating system buffers does not prove that the client is alive');
+  assert.deepEqual(statesOf(silent, silent, silent, silent, [2, 1], silent), [
+    'alive', 'alive', 'alive', 'ask', 'alive', 'alive',
   ]);
 });
 
 test('a client with megabytes to read before the PING gets more time, but not unlimited', () => {
   const rows = Array.from({ length: 60 }, () => [1, 4_000_000] as const);
-  const said = pulses([1, 0], ...rows);
-  assert.equal(said.indexOf('ask'), 3);
+  const states = statesOf([1, 0], ...rows);
+  assert.equal(states.indexOf('ask'), 3);
   // 4,000,000 bytes at 32 KiB per second take 122 seconds.
-  assert.equal(said.indexOf('dead'), 3 + 12 + 1);
+  assert.equal(states.indexOf('dead'), 3 + 12 + 1);
 });
 
 test('a slow client with large windows receives everything, however late it answers PINGs; one that stops reading is disconnected', async () => {
@@ -53,7 +53,7 @@ test('a slow client with large windows receives everything, however late it answ
       Buffer.concat([
         hello([Setting.initialWindowSize, 2 ** 30]),
         frame(FrameType.windowUpdate, 0, 0, u32(2 ** 30)),
-        ...[frame(FrameType.headers, 4, 1, spread), request],
+        frame(FrameType.headers, 4, 1, spread), request,
       ]),
     );
     await once(socket, 'readable');
@@ -61,10 +61,6 @@ test('a slow client with large windows receives everything, however late it answ
   };
   const slow = await dial();
   const stopped = await dial();
-  let isGone = false;
-  stopped.once('close', () => {
-    isGone = true;
-  });
   const parts: Buffer[] = [];
   let bytes = 0;
   // The client reads 400 kB per second according to the server's clock, and answers no PINGs.
@@ -76,10 +72,10 @@ test('a slow client with large windows receives everything, however late it answ
   }
   assert.ok(bytes > 30_000_000, `cut off after ${bytes} bytes`);
   assert.equal(framesOf(parts).filter(({ type }) => type === FrameType.goAway).length, 0);
-  await until('the one that does not read is gone', () => {
-    clock.pass(10_000);
-    stopped.resume();
-    return isGone;
-  });
+  // The longest grace period is 512 seconds: 16 MiB of buffered data at 32 KiB per second.
+  for (let tick = 0; tick < 60; tick++) clock.pass(10_000);
+  // The client sees the disconnect only after it has drained its socket.
+  stopped.resume();
+  await until('the stalled client is disconnected', () => stopped.closed);
   assert.ok(server.connections <= 1);
 });

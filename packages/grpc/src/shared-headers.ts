@@ -3,7 +3,7 @@ import type { FixedHeader } from './core/header-encoder.js';
 
 const contentType: FixedHeader = { name: 'content-type', value: 'application/grpc' };
 
-/** Headers that all responses of one second share. Every response has a Date (RFC 9110 §6.6.1). */
+/** Caches the headers shared by all responses within the same second. Every response has a Date (RFC 9110 §6.6.1). */
 export class SharedHeaders {
   readonly #clock: Clock;
   #second = Number.NaN;
@@ -14,14 +14,14 @@ export class SharedHeaders {
     this.#clock = clock;
   }
 
-  /** The headers of any response. */
-  get date(): readonly FixedHeader[] {
+  /** Returns the current headers for a plain HTTP response. */
+  forHttp(): readonly FixedHeader[] {
     this.#renew();
     return this.#date;
   }
 
-  /** The headers of a response to a call. */
-  get grpc(): readonly FixedHeader[] {
+  /** Returns the current headers for a gRPC response. */
+  forGrpc(): readonly FixedHeader[] {
     this.#renew();
     return this.#grpc;
   }

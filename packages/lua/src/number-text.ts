@@ -6,7 +6,9 @@ import type { Memory } from './memory.js';
  * emulates 128-bit numbers, which takes microseconds, although most numbers in scripts are integers.
  */
 
-const [minus, zero, letterL] = [0x2d, 0x30, 0x6c];
+const minus = 0x2d;
+const zero = 0x30;
+const letterL = 0x6c;
 /** Integers with this number of digits are exact. */
 export const maxExactDigits = 15;
 

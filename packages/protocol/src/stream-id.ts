@@ -19,7 +19,8 @@ export function sequenceOf(id: StreamId): bigint {
 
 export function idText(id: StreamId): string {
   // Numbers become text faster than big integers.
-  const [ms, sequence] = [msOf(id), sequenceOf(id)];
+  const ms = msOf(id);
+  const sequence = sequenceOf(id);
   return ms <= maxExact && sequence <= maxExact ? `${Number(ms)}-${Number(sequence)}` : `${ms}-${sequence}`;
 }
 

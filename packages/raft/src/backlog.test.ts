@@ -6,7 +6,7 @@ import { codeOf, TestCluster } from '#test/cluster.js';
 
 test('a new leader can commit although its follower has more uncommitted entries than it may leave unapplied', async () => {
   await using cluster = new TestCluster({ maxUnappliedBytes: 10_000 });
-  const leader = await cluster.found(3);
+  const leader = await cluster.bootstrap(3);
   await leader.propose(utf8('first=1'));
   await until('all have applied it', () => [2, 3].every((id) => cluster.map(id).values.has('first')));
   cluster.network.filter = (_from, to) => to !== 1;

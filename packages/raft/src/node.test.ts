@@ -6,7 +6,7 @@ import { codeOf, retry, TestCluster } from '#test/cluster.js';
 
 test('a single node creates a cluster at once, and applies proposals in order', async () => {
   await using cluster = new TestCluster();
-  const node = await cluster.found(1);
+  const node = await cluster.bootstrap(1);
   assert.equal(await node.propose(utf8('a=1')), undefined);
   const replies = await Promise.all(['a=2', 'a=3', 'b=1'].map((text) => node.propose(utf8(text))));
   assert.deepEqual(replies, ['1', '2', undefined]);
@@ -20,7 +20,7 @@ test('a single node creates a cluster at once, and applies proposals in order', 
 
 test('three nodes apply the same entries, and new nodes start as learners (thesis §4.2.1)', async () => {
   await using cluster = new TestCluster();
-  const leader = await cluster.found(3);
+  const leader = await cluster.bootstrap(3);
   await Promise.all(Array.from({ length: 100 }, (_, i) => leader.propose(utf8(`k${i}=${i}`))));
   await until('both followers have applied all', () => [2, 3].every((id) => cluster.map(id).applied.length === 100));
   for (const id of [2, 3]) {
@@ -33,7 +33,7 @@ test('three nodes apply the same entries, and new nodes start as learners (thesi
 
 test('a linearizable read sees every write that was acknowledged before it, also on a follower (thesis §6.4)', async () => {
   await using cluster = new TestCluster();
-  const leader = await cluster.found(3);
+  const leader = await cluster.bootstrap(3);
   for (let i = 0; i < 20; i++) {
     await leader.propose(utf8(`k=${i}`));
     const { commitIndex } = leader.status();
@@ -46,7 +46,7 @@ test('a linearizable read sees every write that was acknowledged before it, also
 
 test('any node answers a read in an idle cluster', async () => {
   await using cluster = new TestCluster();
-  const leader = await cluster.found(3);
+  const leader = await cluster.bootstrap(3);
   await leader.propose(utf8('k=1'));
   const { commitIndex } = leader.status();
   await until('both followers have applied what is committed', () =>
@@ -57,7 +57,7 @@ test('any node answers a read in an idle cluster', async () => {
 
 test('all reads of one turn share one quorum round', async () => {
   await using cluster = new TestCluster();
-  await cluster.found(3);
+  await cluster.bootstrap(3);
   const before = cluster.node(2).stats().readRounds;
   await Promise.all(Array.from({ length: 1000 }, () => cluster.node(2).readBarrier('linearizable')));
   assert.equal(cluster.node(2).stats().readRounds, before + 1);
@@ -65,7 +65,7 @@ test('all reads of one turn share one quorum round', async () => {
 
 test('lease reads need no quorum round while the lease is valid, on the leader and on a follower (thesis §6.4.1)', async () => {
   await using cluster = new TestCluster();
-  const leader = await cluster.found(3);
+  const leader = await cluster.bootstrap(3);
   await leader.readBarrier('lease');
   assert.equal(leader.isLeaseValid(), true);
   const rounds = leader.stats().readRounds;
@@ -80,7 +80,7 @@ test('lease reads need no quorum round while the lease is valid, on the leader a
 
 test('leadership is transferred to the requested node, and the request ends the lease of that term (thesis §3.10)', async () => {
   await using cluster = new TestCluster();
-  const leader = await cluster.found(3);
+  const leader = await cluster.bootstrap(3);
   await leader.readBarrier('lease');
   const handed = leader.transferLeadership(3);
   assert.equal(leader.isLeaseValid(), false);
@@ -93,7 +93,7 @@ test('leadership is transferred to the requested node, and the request ends the 
 
 test('a node that needs compacted entries gets a snapshot in pieces, then the log', async () => {
   await using cluster = new TestCluster({ trailingEntries: 10, snapshotChunkBytes: 50, snapshotWindow: 3 });
-  const leader = await cluster.found(1);
+  const leader = await cluster.bootstrap(1);
   for (let i = 0; i < 300; i++) await leader.propose(utf8(`key${i}=${i}`));
   assert.ok(leader.status().firstIndex > 250);
   const sent: unknown[] = [];
@@ -111,7 +111,7 @@ test('a node that needs compacted entries gets a snapshot in pieces, then the lo
 
 test('a removed voter no longer counts, and the last voter cannot be removed', async () => {
   await using cluster = new TestCluster();
-  const leader = await cluster.found(3);
+  const leader = await cluster.bootstrap(3);
   await leader.changeMembership({ type: 'remove', id: 3 });
   await cluster.stop(3);
   await leader.changeMembership({ type: 'remove', id: 2 });
@@ -123,7 +123,7 @@ test('a removed voter no longer counts, and the last voter cannot be removed', a
 
 test('a leader that removes itself steps down when the other nodes have the change', async () => {
   await using cluster = new TestCluster();
-  const leader = await cluster.found(3);
+  const leader = await cluster.bootstrap(3);
   await leader.changeMembership({ type: 'remove', id: 1 });
   const next = await cluster.leader([2, 3]);
   await until('two voters are left', () => next.status().confState.voters.length === 2);
@@ -133,7 +133,7 @@ test('a leader that removes itself steps down when the other nodes have the chan
 
 test('the cluster continues without an isolated leader, which later receives the missing entries', async () => {
   await using cluster = new TestCluster();
-  const old = await cluster.found(3);
+  const old = await cluster.bootstrap(3);
   cluster.network.isolate(1);
   const next = await cluster.leader([2, 3]);
   await next.propose(utf8('a=new'));
@@ -144,7 +144,7 @@ test('the cluster continues without an isolated leader, which later receives the
 
 test('a proposal whose entry was replaced by another leader fails with lost, and may be repeated', async () => {
   await using cluster = new TestCluster({ outcomeTimeoutMs: 60_000, proposalTimeoutMs: 60_000 });
-  const old = await cluster.found(3);
+  const old = await cluster.bootstrap(3);
   cluster.network.isolate(1);
   const lost = old.propose(utf8('a=old'));
   const next = await cluster.leader([2, 3]);
@@ -156,7 +156,7 @@ test('a proposal whose entry was replaced by another leader fails with lost, and
 
 test('after a loss of leadership, an undecided proposal soon fails with unknown-outcome', async () => {
   await using cluster = new TestCluster();
-  const old = await cluster.found(3);
+  const old = await cluster.bootstrap(3);
   cluster.network.isolate(1);
   assert.equal(await codeOf(old.propose(utf8('a=never'))), 'unknown-outcome');
   assert.notEqual(old.status().role, 'leader');
@@ -164,7 +164,7 @@ test('after a loss of leadership, an undecided proposal soon fails with unknown-
 
 test('stopping a node settles all pending operations, and later ones are refused', async () => {
   await using cluster = new TestCluster();
-  const leader = await cluster.found(3);
+  const leader = await cluster.bootstrap(3);
   cluster.network.isolate(1);
   const waiting = [
     leader.propose(utf8('a=1')),
@@ -179,7 +179,7 @@ test('stopping a node settles all pending operations, and later ones are refused
 
 test('an aborted proposal is rejected at once, and later proposals get their own results', async () => {
   await using cluster = new TestCluster();
-  const leader = await cluster.found(1);
+  const leader = await cluster.bootstrap(1);
   const abort = new AbortController();
   const aborted = leader.propose(utf8('a=1'), { signal: abort.signal });
   const after = leader.propose(utf8('a=2'));
@@ -190,7 +190,7 @@ test('an aborted proposal is rejected at once, and later proposals get their own
 
 test('an exception in the state machine stops the node with an event', async () => {
   await using cluster = new TestCluster();
-  const leader = await cluster.found(1);
+  const leader = await cluster.bootstrap(1);
   cluster.map(1).apply = () => {
     throw new Error('cannot apply');
   };
@@ -203,7 +203,7 @@ test('an exception in the state machine stops the node with an event', async () 
 
 test('a follower that has missed an election reports the new term of the same leader', async () => {
   await using cluster = new TestCluster();
-  const first = await cluster.found(2);
+  const first = await cluster.bootstrap(2);
   // A learner does not campaign, so it keeps its leader however long it hears nothing.
   const learner = await cluster.start(3);
   let reported: unknown;

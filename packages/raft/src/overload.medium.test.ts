@@ -8,7 +8,7 @@ import { Applier, ownTurnBytes } from './loop/applier.js';
 
 test('proposals above the limit fail with busy, and the earlier ones still succeed (decision 10)', async () => {
   await using cluster = new TestCluster({ maxPendingProposals: 10 });
-  const leader = await cluster.found(1);
+  const leader = await cluster.bootstrap(1);
   const codes = await Promise.all(Array.from({ length: 30 }, (_, i) => codeOf(leader.propose(utf8(`k${i}=${i}`)))));
   assert.equal(codes.filter((code) => code === 'resolved').length, 10);
   assert.equal(codes.filter((code) => code === 'busy').length, 20);
@@ -17,7 +17,7 @@ test('proposals above the limit fail with busy, and the earlier ones still succe
 
 test('proposals fail with busy if there are too many uncommitted bytes', async () => {
   await using cluster = new TestCluster({ maxUncommittedBytes: 10_000 });
-  const leader = await cluster.found(3);
+  const leader = await cluster.bootstrap(3);
   cluster.network.isolate(1);
   const waiting: Promise<string>[] = [];
   const value = 'v'.repeat(1000);
@@ -30,14 +30,14 @@ test('proposals fail with busy if there are too many uncommitted bytes', async (
 
 test('a proposal above the size limit fails with too-large, and an empty one throws a TypeError', async () => {
   await using cluster = new TestCluster({ maxProposalBytes: 100 });
-  const leader = await cluster.found(1);
+  const leader = await cluster.bootstrap(1);
   assert.equal(await codeOf(leader.propose(new Uint8Array(101))), 'too-large');
   await assert.rejects(leader.propose(new Uint8Array(0)), TypeError);
 });
 
 test('reads above the limit fail with busy', async () => {
   await using cluster = new TestCluster({ maxPendingReads: 5 });
-  const leader = await cluster.found(3);
+  const leader = await cluster.bootstrap(3);
   const codes = await Promise.all(Array.from({ length: 8 }, () => codeOf(leader.readBarrier('linearizable'))));
   assert.deepEqual(codes.sort(), ['busy', 'busy', 'busy', 'resolved', 'resolved', 'resolved', 'resolved', 'resolved']);
 });
@@ -85,7 +85,7 @@ test('a long queue is applied in order, in slices of a few milliseconds (pitfall
 
 test('heartbeats continue while entries are applied for much longer than an election timeout (pitfall 21)', async () => {
   await using cluster = new TestCluster({ electionTicks: 60, proposalTimeoutMs: 120_000 });
-  const leader = await cluster.found(3);
+  const leader = await cluster.bootstrap(3);
   const { term } = leader.status();
   for (const id of [1, 2, 3]) {
     const map = cluster.map(id);
@@ -113,7 +113,7 @@ test('the log of a follower that applies slowly stays within its limit, and the 
     maxApplyingBytes: 5_000,
     trailingEntries: 0,
   });
-  const leader = await cluster.found(3);
+  const leader = await cluster.bootstrap(3);
   const value = 'v'.repeat(2000);
   // The state machine takes 10 ms for each entry. The two other nodes are a quorum.
   const map = cluster.map(3);
@@ -136,7 +136,7 @@ test('the log of a follower that applies slowly stays within its limit, and the 
 
 test('all nodes apply the same entries, although messages get lost (pitfall 20)', async () => {
   await using cluster = new TestCluster({ random: new SeededRandom(5) });
-  const leader = await cluster.found(3);
+  const leader = await cluster.bootstrap(3);
   cluster.network.loss = 0.1;
   let at = 0;
   while (at < 200)

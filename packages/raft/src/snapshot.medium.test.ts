@@ -34,7 +34,7 @@ function sameMaps(cluster: TestCluster, a: number, b: number): void {
 
 test('a snapshot transfer continues after each broken connection', async () => {
   await using cluster = new TestCluster(small);
-  const leader = await cluster.found(1);
+  const leader = await cluster.bootstrap(1);
   await fill(leader, 200);
   let pieces = 0;
   let begun = 0;
@@ -61,7 +61,7 @@ test('a snapshot transfer continues after each broken connection', async () => {
 for (const where of ['in memory', 'on disk'] as const) {
   test(`a snapshot transfer continues after a change of leadership: newcomer ${where}`, async () => {
     await using cluster = new TestCluster({ ...small, trailingEntries: 100 });
-    const founder = await cluster.found(3);
+    const founder = await cluster.bootstrap(3);
     await fill(founder, 400);
     const disk = { directory: '/n4', fileSystem: new SimulatedDisk().mount(), nodeId: 4, segmentBytes: 65_536 };
     const storage = where === 'in memory' ? new MemoryStorage() : await DiskStorage.open(disk);
@@ -106,7 +106,7 @@ for (const where of ['in memory', 'on disk'] as const) {
 
 test('if the sender of a snapshot fails, another node starts a new transfer', async () => {
   await using cluster = new TestCluster(small);
-  const founder = await cluster.found(3);
+  const founder = await cluster.bootstrap(3);
   await fill(founder, 200);
   await cluster.start(4);
   let pieces = 0;
@@ -122,7 +122,7 @@ test('if the sender of a snapshot fails, another node starts a new transfer', as
 
 test('a snapshot arrives although a fifth of all messages is lost', async () => {
   await using cluster = new TestCluster({ ...small, snapshotChunkBytes: 512 });
-  const leader = await cluster.found(1);
+  const leader = await cluster.bootstrap(1);
   await fill(leader, 100);
   cluster.network.loss = 0.2;
   await cluster.start(2);
@@ -133,7 +133,7 @@ test('a snapshot arrives although a fifth of all messages is lost', async () => 
 
 test('if the final acknowledgement is lost, the sender requests it again', async () => {
   await using cluster = new TestCluster(small);
-  const leader = await cluster.found(1);
+  const leader = await cluster.bootstrap(1);
   await fill(leader, 100);
   let lost = 0;
   cluster.network.filter = (_, __, what) => !('status' in what && what.status === 'done' && lost++ < 2);
@@ -146,7 +146,7 @@ test('if the final acknowledgement is lost, the sender requests it again', async
 
 test('the sender keeps at most a window of pieces, and waits for a slow receiver', async () => {
   await using cluster = new TestCluster(small);
-  const leader = await cluster.found(1);
+  const leader = await cluster.bootstrap(1);
   await fill(leader, 100);
   let ahead = 0;
   let sent = 0;
@@ -170,7 +170,7 @@ test('the sender keeps at most a window of pieces, and waits for a slow receiver
 
 test('writes continue during a snapshot transfer, and do not change the snapshot (pitfall 18)', async () => {
   await using cluster = new TestCluster({ ...small, trailingEntries: 2 });
-  const leader = await cluster.found(1);
+  const leader = await cluster.bootstrap(1);
   await fill(leader, 100);
   await cluster.start(2);
   let writes = 0;
@@ -196,7 +196,7 @@ test('writes continue during a snapshot transfer, and do not change the snapshot
 
 test('a follower with an incomplete state applies and reads nothing until it has another snapshot', async () => {
   await using cluster = new TestCluster(small);
-  const leader = await cluster.found(3);
+  const leader = await cluster.bootstrap(3);
   await fill(leader, 60);
   await isolate(cluster, leader, 3);
   await fill(leader, 200);
@@ -243,7 +243,7 @@ test('a follower with an incomplete state requests a snapshot from the leader, e
 test('a durable follower keeps its old state until the new one is completely on disk', async () => {
   const disk = new SimulatedDisk({ random: new SeededRandom(3) });
   await using cluster = new TestCluster(small);
-  const leader = await cluster.found(1);
+  const leader = await cluster.bootstrap(1);
   await fill(leader, 20);
   const open = (): Promise<DiskStorage> =>
     DiskStorage.open({ directory: '/n2', fileSystem: disk.mount(), nodeId: 2, segmentBytes: 65_536 });
@@ -273,7 +273,7 @@ test('a durable follower keeps its old state until the new one is completely on 
 
 test('a node needs only one snapshot, although more than trailingBytes are written during its transfer', async () => {
   await using cluster = new TestCluster({ ...small, trailingBytes: 100_000 });
-  const leader = await cluster.found(1);
+  const leader = await cluster.bootstrap(1);
   await fill(leader, 40);
   let hasBegun = false;
   let isHeld = true;

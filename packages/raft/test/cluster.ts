@@ -100,7 +100,7 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /** Creates a cluster with node 1, and adds the others as voters. Resolves when all nodes know all voters. */
-  async found(size: number): Promise<TextNode> {
+  async bootstrap(size: number): Promise<TextNode> {
     const founder = await this.start(1, { bootstrap: { context: utf8('n1') } });
     await until('the founder leads', () => founder.status().role === 'leader');
     for (let id = 2; id <= size; id++) await this.addVoter(founder, id);

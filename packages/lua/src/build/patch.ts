@@ -12,7 +12,7 @@ const stackPointer = 0;
 /** Headroom for leaf functions, which use the stack without moving the stack pointer. */
 const stackReserveBytes = 65_536;
 
-/** `if (!left) { if (!fuel) fuel = refuel(); fuel--; left = iterationsOfUnit; } left--;` */
+/** `if (!left) { if (!fuel) fuel = refuel(); fuel--; left = iterationsPerUnit; } left--;` */
 function countIteration(left: number): Code {
   const fuel = code.loadI32(layout.fuel);
   const minusOne = [...code.i32(1), op.i32Sub];
@@ -22,10 +22,10 @@ function countIteration(left: number): Code {
       [
         ...code.when([...fuel, op.i32Eqz], code.storeI32(layout.fuel, code.call(hostImports.refuel))),
         ...code.storeI32(layout.fuel, [...fuel, ...minusOne]),
-        ...[...code.i32(iterationsOfUnit), ...code.set(left)],
+        ...code.i32(iterationsOfUnit), ...code.set(left),
       ],
     ),
-    ...[...code.get(left), ...minusOne, ...code.set(left)],
+    ...code.get(left), ...minusOne, ...code.set(left),
   ];
 }
 
@@ -68,14 +68,16 @@ export function patch(module: Uint8Array): Uint8Array {
 }
 
 function readParameters(section: Reader): number {
-  section.byte();
-  const [parameters] = [section.sized(), section.sized()];
+  section.byte(); // Skip the function type tag.
+  const parameters = section.sized();
+  section.sized(); // Skip the result types.
   return parameters.length;
 }
 
 /** Moves an import to the `host` module, renaming it if it is in `hostImports`. All imports are functions. */
 function patchImport(section: Reader, index: number): Code {
-  const [, field] = [section.sized(), section.sized()];
+  section.sized(); // Skip the original module name.
+  const field = section.sized();
   const own = Object.entries(hostImports).find(([, at]) => at === index)?.[0];
   return [
     ...name('host'),

@@ -6,7 +6,8 @@ import { type Library, library } from './library.js';
 const maxValue = 2 ** 31 - 1;
 const half = 2 ** 24;
 /** The factor 0x5deece66d in halves of 24 bits, whose products are exact. */
-const [factorHigh, factorLow] = [0x5de, 0xece66d];
+const factorHigh = 0x5de;
+const factorLow = 0xece66d;
 
 /** The POSIX `lrand48` generator, so that a seed produces the same numbers as in Redis. */
 export class Rand48 {

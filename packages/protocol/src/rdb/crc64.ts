@@ -17,7 +17,8 @@ for (let byte = 0; byte < 256; byte++) {
 
 /** Computes the checksum. To continue an earlier checksum, pass it as `before`. */
 export function crc64(bytes: Uint8Array, before = 0n): bigint {
-  let [high, low] = [Number(before >> 32n) | 0, Number(before & 0xffff_ffffn) | 0];
+  let high = Number(before >> 32n) | 0;
+  let low = Number(before & 0xffff_ffffn) | 0;
   for (let next = 0; next < bytes.length; next++) {
     const at = (low ^ bytes[next]!) & 0xff;
     low = ((low >>> 8) | (high << 24)) ^ lows[at]!;

@@ -149,7 +149,8 @@ export function zipmap(reader: PayloadReader): Uint8Array[] {
   const elements: Uint8Array[] = [];
   for (let first = reader.u8(); first !== end; first = reader.u8()) {
     const field = reader.take(lengthOf(first));
-    const [length, unused] = [lengthOf(reader.u8()), reader.u8()];
+    const length = lengthOf(reader.u8());
+    const unused = reader.u8();
     elements.push(counted(field), counted(reader.take(length)));
     reader.take(unused);
   }

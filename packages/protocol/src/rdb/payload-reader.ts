@@ -137,7 +137,8 @@ export class PayloadReader {
     if (encoding === undefined) return this.take(length);
     if (encoding < 3) return utf8(String(this.integer(2 ** encoding)));
     if (encoding > 3) throw new PayloadError(`the string encoding ${encoding}`);
-    const [packedBytes, bytes] = [this.length(), this.length()];
+    const packedBytes = this.length();
+    const bytes = this.length();
     if (bytes > Math.min(packedBytes * maxExpansion, maxStringBytes)) throw ends();
     const packed = this.take(packedBytes);
     spend(bytes);

@@ -74,7 +74,8 @@ export class StreamReader {
 
   node(reader: PayloadReader): StreamPart | Unreadable {
     const start = reader.position;
-    const [key, part] = [reader.string(), reader.part()];
+    const key = reader.string();
+    const part = reader.part();
     const entries = orUnreadable(() => readNode(key, part));
     if ('fault' in entries) return entries;
     for (const { id } of entries) {
@@ -87,7 +88,8 @@ export class StreamReader {
 
   end(reader: PayloadReader): StreamPart | Unreadable {
     const faults: string[] = [];
-    const [start, type] = [reader.position, this.#type];
+    const start = reader.position;
+    const type = this.#type;
     const isOld = type === streamTypes.old;
     if (reader.length() !== this.#length) faults.push('another number of entries');
     const lastId = readId(reader);
@@ -96,7 +98,8 @@ export class StreamReader {
     const highestDeletedId = isOld ? 0n : readId(reader);
     const about = { lastId, highestDeletedId, added: isOld ? this.#length : reader.length() };
     const groups = reader.many((): DumpedGroup => {
-      const [name, last] = [reader.string(), readId(reader)];
+      const name = reader.string();
+      const last = readId(reader);
       const read = isOld ? this.#estimated(lastId, last) : knownOf(reader.wideLength());
       return { name, lastId: last, read, ...readConsumers(reader, type, faults) };
     });
@@ -154,7 +157,8 @@ function readNode(key: Uint8Array, part: PayloadReader): readonly DumpedEntry[] 
   const entries: DumpedEntry[] = [];
   for (let left = count; left > 0n; left--) {
     const flags = Number(integer());
-    const [ms, sequence] = [msOf(first) + integer(), sequenceOf(first) + integer()];
+    const ms = msOf(first) + integer();
+    const sequence = sequenceOf(first) + integer();
     const id = idOf(BigInt.asUintN(64, ms), BigInt.asUintN(64, sequence));
     const fields = (flags & sameFields) === 0 ? some(2n * integer()) : names.flatMap((name) => [name, next()]);
     integer();
@@ -181,7 +185,8 @@ function readConsumers(
       times.delete(id);
     }).length;
   const consumers = reader.many((): Consumer => {
-    const [name, seenMs] = [reader.string(), reader.time()];
+    const name = reader.string();
+    const seenMs = reader.time();
     // -1 means never.
     const active = type >= streamTypes.withActivity ? Number(reader.integer(8)) : seenMs;
     readOwned(name);

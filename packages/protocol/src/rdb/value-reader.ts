@@ -110,7 +110,8 @@ function ofRedis(header: PayloadReader, type: number, { templates }: ValueContex
     case streamTypes.withActivity:
     case streamTypes.withProducers:
     case streamTypes.withReleased: {
-      const [stream, nodes] = [new StreamReader(type), header.length()];
+      const stream = new StreamReader(type);
+      const nodes = header.length();
       return { count: nodes + 1, read: (reader, step) => (step < nodes ? stream.node(reader) : stream.end(reader)) };
     }
     // 22 and 23 are from previews of Redis 7.4, which do not begin with the earliest time.

@@ -67,7 +67,8 @@ function fromHexadecimal(text: string, power: number): number {
 function scaled(value: number, exponent: number): number {
   // `**` is not exact in all versions of V8.
   const half = Math.trunc(Math.abs(exponent) / 2);
-  const [one, other] = [Number(1n << BigInt(half)), Number(1n << BigInt(Math.abs(exponent) - half))];
+  const one = Number(1n << BigInt(half));
+  const other = Number(1n << BigInt(Math.abs(exponent) - half));
   return exponent < 0 ? value / one / other : value * one * other;
 }
 

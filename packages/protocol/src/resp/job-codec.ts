@@ -125,7 +125,9 @@ function writeCommands(writer: ByteWriter, commands: readonly RemoteCommand[]): 
 /** The arguments are views of `bytes`. Throws a `BytesError`. */
 export function decodeJobRequest(bytes: Uint8Array): JobRequest {
   const reader = new ByteReader(bytes);
-  const [number, term, nonce] = [reader.varint(), reader.varint(), reader.u64()];
+  const number = reader.varint();
+  const term = reader.varint();
+  const nonce = reader.u64();
   return { number, term, nonce, jobs: reader.many(() => readJob(reader)) };
 }
 
@@ -135,7 +137,8 @@ function readJob(reader: ByteReader): RemoteJob {
   const version = reader.u8() === 3 ? 3 : 2;
   const readCommands = (): RemoteCommand[] =>
     reader.many(() => ({ database: reader.u8(), args: reader.many(() => reader.bytes()) }));
-  const [flags, maxBytes] = [reader.u8(), reader.varint()];
+  const flags = reader.u8();
+  const maxBytes = reader.varint();
   const steps = reader.many(() => {
     const stepKind = kinds[reader.u8()];
     if (!stepKind) throw new BytesError('unknown job step kind');
@@ -188,7 +191,9 @@ export function requestOfResults(bytes: Uint8Array): Pick<JobResults, 'nonce' | 
 /** The replies are views of `bytes`. Throws a `BytesError`. */
 export function decodeJobResults(bytes: Uint8Array): JobResults {
   const reader = new ByteReader(bytes);
-  const [nonce, number, isEnd] = [reader.u64(), reader.varint(), reader.u8() === 1];
+  const nonce = reader.u64();
+  const number = reader.varint();
+  const isEnd = reader.u8() === 1;
   const results = reader.many(() => [reader.varint(), readResult(reader), undefined] as const);
   return { nonce, number, isEnd, results };
 }
@@ -197,7 +202,9 @@ function readResult(reader: ByteReader): JobResult | DcacheError {
   const tag = reader.u8();
   if (tag === ResultTag.failed) return readError(reader);
   if (tag !== ResultTag.steps) throw new BytesError(`unknown job result kind ${tag}`);
-  const [lacksScript, neededBytes, revision] = [reader.u8() === 1, reader.varint(), reader.varint()];
+  const lacksScript = reader.u8() === 1;
+  const neededBytes = reader.varint();
+  const revision = reader.varint();
   const revisions = reader.many(() => reader.varint());
   return { lacksScript, neededBytes, revision, revisions, outcomes: reader.many(() => readOutcome(reader)) };
 }

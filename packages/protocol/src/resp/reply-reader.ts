@@ -98,7 +98,8 @@ export class ReplyReader {
 
   #element(): ServerReply | undefined {
     if (this.#skippedBytes > 0) return this.#skip();
-    const [bytes, at] = [this.#bytes, this.#at];
+    const bytes = this.#bytes;
+    const at = this.#at;
     const end = at < bytes.length ? bytes.indexOf(lineFeed, at) : -1;
     if (end === -1) return this.#wait(0);
     const kind = bytes[at];
@@ -107,7 +108,8 @@ export class ReplyReader {
       const begin = end + 1;
       if (length >= 0 && this.#replyBytes + length > this.#maxBytes) {
         this.#count(length);
-        [this.#at, this.#skippedBytes] = [begin, length + 2];
+        this.#at = begin;
+        this.#skippedBytes = length + 2;
         return this.#skip();
       }
       if (length >= 0 && begin + length + 2 > bytes.length) return this.#wait(begin - at + length + 2);

@@ -48,7 +48,7 @@ class QuietCluster extends TestCluster {
 
 test('a leader that has announced its work is not replaced while it is silent, but later it is', async () => {
   await using cluster = new QuietCluster();
-  const leader = await cluster.found(3);
+  const leader = await cluster.bootstrap(3);
   const { term } = leader.status();
   const release = leader.holdBusy();
   await cluster.silence([1], longSilence);
@@ -62,7 +62,7 @@ test('a leader that has announced its work is not replaced while it is silent, b
 
 test('a leader that has announced its work is replaced when its connections close', async () => {
   await using cluster = new QuietCluster();
-  (await cluster.found(3)).announceBusy();
+  (await cluster.bootstrap(3)).announceBusy();
   await cluster.silence([1], 2);
   cluster.network.isolate(1);
   // Less than the announcement lasts.
@@ -72,7 +72,7 @@ test('a leader that has announced its work is replaced when its connections clos
 
 test('a leader does not step down while its followers may be applying a large entry', async (t) => {
   await using cluster = new QuietCluster();
-  const leader = await cluster.found(3);
+  const leader = await cluster.bootstrap(3);
   const { apply } = TextMap.prototype;
   // The leader applies the entry first, and expects its followers to take up to three times as long.
   t.mock.method(TextMap.prototype, 'apply').mock.mockImplementationOnce(function (this: TextMap, entry) {

@@ -23,7 +23,7 @@ function listen(cluster: TestCluster): Message[] {
 
 test('all proposals of one turn reach a follower in one message, and are acknowledged with one message', async () => {
   await using cluster = new TestCluster(still);
-  const leader = await cluster.found(3);
+  const leader = await cluster.bootstrap(3);
   const messages = listen(cluster);
   const { lastIndex } = leader.status();
   await Promise.all(Array.from({ length: 50 }, (_, i) => leader.propose(utf8(`key${i}=${i}`))));
@@ -46,7 +46,7 @@ test('consecutive writes need one message and one response each; the commit inde
   const clock = new HandClock();
   await using cluster = new TestCluster({ ...still, clock });
   const passing = setInterval(() => clock.pass(1), 1);
-  const leader = await cluster.found(3).finally(() => clearInterval(passing));
+  const leader = await cluster.bootstrap(3).finally(() => clearInterval(passing));
   const messages = listen(cluster);
   const { lastIndex } = leader.status();
   // Time stands still, so no commit index waits long enough for a message of its own.
@@ -68,7 +68,7 @@ test('consecutive writes need one message and one response each; the commit inde
 
 test('what is proposed before a turn is sent in this turn, together with the commit index', async () => {
   await using cluster = new TestCluster(still);
-  const leader = await cluster.found(3);
+  const leader = await cluster.bootstrap(3);
   const messages = listen(cluster);
   await leader.propose(utf8('a=1'));
   await new Promise((resolve) => leader.beforeTurn(() => resolve(leader.propose(utf8('b=2')))));
@@ -84,7 +84,7 @@ test('what is proposed before a turn is sent in this turn, together with the com
 
 test('a stopped node still calls what waits for its next turn', async () => {
   await using cluster = new TestCluster(still);
-  const leader = await cluster.found(1);
+  const leader = await cluster.bootstrap(1);
   const called: string[] = [];
   leader.beforeTurn(() => called.push('before'));
   await leader.stop();
@@ -95,7 +95,7 @@ test('a stopped node still calls what waits for its next turn', async () => {
 
 test('the commit index of a membership change is sent at once, even if the change removes the leader', async () => {
   await using cluster = new TestCluster();
-  const leader = await cluster.found(2);
+  const leader = await cluster.bootstrap(2);
   await leader.changeMembership({ type: 'remove', id: 1 });
   await cluster.stop(1);
   // The change removes one of two voters. The remaining one can lead alone when it knows that the change is committed.

@@ -45,7 +45,8 @@ export function quietTicks({ electionTicks, quietCalls, isAlone, missesAnswer }:
  * one extra timeout. Counting pauses halfway through the first timeout, before any follower can campaign.
  */
 export function countedTicks(ticks: number, silentTicks: number, electionTicks: number): number {
-  const [from, until] = [patientFrom * electionTicks, patientUntil * electionTicks];
+  const from = patientFrom * electionTicks;
+  const until = patientUntil * electionTicks;
   if (ticks <= 1) return silentTicks > from && silentTicks <= until ? 0 : ticks;
   const countAt = (silent: number): number => Math.min(silent, from) + Math.max(0, silent - until);
   // A process that was paused does not catch up: messages of the leader may be waiting.

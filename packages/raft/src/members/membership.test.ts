@@ -74,7 +74,7 @@ test('a new node must start as a learner, a voter cannot become a learner, and t
 
 test('a demoted voter still gets the log, reads through the leader, and can be promoted again', async () => {
   await using cluster = new TestCluster();
-  const leader = await cluster.found(3);
+  const leader = await cluster.bootstrap(3);
   const other = cluster.node(leader.id === 3 ? 2 : 3);
   await leader.changeMembership({ type: 'demote', id: other.id });
   assert.deepEqual(leader.status().confState.learners, [other.id]);
@@ -109,7 +109,7 @@ test('the best successor is the responding voter with the longest log', () => {
 
 test('a new node without data does not affect the quorum while it is a learner (pitfall 15)', async () => {
   await using cluster = new TestCluster();
-  const leader = await cluster.found(1);
+  const leader = await cluster.bootstrap(1);
   // This node is never started. As a voter, it would block the cluster.
   await leader.changeMembership({ type: 'add-learner', id: 2 });
   await leader.propose(utf8('a=1'));
@@ -120,7 +120,7 @@ test('a new node without data does not affect the quorum while it is a learner (
 
 test('one change is made at a time, and its context reaches every state machine', async () => {
   await using cluster = new TestCluster();
-  const leader = await cluster.found(3);
+  const leader = await cluster.bootstrap(3);
   const first = leader.changeMembership({ type: 'update', id: 2, context: utf8('moved') });
   assert.equal(await codeOf(leader.changeMembership({ type: 'remove', id: 3 })), 'busy');
   await first;
@@ -132,7 +132,7 @@ test('one change is made at a time, and its context reaches every state machine'
 
 test('while an earlier change cannot be committed, others are refused and add no entries to the log', async () => {
   await using cluster = new TestCluster({ proposalTimeoutMs: 200 });
-  const leader = await cluster.found(3);
+  const leader = await cluster.bootstrap(3);
   // The followers behave as if their disks were full: they answer heartbeats and refuse entries.
   cluster.network.filter = (_from, _to, what) => !('from' in what && what.type === MessageType.appendResponse);
   const change = (id: number): Promise<string> => codeOf(leader.changeMembership({ type: 'add-learner', id }));
@@ -147,7 +147,7 @@ test('while an earlier change cannot be committed, others are refused and add no
 
 test('a message is refused if its sender or receiver does not match the connection', async () => {
   await using cluster = new TestCluster();
-  const leader = await cluster.found(3);
+  const leader = await cluster.bootstrap(3);
   // A message in the name of node 9 would get its response sent there. Here, the transport of node 2 sends in the name
   // of node 3.
   const before = leader.status().term;

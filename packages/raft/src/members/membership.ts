@@ -123,7 +123,8 @@ export function bestSuccessor(
 
 function isBetter(peer: PeerStatus, best: PeerStatus): boolean {
   if (peer.isSilent !== best.isSilent) return best.isSilent;
-  const [isFull, isBestFull] = [peer.hasRoom === false, best.hasRoom === false];
+  const isFull = peer.hasRoom === false;
+  const isBestFull = best.hasRoom === false;
   if (isFull !== isBestFull) return isBestFull;
   if (peer.recentActive !== best.recentActive) return peer.recentActive;
   return peer.matchIndex > best.matchIndex;

@@ -116,7 +116,7 @@ class Three implements AsyncDisposable {
     while (!condition()) await this.pass(tickMs, ids);
   }
 
-  async found(): Promise<TextNode> {
+  async bootstrap(): Promise<TextNode> {
     const leader = await this.start(1);
     await until('it leads', () => leader.status().role === 'leader');
     for (const id of [2, 3]) {
@@ -136,7 +136,7 @@ class Three implements AsyncDisposable {
 
 test('a leader whose process was paused while another was elected serves no lease reads afterwards (pitfall 11)', async () => {
   await using three = new Three();
-  const old = await three.found();
+  const old = await three.bootstrap();
   await old.propose(utf8('k=old'));
   await old.readBarrier('lease');
   assert.equal(old.isLeaseValid(), true);
@@ -161,7 +161,7 @@ test('a leader whose process was paused while another was elected serves no leas
 
 test('a leadership transfer starts when no other node relies on the leader any more', async () => {
   await using three = new Three();
-  const leader = await three.found();
+  const leader = await three.bootstrap();
   assert.equal(three.nodes.get(2)!.lendLease(), 0);
   await leader.readBarrier('lease');
   const lentMs = leader.lendLease();
@@ -177,7 +177,7 @@ test('a leadership transfer starts when no other node relies on the leader any m
 
 test('a leader that was paused for longer than its followers wait steps down at its first tick', async () => {
   await using three = new Three();
-  const old = await three.found();
+  const old = await three.bootstrap();
   three.network.isolate(1);
   three.clocks.get(1)!.pause(2 * electionTimeoutMs + 2 * tickMs);
   assert.notEqual(old.status().role, 'leader');
@@ -185,7 +185,7 @@ test('a leader that was paused for longer than its followers wait steps down at 
 
 test('a leader that was paused for a shorter time stays leader', async () => {
   await using three = new Three();
-  const leader = await three.found();
+  const leader = await three.bootstrap();
   three.clocks.get(1)!.pause(2 * electionTimeoutMs - 2 * tickMs);
   assert.equal(leader.status().role, 'leader');
   await leader.propose(utf8('a=1'));
@@ -193,7 +193,7 @@ test('a leader that was paused for a shorter time stays leader', async () => {
 
 test('a busy leader with open connections is not replaced for two election timeouts', async () => {
   await using three = new Three();
-  const leader = await three.found();
+  const leader = await three.bootstrap();
   const { term } = leader.status();
   // The leader runs no code, but its connections stay open.
   await three.pass(2 * electionTimeoutMs - 2 * tickMs, [2, 3]);
@@ -206,7 +206,7 @@ test('a busy leader with open connections is not replaced for two election timeo
 
 test('a leader whose process has ended is replaced after one election timeout', async () => {
   await using three = new Three();
-  await three.found();
+  await three.bootstrap();
   await three.nodes.get(1)!.stop();
   await turn(8);
   const isReplaced = (): boolean => [2, 3].some((id) => three.nodes.get(id)!.status().role === 'leader');
@@ -260,7 +260,7 @@ test('a restarted voter does not vote for an election timeout, because a leader 
 test('a delayed message of a later term does not release a follower from the promise to its leader (pitfall 40)', async () => {
   for (const type of [MessageType.preVoteResponse, MessageType.voteResponse, MessageType.appendResponse]) {
     await using three = new Three();
-    const leader = await three.found();
+    const leader = await three.bootstrap();
     // Node 2 has not heard the leader for a long time. Node 3 has, and its response gave the leader a lease.
     three.network.isolate(2);
     await three.pass(2 * electionTimeoutMs);

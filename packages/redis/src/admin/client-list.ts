@@ -36,6 +36,14 @@ function keysOf({ waiting }: RespClient): string {
   return keys.map((key) => escaped(keyWithoutDatabase(key).subarray(0, maxShownBytes))).join(',');
 }
 
+function flagOf(client: RespClient): string {
+  if (client.server.monitors.has(client)) return 'O';
+  if (client.isBlocked) return 'b';
+  if (client.transaction) return 'x';
+  if (client.isSubscribed) return 'P';
+  return client.isNoTouch ? 'T' : 'N';
+}
+
 /** One client in the form of `CLIENT LIST`. Client libraries require all of these fields. */
 export function describe(client: RespClient, node: Node): string {
   const { requests, replies } = client.buffered();
@@ -52,17 +60,7 @@ export function describe(client: RespClient, node: Node): string {
     name,
     age: Math.floor((nowMs - sinceMs) / 1_000),
     idle: Math.floor((nowMs - lastMs) / 1_000),
-    flags: client.server.monitors.has(client)
-      ? 'O'
-      : client.isBlocked
-        ? 'b'
-        : transaction
-          ? 'x'
-          : client.isSubscribed
-            ? 'P'
-            : client.isNoTouch
-              ? 'T'
-              : 'N',
+    flags: flagOf(client),
     db: client.database,
     sub: client.subscriptions.channel.size,
     psub: client.subscriptions.pattern.size,
@@ -211,7 +209,8 @@ function killHere(args: Arguments, server: RespServer, self?: RespClient): numbe
   let skipsMe = !isOldForm;
   const tests = isOldForm ? [killTest('ADDR', args[2]!, server)] : [];
   for (let at = 2; at < args.length && !isOldForm; at += 2) {
-    const [option, value] = [word(args[at]), args[at + 1]];
+    const option = word(args[at]);
+    const value = args[at + 1];
     if (!value) throw syntaxError();
     if (option === 'SKIPME' && /^(yes|no)$/i.test(textOf(value))) skipsMe = word(value) === 'YES';
     else tests.push(killTest(option, value, server));

@@ -14,9 +14,9 @@ import { hasArity } from '../syntax/subcommands.js';
 
 /** The categories of access control, in the order in which Redis returns them. */
 export const categories: readonly string[] = [
-  ...['@keyspace', '@read', '@write', '@set', '@sortedset', '@list', '@hash', '@string', '@bitmap', '@hyperloglog'],
-  ...['@geo', '@stream', '@pubsub', '@admin', '@fast', '@slow', '@blocking', '@dangerous', '@connection'],
-  ...['@transaction', '@scripting'],
+  '@keyspace', '@read', '@write', '@set', '@sortedset', '@list', '@hash', '@string', '@bitmap', '@hyperloglog',
+  '@geo', '@stream', '@pubsub', '@admin', '@fast', '@slow', '@blocking', '@dangerous', '@connection',
+  '@transaction', '@scripting',
 ];
 /** Groups whose category has another name. */
 const categoryOf: Readonly<Partial<Record<Group, string>>> = {

@@ -97,7 +97,9 @@ async function configure(server: RespServer, change: Partial<Omit<ConfigureComma
  */
 export function keepSettings(server: RespServer): () => void {
   const { notifications, tracking, metrics, encodingLimits } = server;
-  const [flags, maxKeys, thresholdMs] = [notifications.flags, tracking.maxKeys, metrics.slow.thresholdMs];
+  const flags = notifications.flags;
+  const maxKeys = tracking.maxKeys;
+  const thresholdMs = metrics.slow.thresholdMs;
   const limits = { ...encodingLimits };
   return () => {
     notifications.flags = flags;

@@ -67,8 +67,7 @@ const fields: Readonly<Record<Field, 0>> = {
   summary: 0,
   group: 0,
   flags: 0,
-  ...{
-    isForScripts: 0,
+  isForScripts: 0,
     runsScript: 0,
     canWait: 0,
     categories: 0,
@@ -77,7 +76,6 @@ const fields: Readonly<Record<Field, 0>> = {
     isLong: 0,
     toPlan: 0,
     runInSteps: 0,
-  },
   list: 0,
   combine: 0,
   toCommand: 0,

@@ -188,7 +188,9 @@ export class CommandStarter {
         if (command) accounting.done(command, args, command.canWait ? performance.now() : startMs, error);
         if (isUnavailable(error) && (command?.name === 'exec' || command?.name === 'watch')) this.#host.failPipeline();
         if (result === noReply && command?.canWait) this.#host.client.end();
-        [slot.reply, slot.isDone, this.#running] = [result, true, undefined];
+        slot.reply = result;
+        slot.isDone = true;
+        this.#running = undefined;
         this.#host.reader.isStranger = this.#host.client.access === undefined;
         this.#host.schedule();
       };

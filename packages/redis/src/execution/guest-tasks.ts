@@ -9,7 +9,7 @@ import {
 } from '@dcache/protocol/commands';
 import type { RespServer } from '../command/command.js';
 import { type LeaderTask, TaskStop } from '../command/leader-task.js';
-import type { SendResults, TaskLink } from '../node/peers.js';
+import type { SendResults, TaskLink } from '../node/task-link.js';
 import { freeBytes } from './run-task.js';
 
 /**

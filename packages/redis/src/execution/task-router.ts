@@ -2,7 +2,7 @@ import type { Clock } from '@dcache/base';
 import { CommandType, DcacheError, type JobResult } from '@dcache/protocol/commands';
 import type { RespServer } from '../command/command.js';
 import type { LeaderTask } from '../command/leader-task.js';
-import type { TaskLink } from '../node/peers.js';
+import type { TaskLink } from '../node/task-link.js';
 import { GuestTasks } from './guest-tasks.js';
 import { keyNamesOf } from './invoke.js';
 import { SentTasks } from './sent-tasks.js';

@@ -79,8 +79,8 @@ export class Allowance implements Meter {
     if (bytes < largeCollectionBytes) this.#maxBytes += 2 * bytes;
   }
 
-  /** How much the collections of the request have raised its limit. */
-  get addedBytes(): number {
+  /** Raises the limit for all collections used so far, and returns the total increase. */
+  countAddedBytes(): number {
     this.#raise();
     return this.#maxBytes - maxReadBytes;
   }

@@ -35,17 +35,15 @@ import { fill } from './streams.js';
 
 interface RestoreOptions {
   readonly replaces: boolean;
-  /**
-   * The expiry in log time, or 0 for none. Without ABSTTL, parsing with `nowMs` = 0 yields the relative TTL instead.
-   */
-  readonly expiresAtMs: number;
-  readonly isTimeOfDay: boolean;
+  /** The `ttl` argument: a Unix time if `isAbsolute`, and a duration otherwise. 0 means no expiry. */
+  readonly ttlMs: number;
+  readonly isAbsolute: boolean;
 }
 
 /** The first byte of a dumped string. */
 const stringType = 0;
 
-function optionsOf(args: Arguments, nowMs: number): RestoreOptions {
+function optionsOf(args: Arguments): RestoreOptions {
   const words = new Set<string>();
   for (let at = 4; at < args.length; at++) {
     const option = word(args[at]);
@@ -62,16 +60,16 @@ function optionsOf(args: Arguments, nowMs: number): RestoreOptions {
   }
   const ttl = integer(args[2]);
   if (ttl < 0n) throw new RespError('ERR Invalid TTL value, must be >= 0');
-  const isTimeOfDay = words.has('ABSTTL');
-  const atMs = ttl === 0n || isTimeOfDay ? Number(ttl) : Number(ttl) + nowMs;
-  return { replaces: words.has('REPLACE'), expiresAtMs: Math.min(atMs, Number.MAX_SAFE_INTEGER), isTimeOfDay };
+  const ttlMs = Math.min(Number(ttl), Number.MAX_SAFE_INTEGER);
+  return { replaces: words.has('REPLACE'), ttlMs, isAbsolute: words.has('ABSTTL') };
 }
 
 const busyKey = (): RespError => new RespError('BUSYKEY Target key name already exists.');
 
 function restore(args: Arguments, entries: Entries): RespReply {
   const [, key, , payload] = args;
-  const { replaces, expiresAtMs } = optionsOf(args, entries.nowMs);
+  const { replaces, ttlMs, isAbsolute } = optionsOf(args);
+  const expiresAtMs = ttlMs === 0 || isAbsolute ? ttlMs : Math.min(entries.nowMs + ttlMs, Number.MAX_SAFE_INTEGER);
   const exists = entries.find(key!) !== undefined;
   if (exists && !replaces) throw busyKey();
   const dumped = parsed(payload!);
@@ -126,16 +124,16 @@ function asWrite(args: Arguments): Pick<WriteCommand, 'toCommand' | 'toReply'> |
     const dumped = parsed(payload);
     return 'value' in dumped ? undefined : restoreItemsCommand(key, dumped);
   };
-  const options = ifValid(() => optionsOf(args, 0));
+  const options = ifValid(() => optionsOf(args));
   const filled = options && ifValid(() => new Allowance().run(read));
   if (!filled) return undefined;
-  const { replaces, expiresAtMs: ms, isTimeOfDay } = options;
-  const timed = ms === 0 ? [] : [expiryCommand(key, isTimeOfDay ? atTime(ms) : { type: ExpiryType.after, ms })];
+  const { replaces, ttlMs: ms, isAbsolute } = options;
+  const timed = ms === 0 ? [] : [expiryCommand(key, isAbsolute ? atTime(ms) : { type: ExpiryType.after, ms })];
   return {
     toCommand: (_, { nowMs }) => ({
       type: CommandType.transaction,
       checks: replaces ? [] : [{ key, condition: ifAbsent }],
-      writes: isTimeOfDay && hasExpired(ms, nowMs) ? [{ type: CommandType.delete, key }] : [filled, ...timed],
+      writes: isAbsolute && hasExpired(ms, nowMs) ? [{ type: CommandType.delete, key }] : [filled, ...timed],
       atomic: atomically,
     }),
     toReply: (reply) => {

@@ -40,11 +40,14 @@ export interface FileContent {
 export function* fileChunks(content: FileContent): Generator<Uint8Array, void> {
   let sum = 0n;
   let parts: Uint8Array[] = [];
-  let [bytes, work] = [0, 0];
+  let bytes = 0;
+  let work = 0;
   const take = (): Uint8Array => {
     const chunk = concatBytes(parts);
     sum = crc64(chunk, sum);
-    [parts, bytes, work] = [[], 0, 0];
+    parts = [];
+    bytes = 0;
+    work = 0;
     return chunk;
   };
   for (const step of stepsOf(content)) {

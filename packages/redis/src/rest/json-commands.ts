@@ -19,7 +19,9 @@ const literal = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false/y;
  */
 export function* readCommands(body: Buffer, isMany: boolean, take: (words: Words) => Steps<void>): Steps<void> {
   const json = new JsonText(body.toString('latin1'), isMany);
-  let [commands, allWords, pauseAt] = [0, 0, stepBytes];
+  let commands = 0;
+  let allWords = 0;
+  let pauseAt = stepBytes;
   for (let hasCommand = !isMany || json.opens(); hasCommand; hasCommand = isMany && json.continues()) {
     if (++commands > maxCommands) throw tooMany(maxCommands, 'commands');
     const words: string[] = [];

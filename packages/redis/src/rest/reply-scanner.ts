@@ -58,13 +58,15 @@ export class ReplyScanner {
     if (end === -1) {
       if (this.#visitor.takesStatusParts && this.#line.length > longLine && this.#line[0] === '+') {
         const begun = Buffer.from(this.#line, 'latin1');
-        [this.#line, this.#isInStatus] = ['', true];
+        this.#line = '';
+        this.#isInStatus = true;
         this.#visitor.open('$', '', this.#missing.length);
         this.push(begun.subarray(1));
       }
       return chunk.length;
     }
-    const [kind, line] = [this.#line[0]!, this.#line.slice(1, -1)];
+    const kind = this.#line[0]!;
+    const line = this.#line.slice(1, -1);
     this.#line = '';
     this.#visitor.open(kind, line, this.#missing.length);
     if (kind === '$' && line !== '-1') this.#bulkBytes = Number(line) + 2;

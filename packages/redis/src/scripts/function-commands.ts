@@ -48,7 +48,7 @@ function sourceFor(library: FunctionLibrary): Omit<LuaSource, 'name'> {
 }
 
 function defineFcall(isReadOnly: boolean, all: Table): Definition {
-  const described = {
+  const spec = {
     syntax: `fcall${isReadOnly ? '_ro' : ''} function numkeys [key ...] [arg ...]`,
     flags: `${isReadOnly ? 'readonly ' : ''}noscript stale skip_monitor no_mandatory_keys movablekeys`,
     summary: isReadOnly ? 'Runs a read-only function.' : 'Runs a function.',
@@ -71,7 +71,7 @@ function defineFcall(isReadOnly: boolean, all: Table): Definition {
       all,
     );
   };
-  return isReadOnly ? { ...described, read: run } : { ...described, change: run, declaresNoWrites };
+  return isReadOnly ? { ...spec, read: run } : { ...spec, change: run, declaresNoWrites };
 }
 
 function declaresNoWrites([, name]: Arguments, server: RespServer): boolean {
@@ -185,13 +185,13 @@ function list(args: Arguments, libraries: FunctionLibraries): RespReply {
         new RespMap([
           ['library_name', name],
           ['engine', 'LUA'],
-          ['functions', functions.map(described)],
+          ['functions', functions.map(describeFunction)],
           ...(hasCode ? [['library_code', code] as const] : []),
         ]),
     );
 }
 
-function described({ name, description, flags }: LibraryFunction): RespReply {
+function describeFunction({ name, description, flags }: LibraryFunction): RespReply {
   return new RespMap([
     ['name', name],
     ['description', description],

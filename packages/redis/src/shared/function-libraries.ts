@@ -151,7 +151,10 @@ export class FunctionLibraries {
 }
 
 function readFunction(reader: ByteReader): LibraryFunction {
-  const [name, hasDescription, description, bits] = [reader.text(), reader.u8() === 1, reader.text(), reader.u8()];
+  const name = reader.text();
+  const hasDescription = reader.u8() === 1;
+  const description = reader.text();
+  const bits = reader.u8();
   return {
     name,
     description: hasDescription ? description : undefined,

@@ -1,6 +1,6 @@
 import type { Clock } from '@dcache/base';
 import { RelayTopic } from '@dcache/protocol/commands';
-import type { RespRelay } from '../node/peers.js';
+import type { RespRelay } from '../node/relay.js';
 import type { RespRole } from './roles.js';
 import type { Subscriptions } from './subscriptions.js';
 import { type Place, type Topology, watchedBy } from './topology.js';

@@ -106,10 +106,8 @@ export class Notifications {
   #textsOf(database: number, event: string): EventTexts {
     const known = this.#texts.get(event);
     if (known?.database === database) return known;
-    const [keyspace, channel] = [
-      Buffer.from(`__keyspace@${database}__:`),
-      Buffer.from(`__keyevent@${database}__:${event}`),
-    ];
+    const keyspace = Buffer.from(`__keyspace@${database}__:`);
+    const channel = Buffer.from(`__keyevent@${database}__:${event}`);
     const texts = { database, name: Buffer.from(event), keyspace, channel };
     this.#texts.set(event, texts);
     return texts;

@@ -71,7 +71,8 @@ export class PatternIndex {
   }
 
   #rarestAnchor(pattern: string): string {
-    let [best, fewest] = ['', Number.POSITIVE_INFINITY];
+    let best = '';
+    let fewest = Number.POSITIVE_INFINITY;
     const bytes = Buffer.from(pattern, 'latin1');
     // Search from the end, where patterns differ most. Limit the tries, because one command can add many patterns.
     let tries = 8;
@@ -80,7 +81,10 @@ export class PatternIndex {
         const anchor = pattern.slice(at, Math.min(to, at + anchorBytes));
         // Penalize short anchors, which occur in more texts.
         const weight = sizeOf(this.#patterns.get(anchor)) + anchorBytes - anchor.length;
-        if (weight < fewest) [best, fewest] = [anchor, weight];
+        if (weight < fewest) {
+best = anchor;
+fewest = weight;
+}
         if (fewest === 0 || --tries === 0) return best;
       }
     return best;

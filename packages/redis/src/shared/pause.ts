@@ -28,7 +28,9 @@ export class Pause {
 
   end(): void {
     this.#stopTimer();
-    [this.#untilMs, this.holdsAll, this.isOn] = [0, false, false];
+    this.#untilMs = 0;
+    this.holdsAll = false;
+    this.isOn = false;
     this.onChange();
     const waiting = [...this.#waiting];
     this.#waiting.clear();

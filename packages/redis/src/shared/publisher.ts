@@ -1,6 +1,7 @@
 import { BatchDelay, ByteReader, ByteWriter, type Clock, equalBytes } from '@dcache/base';
 import { DcacheError, RelayTopic } from '@dcache/protocol/commands';
-import type { RespRelay, RespStream, StreamFailure } from '../node/peers.js';
+import type { RespStream, StreamFailure } from '../node/message-stream.js';
+import type { RespRelay } from '../node/relay.js';
 import {
   decodeBatch,
   encodeBatch,

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { finish, TextSet, utf8 } from '@dcache/base';
 import { HandClock } from '@dcache/testing';
-import type { RelayLinks } from '../node/peers.js';
+import type { RelayLinks } from '../node/relay.js';
 import { RemoteSubscribers } from './remote-subscribers.js';
 import { type SubscriptionKind, Subscriptions } from './subscriptions.js';
 

@@ -1,6 +1,6 @@
 import { type Clock, equalBytes, TextMap } from '@dcache/base';
 import { nameOf } from '@dcache/state';
-import type { RelayLinks } from '../node/peers.js';
+import type { RelayLinks } from '../node/relay.js';
 import { PatternMatcher } from './pattern-matcher.js';
 import { type Counted, decodeCounts, SubscriberFeed } from './subscriber-feed.js';
 import type { SubscriptionKind, Subscriptions } from './subscriptions.js';

@@ -9,8 +9,8 @@ import type { Arguments, CommandSpec } from '../syntax/command-spec.js';
 export type RespRole = 'mixed' | 'standalone' | 'cluster' | 'sentinel';
 
 const ofSentinel: ReadonlySet<string> = new Set([
-  ...['acl', 'auth', 'client', 'command', 'hello', 'info', 'ping', 'quit', 'role', 'sentinel'],
-  ...['psubscribe', 'publish', 'punsubscribe', 'subscribe', 'unsubscribe'],
+  'acl', 'auth', 'client', 'command', 'hello', 'info', 'ping', 'quit', 'role', 'sentinel',
+  'psubscribe', 'publish', 'punsubscribe', 'subscribe', 'unsubscribe',
 ]);
 
 /** `redis_mode` of INFO, and `mode` of HELLO. */

@@ -30,7 +30,9 @@ export class ServerTime {
   /** Corrects the offset whenever a reading of the wall clock contradicts it. */
   #exactWallMs(): number {
     const clock = this.#clock;
-    const [beforeMs, wallMs, afterMs] = [clock.monotonicMs(), clock.wallMs(), clock.monotonicMs()];
+    const beforeMs = clock.monotonicMs();
+    const wallMs = clock.wallMs();
+    const afterMs = clock.monotonicMs();
     if (afterMs + this.#offsetMs < wallMs || beforeMs + this.#offsetMs >= wallMs + 1) this.#offsetMs = wallMs - afterMs;
     return afterMs + this.#offsetMs;
   }

@@ -1,7 +1,7 @@
 import { ByteReader, ByteWriter, type Steps } from '@dcache/base';
 import { RelayTopic } from '@dcache/protocol/commands';
 import { nameOf } from '@dcache/state';
-import type { RelayLinks } from '../node/peers.js';
+import type { RelayLinks } from '../node/relay.js';
 import { type SubscriptionKind, type Subscriptions, subscriptionKinds } from './subscriptions.js';
 
 /*
@@ -26,7 +26,9 @@ export function decodeCounts(bytes: Uint8Array): { readonly isFirst: boolean; re
   const isFirst = reader.u8() === 1;
   const counts: Counted[] = [];
   while (reader.remaining > 0) {
-    const [kind, name, count] = [subscriptionKinds[reader.u8()], nameOf(reader.bytes()), reader.varint()];
+    const kind = subscriptionKinds[reader.u8()];
+    const name = nameOf(reader.bytes());
+    const count = reader.varint();
     if (kind) counts.push([kind, name, count]);
   }
   return { isFirst, counts };

@@ -280,7 +280,8 @@ export function mayRedirect(client: TrackedClient, target: TrackedClient): boole
 
 /** Finds a key's prefix by binary search. Prefixes do not overlap, so only the greatest one <= `key` can match. */
 function prefixOf(key: string, sorted: readonly string[]): string | undefined {
-  let [low, high] = [0, sorted.length];
+  let low = 0;
+  let high = sorted.length;
   while (low < high) {
     const middle = (low + high) >> 1;
     if (sorted[middle]! <= key) low = middle + 1;

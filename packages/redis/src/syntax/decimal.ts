@@ -23,7 +23,8 @@ interface Float {
  * Adds two numbers as Redis does: in 80-bit floats, with up to 17 digits after the decimal point. Throws a `RespError`.
  */
 export function addDecimals(one: string, other: string): string {
-  const [a, b] = [parse(one), parse(other)];
+  const a = parse(one);
+  const b = parse(other);
   if (a === 'infinite' || b === 'infinite') throw notFinite();
   const exponent = Math.min(a.exponent, b.exponent);
   const digits = (a.digits << BigInt(a.exponent - exponent)) + (b.digits << BigInt(b.exponent - exponent));

@@ -78,8 +78,11 @@ export function literalsOf(pattern: Uint8Array): readonly (readonly [from: numbe
 
 /** Costs at most the product of both lengths, because it only retries the last star. */
 function matchesSimply(pattern: Uint8Array, bytes: Uint8Array, work: Work): boolean {
-  let [at, place, steps] = [0, 0, 0];
-  let [starAt, starPlace] = [-1, 0];
+  let at = 0;
+  let place = 0;
+  let steps = 0;
+  let starAt = -1;
+  let starPlace = 0;
   while (place < bytes.length && starAt !== pattern.length) {
     if (pattern[at] === star) {
       starAt = ++at;
@@ -148,10 +151,13 @@ class Automaton {
   }
 
   matches(bytes: Uint8Array, work: Work): boolean {
-    const [words, accepts, keeps] = [this.#words, this.#accepts, this.#keeps];
+    const words = this.#words;
+    const accepts = this.#accepts;
+    const keeps = this.#keeps;
     const states = new Int32Array(words);
     states[0] = 1;
-    const [lastWord, lastBit] = [this.#last >> 5, 1 << (this.#last & 31)];
+    const lastWord = this.#last >> 5;
+    const lastBit = 1 << (this.#last & 31);
     // If the pattern ends with a star, the rest of the text does not matter.
     const finalBit = keeps[lastWord]! & lastBit;
     const end = Math.min(bytes.length, Math.max(0, Math.floor(work.left / (words + 1))) + 1);
@@ -192,7 +198,8 @@ function matchClass(pattern: Uint8Array, from: number, byte: number): number {
       at++;
       isIn ||= pattern[at] === byte;
     } else if (pattern[at + 1] === dash && at + 2 < pattern.length) {
-      const [low, high] = [pattern[at]!, pattern[at + 2]!];
+      const low = pattern[at]!;
+      const high = pattern[at + 2]!;
       isIn ||= byte >= Math.min(low, high) && byte <= Math.max(low, high);
       at += 2;
     } else isIn ||= pattern[at] === byte;

@@ -30,8 +30,12 @@ const many = (flags: string, first: First = 1, { last = -1, step = 1, limit = 0 
 });
 const counted = (flags: string, first = 1): KeySpec => ({ flags, first, find: 'counted' });
 
-const [reads, writes, changes] = ['RO access', 'OW update', 'RW access update'];
-const [takes, adds, removes] = ['RW access delete', 'RW insert', 'RW delete'];
+const reads = 'RO access';
+const writes = 'OW update';
+const changes = 'RW access update';
+const takes = 'RW access delete';
+const adds = 'RW insert';
+const removes = 'RW delete';
 
 /** How commands use their keys. Commands with subcommands are last. */
 const table: readonly (readonly [names: string, ...specs: readonly KeySpec[]])[] = [

@@ -25,7 +25,8 @@ export function holdsFor({ value, isEqual }: Comparison, old: Uint8Array | undef
 
 /** Parses SET options, starting at `from`. If an option is repeated, the last one wins. Throws a `RespError`. */
 export function setOptions(command: 'set' | 'msetex', args: Arguments, from: number, nowMs: number): SetOptions {
-  let [lifetime, condition] = ['', ''];
+  let lifetime = '';
+  let condition = '';
   let time: Uint8Array | undefined;
   let compared: Comparison | undefined;
   let wantsOld = false;

@@ -110,10 +110,8 @@ export function readOptions(
       readRadius(search, args, at + 1);
       at += 2;
     } else if (isSearch && option === 'BYBOX' && left >= 3 && !seen.has('BYRADIUS')) {
-      const [width, height] = [
-        scoreOf(args[at + 1], 'ERR need numeric width'),
-        scoreOf(args[at + 2], 'ERR need numeric height'),
-      ];
+      const width = scoreOf(args[at + 1], 'ERR need numeric width');
+      const height = scoreOf(args[at + 2], 'ERR need numeric height');
       if (width < 0 || height < 0) throw new RespError('ERR height or width cannot be negative');
       search.unit = unitOf(args[at + 3]);
       search.box = [width * search.unit, height * search.unit];

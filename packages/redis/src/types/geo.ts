@@ -36,7 +36,8 @@ const area = `(FROMMEMBER member | FROMLONLAT longitude latitude) (BYRADIUS radi
 const rules: Readonly<Record<string, number>> = { NX: PutRule.absent, XX: PutRule.present, CH: PutRule.countsChanged };
 
 function additions(args: Arguments): ReturnType<typeof put> {
-  let [allowed, at] = [0, 2];
+  let allowed = 0;
+  let at = 2;
   for (; at < args.length && Object.hasOwn(rules, word(args[at])); at++) allowed |= rules[word(args[at])]!;
   const both = PutRule.absent | PutRule.present;
   if ((args.length - at) % 3 !== 0 || at === args.length || (allowed & both) === both) throw syntaxError();
@@ -165,7 +166,8 @@ export const geoCommands: readonly RespCommand[] = define('geo', [
       const meters = unit ? unitOf(unit) : 1;
       if (more.length > 0) throw syntaxError();
       const collection = collectionOf(entries, key!, sortedSet);
-      const [one, other] = [collection?.find(from!), collection?.find(to!)];
+      const one = collection?.find(from!);
+      const other = collection?.find(to!);
       if (!one || !other) return undefined;
       return (distanceOf(placeOf(one.score), placeOf(other.score)) / meters).toFixed(4);
     },
@@ -178,7 +180,8 @@ export const geoCommands: readonly RespCommand[] = define('geo', [
     syntax: `geosearch key ${area} ${asked}`,
     summary: 'Returns the locations in an area.',
     ...reading((args, entries) => {
-      const [collection, search] = [collectionOf(entries, args[1]!, sortedSet), newSearch()];
+      const collection = collectionOf(entries, args[1]!, sortedSet);
+      const search = newSearch();
       readOptions(search, args, 2, collection, { isSearch: true });
       return [collection, search];
     }),
@@ -188,7 +191,8 @@ export const geoCommands: readonly RespCommand[] = define('geo', [
     flags: 'write denyoom',
     summary: 'Stores the locations in an area.',
     change: (args, entries) => {
-      const [collection, search] = [collectionOf(entries, args[2]!, sortedSet), newSearch()];
+      const collection = collectionOf(entries, args[2]!, sortedSet);
+      const search = newSearch();
       readOptions(search, args, 3, collection, { isSearch: true, isStoring: true });
       return store(entries, args[1]!, finish(find(collection, search)), search, 'geosearchstore');
     },

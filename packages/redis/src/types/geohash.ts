@@ -28,7 +28,8 @@ function interleave(odd: number, even: number): number {
 
 /** The two numbers that `interleave` has joined. */
 function separate(hash: number): readonly [odd: number, even: number] {
-  let [odd, even] = [0, 0];
+  let odd = 0;
+  let even = 0;
   for (let rest = hash, bit = 1; bit < parts; bit *= 2) {
     even += (rest % 2) * bit;
     rest = Math.floor(rest / 2);
@@ -41,7 +42,8 @@ function separate(hash: number): readonly [odd: number, even: number] {
 /** Decodes an out-of-range score, which ZADD can set. Mimics Redis's conversion to uint64 on x86-64. */
 function separateAny(score: number): readonly [odd: number, even: number] {
   const bits = score >= 2 ** 64 ? 0n : BigInt.asUintN(64, BigInt(Math.trunc(Math.max(score, -(2 ** 63)))));
-  const [low, high] = [separate(Number(BigInt.asUintN(52, bits))), separate(Number(bits >> 52n))];
+  const low = separate(Number(BigInt.asUintN(52, bits)));
+  const high = separate(Number(bits >> 52n));
   return [low[0] + high[0] * parts, low[1] + high[1] * parts];
 }
 
@@ -57,7 +59,8 @@ export function hashOf({ longitude, latitude }: Place, max: number = maxLatitude
 export function placeOf(score: number): Place {
   const [x, y] = score >= 0 && score < parts * parts ? separate(Math.floor(score)) : separateAny(score);
   const middle = (part: number, max: number): number => {
-    const [from, to] = [-max + (part / parts) * 2 * max, -max + ((part + 1) / parts) * 2 * max];
+    const from = -max + (part / parts) * 2 * max;
+    const to = -max + ((part + 1) / parts) * 2 * max;
     return Math.max(-max, Math.min((from + to) / 2, max));
   };
   return { longitude: middle(x, 180), latitude: middle(y, maxLatitude) };
@@ -77,7 +80,8 @@ const radians = (degrees: number): number => degrees * radian;
 
 /** The distance in meters on a sphere: https://en.wikipedia.org/wiki/Haversine_formula */
 export function distanceOf(one: Place, other: Place): number {
-  const [from, to] = [radians(one.latitude), radians(other.latitude)];
+  const from = radians(one.latitude);
+  const to = radians(other.latitude);
   const v = Math.sin((radians(other.longitude) - radians(one.longitude)) / 2);
   if (v === 0) return earthRadiusMeters * Math.abs(to - from);
   const u = Math.sin((to - from) / 2);
@@ -100,10 +104,12 @@ export function rangesAround({ longitude, latitude }: Place, meters: number): re
   // Add a margin for rounding errors. If the area crosses the date line, search all longitudes.
   const isAround = isAtPole || Math.abs(longitude) + width >= 180;
   const [left, right] = isAround ? [-180, 180] : [longitude - width - 1e-6, longitude + width + 1e-6];
-  const [bottom, top] = [latitude - height - 1e-6, latitude + height + 1e-6];
+  const bottom = latitude - height - 1e-6;
+  const top = latitude + height + 1e-6;
   const isOutside = ({ x, y, depth }: Square): boolean => {
     const size = 2 ** -depth;
-    const [west, south] = [360 * x * size - 180, maxLatitude * (2 * y * size - 1)];
+    const west = 360 * x * size - 180;
+    const south = maxLatitude * (2 * y * size - 1);
     return west > right || west + 360 * size < left || south > top || south + 2 * maxLatitude * size < bottom;
   };
   let squares: readonly Square[] = [{ x: 0, y: 0, depth: 0 }];

@@ -28,7 +28,8 @@ const fieldList = 'FIELDS (numfields field ...)';
 const timeOptions = 'EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds';
 
 /** The replies of Redis for a field that is missing, and for one without an expiry time. */
-const [missing, lasting] = [-2, -1];
+const missing = -2;
+const lasting = -1;
 
 function expire(key: Uint8Array, members: Arguments, expiry: Expiry, only: ExpireOnly, isReturned = false): Command {
   return changeOf(key, hash, 'hexpire', { type: ItemsOperationType.expire, members, expiry, only, isReturned });

@@ -19,7 +19,10 @@ interface Match {
  * `LCS key1 key2 [LEN] [IDX] [MINMATCHLEN n] [WITHMATCHLEN]`: the longest common subsequence, by dynamic programming.
  */
 export function lcs(args: Arguments, { find }: Pick<Entries, 'find'>): RespReply {
-  let [isLength, isIndex, withLength, minLength] = [false, false, false, 0];
+  let isLength = false;
+  let isIndex = false;
+  let withLength = false;
+  let minLength = 0;
   for (let at = 3; at < args.length; at++) {
     const option = word(args[at]);
     if (option === 'LEN') isLength = true;
@@ -49,7 +52,9 @@ export function lcs(args: Arguments, { find }: Pick<Entries, 'find'>): RespReply
   if (isLength) return total;
   const common = new Uint8Array(total);
   const matches: Match[] = [];
-  let [i, j, left] = [a.length, b.length, total];
+  let i = a.length;
+  let j = b.length;
+  let left = total;
   while (i > 0 && j > 0 && left > 0) {
     if (a[i - 1] === b[j - 1]) {
       common[--left] = a[i - 1]!;

@@ -37,9 +37,12 @@ function findPositions(
 
 /** `LPOS key element [RANK rank] [COUNT num-matches] [MAXLEN len]` */
 export function positionsOf(args: Arguments, find: () => Collection | undefined): RespReply {
-  let [rank, maxCount, compared] = [1, undefined as number | undefined, 0];
+  let rank = 1;
+  let maxCount = undefined as number | undefined;
+  let compared = 0;
   for (let at = 3; at < args.length; at += 2) {
-    const [option, value] = [word(args[at]), args[at + 1]];
+    const option = word(args[at]);
+    const value = args[at + 1];
     if (!value || !['RANK', 'COUNT', 'MAXLEN'].includes(option)) throw syntaxError();
     if (option === 'RANK') {
       rank = signedCount(value);

@@ -58,7 +58,9 @@ export class SortPattern {
    */
   lookUp(element: Uint8Array, source: Source): Uint8Array | undefined {
     const { entries, database, use } = source;
-    const [text, starAt, keyEnd] = [this.#text, this.#starAt, this.#keyEnd];
+    const text = this.#text;
+    const starAt = this.#starAt;
+    const keyEnd = this.#keyEnd;
     if (starAt === -1) return text.length === 1 && text[0] === hash ? element : undefined;
     if (keyEnd - 1 + element.length > maxLimits.maxKeyBytes) return undefined;
     const key = concatBytes([text.subarray(0, starAt), element, text.subarray(starAt + 1, keyEnd)]);

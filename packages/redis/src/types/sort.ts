@@ -44,16 +44,22 @@ function sortedAt(args: Arguments): readonly number[] {
 }
 
 function optionsOf(args: Arguments, canStore: boolean): SortOptions {
-  let [by, target] = [undefined as SortPattern | undefined, undefined as Uint8Array | undefined];
-  let [offset, maxCount, isDescending, isText] = [0, -1, false, false];
+  let by = undefined as SortPattern | undefined;
+  let target = undefined as Uint8Array | undefined;
+  let offset = 0;
+  let maxCount = -1;
+  let isDescending = false;
+  let isText = false;
   const shown: SortPattern[] = [];
   for (let at = 2; at < args.length; at++) {
-    const [option, value] = [word(args[at]), args[at + 1]];
+    const option = word(args[at]);
+    const value = args[at + 1];
     if (option === 'ASC') isDescending = false;
     else if (option === 'DESC') isDescending = true;
     else if (option === 'ALPHA') isText = true;
     else if (option === 'LIMIT' && at + 2 < args.length) {
-      [offset, maxCount] = [count(value), count(args[at + 2])];
+      offset = count(value);
+      maxCount = count(args[at + 2]);
       at += 2;
     } else if (!value) throw syntaxError();
     else if (option === 'STORE' && canStore) target = args[++at];

@@ -37,12 +37,15 @@ const toRange = { rank: rankRange, score: scoreRange, member: memberRange };
 /** Reads the ends of a range from the argument `at` on, and the options behind them. Throws a `RespError`. */
 function selectionOf(args: Arguments, at: number, kind: Kind): Selection {
   let { by, isReverse = false } = kind;
-  let [offset, maxCount, withScores] = [0, -1, false];
+  let offset = 0;
+  let maxCount = -1;
+  let withScores = false;
   for (let i = at + 2; i < args.length; i++) {
     const option = word(args[i]);
     if (option === 'WITHSCORES' && kind.canScore) withScores = true;
     else if (option === 'LIMIT' && i + 2 < args.length) {
-      [offset, maxCount] = [count(args[i + 1]), count(args[i + 2])];
+      offset = count(args[i + 1]);
+      maxCount = count(args[i + 2]);
       i += 2;
     } else if (option === 'REV' && kind.by === undefined && !isReverse) isReverse = true;
     else if (option === 'BYLEX' && by === undefined) by = 'member';

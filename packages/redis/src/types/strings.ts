@@ -139,7 +139,8 @@ function range(name: string): Definition {
     syntax: `${name} key start end`,
     summary: 'Returns a substring of a value.',
     read: ([, key, first, last], { find }) => {
-      const [from, to] = [Number(integer(first)), Number(integer(last))];
+      const from = Number(integer(first));
+      const to = Number(integer(last));
       const found = find(key!);
       const length = valueLength(found);
       if (from < 0 && to < 0 && from > to) return new Uint8Array();

@@ -66,7 +66,8 @@ function added(
 }
 
 function removed(first: ItemsUpdate, next: ItemsUpdate): ItemsUpdate['operation'] | undefined {
-  const [before, after] = [popOf(first), popOf(next)];
+  const before = popOf(first);
+  const after = popOf(next);
   if (!before || !after || before.isReverse !== after.isReverse) return undefined;
   const most = before.most + after.most;
   return most > maxRemoved ? undefined : popping(most, before.isReverse);

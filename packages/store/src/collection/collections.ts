@@ -192,7 +192,8 @@ export class Collections implements TreeMemory {
   /** Gives an entry the items of another one, in constant time. */
   copy(from: number, to: number): void {
     const page = this.#roots.read(from);
-    const [items, times] = [this.#rootsIn(page, from, 0), this.#rootsIn(page, from, 1)];
+    const items = this.#rootsIn(page, from, 0);
+    const times = this.#rootsIn(page, from, 1);
     this.#share(items);
     this.#share(times);
     this.setRoots(to, items, times);

@@ -115,7 +115,7 @@ class Result {
     }
     this.#scores[this.#count] = score;
     this.#pages[this.#count] = this.#members.lastPage;
-    this.#places[this.#count++] = this.#members.lastPlace;
+    this.#places[this.#count++] = this.#members.selectLastPosition();
   }
 
   *finishing(): Steps<TreeItems> {

@@ -45,7 +45,8 @@ export class DueFields {
   /** Returns the number of expired fields before the unexpired field at `rank`, using binary search. */
   #countBefore(rank: number): number {
     const ranks = this.#ranks ?? finish(this.findingRanks());
-    let [low, high] = [0, this.count];
+    let low = 0;
+    let high = this.count;
     while (low < high) {
       const middle = (low + high) >>> 1;
       if (ranks[middle]! - middle <= rank) low = middle + 1;

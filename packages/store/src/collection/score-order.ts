@@ -45,7 +45,8 @@ function* orderingBy(
   for (let at = 0; at < order.length; at++) order[at] = at;
   if (scores.length < MIN_COUNTED)
     return order.sort((one, other) => scores[one]! - scores[other]! || compare(one, other));
-  const [heads, rests] = [new Uint32Array(scores.length), new Uint32Array(scores.length)];
+  const heads = new Uint32Array(scores.length);
+  const rests = new Uint32Array(scores.length);
   const key = new ScoreKey();
   for (let at = 0; at < scores.length; at++) {
     key.set(scores[at]!);
@@ -98,7 +99,8 @@ function* orderingTexts(
 }
 
 function compareTexts(one: TextView, other: TextView): number {
-  const [length, otherLength] = [one.end - one.start, other.end - other.start];
+  const length = one.end - one.start;
+  const otherLength = other.end - other.start;
   const common = commonBytes(one, other, Math.min(length, otherLength));
   if (common === length || common === otherLength) return length - otherLength;
   return one.bytes[one.start + common]! - other.bytes[other.start + common]!;

@@ -57,7 +57,8 @@ export class TreeBuilder extends PageCursor {
     return this.#pages[0]!;
   }
 
-  get lastPlace(): number {
+  /** Selects the last leaf page, and returns the position of its last item. */
+  selectLastPosition(): number {
     this.use(this.#pages[0]!);
     return this.count - 1;
   }

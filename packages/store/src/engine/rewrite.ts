@@ -162,7 +162,8 @@ function rename(engine: Engine, id: number, key: Uint8Array, revision: number): 
   // An empty patch keeps a plain value unchanged.
   const isPlain = collectionTypeOf(flags) === undefined;
   const value = isPlain ? noBytes : bytes.slice(valueAt, valueAt + valueBytes);
-  const [oldHash, hash] = [engine.hashOf(id), engine.local.hash(key, 0, key.length)];
+  const oldHash = engine.hashOf(id);
+  const hash = engine.local.hash(key, 0, key.length);
   const expiresAtMs = engine.expiresAtMs(id);
   engine.table.remove(oldHash, id);
   engine.index?.remove(oldHash, engine.sharedId(id), engine.entries.offset(id));

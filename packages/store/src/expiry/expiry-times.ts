@@ -97,7 +97,8 @@ export class ExpiryTimes {
   /** Changes the page so that it can store a time outside of its range. */
   #widen(page: Page, timeMs: number): void {
     const whole = new Float64Array(PAGE_IDS).fill(Number.POSITIVE_INFINITY);
-    let [min, max] = [timeMs, timeMs];
+    let min = timeMs;
+    let max = timeMs;
     for (let at = 0; at < PAGE_IDS; at++) {
       const time = timeOf(page, at);
       whole[at] = time;

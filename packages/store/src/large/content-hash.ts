@@ -84,7 +84,8 @@ export class ContentHash {
   #hashOldest(): void {
     const id = this.#oldest.next().value!;
     const { arena, entries } = this.#source;
-    const [bytes, at] = [arena.bytes[entries.segment(id)]!, entries.offset(id)];
+    const bytes = arena.bytes[entries.segment(id)]!;
+    const at = entries.offset(id);
     this.#record.read(bytes, at);
     const length = this.#record.end - at;
     this.#waiting.delete(id);

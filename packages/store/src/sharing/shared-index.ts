@@ -210,7 +210,8 @@ export class SharedIndex {
   #split(hash: number): boolean {
     const shard = this.directory[directoryPlace(hash)]!;
     const depth = this.#depths[shard]!;
-    const [words, base] = [this.#words, this.#base];
+    const words = this.#words;
+    const base = this.#base;
     if (depth === DIRECTORY_BITS) return false;
     const added = this.#addShard(depth + 1);
     this.#depths[shard] = depth + 1;
@@ -234,7 +235,8 @@ export class SharedIndex {
     // Must happen before the lock ends: a reader that does not find an entry in the old shard then searches the new
     // one. With a plain store, a reader on arm64 could see the new shard before its slots.
     for (let place = from + span / 2; place < from + span; place++) Atomics.store(this.directory, place, added);
-    [this.#words, this.#base] = [words, base];
+    this.#words = words;
+    this.#base = base;
     this.#end();
     return true;
   }

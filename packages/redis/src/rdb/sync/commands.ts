@@ -28,7 +28,8 @@ function configure(args: Arguments, client: RespClient): RespReply {
   const options = asked.get(client) ?? {};
   asked.set(client, options);
   for (let at = 1; at < args.length; at += 2) {
-    const [name, value] = [word(args[at]), args[at + 1]!];
+    const name = word(args[at]);
+    const value = args[at + 1]!;
     if (name === 'ACK') {
       running.get(client.server)?.get(client)?.acknowledge();
       return noReply;

@@ -101,7 +101,8 @@ export class Copy {
   }
 
   async #sendKey(stored: Uint8Array): Promise<void> {
-    const [database, key] = [databaseOf(stored), keyWithoutDatabase(stored)];
+    const database = databaseOf(stored);
+    const key = keyWithoutDatabase(stored);
     if (database !== this.#database) await this.#command('SELECT', String(database));
     this.#database = database;
     const words = await this.#server.cache.readStore({ level: 'local' }, (find) => {

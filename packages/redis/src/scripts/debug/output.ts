@@ -117,7 +117,8 @@ function describe(reply: RespReply, version: RespVersion, maxBytes: number): str
   const addNext = (): void => {
     const line = bytes.subarray(at, bytes.indexOf('\r\n', at));
     at += line.length + 2;
-    const [kind, rest] = [String.fromCharCode(line[0]!), nameOf(line.subarray(1))];
+    const kind = String.fromCharCode(line[0]!);
+    const rest = nameOf(line.subarray(1));
     const count = Number(rest);
     const around = brackets[kind];
     if (kind === ':' || kind === '(') text += rest;

@@ -1,0 +1,31 @@
+import type { RelayMessage } from '@dcache/protocol/commands';
+import type { RespStream } from './message-stream.js';
+
+/** Sends messages and queries to all other nodes, bypassing the log. */
+export interface RespRelay {
+  send(message: RelayMessage): void;
+  /** Queries all other nodes, and resolves with the replies that arrive in time. */
+  ask(parts: readonly Uint8Array[]): Promise<readonly (readonly Uint8Array[])[]>;
+  /** Test server only: resolves once the other nodes have all earlier messages. Undefined without other nodes. */
+  confirm?(): Promise<unknown> | undefined;
+  /** `from` is the id of the sender among the `links`. */
+  onMessage: (message: RelayMessage, from?: number) => void;
+  onQuestion: (parts: readonly Uint8Array[], from?: number) => readonly Uint8Array[];
+  /** Undefined if the nodes have no connections to each other. */
+  readonly links?: RelayLinks;
+  /** Undefined if the nodes have no leader. */
+  readonly stream?: RespStream | undefined;
+}
+
+/** Sends messages and queries to individual nodes. */
+export interface RelayLinks {
+  /** The ids of the other members. */
+  others(): readonly number[];
+  /** Sends immediately and in order. Returns false if the connection is congested, or must first be opened. */
+  send(to: number, message: RelayMessage): boolean;
+  /** Queries one node. Resolves with undefined after a short timeout. */
+  ask(to: number, parts: readonly Uint8Array[]): Promise<readonly Uint8Array[] | undefined>;
+  /** Called when a connection opens or closes. Messages may have been lost when it closes. */
+  onChange: (id: number, isUp: boolean) => void;
+}
+
