@@ -52,7 +52,7 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
   /** Whether a large request is waiting for its client's request budget. Its window does not grow during that time. */
   #isWaiting = false;
   #unary: UnaryCall | undefined;
-  /** Called when the handler has answered or failed. */
+  /** Called when the handler has responded or failed. */
   #settled: (() => void) | undefined;
   /** Reserved for the response until it exists. */
   #reservedBytes = 0;
@@ -97,7 +97,7 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
     return waitingBytes > 0 ? sentBytes : sentBytes + this.#host.takenBytes;
   }
 
-  /** The call has been answered, and its handler has finished. */
+  /** The response has been sent, and its handler has finished. */
   get isOver(): boolean {
     return this.#isOver;
   }
@@ -174,7 +174,7 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
     if (this.#isOver) return;
     this.#reader?.release();
     if (this.#unary) {
-      // The handler continues, and the call counts towards the limit until it answers.
+      // The handler continues, and the call counts towards the limit until it responds.
       this.#unary.cancelled = true;
       return;
     }
@@ -182,7 +182,7 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
     this.#streaming?.cancel();
   }
 
-  /** The deadline has passed: answers the client and cancels the call (gRPC's guide to deadlines). */
+  /** The deadline has passed: responds to the client and cancels the call (gRPC's guide to deadlines). */
   expire(): void {
     if (this.#isOver) return;
     if (!this.#unary) {
@@ -190,11 +190,11 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
       this.#streaming?.cancel();
       return;
     }
-    // A handler that observes the deadline itself may give a more precise error: let it answer first.
+    // A handler that observes the deadline itself may give a more precise error: let it respond first.
     const unary = this.#unary;
     afterDueTimers(() => {
       if (this.#isOver || unary.cancelled) return;
-      // As for a cancelled call, the handler counts towards the limit until it answers. Its answer is ignored.
+      // As for a cancelled call, the handler counts towards the limit until it responds. Its response is ignored.
       unary.cancelled = true;
       sendStatus(this.#host, this.#stream, this.#failure(unfinished), false);
     });

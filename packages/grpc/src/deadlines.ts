@@ -11,7 +11,7 @@ export interface Dated {
 const maxDelayMs = 2 ** 31 - 1;
 
 /**
- * Expires the calls of one connection. Nearly all calls are answered in time, so they get no timers of their own. A
+ * Expires the calls of one connection. Nearly all calls finish in time, so they get no timers of their own. A
  * single timer waits for the earliest deadline, and then checks all remaining calls. Adding a call costs one insertion
  * into a set. A check is proportional to the number of calls, which is limited per connection.
  */

@@ -28,7 +28,7 @@ export abstract class MessageReader {
   /** Makes `held` at least `length` bytes long. `needed` is the size of the message, or Infinity if it is unknown. */
   protected abstract makeRoom(length: number, needed: number): void;
 
-  /** Whether a part of a message has arrived. */
+  /** Whether a partial message has arrived. */
   get isInside(): boolean {
     return this.#heldBytes > 0;
   }

@@ -1,6 +1,6 @@
 import type { HeaderList } from './core/header-decoder.js';
 
-/** The metadata of a request: its headers, except for those of HTTP/2 and of gRPC itself. */
+/** The metadata of a request: its headers, excluding the HTTP/2 and gRPC protocol headers. */
 export class CallMetadata {
   /** All request headers, as alternating names and values. */
   readonly headers: HeaderList;

@@ -26,7 +26,7 @@ export class RequestBudget {
     this.#onFull = onFull;
   }
 
-  /** Returns whether a request can start now. If so, call `leave` when it is answered. If not, call `wait`. */
+  /** Returns whether a request can start now. If so, call `leave` after responding. If not, call `wait`. */
   enter(bytes: number): boolean {
     if (bytes > smallBytes && (this.#waiting.length > 0 || !this.#fits(bytes))) return false;
     this.#runningBytes += bytes;
@@ -34,8 +34,8 @@ export class RequestBudget {
   }
 
   /**
-   * Calls `start` when there is room. If that returns true, call `leave` when the request is answered. `heldBytes` is
-   * the part of the request that has arrived.
+   * Calls `start` when there is room. If that returns true, call `leave` after responding to the request. `heldBytes`
+   * is the part of the request that has arrived.
    */
   wait(bytes: number, heldBytes: number, start: () => boolean): void {
     this.#hold(heldBytes);

@@ -1,5 +1,5 @@
 /**
- * - `invalid`: the source does not compile, or the code of a library has failed. The message is that of Redis
+ * - `invalid`: the source does not compile, or the code of a library has failed. The message matches Redis's
  * - `memory`: the script needs too much memory or stack, and was ended
  */
 export type LuaErrorCode = 'invalid' | 'memory';

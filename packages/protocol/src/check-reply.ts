@@ -5,7 +5,7 @@ import { DcacheError } from './errors.js';
 /** The error for a missing key, of a read or of a condition. */
 export const noSuchKey: DcacheError = withoutStack(new DcacheError('not-found', 'no such key'));
 
-/** The error for an operation on a key with another type. The message is that of Redis. */
+/** The error for an operation on a key with another type. The message matches Redis's. */
 export function wrongType(): DcacheError {
   return new DcacheError('wrong-type', 'Operation against a key holding the wrong kind of value');
 }

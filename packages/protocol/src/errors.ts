@@ -1,6 +1,6 @@
 /**
  * The table of all error codes, with their equivalent in each protocol. The gRPC numbers are gRPC status codes. The
- * HTTP numbers are those of RFC 9110 (507: RFC 4918, 429: RFC 6585).
+ * HTTP status codes are from RFC 9110 (507: RFC 4918, 429: RFC 6585).
  */
 export interface ErrorRow {
   readonly grpc: number;

@@ -1,7 +1,7 @@
 import { ByteReader, BytesError, ByteWriter } from '@dcache/base';
 
 /*
- * What nodes tell each other beside the log, as application frames of the peer connection:
+ * Messages between nodes that bypass the log, sent as application frames on the peer connection:
  *
  *   frame     format:u8 | count:varint | count x message
  *   message   topic:u8 | count:varint | count x bytes

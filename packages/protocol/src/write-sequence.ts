@@ -20,7 +20,7 @@ export class WriteSequence {
   /** 1 for each unanswered write, at its number modulo the length. */
   readonly #ring = new Uint8Array(ringLength);
   #unanswered = 0;
-  /** All writes below this number were answered. */
+  /** All writes below this number have received a reply. */
   #lowest = 1;
 
   constructor(session: number) {

@@ -33,7 +33,7 @@ const witnessWait = 8;
 
 /**
  * How suitable a voter is as the next leader. `none`: its disk is full or unknown, or it was silent for an election
- * timeout. `some`: it has free space, but lacks entries. `good`: it has free space and the complete log.
+ * timeout. `some`: it has free space, but is missing entries. `good`: it has free space and the complete log.
  */
 const Prospects = { none: 0, some: 1, good: 2 } as const;
 type Prospects = (typeof Prospects)[keyof typeof Prospects];
@@ -143,7 +143,7 @@ export class FullDiskPolicy {
       const now = prospectsOf(peer, status);
       const isBetter = now > before;
       if (isBetter && status.leadTransferee !== peer.id) this.#tried.delete(peer.id);
-      // A voter that only lacks the newest entries briefly has not become less suitable.
+      // A voter that is only briefly behind has not become less suitable.
       else if (isBetter || now === Prospects.none) this.#tried.set(peer.id, now);
     }
   }

@@ -6,8 +6,8 @@ export interface SharedBudgetOptions {
   /** If others wait for room, a client without progress for this time is evicted, in milliseconds. Default 5,000. */
   readonly stallMs?: number;
   /**
-   * Whether the server stops reading from a client that is waiting for memory. Such a client is not to blame for its
-   * lack of progress, and is not evicted. Default false.
+   * Whether the server stops reading from a client that is waiting for memory. Such a client is not responsible for the
+   * stall, and is not evicted. Default false.
    */
   readonly pausesWaiting?: boolean;
   readonly clock: Clock;
@@ -248,7 +248,7 @@ export class Share {
     this.#budget.changed(this, -bytes);
   }
 
-  /** Moves some bytes to a new share, for work that goes on if this one is closed. That share is never evicted. */
+  /** Moves some bytes to a new share, for work that continues if this one is closed. That share is never evicted. */
   split(bytes: number): Share {
     const other = this.#budget.open(() => {});
     other.isPaused = true;

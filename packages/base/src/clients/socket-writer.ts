@@ -2,7 +2,7 @@ import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { inParts, isLent, returnBuffer } from '../bytes/buffer-pool.js';
 
-/** Maximum number of bytes in the socket at once. Small enough to see whether a slow client reads. */
+/** Maximum number of bytes buffered in the socket. Small enough to see whether a slow client reads. */
 const maxGivenBytes = 262_144;
 
 /** Writes a connection's output with backpressure, and releases borrowed buffers once they are written. */

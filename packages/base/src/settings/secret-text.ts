@@ -1,4 +1,4 @@
-/** Rules for files and arguments that people write secrets into. No message contains a part of the secret. */
+/** Rules for files and arguments that people write secrets into. No message contains any part of the secret. */
 
 /**
  * Decodes UTF-8, and UTF-16 with a byte-order mark, which some editors and shells write. Throws a `TypeError` that

@@ -4,7 +4,7 @@
  * thread, because an embedded node has its own thread. (docs/design/embedded.md#names-of-settings)
  */
 
-/** Returns what users call a setting, or undefined if their entry point lacks it. */
+/** Returns what users call a setting, or undefined if their entry point does not have it. */
 export type SettingNames = (id: string) => string | undefined;
 
 const asFlag = (id: string): string => `--${id}`;

@@ -21,7 +21,7 @@ export interface Beat {
   readonly intervalMs: number;
   /** Shortens a multiple of `intervalMs`, so that it ends at a beat. */
   align(delayMs: number): number;
-  /** As `Clock.after`, at the beat that is nearest to the end of `delayMs`. */
+  /** Like `Clock.after`, at the beat that is nearest to the end of `delayMs`. */
   near(delayMs: number, run: () => void): () => void;
 }
 

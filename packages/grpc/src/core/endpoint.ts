@@ -12,7 +12,7 @@ import { StreamTable } from './stream-table.js';
 
 /**
  * What both sides of an HTTP/2 connection do (RFC 9113): frames, header tables and flow control. `Connection` adds the
- * role of a server, and `ClientConnection` that of a client. It is pure: it consumes and produces bytes, and uses
+ * server role, and `ClientConnection` adds the client role. It is pure: it consumes and produces bytes, and uses
  * neither sockets nor time. Server push and priorities are not supported. Padding is accepted, but never sent.
  *
  * Memory is bounded for every input: there are limits for streams, header blocks and header lists, and flow control for
@@ -123,7 +123,7 @@ export abstract class Endpoint<Owner> {
   }
 
   /**
-   * Sends a part of the body. The caller must not modify the bytes afterwards. Returns false if some wait for flow
+   * Sends part of the body. The caller must not modify the bytes afterwards. Returns false if some wait for flow
    * control.
    */
   send(stream: Stream<Owner>, bytes: Uint8Array): boolean {
@@ -168,7 +168,7 @@ export abstract class Endpoint<Owner> {
     this.noteOutput();
   }
 
-  /** Sends a PING. Any byte from the peer counts as an answer. */
+  /** Sends a PING. Any byte from the peer counts as a response. */
   ping(): void {
     this.sender.ping(0, new Uint8Array(8));
     this.noteOutput();

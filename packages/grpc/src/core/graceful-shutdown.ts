@@ -2,13 +2,13 @@ import { maxStreamId } from './frame.js';
 import { ErrorCode } from './http2-error.js';
 import type { Sender } from './sender.js';
 
-/** The payload of the PING that follows the first GOAWAY. Those of `Connection.ping` contain zeros. */
+/** The payload of the PING that follows the first GOAWAY. PINGs from `Connection.ping` contain zeros. */
 const leavingPing: Uint8Array = Uint8Array.of(1, 0, 0, 0, 0, 0, 0, 0);
 
 /**
  * A graceful shutdown (RFC 9113 §6.8): asks the client to open no more streams. Open streams continue, and streams that
  * the client opens before it receives the request are accepted. The first GOAWAY therefore names no last stream. The
- * second one does; it follows when the client has answered a PING.
+ * second one does; it follows when the client has acknowledged a PING.
  */
 export class GracefulShutdown {
   readonly #sender: Pick<Sender<unknown>, 'goAway' | 'ping'>;

@@ -107,7 +107,7 @@ export class Sender<Owner> {
     this.#encoder.setTableLimit(bytes);
   }
 
-  /** Sets the initial window of streams, and adjusts those of open ones (RFC 9113 §6.9.2). */
+  /** Sets the initial stream window, and adjusts the windows of open streams (RFC 9113 §6.9.2). */
   setStreamWindow(window: number, open: Iterable<Stream<Owner>>): void {
     if (window > maxWindow)
       throw new Http2Error(ErrorCode.flowControlError, `SETTINGS_INITIAL_WINDOW_SIZE must be at most ${maxWindow}, got ${window}`);

@@ -4,7 +4,7 @@ import type { Vm } from '../vm.js';
 import { Char, escapedCharacters, escapeLetters } from './json-characters.js';
 import { Setting, settingsOf } from './json-settings.js';
 
-/** The names of tokens in the errors of Redis. */
+/** The token names used in Redis's error messages. */
 const signs = '{}[]:,\0';
 const signNames = ['T_OBJ_BEGIN', 'T_OBJ_END', 'T_ARR_BEGIN', 'T_ARR_END', 'T_COLON', 'T_COMMA', 'T_END'];
 /** The number syntax that `strtod` accepts. */

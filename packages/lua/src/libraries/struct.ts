@@ -1,4 +1,4 @@
-/** The library `struct` of Redis, in Lua 5.1, as a part of the prelude. */
+/** Redis's `struct` library, implemented in Lua 5.1 as part of the prelude. */
 export const structLibrary: string = String.raw`
 local char, sub, reverse, frexp, ldexp = string.char, string.sub, string.reverse, math.frexp, math.ldexp
 

@@ -4,8 +4,8 @@ import { DcacheError } from '../errors.js';
 /*
  * If-Match and If-None-Match (RFC 9110 §13.1.1, §13.1.2). The ETag of a value is its revision, and is strong.
  *
- * For a read, If-Match is evaluated first: if none of its ETags is that of the value (strong comparison), the status is
- * 412. Then If-None-Match: if one of its ETags is that of the value (weak comparison), the status is 304 (§13.2.2). For
+ * For a read, If-Match is evaluated first: if none of its ETags matches the value (strong comparison), the status is
+ * 412. Then If-None-Match: if one of its ETags matches the value (weak comparison), the status is 304 (§13.2.2). For
  * a missing key, the status is always 404 (§13.2.1).
  *
  * For a write, the log can evaluate a single condition: If-None-Match: *, If-Match: *, or If-Match with one ETag of

@@ -5,7 +5,7 @@ import { maxStringBytes, PayloadError, PayloadReader } from './payload-reader.js
 import { expiryOf, openValue, type ValuePart, type ValueSteps } from './value-reader.js';
 
 /*
- * An RDB file. Types and values are those of DUMP.
+ * An RDB file. Types and values are encoded as in DUMP.
  *
  *   file     ("REDIS" | version:4 digits, or "VALKEY" | version:3 digits) | record* | 0xff | crc64:u64, since version 5
  *   record   type:u8 | key:string | value, or one of the following marks and its data

@@ -130,7 +130,7 @@ function ofRedis(header: PayloadReader, type: number, { templates }: ValueContex
       return once(inner((part) => hashOf(timed(listpack(part)))));
     case 28: {
       const count = header.length();
-      // The place of the next insertion.
+      // The next insertion index.
       if (header.length() === 1) header.wideLength();
       const read: Read = (reader) => {
         skipArrayElement(reader);

@@ -72,7 +72,7 @@ export function entersJoint(change: ConfChangeV2): { readonly autoLeave: boolean
   return { autoLeave: transition !== Transition.jointExplicit };
 }
 
-// The encoding is that of etcd's raftpb.ConfChange and ConfChangeV2 (protobuf), so that any protobuf tool can read it:
+// The encoding matches etcd's raftpb.ConfChange and ConfChangeV2 (protobuf), so that any protobuf tool can read it:
 //   V1: 0x10 type, 0x18 node id, [0x22 length context]
 //   V2: 0x08 transition, { 0x12 length { 0x08 type, 0x10 node id } }*, [0x1a length context]
 // Integers are varints. An unknown field is an error: a node must not apply a change that it understands only in part.

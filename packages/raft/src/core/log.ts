@@ -80,8 +80,8 @@ export class RaftLog {
 
   /**
    * Appends a leader's entries after (`prevIndex`, `prevTerm`), and advances the commit index up to `commit`. Returns
-   * the last index that now matches the leader's log, or undefined if the log lacks the previous entry. Existing
-   * entries stay unless they conflict: a delayed message must not remove newer ones. (Raft §5.3, figure 2)
+   * the last index that now matches the leader's log, or undefined if the log does not have the previous entry.
+   * Existing entries stay unless they conflict: a delayed message must not remove newer ones. (Raft §5.3, figure 2)
    */
   tryAppend(prevIndex: number, prevTerm: number, entries: readonly Entry[], commit: number): number | undefined {
     if (!this.hasEntry(prevIndex, prevTerm)) return undefined;
@@ -222,7 +222,8 @@ export class RaftLog {
   }
 
   /**
-   * Position of the first entry that the log lacks or that has another term there. `entries.length` if there is none.
+   * Position of the first entry that is missing from the log or has a different term there. `entries.length` if there
+   * is none.
    */
   #firstConflict(entries: readonly Entry[]): number {
     const last = this.lastIndex;

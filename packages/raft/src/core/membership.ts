@@ -125,8 +125,8 @@ export function traceReceived(
  * candidate still needs a majority of the survivors, each of which votes only for a log at least as up-to-date as its
  * own.
  *
- * The leader's first entry in the new term has the data `opening`. No read of this term is answered before that entry
- * is applied, so it can remove state that may lack acknowledged writes. Ignored while there is a leader.
+ * The leader's first entry in the new term has the data `opening`. No read of this term is served before that entry
+ * is applied, so it can remove state that may be missing acknowledged writes. Ignored while there is a leader.
  *
  * If this node is a learner, it may lead afterwards, because its log can be the newest one that is left. Without any
  * other voter, it needs no vote. In that case, only one learner may call this function.

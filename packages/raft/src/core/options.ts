@@ -31,7 +31,7 @@ export interface RawNodeOptions {
   /**
    * With 'safe', each read needs a heartbeat round to a quorum. With 'lease', the leader responds immediately; this
    * needs `checkQuorum`. 'lease' is not linearizable: the leader checks its quorum once per election timeout, so it may
-   * answer for up to two timeouts after it was isolated. Its followers can elect another leader after one. A lease
+   * serve reads for up to two timeouts after it was isolated. Its followers can elect another leader after one. A lease
    * based on a clock belongs in the driver, which knows when a heartbeat was sent. Default 'safe'. (Thesis §6.4)
    */
   readonly readOnly?: 'safe' | 'lease';

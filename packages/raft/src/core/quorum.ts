@@ -46,7 +46,7 @@ export function committedIndex(
   return outgoing.length === 0 ? index : Math.min(index, majorityIndex(outgoing, matches));
 }
 
-/** The result of a vote among `voters`. Voters that are missing in `votes` have not answered yet. */
+/** The result of a vote among `voters`. Voters that are missing from `votes` have not responded yet. */
 export function majorityVote(voters: readonly NodeId[], votes: ReadonlyMap<NodeId, boolean>): VoteResult {
   if (voters.length === 0) return 'won';
   const quorum = Math.floor(voters.length / 2) + 1;

@@ -35,7 +35,7 @@ export class EntryPlaces extends LogWindow<number> {
     this.added(weight);
   }
 
-  /** Stores the place of an entry that was written. */
+  /** Stores the location of an entry that was written. */
   place(index: number, segment: number, position: number, length: number): void {
     const at = this.position(index);
     this.items[at + 1] = segment;

@@ -65,7 +65,7 @@ export interface DiskFile {
    * file.
    */
   read(into: Uint8Array, position: number): Promise<number>;
-  /** As `read`, but synchronous. Used for entries that are no longer in memory. */
+  /** Like `read`, but synchronous. Used for entries that are no longer in memory. */
   readSync(into: Uint8Array, position: number): number;
   /** Resolves when all written data is durable. After an error, the state on disk is unknown: do not try again. */
   sync(): Promise<void>;

@@ -34,7 +34,7 @@ export function lossNow(mark: LockMark): string | undefined {
   }
 }
 
-/** As `lossNow`, for a thread that must not wait for the disk. */
+/** Like `lossNow`, for a thread that must not wait for the disk. */
 export async function lossOf(mark: LockMark): Promise<string | undefined> {
   try {
     const file = await open(mark.path, 'r');

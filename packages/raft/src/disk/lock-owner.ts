@@ -45,7 +45,7 @@ export async function readOwner(path: string): Promise<Owner | undefined> {
   if (text.replaceAll('\0', '') === '') return { pid: 0, started: '', boot: 'earlier', token: emptyToken(path) };
   try {
     const owner = JSON.parse(text) as Owner;
-    // The token becomes a part of file names.
+    // The token is used in file names.
     if (Number.isSafeInteger(owner.pid) && /^[\w-]{1,64}$/.test(owner.token ?? '')) return owner;
   } catch {
     // Treat invalid JSON like any other unrecognized lock file.

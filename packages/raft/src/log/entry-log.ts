@@ -32,7 +32,7 @@ export class EntryLog extends LogWindow<Entry | ArchivedEntry | undefined> {
     return item instanceof ArchivedEntry ? item.restore() : item;
   }
 
-  /** As `LogReader.entries`. */
+  /** See `LogReader.entries`. */
   slice(lo: number, hi: number, maxBytes: number): readonly Entry[] | undefined {
     if (lo < this.firstIndex) return undefined;
     if (hi > this.lastIndex + 1) assert(false, `requested entries up to ${hi}, but the last index is ${this.lastIndex}`);

@@ -125,9 +125,9 @@ export class Outbox {
   }
 
   /**
-   * Whether an acknowledgement contains nothing new for the leader, like that of an append which only carries a commit
-   * index. It is delayed until the next message to the leader or the next tick, in case the earlier one was lost. If
-   * writes arrive one at a time, this saves a third of all messages.
+   * Whether an acknowledgement contains nothing new for the leader, such as the response to an append that only carries
+   * a commit index. It is delayed until the next message to the leader or the next tick, in case the earlier one was
+   * lost. If writes arrive one at a time, this saves a third of all messages.
    */
   #isRepeated({ to, term, index }: Message): boolean {
     const last = this.#acknowledged;

@@ -29,7 +29,7 @@ export interface PaceView {
   readonly quietCalls: number;
   /** Whether this node leads a cluster without other members. */
   readonly isAlone: boolean;
-  /** Whether this node leads, and a member has not answered the last heartbeat. */
+  /** Whether this node is the leader, and a member has not responded to the last heartbeat. */
   readonly missesAnswer: boolean;
 }
 

@@ -62,7 +62,7 @@ export class LearnerFeed {
     }
   }
 
-  /** Answers all requests, because the node stops. */
+  /** Responds to all requests when the node is stopping. */
   end(): void {
     for (const { resolve } of this.#waiting.values()) resolve(undefined);
     this.#waiting.clear();

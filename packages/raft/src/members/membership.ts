@@ -94,7 +94,10 @@ function lastVoterRefusal(id: NodeId, voters: readonly NodeId[], effect: string)
   return new RaftError('refused', `${id} is the last voter and cannot ${effect}`);
 }
 
-/** A voter that lacks entries counts for the quorum, but cannot help to commit. So a learner must have caught up. */
+/**
+ * A voter that is missing entries counts towards the quorum, but cannot help to commit. So a learner must have caught
+ * up.
+ */
 function lagRefusal(id: NodeId, status: Status, maxLag: number): RaftError | undefined {
   const peer = status.peers.find((other) => other.id === id);
   const lag = status.lastIndex - (peer?.matchIndex ?? 0);

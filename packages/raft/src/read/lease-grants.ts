@@ -5,7 +5,7 @@ import type { VotePromise } from './lease.js';
 
 /** The leader honors a lease for this many times its length, because the holder's clock may run at a different rate. */
 export const leaseMargin = 1.2;
-/** A voter gets no lease if it lacks an entry that a quorum has had for this time, in milliseconds. */
+/** A voter gets no lease if it is missing an entry that a quorum has had for this time, in milliseconds. */
 const maxLagMs = 25;
 /** The backoff after the second lag of a voter, in milliseconds. It doubles with each further lag. */
 const minBackoffMs = 500;

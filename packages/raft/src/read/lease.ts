@@ -7,10 +7,10 @@ import { type Message, MessageType } from '../core/message.js';
  * SOSP 1989)
  *
  * A follower that heard from a leader votes for no other node for an election timeout. So after a quorum has responded,
- * no other leader can exist for that time. It starts when the leader *sent* the messages that the quorum answered, not
- * when the responses arrived. It is not measured in ticks, because a process that was paused does not notice the missed
- * ticks. Both clocks must show that the lease is still valid: on some systems, the monotonic clock stops while the
- * machine is suspended, and the wall clock can jump.
+ * no other leader can exist for that time. It starts when the leader *sent* the messages that the quorum acknowledged,
+ * not when the responses arrived. It is not measured in ticks, because a process that was paused does not notice the
+ * missed ticks. Both clocks must show that the lease is still valid: on some systems, the monotonic clock stops while
+ * the machine is suspended, and the wall clock can jump.
  */
 export class Lease {
   readonly #clock: Clock;
@@ -30,7 +30,7 @@ export class Lease {
     this.#durationMs = durationMs;
   }
 
-  /** The current time. Pass it to `extend` when a quorum has answered the messages that are sent now. */
+  /** The current time. Pass it to `extend` when a quorum has acknowledged the messages that are sent now. */
   now(): LeaseMoment {
     return { monotonicMs: this.#clock.monotonicMs(), wallMs: this.#clock.wallMs() };
   }

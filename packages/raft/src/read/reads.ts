@@ -29,7 +29,7 @@ export interface ReadBarriersOptions {
   readonly issue: (context: number) => ReadIndexResult;
   /** Time and term for a new round. */
   readonly now: () => { readonly sent: LeaseMoment; readonly term: number };
-  /** Called when a quorum has answered the messages that were sent at `sent` in `term`. */
+  /** Called when a quorum has acknowledged the messages that were sent at `sent` in `term`. */
   readonly onConfirmed: (term: number, sent: LeaseMoment) => void;
   /** Requests a call of `flush` soon. */
   readonly schedule: () => void;

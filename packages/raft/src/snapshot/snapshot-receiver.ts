@@ -31,7 +31,7 @@ const maxHeldPieces = 1024;
 export class SnapshotReceiver {
   readonly #options: SnapshotReceiverOptions;
   #incoming: Incoming | undefined;
-  /** Kept to answer a sender that did not receive the last acknowledgement. */
+  /** Kept to reply to a sender that did not receive the last acknowledgement. */
   #finished: { readonly from: NodeId; readonly ack: SnapshotAck } | undefined;
   /** Sender and time of the last installed snapshot. */
   #installed: { readonly from: NodeId; readonly atMs: number } | undefined;

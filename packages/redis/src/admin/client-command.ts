@@ -8,7 +8,7 @@ import { setCaching, track, trackingInfo } from './tracking-commands.js';
 /** Limit for CLIENT PAUSE: a day, in milliseconds. */
 const maxPauseMs = 86_400_000;
 
-/** As `Definition.subcommands`. */
+/** The syntax of each CLIENT subcommand. */
 export const clientSubcommands: Readonly<Record<string, string>> = {
   caching: '(YES | NO)',
   getname: '',

@@ -137,7 +137,7 @@ function listed(args: Arguments, { clients }: RespServer): readonly RespClient[]
   return all.filter(({ id }) => ids?.has(id) ?? true);
 }
 
-/** Returns the clients of all nodes that answer, those of this node first. */
+/** Returns the clients of all responsive nodes, starting with this node. */
 export function list(args: Arguments, server: RespServer): RespReply | Promise<RespReply> {
   const node = server.status();
   const own = listed(args, server);

@@ -108,7 +108,7 @@ function list(args: Arguments, all: readonly Described[]): RespReply {
   }
 }
 
-/** The keys of a command with all of its arguments, and how it uses them. Throws the errors of Redis. */
+/** The keys of a command with all of its arguments, and how it uses them. Throws Redis-compatible errors. */
 function keysOf(args: Arguments, all: Table): NonNullable<ReturnType<typeof keyUses>> {
   const command = args[0] && all.get(textOf(args[0]).toLowerCase());
   const subcommand = command?.subcommands?.get(textOf(args[1] ?? args[0]!).toLowerCase());

@@ -187,7 +187,7 @@ export function infoSection(server: RespServer, name: 'Memory' | 'Keyspace'): Fi
   return sectionsOf({ server })[name]!();
 }
 
-/** Returns the named sections, or those of `default`. */
+/** Returns the named sections, or the default sections. */
 export function info(args: Arguments, asker: Asker): RespVerbatim {
   const named = args.slice(1).map((one) => textOf(one).toLowerCase());
   const wanted = new Set(named.length === 0 ? ['default'] : named);

@@ -22,7 +22,7 @@ const stepReplies = 5_000;
 /** The size of the names that PUBSUB handles in one step. */
 const stepBytes = 524_288;
 
-/** The number of subscriptions in a reply. Redis counts those of SSUBSCRIBE separately. */
+/** The number of subscriptions in a reply. Redis counts shard subscriptions separately. */
 function countOf({ subscriptions }: RespClient, kind: SubscriptionKind): number {
   return kind === 'shard' ? subscriptions.shard.size : subscriptions.channel.size + subscriptions.pattern.size;
 }
@@ -184,7 +184,7 @@ interface Inquiry {
   readonly toReply: (answers: readonly Arguments[]) => Steps<RespReply>;
 }
 
-/** The wanted names in the answers of all nodes, each once. */
+/** Returns the distinct matching names from all nodes' replies. */
 function* namesIn(answers: readonly Arguments[], isWanted: (name: Uint8Array) => boolean): Steps<Uint8Array[]> {
   const seen = new TextSet();
   const names: Uint8Array[] = [];

@@ -22,7 +22,7 @@ export class ConnectionOutput {
   readonly #server: RespServer;
   readonly #memory: ConnectionMemory;
 
-  /** `mayResend` tells whether the client can safely repeat these commands on a new connection. */
+  /** `mayResend` returns whether the client can safely repeat these commands on a new connection. */
   constructor(
     socket: Socket,
     server: RespServer,

@@ -20,7 +20,7 @@ import { failureOf, toError } from '../syntax/errors.js';
 import { tellMonitors } from '../types/databases.js';
 import { fromEngine } from './engine-replies.js';
 
-/** Maximum number of keys that a client watches. EXEC checks all of them at once. */
+/** Maximum number of keys that a client watches. EXEC checks all of them in one turn. */
 const maxWatched = 10_000;
 
 /** Replies up to this size take no more memory than their commands. */

@@ -184,7 +184,7 @@ function plainForm(command: RespCommand & { kind: 'change' }, args: Arguments): 
   return written ? { ...command, ...written, kind: 'write', right: 'write' } : command;
 }
 
-/** The owner of steps whose replies become a part of another reply. */
+/** The owner of steps whose replies become part of another reply. */
 export function insideOf({ client, openReplyMemory, moment }: StepOwner): StepOwner {
   return { client, openReplyMemory, moment, ended: ignore };
 }

@@ -136,7 +136,7 @@ export class Allowance implements Meter {
   }
 }
 
-/** As `Allowance.briefly`, for the running request. */
+/** Like `Allowance.briefly`, for the running request. */
 export function briefly<Result>(work: () => Result): Result {
   const allowance = Allowance.current;
   return allowance ? allowance.briefly(work) : work();

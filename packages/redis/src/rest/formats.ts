@@ -178,7 +178,7 @@ export class EventFormat implements Format {
   readonly takesStatusParts = true;
   /** Whether `text` ends within an event. */
   isInEvent = false;
-  /** The last byte of the present element, or 0. */
+  /** The last byte of the current element, or 0. */
   #last = 0;
 
   get isDone(): boolean {

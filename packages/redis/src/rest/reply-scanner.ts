@@ -4,7 +4,7 @@ export interface ReplyVisitor {
   open(kind: string, line: string, depth: number): void;
   /** The next bytes of a bulk string. */
   part(bytes: Buffer): void;
-  /** Whether a long status goes to `part`, like a bulk string. Those of MONITOR can be very long. */
+  /** Whether a long status goes to `part`, like a bulk string. MONITOR lines can be very long. */
   readonly takesStatusParts?: boolean;
   /** Called when the innermost open element ends. */
   close(depth: number): void;

@@ -45,7 +45,9 @@ export interface FunctionLibrary {
 const noSuchName =
   'ERR Library names can only contain letters, numbers, or underscores(_) and must be at least one character long';
 
-/** Reads the first line of a library, such as `#!lua name=tools`, and returns the name. Throws the errors of Redis. */
+/**
+ * Reads the first line of a library, such as `#!lua name=tools`, and returns the name. Throws Redis-compatible errors.
+ */
 export function libraryName(code: Uint8Array): string {
   if (code[0] !== 0x23 || code[1] !== 0x21) throw new RespError('ERR Missing library metadata');
   const end = code.indexOf(0x0a);

@@ -4,7 +4,7 @@ import { type Change, hidesWrites } from '@dcache/state';
 import { PacedQueue } from './paced-queue.js';
 import type { Subscriptions } from './subscriptions.js';
 
-/** The classes of events that `A` includes, and all letters, in the order of Redis. */
+/** The classes of events that `A` includes, and all letters, in Redis's order. */
 const classes = 'g$lshzxetd';
 const letters = `${classes}nKEm`;
 
@@ -65,7 +65,7 @@ export class Notifications {
     this.#listen = listen;
   }
 
-  /** The value of `notify-keyspace-events`, in the order of Redis. */
+  /** The value of `notify-keyspace-events`, in Redis's order. */
   get flags(): string {
     const known = [...letters].filter((letter) => this.#flags.has(letter));
     const isAll = [...classes].every((letter) => this.#flags.has(letter));

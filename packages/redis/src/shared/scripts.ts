@@ -31,7 +31,7 @@ export class Scripts {
     this.#limit = limit;
   }
 
-  /** The memory of the texts of the scripts, and that of the interpreter with the compiled ones. */
+  /** The memory used by script sources, and by the interpreter with its compiled scripts. */
   get bytes(): { readonly texts: number; readonly interpreter: number } {
     return { texts: this.cache.bytes, interpreter: this.#machine?.bytes ?? 0 };
   }
@@ -69,7 +69,7 @@ export class Scripts {
 
   /**
    * Runs a script or a function. Errors of the script are returned as replies. Throws a `DcacheError` if the script was
-   * interrupted; then none of its writes are applied. The last two arguments are those of `timeLimit`.
+   * interrupted; then none of its writes are applied. The last two arguments are passed to `timeLimit`.
    */
   run(
     script: LuaSource,
@@ -113,7 +113,7 @@ export function sha1(text: Uint8Array): string {
   return createHash('sha1').update(text).digest('hex');
 }
 
-/** Parses a first line such as `#!lua flags=no-writes`. Throws the errors of Redis if it is invalid. */
+/** Parses a first line such as `#!lua flags=no-writes`. Throws Redis-compatible errors if it is invalid. */
 export function withoutFlags(text: Uint8Array): Pick<Script, 'source' | 'flags'> {
   if (text[0] !== 0x23 || text[1] !== 0x21) return { source: text, flags: undefined };
   const end = text.indexOf(0x0a);

@@ -38,7 +38,7 @@ export function popCount(argument: Uint8Array): number {
   return Math.min(wanted, Number.MAX_SAFE_INTEGER);
 }
 
-/** A count that can be negative, as that of HRANDFIELD or the rank of LPOS. Throws a `RespError`. */
+/** Parses a count that can be negative, such as HRANDFIELD's count or LPOS's rank. Throws a `RespError`. */
 export function signedCount(argument: Uint8Array): number {
   const max = 2n ** 63n - 1n;
   if (integer(argument) < -max) throw new RespError(`ERR value is out of range, value must between -${max} and ${max}`);

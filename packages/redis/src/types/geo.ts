@@ -140,7 +140,7 @@ function defineSearch(name: string, syntax: string, summary: string, at: number)
   ];
 }
 
-/** Reads the places of members. `toReply` gets undefined for those that are missing. */
+/** Reads the locations of members. `toReply` gets undefined for those that are missing. */
 function defineLookup(name: string, summary: string, toReply: (place: Place | undefined) => RespReply): Definition {
   return {
     syntax: `${name} key [member ...]`,

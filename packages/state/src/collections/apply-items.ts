@@ -85,7 +85,7 @@ function applyPrepared(keyspace: Keyspace, key: Uint8Array, update: ItemsUpdate,
   });
 }
 
-/** Stores a collection that is created from those of other keys. */
+/** Stores a collection that is derived from other keys. */
 function storeDerived(keyspace: Keyspace, key: Uint8Array, update: ItemsUpdate, operation: Derivation): Reply {
   const { entries } = keyspace;
   const read = (one: Uint8Array): Collection | null | undefined => {

@@ -45,7 +45,7 @@ type PartIndex = 0 | 1;
 
 /** The trees of a snapshot. */
 export interface CollectionsView {
-  /** As `Collections.open`. */
+  /** See `Collections.open`. */
   open(id: number, record: RecordView, bytes: Uint8Array, nowMs: number): StoredCollection | undefined;
   close(): void;
 }
@@ -235,7 +235,7 @@ export class Collections implements TreeMemory {
     this.#owedBytes = 0;
   }
 
-  /** Keeps the present trees until the view is closed. */
+  /** Keeps the current trees until the view is closed. */
   view(): CollectionsView {
     const roots = this.#roots.view();
     const trees = { memory: this.memory, tree: new Tree(this.memory) };

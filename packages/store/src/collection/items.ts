@@ -1,6 +1,6 @@
 import type { CollectionDraft, Item, Ranks } from '@dcache/base';
 
-/** The items of a collection in one of their two forms. The methods are those of `CollectionDraft`. */
+/** The items of a collection in one of their two forms. The methods match `CollectionDraft`. */
 export interface Items
   extends Omit<
     CollectionDraft,

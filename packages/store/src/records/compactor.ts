@@ -24,7 +24,7 @@ const LIVE_COST = 128;
  * Frees the memory of overwritten and deleted records. It selects the segment with the fewest live bytes, moves its
  * live records to other segments, and then selects the next one.
  *
- * Each write does a part of this work, in proportion to the bytes written and freed. The speed increases with the
+ * Each write does part of this work, in proportion to the bytes written and freed. The speed increases with the
  * square of the wasted space. With more waste, each freed segment needs less work, so under constant load the memory
  * stays near 1.25 times the live bytes. (The cleaner of log-structured storage: Rosenblum, Ousterhout, SOSP 1991;
  * Rumble et al., FAST 2014 for memory.)

@@ -20,7 +20,7 @@ import {
   VERSION,
 } from './snapshot-format.js';
 
-/** Maximum number of items that are read at once. */
+/** Maximum number of items that are read in one step. */
 const MAX_SLICE_ITEMS = 128;
 
 /**

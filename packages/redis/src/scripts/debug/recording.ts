@@ -58,7 +58,7 @@ export class Recording {
     }
   }
 
-  /** Adds a request that has run at the present position. */
+  /** Adds a request that has run at the current position. */
   addRequest(request: Arguments): void {
     if (!this.requests.has(this.position)) this.requests.set(this.position, []);
     this.requests.get(this.position)!.push(this.keep(request));

@@ -57,7 +57,7 @@ export class Replay implements LuaHost, LuaDebugger {
   #isLive: boolean;
   #isTyped = false;
   #hasBreakpoint = false;
-  /** The number of recorded calls that were used, and that of the requests at this position. */
+  /** The number of recorded calls replayed so far, and the number of requests replayed at this position. */
   #usedCalls = 0;
   #usedRequests = 0;
 

@@ -114,7 +114,7 @@ export class DebugSession {
     return output.toReply(`* Stopped at ${line}, stop reason = ${replay.reason}`, output.sourceLine(line, line));
   }
 
-  /** A request that exceeds a limit has no effect, and the session goes on. */
+  /** A request that exceeds a limit has no effect, and the session continues. */
   async #inspect(request: Arguments): Promise<RespReply> {
     const { replay, error } = await this.#run(request);
     return error ? replay.output.toReply(`<error> ${error.message}`) : replay.output.toReply();
