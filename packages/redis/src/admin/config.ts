@@ -116,7 +116,7 @@ const maxArgumentsBytes = 16_384;
 export function config(args: Arguments, client: RespClient): RespReply | Promise<RespReply> {
   if (args.reduce((bytes, one) => bytes + one.length + 1, 0) > maxArgumentsBytes)
     throw new RespError(
-      `ERR the CONFIG arguments exceed ${maxArgumentsBytes} bytes; use fewer or shorter arguments`,
+      `ERR the CONFIG arguments total more than ${maxArgumentsBytes} bytes; use fewer or shorter arguments`,
     );
   switch (word(args[1])) {
     case 'GET': {

@@ -208,7 +208,7 @@ export async function writeAlone(step: Step): Promise<RespReply> {
   const maxBytes = maxEntryBytes(limits.maxValueBytes, []);
   if (args.length > maxAtOnce && step.bytes > maxBytes)
     throw new RespError(
-      `ERR ${oversize('batch', step.bytes)}, but the limit for one write is ${maxBytes}; split ` +
+      `ERR ${oversize('batch', step.bytes)}, but one write may be at most ${maxBytes} bytes; split ` +
         `it${orRaiseValueLimit()}`,
     );
   const write =
