@@ -10,7 +10,7 @@ export const commandBugs = [
       ['export class Step {', "import { returnTied } from '@dcache/base';\nexport class Step {"],
       [
         'this.owner.ended(this);',
-        "this.owner.ended(this); if (this.kind === 'write' && this.asked.group === 'string') this.args.forEach(returnTied);",
+        "this.owner.ended(this); if (this.kind === 'write' && this.requested.group === 'string') this.args.forEach(returnTied);",
       ],
     ],
   },

@@ -67,8 +67,8 @@ export const serverBugs = [
     simulation: 'calm',
     edits: [
       [
-        "this.#doubt(request, this.#take(request, payload) ? 'ended' : 'doubted');",
-        "if (this.#take(request, payload)) this.#doubt(request, 'ended');",
+        "this.#doubt(request, this.#settleResults(request, payload) ? 'ended' : 'doubted');",
+        "if (this.#settleResults(request, payload)) this.#doubt(request, 'ended');",
       ],
     ],
   },

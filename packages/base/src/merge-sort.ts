@@ -26,8 +26,8 @@ export function* mergeSort<One>(
       const middle = Math.min(from + length, items.length);
       const end = Math.min(from + 2 * length, items.length);
       let left = from;
-let right = middle;
-while (left < middle || right < end) {
+      let right = middle;
+      while (left < middle || right < end) {
         // Equal items keep their order.
         const isLeft = right === end || (left < middle && compare(sorted[left]!, sorted[right]!) <= 0);
         merged[count++] = sorted[isLeft ? left++ : right++]!;

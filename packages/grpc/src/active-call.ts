@@ -1,21 +1,21 @@
 import type { Share, SharedBudget } from '@dcache/base';
 import { StreamCall, UnaryCall } from './call.js';
 import {
-  cutOff,
+  deadlineBeforeStart,
+  deadlineWhileRunning,
   faultStatus,
   handlerThrew,
   secondMessage,
-  tooLate,
+  truncatedMessage,
   undecodable,
   unencodable,
-  unfinished,
 } from './call-faults.js';
 import type { CallHost, StreamOwner } from './call-host.js';
 import { sendMessage, sendStatus } from './call-response.js';
 import { decompress, maxUnpackedBytes } from './compression.js';
 import { u32 } from './core/frame.js';
 import type { Stream } from './core/stream.js';
-import { afterDueTimers, type Dated } from './deadlines.js';
+import { afterDueTimers, type HasDeadline } from './deadlines.js';
 import type { Message } from './message-reader.js';
 import type { CallMetadata } from './metadata.js';
 import { RequestReader } from './request-reader.js';
@@ -34,7 +34,7 @@ export const initialWindow = 65_535;
 const streamWindow = 983_040;
 
 /** One call, from its headers to its status. It decodes the messages, calls the handler and sends the response. */
-export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamHost {
+export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestStreamHost {
   /** The deadline on the server's monotonic clock, or `Infinity` if the client set none. */
   readonly deadlineMs: number;
   readonly #host: CallHost;
@@ -61,7 +61,7 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
   #requests: RequestStream | undefined;
   /** The first response was dropped because there was no room. The next one is kept. */
   #isPostponed = false;
-  #hasAnswered = false;
+  #hasResponded = false;
   #isOver = false;
 
   constructor(
@@ -126,7 +126,7 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
     this.#request ??= messages[0];
     if (hasSecond || (this.#request && this.#reader?.isInside)) return this.end(secondMessage);
     if (!isEnd) return;
-    if (this.#reader?.isInside || !this.#request) return this.end(cutOff);
+    if (this.#reader?.isInside || !this.#request) return this.end(truncatedMessage);
     const { bytes: request, isCompressed } = this.#request;
     if (!isCompressed) return this.#dispatch(request);
     // Wait for the request budget before decompressing, while the message is still small.
@@ -178,7 +178,7 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
       this.#unary.cancelled = true;
       return;
     }
-    this.#over();
+    this.#releaseResources();
     this.#streaming?.cancel();
   }
 
@@ -186,7 +186,7 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
   expire(): void {
     if (this.#isOver) return;
     if (!this.#unary) {
-      this.end(this.#streaming ? unfinished : tooLate);
+      this.end(this.#streaming ? deadlineWhileRunning : deadlineBeforeStart);
       this.#streaming?.cancel();
       return;
     }
@@ -196,7 +196,7 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
       if (this.#isOver || unary.cancelled) return;
       // As for a cancelled call, the handler counts towards the limit until it responds. Its response is ignored.
       unary.cancelled = true;
-      sendStatus(this.#host, this.#stream, this.#failure(unfinished), false);
+      sendStatus(this.#host, this.#stream, this.#failure(deadlineWhileRunning), false);
     });
   }
 
@@ -212,15 +212,15 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
 
   send(message: Buffer): boolean {
     if (this.#isOver) return true;
-    const isFirst = !this.#hasAnswered;
-    this.#hasAnswered = true;
+    const isFirst = !this.#hasResponded;
+    this.#hasResponded = true;
     return sendMessage(this.#host, this.#stream, message, isFirst) && !this.#host.waitsForDrain(this);
   }
 
   end(error: StatusError | undefined): void {
     if (this.#isOver) return;
-    this.#over();
-    sendStatus(this.#host, this.#stream, error && this.#failure(error), this.#hasAnswered);
+    this.#releaseResources();
+    sendStatus(this.#host, this.#stream, error && this.#failure(error), this.#hasResponded);
   }
 
   #failure(error: StatusError): readonly string[] {
@@ -292,7 +292,7 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
       return;
     }
     this.#reservedBytes = reserved;
-    this.#answerOnce();
+    this.#runHandler();
   }
 
   /** See `UnaryCall`. */
@@ -305,7 +305,7 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
   }
 
   /** Calls the handler. `settled` is called once: before the response is sent, or if there is none. */
-  #answerOnce(settled?: () => void): void {
+  #runHandler(settled?: () => void): void {
     this.#settled = settled;
     const { answers } = this.#host;
     try {
@@ -316,7 +316,7 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
           answers.postpone(this, error.bytes);
           return false;
         }
-        const isKept = this.#answer(error, response, this.#isPostponed);
+        const isKept = this.#respond(error, response, this.#isPostponed);
         answers.poll();
         return isKept;
       });
@@ -347,7 +347,7 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
       this.end(undefined);
       return;
     }
-    this.#answerOnce(settled);
+    this.#runHandler(settled);
   }
 
   /** Decodes a request. Returns undefined if it is invalid and the call has failed. */
@@ -362,7 +362,7 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
   }
 
   /** Sends a single response. Returns false if the handler must produce it again later, which happens at most once. */
-  #answer(error: StatusError | null | undefined, response: unknown, hasRoom: boolean): boolean {
+  #respond(error: StatusError | null | undefined, response: unknown, hasMemory: boolean): boolean {
     const { answers } = this.#host;
     if (error || this.#isOver || this.#unary?.cancelled) {
       if (error) answers.learn(0);
@@ -378,7 +378,7 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
       return true;
     }
     answers.learn(bytes.length);
-    if (this.#unary && !hasRoom && !answers.has(bytes.length) && this.#route.isRepeatable) {
+    if (this.#unary && !hasMemory && !answers.has(bytes.length) && this.#route.isRepeatable) {
       this.#isPostponed = true;
       answers.postpone(this, bytes.length);
       return false;
@@ -398,7 +398,7 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
     }
     if (request !== undefined) call.receiveEnd();
     try {
-      handler(call, (error, response) => this.#answer(error, response, true));
+      handler(call, (error, response) => this.#respond(error, response, true));
     } catch (error) {
       this.#handlerThrew(error);
     }
@@ -420,7 +420,7 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
     this.#streaming?.cancel();
   }
 
-  #over(): void {
+  #releaseResources(): void {
     this.#isOver = true;
     this.#requests?.close();
     this.#reader?.release();

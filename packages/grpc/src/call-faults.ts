@@ -4,14 +4,14 @@ import { Status, type StatusError } from './status.js';
 // The errors of calls whose request, deadline or handler is at fault.
 
 /** The deadline passed before the handler was called. */
-export const tooLate: StatusError = {
+export const deadlineBeforeStart: StatusError = {
   code: Status.deadlineExceeded,
   fault: 'too-late',
   details: 'the deadline of the call (grpc-timeout) passed before it started; nothing was done',
 };
 
 /** The deadline passed while the handler was running. */
-export const unfinished: StatusError = {
+export const deadlineWhileRunning: StatusError = {
   code: Status.deadlineExceeded,
   fault: 'unfinished',
   details: 'the deadline of the call (grpc-timeout) has passed; the operation may still complete',
@@ -23,7 +23,7 @@ export const secondMessage: StatusError = {
   details: 'this call accepts only one request message',
 };
 
-export const cutOff: StatusError = {
+export const truncatedMessage: StatusError = {
   code: Status.internal,
   fault: 'bad-request',
   details: 'the call ended in the middle of a message',

@@ -1,6 +1,6 @@
 import type { SharedBudget } from '@dcache/base';
 import type { Connection } from './core/connection.js';
-import type { Dated } from './deadlines.js';
+import type { HasDeadline } from './deadlines.js';
 import type { RequestBudget } from './request-budget.js';
 import type { ResponseBudget } from './response-budget.js';
 import type { SharedHeaders } from './shared-headers.js';
@@ -32,7 +32,7 @@ export interface CallHost {
   /** Whether the socket is full. If so, `owner.drained()` is called when it has room again. */
   waitsForDrain(owner: StreamOwner): boolean;
   /** Called once a call has responded and its handler has finished. */
-  callOver(call: Dated): void;
+  callOver(call: HasDeadline): void;
   /** Returns the headers that report an error to the client. `path` is the method's path, if known. */
   failure(error: StatusError, path: string | undefined): readonly string[];
   /** Like `failure`, but without `grpc-status`, for clients that do not use gRPC. */

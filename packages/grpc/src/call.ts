@@ -53,7 +53,7 @@ export class UnaryCall {
 }
 
 /** Maximum number of unread messages. Many small messages need more memory than their size on the wire. */
-const manyUnread = 1_024;
+const maxUnreadMessages = 1_024;
 
 /**
  * A call with a stream of requests, of responses, or both. It is an object stream of messages, with the API of grpc-js:
@@ -68,7 +68,7 @@ export class StreamCall extends Duplex {
   readonly deadlineMs: number;
   readonly #method: Method;
   readonly #responder: Responder;
-  #onRoom: (() => void) | undefined;
+  #onWritable: (() => void) | undefined;
   #isEnded = false;
   /** Messages that the handler has not read yet, in order, with their size on the wire. Null marks the end. */
   readonly #unread: { readonly message: unknown; readonly bytes: number }[] = [];
@@ -117,7 +117,7 @@ export class StreamCall extends Duplex {
 
   /** Whether the maximum number of messages is unread. */
   get isFull(): boolean {
-    return this.#unread.length >= manyUnread;
+    return this.#unread.length >= maxUnreadMessages;
   }
 
   /** Queues a received message for the handler. `bytes` is its size on the wire. */
@@ -133,9 +133,9 @@ export class StreamCall extends Duplex {
 
   /** Resumes writing once all queued data has been sent. */
   drained(): void {
-    const onRoom = this.#onRoom;
-    this.#onRoom = undefined;
-    onRoom?.();
+    const onWritable = this.#onWritable;
+    this.#onWritable = undefined;
+    onWritable?.();
   }
 
   cancel(): void {
@@ -178,7 +178,7 @@ export class StreamCall extends Duplex {
       return done();
     }
     if (this.#responder.send(bytes)) done();
-    else this.#onRoom = done;
+    else this.#onWritable = done;
   }
 
   override _final(done: (error?: Error | null) => void): void {

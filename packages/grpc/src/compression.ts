@@ -26,13 +26,13 @@ export async function decompress(
   const reservedBytes = maxUnpackedBytes(bytes, maxBytes);
   if (!share.take(reservedBytes) && !(await share.wait(reservedBytes))) return undefined;
   // Hold the memory until zlib finishes, even if the call ends first.
-  const working = share.split(reservedBytes);
+  const workingMemory = share.split(reservedBytes);
   try {
     const unpacked = await expand(bytes, encoding, maxBytes);
     share.hold(unpacked.length);
     return unpacked;
   } finally {
-    working.close();
+    workingMemory.close();
   }
 }
 
@@ -46,7 +46,11 @@ function expand(bytes: Buffer, encoding: string | undefined, maxBytes: number): 
     unpack(bytes, { maxOutputLength: maxBytes }, (error, unpacked) => {
       if (!error) return resolve(unpacked);
       if ((error as NodeJS.ErrnoException).code === 'ERR_BUFFER_TOO_LARGE')
-        return fail(Status.resourceExhausted, 'too-large', `a message above ${maxBytes} bytes after decompression is not allowed`);
+        return fail(
+          Status.resourceExhausted,
+          'too-large',
+          `a message above ${maxBytes} bytes after decompression is not allowed`,
+        );
       fail(Status.internal, 'bad-request', `the message is not valid ${encoding}: ${error.message}`);
     });
   });

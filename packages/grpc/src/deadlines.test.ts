@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
 import { HandClock } from '@dcache/testing';
-import { type Dated, Deadlines } from './deadlines.js';
+import { Deadlines, type HasDeadline } from './deadlines.js';
 
 /** A clock that records the requested delays. */
 class NotingClock extends HandClock {
@@ -18,7 +18,7 @@ function make() {
   const clock = new NotingClock();
   const deadlines = new Deadlines(clock);
   const expired: string[] = [];
-  const add = (name: string, inMs: number): Dated => {
+  const add = (name: string, inMs: number): HasDeadline => {
     const dated = { deadlineMs: clock.monotonicMs() + inMs, expire: () => void expired.push(name) };
     deadlines.add(dated, clock.monotonicMs());
     return dated;
@@ -82,12 +82,12 @@ test('after close, nothing expires and no timer is left', () => {
 test('for any sequence of additions and removals, exactly the remaining calls expire at their deadlines', () => {
   const random = new SeededRandom(5);
   const { clock, deadlines } = make();
-  const open = new Set<Dated>();
+  const open = new Set<HasDeadline>();
   let early = 0;
   for (let i = 0; i < 5_000; i++) {
     const what = random.below(3);
     if (what === 0) {
-      const dated: Dated = {
+      const dated: HasDeadline = {
         deadlineMs: clock.monotonicMs() + 1 + random.below(500),
         expire: () => {
           if (dated.deadlineMs > clock.monotonicMs() || !open.delete(dated)) early++;

@@ -1,7 +1,7 @@
 import type { Clock } from '@dcache/base';
 
 /** An object with a deadline, according to `Clock.monotonicMs`. */
-export interface Dated {
+export interface HasDeadline {
   readonly deadlineMs: number;
   /** Called when the deadline has passed, possibly more than once. */
   expire(): void;
@@ -17,7 +17,7 @@ const maxDelayMs = 2 ** 31 - 1;
  */
 export class Deadlines {
   readonly #clock: Clock;
-  readonly #dated = new Set<Dated>();
+  readonly #tracked = new Set<HasDeadline>();
   /** The time of the timer, or Infinity. */
   #dueMs = Number.POSITIVE_INFINITY;
   #cancelTimer: () => void = () => {};
@@ -30,23 +30,23 @@ export class Deadlines {
 
   /** Number of calls that can expire. */
   get size(): number {
-    return this.#dated.size;
+    return this.#tracked.size;
   }
 
-  add(dated: Dated, nowMs: number): void {
-    this.#dated.add(dated);
-    if (dated.deadlineMs < this.#dueMs || this.#armedWith !== setTimeout)
-      this.#arm(Math.min(dated.deadlineMs, Math.max(this.#dueMs, nowMs)), nowMs);
+  add(item: HasDeadline, nowMs: number): void {
+    this.#tracked.add(item);
+    if (item.deadlineMs < this.#dueMs || this.#armedWith !== setTimeout)
+      this.#arm(Math.min(item.deadlineMs, Math.max(this.#dueMs, nowMs)), nowMs);
   }
 
-  delete(dated: Dated): void {
-    this.#dated.delete(dated);
+  delete(item: HasDeadline): void {
+    this.#tracked.delete(item);
   }
 
   /** Cancels the timer and removes all calls. */
   close(): void {
     this.#cancelTimer();
-    this.#dated.clear();
+    this.#tracked.clear();
   }
 
   #arm(dueMs: number, nowMs: number): void {
@@ -60,11 +60,11 @@ export class Deadlines {
     const nowMs = this.#clock.monotonicMs();
     let nextMs = Number.POSITIVE_INFINITY;
     this.#dueMs = nextMs;
-    for (const dated of this.#dated) {
-      if (dated.deadlineMs > nowMs) nextMs = Math.min(nextMs, dated.deadlineMs);
+    for (const item of this.#tracked) {
+      if (item.deadlineMs > nowMs) nextMs = Math.min(nextMs, item.deadlineMs);
       else {
-        this.#dated.delete(dated);
-        dated.expire();
+        this.#tracked.delete(item);
+        item.expire();
       }
     }
     if (nextMs < this.#dueMs) this.#arm(nextMs, nowMs);

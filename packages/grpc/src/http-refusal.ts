@@ -44,13 +44,13 @@ const maxDroppedBytes = 16 * 1_048_576;
 export class HttpRefusal implements StreamOwner {
   readonly #host: CallHost;
   readonly #stream: Stream<StreamOwner>;
-  readonly #answer: HttpResponse;
+  readonly #response: HttpResponse;
   #droppedBytes = 0;
 
-  constructor(host: CallHost, stream: Stream<StreamOwner>, answer: HttpResponse) {
+  constructor(host: CallHost, stream: Stream<StreamOwner>, response: HttpResponse) {
     this.#host = host;
     this.#stream = stream;
-    this.#answer = answer;
+    this.#response = response;
   }
 
   onData(_bytes: Uint8Array, start: number, end: number, isEnd: boolean): void {
@@ -58,10 +58,13 @@ export class HttpRefusal implements StreamOwner {
     this.#droppedBytes += end - start;
     connection.consume(this.#stream, end - start);
     if (!isEnd && this.#droppedBytes <= maxDroppedBytes) return;
-    const { status, isHead, error, headers } = this.#answer;
+    const { status, isHead, error, headers } = this.#response;
     const body = Buffer.from(`${error.details}\n`);
     const others = [
-      'content-type', 'text/plain; charset=utf-8', 'content-length', String(body.length),
+      'content-type',
+      'text/plain; charset=utf-8',
+      'content-length',
+      String(body.length),
       ...headers,
       ...this.#host.errorHeaders(error),
     ];

@@ -23,9 +23,17 @@ test('after three silent ticks, the client gets a PING, and one tick later it is
   const reading = Array.from({ length: 50 }, (_, i) => [1, i, true] as const);
   assert.ok(statesOf(...reading).every((state) => state === 'alive'));
   const unread = Array.from({ length: 50 }, (_, i) => [1, i] as const);
-  assert.ok(statesOf(...unread).includes('dead'), 'data that the operating system buffers does not prove that the client is alive');
+  assert.ok(
+    statesOf(...unread).includes('dead'),
+    'data that the operating system buffers does not prove that the client is alive',
+  );
   assert.deepEqual(statesOf(silent, silent, silent, silent, [2, 1], silent), [
-    'alive', 'alive', 'alive', 'ask', 'alive', 'alive',
+    'alive',
+    'alive',
+    'alive',
+    'ask',
+    'alive',
+    'alive',
   ]);
 });
 
@@ -53,7 +61,8 @@ test('a slow client with large windows receives everything, however late it answ
       Buffer.concat([
         hello([Setting.initialWindowSize, 2 ** 30]),
         frame(FrameType.windowUpdate, 0, 0, u32(2 ** 30)),
-        frame(FrameType.headers, 4, 1, spread), request,
+        frame(FrameType.headers, 4, 1, spread),
+        request,
       ]),
     );
     await once(socket, 'readable');

@@ -1,5 +1,5 @@
 /** Maximum size of the socket buffers on both sides. The client reads this data before a PING that follows it. */
-const maxUnderWayBytes = 16 * 1_048_576;
+const maxInFlightBytes = 16 * 1_048_576;
 
 /** A client that reads more slowly is considered dead. */
 const slowestBytesPerSecond = 32_768;
@@ -16,10 +16,10 @@ export type ClientState = 'alive' | 'ask' | 'dead';
 export class KeepaliveWatch {
   readonly #tickMs: number;
   readonly #pingAfter: number;
-  #heardBytes = 0;
-  #takenBytes = 0;
+  #receivedBytes = 0;
+  #acceptedBytes = 0;
   /** Bytes that the operating system had accepted when the client last sent something. */
-  #takenWhenHeard = 0;
+  #acceptedAtLastInput = 0;
   #wasWaiting = false;
   #silentTicks = 0;
 
@@ -29,18 +29,18 @@ export class KeepaliveWatch {
   }
 
   /** Called once per tick, with the total bytes received and accepted for sending, and whether more are waiting. */
-  tick(heardBytes: number, takenBytes: number, isWaiting: boolean): ClientState {
-    const isHeard = heardBytes !== this.#heardBytes;
-    if (isHeard) this.#takenWhenHeard = takenBytes;
-    if (isHeard || (this.#wasWaiting && takenBytes !== this.#takenBytes)) this.#silentTicks = 0;
+  tick(receivedBytes: number, acceptedBytes: number, isWaiting: boolean): ClientState {
+    const hasInput = receivedBytes !== this.#receivedBytes;
+    if (hasInput) this.#acceptedAtLastInput = acceptedBytes;
+    if (hasInput || (this.#wasWaiting && acceptedBytes !== this.#acceptedBytes)) this.#silentTicks = 0;
     else this.#silentTicks++;
     this.#wasWaiting = isWaiting;
-    this.#heardBytes = heardBytes;
-    this.#takenBytes = takenBytes;
+    this.#receivedBytes = receivedBytes;
+    this.#acceptedBytes = acceptedBytes;
     if (this.#silentTicks < this.#pingAfter) return 'alive';
     if (this.#silentTicks === this.#pingAfter) return 'ask';
-    const underWayBytes = Math.min(takenBytes - this.#takenWhenHeard, maxUnderWayBytes);
-    const readingTicks = Math.floor((underWayBytes * 1_000) / slowestBytesPerSecond / this.#tickMs);
+    const inFlightBytes = Math.min(acceptedBytes - this.#acceptedAtLastInput, maxInFlightBytes);
+    const readingTicks = Math.floor((inFlightBytes * 1_000) / slowestBytesPerSecond / this.#tickMs);
     return this.#silentTicks > this.#pingAfter + readingTicks ? 'dead' : 'alive';
   }
 }

@@ -35,7 +35,7 @@ export class RelayedCall {
     route: Route,
     origin: RelayedCallOrigin,
     onEnd: (error: StatusError | undefined) => void,
-    answers?: SharedBudget,
+    responseMemory?: SharedBudget,
   ) {
     this.#onEnd = onEnd;
     this.#route = route;
@@ -45,7 +45,7 @@ export class RelayedCall {
       send: (message) => this.#isOver || origin.send(message),
       end: (error) => this.#end(error),
       consume: (bytes) => origin.consume(bytes),
-      admit: (bytes) => answers && this.#admit(bytes, answers),
+      admit: (bytes) => responseMemory && this.#admit(bytes, responseMemory),
       wanted: () => {},
       get progress() {
         return origin.progress;
@@ -63,7 +63,11 @@ export class RelayedCall {
       const request = this.#decode(message);
       if (request !== undefined) this.#streaming.receive(request, message.length);
     } else if (this.#request)
-      this.#end({ code: Status.unimplemented, fault: 'bad-request', details: 'this call accepts only one request message' });
+      this.#end({
+        code: Status.unimplemented,
+        fault: 'bad-request',
+        details: 'this call accepts only one request message',
+      });
     else {
       this.#request = message;
       this.#origin.consume(message.length);
@@ -104,11 +108,11 @@ export class RelayedCall {
     if (this.#share) this.#end(undefined);
   }
 
-  #admit(bytes: number, answers: SharedBudget): void {
+  #admit(bytes: number, responseMemory: SharedBudget): void {
     if (bytes <= smallBytes) return;
     if (this.#isOver) throw new ResponsePostponed(bytes);
     // No eviction callback is needed, because the other thread disconnects a client that stops reading.
-    this.#share ??= answers.open(() => {});
+    this.#share ??= responseMemory.open(() => {});
     const moreBytes = bytes - this.#share.bytes;
     if (moreBytes > 0 && !this.#share.take(moreBytes)) throw new ResponsePostponed(bytes);
   }
@@ -131,7 +135,7 @@ export class RelayedCall {
       this.#route.handler(call, (error, response) => {
         if (error instanceof ResponsePostponed) void this.#callWhenAdmitted(call, error.bytes);
         else if (error) this.#end(error);
-        else this.#answer(response);
+        else this.#respond(response);
         return true;
       });
     } catch (error) {
@@ -140,7 +144,7 @@ export class RelayedCall {
     }
   }
 
-  #answer(response: unknown): void {
+  #respond(response: unknown): void {
     if (this.#isOver) return;
     let message: Buffer;
     try {

@@ -28,11 +28,11 @@ export interface Route {
 export class Routes {
   readonly #routes = new Map<string, Route>();
   readonly #isRepeatable: (path: string) => boolean;
-  readonly #otherwise: OtherHandler | undefined;
+  readonly #fallback: OtherHandler | undefined;
 
-  constructor(isRepeatable: (path: string) => boolean = () => false, otherwise?: OtherHandler) {
+  constructor(isRepeatable: (path: string) => boolean = () => false, fallback?: OtherHandler) {
     this.#isRepeatable = isRepeatable;
-    this.#otherwise = otherwise;
+    this.#fallback = fallback;
   }
 
   add(service: Service, implementation: Implementation): void {
@@ -49,7 +49,7 @@ export class Routes {
 
   get(path: string): Route | undefined {
     const route = this.#routes.get(path);
-    const handler = this.#otherwise;
+    const handler = this.#fallback;
     if (route || !handler) return route;
     const method: Method = {
       path,

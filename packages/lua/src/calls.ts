@@ -106,9 +106,9 @@ export class Calls {
     const count = this.#count();
     const isList = kind === Kind.list;
     c.lua_createtable(L, isList ? count : 0, isList ? 0 : count);
-    for (let place = 1; place <= count; place++) {
+    for (let position = 1; position <= count; position++) {
       this.#push(L);
-      if (isList) c.lua_rawseti(L, -2, place);
+      if (isList) c.lua_rawseti(L, -2, position);
       else {
         this.#push(L);
         c.lua_rawset(L, -3);

@@ -55,16 +55,16 @@ export class LuaMachine<Typed> {
     const vm = this.#vm;
     const calls = this.#calls;
     vm.dataBytes = () => calls.host?.dataBytes?.() ?? 0;
-    const answering = (isCommand: boolean) => (L: State) => {
+    const hostCallback = (isCommand: boolean) => (L: State) => {
       calls.answer(L, isCommand);
       return 1;
     };
     const call = (L: State): number => (calls.answer(L, true) ? vm.c.lua_error(L) : 1);
-    const host = library(vm, 'host', { call, pcall: answering(true), ask: answering(false) });
+    const host = library(vm, 'host', { call, pcall: hostCallback(true), ask: hostCallback(false) });
     const libraries = [bitLibrary(vm), jsonLibrary(vm), msgpackLibrary(vm), randomLibrary(vm, this.#random), host];
     const main = vm.addressOf((L) => this.#main(L));
     this.#options = options;
-    this.#ask = vm.addressOf(answering(false));
+    this.#ask = vm.addressOf(hostCallback(false));
     this.#reader = new ResultReader(vm, options.typed);
     this.#state = createState(vm, this.#compiler, libraries, prelude(options));
     vm.c.lua_pushcclosure(this.#state, main, 0);
@@ -110,7 +110,7 @@ export class LuaMachine<Typed> {
       const status = vm.c.lua_pcall(L, 1, 0, explain);
       if (status === Status.ok) return this.#result;
       if (status === Status.outOfMemory) throw tooMuchMemory();
-      const { text, place = `${scriptName}:1` } = this.#explained(status);
+      const { text, place = `${scriptName}:1` } = this.#parseError(status);
       return this.#options.typed.err(`${text} script: ${script.name}, on ${place}.`);
     } catch (error) {
       throw this.#thrown(error);
@@ -154,7 +154,7 @@ export class LuaMachine<Typed> {
       vm.c.lua_getfield(L, Index.registry, vm.name('library'));
       vm.c.lua_pushlstring(L, vm.output.set(source), source.length);
       const status = vm.c.lua_pcall(L, 1, 1, explain);
-      if (status !== Status.ok) throw new LuaError('invalid', this.#explained(status).text);
+      if (status !== Status.ok) throw new LuaError('invalid', this.#parseError(status).text);
     } else {
       const bytecode = this.#compiler.compile(L, source, scriptName);
       this.#restore();
@@ -167,7 +167,7 @@ export class LuaMachine<Typed> {
   }
 
   /** Parses the error handler's output: a source location, a newline and the message. */
-  #explained(status: number): { readonly text: string; readonly place?: string } {
+  #parseError(status: number): { readonly text: string; readonly place?: string } {
     const text = this.#compiler.message(this.#state);
     const end = status === Status.runtimeError ? text.indexOf('\n') : -1;
     return end === -1 ? { text: `ERR ${text}` } : { text: text.slice(end + 1), place: text.slice(0, end) };

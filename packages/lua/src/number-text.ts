@@ -40,9 +40,9 @@ export function formatNumber(memory: Memory, text: number, format: number, value
   let count = high > 0 ? 8 : 1;
   for (let left = high || rest; left >= 10; left = (left / 10) | 0) count++;
   bytes[text + count] = 0;
-  for (let place = 1; place <= count; place++) {
-    bytes[text + count - place] = zero + (rest % 10);
-    rest = place === 7 ? high : (rest / 10) | 0;
+  for (let position = 1; position <= count; position++) {
+    bytes[text + count - position] = zero + (rest % 10);
+    rest = position === 7 ? high : (rest / 10) | 0;
   }
   return 1;
 }

@@ -215,10 +215,13 @@ export class Vm extends Memory {
       environ_sizes_get: () => 1,
     };
     // The other imports serve `os` and `io`, which are never opened.
-    const refusing = (name: string) => (): never => {
+    const unsupportedImport = (name: string) => (): never => {
       throw new Error(`the interpreter called the unsupported import ${name}`);
     };
-    const imports = WebAssembly.Module.imports(compiled).map(({ name }) => [name, provided[name] ?? refusing(name)]);
+    const imports = WebAssembly.Module.imports(compiled).map(({ name }) => [
+      name,
+      provided[name] ?? unsupportedImport(name),
+    ]);
     const { exports } = instanceOf(compiled, { host: Object.fromEntries(imports) });
     // The copy has faster properties.
     const c = { ...exports } as unknown as CApi;

@@ -49,7 +49,8 @@ export function readChecks(reader: ByteReader, isCompact: boolean): Check[] {
   let last: Uint8Array = noKey;
   return reader.many(() => {
     const shared = reader.u8();
-    if (shared > last.length) throw new BytesError(`shared key prefix is ${shared} bytes, but the previous key is only ${last.length} bytes`);
+    if (shared > last.length)
+      throw new BytesError(`shared key prefix is ${shared} bytes, but the previous key is only ${last.length} bytes`);
     const rest = reader.bytes();
     const key = copies.allocate(shared + rest.length);
     copyBytes(last, 0, key, 0, shared);

@@ -38,10 +38,7 @@ export function checkReply(reply: Reply): number {
         'this Idempotency-Key was already used for a different request, so nothing was done; use a new key for each request',
       );
     case ReplyType.busy:
-      throw new DcacheError(
-        'busy',
-        'too many Idempotency-Keys are in use, so nothing was done; try again in a moment',
-      );
+      throw new DcacheError('busy', 'too many Idempotency-Keys are in use, so nothing was done; try again in a moment');
     case ReplyType.sessionExpired:
       throw new DcacheError(
         'unknown-outcome',

@@ -46,7 +46,10 @@ test('a stored type that is invalid as a header is replaced by that of bytes', (
 test('without a type, a value is bytes; a type of more than 255 bytes is refused', () => {
   for (const none of [undefined, '']) assert.deepEqual(typedValue(none, value), { value, flags: 0 });
   assert.ok(!hasTypePrefix(0));
-  assert.throws(() => typedValue('x'.repeat(256), value), { code: 'bad-argument', message: /256 bytes; the limit is 255/ });
+  assert.throws(() => typedValue('x'.repeat(256), value), {
+    code: 'bad-argument',
+    message: /256 bytes; the limit is 255/,
+  });
 });
 
 test('flags above the lowest eight bits do not change the type', () => {

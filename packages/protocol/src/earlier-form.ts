@@ -38,7 +38,8 @@ export function earlierForm(command: Command): Command {
       if (timesFields(command.update)) throw needsUpgrade('hash field expiry');
       return command.newTtlMs === undefined ? command : { ...command, newTtlMs: undefined };
     case CommandType.configure:
-      if (command.only === 'eviction' || command.eviction === 'volatile') throw needsUpgrade('changing the eviction policy');
+      if (command.only === 'eviction' || command.eviction === 'volatile')
+        throw needsUpgrade('changing the eviction policy');
       return { ...command, only: undefined };
     default:
       return command;

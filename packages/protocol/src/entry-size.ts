@@ -3,15 +3,15 @@ import { DcacheError } from './errors.js';
 import { defaultLimits, orRaiseValueLimit, oversize } from './limits.js';
 
 /** A transaction may exceed the usual limit by this many bytes for each key that it checks or writes. */
-const bytesOfKey = 128;
+const bytesPerKey = 128;
 /** The absolute size limit for a transaction, which must fit in a peer connection's send queue. */
 export const maxTransactionBytes: number = 30 * 1_048_576;
 
 /** Returns the size limit for a log entry with these commands, or the highest possible limit if they are omitted. */
 export function maxEntryBytes(maxValueBytes: number, commands?: readonly Command[]): number {
-  const usual = maxValueBytes + defaultLimits.maxKeyBytes + 2 * 1_048_576;
+  const baseLimit = maxValueBytes + defaultLimits.maxKeyBytes + 2 * 1_048_576;
   const keys = commands?.reduce((sum, one) => sum + keyCountOf(one), 0);
-  return Math.max(usual, Math.min(maxTransactionBytes, usual + bytesOfKey * (keys ?? maxTransactionBytes)));
+  return Math.max(baseLimit, Math.min(maxTransactionBytes, baseLimit + bytesPerKey * (keys ?? maxTransactionBytes)));
 }
 
 function keyCountOf(command: Command): number {

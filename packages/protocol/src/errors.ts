@@ -102,8 +102,8 @@ export class DcacheError extends Error {
 
   constructor(code: ErrorCode, message: string, options?: DcacheErrorOptions) {
     // Always state an unknown outcome in the message. A client that mistook it for a rejection would write twice.
-    const needsDoubt = isUnknownOutcome(code) && !options?.statesOutcome;
-    super(needsDoubt ? `${message}; the write may or may not have been applied` : message, options);
+    const needsOutcomeNote = isUnknownOutcome(code) && !options?.statesOutcome;
+    super(needsOutcomeNote ? `${message}; the write may or may not have been applied` : message, options);
     this.code = code;
     this.#httpStatus = options?.httpStatus;
   }

@@ -1,6 +1,6 @@
 /** When a key or field expires. */
 import type { ByteReader, ByteWriter } from '@dcache/base';
-import { upTo } from './codec-checks.js';
+import { checkRange } from './codec-checks.js';
 
 // Append only: these numbers are in the log.
 export const ExpiryType = {
@@ -41,14 +41,14 @@ export const ExpireOnly = {
 export type ExpireOnly = (typeof ExpireOnly)[keyof typeof ExpireOnly];
 
 export function writeExpiry(writer: ByteWriter, { type, ms }: Expiry): void {
-  writer.u8(upTo(type, 3, 'expiry')).varint(ms);
+  writer.u8(checkRange(type, 3, 'expiry')).varint(ms);
 }
 
 export function readExpiry(reader: ByteReader): Expiry {
-  return { type: upTo(reader.u8(), 3, 'expiry') as ExpiryType, ms: reader.varint() };
+  return { type: checkRange(reader.u8(), 3, 'expiry') as ExpiryType, ms: reader.varint() };
 }
 
 /** Throws a `BytesError` for an unknown number. */
 export function checkedOnly(only: number): ExpireOnly {
-  return upTo(only, 4, 'expiry condition') as ExpireOnly;
+  return checkRange(only, 4, 'expiry condition') as ExpireOnly;
 }

@@ -380,7 +380,12 @@ test('a stamp or condition on a command that does not support it causes an error
       // The test of their encodings covers the extension of these.
       if (bit === 8 && extensible.includes(command.type)) continue;
       if ((allowed & bit) !== 0) assert.equal(decodeLogEntry(bytes).commands[0]!.type, command.type);
-      else assert.throws(() => decodeLogEntry(bytes), /this version supports only the mask/, `type ${command.type}, bit ${bit}`);
+      else
+        assert.throws(
+          () => decodeLogEntry(bytes),
+          /this version supports only the mask/,
+          `type ${command.type}, bit ${bit}`,
+        );
     }
 });
 

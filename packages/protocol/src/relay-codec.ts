@@ -41,7 +41,8 @@ export function encodeRelayMessages(messages: readonly RelayMessage[]): Uint8Arr
 export function decodeRelayMessages(bytes: Uint8Array): readonly RelayMessage[] {
   const reader = new ByteReader(bytes);
   const format = reader.u8();
-  if (format !== relayFormat) throw new BytesError(`unsupported relay message format ${format}; expected ${relayFormat}`);
+  if (format !== relayFormat)
+    throw new BytesError(`unsupported relay message format ${format}; expected ${relayFormat}`);
   const messages = reader.many(() => ({ topic: reader.u8(), parts: reader.many(() => reader.bytes()) }));
   reader.end();
   return messages;

@@ -38,7 +38,10 @@ export function watchFilter(prefix: Uint8Array, keys: readonly Uint8Array[], lim
   if (keys.length > 0 && prefix.length > 0)
     throw new DcacheError('bad-argument', 'a watch must have either a prefix or keys, not both');
   if (keys.length > maxManyKeys)
-    throw new DcacheError('bad-argument', `a watch must have at most ${maxManyKeys} keys, got ${keys.length}; watch a prefix instead`);
+    throw new DcacheError(
+      'bad-argument',
+      `a watch must have at most ${maxManyKeys} keys, got ${keys.length}; watch a prefix instead`,
+    );
   for (const key of keys) checkKey(key, limits);
   if (prefix.length > 0) checkKey(prefix, limits);
   return keys.length > 0 ? { keys } : { prefix };

@@ -80,7 +80,7 @@ export class RaftError extends Error {
 }
 
 /** The message of a thrown value, for inclusion in another message, because logs often omit the `cause`. */
-export function wordsOf(thrown: unknown): string {
+export function messageOf(thrown: unknown): string {
   return thrown instanceof Error ? thrown.message : String(thrown);
 }
 

@@ -35,12 +35,12 @@ const witnessWait = 8;
  * How suitable a voter is as the next leader. `none`: its disk is full or unknown, or it was silent for an election
  * timeout. `some`: it has free space, but is missing entries. `good`: it has free space and the complete log.
  */
-const Prospects = { none: 0, some: 1, good: 2 } as const;
-type Prospects = (typeof Prospects)[keyof typeof Prospects];
+const Suitability = { none: 0, some: 1, good: 2 } as const;
+type Suitability = (typeof Suitability)[keyof typeof Suitability];
 
-function prospectsOf({ hasRoom, isSilent, matchIndex }: PeerStatus, { lastIndex }: Status): Prospects {
-  if (hasRoom !== true || isSilent) return Prospects.none;
-  return matchIndex === lastIndex ? Prospects.good : Prospects.some;
+function suitabilityOf({ hasRoom, isSilent, matchIndex }: PeerStatus, { lastIndex }: Status): Suitability {
+  if (hasRoom !== true || isSilent) return Suitability.none;
+  return matchIndex === lastIndex ? Suitability.good : Suitability.some;
 }
 
 /**
@@ -65,12 +65,12 @@ export class FullDiskPolicy {
    * no node can accept writes.
    */
   #writes: 'open' | 'moving' | 'closed' = 'open';
-  #hasSaidClosed = false;
+  #hasLoggedRejection = false;
   /**
    * The voters that were tried since the last pause, with their suitability at that time. They are tried again only
    * when it has increased.
    */
-  readonly #tried = new Map<NodeId, Prospects>();
+  readonly #tried = new Map<NodeId, Suitability>();
   /** Number of pauses since this leader's disk became full. */
   #pauses = 0;
   #pausedUntilMs: number | undefined;
@@ -105,17 +105,17 @@ export class FullDiskPolicy {
     core.setFull(this.#isFull);
     const isLeader = core.role === Role.leader;
     if (isLeader && this.#isFull) {
-      this.#forgetBettered(this.#status(core));
+      this.#retryImprovedVoters(this.#status(core));
     } else {
       this.#tried.clear();
       this.#pauses = 0;
       this.#pausedUntilMs = undefined;
     }
-    this.#writes = isLeader ? this.#judge(core) : 'open';
-    this.#say(core);
+    this.#writes = isLeader ? this.#evaluate(core) : 'open';
+    this.#logTransition(core);
   }
 
-  #judge(core: RawNode): 'open' | 'moving' | 'closed' {
+  #evaluate(core: RawNode): 'open' | 'moving' | 'closed' {
     const { room } = core;
     const { hasWitness, clock, electionTimeoutMs } = this.#options;
     if (room === 'lost' && hasWitness && core.partner !== undefined) {
@@ -136,15 +136,15 @@ export class FullDiskPolicy {
    * Voters whose transfer failed are tried again when they have become more suitable: they respond again, have free
    * space again, or have received the complete log.
    */
-  #forgetBettered(status: Status): void {
+  #retryImprovedVoters(status: Status): void {
     for (const peer of status.peers) {
       const before = this.#tried.get(peer.id);
       if (before === undefined) continue;
-      const now = prospectsOf(peer, status);
+      const now = suitabilityOf(peer, status);
       const isBetter = now > before;
       if (isBetter && status.leadTransferee !== peer.id) this.#tried.delete(peer.id);
       // A voter that is only briefly behind has not become less suitable.
-      else if (isBetter || now === Prospects.none) this.#tried.set(peer.id, now);
+      else if (isBetter || now === Suitability.none) this.#tried.set(peer.id, now);
     }
   }
 
@@ -163,28 +163,28 @@ export class FullDiskPolicy {
       this.#pausedUntilMs = undefined;
       this.#tried.clear();
     }
-    const canLead = (peer: PeerStatus): boolean => prospectsOf(peer, status) !== Prospects.none;
+    const canLead = (peer: PeerStatus): boolean => suitabilityOf(peer, status) !== Suitability.none;
     const to = bestSuccessor(status, (peer) => canLead(peer) && !this.#tried.has(peer.id));
     if (to === undefined) {
       this.#pausedUntilMs ??= nowMs + Math.min(firstPause * 2 ** this.#pauses++, longestPause) * electionTimeoutMs;
       return false;
     }
-    this.#tried.set(to, prospectsOf(status.peers.find(({ id }) => id === to)!, status));
-    const say = this.#pauses === 0 ? 'warn' : 'debug';
-    logger[say]({ to }, 'this disk is full; transferring leadership to a node with free space');
+    this.#tried.set(to, suitabilityOf(status.peers.find(({ id }) => id === to)!, status));
+    const level = this.#pauses === 0 ? 'warn' : 'debug';
+    logger[level]({ to }, 'this disk is full; transferring leadership to a node with free space');
     transfer(to);
     return true;
   }
 
   /** Logs once when the leader starts rejecting writes, and once when it accepts them again. */
-  #say(core: RawNode): void {
+  #logTransition(core: RawNode): void {
     const { logger } = this.#options;
-    if (this.#writes === 'closed' && !this.#hasSaidClosed) {
-      this.#hasSaidClosed = true;
+    if (this.#writes === 'closed' && !this.#hasLoggedRejection) {
+      this.#hasLoggedRejection = true;
       const { full, silent } = diskFull(core.status());
       logger.error({ full, silent }, 'rejecting writes because disks are full');
-    } else if (this.#writes === 'open' && this.#hasSaidClosed) {
-      this.#hasSaidClosed = false;
+    } else if (this.#writes === 'open' && this.#hasLoggedRejection) {
+      this.#hasLoggedRejection = false;
       if (core.role === Role.leader) logger.info({}, 'accepting writes again because disk space is available');
     }
   }

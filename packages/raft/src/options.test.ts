@@ -29,7 +29,10 @@ test('an error names the invalid option, its value and the valid values', () => 
       JSON.stringify(options),
     );
   const { storage: _, ...without } = needed;
-  assert.throws(() => resolveOptions(without as typeof needed), /^TypeError: storage must be an object, got undefined$/);
+  assert.throws(
+    () => resolveOptions(without as typeof needed),
+    /^TypeError: storage must be an object, got undefined$/,
+  );
 });
 
 test('by default, an election must be 0.5 to 1 s, and a lease ends well before the shortest election timeout', () => {

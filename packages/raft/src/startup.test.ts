@@ -5,7 +5,7 @@ import { TextMap } from '#test/cluster.js';
 import { confStateOf, metadataOf, writeState } from '#test/storage.js';
 import { DiskStorage } from './disk/disk-storage.js';
 import { SimulatedDisk } from './disk/simulated-disk.js';
-import { foundWithState, restoreState } from './startup.js';
+import { bootstrapWithState, restoreState } from './startup.js';
 
 function open(disk: SimulatedDisk): Promise<DiskStorage> {
   return DiskStorage.open({ directory: '/log', fileSystem: disk.mount(), segmentBytes: 65_536 });
@@ -22,7 +22,7 @@ function largeState(): TextMap {
 test('the state with which a cluster was bootstrapped survives a power failure', async () => {
   const disk = new SimulatedDisk();
   const machine = largeState();
-  await foundWithState(await open(disk), machine, 7, utf8('name'));
+  await bootstrapWithState(await open(disk), machine, 7, utf8('name'));
   assert.deepEqual(machine.memberships, [{ context: 'name', confState: confStateOf(7), index: 1 }]);
   disk.crash();
   const storage = await open(disk);
@@ -36,7 +36,7 @@ test('a node that has already voted does not bootstrap a cluster', async () => {
   const storage = await open(new SimulatedDisk());
   const hardState = { term: 3, vote: 2, commit: 0 };
   await storage.append([], hardState);
-  assert.equal(await foundWithState(storage, new TextMap(), 7), undefined);
+  assert.equal(await bootstrapWithState(storage, new TextMap(), 7), undefined);
   assert.deepEqual(storage.initialState().hardState, hardState);
   await storage.close();
 });
@@ -45,7 +45,7 @@ test('if the initial state does not fit on the disk, the log stays empty', async
   const disk = new SimulatedDisk({ capacityBytes: 500_000 });
   const storage = await open(disk);
   const machine = largeState();
-  await assert.rejects(foundWithState(storage, machine, 7), { code: 'ENOSPC' });
+  await assert.rejects(bootstrapWithState(storage, machine, 7), { code: 'ENOSPC' });
   assert.equal(storage.lastIndex(), 0);
   assert.equal(machine.openSnapshots, 0);
   assert.doesNotMatch(String(disk.list('/log')), /snapshot/);

@@ -1,6 +1,6 @@
 import { ConfChangeType, encodeConfChange, Transition } from './core/conf-change.js';
 import { EntryType, type NodeId, noBytes, noNode, type SnapshotMetadata } from './core/message.js';
-import { RaftError, wordsOf } from './errors.js';
+import { messageOf, RaftError } from './errors.js';
 import { emptyConfState, type LogStorage, type SnapshotFile } from './log/storage.js';
 import type { StateMachine, StateMachineSnapshot } from './state-machine.js';
 
@@ -15,7 +15,7 @@ export async function restoreState(
     await stateMachine.restore(stored.chunks(), stored.metadata);
   } catch (cause) {
     if (cause instanceof RaftError) throw cause;
-    throw new RaftError('state-machine', `failed to restore snapshot ${stored.metadata.index}: ${wordsOf(cause)}`, {
+    throw new RaftError('state-machine', `failed to restore snapshot ${stored.metadata.index}: ${messageOf(cause)}`, {
       cause,
     });
   }
@@ -26,7 +26,7 @@ export async function restoreState(
  * Bootstraps a single-node cluster if the log is empty. The first entry makes this node a voter and is already
  * committed, so every log in the cluster records this node and its `context`.
  */
-export async function foundCluster(storage: LogStorage, id: NodeId, context: Uint8Array = noBytes): Promise<void> {
+export async function bootstrapCluster(storage: LogStorage, id: NodeId, context: Uint8Array = noBytes): Promise<void> {
   if (hasBegun(storage)) return;
   const data = encodeConfChange({ changes: [{ type: ConfChangeType.addNode, nodeId: id }], context });
   const entry = { index: 1, term: 1, type: EntryType.confChangeV2, data };
@@ -37,7 +37,7 @@ export async function foundCluster(storage: LogStorage, id: NodeId, context: Uin
  * Bootstraps a single-node cluster from the state machine's current contents if the log is empty. The log starts with a
  * snapshot instead of a first entry. Returns the snapshot's metadata.
  */
-export async function foundWithState(
+export async function bootstrapWithState(
   storage: LogStorage,
   stateMachine: StateMachine<unknown>,
   id: NodeId,

@@ -18,8 +18,5 @@ export function limited(find: Find, maxBytes: number = maxReadBytes): Find {
 }
 
 export function tooManyBytes(maxBytes: number = maxReadBytes): DcacheError {
-  return new DcacheError(
-    'too-large',
-    `this request reads more than ${maxBytes} bytes; request fewer keys`,
-  );
+  return new DcacheError('too-large', `this request reads more than ${maxBytes} bytes; request fewer keys`);
 }

@@ -57,7 +57,8 @@ test('a snapshot of a newer format is refused with both format numbers, and chan
   view.setUint32(4, crc32(bytes.subarray(8, 8 + view.getUint32(0))));
   await assert.rejects(machine.inner.restore(cut(bytes)), {
     name: 'BytesError',
-    message: 'snapshot has format 4, but this version reads formats 1 to 3; a newer version wrote it, so run that version',
+    message:
+      'snapshot has format 4, but this version reads formats 1 to 3; a newer version wrote it, so run that version',
   });
   assert.equal(machine.inner.stateHash(), hash);
 });

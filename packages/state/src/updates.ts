@@ -16,7 +16,7 @@ import {
 } from '@dcache/protocol/commands';
 import type { Entry as StoredEntry } from '@dcache/store';
 import { expiresAfter, type Written } from './keyspace.js';
-import type { Said } from './ok-with.js';
+import type { ReplyFields } from './ok-with.js';
 import { PatchedValue } from './patched-value.js';
 
 type Entry = Omit<StoredEntry, 'valueBytes' | 'collection'> & { readonly collection?: unknown };
@@ -30,7 +30,7 @@ export type ValueUpdate = Exclude<Update, ItemsUpdate | MoveUpdate>;
  */
 export type Outcome =
   | { readonly refusal: Reply }
-  | { readonly write: Written; readonly said: Said }
+  | { readonly write: Written; readonly said: ReplyFields }
   | { readonly expiresAtMs: number };
 
 const notInteger: Outcome = { refusal: { type: ReplyType.notInteger, revision: 0 } };
@@ -66,8 +66,9 @@ export function applyUpdate(
       return writeAt(entry, update, update.offset, newExpiresAtMs);
     case UpdateType.replace: {
       const { value, flags, expiry, event } = update;
-      const said = entry && !event && { value: entry.large ? bareValue(entry) : new Uint8Array(bareValue(entry)) };
-      return { write: { value, flags, expiresAtMs: expiresAt(expiry, keptMs, stampMs) }, said: said || {} };
+      const replyFields = entry &&
+        !event && { value: entry.large ? bareValue(entry) : new Uint8Array(bareValue(entry)) };
+      return { write: { value, flags, expiresAtMs: expiresAt(expiry, keptMs, stampMs) }, said: replyFields || {} };
     }
     case UpdateType.expire:
       return expire(entry, expiresAt(update.expiry, keptMs, stampMs), update.only);

@@ -77,7 +77,7 @@ export interface Settings {
 }
 
 /** Local settings, which can differ between replicas. */
-export interface Local {
+export interface LocalSettings {
   readonly hash: KeyHash;
   readonly groupOf: GroupOf;
   readonly seed: number;
@@ -86,7 +86,7 @@ export interface Local {
   readonly sharing: StoreSharing | undefined;
 }
 
-export type ResolvedOptions = Readonly<Settings> & Local;
+export type ResolvedOptions = Readonly<Settings> & LocalSettings;
 
 /**
  * Logical overhead of an entry, in addition to its key and value. It is about the size of its parts in the table and
@@ -107,7 +107,9 @@ export function resolveOptions(options: StoreOptions): ResolvedOptions {
     throw new TypeError(`eviction must be one of ${evictionPolicies.join(', ')}, got ${String(eviction)}`);
   const { sharing } = options;
   if (sharing && options.hash)
-    throw new TypeError('hash cannot be combined with sharing, because readers derive their hash function from the seed');
+    throw new TypeError(
+      'hash cannot be combined with sharing, because readers derive their hash function from the seed',
+    );
   const seed = integer(
     'seed',
     options.seed ?? randomInt(2 ** 48 - 1),

@@ -42,7 +42,10 @@ test('a list is read with its length, and a length that exceeds the data is refu
     [],
   );
   reader.end();
-  assert.throws(() => new ByteReader(new Uint8Array([3, 0, 0])).many(() => assert.fail()), /count 3 is too large for the remaining 2 bytes/);
+  assert.throws(
+    () => new ByteReader(new Uint8Array([3, 0, 0])).many(() => assert.fail()),
+    /count 3 is too large for the remaining 2 bytes/,
+  );
 });
 
 test('text keeps a byte order mark, so that different texts stay different', () => {

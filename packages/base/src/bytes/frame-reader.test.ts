@@ -43,5 +43,8 @@ test('the maximum length can change between frames, and a longer frame is refuse
   );
   reader.push(Buffer.from([0, 0, 0, 1, 9, 0, 0, 0, 3, 1, 2, 3]));
   assert.deepEqual(lengths, [1, 3]);
-  assert.throws(() => reader.push(Buffer.from([0, 0, 0, 4])), { name: 'RangeError', message: /4 bytes; the limit is 3/ });
+  assert.throws(() => reader.push(Buffer.from([0, 0, 0, 4])), {
+    name: 'RangeError',
+    message: /4 bytes; the limit is 3/,
+  });
 });

@@ -43,7 +43,7 @@ export class SharedBudget {
   /** Shares that are waiting for memory, oldest first. */
   readonly #waiting = new Set<Share>();
   /** Shares that were allowed to exceed the limit. */
-  readonly #beyond = new Set<Share>();
+  readonly #overLimit = new Set<Share>();
   #usedBytes = 0;
   #stopTicks: (() => void) | undefined;
   #cancelAdmission: (() => void) | undefined;
@@ -111,25 +111,25 @@ export class SharedBudget {
   #admit(): void {
     this.#cancelAdmission?.();
     this.#cancelAdmission = undefined;
-    if (this.#usedBytes <= this.#maxBytes) this.#beyond.clear();
+    if (this.#usedBytes <= this.#maxBytes) this.#overLimit.clear();
     // Check this here rather than whenever a share becomes empty, because a client releases the memory reserved for a
     // reply and immediately holds it again as unread output.
-    for (const share of this.#beyond) if (share.bytes === 0) this.#beyond.delete(share);
+    for (const share of this.#overLimit) if (share.bytes === 0) this.#overLimit.delete(share);
     for (const share of this.#waiting) {
       if (this.#usedBytes >= this.#maxBytes) break;
       while (share.next && this.fits(share, share.next.bytes)) share.admit();
       if (!share.next) this.#waiting.delete(share);
     }
     // A request of unknown size needs room several times, and frees nothing until it is complete.
-    for (const share of this.pausesWaiting ? this.#beyond : []) {
+    for (const share of this.pausesWaiting ? this.#overLimit : []) {
       share.admit();
       if (!share.next) this.#waiting.delete(share);
     }
-    if (this.#waiting.size === 0 || this.#beyond.size >= 2) return;
-    const able = [...this.#waiting].filter((share) => !this.#beyond.has(share) && this.#isMoving(share));
-    for (const share of new Set([able[0], able.at(-1)])) {
-      if (!share || this.#beyond.size >= 2) continue;
-      this.#beyond.add(share);
+    if (this.#waiting.size === 0 || this.#overLimit.size >= 2) return;
+    const eligible = [...this.#waiting].filter((share) => !this.#overLimit.has(share) && this.#isMoving(share));
+    for (const share of new Set([eligible[0], eligible.at(-1)])) {
+      if (!share || this.#overLimit.size >= 2) continue;
+      this.#overLimit.add(share);
       share.admit();
       if (!share.next) this.#waiting.delete(share);
     }

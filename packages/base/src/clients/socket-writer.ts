@@ -29,7 +29,7 @@ export class SocketWriter {
   /** Returns whether there is room for more. */
   write(parts: readonly Uint8Array[]): boolean {
     if (parts.length === 1 && this.#parts.length === 0 && parts[0]!.length <= maxGivenBytes)
-      return this.#give(parts[0]!);
+      return this.#writePart(parts[0]!);
     for (const part of parts) {
       if (part.length > maxGivenBytes) this.#parts.push(...inParts(part, maxGivenBytes));
       else if (part.length > 0) this.#parts.push(part);
@@ -40,15 +40,15 @@ export class SocketWriter {
 
   /** Must be called when the socket has drained. Returns whether there is room for more. */
   flush(maxBytes: number = maxGivenBytes): boolean {
-    let hasRoom = !this.#socket.writableNeedDrain;
+    let canWrite = !this.#socket.writableNeedDrain;
     let at = 0;
     this.#socket.cork();
     for (; at < this.#parts.length && this.#socket.writableLength < maxBytes; at++)
-      hasRoom = this.#give(this.#parts[at]!);
+      canWrite = this.#writePart(this.#parts[at]!);
     this.#socket.uncork();
     for (let i = 0; i < at; i++) this.#partsBytes -= this.#parts[i]!.length;
     this.#parts = at === this.#parts.length ? [] : this.#parts.slice(at);
-    return hasRoom && this.#parts.length === 0;
+    return canWrite && this.#parts.length === 0;
   }
 
   /** Closes the connection after all waiting output. */
@@ -57,7 +57,7 @@ export class SocketWriter {
     this.#socket.destroySoon();
   }
 
-  #give(part: Uint8Array): boolean {
+  #writePart(part: Uint8Array): boolean {
     this.#givenBytes += part.length;
     return writeAndReturn(this.#socket, part);
   }

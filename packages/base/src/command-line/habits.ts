@@ -84,6 +84,6 @@ export const commandHabits: readonly (readonly [theirs: string, ours: string])[]
 ];
 
 /** Returns our equivalents of `word`, best match first. */
-export function oursFor(habits: typeof flagHabits, word: string): string[] {
+export function equivalentsOf(habits: typeof flagHabits, word: string): string[] {
   return habits.flatMap(([theirs, ours]) => (theirs.split(' ').includes(word) ? ours.split(' ') : []));
 }

@@ -2,9 +2,9 @@ import {
   clientCommands,
   clientFlags,
   commandHabits,
+  equivalentsOf,
   flagHabits,
   flagsAsCommands,
-  oursFor,
   serverCommands,
   serverFlags,
 } from './habits.js';
@@ -33,7 +33,7 @@ export function withFlagAdvice(error: string, program: ParsedCommand): string {
   if (flag === undefined) return error;
   const name = flag.replace(/^--?/, '');
   const own = optionsOf(program).map(({ long }) => long);
-  const ours = oursFor(flagHabits, name).find((one) => own.includes(`--${one.split('=')[0]}`));
+  const ours = equivalentsOf(flagHabits, name).find((one) => own.includes(`--${one.split('=')[0]}`));
   const isClient = program.name() === 'dcache-client';
   if (ours) return `${unknown}; use --${ours}\n`;
   const usage = flagsAsCommands.find(([theirs]) => theirs.split(' ').includes(name))?.[1];
@@ -48,7 +48,9 @@ export function withFlagAdvice(error: string, program: ParsedCommand): string {
 
 /** Suggests one of this command's flags for an extra argument, such as `EX` in Redis's `SET`. */
 export function flagForWord(word: string, { options }: ParsedCommand): string | undefined {
-  const flags = (/^[-+]?\d+$/.test(word) ? ['by'] : oursFor(flagHabits, word.toLowerCase())).map((name) => `--${name}`);
+  const flags = (/^[-+]?\d+$/.test(word) ? ['by'] : equivalentsOf(flagHabits, word.toLowerCase())).map(
+    (name) => `--${name}`,
+  );
   return flags.find((flag) => options.some(({ long }) => long === flag));
 }
 
@@ -57,16 +59,17 @@ export function clientCommandAdvice(word: string): string {
   const lower = word.toLowerCase();
   if (serverCommands.includes(word)) return `it is a server command: dcache ${word}`;
   if (lower === 'help' || lower === 'version') return `use --${lower}`;
-  const meant = oursFor(commandHabits, lower)[0] ?? similar(lower, [...clientCommands, 'completion']);
-  if (meant === undefined) return 'see --help; to run a Redis command, prefix it with redis: dcache-client redis HGETALL key';
-  return `did you mean ${meant}?`;
+  const suggestion = equivalentsOf(commandHabits, lower)[0] ?? similar(lower, [...clientCommands, 'completion']);
+  if (suggestion === undefined)
+    return 'see --help; to run a Redis command, prefix it with redis: dcache-client redis HGETALL key';
+  return `did you mean ${suggestion}?`;
 }
 
 /** Returns advice for an unknown `dcache` command, or undefined if there is no suggestion. */
 export function serverCommandAdvice(word: string): string | undefined {
   const lower = word.toLowerCase();
-  const ofClient = clientCommands.includes(lower) ? lower : oursFor(commandHabits, lower)[0];
-  if (ofClient) return `it is a client command: dcache-client ${ofClient}`;
+  const clientCommand = clientCommands.includes(lower) ? lower : equivalentsOf(commandHabits, lower)[0];
+  if (clientCommand) return `it is a client command: dcache-client ${clientCommand}`;
   if (lower === 'help' || lower === 'version') return `use --${lower}`;
   if (['start', 'serve', 'server'].includes(lower)) return 'to start a server, run dcache --bootstrap';
   return /\.\w+$/.test(word) ? 'to load a configuration file, use --conf' : undefined;
@@ -88,7 +91,7 @@ export function helpMistake(
   const flag = words.find((word) => ['-h', '--help', '-V', '--version'].includes(word));
   const names = [...commands, ...program.commands.map((one) => one.name())];
   if (flag === undefined || words.every((word) => word.startsWith('-') || names.includes(word))) return undefined;
-  const address = oursFor(flagHabits, 'h').find((one) => valueFlags.includes(`--${one}`));
+  const address = equivalentsOf(flagHabits, 'h').find((one) => valueFlags.includes(`--${one}`));
   const shows = /^-(h|-help)$/.test(flag) ? 'help' : 'version';
   const error = `error: ${flag} only shows the ${shows}, so nothing was done`;
   if (flag === '-h' && address && own.at(-1) !== flag) return `${error}; to set the address, use --${address}`;

@@ -89,22 +89,28 @@ export function readSecretFile(path: string, name: string, warn: (text: string) 
   const hasOnlySecrets = lines.every(({ words }) => words.every(isSecret));
   const isSingle = hasOnlySecrets && lines.length === 1 && lines[0]!.words.length === 1;
   const secrets = lines.flatMap(({ number, words }) => {
-    const place = `${name} line ${number}`;
+    const location = `${name} line ${number}`;
     const comment = words.findIndex((word) => /^[#;]|^[^a-z\d]+$/i.test(word));
-    if (comment >= 0 && isSingle) warn(`${place} looks like a comment, but is used as the secret because the file contains nothing else`);
+    if (comment >= 0 && isSingle)
+      warn(`${location} looks like a comment, but is used as the secret because the file contains nothing else`);
     else if (comment >= 0 && hasOnlySecrets)
-      warn(`${place} contains a comment, which is no longer accepted as a password; remove it, or move it to DCACHE_SECRET if it is a real secret`);
+      warn(
+        `${location} contains a comment, which is no longer accepted as a password; remove it, or move it to DCACHE_SECRET if it is a real secret`,
+      );
     const kept = comment < 0 || isSingle ? words : words.slice(0, comment);
     for (const word of kept) {
       if (!isSecret(word))
-        throw new ArgumentError(`${place} is not a valid secret; a secret must be 16 or more visible ASCII characters`);
+        throw new ArgumentError(
+          `${location} is not a valid secret; a secret must be 16 or more visible ASCII characters`,
+        );
       const mistake = tokenMistake(word);
-      if (mistake) warn(`${place} is used verbatim, but ${mistake}`);
+      if (mistake) warn(`${location} is used verbatim, but ${mistake}`);
     }
     return kept;
   });
   // The node would otherwise start without a password.
-  if (secrets.length === 0) throw new ArgumentError(`${name} is empty or contains only comments; it must contain a secret`);
+  if (secrets.length === 0)
+    throw new ArgumentError(`${name} is empty or contains only comments; it must contain a secret`);
   return secrets;
 }
 

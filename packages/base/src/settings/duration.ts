@@ -72,7 +72,9 @@ export function toDurationMs(duration: number | string, option: string): number 
   if (ms === undefined) {
     const isDate = Object.prototype.toString.call(duration) === '[object Date]';
     const got = isDate ? 'a Date; for a point in time, pass date - Date.now()' : show(duration);
-    throw new ArgumentError(`${option} must be a number of milliseconds or a string such as '30s', '5 min' or '1h30m', got ${got}`);
+    throw new ArgumentError(
+      `${option} must be a number of milliseconds or a string such as '30s', '5 min' or '1h30m', got ${got}`,
+    );
   }
   return ms;
 }

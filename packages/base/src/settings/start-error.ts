@@ -65,7 +65,7 @@ export function fileError(what: string, cause: SystemError): StartError {
 export function withStartCode(thrown: unknown): Error {
   const error: SystemError = thrown instanceof Error ? thrown : new Error(String(thrown));
   if (error.syscall !== undefined) return fileError('a system call failed', error);
-  const hasCodeOfNode = String(error.code).startsWith('ERR_');
-  if (error.code !== undefined && !hasCodeOfNode) return error;
+  const hasNodeErrorCode = String(error.code).startsWith('ERR_');
+  if (error.code !== undefined && !hasNodeErrorCode) return error;
   return Object.assign(error, { code: error instanceof TypeError ? 'bad-argument' : 'internal' });
 }

@@ -3,7 +3,7 @@ import type { Clock } from './clock.js';
 /** Batches smaller than this are not worth waiting for. */
 const minBatchSize = 8;
 /** A batch stops waiting at this fraction of the expected size. */
-const enough = 0.8;
+const sufficientFraction = 0.8;
 /** Factor by which the expected size decays after each smaller batch. */
 const decay = 0.95;
 /**
@@ -23,7 +23,7 @@ export class BatchSizeEstimate {
 
   /** Whether the expected batch size is well above `count`. */
   isMoreThan(count: number): boolean {
-    return this.#size >= minBatchSize && count < enough * this.#size;
+    return this.#size >= minBatchSize && count < sufficientFraction * this.#size;
   }
 
   /** Records the size of a batch that was sent. */

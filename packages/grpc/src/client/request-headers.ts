@@ -6,7 +6,7 @@ export type RequestHeaders = readonly FixedHeader[];
 const post = { name: ':method', value: 'POST' };
 const http = { name: ':scheme', value: 'http' };
 const https = { name: ':scheme', value: 'https' };
-const ofGrpc = [
+const grpcHeaders = [
   { name: 'content-type', value: 'application/grpc' },
   { name: 'te', value: 'trailers' },
   { name: 'grpc-accept-encoding', value: 'identity' },
@@ -21,5 +21,5 @@ export function requestHeaders(
   isSecure: boolean,
 ): (path: string, metadata?: readonly FixedHeader[]) => RequestHeaders {
   const target = [post, isSecure ? https : http, { name: ':authority', value: authority }];
-  return (path, metadata = []) => [...target, { name: ':path', value: path }, ...ofGrpc, ...metadata];
+  return (path, metadata = []) => [...target, { name: ':path', value: path }, ...grpcHeaders, ...metadata];
 }

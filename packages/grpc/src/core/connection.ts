@@ -5,7 +5,7 @@ import { GracefulShutdown } from './graceful-shutdown.js';
 import type { BlockHead } from './header-block.js';
 import type { HeaderList } from './header-decoder.js';
 import type { FixedHeader } from './header-encoder.js';
-import { broken, ErrorCode, Http2Error } from './http2-error.js';
+import { ErrorCode, Http2Error, protocolError } from './http2-error.js';
 import { type MessageHead, requestHead } from './message-head.js';
 import { Stream } from './stream.js';
 
@@ -81,12 +81,12 @@ export class Connection<Owner> extends Endpoint<Owner> {
     stream.missingBytes = bodyBytes;
     if (this.#shutdown.isOver || this.streams.size >= this.limits.maxStreams)
       return this.#refuse(stream, ErrorCode.refusedStream);
-    const broken =
+    const violation =
       fault ??
       (dependsOn === id ? 'a stream must not depend on itself' : undefined) ??
       (isEnd && (bodyBytes ?? 0) > 0 ? 'the request has a content-length but no body' : undefined);
-    if (broken !== undefined) {
-      this.#events.malformed?.(broken);
+    if (violation !== undefined) {
+      this.#events.malformed?.(violation);
       return this.#refuse(stream, ErrorCode.protocolError);
     }
     this.streams.add(stream);
@@ -109,7 +109,7 @@ export class Connection<Owner> extends Endpoint<Owner> {
       case 'client':
         return this.sender.resetStream(id, ErrorCode.streamClosed);
       case 'skipped':
-        throw broken(`received a frame on stream ${id}, which was skipped and never opened`);
+        throw protocolError(`received a frame on stream ${id}, which was skipped and never opened`);
       case 'end':
         throw new Http2Error(ErrorCode.streamClosed, `received a frame on stream ${id}, which has ended`);
     }

@@ -1,5 +1,5 @@
 import { Flag, Setting, u32 } from './frame.js';
-import { broken, wrongSize } from './http2-error.js';
+import { protocolError, wrongSize } from './http2-error.js';
 import type { Sender } from './sender.js';
 import type { Stream } from './stream.js';
 
@@ -23,12 +23,12 @@ export class ControlFrames<Owner> {
   }
 
   onSettings(flags: number, id: number, bytes: Uint8Array, start: number, end: number): void {
-    if (id !== 0) throw broken('SETTINGS must use stream 0');
+    if (id !== 0) throw protocolError('SETTINGS must use stream 0');
     const length = end - start;
     if ((flags & Flag.ack) !== 0) {
       if (length !== 0) throw wrongSize('SETTINGS with ACK', length);
       // A client must know the limits of the server before its first stream.
-      if (this.#isClient && !this.hasSettings) throw broken('the first SETTINGS frame is an acknowledgement');
+      if (this.#isClient && !this.hasSettings) throw protocolError('the first SETTINGS frame is an acknowledgement');
       this.hasSettings = true;
       return;
     }
@@ -41,7 +41,7 @@ export class ControlFrames<Owner> {
   }
 
   onPing(flags: number, id: number, payload: Uint8Array): void {
-    if (id !== 0) throw broken('PING must use stream 0');
+    if (id !== 0) throw protocolError('PING must use stream 0');
     if (payload.length !== 8) throw wrongSize('PING', payload.length);
     if ((flags & Flag.ack) !== 0) return;
     this.acknowledgements++;
@@ -49,7 +49,7 @@ export class ControlFrames<Owner> {
   }
 
   checkGoAway(id: number, length: number): void {
-    if (id !== 0) throw broken('GOAWAY must use stream 0');
+    if (id !== 0) throw protocolError('GOAWAY must use stream 0');
     if (length < 8) throw wrongSize('GOAWAY', length);
   }
 
@@ -58,8 +58,8 @@ export class ControlFrames<Owner> {
       case Setting.headerTableSize:
         return this.#sender.setTableLimit(value);
       case Setting.enablePush:
-        if (value > 1) throw broken(`SETTINGS_ENABLE_PUSH must be 0 or 1, got ${value}`);
-        if (value === 1 && this.#isClient) throw broken('a server must not set SETTINGS_ENABLE_PUSH to 1');
+        if (value > 1) throw protocolError(`SETTINGS_ENABLE_PUSH must be 0 or 1, got ${value}`);
+        if (value === 1 && this.#isClient) throw protocolError('a server must not set SETTINGS_ENABLE_PUSH to 1');
         return;
       case Setting.maxConcurrentStreams:
         this.maxStreams = value;

@@ -4,7 +4,7 @@ import { defaultTableBytes, defaultWindow, Flag, FrameType, maxStreamId, maxWind
 import { Http2FrameReader } from './frame-reader.js';
 import { type BlockHead, HeaderBlocks } from './header-block.js';
 import { HeaderDecoder, type HeaderList } from './header-decoder.js';
-import { broken, ErrorCode, Http2Error, wrongSize } from './http2-error.js';
+import { ErrorCode, Http2Error, protocolError, wrongSize } from './http2-error.js';
 import { trailersFault } from './message-head.js';
 import { Sender } from './sender.js';
 import { noTrailers, type Stream, type Trailers } from './stream.js';
@@ -210,15 +210,16 @@ export abstract class Endpoint<Owner> {
     const type = bytes[at + 3]!;
     const flags = bytes[at + 4]!;
     const id = u32(bytes, at + 5) & maxStreamId;
-    if (!this.control.hasSettings && type !== FrameType.settings) throw broken('the first frame is not SETTINGS');
+    if (!this.control.hasSettings && type !== FrameType.settings)
+      throw protocolError('the first frame is not SETTINGS');
     const { stream: unfinished } = this.#blocks;
     if (unfinished !== 0 && (type !== FrameType.continuation || id !== unfinished))
-      throw broken('a header block is interrupted by another frame');
+      throw protocolError('a header block is interrupted by another frame');
     switch (type) {
       case FrameType.data:
         return this.#onData(flags, id, bytes, start, end);
       case FrameType.headers:
-        if (id % 2 === 0) throw broken(`HEADERS on stream ${id}: client stream IDs must be odd`);
+        if (id % 2 === 0) throw protocolError(`HEADERS on stream ${id}: client stream IDs must be odd`);
         return this.#blocks.onHeaders(flags, id, bytes, start, end);
       case FrameType.continuation:
         return this.#blocks.onContinuation(flags, id, bytes.subarray(start, end));
@@ -236,7 +237,7 @@ export abstract class Endpoint<Owner> {
         this.control.checkGoAway(id, end - start);
         return this.onGoAway(u32(bytes, start) & maxStreamId, u32(bytes, start + 4), bytes.subarray(start + 8, end));
       case FrameType.pushPromise:
-        throw broken(
+        throw protocolError(
           this.#isClient ? 'received PUSH_PROMISE, but push is disabled' : 'a client must not send PUSH_PROMISE',
         );
       default:
@@ -247,10 +248,10 @@ export abstract class Endpoint<Owner> {
 
   #onData(flags: number, id: number, bytes: Uint8Array, start: number, end: number): void {
     const stream = this.streams.get(id);
-    if (!stream && this.isIdle(id)) throw broken(`DATA on stream ${id}, which was never opened`);
+    if (!stream && this.isIdle(id)) throw protocolError(`DATA on stream ${id}, which was never opened`);
     const from = (flags & Flag.padded) === 0 ? start : start + 1;
     const to = (flags & Flag.padded) === 0 ? end : end - bytes[start]!;
-    if (from > to || from > end) throw broken('the padding is longer than the frame');
+    if (from > to || from > end) throw protocolError('the padding is longer than the frame');
     // Flow control includes padding (RFC 9113 §6.1).
     const length = end - start;
     this.giveWindow(length);
@@ -313,7 +314,7 @@ export abstract class Endpoint<Owner> {
 
   /** Priorities are ignored (RFC 9113 §5.3.2), but a stream must not depend on itself (RFC 7540 §5.3.1). */
   #onPriority(id: number, bytes: Uint8Array, start: number, end: number): void {
-    if (id === 0) throw broken('PRIORITY must not use stream 0');
+    if (id === 0) throw protocolError('PRIORITY must not use stream 0');
     const stream = this.streams.get(id);
     if (end - start !== 5) {
       if (!stream) throw wrongSize('PRIORITY', end - start);
@@ -322,23 +323,24 @@ export abstract class Endpoint<Owner> {
     if ((u32(bytes, start) & maxStreamId) !== id) return;
     if (stream) return this.breakMessage(stream, 'a stream must not depend on itself');
     // An idle stream cannot be reset.
-    if (this.isIdle(id)) throw broken(`stream ${id} depends on itself`);
+    if (this.isIdle(id)) throw protocolError(`stream ${id} depends on itself`);
   }
 
   #onWindowUpdate(id: number, bytes: Uint8Array, start: number, end: number): void {
     if (end - start !== 4) throw wrongSize('WINDOW_UPDATE', end - start);
     const more = u32(bytes, start) & maxWindow;
     if (id === 0) {
-      if (more === 0) throw broken('the WINDOW_UPDATE increment must not be 0');
+      if (more === 0) throw protocolError('the WINDOW_UPDATE increment must not be 0');
       this.sender.openWindow(more);
       return;
     }
     const stream = this.streams.get(id);
     if (!stream) {
-      if (this.isIdle(id)) throw broken(`WINDOW_UPDATE on stream ${id}, which was never opened`);
+      if (this.isIdle(id)) throw protocolError(`WINDOW_UPDATE on stream ${id}, which was never opened`);
       return;
     }
-    if (more === 0) return this.#breakStream(stream, ErrorCode.protocolError, 'the WINDOW_UPDATE increment must not be 0');
+    if (more === 0)
+      return this.#breakStream(stream, ErrorCode.protocolError, 'the WINDOW_UPDATE increment must not be 0');
     if (!this.sender.openStreamWindow(stream, more))
       this.#breakStream(stream, ErrorCode.flowControlError, 'the flow control window exceeds 2^31 - 1');
   }
@@ -352,7 +354,7 @@ export abstract class Endpoint<Owner> {
     if (end - start !== 4) throw wrongSize('RST_STREAM', end - start);
     const stream = this.streams.get(id);
     if (!stream) {
-      if (this.isIdle(id)) throw broken(`RST_STREAM on stream ${id}, which was never opened`);
+      if (this.isIdle(id)) throw protocolError(`RST_STREAM on stream ${id}, which was never opened`);
       return;
     }
     this.#forget(stream);

@@ -1,5 +1,5 @@
 import { clientPreface, defaultFrameBytes, frameHeaderBytes } from './frame.js';
-import { broken, ErrorCode, Http2Error } from './http2-error.js';
+import { ErrorCode, Http2Error, protocolError } from './http2-error.js';
 
 /**
  * Receives a complete frame. Its header of nine bytes starts at `at`, and its payload is from `start` to `end`. Returns
@@ -29,7 +29,7 @@ export class Http2FrameReader {
     let at = 0;
     for (; at < bytes.length && this.#prefaceBytes < clientPreface.length; at++, this.#prefaceBytes++)
       if (bytes[at] !== clientPreface[this.#prefaceBytes])
-        throw broken('the connection does not start with the HTTP/2 preface');
+        throw protocolError('the connection does not start with the HTTP/2 preface');
     while (at < bytes.length) {
       if (this.#part) {
         const used = this.#gather(this.#part, bytes, at);
@@ -70,9 +70,6 @@ export class Http2FrameReader {
 function frameLength(bytes: Uint8Array, at: number): number {
   const length = (bytes[at]! << 16) | (bytes[at + 1]! << 8) | bytes[at + 2]!;
   if (length > defaultFrameBytes)
-    throw new Http2Error(
-      ErrorCode.frameSizeError,
-      `frame is ${length} bytes; the limit is ${defaultFrameBytes}`,
-    );
+    throw new Http2Error(ErrorCode.frameSizeError, `frame is ${length} bytes; the limit is ${defaultFrameBytes}`);
   return length;
 }

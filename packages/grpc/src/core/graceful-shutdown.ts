@@ -3,7 +3,7 @@ import { ErrorCode } from './http2-error.js';
 import type { Sender } from './sender.js';
 
 /** The payload of the PING that follows the first GOAWAY. PINGs from `Connection.ping` contain zeros. */
-const leavingPing: Uint8Array = Uint8Array.of(1, 0, 0, 0, 0, 0, 0, 0);
+const shutdownPing: Uint8Array = Uint8Array.of(1, 0, 0, 0, 0, 0, 0, 0);
 
 /**
  * A graceful shutdown (RFC 9113 §6.8): asks the client to open no more streams. Open streams continue, and streams that
@@ -28,12 +28,12 @@ export class GracefulShutdown {
     if (this.#hasBegun) return;
     this.#hasBegun = true;
     this.#sender.goAway(maxStreamId, ErrorCode.noError, '');
-    this.#sender.ping(0, leavingPing);
+    this.#sender.ping(0, shutdownPing);
   }
 
   /** Handles a PING acknowledgment. `lastStream` is the last stream that the client has opened. */
   answered(payload: Uint8Array, lastStream: number): void {
-    if (!this.#hasBegun || this.#isOver || payload[0] !== leavingPing[0]) return;
+    if (!this.#hasBegun || this.#isOver || payload[0] !== shutdownPing[0]) return;
     this.#isOver = true;
     this.#sender.goAway(lastStream, ErrorCode.noError, '');
   }

@@ -1,5 +1,5 @@
 import { Flag, maxStreamId, u32 } from './frame.js';
-import { broken, ErrorCode, Http2Error } from './http2-error.js';
+import { ErrorCode, Http2Error, protocolError } from './http2-error.js';
 
 /** Maximum number of frames in a block. Empty frames do not count towards its size, but cost time. */
 const maxFrames = 64;
@@ -49,7 +49,7 @@ export class HeaderBlocks {
       if (from + 5 <= to) dependsOn = u32(bytes, from) & maxStreamId;
       from += 5;
     }
-    if (from > to) throw broken('the padding is longer than the frame');
+    if (from > to) throw protocolError('the padding is longer than the frame');
     const head = { stream: id, isEnd: (flags & Flag.endStream) !== 0, dependsOn };
     if ((flags & Flag.endHeaders) !== 0) this.#take(head, bytes, from, to);
     else this.#open = { head, parts: [new Uint8Array(bytes.subarray(from, to))], bytes: to - from };
@@ -57,7 +57,7 @@ export class HeaderBlocks {
 
   onContinuation(flags: number, id: number, part: Uint8Array): void {
     const open = this.#open;
-    if (!open) throw broken(`CONTINUATION on stream ${id} without HEADERS`);
+    if (!open) throw protocolError(`CONTINUATION on stream ${id} without HEADERS`);
     open.bytes += part.length;
     if (open.bytes > this.#maxBytes || open.parts.length >= maxFrames)
       throw new Http2Error(

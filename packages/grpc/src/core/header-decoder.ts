@@ -94,7 +94,7 @@ export class HeaderDecoder {
         entry = this.#literal(6);
         this.#insert(entry);
       } else if (first >= 0x20) {
-        if (list?.length !== 0) throw broken('the table size changes in the middle of a block');
+        if (list?.length !== 0) throw invalidBlock('the table size changes in the middle of a block');
         this.#resize(this.#integer(5));
         continue;
       } else {
@@ -118,7 +118,7 @@ export class HeaderDecoder {
     if (fixed) return fixed;
     const at = this.#entries.length - (index - staticTable.length);
     const entry = index > staticTable.length && at >= this.#from ? this.#entries[at] : undefined;
-    if (!entry) throw broken(`the table has no entry ${index}`);
+    if (!entry) throw invalidBlock(`the table has no entry ${index}`);
     return entry;
   }
 
@@ -128,25 +128,25 @@ export class HeaderDecoder {
     let value = this.#bytes[this.#at++]! & mask;
     if (value < mask) return value;
     for (let shift = 0; shift <= 21; shift += 7) {
-      if (this.#at >= this.#end) throw broken('an integer is truncated');
+      if (this.#at >= this.#end) throw invalidBlock('an integer is truncated');
       const byte = this.#bytes[this.#at++]!;
       value += (byte & 127) << shift;
       if (byte < 128) return value;
     }
-    throw broken('an integer exceeds 2^28');
+    throw invalidBlock('an integer exceeds 2^28');
   }
 
   #string(): string {
-    if (this.#at >= this.#end) throw broken('a string is truncated');
+    if (this.#at >= this.#end) throw invalidBlock('a string is truncated');
     const isHuffman = this.#bytes[this.#at]! >= 0x80;
     const length = this.#integer(7);
     const start = this.#at;
     const end = start + length;
-    if (end > this.#end) throw broken('a string is longer than its block');
+    if (end > this.#end) throw invalidBlock('a string is longer than its block');
     this.#at = end;
     if (isHuffman) {
       const text = huffmanDecode(this.#bytes, start, end);
-      if (text === undefined) throw broken('a string is not valid Huffman code');
+      if (text === undefined) throw invalidBlock('a string is not valid Huffman code');
       return text;
     }
     let text = '';
@@ -167,7 +167,7 @@ export class HeaderDecoder {
   #resize(limit: number): void {
     this.#changed = true;
     if (limit > this.#maxTableBytes)
-      throw broken(`the table size is ${limit} bytes; the limit is ${this.#maxTableBytes}`);
+      throw invalidBlock(`the table size is ${limit} bytes; the limit is ${this.#maxTableBytes}`);
     this.#tableLimit = limit;
     this.#shrinkTo(limit);
   }
@@ -183,6 +183,6 @@ export class HeaderDecoder {
   }
 }
 
-function broken(what: string): Http2Error {
+function invalidBlock(what: string): Http2Error {
   return new Http2Error(ErrorCode.compressionError, `invalid header block: ${what}`);
 }

@@ -45,7 +45,7 @@ export class HeaderEncoder {
   /** The smallest limit since the last block, if the next block must contain it. */
   #smallest: number | undefined;
   /** The last blocks of response headers and of requests or trailers. The next ones are usually the same. */
-  #lastAnswer: KnownBlock | undefined;
+  #lastResponse: KnownBlock | undefined;
   #lastTrailers: KnownBlock | undefined;
 
   /**
@@ -64,7 +64,7 @@ export class HeaderEncoder {
    */
   encode(status: number, fixed: readonly FixedHeader[], others: readonly string[] = []): readonly number[] {
     const isPlain = this.#smallest === undefined;
-    const last = status === 0 ? this.#lastTrailers : this.#lastAnswer;
+    const last = status === 0 ? this.#lastTrailers : this.#lastResponse;
     const hasSameOthers = last?.others === others || (others.length === 0 && last?.others.length === 0);
     if (isPlain && hasSameOthers && last?.fixed === fixed && last.status === status && last.inserted === this.#inserted)
       return last.bytes;
@@ -74,7 +74,7 @@ export class HeaderEncoder {
     if (!isPlain || inserted !== this.#inserted) return bytes;
     const known = { status, fixed, others, inserted, bytes };
     if (status === 0) this.#lastTrailers = known;
-    else this.#lastAnswer = known;
+    else this.#lastResponse = known;
     return bytes;
   }
 
@@ -90,7 +90,7 @@ export class HeaderEncoder {
 
   #resize(out: number[], smallest: number): void {
     this.#smallest = undefined;
-    this.#lastAnswer = undefined;
+    this.#lastResponse = undefined;
     this.#lastTrailers = undefined;
     this.#tableBytes = Math.min(this.#limit, defaultTableBytes);
     if (smallest < this.#tableBytes) integer(out, 0x20, 5, smallest);

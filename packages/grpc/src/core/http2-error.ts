@@ -29,7 +29,7 @@ export class Http2Error extends Error {
 }
 
 /** A protocol violation without an error code of its own. */
-export function broken(what: string): Http2Error {
+export function protocolError(what: string): Http2Error {
   return new Http2Error(ErrorCode.protocolError, what);
 }
 

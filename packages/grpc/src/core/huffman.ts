@@ -4,23 +4,15 @@
  * the lengths define the whole table.
  */
 const codeLengths: readonly number[] = [
-  13, 23, 28, 28, 28, 28, 28, 28, 28, 24, 30, 28, 28, 30, 28, 28,
-  28, 28, 28, 28, 28, 28, 30, 28, 28, 28, 28, 28, 28, 28, 28, 28,
-  6, 10, 10, 12, 13, 6, 8, 11, 10, 10, 8, 11, 8, 6, 6, 6,
-  5, 5, 5, 6, 6, 6, 6, 6, 6, 6, 7, 8, 15, 6, 12, 10,
-  13, 6, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7,
-  7, 7, 7, 7, 7, 7, 7, 7, 8, 7, 8, 13, 19, 13, 14, 6,
-  15, 5, 6, 5, 6, 5, 6, 6, 6, 5, 7, 7, 6, 6, 6, 5,
-  6, 7, 6, 5, 5, 6, 7, 7, 7, 7, 7, 15, 11, 14, 13, 28,
-  20, 22, 20, 20, 22, 22, 22, 23, 22, 23, 23, 23, 23, 23, 24, 23,
-  24, 24, 22, 23, 24, 23, 23, 23, 23, 21, 22, 23, 22, 23, 23, 24,
-  22, 21, 20, 22, 22, 23, 23, 21, 23, 22, 22, 24, 21, 22, 23, 23,
-  21, 21, 22, 21, 23, 22, 23, 23, 20, 22, 22, 22, 23, 22, 22, 23,
-  26, 26, 20, 19, 22, 23, 22, 25, 26, 26, 26, 27, 27, 26, 24, 25,
-  19, 21, 26, 27, 27, 26, 27, 24, 21, 21, 26, 26, 28, 27, 27, 27,
-  20, 24, 20, 21, 22, 21, 21, 23, 22, 22, 25, 25, 24, 24, 26, 23,
-  26, 27, 26, 26, 27, 27, 27, 27, 27, 28, 27, 27, 27, 27, 27, 26,
-  30,
+  13, 23, 28, 28, 28, 28, 28, 28, 28, 24, 30, 28, 28, 30, 28, 28, 28, 28, 28, 28, 28, 28, 30, 28, 28, 28, 28, 28, 28,
+  28, 28, 28, 6, 10, 10, 12, 13, 6, 8, 11, 10, 10, 8, 11, 8, 6, 6, 6, 5, 5, 5, 6, 6, 6, 6, 6, 6, 6, 7, 8, 15, 6, 12, 10,
+  13, 6, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 8, 7, 8, 13, 19, 13, 14, 6, 15, 5, 6, 5, 6,
+  5, 6, 6, 6, 5, 7, 7, 6, 6, 6, 5, 6, 7, 6, 5, 5, 6, 7, 7, 7, 7, 7, 15, 11, 14, 13, 28, 20, 22, 20, 20, 22, 22, 22, 23,
+  22, 23, 23, 23, 23, 23, 24, 23, 24, 24, 22, 23, 24, 23, 23, 23, 23, 21, 22, 23, 22, 23, 23, 24, 22, 21, 20, 22, 22,
+  23, 23, 21, 23, 22, 22, 24, 21, 22, 23, 23, 21, 21, 22, 21, 23, 22, 23, 23, 20, 22, 22, 22, 23, 22, 22, 23, 26, 26,
+  20, 19, 22, 23, 22, 25, 26, 26, 26, 27, 27, 26, 24, 25, 19, 21, 26, 27, 27, 26, 27, 24, 21, 21, 26, 26, 28, 27, 27,
+  27, 20, 24, 20, 21, 22, 21, 21, 23, 22, 22, 25, 25, 24, 24, 26, 23, 26, 27, 26, 26, 27, 27, 27, 27, 27, 28, 27, 27,
+  27, 27, 27, 26, 30,
 ];
 
 const endOfString = 256;
@@ -35,7 +27,7 @@ const firstCode = new Float64Array(maxLength + 1);
 const firstAt = new Uint16Array(maxLength + 1);
 const codesOf = new Uint16Array(maxLength + 1);
 /** Lookup table for the next eight bits. For a code of at most eight bits, contains symbol × 16 + length, else 0. */
-const short = new Uint16Array(256);
+const shortCodes = new Uint16Array(256);
 
 {
   let code = 0;
@@ -44,7 +36,7 @@ const short = new Uint16Array(256);
     firstCode[length] = code;
     firstAt[length] = at;
     while (at < sorted.length && codeLengths[sorted[at]!] === length) {
-      if (length <= 8) short.fill(sorted[at]! * 16 + length, code << (8 - length), (code + 1) << (8 - length));
+      if (length <= 8) shortCodes.fill(sorted[at]! * 16 + length, code << (8 - length), (code + 1) << (8 - length));
       code++;
       at++;
       codesOf[length]!++;
@@ -69,8 +61,9 @@ export function huffmanDecode(bytes: Uint8Array, start: number, end: number): st
       count += 8;
     }
     if (count === 0) return text;
-    const eight = count >= 8 ? Math.floor(bits / 2 ** (count - 8)) : bits * 2 ** (8 - count) + (2 ** (8 - count) - 1);
-    const found = short[eight]!;
+    const nextByte =
+      count >= 8 ? Math.floor(bits / 2 ** (count - 8)) : bits * 2 ** (8 - count) + (2 ** (8 - count) - 1);
+    const found = shortCodes[nextByte]!;
     const length = found & 15;
     if (length > 0 && length <= count) {
       text += String.fromCharCode(found >> 4);
@@ -80,21 +73,21 @@ export function huffmanDecode(bytes: Uint8Array, start: number, end: number): st
     }
     // Fewer than eight bits are left, and all are ones: they are padding.
     if (count < 8) return bits === 2 ** count - 1 ? text : undefined;
-    let long = 9;
-    for (; ; long++) {
-      if (long > maxLength) return undefined;
-      while (count < long) {
+    let codeLength = 9;
+    for (; ; codeLength++) {
+      if (codeLength > maxLength) return undefined;
+      while (count < codeLength) {
         // An incomplete code at the end is valid padding only if it is shorter than a byte.
         if (at >= end) return count < 8 && bits === 2 ** count - 1 ? text : undefined;
         bits = bits * 256 + bytes[at++]!;
         count += 8;
       }
-      const place = Math.floor(bits / 2 ** (count - long)) - firstCode[long]!;
-      if (place < 0 || place >= codesOf[long]!) continue;
-      const symbol = sorted[firstAt[long]! + place]!;
+      const offset = Math.floor(bits / 2 ** (count - codeLength)) - firstCode[codeLength]!;
+      if (offset < 0 || offset >= codesOf[codeLength]!) continue;
+      const symbol = sorted[firstAt[codeLength]! + offset]!;
       if (symbol === endOfString) return undefined;
       text += String.fromCharCode(symbol);
-      count -= long;
+      count -= codeLength;
       bits %= 2 ** count;
       break;
     }

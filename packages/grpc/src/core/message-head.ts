@@ -14,13 +14,13 @@ export interface MessageHead {
 const fieldName = /^[!#$%&'*+\-.^_`|~0-9a-z]+$/;
 
 /** No NUL, CR or LF, and no white space at either end (RFC 9113 §8.2.1). */
-const brokenValue = /[\0\r\n]|^[ \t]|[ \t]$/;
+const invalidValue = /[\0\r\n]|^[ \t]|[ \t]$/;
 
 const method = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/;
 const scheme = /^[A-Za-z][A-Za-z0-9+\-.]*$/;
 
 /** Connection-specific headers, which HTTP/2 forbids (RFC 9113 §8.2.2). */
-const ofConnection: ReadonlySet<string> = new Set([
+const connectionHeaders: ReadonlySet<string> = new Set([
   'connection',
   'keep-alive',
   'proxy-connection',
@@ -56,7 +56,7 @@ function evaluate(headers: HeaderList, checkPseudo: typeof pseudoFault): Message
     if (name.startsWith(':')) {
       if (pseudo.size * 2 !== i) return { fault: `${name} must come before regular headers` };
       if (pseudo.has(name)) return { fault: `${name} occurs twice` };
-      if (brokenValue.test(value)) return { fault: `${name} has an invalid value` };
+      if (invalidValue.test(value)) return { fault: `${name} has an invalid value` };
       pseudo.set(name, value);
       continue;
     }
@@ -87,8 +87,8 @@ export function trailersFault(headers: HeaderList): string | undefined {
 
 function fieldFault(name: string, value: string): string | undefined {
   if (!fieldName.test(name)) return `${JSON.stringify(name.slice(0, 40))} is not a valid lowercase header name`;
-  if (brokenValue.test(value)) return `${name} has an invalid value`;
-  if (ofConnection.has(name)) return `${name} is not allowed in HTTP/2`;
+  if (invalidValue.test(value)) return `${name} has an invalid value`;
+  if (connectionHeaders.has(name)) return `${name} is not allowed in HTTP/2`;
   if (name === 'te' && value.toLowerCase() !== 'trailers') return 'te must be trailers';
   return undefined;
 }

@@ -1,7 +1,7 @@
 import { tailOf } from '@dcache/base';
 import { clientPreface, defaultFrameBytes, defaultWindow, Flag, FrameType, maxWindow } from './frame.js';
 import { type FixedHeader, HeaderEncoder } from './header-encoder.js';
-import { broken, ErrorCode, Http2Error, windowTooLarge } from './http2-error.js';
+import { ErrorCode, Http2Error, protocolError, windowTooLarge } from './http2-error.js';
 import { Output } from './output.js';
 import { noTrailers, type Stream, type Trailers } from './stream.js';
 
@@ -110,7 +110,10 @@ export class Sender<Owner> {
   /** Sets the initial stream window, and adjusts the windows of open streams (RFC 9113 §6.9.2). */
   setStreamWindow(window: number, open: Iterable<Stream<Owner>>): void {
     if (window > maxWindow)
-      throw new Http2Error(ErrorCode.flowControlError, `SETTINGS_INITIAL_WINDOW_SIZE must be at most ${maxWindow}, got ${window}`);
+      throw new Http2Error(
+        ErrorCode.flowControlError,
+        `SETTINGS_INITIAL_WINDOW_SIZE must be at most ${maxWindow}, got ${window}`,
+      );
     const more = window - this.#streamWindow;
     this.#streamWindow = window;
     for (const stream of open) {
@@ -122,7 +125,7 @@ export class Sender<Owner> {
 
   setFrameBytes(bytes: number): void {
     if (bytes < defaultFrameBytes || bytes >= 2 ** 24)
-      throw broken(`SETTINGS_MAX_FRAME_SIZE must be from 16384 to 16777215, got ${bytes}`);
+      throw protocolError(`SETTINGS_MAX_FRAME_SIZE must be from 16384 to 16777215, got ${bytes}`);
     this.#frameBytes = bytes;
   }
 

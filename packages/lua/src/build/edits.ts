@@ -74,7 +74,11 @@ function position(name: keyof typeof functions, callee: keyof typeof functions, 
   const stored = code.loadI32(layout.position);
   return edit(name, call, count, [
     ...code.storeI32(layout.position, code.i32(0)),
-    ...call, ...stored, ...stored, op.i32Eqz, op.select,
+    ...call,
+    ...stored,
+    ...stored,
+    op.i32Eqz,
+    op.select,
   ]);
 }
 

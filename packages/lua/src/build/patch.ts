@@ -7,7 +7,7 @@ import { type Code, code, op, Reader } from './instructions.js';
 /** The SHA-256 of `liblua5.1.wasm` in wasmoon-lua5.1 1.18.10. */
 const digest = 'cba969b97e8a319eba8996b5df488aed5cdd22a56f2de53b42598e474014e610';
 /** Loop iterations per unit of fuel. Each function counts them in a local variable, which is faster than memory. */
-const iterationsOfUnit = 16;
+const iterationsPerUnit = 16;
 const stackPointer = 0;
 /** Headroom for leaf functions, which use the stack without moving the stack pointer. */
 const stackReserveBytes = 65_536;
@@ -22,10 +22,13 @@ function countIteration(left: number): Code {
       [
         ...code.when([...fuel, op.i32Eqz], code.storeI32(layout.fuel, code.call(hostImports.refuel))),
         ...code.storeI32(layout.fuel, [...fuel, ...minusOne]),
-        ...code.i32(iterationsOfUnit), ...code.set(left),
+        ...code.i32(iterationsPerUnit),
+        ...code.set(left),
       ],
     ),
-    ...code.get(left), ...minusOne, ...code.set(left),
+    ...code.get(left),
+    ...minusOne,
+    ...code.set(left),
   ];
 }
 
@@ -46,7 +49,7 @@ export function patch(module: Uint8Array): Uint8Array {
     throw new Error('the WebAssembly module does not match wasmoon-lua5.1 1.18.10; run npm ci');
   const input = new Reader(module.subarray(header.length));
   let output = [...header];
-  let parametersOfType: readonly number[] = [];
+  let parameterCounts: readonly number[] = [];
   let types: readonly number[] = [];
   let imported = 0;
   while (!input.isAtEnd) {
@@ -54,20 +57,20 @@ export function patch(module: Uint8Array): Uint8Array {
     const bytes = input.sized();
     const section = new Reader(bytes);
     let items: readonly Code[] | undefined;
-    if (id === Section.type) parametersOfType = section.vector(() => readParameters(section));
+    if (id === Section.type) parameterCounts = section.vector(() => readParameterCount(section));
     if (id === Section.function) types = section.vector(() => section.number());
     if (id === Section.import) {
       items = section.vector((at) => patchImport(section, at));
       imported = items.length;
     }
     if (id === Section.code)
-      items = section.vector((at) => sized(patchBody(section.sized(), imported + at, parametersOfType[types[at]!]!)));
+      items = section.vector((at) => sized(patchBody(section.sized(), imported + at, parameterCounts[types[at]!]!)));
     output = output.concat(id, sized(items ? vector(items) : [...bytes]));
   }
   return Uint8Array.from(output);
 }
 
-function readParameters(section: Reader): number {
+function readParameterCount(section: Reader): number {
   section.byte(); // Skip the function type tag.
   const parameters = section.sized();
   section.sized(); // Skip the result types.
@@ -78,10 +81,10 @@ function readParameters(section: Reader): number {
 function patchImport(section: Reader, index: number): Code {
   section.sized(); // Skip the original module name.
   const field = section.sized();
-  const own = Object.entries(hostImports).find(([, at]) => at === index)?.[0];
+  const hostName = Object.entries(hostImports).find(([, at]) => at === index)?.[0];
   return [
     ...name('host'),
-    ...name(own ?? Buffer.from(field).toString()),
+    ...name(hostName ?? Buffer.from(field).toString()),
     section.byte(),
     ...unsigned(section.number()),
   ];
@@ -98,18 +101,18 @@ function patchBody(body: Uint8Array, index: number, parameters: number): Code {
     const args = Array.from({ length: parameters }, (_, at) => code.get(at)).flat();
     output.push(...code.when([...args, ...code.call(shortcut)], [...code.i32(1), op.return]));
   }
-  const open = edits.filter((edit) => edit.function === index).map((edit) => ({ ...edit, found: 0 }));
+  const functionEdits = edits.filter((edit) => edit.function === index).map((edit) => ({ ...edit, found: 0 }));
   const setsStack = code.setGlobal(stackPointer);
   while (!input.isAtEnd) {
     const instruction = input.instruction();
-    const is = (other: Code): boolean => other.every((byte, at) => instruction[at] === byte);
-    const edit = open.find((one) => is(one.instruction));
+    const matches = (other: Code): boolean => other.every((byte, at) => instruction[at] === byte);
+    const edit = functionEdits.find((one) => matches(one.instruction));
     if (edit) edit.found++;
     output.push(...(edit && (edit.found === 1 || !edit.isFirstOnly) ? edit.replacement : instruction));
     if (instruction[0] === op.loop) output.push(...inLoop);
-    if (is(setsStack)) output.push(...guardStack);
+    if (matches(setsStack)) output.push(...guardStack);
   }
-  for (const { instruction, count, found } of open)
+  for (const { instruction, count, found } of functionEdits)
     if (found !== count) throw new Error(`function ${index} has [${instruction}] ${found} times instead of ${count}`);
   return output;
 }

@@ -87,11 +87,11 @@ export class Packer {
     }
   }
 
-  /** Writes an array or map header: `few + count`, `many` with a 16-bit count, or `many + 1` with a 32-bit count. */
-  #count(count: number, few: number, many: number): void {
-    if (count < 16) this.#vm.output.addByte(few + count);
-    else if (count < 0x1_0000) this.#integer(many, count, 2);
-    else this.#integer(many + 1, count, 4);
+  /** Writes an array or map header: `few + count`, `wideTag` with a 16-bit count, or `many + 1` with a 32-bit count. */
+  #count(count: number, fixTag: number, wideTag: number): void {
+    if (count < 16) this.#vm.output.addByte(fixTag + count);
+    else if (count < 0x1_0000) this.#integer(wideTag, count, 2);
+    else this.#integer(wideTag + 1, count, 4);
   }
 
   #integer(head: number, value: number, length: number): void {

@@ -47,7 +47,8 @@ export function v1TouchResponse(reply: Reply): TouchResponse {
 
 /** The number of keys for a page of a scan. */
 export function v1ScanLimit(limit: number): number {
-  if (limit > maxManyKeys) throw new DcacheError('bad-argument', `limit must be from 0 to ${maxManyKeys}, got ${limit}`);
+  if (limit > maxManyKeys)
+    throw new DcacheError('bad-argument', `limit must be from 0 to ${maxManyKeys}, got ${limit}`);
   return limit === 0 ? maxManyKeys : limit;
 }
 

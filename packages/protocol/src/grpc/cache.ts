@@ -263,8 +263,7 @@ function entryWrite(request: SetRequest, limits: Limits): EntryWrite {
 function ttlOf(request: SetRequest): number {
   const ttlMs = toNumber(request.ttlMs, 'ttl_ms', maxDurationMs);
   if (!request.noTtl) return ttlMs;
-  if (ttlMs !== 0)
-    throw new DcacheError('bad-argument', `ttl_ms is ${ttlMs} and no_ttl is true; set only one of them`);
+  if (ttlMs !== 0) throw new DcacheError('bad-argument', `ttl_ms is ${ttlMs} and no_ttl is true; set only one of them`);
   return noTtl;
 }
 

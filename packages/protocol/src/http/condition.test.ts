@@ -87,7 +87,10 @@ test('an invalid list of ETags is refused, for reads and writes', () => {
 test('the error for an invalid header shows it unchanged, with what a read or write accepts', () => {
   const list = '* or a comma-separated list of quoted ETags such as "42"';
   for (const [run, message] of [
-    [() => parseWriteCondition('7', undefined), 'If-Match must be * or one quoted ETag such as "42" for a write, got 7'],
+    [
+      () => parseWriteCondition('7', undefined),
+      'If-Match must be * or one quoted ETag such as "42" for a write, got 7',
+    ],
     [() => parseWriteCondition(undefined, '7'), 'If-None-Match must be * for a write, got 7'],
     [
       () => parseWriteCondition(' ', undefined),
@@ -98,7 +101,9 @@ test('the error for an invalid header shows it unchanged, with what a read or wr
   ] as const)
     assert.throws(run, { code: 'bad-argument', message });
   const long = '7'.repeat(1_000);
-  assert.throws(() => parseReadConditions(long, undefined), { message: `If-Match must be ${list}, got ${'7'.repeat(80)}` });
+  assert.throws(() => parseReadConditions(long, undefined), {
+    message: `If-Match must be ${list}, got ${'7'.repeat(80)}`,
+  });
 });
 
 test('a write accepts If-None-Match: *, If-Match: *, and If-Match with one ETag of this server', () => {

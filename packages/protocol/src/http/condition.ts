@@ -65,7 +65,10 @@ export function parseWriteCondition(match: Header, noneMatch: Header): Condition
   const ifMatch = parseEtags('If-Match', match, '* or one quoted ETag such as "42" for a write');
   if (ifNoneMatch !== undefined) {
     if (ifNoneMatch !== '*' || ifMatch !== undefined)
-      throw new DcacheError('bad-argument', 'a conditional write must use either If-None-Match: *, or If-Match with * or one ETag');
+      throw new DcacheError(
+        'bad-argument',
+        'a conditional write must use either If-None-Match: *, or If-Match with * or one ETag',
+      );
     return ifAbsent;
   }
   if (ifMatch === undefined) return undefined;
@@ -111,6 +114,9 @@ function parseEtags(name: string, header: Header, expected = listSyntax): EtagLi
   }
   if (etags.length === 0 || !nothing.test(text.slice(at)))
     // Show the header without additional quotes, because missing quotes are a common error.
-    throw new DcacheError('bad-argument', `${name} must be ${expected}, got ${text.trim().slice(0, 80) || 'an empty header'}`);
+    throw new DcacheError(
+      'bad-argument',
+      `${name} must be ${expected}, got ${text.trim().slice(0, 80) || 'an empty header'}`,
+    );
   return etags;
 }

@@ -108,7 +108,11 @@ test('a page of the server refuses parameters with a message', () => {
 
 test('a parameter that is unknown for the method or occurs twice is refused, with a list of the valid ones', () => {
   const refused: [method: string, query: string, message: RegExp][] = [
-    ['POST', 'tll=5s', /^POST has no parameter "tll"; valid parameters: ttl, add, touch \(encode a \? in the key as %3F\)$/],
+    [
+      'POST',
+      'tll=5s',
+      /^POST has no parameter "tll"; valid parameters: ttl, add, touch \(encode a \? in the key as %3F\)$/,
+    ],
     ['PUT', 'ttl=5s&x', /no parameter "x"; valid parameters: ttl /],
     ['PUT', 'TTL=5s', /no parameter "TTL"; valid parameters: ttl /],
     ['PUT', 'consistency=local', /no parameter "consistency"; valid parameters: ttl /],

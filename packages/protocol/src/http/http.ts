@@ -68,8 +68,8 @@ export function parseHttpRequest(method: string, target: string, headers: HttpHe
   const path = cut === -1 ? target : target.slice(0, cut);
   if (isInternalPath(path)) {
     const query = cut === -1 ? '' : target.slice(cut + 1);
-    const ofKeys = parseKeysRequest(method, path, query, limits, textOf(headers['last-event-id']));
-    if (ofKeys) return ofKeys;
+    const keysRequest = parseKeysRequest(method, path, query, limits, textOf(headers['last-event-id']));
+    if (keysRequest) return keysRequest;
     // For other methods, report the method as the error.
     if (cut !== -1 && (method === 'GET' || method === 'HEAD')) checkNoParameters(path, target.slice(cut));
     return { kind: 'internal', path };
@@ -154,10 +154,7 @@ function parseUpdate({ add, touch, ttl }: Parameters, headers: HttpHeaders): Upd
   }
   const amount = /^[+-]?\d{1,19}$/.test(add!) ? BigInt(add!) : undefined;
   if (amount === undefined || !isInteger64(amount))
-    throw new DcacheError(
-      'bad-argument',
-      `add must be a 64-bit integer, got ${JSON.stringify(add!.slice(0, 40))}`,
-    );
+    throw new DcacheError('bad-argument', `add must be a 64-bit integer, got ${JSON.stringify(add!.slice(0, 40))}`);
   return { type: UpdateType.add, amount, expiry: toExpiry(parseTtl(ttl)) };
 }
 
@@ -259,18 +256,19 @@ function parseQuery(method: string, query: string): Parameters {
  * `?tll=5s`, the value would never expire.
  */
 function readQuery(method: string, query: string): Parameters {
-  const taken = Object.hasOwn(parameters, method) ? parameters[method]! : undefined;
+  const allowed = Object.hasOwn(parameters, method) ? parameters[method]! : undefined;
   // The caller reports the unsupported method.
-  if (taken === undefined) return noParameters;
+  if (allowed === undefined) return noParameters;
   const found: { -readonly [Name in keyof Parameters]: Parameters[Name] } = {};
   for (const [name, value] of new URLSearchParams(query)) {
-    const known = taken.find((one) => one === name);
+    const known = allowed.find((one) => one === name);
     if (known === undefined)
       throw new DcacheError(
         'bad-argument',
-        `${method} has no parameter ${JSON.stringify(name.slice(0, 40))}; valid parameters: ${taken.length === 0 ? 'none' : taken.join(', ')} (encode a ? in the key as %3F)`,
+        `${method} has no parameter ${JSON.stringify(name.slice(0, 40))}; valid parameters: ${allowed.length === 0 ? 'none' : allowed.join(', ')} (encode a ? in the key as %3F)`,
       );
-    if (found[known] !== undefined) throw new DcacheError('bad-argument', `the parameter ${known} must not be repeated`);
+    if (found[known] !== undefined)
+      throw new DcacheError('bad-argument', `the parameter ${known} must not be repeated`);
     found[known] = value;
   }
   return found;
@@ -297,6 +295,9 @@ function parseTtl(text: string | undefined, name = 'ttl'): number {
   if (text === 'none') return noTtl;
   const ttlMs = parseDuration(text, name);
   if (ttlMs === 0)
-    throw new DcacheError('bad-argument', `${name} must be greater than 0; use ${name}=none for no expiry, or DELETE to remove the key`);
+    throw new DcacheError(
+      'bad-argument',
+      `${name} must be greater than 0; use ${name}=none for no expiry, or DELETE to remove the key`,
+    );
   return ttlMs;
 }

@@ -45,7 +45,8 @@ export interface FileVisitor {
 }
 
 /** The next step for a user who has append-only files. */
-export const aofAdvice = 'load the append-only files into Redis, then import from that server or from the file that its BGSAVE writes';
+export const aofAdvice =
+  'load the append-only files into Redis, then import from that server or from the file that its BGSAVE writes';
 
 /** Matches the replication end marker that `redis-cli --rdb -` leaves after the file. */
 const replicationMark = /^[0-9a-f]{0,40}$/;
@@ -58,11 +59,11 @@ export class RdbFileReader {
   #bytes: Uint8Array = new Uint8Array();
   #reader = new PayloadReader(this.#bytes);
   /** Chunks that wait until `#neededBytes` have arrived. */
-  #later: Uint8Array[] = [];
+  #pendingChunks: Uint8Array[] = [];
   #neededBytes = 0;
   /** The length and the checksum of all that precedes `#bytes`. */
   #offset = 0;
-  #sum = 0n;
+  #checksum = 0n;
   #isComplete = false;
   #database = 0;
   #expiresAtMs = 0;
@@ -78,7 +79,7 @@ export class RdbFileReader {
 
   /** Throws a `PayloadError`. */
   push(chunk: Uint8Array): void {
-    this.#later.push(chunk);
+    this.#pendingChunks.push(chunk);
     this.#neededBytes -= chunk.length;
     if (this.#neededBytes <= 0) this.#resume();
   }
@@ -91,12 +92,12 @@ export class RdbFileReader {
 
   #resume(): void {
     const { position } = this.#reader;
-    this.#sum = crc64(this.#bytes.subarray(0, position), this.#sum);
+    this.#checksum = crc64(this.#bytes.subarray(0, position), this.#checksum);
     this.#offset += position;
-    const all = concatBytes([this.#bytes.subarray(position), ...this.#later]);
+    const all = concatBytes([this.#bytes.subarray(position), ...this.#pendingChunks]);
     this.#bytes = new Uint8Array(all.buffer, all.byteOffset, all.length);
     this.#reader = new PayloadReader(this.#bytes);
-    this.#later = [];
+    this.#pendingChunks = [];
     this.#run.next();
   }
 
@@ -129,7 +130,7 @@ export class RdbFileReader {
       for (let at = 0; at < count; at++) this.#visitor.add(yield* this.#step((reader) => read(reader, at)));
       this.#visitor.end();
     }
-    const sum = crc64(this.#reader.since(0), this.#sum);
+    const sum = crc64(this.#reader.since(0), this.#checksum);
     const stored = version < 5 ? 0n : yield* this.#step((reader) => BigInt.asUintN(64, reader.integer(8)));
     // The stored checksum is 0 with `rdbchecksum no`.
     if (stored !== 0n && stored !== sum) throw new PayloadError('checksum mismatch');
@@ -160,7 +161,7 @@ export class RdbFileReader {
     return steps;
   }
 
-  #about(name: string, value: string): void {
+  #onAuxiliaryField(name: string, value: string): void {
     if (name === 'aof-base' && value !== '0')
       this.#visitor.leaveOut(
         `the file is only the base of an appendonlydir, so all later writes are missing; ${aofAdvice}`,
@@ -175,7 +176,7 @@ export class RdbFileReader {
     else if (mark === FileMark.library) this.#visitor.library(reader.string());
     else if (mark === FileMark.frequency) reader.u8();
     else if (mark === FileMark.idleTime) reader.wideLength();
-    else if (mark === FileMark.about) this.#about(fromLatin1(reader.string()), fromLatin1(reader.string()));
+    else if (mark === FileMark.about) this.#onAuxiliaryField(fromLatin1(reader.string()), fromLatin1(reader.string()));
     else if (mark === FileMark.sizes || mark === FileMark.slotSizes)
       for (let left = mark === FileMark.sizes ? 2 : 3; left > 0; left--) reader.wideLength();
     else if (mark === FileMark.module)
@@ -186,7 +187,8 @@ export class RdbFileReader {
         reader.many(() => reader.string().slice()),
       );
     else if (mark !== FileMark.keyMetadata) throw new PayloadError(`record type ${mark} is not supported`);
-    else if (isValkey) throw new PayloadError('the file was saved during a slot migration; save it again after the migration');
+    else if (isValkey)
+      throw new PayloadError('the file was saved during a slot migration; save it again after the migration');
     else {
       skipKeyMetadata(reader);
       this.#visitor.leaveOut('key metadata from modules is not imported');

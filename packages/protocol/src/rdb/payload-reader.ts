@@ -22,7 +22,7 @@ export function orUnreadable<Part>(read: () => Part): Part | Unreadable {
 }
 
 /** Throws a `PayloadError` if the number is negative or too large. */
-function exact(value: bigint): number {
+function toSafeNumber(value: bigint): number {
   if (value < 0n || value > Number.MAX_SAFE_INTEGER) throw new PayloadError(`the number ${value} is out of range`);
   return Number(value);
 }
@@ -39,7 +39,7 @@ export function counted<Element>(element: Element): Element {
   return element;
 }
 
-const ends = (): PayloadError => new PayloadError('the value ends too early');
+const truncatedError = (): PayloadError => new PayloadError('the value ends too early');
 
 /**
  * Reads the lengths, numbers and strings of a dumped value. Throws a `PayloadError`, or the error of the current meter.
@@ -112,13 +112,13 @@ export class PayloadReader {
 
   /** A time in milliseconds. */
   time(): number {
-    return exact(this.integer(8));
+    return toSafeNumber(this.integer(8));
   }
 
   /** A length. Its first byte can also announce an encoded string, which is an error here. */
   length(): number {
     // Most lengths have one or two bytes.
-    return this.#bytes[this.#at]! < 0x80 ? this.#head().length : exact(this.wideLength());
+    return this.#bytes[this.#at]! < 0x80 ? this.#head().length : toSafeNumber(this.wideLength());
   }
 
   /** A length that can have 64 bits, such as a part of an id. */
@@ -139,7 +139,7 @@ export class PayloadReader {
     if (encoding > 3) throw new PayloadError(`the string encoding ${encoding}`);
     const packedBytes = this.length();
     const bytes = this.length();
-    if (bytes > Math.min(packedBytes * maxExpansion, maxStringBytes)) throw ends();
+    if (bytes > Math.min(packedBytes * maxExpansion, maxStringBytes)) throw truncatedError();
     const packed = this.take(packedBytes);
     spend(bytes);
     return expand(packed, bytes);
@@ -161,7 +161,7 @@ export class PayloadReader {
   #skip(count: number): number {
     if (this.#at + count > this.#bytes.length) {
       this.#missingBytes = this.#at + count - this.#bytes.length;
-      throw ends();
+      throw truncatedError();
     }
     this.#at += count;
     return this.#at - count;
@@ -191,22 +191,22 @@ function expand(packed: Uint8Array, bytes: number): Uint8Array {
   let from = 0;
   let to = 0;
   const next = (): number => {
-    if (from >= packed.length) throw ends();
+    if (from >= packed.length) throw truncatedError();
     return packed[from++]!;
   };
   while (from < packed.length) {
     const control = next();
     if (control < 32) {
-      if (from + control >= packed.length || to + control >= bytes) throw ends();
+      if (from + control >= packed.length || to + control >= bytes) throw truncatedError();
       for (let count = 0; count <= control; count++) result[to++] = packed[from++]!;
       continue;
     }
     const length = (control >> 5 === 7 ? 7 + next() : control >> 5) + 2;
     const distance = ((control & 31) << 8) + next() + 1;
-    if (distance > to || to + length > bytes) throw ends();
+    if (distance > to || to + length > bytes) throw truncatedError();
     // The copy can contain bytes that it has just written.
     for (let count = 0; count < length; count++, to++) result[to] = result[to - distance]!;
   }
-  if (to !== bytes) throw ends();
+  if (to !== bytes) throw truncatedError();
   return result;
 }

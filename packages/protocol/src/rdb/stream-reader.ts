@@ -100,7 +100,7 @@ export class StreamReader {
     const groups = reader.many((): DumpedGroup => {
       const name = reader.string();
       const last = readId(reader);
-      const read = isOld ? this.#estimated(lastId, last) : knownOf(reader.wideLength());
+      const read = isOld ? this.#estimated(lastId, last) : entriesReadOf(reader.wideLength());
       return { name, lastId: last, read, ...readConsumers(reader, type, faults) };
     });
     if (new TextSet(groups.map(({ name }) => fromLatin1(name))).size < groups.length) faults.push('a group twice');
@@ -146,13 +146,13 @@ function readNode(key: Uint8Array, part: PayloadReader): readonly DumpedEntry[] 
     if (!/^-?\d{1,20}$/.test(text)) throw new PayloadError('a string instead of a number');
     return BigInt(text);
   };
-  const some = (count: bigint): Uint8Array[] => {
+  const takeElements = (count: bigint): Uint8Array[] => {
     const found: Uint8Array[] = [];
     for (let left = count; left > 0n; left--) found.push(next());
     return found;
   };
   const count = integer() + integer();
-  const names = some(integer());
+  const names = takeElements(integer());
   integer();
   const entries: DumpedEntry[] = [];
   for (let left = count; left > 0n; left--) {
@@ -160,7 +160,7 @@ function readNode(key: Uint8Array, part: PayloadReader): readonly DumpedEntry[] 
     const ms = msOf(first) + integer();
     const sequence = sequenceOf(first) + integer();
     const id = idOf(BigInt.asUintN(64, ms), BigInt.asUintN(64, sequence));
-    const fields = (flags & sameFields) === 0 ? some(2n * integer()) : names.flatMap((name) => [name, next()]);
+    const fields = (flags & sameFields) === 0 ? takeElements(2n * integer()) : names.flatMap((name) => [name, next()]);
     integer();
     if ((flags & deleted) === 0) entries.push({ id, fields });
   }
@@ -201,6 +201,6 @@ function readConsumers(
   return { pending, consumers };
 }
 
-function knownOf(read: bigint): number | undefined {
+function entriesReadOf(read: bigint): number | undefined {
   return read > Number.MAX_SAFE_INTEGER ? undefined : Number(read);
 }

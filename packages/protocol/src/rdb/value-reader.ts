@@ -41,8 +41,8 @@ export const valkeyVersion = 80;
 
 type Read = (reader: PayloadReader) => ValuePart;
 
-const once = (read: Read): ValueSteps => ({ count: 1, read });
-const aString = once((reader) => ({ value: reader.string() }));
+const singleStep = (read: Read): ValueSteps => ({ count: 1, read });
+const aString = singleStep((reader) => ({ value: reader.string() }));
 
 /** Reads a string that contains a structure of its own. */
 const inner =
@@ -68,12 +68,12 @@ const repeated: Readonly<Record<number, Read>> = {
 /** Readers for the RDB types that are decoded in a single step. */
 const whole: Readonly<Record<number, Read>> = {
   7: (reader) => ({ foreign: `a value of the module type ${skipModule(reader)}` }),
-  9: inner((part) => hashOf(paired(zipmap(part)))),
+  9: inner((part) => hashOf(pairItems(zipmap(part)))),
   10: inner((part) => listOf(ziplist(part))),
   11: inner((part) => setOf(intset(part))),
   12: inner((part) => sortedSetOf(scored(ziplist(part)))),
-  13: inner((part) => hashOf(paired(ziplist(part)))),
-  16: inner((part) => hashOf(paired(listpack(part)))),
+  13: inner((part) => hashOf(pairItems(ziplist(part)))),
+  16: inner((part) => hashOf(pairItems(listpack(part)))),
   17: inner((part) => sortedSetOf(scored(listpack(part)))),
   20: inner((part) => setOf(listpack(part))),
 };
@@ -82,13 +82,13 @@ const whole: Readonly<Record<number, Read>> = {
 export function openValue(reader: PayloadReader, type: number, context: ValueContext): ValueSteps {
   if (type === ValueType.string) return aString;
   if (repeated[type]) return { count: reader.length(), read: repeated[type] };
-  if (whole[type]) return once(whole[type]);
-  const steps = context.isValkey && type >= 22 ? ofValkey(reader, type) : ofRedis(reader, type, context);
+  if (whole[type]) return singleStep(whole[type]);
+  const steps = context.isValkey && type >= 22 ? openValkeyValue(reader, type) : openRedisValue(reader, type, context);
   if (!steps) throw new PayloadError(`values of the type ${type} are not supported, and their end is unknown`);
   return steps;
 }
 
-function ofValkey(header: PayloadReader, type: number): ValueSteps | undefined {
+function openValkeyValue(header: PayloadReader, type: number): ValueSteps | undefined {
   if (type !== 22) return undefined;
   // -1 means never.
   const timeOf = (time: bigint): number => (time === -1n ? 0 : expiryOf(time));
@@ -98,7 +98,7 @@ function ofValkey(header: PayloadReader, type: number): ValueSteps | undefined {
   };
 }
 
-function ofRedis(header: PayloadReader, type: number, { templates }: ValueContext): ValueSteps | undefined {
+function openRedisValue(header: PayloadReader, type: number, { templates }: ValueContext): ValueSteps | undefined {
   const template = (id: number): readonly Uint8Array[] => {
     const fields = templates.get(id);
     if (!fields) throw new PayloadError(`a hash with the unknown template ${id}`);
@@ -127,7 +127,7 @@ function ofRedis(header: PayloadReader, type: number, { templates }: ValueContex
     case 23:
     case 25:
       if (type === 25) header.take(8);
-      return once(inner((part) => hashOf(timed(listpack(part)))));
+      return singleStep(inner((part) => hashOf(timed(listpack(part)))));
     case 28: {
       const count = header.length();
       // The next insertion index.
@@ -143,7 +143,7 @@ function ofRedis(header: PayloadReader, type: number, { templates }: ValueContex
     case 29:
     case 30: {
       const own = type === 29 ? ownTemplate(header) : undefined;
-      return once(
+      return singleStep(
         inner((part) => {
           const [id, ...values] = listpack(part);
           const fields = own ?? template(integerOf(id));
@@ -188,7 +188,7 @@ function sortedSetOf(items: readonly Item[]): ValuePart {
   return { collection: CollectionType.sortedSet, items };
 }
 
-function paired(elements: readonly Uint8Array[]): readonly Item[] {
+function pairItems(elements: readonly Uint8Array[]): readonly Item[] {
   if (elements.length % 2 !== 0) throw new PayloadError('a field without a value');
   return Array.from({ length: elements.length / 2 }, (_, at) => item(elements[2 * at]!, elements[2 * at + 1]!));
 }
@@ -208,7 +208,7 @@ function integerOf(element: Uint8Array | undefined): number {
 }
 
 function scored(elements: readonly Uint8Array[]): readonly Item[] {
-  return paired(elements).map(({ member, value }) => item(member, undefined, scoreOf(value)));
+  return pairItems(elements).map(({ member, value }) => item(member, undefined, scoreOf(value)));
 }
 
 function scoreOf(text: Uint8Array): number {

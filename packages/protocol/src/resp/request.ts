@@ -43,7 +43,7 @@ const argumentOverheadBytes = 100;
 /** Room for more arguments is allocated when they arrive. */
 const maxAllocatedArguments = 16;
 /** Limits for a client that is not authenticated. Sufficient for AUTH and HELLO. */
-const strangerArguments = 10;
+const maxUnauthenticatedArguments = 10;
 const strangerBytes = 16_384;
 
 /** Up to this many bytes around a large argument are copied, so that their chunks can go back to the buffer pool. */
@@ -74,7 +74,7 @@ export class RespRequestReader {
   #offset = 0;
   #at = 0;
   /** Received chunks that wait until there are `#wantedBytes`. */
-  #later: Uint8Array[] = [];
+  #pendingChunks: Uint8Array[] = [];
   #laterBytes = 0;
   #wantedBytes = 0;
   /** The incomplete argument's length. If it is large, `#joined` holds it once it has fully arrived. */
@@ -120,14 +120,14 @@ export class RespRequestReader {
     if (chunk.length === 0) return;
     const left = this.#bytes.length - this.#at;
     if (left === 0 && this.#laterBytes === 0) return this.#use(chunk);
-    this.#later.push(chunk);
+    this.#pendingChunks.push(chunk);
     this.#laterBytes += chunk.length;
     if (left + this.#laterBytes < this.#wantedBytes) return;
     if (this.#wantedLength > maxEagerBytes) return this.#join(left);
     if (this.#waitsForLine && left + this.#laterBytes <= maxLineBytes && !chunk.includes(lineFeed)) return;
-    this.#use(concatBytes([this.#bytes.subarray(this.#at), ...this.#later]));
-    for (const one of this.#later) returnBuffer(one);
-    this.#later = [];
+    this.#use(concatBytes([this.#bytes.subarray(this.#at), ...this.#pendingChunks]));
+    for (const one of this.#pendingChunks) returnBuffer(one);
+    this.#pendingChunks = [];
     this.#laterBytes = 0;
   }
 
@@ -139,9 +139,9 @@ export class RespRequestReader {
       for (let i = 0; i < this.#count; i++) this.#arguments[i] = this.#arguments[i]!.slice();
       returnBuffer(this.#bytes);
     }
-    const last = this.#later.pop()!;
+    const last = this.#pendingChunks.pop()!;
     let at = left;
-    for (const chunk of this.#later) {
+    for (const chunk of this.#pendingChunks) {
       joined.set(chunk, at);
       at += chunk.length;
       returnBuffer(chunk);
@@ -150,7 +150,7 @@ export class RespRequestReader {
     joined.set(last.subarray(0, usedBytes), at);
     this.#joined = new Uint8Array(joined.buffer, joined.length - 2 - this.#wantedLength, this.#wantedLength);
     tie(this.#joined, joined);
-    this.#later = [];
+    this.#pendingChunks = [];
     this.#laterBytes = 0;
     const isKept = last.length - usedBytes > maxCopiedBytes;
     this.#use(isKept ? last.subarray(usedBytes) : new Uint8Array(last.subarray(usedBytes)));
@@ -185,7 +185,8 @@ export class RespRequestReader {
       const count = this.#number('too big mbulk count string', 'invalid multibulk length');
       if (count === undefined) return undefined;
       if (count > maxArguments) throw new RespProtocolError('invalid multibulk length');
-      if (this.isStranger && count > strangerArguments) throw new RespProtocolError('unauthenticated multibulk length');
+      if (this.isStranger && count > maxUnauthenticatedArguments)
+        throw new RespProtocolError('unauthenticated multibulk length');
       if (count <= 0) continue;
       this.#missing = count;
       this.#hasTooManyArguments = count > (this.#limits.maxArguments ?? maxArguments);
@@ -254,23 +255,23 @@ export class RespRequestReader {
 
   /** Skips an oversized argument and returns an empty placeholder. */
   #skip(length: number): Uint8Array {
-    const here = Math.min(length + 2, this.#bytes.length - this.#at);
-    this.#at += here;
-    this.#skipsBytes = length + 2 - here;
+    const available = Math.min(length + 2, this.#bytes.length - this.#at);
+    this.#at += available;
+    this.#skipsBytes = length + 2 - available;
     this.#skippedBytes = Math.max(this.#skippedBytes, length);
     return new Uint8Array();
   }
 
   /** Reads the number after `*` or `$`. Undefined while its line is incomplete; then nothing is consumed. */
-  #number(tooLong: string, wrong: string): number | undefined {
+  #number(tooLongMessage: string, invalidMessage: string): number | undefined {
     const end = lineEndIn(this.#bytes, this.#at + 1);
     if (end === -1 || end + 1 >= this.#bytes.length) {
-      if (this.#bytes.length - this.#at > maxLineBytes) throw new RespProtocolError(tooLong);
+      if (this.#bytes.length - this.#at > maxLineBytes) throw new RespProtocolError(tooLongMessage);
       this.#waitsForLine = true;
       return undefined;
     }
     const value = toNumber(this.#bytes, this.#at + 1, end);
-    if (value === undefined) throw new RespProtocolError(wrong);
+    if (value === undefined) throw new RespProtocolError(invalidMessage);
     this.#at = end + 2;
     return value;
   }

@@ -48,7 +48,7 @@ export class RaftLog {
 
   get lastTerm(): number {
     const term = this.term(this.lastIndex);
-    return term ?? broken(`the log does not know the term of its last index ${this.lastIndex}`);
+    return term ?? invariantViolated(`the log does not know the term of its last index ${this.lastIndex}`);
   }
 
   /** Term at `index`, from `firstIndex - 1` to `lastIndex`. Undefined for other indexes. */
@@ -74,7 +74,7 @@ export class RaftLog {
     if (entries.length === 0) return;
     const first = entries[0]!.index;
     if (first <= this.committed)
-      broken(`entry ${first} would replace a committed one (committed to ${this.committed})`);
+      invariantViolated(`entry ${first} would replace a committed one (committed to ${this.committed})`);
     this.unstable.replaceFrom(entries);
   }
 
@@ -90,7 +90,7 @@ export class RaftLog {
     if (fresh < entries.length) {
       const index = entries[fresh]!.index;
       if (index <= this.committed)
-        broken(`entry ${index} conflicts with a committed one (committed to ${this.committed})`);
+        invariantViolated(`entry ${index} conflicts with a committed one (committed to ${this.committed})`);
       this.unstable.replaceFrom(fresh === 0 ? entries : entries.slice(fresh));
     }
     this.commitTo(Math.min(commit, lastNew));
@@ -115,7 +115,7 @@ export class RaftLog {
     if (index <= this.committed) return;
     const last = this.lastIndex;
     if (index > last)
-      broken(`commit ${index} is past the log's end ${last}: was the log truncated, corrupted or lost?`);
+      invariantViolated(`commit ${index} is past the log's end ${last}: was the log truncated, corrupted or lost?`);
     this.committed = index;
   }
 
@@ -138,7 +138,7 @@ export class RaftLog {
   /** Entries with `lo <= index < hi`, with at most `maxBytes`, but at least one. Undefined if `lo` is compacted. */
   slice(lo: number, hi: number, maxBytes: number): readonly Entry[] | undefined {
     if (lo > hi || hi > this.lastIndex + 1)
-      broken(`entries ${lo} to ${hi} are out of range; the log ends at ${this.lastIndex}`);
+      invariantViolated(`entries ${lo} to ${hi} are out of range; the log ends at ${this.lastIndex}`);
     if (lo < this.firstIndex) return undefined;
     if (lo === hi) return noEntries;
     const offset = this.unstable.offset;
@@ -177,13 +177,14 @@ export class RaftLog {
       this.#maxAppliable(allowUnstable) + 1,
       this.#maxApplyingBytes - this.#applyingBytes,
     );
-    if (entries === undefined) broken(`committed entries from index ${this.applying + 1} were compacted before they were applied`);
+    if (entries === undefined)
+      invariantViolated(`committed entries from index ${this.applying + 1} were compacted before they were applied`);
     return entries;
   }
 
   /** Marks the entries up to `index`, with `bytes` bytes, as being applied. */
   acceptApplying(index: number, bytes: number, allowUnstable: boolean): void {
-    if (index > this.committed) broken(`entry ${index} is applied but only ${this.committed} is committed`);
+    if (index > this.committed) invariantViolated(`entry ${index} is applied but only ${this.committed} is committed`);
     this.applying = index;
     this.#applyingBytes += bytes;
     // If entries were left out because of the limit, the next one would exceed it.
@@ -192,7 +193,7 @@ export class RaftLog {
 
   appliedTo(index: number, bytes: number): void {
     if (index < this.applied || index > this.committed)
-      broken(`applied ${index} is not between ${this.applied} and the commit index ${this.committed}`);
+      invariantViolated(`applied ${index} is not between ${this.applied} and the commit index ${this.committed}`);
     this.applied = index;
     this.applying = Math.max(this.applying, index);
     this.#applyingBytes = Math.max(0, this.#applyingBytes - bytes);
@@ -246,6 +247,6 @@ export class RaftLog {
  * Reports a violated invariant. Unlike with `assert`, the message is built only on failure, which matters on the write
  * path.
  */
-function broken(what: string): never {
+function invariantViolated(what: string): never {
   throw new AssertionError(what);
 }

@@ -108,9 +108,7 @@ export function resolveOptions(options: RawNodeOptions): ResolvedOptions {
   if (resolved.readOnly !== 'safe' && resolved.readOnly !== 'lease')
     throw new TypeError(`readOnly must be 'safe' or 'lease', got ${String(resolved.readOnly)}`);
   if (resolved.readOnly === 'lease' && !resolved.checkQuorum)
-    throw new TypeError(
-      "readOnly 'lease' requires checkQuorum; without it, a deposed leader could serve stale reads",
-    );
+    throw new TypeError("readOnly 'lease' requires checkQuorum; without it, a deposed leader could serve stale reads");
   return resolved;
 }
 

@@ -56,7 +56,7 @@ export function isUsable({ leader, term, role, tracker, id }: RaftState, message
 }
 
 /** Records on the leader that a learner has acknowledged entries from its source. */
-export function foundSource(state: RaftState, id: NodeId): void {
+export function recordSourceProgress(state: RaftState, id: NodeId): void {
   const member = state.tracker.get(id);
   if (state.role !== Role.leader || !member?.isLearner || member.state !== ProgressState.replicate) return;
   if (!member.hasSource) member.idleHeartbeats = 0;

@@ -19,7 +19,7 @@ export function isWellFormed(message: Message, id: NodeId): boolean {
   if (message.term > maxTerm) return false;
   switch (type) {
     case MessageType.append:
-      return followOn(entries, message.index, message.logTerm, message.term);
+      return areContiguous(entries, message.index, message.logTerm, message.term);
     case MessageType.propose:
       return entries.length > 0;
     case MessageType.vote:
@@ -53,7 +53,7 @@ function mayBeOwn(type: MessageType): boolean {
 /**
  * Whether the entries follow (`index`, `term`) without a gap, and their terms do not decrease or exceed the leader's.
  */
-function followOn(entries: readonly Entry[], index: number, term: number, leaderTerm: number): boolean {
+function areContiguous(entries: readonly Entry[], index: number, term: number, leaderTerm: number): boolean {
   let last = term;
   for (let i = 0; i < entries.length; i++) {
     const entry = entries[i]!;

@@ -5,7 +5,7 @@ import { TextMap } from '#test/cluster.js';
 import { allOf, entriesOf, metadataOf, writeState } from '#test/storage.js';
 import { restoreState } from '../startup.js';
 import { DiskStorage, type DiskStorageOptions } from './disk-storage.js';
-import { readSmallFile, replaceFile, syncFolders } from './durable-file.js';
+import { readSmallFile, replaceFile, syncDirectories } from './durable-file.js';
 import { NewestSegment } from './newest-segment.js';
 import { SimulatedDisk } from './simulated-disk.js';
 import { snapshotName } from './snapshot-file.js';
@@ -94,7 +94,7 @@ test('a snapshot with a missing chunk is rejected, although all its checksums ar
 test('a failed sync of a directory is an error, except for a parent that does not allow it', async () => {
   const sync = (failing: string, code: string): Promise<void> => {
     const syncDirectory = async (path: string) => (path === failing ? failWith(code) : undefined);
-    return syncFolders({ ...new SimulatedDisk().mount(), syncDirectory }, '/data/log');
+    return syncDirectories({ ...new SimulatedDisk().mount(), syncDirectory }, '/data/log');
   };
   await sync('/data', 'EACCES');
   await assert.rejects(sync('/data', 'EIO'), { code: 'io' });

@@ -4,7 +4,7 @@ import { link, open, unlink } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { inheritOwnership } from '@dcache/base/data-directory';
 import { RaftError } from '../errors.js';
-import { fileOf, type LockMark, lossOf } from './lock-mark.js';
+import { fileOf, type LockMark, lockLoss } from './lock-mark.js';
 import { isAlive, type Owner, ownerWith, readOwner } from './lock-owner.js';
 import { listenIn, removeSocket } from './lock-socket.js';
 
@@ -85,7 +85,7 @@ function hold(
   marks.set(key, mark);
   let releasing: Promise<void> | undefined;
   const check = async (): Promise<void> => {
-    const loss = await lossOf(mark);
+    const loss = await lockLoss(mark);
     if (releasing) return;
     if (loss) onLost(new RaftError('foreign', loss));
     else timer.refresh();
@@ -94,7 +94,7 @@ function hold(
   const release = async (): Promise<void> => {
     clearTimeout(timer);
     if (marks.get(key) === mark) marks.delete(key);
-    const loss = await lossOf(mark);
+    const loss = await lockLoss(mark);
     closeSync(fd);
     // While the socket listens, no other process of this machine replaces the file.
     if (!loss) await unlink(path).catch(() => {});

@@ -10,7 +10,7 @@ import {
   type SnapshotFile,
   type StoredSnapshot,
 } from '../log/storage.js';
-import { syncFolders } from './durable-file.js';
+import { syncDirectories } from './durable-file.js';
 import { type FileSystem, nodeFileSystem } from './file-system.js';
 import { claimDirectory, foreignCluster, type Identity, writeIdentity } from './identity.js';
 import { readRecords } from './log-record.js';
@@ -126,7 +126,7 @@ export class DiskStorage implements LogStorage {
     });
     const segments = new SegmentStore({ fileSystem, directory, segmentBytes, random, clock, logger });
     try {
-      await syncFolders(fileSystem, directory);
+      await syncDirectories(fileSystem, directory);
       const wanted = { nodeId: options.nodeId, clusterId: options.clusterId };
       const identity = await claimDirectory(fileSystem, directory, wanted, random);
       storage = new DiskStorage({ ...options, fileSystem }, identity, segments, unlock);

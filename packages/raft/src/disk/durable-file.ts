@@ -1,5 +1,5 @@
 import { dirname } from 'node:path';
-import { RaftError, wordsOf } from '../errors.js';
+import { messageOf, RaftError } from '../errors.js';
 import type { DiskFile, FileSystem } from './file-system.js';
 
 // After a restart, data may be readable but only in the page cache: the previous process may have ended between a write
@@ -15,21 +15,21 @@ const withoutSync = new Set(['EACCES', 'EPERM', 'ENOENT', 'EINVAL', 'ENOTSUP', '
  * Makes the names in `directory` durable, and also its own name and those of its parents. It is unknown which of them
  * an earlier process created, so this continues up to the root. Directories that this user cannot open are skipped.
  */
-export async function syncFolders(fileSystem: FileSystem, directory: string): Promise<void> {
-  await naming(directory, () => fileSystem.syncDirectory(directory));
-  for (let folder = directory; dirname(folder) !== folder; ) {
-    folder = dirname(folder);
+export async function syncDirectories(fileSystem: FileSystem, directory: string): Promise<void> {
+  await withPathInError(directory, () => fileSystem.syncDirectory(directory));
+  for (let ancestor = directory; dirname(ancestor) !== ancestor; ) {
+    ancestor = dirname(ancestor);
     try {
-      await fileSystem.syncDirectory(folder);
+      await fileSystem.syncDirectory(ancestor);
     } catch (error) {
-      if (!withoutSync.has((error as { code?: string }).code ?? '')) throw cannotSync(folder, error);
+      if (!withoutSync.has((error as { code?: string }).code ?? '')) throw cannotSync(ancestor, error);
     }
   }
 }
 
 /** Syncs an open file. An error contains its path. */
 export function syncFile(file: DiskFile, path: string): Promise<void> {
-  return naming(path, () => file.sync());
+  return withPathInError(path, () => file.sync());
 }
 
 /** Reads a small file of `directory` and makes it durable. Undefined if it does not exist. */
@@ -68,10 +68,10 @@ export async function replaceFile(
     await file.close();
   }
   await fileSystem.rename(temporary, `${directory}/${name}`);
-  await naming(directory, () => fileSystem.syncDirectory(directory));
+  await withPathInError(directory, () => fileSystem.syncDirectory(directory));
 }
 
-async function naming(path: string, sync: () => Promise<void>): Promise<void> {
+async function withPathInError(path: string, sync: () => Promise<void>): Promise<void> {
   try {
     await sync();
   } catch (cause) {
@@ -83,5 +83,5 @@ function cannotSync(path: string, cause: unknown): unknown {
   const { code } = cause as { code?: string };
   // Callers check for a full disk by this code.
   if (code === 'ENOSPC' || code === 'EDQUOT') return cause;
-  return new RaftError('io', `failed to sync ${path}: ${wordsOf(cause)}`, { cause });
+  return new RaftError('io', `failed to sync ${path}: ${messageOf(cause)}`, { cause });
 }

@@ -8,7 +8,7 @@ import { syncFile } from '@dcache/base/sync-file';
 import { RaftError } from '../errors.js';
 import { lockDirectory, markOf } from './directory-lock.js';
 import { FileReserve } from './file-reserve.js';
-import { type LockMark, lossOf } from './lock-mark.js';
+import { type LockMark, lockLoss } from './lock-mark.js';
 import { checkOwned, writeAll, writeInWorker } from './write-worker.js';
 
 /**
@@ -118,11 +118,11 @@ export const nodeFileSystem: FileSystem = {
   },
   async rename(from, to) {
     await checkLock(to);
-    await whenUnused(() => rename(from, to));
+    await retryWhileInUse(() => rename(from, to));
   },
   async remove(path) {
     await checkLock(path);
-    await whenUnused(() => unlink(path));
+    await retryWhileInUse(() => unlink(path));
   },
   async syncDirectory(path) {
     try {
@@ -135,7 +135,7 @@ export const nodeFileSystem: FileSystem = {
   lock: lockDirectory,
 };
 
-async function whenUnused(change: () => Promise<void>): Promise<void> {
+async function retryWhileInUse(change: () => Promise<void>): Promise<void> {
   for (const pauseMs of inUsePausesMs) {
     try {
       return await change();
@@ -153,7 +153,7 @@ async function whenUnused(change: () => Promise<void>): Promise<void> {
  */
 async function checkLock(path: string): Promise<void> {
   const mark = markOf(dirname(path));
-  const loss = mark && (await lossOf(mark));
+  const loss = mark && (await lockLoss(mark));
   if (loss) throw new RaftError('foreign', loss);
 }
 

@@ -21,11 +21,11 @@ export function fileOf({ dev, ino }: BigIntStats): string {
  * Returns why the lock was lost, or undefined if it is still held. Opens the file, because only that bypasses a network
  * file system's cache.
  */
-export function lossNow(mark: LockMark): string | undefined {
+export function lockLossSync(mark: LockMark): string | undefined {
   try {
     const fd = openSync(mark.path, 'r');
     try {
-      return lossBy(mark, fstatSync(fd, { bigint: true }));
+      return lockLossFromStats(mark, fstatSync(fd, { bigint: true }));
     } finally {
       closeSync(fd);
     }
@@ -34,17 +34,17 @@ export function lossNow(mark: LockMark): string | undefined {
   }
 }
 
-/** Like `lossNow`, for a thread that must not wait for the disk. */
-export async function lossOf(mark: LockMark): Promise<string | undefined> {
+/** Like `lockLossSync`, for a thread that must not wait for the disk. */
+export async function lockLoss(mark: LockMark): Promise<string | undefined> {
   try {
     const file = await open(mark.path, 'r');
-    return lossBy(mark, await file.stat({ bigint: true }).finally(() => file.close()));
+    return lockLossFromStats(mark, await file.stat({ bigint: true }).finally(() => file.close()));
   } catch (error) {
     return lossByError(mark, error);
   }
 }
 
-function lossBy({ path, file }: LockMark, found: BigIntStats): string | undefined {
+function lockLossFromStats({ path, file }: LockMark, found: BigIntStats): string | undefined {
   if (fileOf(found) === file) return undefined;
   return `this process no longer holds the lock ${path}: the directory was replaced, or another process took it over; give each node its own directory, and restart this node`;
 }

@@ -18,7 +18,7 @@ const maxAddressBytes = 103;
  * Errors that prove that no process is listening. Others, such as a full backlog or a permission error, are
  * inconclusive.
  */
-const nobody = new Set(['ENOENT', 'ECONNREFUSED', 'ENOTSOCK']);
+const noListenerCodes = new Set(['ENOENT', 'ECONNREFUSED', 'ENOTSOCK']);
 
 const nameOf = (token: string): string => `lock.${token}.sock`;
 
@@ -52,7 +52,7 @@ export async function isListening(directory: string, token: string): Promise<boo
     await once(socket, 'connect');
     return true;
   } catch (error) {
-    return !nobody.has((error as NodeJS.ErrnoException).code ?? '');
+    return !noListenerCodes.has((error as NodeJS.ErrnoException).code ?? '');
   } finally {
     socket.destroy();
     await address.release();
@@ -80,7 +80,7 @@ async function addressOf(directory: string, token: string): Promise<Address> {
     return { path: `/proc/self/fd/${fd}/${name}`, release: () => closeSync(fd) };
   }
   // Use /tmp, because the per-user temporary directory on macOS also has a long path.
-  const folder = await mkdtemp('/tmp/dcache-');
-  await symlink(resolve(directory), `${folder}/to`);
-  return { path: `${folder}/to/${name}`, release: () => rm(folder, { recursive: true, force: true }) };
+  const temporary = await mkdtemp('/tmp/dcache-');
+  await symlink(resolve(directory), `${temporary}/to`);
+  return { path: `${temporary}/to/${name}`, release: () => rm(temporary, { recursive: true, force: true }) };
 }

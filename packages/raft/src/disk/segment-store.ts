@@ -72,7 +72,7 @@ export class SegmentStore {
   #spare: Promise<Spare> | undefined;
   #spareCount = 0;
   /** Whether a write can wait for space. False before the log is open, and while it closes. */
-  #maySpaceBeAwaited = false;
+  #mayWaitForSpace = false;
   /** Wakes the writes that wait for space. */
   readonly #waiting: Set<() => void> = new Set();
   /** Number of writes that failed on a full disk and have not succeeded yet. */
@@ -145,7 +145,7 @@ export class SegmentStore {
     if (oldest && oldest.sequence > 1 && !oldest.hasFrame) throw this.#missing(oldest.sequence - 1);
     if (this.current === undefined) await this.roll(0);
     else await this.#newest.advance(this.current.sequence);
-    this.#maySpaceBeAwaited = true;
+    this.#mayWaitForSpace = true;
     this.#prepareSpare();
   }
 
@@ -180,9 +180,9 @@ export class SegmentStore {
     const position = this.#position;
     const frame = encodeCommitFrame(payload, this.#number, segment.salt, position, isDeferred ? this.#unsynced + 1 : 0);
     const complete = (): PayloadPlace => this.#advance(segment, frame.length, maxIndex, isDeferred);
-    if (!isDeferred) return this.#whenSpace(() => segment.file.writeDurably(frame, position)).then(complete);
+    if (!isDeferred) return this.#retryUntilSpace(() => segment.file.writeDurably(frame, position)).then(complete);
     if (segment.file.tryWrite(frame, position)) return complete();
-    return this.#whenSpace(() => segment.file.writeUnsynced(frame, position)).then(complete);
+    return this.#retryUntilSpace(() => segment.file.writeUnsynced(frame, position)).then(complete);
   }
 
   #advance(segment: Segment, bytes: number, maxIndex: number, isDeferred: boolean): PayloadPlace {
@@ -224,7 +224,7 @@ export class SegmentStore {
     this.#position = segmentHeaderBytes;
     this.#number = 1;
     await this.#newest.advance(sequence);
-    if (this.#maySpaceBeAwaited) this.#prepareSpare();
+    if (this.#mayWaitForSpace) this.#prepareSpare();
   }
 
   /** Removes the oldest segments, if they contain no entries above `index`. */
@@ -253,7 +253,7 @@ export class SegmentStore {
 
   /** From now on, a full disk is an error, and writes do not wait for space. */
   stopWaiting(): void {
-    this.#maySpaceBeAwaited = false;
+    this.#mayWaitForSpace = false;
     for (const wake of this.#waiting) wake();
   }
 
@@ -291,7 +291,10 @@ export class SegmentStore {
       this.#position = end.position;
       this.#number = end.number;
       if (end.tornBytes > 0) {
-        this.#options.logger.warn({ path, offset: end.position, bytes: end.tornBytes }, 'truncated a torn frame at the end of the log');
+        this.#options.logger.warn(
+          { path, offset: end.position, bytes: end.tornBytes },
+          'truncated a torn frame at the end of the log',
+        );
         bytes.fill(0, end.position, end.position + end.tornBytes);
       }
       // After a failed sync, the page cache contains data that is not on disk, but is marked as written. A second sync
@@ -319,7 +322,7 @@ export class SegmentStore {
     const path = `${directory}/spare-${++this.#spareCount}.tmp`;
     const salt = random.below(2 ** 32);
     const header = encodeSegmentHeader({ sequence: this.#nextSequence, salt, size });
-    return this.#whenSpace(async () => {
+    return this.#retryUntilSpace(async () => {
       const file = await fileSystem.open(path, 'create');
       try {
         for (let at = 0; at < size; at += zeros.length) await file.write(zeros.subarray(0, size - at), at);
@@ -335,7 +338,7 @@ export class SegmentStore {
   }
 
   /** Repeats `write` while it fails because the disk is full or the process has too many open files. */
-  async #whenSpace<T>(write: () => Promise<T>): Promise<T> {
+  async #retryUntilSpace<T>(write: () => Promise<T>): Promise<T> {
     const { logger, directory } = this.#options;
     let isStarved = false;
     try {
@@ -347,7 +350,7 @@ export class SegmentStore {
         } catch (error) {
           const { code } = error as { code?: string };
           const isShort = isShortOfFiles(error);
-          if ((code !== 'ENOSPC' && code !== 'EDQUOT' && !isShort) || !this.#maySpaceBeAwaited) throw error;
+          if ((code !== 'ENOSPC' && code !== 'EDQUOT' && !isShort) || !this.#mayWaitForSpace) throw error;
           if (this.#starved === 0)
             logger.error({ directory }, isShort ? 'no more files can be opened for the log' : 'the disk is full');
           if (!isStarved) this.#starved++;

@@ -74,7 +74,10 @@ export function encodeSegmentHeader(header: SegmentHeader): Uint8Array {
  */
 export function decodeSegmentHeader(bytes: Uint8Array, path: string): SegmentHeader {
   if (bytes.length < segmentHeaderBytes)
-    throw new RaftError('corrupt', `${path} is ${bytes.length} bytes; a segment must be at least ${segmentHeaderBytes} bytes`);
+    throw new RaftError(
+      'corrupt',
+      `${path} is ${bytes.length} bytes; a segment must be at least ${segmentHeaderBytes} bytes`,
+    );
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   if (!magic.every((byte, at) => bytes[at] === byte))
     throw new RaftError('corrupt', `${path} at offset 0: not a log segment`);

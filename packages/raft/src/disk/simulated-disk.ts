@@ -30,7 +30,7 @@ export class SimulatedDisk {
   syncs = 0;
 
   readonly #random: Random;
-  readonly #folders = new Map<string, Directory>();
+  readonly #directories = new Map<string, Directory>();
   #generation = 0;
   #failSyncs = 0;
   #held: (() => void)[] = [];
@@ -59,9 +59,9 @@ export class SimulatedDisk {
   }
 
   makeDirectory(path: string): void {
-    if (this.#folders.has(path) || isTop(path)) return;
+    if (this.#directories.has(path) || isTop(path)) return;
     this.makeDirectory(dirname(path));
-    this.#folders.set(path, {
+    this.#directories.set(path, {
       names: new Map(),
       durable: new Map(),
       changes: [],
@@ -71,80 +71,81 @@ export class SimulatedDisk {
   }
 
   list(path: string): string[] {
-    return [...this.#folder(path).names.keys()];
+    return [...this.#directoryAt(path).names.keys()];
   }
 
   open(path: string, mode: 'create' | 'read' | 'write'): DiskFile {
-    const [folder, name] = this.#split(path);
-    let inode = folder.names.get(name);
+    const [directory, name] = this.#split(path);
+    let inode = directory.names.get(name);
     if (mode === 'create') {
       if (inode !== undefined) throw systemError('EEXIST', path);
       inode = { bytes: new Uint8Array(0), durable: new Uint8Array(0), dirty: new Set() };
-      this.#change(folder, name, inode);
+      this.#change(directory, name, inode);
     }
     if (inode === undefined) throw systemError('ENOENT', path);
     return new SimulatedFile(this, inode, path);
   }
 
   rename(from: string, to: string): void {
-    const [folder, oldName] = this.#split(from);
+    const [directory, oldName] = this.#split(from);
     const [target, newName] = this.#split(to);
-    assert(folder === target, 'a rename must stay in the same directory');
-    const inode = folder.names.get(oldName);
+    assert(directory === target, 'a rename must stay in the same directory');
+    const inode = directory.names.get(oldName);
     if (inode === undefined) throw systemError('ENOENT', from);
-    folder.names.delete(oldName);
-    folder.names.set(newName, inode);
-    folder.changes.push((names) => {
+    directory.names.delete(oldName);
+    directory.names.set(newName, inode);
+    directory.changes.push((names) => {
       names.delete(oldName);
       names.set(newName, inode);
     });
   }
 
   remove(path: string): void {
-    const [folder, name] = this.#split(path);
-    if (!folder.names.has(name)) throw systemError('ENOENT', path);
-    this.#change(folder, name, undefined);
+    const [directory, name] = this.#split(path);
+    if (!directory.names.has(name)) throw systemError('ENOENT', path);
+    this.#change(directory, name, undefined);
   }
 
   syncDirectory(path: string): void {
-    for (const [below, folder] of this.#folders) if (dirname(below) === path) folder.isNamed = true;
+    for (const [below, directory] of this.#directories) if (dirname(below) === path) directory.isNamed = true;
     if (isTop(path)) return;
-    const folder = this.#folder(path);
-    folder.durable = new Map(folder.names);
-    folder.changes = [];
+    const directory = this.#directoryAt(path);
+    directory.durable = new Map(directory.names);
+    directory.changes = [];
   }
 
   lock(path: string): () => Promise<void> {
-    const folder = this.#folder(path);
+    const directory = this.#directoryAt(path);
     const generation = this.#generation;
-    if (folder.lockedIn === generation) throw new RaftError('foreign', `${path} is locked`);
-    folder.lockedIn = generation;
+    if (directory.lockedIn === generation) throw new RaftError('foreign', `${path} is locked`);
+    directory.lockedIn = generation;
     return async () => {
-      if (folder.lockedIn === generation) folder.lockedIn = undefined;
+      if (directory.lockedIn === generation) directory.lockedIn = undefined;
     };
   }
 
   /** Bytes of all files. */
   get usedBytes(): number {
     let used = 0;
-    for (const folder of this.#folders.values()) for (const inode of folder.names.values()) used += inode.bytes.length;
+    for (const directory of this.#directories.values())
+      for (const inode of directory.names.values()) used += inode.bytes.length;
     return used;
   }
 
   /** Simulates a power failure, and ends the processes. See above. */
   crash(): void {
     this.endProcess();
-    for (const [path, { isNamed }] of [...this.#folders]) {
+    for (const [path, { isNamed }] of [...this.#directories]) {
       if (isNamed || this.#random.below(2) === 0) continue;
-      for (const below of [...this.#folders.keys()])
-        if (below === path || below.startsWith(`${path}/`)) this.#folders.delete(below);
+      for (const below of [...this.#directories.keys()])
+        if (below === path || below.startsWith(`${path}/`)) this.#directories.delete(below);
     }
-    for (const folder of this.#folders.values()) {
-      for (const change of folder.changes.slice(0, this.#random.below(folder.changes.length + 1)))
-        change(folder.durable);
-      folder.changes = [];
-      folder.names = new Map(folder.durable);
-      for (const inode of folder.names.values()) this.#tear(inode);
+    for (const directory of this.#directories.values()) {
+      for (const change of directory.changes.slice(0, this.#random.below(directory.changes.length + 1)))
+        change(directory.durable);
+      directory.changes = [];
+      directory.names = new Map(directory.durable);
+      for (const inode of directory.names.values()) this.#tear(inode);
     }
   }
 
@@ -250,31 +251,31 @@ export class SimulatedDisk {
     inode.dirty = new Set();
   }
 
-  #change(folder: Directory, name: string, inode: Inode | undefined): void {
+  #change(directory: Directory, name: string, inode: Inode | undefined): void {
     const change = (names: Map<string, Inode>): void => {
       if (inode === undefined) names.delete(name);
       else names.set(name, inode);
     };
-    change(folder.names);
-    folder.changes.push(change);
+    change(directory.names);
+    directory.changes.push(change);
   }
 
   #inode(path: string): Inode {
-    const [folder, name] = this.#split(path);
-    const inode = folder.names.get(name);
+    const [directory, name] = this.#split(path);
+    const inode = directory.names.get(name);
     if (inode === undefined) throw systemError('ENOENT', path);
     return inode;
   }
 
   #split(path: string): [Directory, string] {
     const cut = path.lastIndexOf('/');
-    return [this.#folder(path.slice(0, cut)), path.slice(cut + 1)];
+    return [this.#directoryAt(path.slice(0, cut)), path.slice(cut + 1)];
   }
 
-  #folder(path: string): Directory {
-    const folder = this.#folders.get(path);
-    if (folder === undefined) throw systemError('ENOENT', path);
-    return folder;
+  #directoryAt(path: string): Directory {
+    const directory = this.#directories.get(path);
+    if (directory === undefined) throw systemError('ENOENT', path);
+    return directory;
   }
 }
 

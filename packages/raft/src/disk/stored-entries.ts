@@ -140,7 +140,8 @@ export class StoredEntries {
 
   #replayEntry(entry: Entry, where: string): void {
     const { index, term } = entry;
-    if (index > this.lastIndex + 1) throw new RaftError('corrupt', `${where}: unexpected entry ${index} after entry ${this.lastIndex}`);
+    if (index > this.lastIndex + 1)
+      throw new RaftError('corrupt', `${where}: unexpected entry ${index} after entry ${this.lastIndex}`);
     if (index < this.firstIndex) {
       // The entry replaced entries in segments that were removed. The entries before it are not needed.
       this.reset(index, term);

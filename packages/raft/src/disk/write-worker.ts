@@ -1,6 +1,6 @@
 import { fdatasyncSync, fstatSync, readlinkSync, writeSync } from 'node:fs';
 import { Worker, workerData } from 'node:worker_threads';
-import { type LockMark, lossNow } from './lock-mark.js';
+import { type LockMark, lockLossSync } from './lock-mark.js';
 
 /**
  * A separate thread for writes on which responses depend. Node's own pool has only four threads, for DNS lookups, key
@@ -105,12 +105,12 @@ let isWorking = false;
 export function writeInWorker(fd: number, bytes: Uint8Array, position: number, options: WriteOptions): Promise<void> {
   return new Promise((resolve, reject) => {
     queue.push({ fd, bytes, position, options, resolve, reject });
-    if (!isWorking) void workOff();
+    if (!isWorking) void drainQueue();
   });
 }
 
 /** Runs the queued writes in order. Never rejects. */
-async function workOff(): Promise<void> {
+async function drainQueue(): Promise<void> {
   isWorking = true;
   let used: Writer | undefined;
   for (let queued = queue.shift(); queued !== undefined; queued = queue.shift()) {
@@ -216,9 +216,9 @@ function serve(mailbox: Mailbox): never {
   let mark: LockMark | undefined;
   for (let seen = 0; ; ) {
     Atomics.wait(fields, Field.asked, seen);
-    const asked = Atomics.load(fields, Field.asked);
-    if (asked === seen) continue;
-    seen = asked;
+    const requested = Atomics.load(fields, Field.asked);
+    if (requested === seen) continue;
+    seen = requested;
     if (fields[Field.lockLength] !== sameLock) mark = readMark(mailbox);
     Atomics.store(fields, Field.outcome, work(mailbox, mark));
     Atomics.store(fields, Field.done, seen);
@@ -263,7 +263,7 @@ export function writeAll(fd: number, bytes: Uint8Array, position: number): void 
 /** Throws if the lock is lost, or the file is deleted. */
 export function checkOwned(fd: number, lock: LockMark | undefined): void {
   if (!lock) return;
-  const loss = lossNow(lock);
+  const loss = lockLossSync(lock);
   if (loss) throw new Error(loss);
   if (mayBeDeleted(fd) && fstatSync(fd).nlink === 0)
     throw new Error('the file was deleted or replaced; restore the directory, and restart the node');

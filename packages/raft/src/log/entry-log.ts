@@ -35,7 +35,8 @@ export class EntryLog extends LogWindow<Entry | ArchivedEntry | undefined> {
   /** See `LogReader.entries`. */
   slice(lo: number, hi: number, maxBytes: number): readonly Entry[] | undefined {
     if (lo < this.firstIndex) return undefined;
-    if (hi > this.lastIndex + 1) assert(false, `requested entries up to ${hi}, but the last index is ${this.lastIndex}`);
+    if (hi > this.lastIndex + 1)
+      assert(false, `requested entries up to ${hi}, but the last index is ${this.lastIndex}`);
     const entries: Entry[] = [];
     let bytes = 0;
     for (let index = lo; index < hi; index++) {

@@ -1,7 +1,7 @@
 import type { Clock } from '@dcache/base';
 import { asConfChangeV2, type ConfChangeV2, decodeConfChange } from '../core/conf-change.js';
 import { type ConfState, type Entry, EntryType, type Message, type SnapshotMetadata } from '../core/message.js';
-import { RaftError, wordsOf } from '../errors.js';
+import { messageOf, RaftError } from '../errors.js';
 import { emptyConfState } from '../log/storage.js';
 import type { StateMachine } from '../state-machine.js';
 import { largeEntryBytes } from './busy.js';
@@ -151,7 +151,7 @@ export class Applier<Reply> {
     try {
       return this.#options.stateMachine.apply({ index, term, data });
     } catch (cause) {
-      throw new RaftError('state-machine', `applying entry ${index} threw: ${wordsOf(cause)}`, { cause });
+      throw new RaftError('state-machine', `applying entry ${index} threw: ${messageOf(cause)}`, { cause });
     }
   }
 
@@ -162,7 +162,7 @@ export class Applier<Reply> {
     try {
       this.#options.stateMachine.applyMembership(changeV2, confState, entry.index);
     } catch (cause) {
-      throw new RaftError('state-machine', `applying membership entry ${entry.index} threw: ${wordsOf(cause)}`, {
+      throw new RaftError('state-machine', `applying membership entry ${entry.index} threw: ${messageOf(cause)}`, {
         cause,
       });
     }

@@ -96,7 +96,7 @@ export class Outbox {
     this.#postRepeated(false);
     for (const [to, messages] of this.#messages) {
       if (messages.length === 0) continue;
-      if (this.#mayLearnLater(to, messages)) {
+      if (this.#mayDelayForLearner(to, messages)) {
         this.#delayLearners();
         continue;
       }
@@ -170,7 +170,7 @@ export class Outbox {
    * Whether these messages can wait for `learnerDelayMs`. Every other message, such as the response to a learner's
    * read, is sent immediately, together with the entries that it needs.
    */
-  #mayLearnLater(to: NodeId, messages: readonly Message[]): boolean {
+  #mayDelayForLearner(to: NodeId, messages: readonly Message[]): boolean {
     if (this.#areLearnersDue || this.hasCommittedChange || !this.#options.isFollowingLearner(to)) return false;
     if (messages.length >= learnerMessages || entriesSize(messages.at(-1)!.entries) >= learnerBytes) return false;
     return messages.every(({ type }) => type === MessageType.append);

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { countedTicks, overduePart, quietTicks } from './pace.js';
+import { countedTicks, overdueFraction, quietTicks } from './pace.js';
 
 const electionTicks = 10;
 
 test('an idle node wakes up less often after some time, unless a member does not answer', () => {
-  const view = { electionTicks, quietCalls: 20, isAlone: false, missesAnswer: false };
+  const view = { electionTicks, quietCalls: 20, isAlone: false, isMissingResponse: false };
   assert.equal(quietTicks(view), 4);
   assert.equal(quietTicks({ ...view, quietCalls: 40 }), 8);
-  assert.equal(quietTicks({ ...view, quietCalls: 40, missesAnswer: true }), 4);
+  assert.equal(quietTicks({ ...view, quietCalls: 40, isMissingResponse: true }), 4);
   assert.equal(quietTicks({ ...view, isAlone: true }), 20);
 });
 
@@ -17,7 +17,7 @@ function timeoutAfter(ticks: number, phase: number): number {
   let silent = phase;
   let counted = countedTicks(ticks, silent, electionTicks);
   while (counted < electionTicks) {
-    const step = silent < overduePart * electionTicks ? ticks : 1;
+    const step = silent < overdueFraction * electionTicks ? ticks : 1;
     silent += step;
     counted += countedTicks(step, silent, electionTicks);
   }

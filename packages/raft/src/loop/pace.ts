@@ -9,19 +9,19 @@
 
 /** Number of ticks without activity after which a node is quiet. */
 export const quietAfterTicks = 20;
-/** Number of further idle wake-ups after which the node slows down to `restingPart`. */
+/** Number of further idle wake-ups after which the node slows down to `restingFraction`. */
 const restingAfter = 20;
-const quietPart = 0.4;
+const quietFraction = 0.4;
 /**
  * Below one election timeout, within which a leader must hear from a quorum. Connected followers wait for two timeouts.
  */
-const restingPart = 0.8;
-const alonePart = 2;
+const restingFraction = 0.8;
+const aloneFraction = 2;
 /** A follower that has not heard its leader for this time counts single ticks again. */
-export const overduePart = 0.9;
+export const overdueFraction = 0.9;
 /** While the connection to the leader is open, a follower does not count the silence between these two times. */
-const patientFrom = 0.5;
-const patientUntil = 1.5;
+const graceFrom = 0.5;
+const graceUntil = 1.5;
 
 export interface PaceView {
   readonly electionTicks: number;
@@ -30,13 +30,16 @@ export interface PaceView {
   /** Whether this node leads a cluster without other members. */
   readonly isAlone: boolean;
   /** Whether this node is the leader, and a member has not responded to the last heartbeat. */
-  readonly missesAnswer: boolean;
+  readonly isMissingResponse: boolean;
 }
 
 /** The number of ticks until a quiet node wakes up again. */
-export function quietTicks({ electionTicks, quietCalls, isAlone, missesAnswer }: PaceView): number {
-  const rests = quietCalls >= quietAfterTicks + restingAfter && !missesAnswer;
-  return Math.max(1, Math.floor((isAlone ? alonePart : rests ? restingPart : quietPart) * electionTicks));
+export function quietTicks({ electionTicks, quietCalls, isAlone, isMissingResponse }: PaceView): number {
+  const isResting = quietCalls >= quietAfterTicks + restingAfter && !isMissingResponse;
+  return Math.max(
+    1,
+    Math.floor((isAlone ? aloneFraction : isResting ? restingFraction : quietFraction) * electionTicks),
+  );
 }
 
 /**
@@ -45,8 +48,8 @@ export function quietTicks({ electionTicks, quietCalls, isAlone, missesAnswer }:
  * one extra timeout. Counting pauses halfway through the first timeout, before any follower can campaign.
  */
 export function countedTicks(ticks: number, silentTicks: number, electionTicks: number): number {
-  const from = patientFrom * electionTicks;
-  const until = patientUntil * electionTicks;
+  const from = graceFrom * electionTicks;
+  const until = graceUntil * electionTicks;
   if (ticks <= 1) return silentTicks > from && silentTicks <= until ? 0 : ticks;
   const countAt = (silent: number): number => Math.min(silent, from) + Math.max(0, silent - until);
   // A process that was paused does not catch up: messages of the leader may be waiting.

@@ -5,7 +5,7 @@ import { until } from '@dcache/testing';
 import { codeOf, TestCluster } from '#test/cluster.js';
 import { MessageType, makeMessage, noNode, Role } from '../core/message.js';
 import type { PeerStatus, Status } from '../core/ready.js';
-import { bestSuccessor, isAlreadySo, refusal } from './membership.js';
+import { bestSuccessor, isNoOp, refusal } from './membership.js';
 
 function peer(id: number, fields: Partial<PeerStatus> = {}): PeerStatus {
   return {
@@ -87,13 +87,13 @@ test('a demoted voter still gets the log, reads through the leader, and can be p
 
 test('a change that has no effect is skipped, unless it has a context', () => {
   const { confState } = statusOf([]);
-  assert.equal(isAlreadySo({ type: 'promote', id: 2 }, confState), true);
-  assert.equal(isAlreadySo({ type: 'remove', id: 9 }, confState), true);
-  assert.equal(isAlreadySo({ type: 'demote', id: 4 }, confState), true);
-  assert.equal(isAlreadySo({ type: 'demote', id: 2 }, confState), false);
-  assert.equal(isAlreadySo({ type: 'add-learner', id: 4 }, confState), true);
-  assert.equal(isAlreadySo({ type: 'add-learner', id: 4, context: utf8('new address') }, confState), false);
-  assert.equal(isAlreadySo({ type: 'promote', id: 4 }, confState), false);
+  assert.equal(isNoOp({ type: 'promote', id: 2 }, confState), true);
+  assert.equal(isNoOp({ type: 'remove', id: 9 }, confState), true);
+  assert.equal(isNoOp({ type: 'demote', id: 4 }, confState), true);
+  assert.equal(isNoOp({ type: 'demote', id: 2 }, confState), false);
+  assert.equal(isNoOp({ type: 'add-learner', id: 4 }, confState), true);
+  assert.equal(isNoOp({ type: 'add-learner', id: 4, context: utf8('new address') }, confState), false);
+  assert.equal(isNoOp({ type: 'promote', id: 4 }, confState), false);
 });
 
 test('the best successor is the responding voter with the longest log', () => {

@@ -45,7 +45,7 @@ export function toConfChange(change: MembershipChange, isJoint: boolean = false)
 }
 
 /** Whether the change has no effect and no context. */
-export function isAlreadySo(change: MembershipChange, { voters, learners }: ConfState): boolean {
+export function isNoOp(change: MembershipChange, { voters, learners }: ConfState): boolean {
   switch (change.type) {
     case 'add-learner':
       return learners.includes(change.id) && change.context === undefined;

@@ -13,7 +13,7 @@ export function successionTurn(
   { id, lost, voters }: { readonly id: NodeId; readonly lost: NodeId; readonly voters: readonly NodeId[] },
   ticks: number,
 ): 'stand' | 'wait' | 'over' {
-  const heirs = voters.filter((voter) => voter !== lost).sort((a, b) => a - b);
-  if (ticks >= rounds * heirs.length) return 'over';
-  return heirs[ticks % heirs.length] === id ? 'stand' : 'wait';
+  const successors = voters.filter((voter) => voter !== lost).sort((a, b) => a - b);
+  if (ticks >= rounds * successors.length) return 'over';
+  return successors[ticks % successors.length] === id ? 'stand' : 'wait';
 }

@@ -40,7 +40,9 @@ test('a length of zero or above the limit is refused before memory is allocated'
   assert.throws(
     () => reader.push(Buffer.from('ffffffff01', 'hex')),
     (error) =>
-      error instanceof RaftError && error.code === 'too-large' && /4294967295 bytes; the limit is 100/.test(error.message),
+      error instanceof RaftError &&
+      error.code === 'too-large' &&
+      /4294967295 bytes; the limit is 100/.test(error.message),
   );
   assert.throws(
     () => frameReader(100, () => {}).push(new Uint8Array(4)),

@@ -24,7 +24,7 @@ export interface LeaseGrantsOptions {
 }
 
 /** A voter that has asked for a lease recently. */
-interface Asker {
+interface Requester {
   /** When the requested lease expires, whether or not it was granted. */
   untilMs: number;
   /** Commits wait for the voter until this time. */
@@ -57,7 +57,7 @@ interface Lags {
  */
 export class LeaseGrants {
   readonly #options: LeaseGrantsOptions;
-  readonly #askers = new Map<NodeId, Asker>();
+  readonly #requesters = new Map<NodeId, Requester>();
   readonly #lags = new Map<NodeId, Lags>();
   /**
    * The term in which this node has begun a transfer of its leadership. The election of the successor ignores leases.
@@ -76,24 +76,24 @@ export class LeaseGrants {
     if (core.role !== Role.leader || term !== core.term || term === this.#renouncedTerm) return refused;
     if (askedMs > maxMs || core.voterMatch(from) === undefined) return refused;
     const nowMs = clock.monotonicMs();
-    const asker = this.#askers.get(from) ?? this.#add(from, nowMs);
-    asker.untilMs = nowMs + leaseMargin * askedMs;
-    this.#follow(from, asker, nowMs);
-    const isGranted = nowMs - asker.currentMs <= maxLagMs && !this.#isBackingOff(from, nowMs);
+    const requester = this.#requesters.get(from) ?? this.#add(from, nowMs);
+    requester.untilMs = nowMs + leaseMargin * askedMs;
+    this.#follow(from, requester, nowMs);
+    const isGranted = nowMs - requester.currentMs <= maxLagMs && !this.#isBackingOff(from, nowMs);
     if (isGranted) {
-      asker.heldUntilMs = Math.max(asker.heldUntilMs, asker.untilMs);
+      requester.heldUntilMs = Math.max(requester.heldUntilMs, requester.untilMs);
       core.holdCommits(from, true);
       promise.lend(leaseMargin * askedMs);
     }
-    this.#expire(from, asker);
+    this.#expire(from, requester);
     return isGranted ? request : refused;
   }
 
   /** Call it at each turn. */
   poll(): void {
-    if (this.#askers.size === 0) return;
+    if (this.#requesters.size === 0) return;
     const nowMs = this.#options.clock.monotonicMs();
-    for (const [id, asker] of this.#askers) this.#follow(id, asker, nowMs);
+    for (const [id, requester] of this.#requesters) this.#follow(id, requester, nowMs);
   }
 
   renounce(term: number): void {
@@ -101,14 +101,14 @@ export class LeaseGrants {
   }
 
   stop(): void {
-    for (const { cancel } of this.#askers.values()) cancel();
-    this.#askers.clear();
+    for (const { cancel } of this.#requesters.values()) cancel();
+    this.#requesters.clear();
   }
 
-  #add(id: NodeId, nowMs: number): Asker {
+  #add(id: NodeId, nowMs: number): Requester {
     const past = Number.NEGATIVE_INFINITY;
     const goal = { index: this.#options.core.quorumIndex, atMs: nowMs };
-    const asker: Asker = {
+    const requester: Requester = {
       untilMs: nowMs,
       heldUntilMs: past,
       currentMs: past,
@@ -116,23 +116,23 @@ export class LeaseGrants {
       state: 'current',
       cancel: () => {},
     };
-    this.#askers.set(id, asker);
-    return asker;
+    this.#requesters.set(id, requester);
+    return requester;
   }
 
-  #follow(id: NodeId, asker: Asker, nowMs: number): void {
+  #follow(id: NodeId, requester: Requester, nowMs: number): void {
     const { core } = this.#options;
     const match = core.voterMatch(id) ?? -1;
-    if (asker.state === 'behind' && nowMs - asker.goal.atMs > maxLagMs) {
-      asker.state = 'lagging';
+    if (requester.state === 'behind' && nowMs - requester.goal.atMs > maxLagMs) {
+      requester.state = 'lagging';
       this.#countLag(id, nowMs);
     }
-    if (match < asker.goal.index) return;
+    if (match < requester.goal.index) return;
     const index = core.quorumIndex;
-    asker.currentMs = match >= index ? nowMs : asker.goal.atMs;
-    asker.goal = { index, atMs: nowMs };
-    if (match >= index) asker.state = 'current';
-    else if (asker.state === 'current') asker.state = 'behind';
+    requester.currentMs = match >= index ? nowMs : requester.goal.atMs;
+    requester.goal = { index, atMs: nowMs };
+    if (match >= index) requester.state = 'current';
+    else if (requester.state === 'current') requester.state = 'behind';
   }
 
   #countLag(id: NodeId, nowMs: number): void {
@@ -149,14 +149,14 @@ export class LeaseGrants {
   /**
    * Stops commits from waiting for a voter once its lease expires, and forgets the voter once its last request expires.
    */
-  #expire(id: NodeId, asker: Asker): void {
+  #expire(id: NodeId, requester: Requester): void {
     const { clock, core, run } = this.#options;
     const nowMs = clock.monotonicMs();
-    asker.cancel();
-    const isHeld = nowMs < asker.heldUntilMs;
+    requester.cancel();
+    const isHeld = nowMs < requester.heldUntilMs;
     if (!isHeld) core.holdCommits(id, false);
-    if (!isHeld && nowMs >= asker.untilMs) return void this.#askers.delete(id);
-    const nextMs = isHeld ? asker.heldUntilMs : asker.untilMs;
-    asker.cancel = callAt(clock, Math.ceil(nextMs), () => run(() => this.#expire(id, asker)));
+    if (!isHeld && nowMs >= requester.untilMs) return void this.#requesters.delete(id);
+    const nextMs = isHeld ? requester.heldUntilMs : requester.untilMs;
+    requester.cancel = callAt(clock, Math.ceil(nextMs), () => run(() => this.#expire(id, requester)));
   }
 }

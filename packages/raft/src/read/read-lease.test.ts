@@ -122,7 +122,10 @@ test('a request from a learner, from another term or from an earlier version doe
       return message.type === MessageType.heartbeat ? undefined : message;
     };
     cluster.sent = [];
-    cluster.node(id).readBarrier('linearizable').catch(() => {});
+    cluster
+      .node(id)
+      .readBarrier('linearizable')
+      .catch(() => {});
     await cluster.pass(0);
     assert.ok(!cluster.sent.some(({ type }) => type === MessageType.readIndexResponse));
   }
@@ -202,7 +205,8 @@ test('a transfer of the leadership waits for the leases, and ends them', async (
   await cluster.renew(1);
   await cluster.renew(2);
   cluster.intercept = (message) => {
-    if (message.type === MessageType.timeoutNow) assert.deepEqual([cluster.hasLease(1), cluster.hasLease(2)], [false, false]);
+    if (message.type === MessageType.timeoutNow)
+      assert.deepEqual([cluster.hasLease(1), cluster.hasLease(2)], [false, false]);
     return message;
   };
   assert.ok((await cluster.finish(leader.transferLeadership(3), () => cluster.node(2).renewLease())) >= 140);

@@ -47,7 +47,7 @@ export class ReadBarriers {
   readonly #options: ReadBarriersOptions;
   #gathered: Waiter[] = [];
   /** The reads of the current turn, if there are any. */
-  #present: Waiter | undefined;
+  #currentWaiter: Waiter | undefined;
   #wantsRound = false;
   readonly #rounds = new Map<number, Round>();
   /** Reads that wait until their index is applied. */
@@ -79,14 +79,14 @@ export class ReadBarriers {
     const refusal = this.#refusal();
     if (refusal !== undefined) return Promise.reject(refusal);
     this.#pending++;
-    if (this.#present !== undefined) {
-      this.#present.reads++;
-      return this.#present.promise;
+    if (this.#currentWaiter !== undefined) {
+      this.#currentWaiter.reads++;
+      return this.#currentWaiter.promise;
     }
-    this.#present = this.#waiter();
-    this.#gathered.push(this.#present);
+    this.#currentWaiter = this.#waiter();
+    this.#gathered.push(this.#currentWaiter);
     this.#options.schedule();
-    return this.#present.promise;
+    return this.#currentWaiter.promise;
   }
 
   /** Resolves with `index` when it is applied on this node. */
@@ -112,7 +112,7 @@ export class ReadBarriers {
 
   /** Starts a round for the reads of this turn. */
   flush(): void {
-    this.#present = undefined;
+    this.#currentWaiter = undefined;
     if ((this.#gathered.length === 0 && !this.#wantsRound) || this.#rounds.size >= maxRounds) return;
     const waiters = this.#gathered;
     this.#gathered = [];
@@ -211,7 +211,7 @@ export class ReadBarriers {
     for (const waiter of waiters) {
       this.#pending -= waiter.reads;
       // New reads must not join it: it has expired.
-      if (waiter === this.#present) this.#present = undefined;
+      if (waiter === this.#currentWaiter) this.#currentWaiter = undefined;
       waiter.reject(error);
     }
   }

@@ -1,6 +1,6 @@
 import type { Clock, Logger } from '@dcache/base';
 import type { NodeId, SnapshotMetadata } from '../core/message.js';
-import { RaftError, wordsOf } from '../errors.js';
+import { messageOf, RaftError } from '../errors.js';
 import type { LogStorage, StoredSnapshot } from '../log/storage.js';
 import type { StateMachine } from '../state-machine.js';
 import type { SnapshotAck, SnapshotPiece } from '../wire/snapshot-frame.js';
@@ -65,7 +65,7 @@ export class SnapshotExchange {
   /** Invariant: while this is not `whole`, no entries are applied and no data is read. */
   #state: 'whole' | 'restoring' | 'lost' = 'whole';
   #lostAtMs = 0;
-  #lostBy: unknown;
+  #lossCause: unknown;
   #askedAtMs = Number.NEGATIVE_INFINITY;
   #stopped = false;
 
@@ -77,7 +77,7 @@ export class SnapshotExchange {
       silenceMs: 2 * options.resendMs,
       clock: options.clock,
       ack: (to, ack) => void options.transport.sendSnapshotAck(to, ack),
-      judge: (from, begin) => this.#judge(from, begin),
+      judge: (from, begin) => this.#decide(from, begin),
       install: (from, begin, chunks) => this.#install(from, begin, chunks),
     });
   }
@@ -107,11 +107,11 @@ export class SnapshotExchange {
 
   /** Sends the current state. The core learns of a failure through `report`. */
   send(to: NodeId, requested = false): void {
-    const underWay = this.#senders.get(to);
-    if (underWay !== undefined) {
+    const inProgress = this.#senders.get(to);
+    if (inProgress !== undefined) {
       // A transfer that the receiver requested does not inform its core, and is not reported here. So this core must
       // request a snapshot again when it has ended.
-      if (!requested && underWay.requested) this.#options.report(to, false);
+      if (!requested && inProgress.requested) this.#options.report(to, false);
       return;
     }
     const refusedMs = this.#refusedMs.get(to) ?? Number.NEGATIVE_INFINITY;
@@ -141,7 +141,8 @@ export class SnapshotExchange {
         this.#senders.delete(to);
         catchUp?.onTransferEnd(to, ok, clock.monotonicMs());
         if (ok) this.#options.onSent(to, metadata, stateBytes);
-        else if (stateBytes > 0) this.#options.logger.warn({ to, index: metadata.index }, 'failed to deliver a snapshot');
+        else if (stateBytes > 0)
+          this.#options.logger.warn({ to, index: metadata.index }, 'failed to deliver a snapshot');
         // Most likely, the node is receiving a snapshot from another node.
         else this.#options.logger.debug({ to, index: metadata.index }, 'the receiver rejected a snapshot');
         if (!requested) this.#options.report(to, ok);
@@ -185,7 +186,7 @@ export class SnapshotExchange {
     this.#receiver.abort();
   }
 
-  #judge(from: NodeId, begin: Begin): 'take' | 'have' | 'refuse' {
+  #decide(from: NodeId, begin: Begin): 'take' | 'have' | 'refuse' {
     const { term, metadata, requested } = begin;
     if (this.#stopped || term < this.#options.term()) return 'refuse';
     const index = this.#options.state().index;
@@ -246,7 +247,7 @@ export class SnapshotExchange {
     } catch (error) {
       this.#state = 'lost';
       this.#lostAtMs = this.#options.clock.monotonicMs();
-      this.#lostBy = error;
+      this.#lossCause = error;
       throw error;
     }
   }
@@ -254,8 +255,10 @@ export class SnapshotExchange {
   #ask(): void {
     const nowMs = this.#options.clock.monotonicMs();
     if (nowMs - this.#lostAtMs > 2 * this.#options.timeoutMs) {
-      const why = `the state was lost while installing a snapshot (${wordsOf(this.#lostBy)}), and no new snapshot arrived within ${2 * this.#options.timeoutMs} ms`;
-      this.#options.onUnrecoverable(new RaftError('state-machine', why, { cause: this.#lostBy, reason: 'state-lost' }));
+      const why = `the state was lost while installing a snapshot (${messageOf(this.#lossCause)}), and no new snapshot arrived within ${2 * this.#options.timeoutMs} ms`;
+      this.#options.onUnrecoverable(
+        new RaftError('state-machine', why, { cause: this.#lossCause, reason: 'state-lost' }),
+      );
       return;
     }
     const leader = this.#options.leader();

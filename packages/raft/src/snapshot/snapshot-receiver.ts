@@ -61,11 +61,11 @@ export class SnapshotReceiver {
 
   #onBegin(from: NodeId, piece: Begin): void {
     const incoming = this.#incoming;
-    const judgement = this.#options.judge(from, piece);
-    if (judgement !== 'take') {
-      this.#ack(from, piece.transfer, 0, judgement === 'have' ? 'done' : 'refused');
+    const decision = this.#options.judge(from, piece);
+    if (decision !== 'take') {
+      this.#ack(from, piece.transfer, 0, decision === 'have' ? 'done' : 'refused');
     } else if (incoming === undefined) {
-      if (this.#mayNotKnow(from)) this.#ack(from, piece.transfer, 0, 'refused');
+      if (this.#mayBeOutdated(from)) this.#ack(from, piece.transfer, 0, 'refused');
       else this.#begin(from, piece);
     } else if (from !== incoming.from && this.#silentMs(incoming) < this.#options.silenceMs) {
       this.#ack(from, piece.transfer, 0, 'refused');
@@ -77,7 +77,7 @@ export class SnapshotReceiver {
   }
 
   /** Whether `from` may have started its transfer before it knew that another node's snapshot was installed. */
-  #mayNotKnow(from: NodeId): boolean {
+  #mayBeOutdated(from: NodeId): boolean {
     const last = this.#installed;
     if (last === undefined || last.from === from) return false;
     return this.#options.clock.monotonicMs() - last.atMs < this.#options.silenceMs;
@@ -189,7 +189,8 @@ class Incoming implements AsyncIterable<Uint8Array> {
         this.#onTaken(this.taken);
         return;
       }
-      if (piece.type !== 'data') throw new RaftError('corrupt', `unexpected begin piece at sequence ${piece.sequence} of the snapshot`);
+      if (piece.type !== 'data')
+        throw new RaftError('corrupt', `unexpected begin piece at sequence ${piece.sequence} of the snapshot`);
       this.#stateBytes += piece.data.length;
       yield piece.data;
       // The consumer requests the next chunk, so it has processed this one.

@@ -45,7 +45,7 @@ export class SnapshotSender {
   /** Number of pieces in `#unacked` that were sent on the current connection. */
   #sent = 0;
   #stateBytes = 0;
-  #isMade = false;
+  #isFullyProduced = false;
   #hasEnded = false;
   #isScheduled = false;
   #heardMs: number;
@@ -86,7 +86,7 @@ export class SnapshotSender {
         return;
       default: {
         // The last piece is sent again until the receiver reports the result.
-        const max = this.#unacked.length - (this.#isMade ? 1 : 0);
+        const max = this.#unacked.length - (this.#isFullyProduced ? 1 : 0);
         const taken = Math.min(ack.next - this.#base, max);
         if (taken <= 0) return;
         this.#unacked.splice(0, taken);
@@ -146,7 +146,7 @@ export class SnapshotSender {
 
   /** Creates the next piece. It ends at the maximum size or at the time `endMs`. Returns false if there is none. */
   #make(endMs: number): boolean {
-    if (this.#isMade || this.#base === 0) return false;
+    if (this.#isFullyProduced || this.#base === 0) return false;
     const { transfer, chunkBytes, clock } = this.#options;
     const sequence = this.#base + this.#unacked.length;
     const parts: Uint8Array[] = [];
@@ -160,7 +160,7 @@ export class SnapshotSender {
       parts.push(part);
     } while (size < chunkBytes && clock.monotonicMs() < endMs);
     if (parts.length === 0) {
-      this.#isMade = true;
+      this.#isFullyProduced = true;
       this.#unacked.push({ type: 'end', transfer, sequence, stateBytes: this.#stateBytes });
       return true;
     }

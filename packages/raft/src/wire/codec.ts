@@ -191,8 +191,7 @@ function readEntry(reader: ByteReader): Entry {
   const index = reader.varint();
   const term = reader.varint();
   const type = reader.u8();
-  if (type > EntryType.confChangeV2)
-    throw new BytesError(`unknown entry type ${type} before offset ${reader.offset}`);
+  if (type > EntryType.confChangeV2) throw new BytesError(`unknown entry type ${type} before offset ${reader.offset}`);
   const data = reader.bytes();
   return { index, term, type: type as EntryType, data: data.length === 0 ? noBytes : data };
 }
@@ -276,6 +275,8 @@ function readNodeId(reader: ByteReader): NodeId {
 function readCount(reader: ByteReader, bytesEach: number, what: string): number {
   const count = reader.varint();
   if (count > maxItems || count * bytesEach > reader.remaining)
-    throw new BytesError(`${count} ${what} cannot fit in the remaining ${reader.remaining} bytes at offset ${reader.offset}`);
+    throw new BytesError(
+      `${count} ${what} cannot fit in the remaining ${reader.remaining} bytes at offset ${reader.offset}`,
+    );
   return count;
 }

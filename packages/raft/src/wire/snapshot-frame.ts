@@ -74,7 +74,7 @@ export function encodeSnapshotPiece(piece: SnapshotPiece): Uint8Array {
 /** Decodes a piece. Its `data` is a view of `bytes`. Throws the `RaftError` `corrupt` for invalid bytes. */
 export function decodeSnapshotPiece(bytes: Uint8Array): SnapshotPiece {
   return decoding('snapshot piece', () => {
-    const reader = opened(bytes);
+    const reader = openFrame(bytes);
     const type = pieceTypes[reader.u8()];
     const transfer = reader.varint();
     const sequence = reader.varint();
@@ -115,7 +115,7 @@ export function encodeSnapshotAck(ack: SnapshotAck): Uint8Array {
 /** Decodes an acknowledgement. Throws the `RaftError` `corrupt` for invalid bytes. */
 export function decodeSnapshotAck(bytes: Uint8Array): SnapshotAck {
   return decoding('snapshot ack', () => {
-    const reader = opened(bytes);
+    const reader = openFrame(bytes);
     const status = ackStatuses[reader.u8()];
     if (status === undefined) throw new BytesError('unknown status');
     const transfer = reader.varint();
@@ -125,7 +125,7 @@ export function decodeSnapshotAck(bytes: Uint8Array): SnapshotAck {
   });
 }
 
-function opened(bytes: Uint8Array): ByteReader {
+function openFrame(bytes: Uint8Array): ByteReader {
   const reader = new ByteReader(bytes);
   const got = reader.u8();
   if (got !== version) throw new BytesError(`unsupported version ${got}; expected ${version}`);

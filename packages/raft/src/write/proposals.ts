@@ -35,8 +35,7 @@ export class Proposals<Reply> {
   /** Why `data` exceeds a limit now, or undefined. Throws a `TypeError` if it is always invalid. */
   refusal(data: Uint8Array): RaftError | undefined {
     const { maxProposalBytes, maxPendingProposals } = this.#options;
-    if (!(data instanceof Uint8Array) || data.length === 0)
-      throw new TypeError('data must be a non-empty Uint8Array');
+    if (!(data instanceof Uint8Array) || data.length === 0) throw new TypeError('data must be a non-empty Uint8Array');
     if (data.length > maxProposalBytes)
       return new RaftError('too-large', `proposal is ${data.length} bytes; the limit is ${maxProposalBytes}`);
     if (this.#pending.size >= maxPendingProposals)

@@ -23,7 +23,7 @@ export function diskFull({ id, peers }: Status): RaftError {
   const voters = peers.filter(({ isLearner }) => !isLearner);
   const silent = voters.filter(({ isSilent }) => isSilent).map((peer) => peer.id);
   const full = voters.filter((peer) => peer.hasRoom === false && !silent.includes(peer.id)).map((peer) => peer.id);
-  return new RaftError('disk-full', noRoom(id, full, silent), { full, silent });
+  return new RaftError('disk-full', noSpaceMessage(id, full, silent), { full, silent });
 }
 
 /**
@@ -37,14 +37,14 @@ export function successorRefusal(status: Status, target: NodeId, isNamed: boolea
   const all = diskFull(status);
   const full = isNamed ? [target] : all.full.filter((id) => id !== status.id);
   const silent = isNamed ? [] : all.silent;
-  const message = `${noRoom(status.id, full, silent)}, so the new leader could not accept writes`;
+  const message = `${noSpaceMessage(status.id, full, silent)}, so the new leader could not accept writes`;
   return new RaftError('disk-full', message, { full, silent });
 }
 
-function noRoom(self: NodeId, full: readonly NodeId[], silent: readonly NodeId[]): string {
-  const whose = full.map((node) => (node === self ? 'this node' : `node ${node}`)).join(' and ');
-  const unheard = silent.length === 0 ? '' : `, and ${silent.join(' and ')} cannot be reached`;
-  return `there is no disk space for the log on ${whose}${unheard}`;
+function noSpaceMessage(self: NodeId, full: readonly NodeId[], silent: readonly NodeId[]): string {
+  const nodes = full.map((node) => (node === self ? 'this node' : `node ${node}`)).join(' and ');
+  const unreachable = silent.length === 0 ? '' : `, and ${silent.join(' and ')} cannot be reached`;
+  return `there is no disk space for the log on ${nodes}${unreachable}`;
 }
 
 /**
@@ -60,7 +60,7 @@ export function changeRefusal(core: RawNode, change: ConfChange): RaftError | un
 }
 
 /** The index and term of a proposal. Throws the matching `RaftError` if the core dropped it. */
-export function placeOf(core: RawNode, result: ProposeResult): Extract<ProposeResult, { status: 'appended' }> {
+export function appendedPosition(core: RawNode, result: ProposeResult): Extract<ProposeResult, { status: 'appended' }> {
   if (result.status === 'appended') return result;
   const reason = result.status === 'dropped' ? result.reason : 'not-forwarding';
   if (reason === 'transferring') throw handingOver();

@@ -3,7 +3,7 @@ import { settingAdvice } from '@dcache/base';
 import { ok, RespError, RespMap, type RespReply, RespSet } from '@dcache/protocol/commands';
 import type { Arguments, RespClient, RespCommand } from '../command/command.js';
 import type { Definition } from '../command/define.js';
-import { readsOnly, refusedName, rightOf } from '../command/rights.js';
+import { nameInError, readOnlySubcommands, rightOf } from '../command/rights.js';
 import { integer, textOf, word, wrongArity } from '../syntax/arguments.js';
 import { checkSubcommand, hasArity } from '../syntax/subcommands.js';
 import { categories, commandsIn } from './command-info.js';
@@ -15,7 +15,7 @@ const onlyUser = 'default';
 /** Maximum length of a generated password, in bits. */
 const maxBits = 4_096;
 
-const fixed = (): RespError =>
+const usersNotSupported = (): RespError =>
   new RespError(
     `ERR this server has tokens instead of users. ${settingAdvice(
       'auth-token-file',
@@ -25,23 +25,23 @@ const fixed = (): RespError =>
   );
 
 /** The commands that need the right to write, with `|` before a subcommand. */
-function refusedToReaders(table: Table): readonly string[] {
+function commandsNeedingWrite(table: Table): readonly string[] {
   return [...table.values()].flatMap((command) => {
     const names = typeof command.right === 'function' ? [...(command.subcommands?.keys() ?? [])] : [''];
     return names
       .map((name) => [command.name, name].map((one) => Buffer.from(one)))
       .filter((args) => rightOf(command, args) === 'write')
-      .map((args) => refusedName(command, args));
+      .map((args) => nameInError(command, args));
   });
 }
 
 /** The permissions of a client, in the form of a rule. */
 function rulesOf({ access }: RespClient, table: Table): string {
   if (access === 'write') return '+@all';
-  return ['+@all', ...refusedToReaders(table).map((name) => `-${name}`)].join(' ');
+  return ['+@all', ...commandsNeedingWrite(table).map((name) => `-${name}`)].join(' ');
 }
 
-function user(client: RespClient, table: Table): RespReply {
+function describeUser(client: RespClient, table: Table): RespReply {
   return new RespMap([
     ['flags', new RespSet(['on', ...(client.server.authorize ? [] : ['nopass'])])],
     // A client cannot read tokens, not even its own.
@@ -54,18 +54,18 @@ function user(client: RespClient, table: Table): RespReply {
 }
 
 /** Returns whether this client may run a command. */
-function dryRun([, , name, asked, ...rest]: Arguments, { access }: RespClient, table: Table): RespReply {
+function dryRun([, , name, requested, ...rest]: Arguments, { access }: RespClient, table: Table): RespReply {
   if (textOf(name!) !== onlyUser) throw new RespError(`ERR User '${textOf(name!)}' not found`);
-  const command = table.get(textOf(asked!).toLowerCase());
-  if (!command) throw new RespError(`ERR Command '${textOf(asked!)}' not found`);
-  const args = [asked!, ...rest];
+  const command = table.get(textOf(requested!).toLowerCase());
+  if (!command) throw new RespError(`ERR Command '${textOf(requested!)}' not found`);
+  const args = [requested!, ...rest];
   if (!hasArity(command.arity, args)) throw wrongArity(command.name);
   checkSubcommand(command, args);
   if (access === 'write' || rightOf(command, args) !== 'write') return ok;
-  return `This user has no permissions to run the '${refusedName(command, args)}' command`;
+  return `This user has no permissions to run the '${nameInError(command, args)}' command`;
 }
 
-function password(bits: Uint8Array | undefined): string {
+function generatePassword(bits: Uint8Array | undefined): string {
   const count = bits ? integer(bits) : 256n;
   if (count <= 0n || count > maxBits)
     throw new RespError(
@@ -96,7 +96,7 @@ export function aclCommand(table: () => Table): Definition {
       whoami: '',
     },
     summary: 'Returns the permissions of the client.',
-    right: readsOnly('CAT', 'DRYRUN', 'GENPASS', 'GETUSER', 'HELP', 'LIST', 'LOG', 'USERS', 'WHOAMI'),
+    right: readOnlySubcommands('CAT', 'DRYRUN', 'GENPASS', 'GETUSER', 'HELP', 'LIST', 'LOG', 'USERS', 'WHOAMI'),
     session: (args, client) => {
       const [, subcommand, first] = args;
       switch (word(subcommand)) {
@@ -111,23 +111,24 @@ export function aclCommand(table: () => Table): Definition {
               .join(' '),
           ];
         case 'GETUSER':
-          return textOf(first!) === onlyUser ? user(client, table()) : undefined;
+          return textOf(first!) === onlyUser ? describeUser(client, table()) : undefined;
         case 'DRYRUN':
           return dryRun(args, client, table());
         case 'GENPASS':
-          return password(first);
+          return generatePassword(first);
         case 'CAT': {
           if (!first) return categories.map((one) => one.slice(1));
-          const asked = textOf(first);
-          if (!categories.includes(`@${asked.toLowerCase()}`)) throw new RespError(`ERR Unknown category '${asked}'`);
-          return commandsIn(asked, table());
+          const requested = textOf(first);
+          if (!categories.includes(`@${requested.toLowerCase()}`))
+            throw new RespError(`ERR Unknown category '${requested}'`);
+          return commandsIn(requested, table());
         }
         case 'LOG':
           throw new RespError(
             'ERR this server does not log rejected commands; INFO errorstats counts them by error code',
           );
         default:
-          throw fixed();
+          throw usersNotSupported();
       }
     },
   };

@@ -4,23 +4,24 @@ import type { Arguments, RespClient, RespCommand, RespServer } from '../command/
 import { define } from '../command/define.js';
 import { syntaxError, word } from '../syntax/arguments.js';
 
-type Asker = Pick<RespClient, 'server'>;
+type Caller = Pick<RespClient, 'server'>;
 
 /** Returns LASTSAVE in Unix seconds. Without a backup this is the start time, as in a Redis that has never saved. */
 export function lastSaveOf({ clock, startedMs }: RespServer, savedAtMs: number | undefined): number {
   return Math.floor((savedAtMs ?? clock.wallMs() - clock.monotonicMs() + startedMs) / 1_000);
 }
 
-function backgroundSave(args: Arguments, { server: { backup } }: Asker): RespReply | Promise<RespReply> {
+function backgroundSave(args: Arguments, { server: { backup } }: Caller): RespReply | Promise<RespReply> {
   if (args.length > 2 || (args[1] && word(args[1]) !== 'SCHEDULE')) throw syntaxError();
-  if (!backup) throw new RespError(`ERR no backup location is configured; start the node with ${settingName('backup')}`);
+  if (!backup)
+    throw new RespError(`ERR no backup location is configured; start the node with ${settingName('backup')}`);
   if (backup.isSaving) throw new RespError('ERR Background save already in progress');
   const started = new RespSimple('Background saving started');
   const admission = backup.save();
   return admission ? admission.then(() => started) : started;
 }
 
-function lastSave(_: Arguments, { server }: Asker): RespReply | Promise<RespReply> {
+function lastSave(_: Arguments, { server }: Caller): RespReply | Promise<RespReply> {
   return server.backup?.savedAtMs().then((atMs) => lastSaveOf(server, atMs)) ?? lastSaveOf(server, undefined);
 }
 

@@ -1,7 +1,7 @@
 import { noReply, ok, RespError, type RespReply, RespVerbatim } from '@dcache/protocol/commands';
 import type { Arguments, RespClient } from '../command/command.js';
 import { syntaxError, textOf, timeoutOf, word } from '../syntax/arguments.js';
-import { misused } from '../syntax/subcommands.js';
+import { subcommandUsageError } from '../syntax/subcommands.js';
 import { describe, kill, list, unblock } from './client-list.js';
 import { setCaching, track, trackingInfo } from './tracking-commands.js';
 
@@ -73,17 +73,17 @@ export function client(args: Arguments, self: RespClient): RespReply | Promise<R
       if (word(args[1]) === 'NO-TOUCH') self.isNoTouch = word(value) === 'ON';
       return ok;
     case 'REPLY':
-      return setReplies(self, word(value));
+      return setReplyMode(self, word(value));
     case 'KILL':
       return kill(args, self);
     case 'PAUSE':
-      if (args.length > 4) throw misused(args);
+      if (args.length > 4) throw subcommandUsageError(args);
       return pause(args, self);
     case 'UNPAUSE':
       self.server.pause.end();
       return ok;
     case 'UNBLOCK':
-      if (args.length > 4) throw misused(args);
+      if (args.length > 4) throw subcommandUsageError(args);
       return unblock(args, self.server);
     case 'TRACKING':
       return track(args, self);
@@ -96,13 +96,13 @@ export function client(args: Arguments, self: RespClient): RespReply | Promise<R
   }
 }
 
-function setReplies(self: RespClient, how: string): RespReply {
-  if (how === 'ON') {
+function setReplyMode(self: RespClient, mode: string): RespReply {
+  if (mode === 'ON') {
     self.replies = 'on';
     return ok;
   }
-  if (how === 'OFF') self.replies = 'off';
-  else if (how !== 'SKIP') throw syntaxError();
+  if (mode === 'OFF') self.replies = 'off';
+  else if (mode !== 'SKIP') throw syntaxError();
   else if (self.replies !== 'off') self.replies = 'skip-next';
   return noReply;
 }

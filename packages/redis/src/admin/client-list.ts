@@ -22,10 +22,10 @@ const maxShownBytes = 128;
 /** A node sends at most this much of its list to another node, in bytes: about 2,500 clients. */
 const maxPageBytes = 1_000_000;
 /** Identifies a CLIENT query to other nodes. The query's second part is the client ID after which to resume. */
-const question = 'client';
+const queryKind = 'client';
 
 /** Percent-encodes separators and unprintable bytes. */
-function escaped(bytes: Uint8Array): string {
+function percentEncode(bytes: Uint8Array): string {
   return Buffer.from(bytes)
     .toString('latin1')
     .replace(/[^!-~]|[%,=]/g, (one) => `%${one.charCodeAt(0).toString(16).padStart(2, '0').toUpperCase()}`);
@@ -33,7 +33,7 @@ function escaped(bytes: Uint8Array): string {
 
 function keysOf({ waiting }: RespClient): string {
   const keys = waiting?.keys?.slice(0, maxShownKeys) ?? [];
-  return keys.map((key) => escaped(keyWithoutDatabase(key).subarray(0, maxShownBytes))).join(',');
+  return keys.map((key) => percentEncode(keyWithoutDatabase(key).subarray(0, maxShownBytes))).join(',');
 }
 
 function flagOf(client: RespClient): string {
@@ -86,7 +86,7 @@ export function describe(client: RespClient, node: Node): string {
     resp: writer.version,
     'lib-name': libraryName,
     'lib-ver': libraryVersion,
-    node: escaped(Buffer.from(node.id)),
+    node: percentEncode(Buffer.from(node.id)),
     'waits-for': keysOf(client),
   };
   return Object.entries(fields)
@@ -95,7 +95,7 @@ export function describe(client: RespClient, node: Node): string {
 }
 
 /** Returns a predicate for a client type. Throws a `RespError` for an unknown type. */
-function typeTest(type: Uint8Array): (one: RespClient) => boolean {
+function typeFilter(type: Uint8Array): (one: RespClient) => boolean {
   switch (word(type)) {
     case 'NORMAL':
       return (one) => !one.isSubscribed;
@@ -129,9 +129,9 @@ function idsIn(args: Arguments): ReadonlySet<number> | undefined {
 }
 
 /** The clients of this node that `CLIENT LIST [TYPE type] [ID id ...]` selects, in the order of their ids. */
-function listed(args: Arguments, { clients }: RespServer): readonly RespClient[] {
+function selectClients(args: Arguments, { clients }: RespServer): readonly RespClient[] {
   const all = [...clients.values()];
-  if (args.length === 4 && word(args[2]) === 'TYPE') return all.filter(typeTest(args[3]!));
+  if (args.length === 4 && word(args[2]) === 'TYPE') return all.filter(typeFilter(args[3]!));
   const ids = idsIn(args);
   if (!ids && args.length !== 2) throw syntaxError();
   return all.filter(({ id }) => ids?.has(id) ?? true);
@@ -140,21 +140,21 @@ function listed(args: Arguments, { clients }: RespServer): readonly RespClient[]
 /** Returns the clients of all responsive nodes, starting with this node. */
 export function list(args: Arguments, server: RespServer): RespReply | Promise<RespReply> {
   const node = server.status();
-  const own = listed(args, server);
+  const own = selectClients(args, server);
   const text = own.map((one) => `${describe(one, node)}\n`).join('');
   return own.length === idsIn(args)?.size
     ? new RespVerbatim(text)
-    : listOfOthers(args, server).then((more) => new RespVerbatim(text + more));
+    : listRemoteClients(args, server).then((more) => new RespVerbatim(text + more));
 }
 
 /**
  * Collects all pages from the other nodes. Every node replies to the first query, but only the node that owns the
  * client ID replies to a continuation.
  */
-async function listOfOthers(args: Arguments, server: RespServer): Promise<string> {
+async function listRemoteClients(args: Arguments, server: RespServer): Promise<string> {
   const pages: string[] = [];
   for (const positions = ['']; positions.length > 0; )
-    for (const [page, last] of await askOthers(args, server, positions.pop())) {
+    for (const [page, last] of await queryPeers(args, server, positions.pop())) {
       if (page) pages.push(textOf(page));
       if (last) positions.push(textOf(last));
     }
@@ -166,7 +166,7 @@ function pageOf(args: Arguments, server: RespServer, after: number): Arguments {
   if (after !== 0 && (after < server.firstClientId || after >= server.firstClientId + 2 ** 32)) return [];
   const node = server.status();
   let text = '';
-  for (const one of listed(args, server)) {
+  for (const one of selectClients(args, server)) {
     if (one.id > after) text += `${describe(one, node)}\n`;
     if (text.length >= maxPageBytes) return [Buffer.from(text), Buffer.from(String(one.id))];
   }
@@ -174,7 +174,7 @@ function pageOf(args: Arguments, server: RespServer, after: number): Arguments {
 }
 
 /** Returns the test for an option of CLIENT KILL. */
-function killTest(option: string, value: Uint8Array, server: RespServer): (one: RespClient) => boolean {
+function killFilter(option: string, value: Uint8Array, server: RespServer): (one: RespClient) => boolean {
   const text = textOf(value);
   switch (option) {
     case 'ID': {
@@ -197,29 +197,29 @@ function killTest(option: string, value: Uint8Array, server: RespServer): (one: 
       if (text !== 'default') throw new RespError(`ERR No such user '${text}'`);
       return () => true;
     case 'TYPE':
-      return typeTest(value);
+      return typeFilter(value);
     default:
       throw syntaxError();
   }
 }
 
 /** Disconnects the clients of this node that CLIENT KILL selects, and returns their number. */
-function killHere(args: Arguments, server: RespServer, self?: RespClient): number {
+function killLocal(args: Arguments, server: RespServer, self?: RespClient): number {
   const isOldForm = args.length === 3;
   let skipsMe = !isOldForm;
-  const tests = isOldForm ? [killTest('ADDR', args[2]!, server)] : [];
+  const tests = isOldForm ? [killFilter('ADDR', args[2]!, server)] : [];
   for (let at = 2; at < args.length && !isOldForm; at += 2) {
     const option = word(args[at]);
     const value = args[at + 1];
     if (!value) throw syntaxError();
     if (option === 'SKIPME' && /^(yes|no)$/i.test(textOf(value))) skipsMe = word(value) === 'YES';
-    else tests.push(killTest(option, value, server));
+    else tests.push(killFilter(option, value, server));
   }
-  const ended = [...server.clients.values()].filter(
+  const victims = [...server.clients.values()].filter(
     (one) => tests.every((test) => test(one)) && !(skipsMe && one === self),
   );
-  for (const one of ended) one.end();
-  return ended.length;
+  for (const one of victims) one.end();
+  return victims.length;
 }
 
 /** An id or an address finds its client on any node. Without them, only clients of this node are disconnected. */
@@ -229,12 +229,12 @@ export function kill(args: Arguments, self: RespClient): RespReply | Promise<Res
     if (isOldForm && count === 0) throw new RespError('ERR No such client');
     return isOldForm ? ok : count;
   };
-  const count = killHere(args, self.server, self);
+  const count = killLocal(args, self.server, self);
   const isNamed = isOldForm || args.some((one, at) => at % 2 === 0 && ['ID', 'ADDR', 'LADDR'].includes(word(one)));
-  return count > 0 || !isNamed ? toReply(count) : countOfOthers(args, self.server).then(toReply);
+  return count > 0 || !isNamed ? toReply(count) : sumPeerCounts(args, self.server).then(toReply);
 }
 
-function unblockHere(args: Arguments, { clients }: RespServer): number {
+function unblockLocal(args: Arguments, { clients }: RespServer): number {
   const waiting = clients.get(Number(integer(args[2])))?.waiting;
   const isError = word(args[3]) === 'ERROR';
   waiting?.unblock(isError ? new RespError('UNBLOCKED client unblocked via CLIENT UNBLOCK') : undefined);
@@ -245,28 +245,28 @@ function unblockHere(args: Arguments, { clients }: RespServer): number {
 export function unblock(args: Arguments, server: RespServer): RespReply | Promise<RespReply> {
   if (args.length === 4 && !['TIMEOUT', 'ERROR'].includes(word(args[3])))
     throw new RespError('ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR');
-  return server.clients.has(Number(integer(args[2]))) ? unblockHere(args, server) : countOfOthers(args, server);
+  return server.clients.has(Number(integer(args[2]))) ? unblockLocal(args, server) : sumPeerCounts(args, server);
 }
 
-function askOthers(args: Arguments, { relay }: RespServer, position = ''): Promise<readonly Arguments[]> {
-  return relay.ask([Buffer.from(question), Buffer.from(position), ...args]);
+function queryPeers(args: Arguments, { relay }: RespServer, position = ''): Promise<readonly Arguments[]> {
+  return relay.ask([Buffer.from(queryKind), Buffer.from(position), ...args]);
 }
 
-async function countOfOthers(args: Arguments, server: RespServer): Promise<number> {
-  const answers = await askOthers(args, server);
-  return answers.reduce((sum, [count]) => sum + (count ? Number(textOf(count)) : 0), 0);
+async function sumPeerCounts(args: Arguments, server: RespServer): Promise<number> {
+  const replies = await queryPeers(args, server);
+  return replies.reduce((sum, [count]) => sum + (count ? Number(textOf(count)) : 0), 0);
 }
 
 /** Runs CLIENT for another node. Undefined if the question is about something else. */
-export function answerClients(server: RespServer, [kind, position, ...args]: Arguments): Arguments | undefined {
-  if (!kind || !position || textOf(kind) !== question) return undefined;
+export function handleClientQuery(server: RespServer, [kind, position, ...args]: Arguments): Arguments | undefined {
+  if (!kind || !position || textOf(kind) !== queryKind) return undefined;
   switch (word(args[1])) {
     case 'LIST':
       return pageOf(args, server, Number(textOf(position)));
     case 'KILL':
-      return [Buffer.from(String(killHere(args, server)))];
+      return [Buffer.from(String(killLocal(args, server)))];
     case 'UNBLOCK':
-      return [Buffer.from(String(unblockHere(args, server)))];
+      return [Buffer.from(String(unblockLocal(args, server)))];
     default:
       return [];
   }

@@ -1,30 +1,30 @@
 import { ok, RespError, RespMap, type RespReply, RespVerbatim, slotCount, slotOf } from '@dcache/protocol/commands';
 import type { Arguments, RespClient, RespCommand } from '../command/command.js';
 import { define } from '../command/define.js';
-import { cutOffError } from '../shared/isolation-monitor.js';
+import { isolatedError } from '../shared/isolation-monitor.js';
 import { checkRole } from '../shared/roles.js';
-import { type Place, places, runIdOf } from '../shared/topology.js';
+import { type Endpoint, endpointsOf, runIdOf } from '../shared/topology.js';
 import { word } from '../syntax/arguments.js';
-import { type Asker, roleOf } from './replication.js';
+import { type Caller, roleOf } from './replication.js';
 
 const lastSlot = slotCount - 1;
 const selfManaged = 'ERR the nodes of this cluster manage their members themselves; see dcache-client --help';
 
 /** Implements CLUSTER. One shard owns all slots, and only a draining node redirects clients. */
-function cluster(args: Arguments, asker: Asker): RespReply {
-  const { server } = asker;
+function cluster(args: Arguments, caller: Caller): RespReply {
+  const { server } = caller;
   // Check the role here too, because scripts bypass admission.
-  checkRole(roleOf(asker), { name: 'cluster', group: 'cluster' }, args);
-  const [master, ...replicas] = places(server, roleOf(asker));
-  const what = word(args[1]);
+  checkRole(roleOf(caller), { name: 'cluster', group: 'cluster' }, args);
+  const [master, ...replicas] = endpointsOf(server, roleOf(caller));
+  const subcommand = word(args[1]);
   // Fail, so that the client asks another node.
-  if (server.isolation.isOn && ['SLOTS', 'SHARDS', 'NODES'].includes(what))
-    throw cutOffError(server.isolation.whyStuck());
-  switch (what) {
+  if (server.isolation.isOn && ['SLOTS', 'SHARDS', 'NODES'].includes(subcommand))
+    throw isolatedError(server.isolation.whyStuck());
+  switch (subcommand) {
     case 'SLOTS':
       return [[0, lastSlot, ...[master, ...replicas].map(({ host, port, id }) => [host, port, id, []])]];
     case 'SHARDS': {
-      const nodes = [master, ...replicas].map((place) => shardNode(place, place === master));
+      const nodes = [master, ...replicas].map((endpoint) => shardNode(endpoint, endpoint === master));
       return [
         new RespMap([
           ['slots', [0, lastSlot]],
@@ -33,10 +33,10 @@ function cluster(args: Arguments, asker: Asker): RespReply {
       ];
     }
     case 'NODES':
-      return new RespVerbatim([master, ...replicas].map((place) => nodeLine(place, master)).join(''));
+      return new RespVerbatim([master, ...replicas].map((endpoint) => nodeLine(endpoint, master)).join(''));
     case 'REPLICAS':
     case 'SLAVES':
-      return replicas.map((place) => nodeLine(place, master).trimEnd());
+      return replicas.map((endpoint) => nodeLine(endpoint, master).trimEnd());
     case 'INFO':
       return new RespVerbatim(infoText(1 + replicas.length, server.isolation.isOn));
     case 'MYID':
@@ -53,16 +53,16 @@ function cluster(args: Arguments, asker: Asker): RespReply {
 }
 
 /** Adds CLUSTER FAILOVER TAKEOVER, the only supported failover. It is a last resort, and unavailable to scripts. */
-function clusterSession(args: Arguments, asker: Asker): RespReply | Promise<RespReply> {
-  const { forceQuorum } = asker.server;
+function clusterSession(args: Arguments, caller: Caller): RespReply | Promise<RespReply> {
+  const { forceQuorum } = caller.server;
   if (!isFailover(args) || word(args[2]) !== 'TAKEOVER' || args.length !== 3 || !forceQuorum)
-    return cluster(args, asker);
+    return cluster(args, caller);
   return forceQuorum().then(() => ok);
 }
 
 const isFailover = (args: Arguments): boolean => word(args[1]) === 'FAILOVER';
 
-function shardNode({ id, host, port }: Place, isMaster: boolean): RespMap {
+function shardNode({ id, host, port }: Endpoint, isMaster: boolean): RespMap {
   return new RespMap([
     ['id', id],
     ['port', port],
@@ -75,16 +75,16 @@ function shardNode({ id, host, port }: Place, isMaster: boolean): RespMap {
 }
 
 /** `id host:port@port flags master ping-sent pong-received epoch link-state slots` */
-function nodeLine({ id, host, port, isSelf }: Place, master: Place): string {
+function nodeLine({ id, host, port, isSelf }: Endpoint, master: Endpoint): string {
   const isMaster = id === master.id;
   const flags = `${isSelf ? 'myself,' : ''}${isMaster ? 'master' : 'slave'}`;
   return `${id} ${host}:${port}@${port} ${flags} ${isMaster ? '-' : master.id} 0 0 1 connected${isMaster ? ` 0-${lastSlot}` : ''}\n`;
 }
 
-function infoText(nodes: number, isCutOff: boolean): string {
+function infoText(nodes: number, isIsolated: boolean): string {
   const fields = {
     cluster_enabled: 1,
-    cluster_state: isCutOff ? 'fail' : 'ok',
+    cluster_state: isIsolated ? 'fail' : 'ok',
     cluster_slots_assigned: slotCount,
     cluster_slots_ok: slotCount,
     cluster_slots_pfail: 0,
@@ -100,7 +100,7 @@ function infoText(nodes: number, isCutOff: boolean): string {
 }
 
 /** Shared fields for commands that simply succeed, because every node already serves reads. */
-const accepted = {
+const noOpCommand = {
   flags: 'loading stale fast',
   categories: ['@connection'],
   right: 'read',
@@ -136,12 +136,12 @@ export const clusterCommands: readonly RespCommand[] = define('cluster', [
     session: clusterSession,
     runInScript: cluster,
   },
-  { ...accepted, syntax: 'asking', flags: 'fast', summary: 'Has no effect, because slots never migrate.' },
+  { ...noOpCommand, syntax: 'asking', flags: 'fast', summary: 'Has no effect, because slots never migrate.' },
   {
     syntax: 'readonly',
-    ...accepted,
+    ...noOpCommand,
     session: setReplicaReads(true),
     summary: 'Keeps reads on this node while it drains.',
   },
-  { syntax: 'readwrite', ...accepted, session: setReplicaReads(false), summary: 'Reverts READONLY.' },
+  { syntax: 'readwrite', ...noOpCommand, session: setReplicaReads(false), summary: 'Reverts READONLY.' },
 ]);

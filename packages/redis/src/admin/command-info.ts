@@ -14,9 +14,27 @@ import { hasArity } from '../syntax/subcommands.js';
 
 /** The categories of access control, in the order in which Redis returns them. */
 export const categories: readonly string[] = [
-  '@keyspace', '@read', '@write', '@set', '@sortedset', '@list', '@hash', '@string', '@bitmap', '@hyperloglog',
-  '@geo', '@stream', '@pubsub', '@admin', '@fast', '@slow', '@blocking', '@dangerous', '@connection',
-  '@transaction', '@scripting',
+  '@keyspace',
+  '@read',
+  '@write',
+  '@set',
+  '@sortedset',
+  '@list',
+  '@hash',
+  '@string',
+  '@bitmap',
+  '@hyperloglog',
+  '@geo',
+  '@stream',
+  '@pubsub',
+  '@admin',
+  '@fast',
+  '@slow',
+  '@blocking',
+  '@dangerous',
+  '@connection',
+  '@transaction',
+  '@scripting',
 ];
 /** Groups whose category has another name. */
 const categoryOf: Readonly<Partial<Record<Group, string>>> = {
@@ -28,54 +46,62 @@ const categoryOf: Readonly<Partial<Record<Group, string>>> = {
 type Categorized = Pick<RespCommand, 'group' | 'flags' | 'categories'>;
 
 function categoriesOf({ group, flags, categories: others = [] }: Categorized): readonly string[] {
-  const has = new Set(flags.split(' '));
-  const found = new Set([...others, has.has('fast') ? '@fast' : '@slow']);
-  if (flags !== '' && (group !== 'pubsub' || has.has('pubsub'))) found.add(categoryOf[group] ?? `@${group}`);
-  if (has.has('admin')) found.add('@admin').add('@dangerous');
-  if (has.has('write')) found.add('@write');
-  if (has.has('blocking')) found.add('@blocking');
-  if (has.has('readonly') && group !== 'scripting') found.add('@read');
+  const flagNames = new Set(flags.split(' '));
+  const found = new Set([...others, flagNames.has('fast') ? '@fast' : '@slow']);
+  if (flags !== '' && (group !== 'pubsub' || flagNames.has('pubsub'))) found.add(categoryOf[group] ?? `@${group}`);
+  if (flagNames.has('admin')) found.add('@admin').add('@dangerous');
+  if (flagNames.has('write')) found.add('@write');
+  if (flagNames.has('blocking')) found.add('@blocking');
+  if (flagNames.has('readonly') && group !== 'scripting') found.add('@read');
   return categories.filter((one) => found.has(one));
 }
 
 type Table = ReadonlyMap<string, RespCommand>;
 
 /** A command or subcommand as COMMAND describes it. */
-interface Described extends Pick<RespCommand, 'name' | 'arity' | 'flags' | 'group' | 'keys' | 'syntax' | 'summary'> {
+interface CommandDescription
+  extends Pick<RespCommand, 'name' | 'arity' | 'flags' | 'group' | 'keys' | 'syntax' | 'summary'> {
   readonly categories: readonly string[];
-  readonly subcommands: readonly Described[];
+  readonly subcommands: readonly CommandDescription[];
 }
 
-function describe(command: RespCommand): Described {
+function describe(command: RespCommand): CommandDescription {
   const { name, group, summary, keys } = command;
   const categories = categoriesOf(command);
   if (!command.subcommands) return { ...command, categories, subcommands: [] };
-  const subcommands = [...command.subcommands].map(([own, { arity, syntax }]): Described => {
-    const id = `${name}|${own}`;
-    const about = { name: id, arity, syntax, summary, group, flags: subcommandFlags(name, own) };
+  const subcommands = [...command.subcommands].map(([subcommandName, { arity, syntax }]): CommandDescription => {
+    const id = `${name}|${subcommandName}`;
+    const details = { name: id, arity, syntax, summary, group, flags: subcommandFlags(name, subcommandName) };
     // All subcommands of COMMAND have the categories of COMMAND.
     const others = (name === 'command' && command.categories) || [];
-    const found = categoriesOf({ ...about, categories: others });
-    return { ...about, categories: found, keys: hasKeys(id) ? keys : undefined, subcommands: [] };
+    const found = categoriesOf({ ...details, categories: others });
+    return { ...details, categories: found, keys: hasKeys(id) ? keys : undefined, subcommands: [] };
   });
   // Only the subcommands describe the arguments and keys.
   return { ...command, categories, syntax: '', keys: undefined, subcommands };
 }
 
-function row({ name, arity, flags, keys = [0, 0, 0], categories: all, subcommands }: Described): readonly RespReply[] {
+function row({
+  name,
+  arity,
+  flags,
+  keys = [0, 0, 0],
+  categories: all,
+  subcommands,
+}: CommandDescription): readonly RespReply[] {
   const rows = new RespSet(subcommands.map(row));
   return [name, arity, flagSet(flags), ...keys, flagSet(all.join(' ')), new RespSet([]), keySpecsOf(name), rows];
 }
 
-function docs({ name, summary, group, syntax, subcommands }: Described): readonly [RespReply, RespReply] {
-  const about = new RespMap([
+function docs({ name, summary, group, syntax, subcommands }: CommandDescription): readonly [RespReply, RespReply] {
+  const details = new RespMap([
     ['summary', summary],
     ['since', '1.0.0'],
     ['group', group],
     ...(subcommands.length === 0 ? [] : [['subcommands', new RespMap(subcommands.map(docs))] as const]),
     ...(syntax === '' ? [] : [['arguments', argumentsOf(syntax)] as const]),
   ]);
-  return [name, about];
+  return [name, details];
 }
 
 /** The commands of a category, which is named without its `@`. A command with subcommands is replaced by them. */
@@ -88,8 +114,8 @@ export function commandsIn(category: string, table: Table): readonly string[] {
 }
 
 /** `COMMAND LIST [FILTERBY MODULE name | ACLCAT category | PATTERN pattern]` */
-function list(args: Arguments, all: readonly Described[]): RespReply {
-  const names = (some: readonly Described[]): RespReply => some.map(({ name }) => name);
+function list(args: Arguments, all: readonly CommandDescription[]): RespReply {
+  const names = (selected: readonly CommandDescription[]): RespReply => selected.map(({ name }) => name);
   if (args.length === 0) return names(all);
   const [by, kind, value] = args;
   if (args.length !== 3 || word(by) !== 'FILTERBY') throw syntaxError();
@@ -124,8 +150,10 @@ function keysOf(args: Arguments, all: Table): NonNullable<ReturnType<typeof keyU
 }
 
 /** Memoizes each command's reply and its size. */
-function cached<Reply extends RespReply>(toReply: (one: Described) => Reply): (one: Described) => Sized<Reply> {
-  const known = new WeakMap<Described, Sized<Reply>>();
+function cached<Reply extends RespReply>(
+  toReply: (one: CommandDescription) => Reply,
+): (one: CommandDescription) => Sized<Reply> {
+  const known = new WeakMap<CommandDescription, Sized<Reply>>();
   return (one) => {
     if (!known.has(one)) {
       const reply = toReply(one);
@@ -156,13 +184,13 @@ function joined<Part>(parts: readonly Sized<Part>[], join: (parts: readonly Part
 
 /** Defines COMMAND. `table` returns all commands. */
 export function commandCommand(table: () => Table): Definition {
-  let described: readonly Described[] | undefined;
-  const answer = (args: Arguments, role: RespRole): Sized<RespReply> => {
+  let described: readonly CommandDescription[] | undefined;
+  const buildReply = (args: Arguments, role: RespRole): Sized<RespReply> => {
     const [, subcommand, ...rest] = args;
     described ??= [...table().values()].map(describe);
     const commands = described.filter(({ name }) => hasCommand(role, name));
     const all = commands.flatMap((one) => [one, ...one.subcommands]);
-    const named = (): readonly (Described | undefined)[] => {
+    const named = (): readonly (CommandDescription | undefined)[] => {
       if (rest.length === 0) return commands;
       const byName = new Map(all.map((one) => [one.name, one]));
       return rest.map((name) => byName.get(textOf(name).toLowerCase()));
@@ -206,7 +234,7 @@ export function commandCommand(table: () => Table): Definition {
     group: 'server',
     right: 'read',
     session: (args, client) => {
-      const { reply, bytes } = answer(args, client.role);
+      const { reply, bytes } = buildReply(args, client.role);
       if (bytes === 0) return reply;
       return client.openReplyMemory().read(async (admit) => {
         new Allowance(admit).spend(bytes);
@@ -214,7 +242,7 @@ export function commandCommand(table: () => Table): Definition {
       });
     },
     runInScript: (args, { server }) => {
-      const { reply, bytes } = answer(args, server.role);
+      const { reply, bytes } = buildReply(args, server.role);
       Allowance.current?.spend(bytes);
       return reply;
     },

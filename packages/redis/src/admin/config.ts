@@ -56,7 +56,7 @@ interface Change {
 function changeOf(name: string, text: string, server: RespServer): Change {
   switch (name) {
     case 'maxmemory':
-      return { limit: { only: 'maxBytes', maxBytes: bytesOf(text) } };
+      return { limit: { only: 'maxBytes', maxBytes: parseMaxMemory(text) } };
     case 'maxmemory-policy': {
       const { eviction, counts = server.metrics.frequencies.isOn } = parsePolicy(text, server.data.eviction);
       return {
@@ -76,20 +76,20 @@ function changeOf(name: string, text: string, server: RespServer): Change {
 }
 
 /** Settings that also have command-line flags, so nodes may differ even when no value is stored. */
-const ofFlags: ReadonlySet<string> = new Set(['notify-keyspace-events', 'latency-monitor-threshold']);
+const settingsWithFlags: ReadonlySet<string> = new Set(['notify-keyspace-events', 'latency-monitor-threshold']);
 /** How long CONFIG GET waits for a leader before replying with local values. */
 const catchUpMs = 250;
 
 /** Resolves when this node has applied all acknowledged changes of these settings. */
-function caughtUp(server: RespServer): Promise<void> | undefined {
+function catchUp(server: RespServer): Promise<void> | undefined {
   return server.hasCache ? server.cache.readStore({ level: 'linearizable' }, () => {}) : undefined;
 }
 
 async function configure(server: RespServer, change: Partial<Omit<ConfigureCommand, 'type'>>): Promise<void> {
   const { data } = server;
-  const present = { maxBytes: data.usage.stats().maxBytes, eviction: data.eviction };
-  checkReply(await data.write({ type: CommandType.configure, ...present, ...change }));
-  await caughtUp(server);
+  const current = { maxBytes: data.usage.stats().maxBytes, eviction: data.eviction };
+  checkReply(await data.write({ type: CommandType.configure, ...current, ...change }));
+  await catchUp(server);
 }
 
 /**
@@ -125,7 +125,7 @@ export function config(args: Arguments, client: RespClient): RespReply | Promise
       const { server } = client;
       const reply = (): RespReply =>
         new RespMap(Object.entries(configuration(server)).filter(([name]) => isWanted(Buffer.from(name))));
-      const barrier = server.relay.links?.others().length ? caughtUp(server) : undefined;
+      const barrier = server.relay.links?.others().length ? catchUp(server) : undefined;
       return barrier ? inTime(server.clock, catchUpMs, barrier, () => new Error('late')).then(reply, reply) : reply();
     }
     case 'RESETSTAT':
@@ -144,19 +144,19 @@ async function set(args: Arguments, { server }: RespClient): Promise<RespReply> 
     given: textOf(args[2 * at]!),
     text: textOf(args[2 * at + 1]!),
   }));
-  await caughtUp(server);
-  const now = configuration(server);
+  await catchUp(server);
+  const currentValues = configuration(server);
   for (const { given } of pairs)
-    if (!Object.hasOwn(now, presentName(given)))
+    if (!Object.hasOwn(currentValues, canonicalName(given)))
       throw new RespError(`ERR Unknown option or number of arguments for CONFIG SET - '${given}'`);
   const seen = new Set<string>();
-  const todo = pairs.map(({ given, text }): Change => {
-    const name = presentName(given);
+  const changes = pairs.map(({ given, text }): Change => {
+    const name = canonicalName(given);
     try {
       if (seen.has(name)) throw new RespError('duplicate parameter');
       seen.add(name);
       // Programs often set a value that is already set.
-      if (text === now[name] && (server.engine || !ofFlags.has(name))) return {};
+      if (text === currentValues[name] && (server.engine || !settingsWithFlags.has(name))) return {};
       // The slow request log belongs to the node, not the engine.
       if (server.engine && name !== 'latency-monitor-threshold')
         throw new RespError('ERR this node uses an engine; change the setting there');
@@ -166,9 +166,9 @@ async function set(args: Arguments, { server }: RespClient): Promise<RespReply> 
       throw new RespError(`ERR CONFIG SET failed (possibly related to argument '${given}') - ${error.message}`);
     }
   });
-  for (const { limit } of todo) if (limit) await configure(server, limit);
+  for (const { limit } of changes) if (limit) await configure(server, limit);
   await storeSettings(
-    todo.flatMap(({ stored }) => (stored ? [stored] : [])),
+    changes.flatMap(({ stored }) => (stored ? [stored] : [])),
     server,
   );
   return ok;
@@ -184,16 +184,17 @@ function limitsOf({ encodingLimits }: RespServer): Readonly<Record<string, strin
 }
 
 /** The name of a setting in Redis 7.0. */
-function presentName(given: string): string {
+function canonicalName(given: string): string {
   const name = given.toLowerCase();
   return limitName(name) ?? name;
 }
 
 const minBytes = 1_048_576;
 
-function bytesOf(text: string): number {
+function parseMaxMemory(text: string): number {
   const bytes = parseSize(text);
   if (bytes === undefined) throw new RespError('argument must be a memory value');
-  if (bytes < minBytes) throw new RespError(`argument must be ${minBytes} or more; the memory limit cannot be disabled`);
+  if (bytes < minBytes)
+    throw new RespError(`argument must be ${minBytes} or more; the memory limit cannot be disabled`);
   return bytes;
 }

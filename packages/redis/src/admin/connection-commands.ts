@@ -27,19 +27,19 @@ function login(client: RespClient, password: Uint8Array, user?: Uint8Array): voi
     throw new RespError(
       'ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?',
     );
-  const shown = `Bearer ${textOf(password)}`;
+  const authorization = `Bearer ${textOf(password)}`;
   try {
-    authorize(shown, 'read');
+    authorize(authorization, 'read');
   } catch {
     // As in Redis, the client keeps the rights that it had.
     throw new RespError('WRONGPASS invalid username-password pair or user is disabled.');
   }
   try {
-    authorize(shown, 'write');
-    client.grant('write', shown);
+    authorize(authorization, 'write');
+    client.grant('write', authorization);
   } catch (error) {
     if (!(error instanceof DcacheError)) throw error;
-    client.grant('read', shown);
+    client.grant('read', authorization);
   }
 }
 
@@ -47,10 +47,10 @@ function login(client: RespClient, password: Uint8Array, user?: Uint8Array): voi
 function hello(args: Arguments, client: RespClient): RespReply {
   let version: RespVersion = client.writer.version;
   if (args.length > 1) {
-    const asked = textOf(args[1]!);
+    const requested = textOf(args[1]!);
     integer(args[1], 'ERR Protocol version is not an integer or out of range');
-    if (asked !== '2' && asked !== '3') throw new RespError('NOPROTO unsupported protocol version');
-    version = asked === '3' ? 3 : 2;
+    if (requested !== '2' && requested !== '3') throw new RespError('NOPROTO unsupported protocol version');
+    version = requested === '3' ? 3 : 2;
   }
   let name: string | undefined;
   for (let at = 2; at < args.length; ) {

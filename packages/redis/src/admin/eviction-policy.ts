@@ -12,7 +12,7 @@ export function policyOf({ data, metrics }: Pick<RespServer, 'data' | 'metrics'>
 /** Parses `maxmemory-policy`. `counts` says whether to track key frequencies. Throws a `RespError`. */
 export function parsePolicy(
   text: string,
-  present: EvictionPolicy,
+  current: EvictionPolicy,
 ): { readonly eviction: EvictionPolicy; readonly counts?: boolean } {
   const name = text.toLowerCase();
   if (name === 'noeviction') return { eviction: 'none' };
@@ -21,6 +21,6 @@ export function parsePolicy(
     throw new RespError(
       'argument(s) must be one of the following: volatile-lru, volatile-lfu, allkeys-lru, allkeys-lfu, noeviction',
     );
-  const forAll = canBeFull(present) ? 'sieve' : present;
-  return { eviction: keys === 'volatile' ? 'volatile' : forAll, counts: order === 'lfu' };
+  const allKeysPolicy = canBeFull(current) ? 'sieve' : current;
+  return { eviction: keys === 'volatile' ? 'volatile' : allKeysPolicy, counts: order === 'lfu' };
 }

@@ -4,15 +4,15 @@ import type { Arguments, RespServer } from '../command/command.js';
 /** The setting of CONFIG that turns the counting of `KeyFrequencies` on. Redis does not have it. */
 export const frequencySetting = 'track-key-frequency';
 
-type Needs = Pick<RespServer, 'metrics' | 'clock'>;
+type FrequencyContext = Pick<RespServer, 'metrics' | 'clock'>;
 
-export function setCounting(isOn: boolean, { metrics, clock }: Needs): void {
+export function setCounting(isOn: boolean, { metrics, clock }: FrequencyContext): void {
   if (isOn) metrics.frequencies.start(clock);
   else metrics.frequencies.stop();
 }
 
 /** Implements OBJECT FREQ for a key that exists. Throws a `RespError`. */
-export function frequencyOf([, , key]: Arguments, { metrics }: Needs): number {
+export function frequencyOf([, , key]: Arguments, { metrics }: FrequencyContext): number {
   if (metrics.frequencies.isOn) return metrics.frequencies.countOf(key!);
   throw new RespError(
     `ERR An LFU maxmemory policy is not selected, access frequency not tracked. Turn it on with CONFIG SET ${frequencySetting} yes`,

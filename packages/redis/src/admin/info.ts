@@ -3,21 +3,21 @@ import { databaseCount, librariesKey, RespVerbatim } from '@dcache/protocol/comm
 import type { Arguments, RespServer } from '../command/command.js';
 import { copiesOf } from '../rdb/sync/commands.js';
 import { modeOf } from '../shared/roles.js';
-import { places, runIdOf } from '../shared/topology.js';
+import { endpointsOf, runIdOf } from '../shared/topology.js';
 import { textOf } from '../syntax/arguments.js';
 import { redisVersion } from '../syntax/version.js';
 import { lastSaveOf } from './backup-commands.js';
 import { policyOf } from './eviction-policy.js';
 import { absentFields } from './info-absent.js';
 import { percentiles } from './latency.js';
-import { type Asker, replicationFields, roleOf } from './replication.js';
+import { type Caller, replicationFields, roleOf } from './replication.js';
 import { sentinelFields } from './sentinel-commands.js';
 
 type Fields = Readonly<Record<string, string | number>>;
 
 /** Sections that INFO returns only if they are named, or for `all` or `everything`. */
-const onRequest: ReadonlySet<string> = new Set(['commandstats', 'latencystats']);
-const ofSentinel: ReadonlySet<string> = new Set(['Server', 'Clients', 'Stats', 'CPU', 'Sentinel']);
+const optionalSections: ReadonlySet<string> = new Set(['commandstats', 'latencystats']);
+const sentinelSections: ReadonlySet<string> = new Set(['Server', 'Clients', 'Stats', 'CPU', 'Sentinel']);
 
 function keyspace({ data }: RespServer): Fields {
   const databases = Array.from({ length: databaseCount }, (_, database) => ({
@@ -38,10 +38,10 @@ function commandStats({ accounting }: RespServer): Fields {
   return Object.fromEntries(
     accounting.calls.map(({ verb, count, sumSeconds }) => {
       const microseconds = Math.round(sumSeconds * 1_000_000);
-      const each = (microseconds / count).toFixed(2);
+      const perCall = (microseconds / count).toFixed(2);
       return [
         `cmdstat_${verb}`,
-        `calls=${count},usec=${microseconds},usec_per_call=${each},rejected_calls=0,failed_calls=0`,
+        `calls=${count},usec=${microseconds},usec_per_call=${perCall},rejected_calls=0,failed_calls=0`,
       ];
     }),
   );
@@ -52,20 +52,20 @@ function largest(numbers: readonly number[]): number {
   return numbers.reduce((a, b) => Math.max(a, b), 0);
 }
 
-function human(bytes: number): string {
+function formatBytes(bytes: number): string {
   const units = ['B', 'K', 'M', 'G', 'T'];
   const power = Math.min(units.length - 1, bytes < 1 ? 0 : Math.floor(Math.log2(bytes) / 10));
   return `${power === 0 ? bytes : (bytes / 1_024 ** power).toFixed(2)}${units[power]}`;
 }
 
 /** Formats a ratio, using 1 if the denominator is 0. */
-function ratio(bytes: number, of: number): string {
-  return (of === 0 ? 1 : bytes / of).toFixed(2);
+function ratio(bytes: number, total: number): string {
+  return (total === 0 ? 1 : bytes / total).toFixed(2);
 }
 
-function sectionsOf(asker: Asker): Readonly<Record<string, () => Fields>> {
-  const { server, database = 0 } = asker;
-  const role = roleOf(asker);
+function sectionsOf(caller: Caller): Readonly<Record<string, () => Fields>> {
+  const { server, database = 0 } = caller;
+  const role = roleOf(caller);
   const { accounting, data, clock, metrics, scripts, subscriptions, tracking } = server;
   const status = server.status();
   const { liveBytes, allocatedBytes, maxBytes, evictions, expirations, expiredFields } = data.usage.stats();
@@ -85,7 +85,7 @@ function sectionsOf(asker: Asker): Readonly<Record<string, () => Fields>> {
       arch_bits: 64,
       process_id: process.pid,
       run_id: runIdOf(status.id),
-      tcp_port: places(server, role).find(({ isSelf }) => isSelf)!.port,
+      tcp_port: endpointsOf(server, role).find(({ isSelf }) => isSelf)!.port,
       server_time_usec: clock.wallMs() * 1_000,
       uptime_in_seconds: uptime,
       uptime_in_days: Math.floor(uptime / 86_400),
@@ -100,13 +100,13 @@ function sectionsOf(asker: Asker): Readonly<Record<string, () => Fields>> {
     }),
     Memory: () => ({
       used_memory: liveBytes,
-      used_memory_human: human(liveBytes),
+      used_memory_human: formatBytes(liveBytes),
       used_memory_dataset: liveBytes,
       mem_clients_normal: buffered.reduce((sum, { requests, replies }) => sum + requests + replies, 0),
       used_memory_rss: rss,
-      used_memory_rss_human: human(rss),
+      used_memory_rss_human: formatBytes(rss),
       used_memory_peak: peakBytes,
-      used_memory_peak_human: human(peakBytes),
+      used_memory_peak_human: formatBytes(peakBytes),
       used_memory_lua: scripts.bytes.interpreter,
       used_memory_scripts: scripts.bytes.texts,
       mem_fragmentation_ratio: ratio(rss, liveBytes),
@@ -120,9 +120,9 @@ function sectionsOf(asker: Asker): Readonly<Record<string, () => Fields>> {
       allocator_rss_ratio: ratio(rss, allocatedBytes),
       allocator_rss_bytes: rss - allocatedBytes,
       total_system_memory: totalmem(),
-      total_system_memory_human: human(totalmem()),
+      total_system_memory_human: formatBytes(totalmem()),
       maxmemory: maxBytes,
-      maxmemory_human: human(maxBytes),
+      maxmemory_human: formatBytes(maxBytes),
       maxmemory_policy: policyOf(server),
       number_of_cached_scripts: scripts.cache.count,
       number_of_functions: libraries.functionCount,
@@ -166,7 +166,7 @@ function sectionsOf(asker: Asker): Readonly<Record<string, () => Fields>> {
       };
     },
     Replication: () => ({
-      ...replicationFields(asker),
+      ...replicationFields(caller),
       master_repl_offset: status.commitIndex,
       dcache_role: status.role,
       dcache_revision: status.revision,
@@ -188,15 +188,16 @@ export function infoSection(server: RespServer, name: 'Memory' | 'Keyspace'): Fi
 }
 
 /** Returns the named sections, or the default sections. */
-export function info(args: Arguments, asker: Asker): RespVerbatim {
+export function info(args: Arguments, caller: Caller): RespVerbatim {
   const named = args.slice(1).map((one) => textOf(one).toLowerCase());
   const wanted = new Set(named.length === 0 ? ['default'] : named);
   const hasAll = wanted.has('all') || wanted.has('everything');
-  const exists = (name: string): boolean => (roleOf(asker) === 'sentinel' ? ofSentinel.has(name) : name !== 'Sentinel');
+  const exists = (name: string): boolean =>
+    roleOf(caller) === 'sentinel' ? sentinelSections.has(name) : name !== 'Sentinel';
   const isWanted = (name: string): boolean =>
-    hasAll || wanted.has(name) || (wanted.has('default') && !onRequest.has(name));
+    hasAll || wanted.has(name) || (wanted.has('default') && !optionalSections.has(name));
   return new RespVerbatim(
-    Object.entries(sectionsOf(asker))
+    Object.entries(sectionsOf(caller))
       .filter(([name]) => exists(name) && isWanted(name.toLowerCase()))
       .map(([name, fields]) => {
         const lines = Object.entries({ ...absentFields[name], ...fields() }).map(

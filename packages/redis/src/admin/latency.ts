@@ -1,7 +1,7 @@
 import { RespError, RespMap, type RespReply, RespVerbatim } from '@dcache/protocol/commands';
 import type { Arguments, RespClient, RespServer } from '../command/command.js';
 import type { Definition } from '../command/define.js';
-import { readsOnly } from '../command/rights.js';
+import { readOnlySubcommands } from '../command/rights.js';
 import { textOf, word } from '../syntax/arguments.js';
 
 /** The only event that is measured: a request of any protocol that took at least `--slow-request`. */
@@ -45,7 +45,7 @@ function histogram(names: Arguments, { accounting }: RespServer): RespReply {
 export function percentiles({ accounting }: Pick<RespServer, 'accounting'>): Readonly<Record<string, string>> {
   return Object.fromEntries(
     accounting.calls.map(({ verb, count, counts }) => {
-      const within = (share: number): string => {
+      const percentile = (share: number): string => {
         let sum = 0;
         const at = counts.findIndex((one) => {
           sum += one;
@@ -54,39 +54,42 @@ export function percentiles({ accounting }: Pick<RespServer, 'accounting'>): Rea
         const seconds = accounting.boundsSeconds[at] ?? accounting.boundsSeconds.at(-1)!;
         return (seconds * 1_000_000).toFixed(3);
       };
-      return [`latency_percentiles_usec_${verb}`, `p50=${within(0.5)},p99=${within(0.99)},p99.9=${within(0.999)}`];
+      return [
+        `latency_percentiles_usec_${verb}`,
+        `p50=${percentile(0.5)},p99=${percentile(0.99)},p99.9=${percentile(0.999)}`,
+      ];
     }),
   );
 }
 
 function report({ metrics: { slow } }: RespServer, count: number): string {
   if (slow.thresholdMs === 0) return 'Slow requests are not recorded: start the node with --slow-request=100ms.\n';
-  const what = `in the last ten minutes took at least ${slow.thresholdMs} ms`;
+  const condition = `in the last ten minutes took at least ${slow.thresholdMs} ms`;
   const [slowest] = slow.slowest();
-  if (!slowest || count === 0) return `No request ${what}.\n`;
+  if (!slowest || count === 0) return `No request ${condition}.\n`;
   const { verb, key, ms } = slowest;
-  return `Some requests ${what}. The slowest was ${`${verb.toUpperCase()} ${key}`.trim()} at ${Math.round(ms)} ms. Use SLOWLOG GET to see the others.\n`;
+  return `Some requests ${condition}. The slowest was ${`${verb.toUpperCase()} ${key}`.trim()} at ${Math.round(ms)} ms. Use SLOWLOG GET to see the others.\n`;
 }
 
 function latency(args: Arguments, { server }: RespClient): RespReply {
-  const known = history(server);
+  const samples = history(server);
   const event = args[2] && textOf(args[2]).toLowerCase();
   switch (word(args[1])) {
     case 'LATEST': {
-      const [second, ms] = known.at(-1) ?? [];
-      return ms === undefined ? [] : [[slowRequest, second, ms, Math.max(...known.map(([, one]) => one))]];
+      const [second, ms] = samples.at(-1) ?? [];
+      return ms === undefined ? [] : [[slowRequest, second, ms, Math.max(...samples.map(([, one]) => one))]];
     }
     case 'HISTORY':
-      return event === slowRequest ? known : [];
+      return event === slowRequest ? samples : [];
     case 'HISTOGRAM':
       return histogram(args.slice(2), server);
     case 'RESET': {
-      const isMeant = args.length === 2 || args.slice(2).some((one) => textOf(one).toLowerCase() === slowRequest);
-      if (isMeant) server.metrics.slow.clear();
-      return Number(isMeant && known.length > 0);
+      const isSelected = args.length === 2 || args.slice(2).some((one) => textOf(one).toLowerCase() === slowRequest);
+      if (isSelected) server.metrics.slow.clear();
+      return Number(isSelected && samples.length > 0);
     }
     case 'DOCTOR':
-      return new RespVerbatim(report(server, known.length));
+      return new RespVerbatim(report(server, samples.length));
     default:
       throw new RespError('ERR latency graphs are not supported; use LATENCY HISTORY');
   }
@@ -103,6 +106,6 @@ export const latencyCommand: Definition = {
     reset: '[event ...]',
   },
   summary: 'Returns request latency statistics.',
-  right: readsOnly('DOCTOR', 'GRAPH', 'HELP', 'HISTOGRAM', 'HISTORY', 'LATEST'),
+  right: readOnlySubcommands('DOCTOR', 'GRAPH', 'HELP', 'HISTOGRAM', 'HISTORY', 'LATEST'),
   session: latency,
 };

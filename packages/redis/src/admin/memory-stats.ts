@@ -8,9 +8,9 @@ import { infoSection } from './info.js';
  */
 export function memoryStats(server: RespServer): RespReply {
   const memory = infoSection(server, 'Memory');
-  const of = (field: string): number => Number(memory[field]);
-  const ratio = (field: string): RespReply => new RespDouble(of(field));
-  const used = of('used_memory');
+  const numberOf = (field: string): number => Number(memory[field]);
+  const ratio = (field: string): RespReply => new RespDouble(numberOf(field));
+  const used = numberOf('used_memory');
   const percentOf = (whole: number): RespReply => new RespDouble(whole === 0 ? 100 : (100 * used) / whole);
   const hasLibraries = server.hasCache && server.cache.store.get(librariesKey) !== undefined;
   const entries = server.data.usage.stats().entries - Number(hasLibraries);
@@ -20,34 +20,34 @@ export function memoryStats(server: RespServer): RespReply {
   ]);
   const databases = Object.keys(infoSection(server, 'Keyspace'));
   const fields: Readonly<Record<string, RespReply>> = {
-    'peak.allocated': of('used_memory_peak'),
+    'peak.allocated': numberOf('used_memory_peak'),
     'total.allocated': used,
     'startup.allocated': 0,
     'replication.backlog': 0,
     'clients.slaves': 0,
-    'clients.normal': of('mem_clients_normal'),
+    'clients.normal': numberOf('mem_clients_normal'),
     'cluster.links': 0,
     'aof.buffer': 0,
-    'lua.caches': of('used_memory_scripts'),
+    'lua.caches': numberOf('used_memory_scripts'),
     'functions.caches': 0,
     ...Object.fromEntries(databases.map((name) => [name.replace('db', 'db.'), noOverhead])),
-    'overhead.total': of('mem_clients_normal') + of('used_memory_scripts'),
+    'overhead.total': numberOf('mem_clients_normal') + numberOf('used_memory_scripts'),
     'keys.count': entries,
     'keys.bytes-per-key': entries === 0 ? 0 : Math.floor(used / entries),
-    'dataset.bytes': of('used_memory_dataset'),
+    'dataset.bytes': numberOf('used_memory_dataset'),
     'dataset.percentage': percentOf(used),
-    'peak.percentage': percentOf(of('used_memory_peak')),
-    'allocator.allocated': of('allocator_allocated'),
-    'allocator.active': of('allocator_active'),
-    'allocator.resident': of('allocator_resident'),
+    'peak.percentage': percentOf(numberOf('used_memory_peak')),
+    'allocator.allocated': numberOf('allocator_allocated'),
+    'allocator.active': numberOf('allocator_active'),
+    'allocator.resident': numberOf('allocator_resident'),
     'allocator-fragmentation.ratio': ratio('allocator_frag_ratio'),
-    'allocator-fragmentation.bytes': of('allocator_frag_bytes'),
+    'allocator-fragmentation.bytes': numberOf('allocator_frag_bytes'),
     'allocator-rss.ratio': ratio('allocator_rss_ratio'),
-    'allocator-rss.bytes': of('allocator_rss_bytes'),
-    'rss-overhead.ratio': new RespDouble(of('used_memory_rss') / of('allocator_resident')),
-    'rss-overhead.bytes': of('used_memory_rss') - of('allocator_resident'),
+    'allocator-rss.bytes': numberOf('allocator_rss_bytes'),
+    'rss-overhead.ratio': new RespDouble(numberOf('used_memory_rss') / numberOf('allocator_resident')),
+    'rss-overhead.bytes': numberOf('used_memory_rss') - numberOf('allocator_resident'),
     fragmentation: ratio('mem_fragmentation_ratio'),
-    'fragmentation.bytes': of('mem_fragmentation_bytes'),
+    'fragmentation.bytes': numberOf('mem_fragmentation_bytes'),
   };
   return new RespMap(Object.entries(fields));
 }

@@ -9,9 +9,9 @@ import type { Message } from '../shared/message-batch.js';
 import { checkChannel, type SubscriptionKind, subscriptionKinds } from '../shared/subscriptions.js';
 import { textOf, word } from '../syntax/arguments.js';
 import { checkPattern, limitedMatcher } from '../syntax/glob.js';
-import { misused } from '../syntax/subcommands.js';
+import { subcommandUsageError } from '../syntax/subcommands.js';
 
-type Subscribed = Pick<RespServer, 'subscriptions'> & Partial<Pick<RespServer, 'remoteSubscribers'>>;
+type SubscriptionSource = Pick<RespServer, 'subscriptions'> & Partial<Pick<RespServer, 'remoteSubscribers'>>;
 
 const bytesOf = (name: string): Uint8Array => Buffer.from(name, 'latin1');
 const switchBytes = bytesOf(switchChannel);
@@ -37,7 +37,7 @@ function defineSubscribe(name: string, kind: SubscriptionKind): Definition {
     summary: 'Subscribes to messages.',
     isForSubscribers: true,
     right: 'read',
-    session: (args, client) => inTurns(subscribe(label, kind, args.slice(1), client), client),
+    session: (args, client) => runAcrossTurns(subscribe(label, kind, args.slice(1), client), client),
   };
 }
 
@@ -55,14 +55,14 @@ function* subscribe(
   const added: Uint8Array[] = [];
   const waits: Promise<void>[] = [];
   const countBefore = countOf(client, kind);
-  yield* subscriptions.subscribing(kind, names, client, (one, heard) => {
+  yield* subscriptions.subscribing(kind, names, client, (one, confirmation) => {
     const count = countOf(client, kind);
     if (count > countBefore + added.length) added.push(one);
     replies.push(new RespPush([label, one, count]));
-    if (!heard) return;
+    if (!confirmation) return;
     // Avoid an unhandled rejection if this fails before the last step.
-    heard.catch(() => {});
-    waits.push(heard);
+    confirmation.catch(() => {});
+    waits.push(confirmation);
   });
   const reply = new RespReplies(replies);
   client.hasChangedSubscriptions = true;
@@ -85,7 +85,7 @@ function defineUnsubscribe(name: string, kind: SubscriptionKind): Definition {
     summary: 'Cancels subscriptions.',
     isForSubscribers: true,
     right: 'read',
-    session: (args, client) => inTurns(unsubscribe(label, kind, args.slice(1), client), client),
+    session: (args, client) => runAcrossTurns(unsubscribe(label, kind, args.slice(1), client), client),
   };
 }
 
@@ -110,7 +110,10 @@ function* unsubscribe(
 }
 
 /** Runs the first step immediately, and each later step in a new event loop turn. */
-function inTurns(steps: Steps<RespReply | Promise<RespReply>>, { server }: RespClient): RespReply | Promise<RespReply> {
+function runAcrossTurns(
+  steps: Steps<RespReply | Promise<RespReply>>,
+  { server }: RespClient,
+): RespReply | Promise<RespReply> {
   const { done, value } = steps.next();
   if (done) return value;
   return (async () => {
@@ -158,7 +161,7 @@ function definePublish(name: string, kind: 'channel' | 'shard'): Definition {
  * Handles another node's PUBSUB query. The `allNodes` prefix is echoed, to distinguish the reply from the empty reply
  * of a node that does not serve Redis.
  */
-export function answerPubsub(server: Subscribed, parts: Arguments): Arguments {
+export function handlePubsubQuery(server: SubscriptionSource, parts: Arguments): Arguments {
   const isForAll = parts[0] !== undefined && equalBytes(parts[0], allNodes);
   return isForAll
     ? [allNodes, ...subscriptionsOf(server, parts.slice(1), true)]
@@ -166,30 +169,32 @@ export function answerPubsub(server: Subscribed, parts: Arguments): Arguments {
 }
 
 /** Returns subscriber counts for the given names, or all subscribed names if none are given. */
-function subscriptionsOf(server: Subscribed, [kind, ...names]: Arguments, isForAll: boolean): Arguments {
-  const asked = textOf(kind ?? new Uint8Array()) as SubscriptionKind;
+function subscriptionsOf(server: SubscriptionSource, [kind, ...names]: Arguments, isForAll: boolean): Arguments {
+  const requestedKind = textOf(kind ?? new Uint8Array()) as SubscriptionKind;
   // An unknown kind comes from a newer version.
-  if (!subscriptionKinds.includes(asked)) return [];
+  if (!subscriptionKinds.includes(requestedKind)) return [];
   const own = server.subscriptions;
   const remote = isForAll ? server.remoteSubscribers : undefined;
-  if (names.length === 0) return [...own.names(asked), ...(remote?.names(asked) ?? [])].map(bytesOf);
+  if (names.length === 0) return [...own.names(requestedKind), ...(remote?.names(requestedKind) ?? [])].map(bytesOf);
   return names
     .map(nameOf)
-    .map((name) => new ByteWriter(8).varint(own.count(asked, name) + (remote?.count(asked, name) ?? 0)).copy());
+    .map((name) =>
+      new ByteWriter(8).varint(own.count(requestedKind, name) + (remote?.count(requestedKind, name) ?? 0)).copy(),
+    );
 }
 
 /** The query that PUBSUB sends to each node, and the function that merges their replies. */
-interface Inquiry {
-  readonly question: Arguments;
-  readonly toReply: (answers: readonly Arguments[]) => Steps<RespReply>;
+interface PubsubQuery {
+  readonly query: Arguments;
+  readonly toReply: (replies: readonly Arguments[]) => Steps<RespReply>;
 }
 
 /** Returns the distinct matching names from all nodes' replies. */
-function* namesIn(answers: readonly Arguments[], isWanted: (name: Uint8Array) => boolean): Steps<Uint8Array[]> {
+function* namesIn(replies: readonly Arguments[], isWanted: (name: Uint8Array) => boolean): Steps<Uint8Array[]> {
   const seen = new TextSet();
   const names: Uint8Array[] = [];
   let bytes = 0;
-  for (const name of answers.flat()) {
+  for (const name of replies.flat()) {
     const { size } = seen;
     if (seen.add(nameOf(name)).size > size && isWanted(name)) names.push(name);
     bytes += name.length + overheadBytes;
@@ -200,32 +205,32 @@ function* namesIn(answers: readonly Arguments[], isWanted: (name: Uint8Array) =>
   return names;
 }
 
-function inquiryOf(args: Arguments): Inquiry {
-  const what = word(args[1]);
-  const kind = bytesOf(what.startsWith('SHARD') ? 'shard' : 'channel');
-  switch (what) {
+function parseQuery(args: Arguments): PubsubQuery {
+  const subcommand = word(args[1]);
+  const kind = bytesOf(subcommand.startsWith('SHARD') ? 'shard' : 'channel');
+  switch (subcommand) {
     case 'CHANNELS':
     case 'SHARDCHANNELS': {
-      if (args.length > 3) throw misused(args);
+      if (args.length > 3) throw subcommandUsageError(args);
       if (args[2]) checkPattern(args[2]);
       const isWanted = args[2] ? limitedMatcher(args[2], 'use a shorter pattern') : () => true;
-      return { question: [kind], toReply: (answers) => namesIn(answers, isWanted) };
+      return { query: [kind], toReply: (replies) => namesIn(replies, isWanted) };
     }
     case 'NUMSUB':
     case 'SHARDNUMSUB': {
       const names = args.slice(2);
-      const countAt = (answers: readonly Arguments[], at: number): number =>
-        answers.reduce((sum, one) => sum + (one[at] ? new ByteReader(one[at]).varint() : 0), 0);
+      const countAt = (replies: readonly Arguments[], at: number): number =>
+        replies.reduce((sum, one) => sum + (one[at] ? new ByteReader(one[at]).varint() : 0), 0);
       return {
-        question: names.length === 0 ? [] : [kind, ...names],
-        toReply: (answers) => atOnce(() => names.flatMap((name, at) => [name, countAt(answers, at)])),
+        query: names.length === 0 ? [] : [kind, ...names],
+        toReply: (replies) => atOnce(() => names.flatMap((name, at) => [name, countAt(replies, at)])),
       };
     }
     default:
       return {
-        question: [bytesOf('pattern')],
-        *toReply(answers) {
-          return (yield* namesIn(answers, () => true)).length;
+        query: [bytesOf('pattern')],
+        *toReply(replies) {
+          return (yield* namesIn(replies, () => true)).length;
         },
       };
   }
@@ -233,15 +238,18 @@ function inquiryOf(args: Arguments): Inquiry {
 
 async function pubsub(args: Arguments, client: RespClient): Promise<RespReply> {
   const { server } = client;
-  const { question, toReply } = inquiryOf(args);
+  const { query, toReply } = parseQuery(args);
   const { relay, publisher } = server;
   if (!publisher.usesStream)
-    return inTurns(toReply([answerPubsub(server, question), ...(await relay.ask(question))]), client);
+    return runAcrossTurns(toReply([handlePubsubQuery(server, query), ...(await relay.ask(query))]), client);
   // Each node has the counts of all nodes, but only the leader has them before a subscriber gets its reply.
   const leader = relay.stream!.remoteLeader;
-  const forAll = [allNodes, ...question];
-  const answer = leader === undefined ? undefined : await relay.links!.ask(leader, forAll);
-  return inTurns(toReply([answer?.length ? answer.slice(1) : subscriptionsOf(server, question, true)]), client);
+  const forAll = [allNodes, ...query];
+  const leaderReply = leader === undefined ? undefined : await relay.links!.ask(leader, forAll);
+  return runAcrossTurns(
+    toReply([leaderReply?.length ? leaderReply.slice(1) : subscriptionsOf(server, query, true)]),
+    client,
+  );
 }
 
 export const pubsubCommands: readonly RespCommand[] = define('pubsub', [
@@ -266,8 +274,8 @@ export const pubsubCommands: readonly RespCommand[] = define('pubsub', [
     right: 'read',
     session: pubsub,
     runInScript: (args, { server }) => {
-      const { question, toReply } = inquiryOf(args);
-      return finish(toReply([subscriptionsOf(server, question, true)]));
+      const { query, toReply } = parseQuery(args);
+      return finish(toReply([subscriptionsOf(server, query, true)]));
     },
   },
 ]);

@@ -2,24 +2,24 @@
 import type { RespReply } from '@dcache/protocol/commands';
 import type { RespClient } from '../command/command.js';
 import type { RespRole } from '../shared/roles.js';
-import { type Place, places } from '../shared/topology.js';
+import { type Endpoint, endpointsOf } from '../shared/topology.js';
 
 /** A client, or a script, which has no port. */
-export type Asker = Pick<RespClient, 'server'> & Partial<Pick<RespClient, 'role' | 'database'>>;
+export type Caller = Pick<RespClient, 'server'> & Partial<Pick<RespClient, 'role' | 'database'>>;
 
-export function roleOf({ role, server }: Asker): RespRole {
+export function roleOf({ role, server }: Caller): RespRole {
   return role ?? server.role;
 }
 
 type Replication =
-  | { readonly isMaster: true; readonly replicas: readonly Place[] }
-  | { readonly isMaster: false; readonly master: Place; readonly isConnected: boolean };
+  | { readonly isMaster: true; readonly replicas: readonly Endpoint[] }
+  | { readonly isMaster: false; readonly master: Endpoint; readonly isConnected: boolean };
 
 /** An isolated node reports itself as a disconnected replica, so that health checks that expect a master fail. */
-function replicationOf(asker: Asker, isAlwaysMaster: boolean): Replication {
-  const { server } = asker;
-  const role = roleOf(asker);
-  const all = places(server, role);
+function replicationOf(caller: Caller, isAlwaysMaster: boolean): Replication {
+  const { server } = caller;
+  const role = roleOf(caller);
+  const all = endpointsOf(server, role);
   if (server.isolation.isOn) return { isMaster: false, master: all[0], isConnected: false };
   if (role === 'standalone') return { isMaster: true, replicas: [] };
   if (isAlwaysMaster || all[0].isSelf) return { isMaster: true, replicas: all.filter(({ isSelf }) => !isSelf) };
@@ -30,9 +30,9 @@ function replicationOf(asker: Asker, isAlwaysMaster: boolean): Replication {
  * The reply to ROLE. Clients of Sentinel compare it with the role that they were told, so on the mixed port, a follower
  * is a replica.
  */
-export function roleReply(asker: Asker): RespReply {
-  if (roleOf(asker) === 'sentinel') return ['sentinel', [...asker.server.masters.names]];
-  const state = replicationOf(asker, false);
+export function roleReply(caller: Caller): RespReply {
+  if (roleOf(caller) === 'sentinel') return ['sentinel', [...caller.server.masters.names]];
+  const state = replicationOf(caller, false);
   if (state.isMaster) return ['master', 0, state.replicas.map(({ host, port }) => [host, String(port), '0'])];
   const { master, isConnected } = state;
   return ['slave', master.host, master.port, isConnected ? 'connected' : 'connect', isConnected ? 0 : -1];
@@ -42,8 +42,8 @@ export function roleReply(asker: Asker): RespReply {
  * Returns INFO's replication fields. On the mixed port, every serving node claims to be a master, because
  * single-address clients will not write to a replica.
  */
-export function replicationFields(asker: Asker): Readonly<Record<string, string | number>> {
-  const state = replicationOf(asker, roleOf(asker) === 'mixed');
+export function replicationFields(caller: Caller): Readonly<Record<string, string | number>> {
+  const state = replicationOf(caller, roleOf(caller) === 'mixed');
   if (state.isMaster)
     return {
       role: 'master',
@@ -68,8 +68,8 @@ export function replicationFields(asker: Asker): Readonly<Record<string, string 
 }
 
 /** Returns HELLO's `role`. Pools send HELLO on every connection, so only the cluster port consults the topology. */
-export function helloRole(asker: Asker): string {
+export function helloRole(caller: Caller): string {
   const isReplica =
-    asker.server.isolation.isOn || (roleOf(asker) === 'cluster' && !replicationOf(asker, false).isMaster);
+    caller.server.isolation.isOn || (roleOf(caller) === 'cluster' && !replicationOf(caller, false).isMaster);
   return isReplica ? 'replica' : 'master';
 }

@@ -1,25 +1,25 @@
 import { noReply, nullArray, ok, RespError, RespMap, type RespReply, RespSimple } from '@dcache/protocol/commands';
 import type { Arguments, RespClient, RespCommand, RespServer } from '../command/command.js';
 import { define } from '../command/define.js';
-import { usualName } from '../shared/master-watch.js';
-import { type Place, places, watchedBy } from '../shared/topology.js';
+import { defaultMasterName } from '../shared/master-watch.js';
+import { type Endpoint, endpointsOf, sentinelEndpoints } from '../shared/topology.js';
 import { textOf, word } from '../syntax/arguments.js';
 import { RefusedCallError } from '../syntax/errors.js';
-import { type Asker, roleOf, roleReply } from './replication.js';
+import { type Caller, roleOf, roleReply } from './replication.js';
 
 /** Whether clients should ask another Sentinel, because this node could only report itself as the master. */
 function isDown({ isolation, isLoading }: RespServer): boolean {
   return isolation.isOn || isLoading;
 }
 
-function sentinel(args: Arguments, asker: Asker & Partial<Pick<RespClient, 'end'>>): RespReply {
-  const { server } = asker;
-  const role = roleOf(asker);
-  const all = places(server, role);
-  const [master, ...replicas] = watchedBy(server, role);
-  const [, what, given] = args;
-  const name = given ? textOf(given) : usualName;
-  if (given && word(what) !== 'RESET') server.masters.learn(name);
+function sentinel(args: Arguments, caller: Caller & Partial<Pick<RespClient, 'end'>>): RespReply {
+  const { server } = caller;
+  const role = roleOf(caller);
+  const all = endpointsOf(server, role);
+  const [master, ...replicas] = sentinelEndpoints(server, role);
+  const [, subcommand, given] = args;
+  const name = given ? textOf(given) : defaultMasterName;
+  if (given && word(subcommand) !== 'RESET') server.masters.learn(name);
   const masterState = (one: string): RespMap =>
     stateOf({ ...master, name: one }, isDown(server) ? 's_down,o_down,master,disconnected' : 'master', {
       'config-epoch': 0,
@@ -29,12 +29,12 @@ function sentinel(args: Arguments, asker: Asker & Partial<Pick<RespClient, 'end'
       'failover-timeout': 180_000,
       'parallel-syncs': 1,
     });
-  switch (word(what)) {
+  switch (word(subcommand)) {
     case 'GET-MASTER-ADDR-BY-NAME':
       if (!isDown(server)) return [master.host, String(master.port)];
       if (role === 'mixed') return nullArray;
       // Predis gives up on nil, and redis-rb on an error. All clients try another Sentinel after a disconnect.
-      asker.end?.();
+      caller.end?.();
       return noReply;
     case 'MASTER':
       return masterState(name);
@@ -42,8 +42,8 @@ function sentinel(args: Arguments, asker: Asker & Partial<Pick<RespClient, 'end'
       return server.masters.names.map(masterState);
     case 'REPLICAS':
     case 'SLAVES':
-      return replicas.map((place) =>
-        stateOf(place, isDown(server) ? 's_down,slave,disconnected' : 'slave', {
+      return replicas.map((endpoint) =>
+        stateOf(endpoint, isDown(server) ? 's_down,slave,disconnected' : 'slave', {
           'master-link-status': 'ok',
           'master-host': master.host,
           'master-port': master.port,
@@ -52,7 +52,7 @@ function sentinel(args: Arguments, asker: Asker & Partial<Pick<RespClient, 'end'
       );
     // The node that is asked is not in its own list.
     case 'SENTINELS':
-      return all.filter(({ isSelf }) => !isSelf).map((place) => stateOf(place, 'sentinel', {}));
+      return all.filter(({ isSelf }) => !isSelf).map((endpoint) => stateOf(endpoint, 'sentinel', {}));
     case 'MYID':
       return all.find(({ isSelf }) => isSelf)!.id;
     case 'CKQUORUM':
@@ -70,8 +70,8 @@ function sentinel(args: Arguments, asker: Asker & Partial<Pick<RespClient, 'end'
 /** The section Sentinel of INFO. */
 export function sentinelFields(server: RespServer): Readonly<Record<string, string | number>> {
   const { names } = server.masters;
-  const [{ host, port }] = watchedBy(server, 'sentinel');
-  const state = `status=${isDown(server) ? 'odown' : 'ok'},address=${host}:${port},slaves=0,sentinels=${places(server, 'sentinel').length}`;
+  const [{ host, port }] = sentinelEndpoints(server, 'sentinel');
+  const state = `status=${isDown(server) ? 'odown' : 'ok'},address=${host}:${port},slaves=0,sentinels=${endpointsOf(server, 'sentinel').length}`;
   return {
     sentinel_masters: names.length,
     sentinel_tilt: 0,
@@ -84,7 +84,11 @@ export function sentinelFields(server: RespServer): Readonly<Record<string, stri
   };
 }
 
-function stateOf({ name, host, port, id }: Place, flags: string, more: Readonly<Record<string, unknown>>): RespMap {
+function stateOf(
+  { name, host, port, id }: Endpoint,
+  flags: string,
+  extraFields: Readonly<Record<string, unknown>>,
+): RespMap {
   const fields = {
     name,
     ip: host,
@@ -102,7 +106,7 @@ function stateOf({ name, host, port, id }: Place, flags: string, more: Readonly<
       'role-reported': /master|slave/.exec(flags)![0],
       'role-reported-time': 0,
     }),
-    ...more,
+    ...extraFields,
   };
   // Sentinel writes all values as text.
   return new RespMap(Object.entries(fields).map(([field, value]) => [field, String(value)]));

@@ -2,7 +2,7 @@ import { inTime, valueLength } from '@dcache/base';
 import { noReply, ok, RespError, type RespReply, RespVerbatim } from '@dcache/protocol/commands';
 import type { Arguments, RespClient, RespCommand } from '../command/command.js';
 import { define } from '../command/define.js';
-import { readsOnly } from '../command/rights.js';
+import { readOnlySubcommands } from '../command/rights.js';
 import { encodingOf } from '../shared/encodings.js';
 import { count, integer, syntaxError, word } from '../syntax/arguments.js';
 import { config } from './config.js';
@@ -44,13 +44,13 @@ function wait([, wanted, timeout]: Arguments, client: Pick<RespClient, 'server'>
 
 /** Implements WAITAOF. Only a single node with `everysec` has to wait, and it starts a sync immediately. */
 function waitForDisks(args: Arguments, client: RespClient): RespReply | Promise<RespReply> {
-  const present = countDisks(args, client);
+  const currentCounts = countDisks(args, client);
   const disk = client.server.disk?.();
-  if (disk?.fsync !== 'everysec' || disk.isSynced || integer(args[1]) === 0n) return present;
+  if (disk?.fsync !== 'everysec' || disk.isSynced || integer(args[1]) === 0n) return currentCounts;
   const timeoutMs = Number(integer(args[3])) || Number.POSITIVE_INFINITY;
   return inTime(client.server.clock, timeoutMs, disk.sync(), () => new Error('the disk sync timed out')).then(
     () => [1, 0],
-    () => present,
+    () => currentCounts,
   );
 }
 
@@ -83,7 +83,7 @@ export const serverCommands: readonly RespCommand[] = define('server', [
     syntax: 'config',
     subcommands: { get: 'pattern ...', resetstat: '', set: '(name value) ...' },
     summary: 'Reads and changes settings.',
-    right: readsOnly('GET', 'HELP'),
+    right: readOnlySubcommands('GET', 'HELP'),
     session: config,
   },
   {
@@ -113,7 +113,7 @@ export const serverCommands: readonly RespCommand[] = define('server', [
     syntax: 'slowlog',
     subcommands: { get: '[count]', len: '', reset: '' },
     summary: 'Returns the slowest requests.',
-    right: readsOnly('GET', 'LEN', 'HELP'),
+    right: readOnlySubcommands('GET', 'LEN', 'HELP'),
     session: slowLog,
     runInScript: (args, entries) => {
       if (word(args[1]) !== 'RESET') return slowLog(args, entries);
@@ -126,7 +126,7 @@ export const serverCommands: readonly RespCommand[] = define('server', [
     syntax: 'module',
     subcommands: { list: '', load: 'path [arg ...]', unload: 'name' },
     summary: 'Returns the loaded modules, of which there are none.',
-    right: readsOnly('LIST', 'HELP'),
+    right: readOnlySubcommands('LIST', 'HELP'),
     session: ([, subcommand]) => {
       if (word(subcommand) === 'LIST') return [];
       throw new RespError('ERR this server cannot load modules; use FUNCTION LOAD to add Lua functions');
@@ -160,7 +160,7 @@ export const serverCommands: readonly RespCommand[] = define('server', [
     syntax: 'memory',
     subcommands: { stats: '', usage: 'key [SAMPLES count]' },
     summary: 'Returns the memory usage of a key or of this node.',
-    right: readsOnly('STATS', 'USAGE', 'HELP'),
+    right: readOnlySubcommands('STATS', 'USAGE', 'HELP'),
     keys: [2, 2, 1],
     read: (args, { find, server }) => {
       if (word(args[1]) === 'STATS') return memoryStats(server);
@@ -177,12 +177,12 @@ export const serverCommands: readonly RespCommand[] = define('server', [
     group: 'generic',
     keys: [2, 2, 1],
     read: (args, { find, server }) => {
-      const what = word(args[1]);
+      const subcommand = word(args[1]);
       const found = find(args[2]!);
       if (!found) return undefined;
-      if (what === 'ENCODING') return encodingOf(found, server.encodingLimits);
-      if (what === 'FREQ') return frequencyOf(args, server);
-      return what === 'REFCOUNT' ? 1 : 0;
+      if (subcommand === 'ENCODING') return encodingOf(found, server.encodingLimits);
+      if (subcommand === 'FREQ') return frequencyOf(args, server);
+      return subcommand === 'REFCOUNT' ? 1 : 0;
     },
   },
   {

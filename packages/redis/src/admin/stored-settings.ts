@@ -25,30 +25,30 @@ export function setterOf(name: string, text: string, server: RespServer): (() =>
   switch (name) {
     case 'notify-keyspace-events':
       parseFlags(text);
-      return assigning(notifications, 'flags', text);
+      return setter(notifications, 'flags', text);
     case 'tracking-table-max-keys':
-      return assigning(tracking, 'maxKeys', wholeNumber(text));
+      return setter(tracking, 'maxKeys', parseWholeNumber(text));
     case 'latency-monitor-threshold':
-      return assigning(metrics.slow, 'thresholdMs', wholeNumber(text));
+      return setter(metrics.slow, 'thresholdMs', parseWholeNumber(text));
     case frequencySetting:
       if (!/^(yes|no)$/i.test(text)) throw new RespError("argument must be 'yes' or 'no'");
       return () => setCounting(/yes/i.test(text), server);
     default: {
       const limit = limitName(name);
-      return limit && assigning(encodingLimits, limit, wholeNumber(text, /^-?\d+$/));
+      return limit && setter(encodingLimits, limit, parseWholeNumber(text, /^-?\d+$/));
     }
   }
 }
 
-function assigning<Target, Key extends keyof Target>(target: Target, key: Key, value: Target[Key]): () => void {
+function setter<Target, Key extends keyof Target>(target: Target, key: Key, value: Target[Key]): () => void {
   return () => {
     target[key] = value;
   };
 }
 
-function wholeNumber(text: string, form = /^\d+$/): number {
+function parseWholeNumber(text: string, pattern = /^\d+$/): number {
   const number = Number(text);
-  if (form.test(text) && Number.isSafeInteger(number)) return number;
+  if (pattern.test(text) && Number.isSafeInteger(number)) return number;
   throw new RespError("argument couldn't be parsed into an integer");
 }
 
@@ -83,9 +83,9 @@ async function write(settings: Settings, { cache }: RespServer): Promise<void> {
   const read = () => cache.readStore({ level: 'linearizable' }, () => cache.store.get(librariesKey));
   for (let attempt = 0; attempt < maxAttempts; attempt++) {
     const found = await read();
-    const present = FunctionLibraries.decode(found?.value);
-    if (settings.every(([name, text]) => present.settings.get(name) === text)) return;
-    const value = new FunctionLibraries(present.all, [...present.settings, ...settings]).encode();
+    const current = FunctionLibraries.decode(found?.value);
+    if (settings.every(([name, text]) => current.settings.get(name) === text)) return;
+    const value = new FunctionLibraries(current.all, [...current.settings, ...settings]).encode();
     const reply = await cache.write(replaceLibraries(value, found?.revision));
     if (reply.type === ReplyType.preconditionFailed) continue;
     checkReply(reply.results?.[0] ?? reply);

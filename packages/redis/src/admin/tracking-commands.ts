@@ -48,24 +48,24 @@ export function track(args: Arguments, client: RespClient): RespReply {
     throw new RespError(
       "ERR You can't switch OPTIN/OPTOUT mode before disabling tracking for this client, and then re-enabling it with a different mode.",
     );
-  const held = tracking?.prefixes ?? [];
+  const existing = tracking?.prefixes ?? [];
   if (isBroadcast && prefixes.length === 0) prefixes.push('');
-  checkPrefixes(prefixes, held);
+  checkPrefixes(prefixes, existing);
   const options: TrackingOptions = {
     isBroadcast,
     isNoLoop: words.has('NOLOOP'),
     reads,
     redirect,
-    prefixes: [...new Set([...held, ...prefixes])].sort(),
+    prefixes: [...new Set([...existing, ...prefixes])].sort(),
   };
   server.tracking.start(client, options);
   return ok;
 }
 
-function checkPrefixes(prefixes: readonly string[], held: readonly string[]): void {
-  if (prefixes.length + held.length > maxPrefixes)
+function checkPrefixes(prefixes: readonly string[], existing: readonly string[]): void {
+  if (prefixes.length + existing.length > maxPrefixes)
     throw new RespError(`ERR a client can track at most ${maxPrefixes} prefixes`);
-  if ([...held, ...prefixes].reduce((bytes, one) => bytes + one.length, 0) > maxPrefixesBytes)
+  if ([...existing, ...prefixes].reduce((bytes, one) => bytes + one.length, 0) > maxPrefixesBytes)
     throw new RespError(`ERR a client's tracking prefixes must total at most ${maxPrefixesBytes} bytes`);
   const overlap = (one: string, other: string): boolean => one.startsWith(other) || other.startsWith(one);
   const refuse = (one: string, what: string, other: string): never => {
@@ -74,7 +74,7 @@ function checkPrefixes(prefixes: readonly string[], held: readonly string[]): vo
     );
   };
   for (const [at, prefix] of prefixes.entries()) {
-    const old = held.find((one) => one !== prefix && overlap(one, prefix));
+    const old = existing.find((one) => one !== prefix && overlap(one, prefix));
     if (old !== undefined) refuse(prefix, 'an existing', old);
     const other = prefixes.slice(at + 1).find((one) => overlap(one, prefix));
     if (other !== undefined) refuse(prefix, 'another provided', other);
@@ -87,14 +87,14 @@ export function setCaching(args: Arguments, { tracking }: RespClient): RespReply
     throw new RespError(
       'ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled',
     );
-  const asked = word(args[2]);
-  if (asked !== 'YES' && asked !== 'NO') throw syntaxError();
-  const mode = asked === 'YES' ? 'optin' : 'optout';
+  const choice = word(args[2]);
+  if (choice !== 'YES' && choice !== 'NO') throw syntaxError();
+  const mode = choice === 'YES' ? 'optin' : 'optout';
   if (tracking.reads !== mode)
     throw new RespError(
-      `ERR CLIENT CACHING ${asked} is only valid when tracking is enabled in ${mode.toUpperCase()} mode.`,
+      `ERR CLIENT CACHING ${choice} is only valid when tracking is enabled in ${mode.toUpperCase()} mode.`,
     );
-  tracking.caching = asked === 'YES' ? 'yes' : 'no';
+  tracking.caching = choice === 'YES' ? 'yes' : 'no';
   return ok;
 }
 

@@ -29,7 +29,7 @@ type Derived =
   | 'runsScript'
   | 'canWait'
   | 'subcommands';
-type Written<Command extends CommandSpec> = Omit<Command, Derived> &
+type Declared<Command extends CommandSpec> = Omit<Command, Derived> &
   Partial<Pick<CommandSpec, 'arity' | 'keys' | 'keysAt' | 'group' | 'flags'>> & {
     /** The name of the command in lower case, and its arguments: see `CommandSpec.syntax`. */
     readonly syntax: string;
@@ -43,14 +43,14 @@ type Written<Command extends CommandSpec> = Omit<Command, Derived> &
  * `readonly` for reads and `write` for writes and changes. A write's default reply is its change count.
  */
 export type Definition =
-  | (Written<ReadCommand> & Reading & { readonly right?: RightOf })
-  | (Omit<Written<WriteCommand>, 'toReply'> & Partial<Pick<WriteCommand, 'toReply'>>)
-  | (Written<ChangeCommand> & { readonly change: ChangeCommand['run']; readonly right?: RightOf })
-  | (Written<SessionCommand> & { readonly session: SessionCommand['run'] } & Pick<SessionCommand, 'right'>);
+  | (Declared<ReadCommand> & Reading & { readonly right?: RightOf })
+  | (Omit<Declared<WriteCommand>, 'toReply'> & Partial<Pick<WriteCommand, 'toReply'>>)
+  | (Declared<ChangeCommand> & { readonly change: ChangeCommand['run']; readonly right?: RightOf })
+  | (Declared<SessionCommand> & { readonly session: SessionCommand['run'] } & Pick<SessionCommand, 'right'>);
 
 /** Completes the definitions of a group. */
 export function define(group: CommandSpec['group'], definitions: readonly Definition[]): readonly RespCommand[] {
-  return definitions.map((definition) => inOneShape(complete(group, definition)));
+  return definitions.map((definition) => withUniformShape(complete(group, definition)));
 }
 
 type Field = keyof ReadCommand | keyof WriteCommand | keyof ChangeCommand | keyof SessionCommand;
@@ -68,14 +68,14 @@ const fields: Readonly<Record<Field, 0>> = {
   group: 0,
   flags: 0,
   isForScripts: 0,
-    runsScript: 0,
-    canWait: 0,
-    categories: 0,
-    subcommands: 0,
-    run: 0,
-    isLong: 0,
-    toPlan: 0,
-    runInSteps: 0,
+  runsScript: 0,
+  canWait: 0,
+  categories: 0,
+  subcommands: 0,
+  run: 0,
+  isLong: 0,
+  toPlan: 0,
+  runInSteps: 0,
   list: 0,
   combine: 0,
   toCommand: 0,
@@ -99,7 +99,7 @@ const fields: Readonly<Record<Field, 0>> = {
 };
 
 /** Gives all commands the same fields in the same order, so that V8's property accesses stay monomorphic. */
-function inOneShape(command: RespCommand): RespCommand {
+function withUniformShape(command: RespCommand): RespCommand {
   const { group, flags } = command;
   const derived = {
     isForScripts: group !== 'scripting' && !flags.includes('noscript'),

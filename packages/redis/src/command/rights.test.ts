@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { checked } from '../connection/admission.js';
+import { admitCommand } from '../connection/admission.js';
 import { commands } from '../connection/table.js';
 import { Monitors } from '../shared/monitors.js';
 import type { RespClient } from './command.js';
@@ -20,7 +20,7 @@ function refusal(line: string, access: 'read' | 'write' | undefined): string | u
     server,
   } as unknown as RespClient;
   try {
-    checked(commands.get(line.split(' ')[0]!.toLowerCase()), args, client);
+    admitCommand(commands.get(line.split(' ')[0]!.toLowerCase()), args, client);
     return undefined;
   } catch (error) {
     return (error as Error).message;

@@ -1,8 +1,8 @@
 import { settingName } from '@dcache/base';
 import { DcacheError, RespError } from '@dcache/protocol/commands';
 import type { Arguments, RespClient, RespCommand } from '../command/command.js';
-import { refusedName, rightOf } from '../command/rights.js';
-import { cutOffError } from '../shared/isolation-monitor.js';
+import { nameInError, rightOf } from '../command/rights.js';
+import { isolatedError } from '../shared/isolation-monitor.js';
 import { checkRole, hasCommand } from '../shared/roles.js';
 import { UnknownCommandError } from '../shared/unknown-commands.js';
 import { textOf } from '../syntax/arguments.js';
@@ -20,13 +20,13 @@ const maxCount = 200_000;
 function checkCount(command: RespCommand, args: Arguments): void {
   if (command.kind === 'write' || command.group === 'scripting' || (command.kind === 'read' && command.runInSteps))
     return;
-  const [what, counted] =
+  const [noun, counted] =
     command.kind === 'session' ? ['arguments', args.slice(1)] : ['keys', keysIn(command, args) ?? []];
   // Each stream has a second argument, its id.
   const limit = command.name === 'xread' ? maxCount / 2 : maxCount;
   if (counted.length > limit)
     throw new RespError(
-      `ERR '${command.name}' accepts at most ${limit} ${what}, because more would block the node; split the command`,
+      `ERR '${command.name}' accepts at most ${limit} ${noun}, because more would block the node; split the command`,
     );
 }
 
@@ -50,9 +50,9 @@ function checkAvailable(command: RespCommand, { server, transaction }: RespClien
   if (isPublish(command) && !transaction && isEmbeddedStandby(server)) return;
   const { reason } = server.isolation.availability;
   if (command.name === 'ping')
-    throw reason === undefined ? cutOffError(server.isolation.whyStuck()) : new RespError(`CLUSTERDOWN ${reason}`);
+    throw reason === undefined ? isolatedError(server.isolation.whyStuck()) : new RespError(`CLUSTERDOWN ${reason}`);
   // A message that bypasses the leader would silently miss subscribers on other nodes.
-  if (reason === undefined && isPublish(command) && !server.publisher.usesStream) throw cutOffError();
+  if (reason === undefined && isPublish(command) && !server.publisher.usesStream) throw isolatedError();
   if (reason !== undefined && needsCluster(command)) throw new DcacheError('not-ready', reason);
 }
 
@@ -60,7 +60,7 @@ function checkAvailable(command: RespCommand, { server, transaction }: RespClien
  * Checks whether this client may run the command now, and returns the command. Every command is checked here before it
  * runs or is queued, on this node and on an engine. Throws a `RespError`.
  */
-export function checked(command: RespCommand | undefined, args: Arguments, client: RespClient): RespCommand {
+export function admitCommand(command: RespCommand | undefined, args: Arguments, client: RespClient): RespCommand {
   const { access } = client;
   if (!command || !hasCommand(client.role, command.name)) {
     const name = textOf(args[0]!).slice(0, 128);
@@ -71,9 +71,9 @@ export function checked(command: RespCommand | undefined, args: Arguments, clien
     }
     client.server.unknownCommands.add(name);
     // Truncate each argument at its first NUL byte, as C does. At most 42 arguments fit in 128 characters.
-    const begin = args.slice(1, 43).map((one) => `'${textOf(one.subarray(0, 128)).split('\0', 1)[0]}' `);
+    const firstArguments = args.slice(1, 43).map((one) => `'${textOf(one.subarray(0, 128)).split('\0', 1)[0]}' `);
     throw new UnknownCommandError(
-      `ERR unknown command '${name}', with args beginning with: ${begin.join('').slice(0, 128)}`,
+      `ERR unknown command '${name}', with args beginning with: ${firstArguments.join('').slice(0, 128)}`,
     );
   }
   if (!hasArity(command.arity, args))
@@ -86,7 +86,7 @@ export function checked(command: RespCommand | undefined, args: Arguments, clien
       `ERR Can't execute '${command.name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context`,
     );
   if (access === 'read' && right === 'write')
-    throw new RespError(`NOPERM this user has no permissions to run the '${refusedName(command, args)}' command`);
+    throw new RespError(`NOPERM this user has no permissions to run the '${nameInError(command, args)}' command`);
   if (command.kind !== 'session' && client.server.monitors.has(client))
     throw new RespError("ERR Replica can't interact with the keyspace");
   if (client.server.isLoading && needsData(command))

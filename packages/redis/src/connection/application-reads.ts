@@ -1,8 +1,8 @@
 import type { RespReply } from '@dcache/protocol/commands';
 import type { Find } from '@dcache/state';
 import type { Arguments, Entries, ReadCommand } from '../command/command.js';
-import { runRead, whole } from '../execution/invoke.js';
-import { maxNow } from '../execution/reads.js';
+import { readWhole, runRead } from '../execution/invoke.js';
+import { maxInlineArguments } from '../execution/reads.js';
 import type { Inspector } from '../node/cache.js';
 import { isInspection } from '../syntax/inspection.js';
 import { withStoredKeys } from '../syntax/key-places.js';
@@ -43,7 +43,7 @@ export class ApplicationRead {
 
   /** Converts `given`, starting at index `from`, to arguments. Returns undefined if the node must run the command. */
   argumentsOf(given: readonly unknown[], from: number, database: number): Arguments | undefined {
-    if (given.length > maxNow) return undefined;
+    if (given.length > maxInlineArguments) return undefined;
     const args = [this.#nameBytes];
     for (let at = from; at < given.length; at++) {
       const one = given[at];
@@ -56,7 +56,7 @@ export class ApplicationRead {
 
   /** Runs the read. Command errors are thrown. */
   run(args: Arguments, database: number, find: Find, inspector: Inspector): RespReply {
-    return runRead({ command: this.#command, args, database }, { find, inspector } as Entries, whole);
+    return runRead({ command: this.#command, args, database }, { find, inspector } as Entries, readWhole);
   }
 }
 

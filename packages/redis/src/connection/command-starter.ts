@@ -20,7 +20,7 @@ import type { FailedPipeline } from './failed-pipeline.js';
 import { KeyPrefixes, stepKeys } from './key-prefixes.js';
 import { waitsForService } from './outage-rules.js';
 import type { ReplyQueue, Slot } from './reply-queue.js';
-import { isPaused, isRefusedAtStart, nextReplies } from './run-rules.js';
+import { advanceReplyMode, isPaused, isRefusedAtStart } from './run-rules.js';
 import { commands } from './table.js';
 import { runWithFaults } from './with-faults.js';
 
@@ -59,7 +59,7 @@ export class CommandStarter {
   readonly #host: StarterHost;
   readonly #owner: StepOwner;
   /** The clock reading shared by commands that are admitted together. */
-  #moment: ClockReading | undefined;
+  #clockReading: ClockReading | undefined;
   /** When the current group of steps finished, or 0. Engine steps are timed individually. */
   #endMs = 0;
   /** When the previous group finished. */
@@ -74,8 +74,8 @@ export class CommandStarter {
     this.#owner = {
       client: host.client,
       openReplyMemory: () => host.memory.openReplyMemory(),
-      moment: () => this.#moment ?? new ClockReading(host.client.server),
-      ended: (step) => this.#ended(step),
+      clockReading: () => this.#clockReading ?? new ClockReading(host.client.server),
+      ended: (step) => this.#onStepEnd(step),
     };
   }
 
@@ -93,7 +93,7 @@ export class CommandStarter {
 
   /** Commands that start or end together share one reading of the clocks. Call this when time may have passed. */
   forgetTime(): void {
-    this.#moment = undefined;
+    this.#clockReading = undefined;
     if (this.#endMs !== 0) this.#earlierEndMs = this.#endMs;
     this.#endMs = 0;
   }
@@ -101,18 +101,18 @@ export class CommandStarter {
   /** Returns the memory for the reply to the command that runs outside of the steps. */
   openReplyMemory(): ReplyRoom {
     const slot = this.#running;
-    const room = slot?.room ?? this.#host.memory.openReplyMemory();
-    if (slot) slot.room = room;
-    return room;
+    const memory = slot?.replyMemory ?? this.#host.memory.openReplyMemory();
+    if (slot) slot.replyMemory = memory;
+    return memory;
   }
 
   #start(args: Arguments): boolean {
     const { client } = this.#host;
     const { server } = client;
     const named = commands.named(args[0]!);
-    const asked = client.debugger ? client.debugger.replace(named) : named;
+    const requested = client.debugger ? client.debugger.replace(named) : named;
     // Definitions may assume a valid argument count, so only `dispatch` sees a command with the wrong arity.
-    const command = asked && hasArity(asked.arity, args) ? asked : undefined;
+    const command = requested && hasArity(requested.arity, args) ? requested : undefined;
     if (this.#host.steps.first && !mayFollow(command, client)) return false;
     if (command && this.#host.isDropped(command)) return true;
     if (waitsForService(client) && command && needsCluster(command)) {
@@ -125,21 +125,21 @@ export class CommandStarter {
       return false;
     }
     if (command?.group === 'pubsub' && !this.#host.maySubscribe(command, args)) return false;
-    if (command && args.length > stepKeys && !this.#hasPrefixes(command, args)) return false;
+    if (command && args.length > stepKeys && !this.#preparePrefixes(command, args)) return false;
     // Building a large write can outlast the election timeout. Reads are limited in size or run in steps.
     if (args.length >= manyItems && command?.kind !== 'read' && server.hasCache) server.cache.announceBusy?.();
     // Encode earlier replies first, because HELLO and RESET may switch the protocol version.
     if (command?.kind === 'session') this.#host.replies.write();
     server.commands++;
-    client.lastCommand = asked ? fullName(asked, args) : '';
-    if (!this.#moment || !this.#host.steps.first) this.#moment = new ClockReading(server);
-    client.lastMs = this.#moment.monotonicMs;
+    client.lastCommand = requested ? fullName(requested, args) : '';
+    if (!this.#clockReading || !this.#host.steps.first) this.#clockReading = new ClockReading(server);
+    client.lastMs = this.#clockReading.monotonicMs;
     const opened = this.#host.replies.open();
-    const slot = this.#run(asked, command, args, opened);
+    const slot = this.#run(requested, command, args, opened);
     if (slot !== opened) this.#host.replies.replace(opened, slot);
     // Check after running the command, so that CLIENT REPLY ON gets its reply.
     slot.isSilent = client.replies === 'off' || client.replies === 'skip';
-    nextReplies(client);
+    advanceReplyMode(client);
     // CLIENT CACHING applies to the next command, or to the next transaction.
     if (client.tracking && command?.name !== 'client' && !client.transaction) client.tracking.caching = undefined;
     this.#host.reader.isStranger = client.access === undefined;
@@ -147,7 +147,7 @@ export class CommandStarter {
   }
 
   /** Whether a large command's keys are ready to use. The first call starts adding database prefixes, if needed. */
-  #hasPrefixes(command: RespCommand, args: Arguments): boolean {
+  #preparePrefixes(command: RespCommand, args: Arguments): boolean {
     const { transaction, server } = this.#host.client;
     const database = transaction?.database ?? this.#host.client.database;
     if (database === 0) return true;
@@ -158,25 +158,27 @@ export class CommandStarter {
     return this.#prefixes.isDone;
   }
 
-  /** Runs or queues a command and returns its reply slot. `command` is `asked`, or undefined if the arity is wrong. */
-  #run(asked: RespCommand | undefined, command: RespCommand | undefined, args: Arguments, slot: Slot): Slot {
+  /**
+   * Runs or queues a command and returns its reply slot. `command` is `requested`, or undefined if the arity is wrong.
+   */
+  #run(requested: RespCommand | undefined, command: RespCommand | undefined, args: Arguments, slot: Slot): Slot {
     const { accounting, faults } = this.#host.client.server;
     const refusal = this.#host.refusal();
-    const { startMs } = this.#moment!;
+    const { startMs } = this.#clockReading!;
     let reply: RespReply | Promise<RespReply> | Step;
     this.#running = slot;
     try {
       // Inject no faults into `connection` commands, which client libraries send automatically on connect.
       reply =
-        faults?.isPlanned && asked?.group !== 'connection'
+        faults?.isPlanned && requested?.group !== 'connection'
           ? runWithFaults(
               faults,
-              asked,
+              requested,
               this.#owner,
-              (owner) => dispatch(asked, args, owner, refusal),
+              (owner) => dispatch(requested, args, owner, refusal),
               this.#host.destroy,
             )
-          : dispatch(asked, args, this.#owner, refusal, this.#prefixes?.stored);
+          : dispatch(requested, args, this.#owner, refusal, this.#prefixes?.stored);
     } catch (error) {
       accounting.refused(error);
       if (command && isRefusedAtStart(command, args, this.#host.client)) this.#host.failPipeline();
@@ -211,15 +213,15 @@ export class CommandStarter {
     return slot;
   }
 
-  #ended({ asked, args, kind, startMs, reply, error }: Step): void {
+  #onStepEnd({ requested, args, kind, startMs, reply, error }: Step): void {
     if (this.#endMs === 0 || kind === 'engine') this.#endMs = performance.now();
     const endMs = this.#endMs;
-    const isCounted = asked.kind !== 'read' || !this.#host.client.isNoTouch;
+    const isCounted = requested.kind !== 'read' || !this.#host.client.isNoTouch;
     const { accounting, scripts } = this.#host.client.server;
     // A command must not count as slow because of earlier pipelined commands or the initial interpreter load.
-    const turnMs = Math.max(this.#earlierEndMs, asked.runsScript ? scripts.loadedMs : 0);
+    const turnMs = Math.max(this.#earlierEndMs, requested.runsScript ? scripts.loadedMs : 0);
     // Exclude blocking time, which does not reflect server latency.
-    if (isCounted) accounting.done(asked, args, asked.canWait ? endMs : startMs, error, endMs, turnMs);
+    if (isCounted) accounting.done(requested, args, requested.canWait ? endMs : startMs, error, endMs, turnMs);
     // If a blocking command ends without a reply, the commands after it must not run.
     if (reply === noReply) this.#host.client.end();
   }

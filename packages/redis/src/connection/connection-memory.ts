@@ -7,7 +7,7 @@ import { UnreadReplies } from './unread-replies.js';
 /** Memory that is reserved at a time for an incomplete command, in bytes. */
 const stepBytes = 65_536;
 
-const stalled = withoutStack(
+const stalledError = withoutStack(
   new RespError(
     'BUSY the rest of the command has not arrived, and other clients need the memory ' +
       `(${settingName('client-memory')}); send it again`,
@@ -15,32 +15,37 @@ const stalled = withoutStack(
 );
 
 /**
- * Tracks one connection's share of client memory, used for pending commands and unread replies. Calls `onRoom` when a
- * connection that was waiting for memory can continue.
+ * Tracks one connection's share of client memory, used for pending commands and unread replies. Calls
+ * `onMemoryAvailable` when a connection that was waiting for memory can continue.
  */
 export class ConnectionMemory {
   readonly #resources: Resources;
   readonly #requests: Share;
-  readonly #answers: Share;
-  readonly #onRoom: () => void;
+  readonly #replies: Share;
+  readonly #onMemoryAvailable: () => void;
   readonly unread: UnreadReplies;
   /** Memory that is reserved for the rest of an incomplete command, in bytes. */
   #reservedBytes = 0;
-  #waitsForAnswers = false;
+  #waitsForReplyMemory = false;
   /** The client has to wait until the node has memory for more commands. */
   waitsForRequests = false;
 
   /** Calls `onStalled` with an error reply if an incomplete command stalls while other clients need its memory. */
-  constructor(socket: Socket, resources: Resources, onStalled: (reason: RespError) => void, onRoom: () => void) {
+  constructor(
+    socket: Socket,
+    resources: Resources,
+    onStalled: (reason: RespError) => void,
+    onMemoryAvailable: () => void,
+  ) {
     this.#resources = resources;
-    this.#requests = resources.requests.open(() => onStalled(stalled));
-    this.#answers = resources.answersOf(socket);
-    this.#onRoom = onRoom;
+    this.#requests = resources.requests.open(() => onStalled(stalledError));
+    this.#replies = resources.answersOf(socket);
+    this.#onMemoryAvailable = onMemoryAvailable;
     this.unread = new UnreadReplies(socket, resources);
   }
 
   /** Call when data arrives, so that the connection is not considered stalled. */
-  moved(): void {
+  noteProgress(): void {
     this.#requests.moved();
   }
 
@@ -59,29 +64,29 @@ export class ConnectionMemory {
     else if (change < 0) this.#requests.give(-change);
     if (this.waitsForRequests || isEnding || heldBytes <= this.#reservedBytes || this.#requests.fits(0)) return;
     this.waitsForRequests = true;
-    void this.#requests.wait(Math.max(missingBytes, stepBytes)).then((isTaken) => {
+    void this.#requests.wait(Math.max(missingBytes, stepBytes)).then((isReserved) => {
       this.waitsForRequests = false;
-      if (!isTaken) return;
+      if (!isReserved) return;
       this.#reservedBytes = this.#requests.bytes;
-      this.#onRoom();
+      this.#onMemoryAvailable();
     });
   }
 
-  /** Whether there is memory for another reply of this size. If not, `onRoom` will be called. */
+  /** Whether there is memory for another reply of this size. If not, `onMemoryAvailable` will be called. */
   fitsReply(bytes: number): boolean {
-    if (this.#waitsForAnswers) return false;
+    if (this.#waitsForReplyMemory) return false;
     if (this.unread.fits(bytes)) return true;
-    this.#waitsForAnswers = true;
-    void this.#answers.wait(bytes).then((isTaken) => {
-      this.#waitsForAnswers = false;
-      if (!isTaken) return;
-      this.#answers.give(bytes);
-      this.#onRoom();
+    this.#waitsForReplyMemory = true;
+    void this.#replies.wait(bytes).then((isReserved) => {
+      this.#waitsForReplyMemory = false;
+      if (!isReserved) return;
+      this.#replies.give(bytes);
+      this.#onMemoryAvailable();
     });
     return false;
   }
 
   openReplyMemory(): ReplyRoom {
-    return this.#resources.roomIn(this.#answers);
+    return this.#resources.roomIn(this.#replies);
   }
 }

@@ -3,7 +3,7 @@ import { endWith, hostLimits, SocketWriter } from '@dcache/base';
 import { RespReplyWriter } from '@dcache/protocol/commands';
 import type { RespServer } from '../command/command.js';
 import type { ConnectionMemory } from './connection-memory.js';
-import { isPassingError } from './outage-rules.js';
+import { isTransientError } from './outage-rules.js';
 import { ReplyQueue, type Slot } from './reply-queue.js';
 
 /** The server reads no further commands while a client has this many bytes of unread replies. */
@@ -30,7 +30,7 @@ export class ConnectionOutput {
     mayResend: (unanswered: readonly Slot[]) => boolean,
   ) {
     this.replies = new ReplyQueue(this.writer, (error, unanswered) => {
-      if (isPassingError(error, server) && mayResend(unanswered())) return false;
+      if (isTransientError(error, server) && mayResend(unanswered())) return false;
       server.accounting.repliedError(error);
       return true;
     });
@@ -46,14 +46,14 @@ export class ConnectionOutput {
   }
 
   /** Whether the client keeps up with its replies. */
-  get isRead(): boolean {
+  get isKeepingUp(): boolean {
     return this.unreadBytes < maxUnreadBytes;
   }
 
   /** Whether another command's reply would fit, in addition to the replies still expected. */
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     const { expectedBytes, lastBytes } = this.replies;
-    const fits = this.isRead && this.unreadBytes + expectedBytes <= maxUnreadBytes;
+    const fits = this.isKeepingUp && this.unreadBytes + expectedBytes <= maxUnreadBytes;
     return fits && (!this.#server.engine || this.#memory.fitsReply(lastBytes));
   }
 
@@ -65,7 +65,10 @@ export class ConnectionOutput {
     if (this.#socket.destroyed || this.replies.isAbandoned) return false;
     const unreadBytes = this.unreadBytes + this.replies.pushedBytes;
     if (unreadBytes <= maxPushedBytes && !this.#memory.unread.isOverdrawn) return true;
-    this.#server.logger.warn({ client, address, unreadBytes }, 'disconnected a client that was not reading its messages');
+    this.#server.logger.warn(
+      { client, address, unreadBytes },
+      'disconnected a client that was not reading its messages',
+    );
     this.#server.metrics.disconnectedSubscribers.slow++;
     this.#socket.destroy();
     return false;

@@ -2,17 +2,17 @@ import { queued, type RespReply } from '@dcache/protocol/commands';
 import type { Arguments, RespClient, RespCommand, SessionCommand } from '../command/command.js';
 import { forLeader, usesStream } from '../execution/publishing.js';
 import { classify, Step, type StepOwner } from '../execution/step.js';
-import { lacksLeader, overtaking } from '../execution/unavailable.js';
+import { lacksLeader, pipelineFailedError } from '../execution/unavailable.js';
 import { sizeOfMessage } from '../shared/message-batch.js';
 import { withStoredKeys } from '../syntax/key-places.js';
-import { tellMonitors } from '../types/databases.js';
-import { checked, isPublish } from './admission.js';
-import { fromEngine } from './engine-replies.js';
+import { notifyMonitors } from '../types/databases.js';
+import { admitCommand, isPublish } from './admission.js';
+import { runOnEngine } from './engine-replies.js';
 import type { Refusal } from './failed-pipeline.js';
 import { isEmbeddedStandby } from './outage-rules.js';
 import { isWriting } from './run-rules.js';
-import { addToTransaction, refusedIn } from './transaction-queue.js';
-import { isShared, transactionStep } from './transactions.js';
+import { addToTransaction, failTransaction } from './transaction-queue.js';
+import { canQueueExec, transactionStep } from './transactions.js';
 
 /** Whether a command may be admitted while earlier ones are pending. Admitting it must have no side effects. */
 export function mayFollow(command: RespCommand | undefined, client: RespClient): boolean {
@@ -20,7 +20,7 @@ export function mayFollow(command: RespCommand | undefined, client: RespClient):
   // Monitors see commands at admission, and injected faults target one command, so both need serial execution.
   if (server.monitors.isOn || server.faults?.isPlanned) return false;
   if (command?.kind !== 'session' || command.name === 'multi' || usesStream(command, client)) return true;
-  return command.name === 'exec' ? isShared(client) : transaction !== undefined && !command.isImmediate;
+  return command.name === 'exec' ? canQueueExec(client) : transaction !== undefined && !command.isImmediate;
 }
 
 function messageStep(command: SessionCommand, args: Arguments, owner: StepOwner): Step {
@@ -53,36 +53,36 @@ export function dispatch(
   const { client } = owner;
   const { transaction, server } = client;
   const database = transaction?.database ?? client.database;
-  let known: RespCommand;
+  let admitted: RespCommand;
   let stored: Arguments;
   try {
-    known = checked(command, args, client);
-    if (isEmbeddedStandby(server) && isPublish(known)) return 0;
-    stored = prefixed ?? withStoredKeys(known, args, database);
-    if (refusal !== 'none' && isRefused(known, args, client, refusal)) throw overtaking();
+    admitted = admitCommand(command, args, client);
+    if (isEmbeddedStandby(server) && isPublish(admitted)) return 0;
+    stored = prefixed ?? withStoredKeys(admitted, args, database);
+    if (refusal !== 'none' && isRefused(admitted, args, client, refusal)) throw pipelineFailedError();
   } catch (error) {
-    throw refusedIn(client, command, error);
+    throw failTransaction(client, command, error);
   }
-  if (!client.isNoTouch) server.accounting.usesKeys(known, stored);
-  if (transaction && !(known.kind === 'session' && known.isImmediate)) {
-    if (usesStream(known, client)) stored = forLeader(stored);
-    addToTransaction(transaction, { command: known, args: stored, given: args, database }, server);
+  if (!client.isNoTouch) server.accounting.usesKeys(admitted, stored);
+  if (transaction && !(admitted.kind === 'session' && admitted.isImmediate)) {
+    if (usesStream(admitted, client)) stored = forLeader(stored);
+    addToTransaction(transaction, { command: admitted, args: stored, given: args, database }, server);
     return queued;
   }
-  if (known.name !== 'exec') tellMonitors(known, args, client);
-  else if (isShared(client)) return transactionStep(known, owner);
+  if (admitted.name !== 'exec') notifyMonitors(admitted, args, client);
+  else if (canQueueExec(client)) return transactionStep(admitted, owner);
   const { engine } = server;
-  if (engine?.takes(known)) {
-    const isRead = known.kind === 'read' && !known.canWait;
-    const ask = (): Promise<RespReply> => engine.run(known, stored, client);
-    if (known.kind === 'session') return fromEngine(client, client.openReplyMemory(), isRead, ask);
-    const step = new Step(owner, known, stored, database);
-    step.run = () => fromEngine(client, step.openReplyMemory(), isRead, ask);
+  if (engine?.takes(admitted)) {
+    const isRead = admitted.kind === 'read' && !admitted.canWait;
+    const send = (): Promise<RespReply> => engine.run(admitted, stored, client);
+    if (admitted.kind === 'session') return runOnEngine(client, client.openReplyMemory(), isRead, send);
+    const step = new Step(owner, admitted, stored, database);
+    step.run = () => runOnEngine(client, step.openReplyMemory(), isRead, send);
     // Pipelining preserves command order on a single engine connection, but not across shards.
-    if (!known.canWait && !engine.isCluster) step.kind = 'engine';
+    if (!admitted.canWait && !engine.isCluster) step.kind = 'engine';
     return step;
   }
-  if (known.kind === 'session')
-    return usesStream(known, client) ? messageStep(known, stored, owner) : known.run(stored, client);
-  return classify(new Step(owner, known, stored, database, server.tracking.reader(client)));
+  if (admitted.kind === 'session')
+    return usesStream(admitted, client) ? messageStep(admitted, stored, owner) : admitted.run(stored, client);
+  return classify(new Step(owner, admitted, stored, database, server.tracking.reader(client)));
 }

@@ -15,20 +15,20 @@ export class KeyPrefixes {
   readonly done: Promise<void>;
 
   constructor(command: CommandSpec, args: Arguments, database: number, nextTurn: () => Promise<void>) {
-    const places: number[] = [];
-    this.stored = ifValid(() => forEachKey(command, args, (at) => places.push(at))) ? args.slice() : undefined;
-    this.done = this.#add(args, places, database, nextTurn);
+    const positions: number[] = [];
+    this.stored = ifValid(() => forEachKey(command, args, (at) => positions.push(at))) ? args.slice() : undefined;
+    this.done = this.#add(args, positions, database, nextTurn);
   }
 
   async #add(
     args: Arguments,
-    places: readonly number[],
+    positions: readonly number[],
     database: number,
     nextTurn: () => Promise<void>,
   ): Promise<void> {
     const { stored } = this;
-    for (let from = 0; stored && from < places.length; from += stepKeys) {
-      for (const at of places.slice(from, from + stepKeys)) stored[at] = keyIn(database, args[at]!);
+    for (let from = 0; stored && from < positions.length; from += stepKeys) {
+      for (const at of positions.slice(from, from + stepKeys)) stored[at] = keyIn(database, args[at]!);
       await nextTurn();
     }
     this.isDone = true;

@@ -17,14 +17,15 @@ export interface PendingInput {
 }
 
 /** A condition that always fails. The next node's history may differ, so every watched key counts as changed. */
-const changed = { type: ConditionType.revision, revision: Number.MAX_SAFE_INTEGER };
+const alwaysChanged = { type: ConditionType.revision, revision: Number.MAX_SAFE_INTEGER };
 
 const moved = new WeakMap<Socket, (client: RespClient) => PendingInput>();
 
 /** Ends a blocking command, which cannot move. Disconnects so that the client retries, unless that loses a WATCH. */
 export function endWaitForMove({ waiting, watched }: RespClient): void {
   if (watched.size === 0) waiting?.leave('closing');
-  else waiting?.unblock(new RespError('CLUSTERDOWN a failover interrupted the blocking command; send the command again'));
+  else
+    waiting?.unblock(new RespError('CLUSTERDOWN a failover interrupted the blocking command; send the command again'));
 }
 
 export function saveConnection(socket: Socket, old: RespClient, input: PendingInput): void {
@@ -36,7 +37,7 @@ export function saveConnection(socket: Socket, old: RespClient, input: PendingIn
     Object.assign(client, { name, libraryName, libraryVersion, database, isNoTouch, replies, transaction });
     client.writer.version = version;
     client.grant(access, authorization);
-    for (const { key } of watched.values()) client.watched.set(nameOf(key), { key, condition: changed });
+    for (const { key } of watched.values()) client.watched.set(nameOf(key), { key, condition: alwaysChanged });
     // ioredis sends a script once for each connection, and does not repeat it after NOSCRIPT in a pipeline.
     client.server.scripts.cache.takeFrom(scripts);
     return input;

@@ -8,7 +8,7 @@ import { HandNode } from '#test/hand-node.js';
 import type { Availability } from '../node/backup.js';
 import { toError } from '../syntax/errors.js';
 import { RespConnection } from './connection.js';
-import { isPassingError } from './outage-rules.js';
+import { isTransientError } from './outage-rules.js';
 
 const failingOver = { kind: 'failing-over', reason: 'it fails over' } as const;
 
@@ -32,7 +32,10 @@ test('only an outage that passes is hidden from the application, and no intended
   const codes = ['no-leader', 'not-ready', 'stopping', 'disk-full', 'busy', 'too-large'] as const;
   const hidden = (kind: Availability['kind'], outage: object | undefined): string[] =>
     codes.filter((code) =>
-      isPassingError(toError(new DcacheError(code, 'why')), { outage, isolation: { availability: { kind } } } as never),
+      isTransientError(toError(new DcacheError(code, 'why')), {
+        outage,
+        isolation: { availability: { kind } },
+      } as never),
     );
   assert.ok(hidden('normal', { isPassing: true }).includes('no-leader'));
   assert.ok(!hidden('normal', { isPassing: true }).includes('not-ready'));

@@ -19,7 +19,7 @@ export function waitsForService({ server, isHttpRequest }: RespClient): boolean 
 }
 
 /** Whether an embedded node's error is caused by a temporary outage, so that a retry would succeed. */
-export function isPassingError(error: RespError, { outage, isolation }: RespServer): boolean {
+export function isTransientError(error: RespError, { outage, isolation }: RespServer): boolean {
   const { kind } = isolation.availability;
   if (!(error instanceof OutageError) || kind === 'unavailable' || !outage?.isPassing) return false;
   // A healthy node rejects writes deliberately during a handover, or when the backup lag exceeds its limit.

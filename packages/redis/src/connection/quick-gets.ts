@@ -63,7 +63,7 @@ export class QuickGets {
     if (!client.server.hasCache) return 0;
     const views = client.server.cache.views();
     if (!(views instanceof Promise))
-      return views && !this.isReading ? this.#answerGets(chunk, views, performance.now()) : 0;
+      return views && !this.isReading ? this.#replyToGets(chunk, views, performance.now()) : 0;
     // Leave larger input to the general path, which accounts for its memory and reports barrier failures.
     if (this.#heldBytes + chunk.length > maxAheadBytes) {
       views.catch(() => {});
@@ -75,7 +75,7 @@ export class QuickGets {
     const end = (find?: FindView): void =>
       client.server.guard.run(
         'client',
-        () => this.#answerHeld(chunk, find, startMs),
+        () => this.#replyToHeld(chunk, find, startMs),
         () => client.end(),
       );
     // If the barrier fails, the general path waits for a leader or reports the error.
@@ -84,11 +84,11 @@ export class QuickGets {
   }
 
   /** Replies to the held chunks up to `last`, whose barrier also covers the earlier chunks. */
-  #answerHeld(last: Uint8Array, find: FindView | undefined, startMs: number): void {
+  #replyToHeld(last: Uint8Array, find: FindView | undefined, startMs: number): void {
     const { cache } = this.#connection.client.server;
     for (let count = this.#held.indexOf(last) + 1; count > 0; count--) {
       const chunk = this.#shift();
-      const at = find && this.#isAllowed() ? this.#answerGets(chunk, untilDue(find, cache), startMs) : 0;
+      const at = find && this.#isAllowed() ? this.#replyToGets(chunk, deferExpired(find, cache), startMs) : 0;
       if (at === chunk.length) continue;
       // Give back all later chunks too, because the next one may start in the middle of a command.
       this.#connection.giveBack(chunk.subarray(at));
@@ -96,7 +96,7 @@ export class QuickGets {
     }
   }
 
-  #answerGets(chunk: Uint8Array, find: FindView, startMs: number): number {
+  #replyToGets(chunk: Uint8Array, find: FindView, startMs: number): number {
     const { client } = this.#connection;
     const { server, writer } = client;
     const { gets, accounting } = server;
@@ -133,7 +133,7 @@ export function isPlain(client: RespClient): boolean {
 }
 
 /** Defers expired entries to the general path. After a barrier, a read must wait for the log to expire them. */
-function untilDue(find: FindView, cache: Pick<RespCache, 'nowMs'>): FindView {
+function deferExpired(find: FindView, cache: Pick<RespCache, 'nowMs'>): FindView {
   return (key) => {
     const found = find(key);
     if (found === undefined || found === 'ask') return found;

@@ -5,12 +5,12 @@
 
 import { RespError, slotOf } from '@dcache/protocol/commands';
 import type { Arguments, RespClient, RespCommand, RespServer } from '../command/command.js';
-import { places } from '../shared/topology.js';
+import { endpointsOf } from '../shared/topology.js';
 import { firstKey } from '../syntax/key-places.js';
 
 /** Updates the redirect target. Call periodically while draining. Without another leader, this node keeps serving. */
 export function updateSuccessor(server: RespServer): void {
-  const [{ isSelf, host, port }] = places(server, 'cluster');
+  const [{ isSelf, host, port }] = endpointsOf(server, 'cluster');
   server.successor = isSelf ? undefined : `${host}:${port}`;
   for (const client of server.clients.values()) {
     const target = client.waiting && targetOf(client);

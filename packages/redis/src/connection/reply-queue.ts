@@ -22,7 +22,7 @@ export interface Slot {
   /** Set for the reply to MULTI. */
   opensTransaction?: boolean;
   /** Set if the reply is large. */
-  room?: ReplyRoom | undefined;
+  replyMemory?: ReplyRoom | undefined;
 }
 
 /** `unanswered` returns the error's slot and all later slots. */
@@ -111,9 +111,9 @@ export class ReplyQueue {
   write(): void {
     let count = 0;
     while (count < this.#slots.length && this.#slots[count]!.isDone) {
-      const { reply, isSilent, room, opensTransaction, pushedBytes = 0 } = this.#slots[count++]!;
+      const { reply, isSilent, replyMemory, opensTransaction, pushedBytes = 0 } = this.#slots[count++]!;
       this.pushedBytes -= pushedBytes;
-      room?.release();
+      replyMemory?.release();
       if (this.isAbandoned || (isSilent && !isMessage(reply)) || reply === noReply) continue;
       if (opensTransaction ? this.withheld === 0 : this.withheld > 0 && reply === queued) this.withheld++;
       else if (reply instanceof RespError && !this.#admitsError(reply, count - 1)) this.isAbandoned = true;

@@ -6,7 +6,7 @@ import { hasArity } from '../syntax/subcommands.js';
  * Whether a command runs although its client has disconnected. Its reply is not needed, but other clients see its
  * effect.
  */
-export function outlives(command: RespCommand, { transaction }: RespClient): boolean {
+export function runsAfterDisconnect(command: RespCommand, { transaction }: RespClient): boolean {
   if (command.kind === 'session') return command.outlivesClient ?? false;
   return transaction !== undefined || command.kind !== 'read';
 }
@@ -15,12 +15,12 @@ export function outlives(command: RespCommand, { transaction }: RespClient): boo
 const lateScriptsMs = 1_000;
 
 /**
- * Whether to drop a command whose client disconnected at `goneMs`. Pipelined scripts could keep the node busy for
+ * Whether to drop a command whose client disconnected at `closedMs`. Pipelined scripts could keep the node busy for
  * minutes, and an item popped by a blocking command would be lost. All later commands are dropped too, because they may
  * depend on this one.
  */
-export function isTooLate(command: RespCommand, goneMs: number, { server }: RespClient): boolean {
-  return command.canWait || (command.group === 'scripting' && server.clock.monotonicMs() - goneMs > lateScriptsMs);
+export function isTooLate(command: RespCommand, closedMs: number, { server }: RespClient): boolean {
+  return command.canWait || (command.group === 'scripting' && server.clock.monotonicMs() - closedMs > lateScriptsMs);
 }
 
 /** Whether CLIENT PAUSE delays a command. */
@@ -52,7 +52,7 @@ export function isRefusedAtStart(command: RespCommand, args: Arguments, client: 
 }
 
 /** Advances the CLIENT REPLY SKIP state after a command. */
-export function nextReplies(client: RespClient): void {
+export function advanceReplyMode(client: RespClient): void {
   if (client.replies === 'skip') client.replies = 'on';
   else if (client.replies === 'skip-next') client.replies = 'skip';
 }

@@ -26,7 +26,7 @@ export function addToTransaction(transaction: Transaction, queued: Queued, serve
 }
 
 /** Fails the client's transaction after a command was rejected. Returns the error to send. */
-export function refusedIn(
+export function failTransaction(
   client: Pick<RespClient, 'transaction' | 'watched'>,
   command: RespCommand | undefined,
   refusal: unknown,

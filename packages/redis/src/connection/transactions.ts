@@ -17,8 +17,8 @@ import { runStep } from '../execution/run-step.js';
 import { classifyTransaction, Step, type StepOwner } from '../execution/step.js';
 import { bytesOf } from '../node/reply-bytes.js';
 import { failureOf, toError } from '../syntax/errors.js';
-import { tellMonitors } from '../types/databases.js';
-import { fromEngine } from './engine-replies.js';
+import { notifyMonitors } from '../types/databases.js';
+import { runOnEngine } from './engine-replies.js';
 
 /** Maximum number of keys that a client watches. EXEC checks all of them in one turn. */
 const maxWatched = 10_000;
@@ -26,7 +26,7 @@ const maxWatched = 10_000;
 /** Replies up to this size take no more memory than their commands. */
 const tinyBytes = 512;
 
-const dropped = withoutStack(
+const replyDroppedError = withoutStack(
   new RespError(
     'ERR the command ran, but there is not enough memory for all replies of the transaction; split the transaction',
   ),
@@ -36,9 +36,9 @@ const dropped = withoutStack(
  * Returns a runner for a transaction's session commands, which run last. They cannot be retried, so a reply that does
  * not fit in memory is replaced with an error.
  */
-function sessionsOf(client: RespClient): (command: SessionCommand, args: Arguments) => Promise<RespReply> {
+function sessionRunner(client: RespClient): (command: SessionCommand, args: Arguments) => Promise<RespReply> {
   const { slices } = client.server.resources;
-  const room = client.openReplyMemory();
+  const memory = client.openReplyMemory();
   let heldBytes = 0;
   return async (command, args) => {
     let reply: RespReply;
@@ -51,14 +51,15 @@ function sessionsOf(client: RespClient): (command: SessionCommand, args: Argumen
     const bytes = bytesOf(reply);
     if (bytes <= tinyBytes) return reply;
     if (heldBytes > smallBytes && !slices.hasTime) await slices.next();
-    if (heldBytes + bytes > maxReadBytes || (heldBytes > 0 && !room.fits(heldBytes + bytes))) return dropped;
+    if (heldBytes + bytes > maxReadBytes || (heldBytes > 0 && !memory.fits(heldBytes + bytes)))
+      return replyDroppedError;
     heldBytes += bytes;
     return reply;
   };
 }
 
 /** Whether EXEC can be queued as an ordinary step, because it has no work to do after that step. */
-export function isShared({ transaction, server }: RespClient): boolean {
+export function canQueueExec({ transaction, server }: RespClient): boolean {
   if (!transaction || transaction.isBroken || server.engine || server.monitors.isOn) return false;
   return transaction.queue.every(({ command, args }) => command.kind !== 'session' || isForLeader(command, args));
 }
@@ -84,12 +85,12 @@ function takeTransaction(client: RespClient): [queue: readonly Queued[], checks:
 /** Runs the commands that use entries as one step, and then the session commands. */
 async function exec(args: Arguments, client: RespClient): Promise<RespReply> {
   const { server } = client;
-  if (server.engine) return execOn(server.engine, ...takeTransaction(client), client);
+  if (server.engine) return execOnEngine(server.engine, ...takeTransaction(client), client);
   const queue = client.transaction?.queue ?? [];
   for (const { command, args } of queue) if (command.kind === 'session') command.beforeExec?.(args, client);
   const results = await runStep(client, (owner) => transactionStep(server.commandNamed(args[0]!)!, owner));
   if (!Array.isArray(results)) return results;
-  const runSession = sessionsOf(client);
+  const runSession = sessionRunner(client);
   const replies: RespReply[] = [];
   for (const [at, { command, args }] of queue.entries())
     replies.push(
@@ -98,39 +99,41 @@ async function exec(args: Arguments, client: RespClient): Promise<RespReply> {
   return replies;
 }
 
-async function execOn(
+async function execOnEngine(
   engine: RespEngine,
   queue: readonly Queued[],
   checks: readonly Check[],
   client: RespClient,
 ): Promise<RespReply> {
-  const taken = queue.filter(({ command }) => engine.takes(command));
-  const isRead = taken.every(({ command }) => command.kind === 'read');
-  const results = await fromEngine(client, client.openReplyMemory(), isRead, () =>
-    engine.transact(taken, checks, client.writer.version),
+  const engineCommands = queue.filter(({ command }) => engine.takes(command));
+  const isRead = engineCommands.every(({ command }) => command.kind === 'read');
+  const results = await runOnEngine(client, client.openReplyMemory(), isRead, () =>
+    engine.transact(engineCommands, checks, client.writer.version),
   );
   if (results === nullArray) return nullArray;
-  const told = (results as readonly RespReply[]).values();
-  const runSession = sessionsOf(client);
+  const engineReplies = (results as readonly RespReply[]).values();
+  const runSession = sessionRunner(client);
   const replies: RespReply[] = [];
   for (const { command, args } of queue)
     replies.push(
-      command.kind === 'session' && !engine.takes(command) ? await runSession(command, args) : told.next().value,
+      command.kind === 'session' && !engine.takes(command)
+        ? await runSession(command, args)
+        : engineReplies.next().value,
     );
   return replies;
 }
 
 /** Runs EXEC and notifies monitors. They always see EXEC, but see the queued commands only if those ran. */
-async function execute(args: Arguments, client: RespClient): Promise<RespReply> {
+async function execAndNotifyMonitors(args: Arguments, client: RespClient): Promise<RespReply> {
   const { monitors } = client.server;
   const queue = monitors.isOn ? client.transaction?.queue : undefined;
   try {
     const replies = await exec(args, client);
     if (queue && replies !== nullArray)
-      for (const { command, given, database } of queue) tellMonitors(command, given, client, database);
+      for (const { command, given, database } of queue) notifyMonitors(command, given, client, database);
     return replies;
   } finally {
-    monitors.tell({ name: 'exec' }, args, client);
+    monitors.report({ name: 'exec' }, args, client);
   }
 }
 
@@ -155,7 +158,7 @@ export const transactionCommands: readonly RespCommand[] = define('transactions'
     outlivesClient: true,
     right: 'read',
     isImmediate: true,
-    session: execute,
+    session: execAndNotifyMonitors,
   },
   {
     syntax: 'discard',

@@ -2,7 +2,7 @@ import type { RespReply } from '@dcache/protocol/commands';
 import type { RespCommand, RespFaults } from '../command/command.js';
 import { runStep } from '../execution/run-step.js';
 import type { Step, StepOwner } from '../execution/step.js';
-import { refusedIn } from './transaction-queue.js';
+import { failTransaction } from './transaction-queue.js';
 
 /** Runs a command with the faults that a test has asked for. `dispatch` admits it. */
 export function runWithFaults(
@@ -21,6 +21,6 @@ export function runWithFaults(
     return faults.run(command?.name ?? '', run, disconnect);
   } catch (error) {
     // A fault injected before the command ran fails the transaction, like any other rejection.
-    throw hasRun || !client.transaction ? error : refusedIn(client, command, error);
+    throw hasRun || !client.transaction ? error : failTransaction(client, command, error);
   }
 }

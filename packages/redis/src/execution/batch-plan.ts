@@ -36,7 +36,7 @@ export class BatchPlan {
   #count = 0;
   #isTask = false;
   /** Whether a step must be atomic. A batch guarantees that only if it has a single step. */
-  #needsOwn = false;
+  #needsOwnBatch = false;
   /** No further step may follow. */
   #isClosed = false;
   /** Whether a write made a value's size unpredictable, so that no read may follow. */
@@ -56,21 +56,21 @@ export class BatchPlan {
   }
 
   get isTask(): boolean {
-    return this.#isTask || (this.#needsOwn && this.#count > 1);
+    return this.#isTask || (this.#needsOwnBatch && this.#count > 1);
   }
 
   /** Accepts as many leading steps as possible and returns their count. Always accepts a first step that writes. */
   take(steps: readonly Step[]): number {
     let count = 0;
-    while (count < steps.length && this.#takes(steps[count]!)) count++;
+    while (count < steps.length && this.#tryAdd(steps[count]!)) count++;
     return count;
   }
 
-  #takes(step: Step): boolean {
+  #tryAdd(step: Step): boolean {
     const { kind, members } = step;
     if (kind === 'alone' || kind === 'engine' || kind === 'message' || this.#isClosed) return false;
     if (this.#count > 0 && this.#bytes + step.bytes > maxGroupBytes) return false;
-    if (kind === 'read' && !this.#takesRead(step)) return false;
+    if (kind === 'read' && !this.#tryAddRead(step)) return false;
     if (kind === 'task') this.#isTask = true;
     if (kind === 'write') {
       if (members ? members.some(isLong) : isLong(step)) {
@@ -84,7 +84,7 @@ export class BatchPlan {
         this.#add(step, false);
         this.#noteFilled(step);
       }
-      this.#needsOwn ||= members ? !evictsAll(step) : mayNeedTask(step);
+      this.#needsOwnBatch ||= members ? !evictsAll(step) : mayNeedTask(step);
       this.#isClosed ||= this.#resultBytes > maxKeptBytes;
     }
     this.#bytes += step.bytes;
@@ -92,7 +92,7 @@ export class BatchPlan {
     return true;
   }
 
-  #takesRead(step: Step): boolean {
+  #tryAddRead(step: Step): boolean {
     if (this.#hasGrown) return false;
     this.#readBytes += replyBytesNow(step) + this.#bytes;
     if (this.#readBytes > maxReadBytes) return false;
@@ -112,11 +112,11 @@ export class BatchPlan {
         write.type === CommandType.setMany ? write.sets.some(({ condition }) => condition) : write.checks.length > 0;
       const mayFail =
         isConditional || (write.type === CommandType.setMany && (!evictsAll(step) || step.bytes > maxGroupBytes));
-      this.#needsOwn ||= mayFail;
+      this.#needsOwnBatch ||= mayFail;
       this.#isTask ||= mayFail && isMember;
     }
     // Blocked clients must get their items before this write, and only the leader knows those clients.
-    this.#isTask ||= this.#filled.length > 0 && this.#empties(write, step);
+    this.#isTask ||= this.#filled.length > 0 && this.#removesAddedItems(write, step);
   }
 
   #noteFilled({ write }: Step): void {
@@ -125,12 +125,12 @@ export class BatchPlan {
     if (update.type === UpdateType.move) this.#filled.push(update.to);
     if (update.type !== UpdateType.items) return;
     if (update.operation.type === ItemsOperationType.transfer) this.#filled.push(update.operation.to);
-    else if (canBeAwaited(update.collection) && (update.replaces || adds(write))) this.#filled.push(write.key);
+    else if (canBeAwaited(update.collection) && (update.replaces || addsItems(write))) this.#filled.push(write.key);
   }
 
   /** Whether a write can remove items that earlier steps have added. */
-  #empties(write: Command, { owner }: Step): boolean {
-    if (adds(write) || expiresLater(write, owner.moment().nowMs)) return false;
+  #removesAddedItems(write: Command, { owner }: Step): boolean {
+    if (addsItems(write) || expiresLater(write, owner.clockReading().nowMs)) return false;
     const keys = changedKeysOf(write);
     return keys === 'all' || this.#hasFilled(keys);
   }
@@ -148,7 +148,7 @@ function canBeAwaited(type: CollectionType): boolean {
   return type === CollectionType.list || type === CollectionType.sortedSet;
 }
 
-function adds(write: Command): boolean {
+function addsItems(write: Command): boolean {
   if (write.type !== CommandType.update || write.update.type !== UpdateType.items) return false;
   const { type } = write.update.operation;
   return type === ItemsOperationType.put || type === ItemsOperationType.insert;

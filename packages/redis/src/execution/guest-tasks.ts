@@ -10,7 +10,7 @@ import {
 import type { RespServer } from '../command/command.js';
 import { type LeaderTask, TaskStop } from '../command/leader-task.js';
 import type { SendResults, TaskLink } from '../node/task-link.js';
-import { freeBytes } from './run-task.js';
+import { unreservedBytes } from './run-task.js';
 
 /**
  * The number of ended requests to remember. After a reconnect, a cancellation can overtake its request. The sender then
@@ -19,13 +19,13 @@ import { freeBytes } from './run-task.js';
 const maxEnded = 10_000;
 
 type Results = JobResults<2 | 3>['results'];
-type End = (results: Results, isEnd?: boolean) => ReturnType<SendResults>;
+type FinishRequest = (results: Results, isEnd?: boolean) => ReturnType<SendResults>;
 
 interface Request {
   readonly from: number;
   readonly stops: readonly TaskStop[];
   /** Sends results on the connection that the sender used last, because earlier connections may be closed. */
-  end: End;
+  end: FinishRequest;
 }
 
 /** Receives the tasks of other nodes on the leader: see `SentTasks`. */
@@ -41,11 +41,12 @@ export class GuestTasks {
   }
 
   /** Handles a task request. A request without tasks cancels the original. Throws a `BytesError` if it is malformed. */
-  receive(payload: Uint8Array, answer: SendResults, from: number): void {
+  receive(payload: Uint8Array, sendResults: SendResults, from: number): void {
     // Copied, because the memory of the frame is reused.
     const { jobs: tasks, nonce, number, term } = decodeJobRequest(new Uint8Array(payload));
     const id = `${nonce}:${number}`;
-    const end: End = (results, isEnd = true) => answer(encodeJobResults({ nonce, number, isEnd, results }));
+    const end: FinishRequest = (results, isEnd = true) =>
+      sendResults(encodeJobResults({ nonce, number, isEnd, results }));
     if (tasks.length === 0) return this.#end(id, end);
     if (this.#ended.has(id)) return;
     if (this.#link.leader !== 'self' || this.#link.term !== term)
@@ -78,7 +79,7 @@ export class GuestTasks {
     for (const { from, stops } of this.#requests.values()) if (from === id) for (const one of stops) one.stop();
   }
 
-  #end(id: string, end: End): void {
+  #end(id: string, end: FinishRequest): void {
     const known = this.#requests.get(id);
     if (known) {
       for (const one of known.stops) one.stop();
@@ -99,7 +100,7 @@ const lostReply = withoutStack(
 );
 
 /** What a task has done. */
-interface Done {
+interface CompletedTask {
   readonly queued: { readonly task: LeaderTask };
   readonly outcomes: readonly StepOutcome[];
   readonly bytes: number;
@@ -110,7 +111,7 @@ interface Done {
  * Builds a transaction's receipts for tasks from other nodes. Receipts enlarge every node's log and are needed only
  * after a failure, so large replies are replaced with errors. The limit is lower for reads, which can be retried.
  */
-export function receiptsOf(all: readonly Done[], server: RespServer): readonly Uint8Array[] {
+export function receiptsOf(all: readonly CompletedTask[], server: RespServer): readonly Uint8Array[] {
   const requests = new Map<NonNullable<LeaderTask['guest']>['request'], Results[number][]>();
   for (const { queued, outcomes, bytes, hasEffect } of all) {
     const { guest, steps } = queued.task;
@@ -119,7 +120,7 @@ export function receiptsOf(all: readonly Done[], server: RespServer): readonly U
       const { kind, commands } = steps[at]!;
       const isRead = kind === 'single' && server.commandNamed(commands[0]!.args[0]!)?.kind === 'read';
       if (isRead && bytes > maxReadReceiptBytes) return lostRead;
-      return bytes > freeBytes && typeof outcome === 'object' ? lostReply : outcome;
+      return bytes > unreservedBytes && typeof outcome === 'object' ? lostReply : outcome;
     });
     const results = requests.get(guest.request) ?? [];
     results.push([guest.at, { outcomes: kept }, queued.task.version]);

@@ -4,7 +4,7 @@ import { CollectionType, item, utf8 } from '@dcache/base';
 import { encodeRespReply, type RespVersion } from '@dcache/protocol/commands';
 import { Store } from '@dcache/store';
 import { scoredShape } from '../syntax/scores.js';
-import { encodeInSteps, isLarge, listed, replyOf } from './listing.js';
+import { createListing, encodeInSteps, isLarge, replyOf } from './listing.js';
 
 test('a reply that is encoded in steps has the same bytes, although the collection changes meanwhile', async () => {
   const store = new Store({ maxBytes: 10_000_000 });
@@ -22,7 +22,7 @@ test('a reply that is encoded in steps has the same bytes, although the collecti
       const { size } = collection!;
       const [shape, toElements] = scoredShape(true);
       const part = { at: step === 1 ? 5 : size - 6, count: size - 10, step };
-      const listing = listed(collection, shape, toElements, part);
+      const listing = createListing(collection, shape, toElements, part);
       assert.ok(isLarge(listing));
       const right = encodeRespReply(replyOf(listing), version);
       let turns = 0;
@@ -52,7 +52,7 @@ test('the memory of a collection returns if the client has gone', async () => {
     },
   });
   const gone = new Error('gone');
-  const listing = listed(collection, 'set', ({ member }) => [member]);
+  const listing = createListing(collection, 'set', ({ member }) => [member]);
   await assert.rejects(
     encodeInSteps(listing, watched, 2, () => Promise.reject(gone)),
     gone,

@@ -11,7 +11,7 @@ const stepItems = 1_000;
 type LookUp = (collection: Collection | undefined, member: Uint8Array, time: Pick<Entries, 'nowMs'>) => RespReply;
 
 /** Defines a read such as HMGET, with one reply per member. By default, all arguments after the key are members. */
-export function lookingUp(
+export function memberLookup(
   type: CollectionType,
   lookUp: LookUp,
   membersOf: (args: Arguments) => Arguments = (args) => args.slice(2),

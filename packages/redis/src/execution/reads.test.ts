@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { eventually } from '@dcache/testing';
 import { HandNode } from '#test/hand-node.js';
-import { maxAtOnce } from './step.js';
+import { maxGroupedArguments } from './step.js';
 
 test('a read in steps keeps its reply if the node repeats the last read', async () => {
   const node = new HandNode();
@@ -13,9 +13,9 @@ test('a read in steps keeps its reply if the node repeats the last read', async 
   const client = node.connect();
   await client.send('SET a 1');
   await node.commitAll();
-  await client.send(`EXISTS${' a'.repeat(maxAtOnce)}`);
+  await client.send(`EXISTS${' a'.repeat(maxGroupedArguments)}`);
   await eventually('it has replied', () => client.replies() !== '+OK');
-  assert.equal(client.replies(), `+OK :${maxAtOnce}`);
+  assert.equal(client.replies(), `+OK :${maxGroupedArguments}`);
 });
 
 test('a read in steps does not return a key that has expired, although the log has not removed it yet', async () => {
@@ -24,8 +24,8 @@ test('a read in steps does not return a key that has expired, although the log h
   await client.send('SET a 1 PX 100');
   await node.commitAll();
   node.server.cache.nowMs = () => 200;
-  await client.send(`EXISTS${' a'.repeat(maxAtOnce)}`);
-  await client.send(`MGET${' a'.repeat(maxAtOnce)}`);
+  await client.send(`EXISTS${' a'.repeat(maxGroupedArguments)}`);
+  await client.send(`MGET${' a'.repeat(maxGroupedArguments)}`);
   await eventually('it has replied', () => client.replies().includes('*'));
-  assert.equal(client.replies(), `+OK :0 *${maxAtOnce}${' $-1'.repeat(maxAtOnce)}`);
+  assert.equal(client.replies(), `+OK :0 *${maxGroupedArguments}${' $-1'.repeat(maxGroupedArguments)}`);
 });

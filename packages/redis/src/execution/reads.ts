@@ -7,13 +7,13 @@ import { Allowance, metered } from '../node/allowance.js';
 import { bytesOf } from '../node/reply-bytes.js';
 import { keysIn } from '../syntax/key-places.js';
 import { entriesOf } from './entries.js';
-import { type Call, type ReadForm, runQueued, runRead, type Seen, whole } from './invoke.js';
+import { type Call, type ReadableEntries, type ReadStrategy, readWhole, runQueued, runRead } from './invoke.js';
 import { encodedIfLarge, encodeInSteps, isLarge, listingBytes, replyOf } from './listing.js';
 import { combineInSteps, isLargeCombination } from './set-algebra.js';
-import { maxAtOnce, type Step } from './step.js';
+import { maxGroupedArguments, type Step } from './step.js';
 
 /** A read with more arguments runs alone. */
-export const maxNow = 128;
+export const maxInlineArguments = 128;
 /** Commands that scan all keys run in steps if the cache has more entries than this. */
 const maxEntries = 10_000;
 /** Time for the steps of a command in one turn of the event loop, in milliseconds. */
@@ -21,10 +21,10 @@ const stepsMs = 5;
 /** Maximum number of steps in one turn. */
 const maxSteps = 50;
 /** A group of reads is cut off once its replies exceed this size. */
-const maxTogetherBytes = 524_288;
+const maxGroupReplyBytes = 524_288;
 
 /** The result of a read that must run alone, because it needs steps, time or memory. */
-const later: unique symbol = Symbol('the command runs alone');
+const mustRunAlone: unique symbol = Symbol('the command runs alone');
 
 function isLong({ isLong = false, group }: ReadCommand): boolean {
   return isLong || group === 'scripting';
@@ -32,14 +32,16 @@ function isLong({ isLong = false, group }: ReadCommand): boolean {
 
 function needsSteps({ command, args, owner }: Step): boolean {
   if (command.kind !== 'read' || !command.runInSteps) return false;
-  return command.keys ? args.length > maxAtOnce : owner.client.server.cache.usage.stats().entries > maxEntries;
+  return command.keys
+    ? args.length > maxGroupedArguments
+    : owner.client.server.cache.usage.stats().entries > maxEntries;
 }
 
 /** Runs a read without waiting, with an allowance of its own. Throws the error of the command. */
-function readNow(step: Step, entries: Seen, call: Call = step): RespReply | typeof later {
-  if (step.args.length > maxNow || needsSteps(step)) return later;
+function readNow(step: Step, entries: ReadableEntries, call: Call = step): RespReply | typeof mustRunAlone {
+  if (step.args.length > maxInlineArguments || needsSteps(step)) return mustRunAlone;
   const result = runRead(call, entries, unlessLarge[step.owner.client.writer.version], new Allowance());
-  return result instanceof LargeRead ? later : result;
+  return result instanceof LargeRead ? mustRunAlone : result;
 }
 
 /** A read of collections that is too large for one turn of the event loop. */
@@ -51,12 +53,12 @@ class LargeRead {
   }
 }
 
-function unlessLargeIn(version: RespVersion): ReadForm<RespReply | LargeRead> {
+function unlessLargeIn(version: RespVersion): ReadStrategy<RespReply | LargeRead> {
   return (command, call, entries) => {
     const listing = command.list?.(call.args, entries);
     if (listing) return isLarge(listing) ? new LargeRead(listing) : replyOf(listing);
     const combination = command.combine?.(call.args, entries);
-    if (!combination) return whole(command, call, entries);
+    if (!combination) return readWhole(command, call, entries);
     if (isLargeCombination(combination)) return new LargeRead(combination);
     return finish(combination.toSteps(combination.collections, version));
   };
@@ -66,7 +68,7 @@ function unlessLargeIn(version: RespVersion): ReadForm<RespReply | LargeRead> {
 const unlessLarge = { 2: unlessLargeIn(2), 3: unlessLargeIn(3) };
 
 /** Wraps a read's error so that it can be stored among replies. */
-class Failed {
+class FailedRead {
   readonly error: unknown;
 
   constructor(error: unknown) {
@@ -75,23 +77,24 @@ class Failed {
 }
 
 /** Runs reads in order, stopping at the first that needs too much time or memory. */
-function readFirst(steps: readonly Step[], find: Find): readonly (RespReply | Failed)[] {
+function readFirst(steps: readonly Step[], find: Find): readonly (RespReply | FailedRead)[] {
   const { server } = steps[0]!.owner.client;
   const entries = entriesOf(server, find);
-  const results: (RespReply | Failed)[] = [];
+  const results: (RespReply | FailedRead)[] = [];
   let allBytes = 0;
   for (const step of steps) {
-    if (allBytes > maxTogetherBytes || (isLong(step.command as ReadCommand) && !server.resources.slices.hasTime)) break;
+    if (allBytes > maxGroupReplyBytes || (isLong(step.command as ReadCommand) && !server.resources.slices.hasTime))
+      break;
     try {
       const reply = readNow(step, entries);
-      if (reply === later) break;
+      if (reply === mustRunAlone) break;
       const bytes = bytesOf(reply);
       // A large reply may have to wait for memory. Then the command runs again.
       if (bytes > smallBytes && !step.openReplyMemory().fits(bytes)) break;
       allBytes += bytes;
       results.push(reply);
     } catch (error) {
-      results.push(new Failed(error));
+      results.push(new FailedRead(error));
     }
   }
   return results;
@@ -101,10 +104,10 @@ function readFirst(steps: readonly Step[], find: Find): readonly (RespReply | Fa
 export function readTogether(steps: readonly Step[]): Promise<void> | undefined {
   const first = steps[0]!;
   const { cache } = first.owner.client.server;
-  const end = (results: readonly (RespReply | Failed)[]): Promise<void> | undefined => {
+  const end = (results: readonly (RespReply | FailedRead)[]): Promise<void> | undefined => {
     for (let at = 0; at < results.length; at++) {
       const result = results[at];
-      if (result instanceof Failed) steps[at]!.fail(result.error);
+      if (result instanceof FailedRead) steps[at]!.fail(result.error);
       else steps[at]!.end(result);
     }
     return results.length > 0 ? undefined : endWith(first, readAlone(first));
@@ -112,7 +115,7 @@ export function readTogether(steps: readonly Step[]): Promise<void> | undefined 
   const fail = (error: unknown): undefined => {
     for (const step of steps) step.fail(error);
   };
-  if (first.args.length > maxNow || needsSteps(first)) return end([]);
+  if (first.args.length > maxInlineArguments || needsSteps(first)) return end([]);
   let find: Find | undefined;
   try {
     find = cache.findNow();
@@ -121,14 +124,14 @@ export function readTogether(steps: readonly Step[]): Promise<void> | undefined 
   }
   if (find) return end(readFirst(steps, find));
   const options = { barrier: first.early?.barrier, after: first.early?.order?.stamp, keys: () => keysOf(steps) };
-  return cache.readStore(options, (seen) => readFirst(steps, seen)).then(end, fail);
+  return cache.readStore(options, (lookup) => readFirst(steps, lookup)).then(end, fail);
 }
 
 /** Returns the keys of the given reads, or undefined if any read may access other keys. */
 function keysOf(steps: readonly Step[]): readonly Uint8Array[] | undefined {
   const all: Uint8Array[] = [];
   for (const { command, args } of steps) {
-    const keys = command.runsScript || args.length > maxNow ? undefined : keysIn(command, args);
+    const keys = command.runsScript || args.length > maxInlineArguments ? undefined : keysIn(command, args);
     if (!keys) return undefined;
     all.push(...keys);
   }
@@ -157,7 +160,7 @@ export function replyBytesNow(step: Step): number {
     const { command, args, database } = step;
     const entries = { ...entriesOf(server, metered(find)), countRead: undefined };
     const reply = readNow(step, entries, { command, args, database });
-    return reply === later ? Number.POSITIVE_INFINITY : bytesOf(reply);
+    return reply === mustRunAlone ? Number.POSITIVE_INFINITY : bytesOf(reply);
   } catch {
     // The read may succeed once the preceding writes are applied.
     return smallBytes;
@@ -171,17 +174,17 @@ export async function readAlone(step: Step): Promise<RespReply> {
   const command = step.command as ReadCommand;
   if (command.list || command.combine) return readCollections(step);
   if (needsSteps(step)) return readInSteps(step);
-  const room = step.openReplyMemory();
+  const memory = step.openReplyMemory();
   // A script must not be interrupted.
   const isWhole = members !== undefined || command.runsScript;
-  return room.read((admit) =>
+  return memory.read((admit) =>
     server.cache.readStore(isWhole ? {} : { admit }, (find) => {
-      if (isLong(command)) room.begin();
+      if (isLong(command)) memory.begin();
       const entries = entriesOf(server, find);
       // The members are reads, so none of them needs `apply`.
       const reply = members
         ? members.map((one) => (one.isDone ? one.reply : runQueued(one, entries as Entries)))
-        : runRead(step, entries, whole);
+        : runRead(step, entries, readWhole);
       admit(bytesOf(reply));
       return reply;
     }),
@@ -189,11 +192,11 @@ export async function readAlone(step: Step): Promise<RespReply> {
 }
 
 /** Deferred work on collections. `kept` holds snapshots of them from the time of the read. */
-class LaterWork {
+class DeferredRead {
   readonly kept: readonly (KeptCollection | undefined)[];
-  readonly run: (kept: LaterWork['kept']) => Promise<RespReply>;
+  readonly run: (kept: DeferredRead['kept']) => Promise<RespReply>;
 
-  constructor(collections: Combination['collections'], run: LaterWork['run']) {
+  constructor(collections: Combination['collections'], run: DeferredRead['run']) {
     this.kept = collections.map((one) => one?.keep());
     this.run = run;
   }
@@ -210,9 +213,9 @@ class LaterWork {
 function readCollections(step: Step): Promise<RespReply> {
   const { server, writer } = step.owner.client;
   const { version } = writer;
-  const room = step.openReplyMemory();
-  const nextTurn = (): Promise<void> => room.nextTurn();
-  const begin = (find: Find, admit: (bytes: number) => void): RespReply | LaterWork => {
+  const memory = step.openReplyMemory();
+  const nextTurn = (): Promise<void> => memory.nextTurn();
+  const begin = (find: Find, admit: (bytes: number) => void): RespReply | DeferredRead => {
     const allowance = Allowance.current;
     const result = runRead(step, entriesOf(server, find), unlessLarge[version]);
     if (!(result instanceof LargeRead)) {
@@ -221,26 +224,26 @@ function readCollections(step: Step): Promise<RespReply> {
     }
     const { work } = result;
     if ('toSteps' in work) {
-      room.begin();
-      return new LaterWork(work.collections, async (kept) =>
+      memory.begin();
+      return new DeferredRead(work.collections, async (kept) =>
         encodedIfLarge(await combineInSteps(work, kept, version, nextTurn, allowance), version, nextTurn),
       );
     }
     admit(listingBytes(work));
-    return new LaterWork([work.collection], ([kept]) => encodeInSteps(work, kept!, version, nextTurn, allowance));
+    return new DeferredRead([work.collection], ([kept]) => encodeInSteps(work, kept!, version, nextTurn, allowance));
   };
-  return room.read(async (admit) => {
-    let work: LaterWork | undefined;
+  return memory.read(async (admit) => {
+    let work: DeferredRead | undefined;
     try {
       const found = await server.cache.readStore({ admit, keys: () => keysOf([step]) }, (find) => {
         // If the read is being retried, release the previous attempt's snapshots.
         work?.release();
-        const begun = begin(find, admit);
-        if (begun instanceof LaterWork) work = begun;
-        return begun;
+        const started = begin(find, admit);
+        if (started instanceof DeferredRead) work = started;
+        return started;
       });
-      const reply = found instanceof LaterWork ? await found.run(found.kept) : found;
-      room.hold(bytesOf(reply));
+      const reply = found instanceof DeferredRead ? await found.run(found.kept) : found;
+      memory.hold(bytesOf(reply));
       return reply;
     } finally {
       work?.release();
@@ -248,7 +251,8 @@ function readCollections(step: Step): Promise<RespReply> {
   });
 }
 
-const inSteps: ReadForm<Steps> = (command, { args, database }, entries) => command.runInSteps!(args, entries, database);
+const inSteps: ReadStrategy<Steps> = (command, { args, database }, entries) =>
+  command.runInSteps!(args, entries, database);
 
 /**
  * Runs a command in steps. Each step sees the current entries, so the reply can contain changes that others made
@@ -256,9 +260,9 @@ const inSteps: ReadForm<Steps> = (command, { args, database }, entries) => comma
  */
 function readInSteps(step: Step): Promise<RespReply> {
   const { server } = step.owner.client;
-  const room = step.openReplyMemory();
-  return room.read(async (admit) => {
-    room.begin();
+  const memory = step.openReplyMemory();
+  return memory.read(async (admit) => {
+    memory.begin();
     const allowance = new Allowance(admit);
     let current: Find = () => undefined;
     // Normally, a read that finds an expired entry is retried after the log removes it. A generator cannot rewind, so
@@ -282,15 +286,15 @@ function readInSteps(step: Step): Promise<RespReply> {
       }
     };
     for (;;) {
-      const { done, value } = await server.cache.readStore({}, (seen) => {
-        current = seen;
+      const { done, value } = await server.cache.readStore({}, (lookup) => {
+        current = lookup;
         return allowance.run(runSome);
       });
       if (done) {
-        room.hold(bytesOf(value));
+        memory.hold(bytesOf(value));
         return value;
       }
-      await room.nextTurn();
+      await memory.nextTurn();
     }
   });
 }

@@ -16,7 +16,7 @@ export function runStep(
     const step = make({
       client,
       openReplyMemory: client.openReplyMemory,
-      moment: () => new ClockReading(client.server),
+      clockReading: () => new ClockReading(client.server),
       ended,
     });
     if (!(step instanceof Step)) return resolve(step);

@@ -7,7 +7,7 @@ import type { Step } from './step.js';
 import { roundResultOf } from './task-step.js';
 
 /** The replies to a task need no reserved memory up to this size, in bytes. */
-export const freeBytes = 65_536;
+export const unreservedBytes = 65_536;
 
 /** What a connection has learned from its last tasks. */
 export interface TaskHints {
@@ -22,7 +22,9 @@ export async function runTask(steps: readonly Step[], hints: TaskHints): Promise
   const { server } = client;
   let hasTexts = false;
   let maxBytes =
-    hints.replyBytes > freeBytes && first.openReplyMemory().fits(hints.replyBytes) ? hints.replyBytes : freeBytes;
+    hints.replyBytes > unreservedBytes && first.openReplyMemory().fits(hints.replyBytes)
+      ? hints.replyBytes
+      : unreservedBytes;
   hints.replyBytes >>= 1;
   while (!first.isDone) {
     const endTracking = server.tracking.beginWrite(client);
@@ -53,7 +55,8 @@ export async function runTask(steps: readonly Step[], hints: TaskHints): Promise
           endWithOutcome(steps[at]!, outcome);
         }
       }
-      if (allBytes > freeBytes / 2) hints.replyBytes = Math.max(hints.replyBytes, Math.min(2 * allBytes, 2 ** 26));
+      if (allBytes > unreservedBytes / 2)
+        hints.replyBytes = Math.max(hints.replyBytes, Math.min(2 * allBytes, 2 ** 26));
     } finally {
       endTracking?.(result?.revisions ?? []);
     }
@@ -71,17 +74,19 @@ export function endWithOutcome(step: Step, outcome: StepOutcome): void {
 }
 
 function toTaskStep(
-  { asked, args, database, members, watched, remember, owner }: Step,
+  { requested, args, database, members, watched, remember, owner }: Step,
   hasTexts: boolean,
 ): TrackedStep {
   const { server } = owner.client;
-  const sent = (one: Pick<Step, 'asked' | 'args' | 'database'>): TrackedStep['commands'][number] => ({
+  const toTaskCommand = (one: Pick<Step, 'requested' | 'args' | 'database'>): TrackedStep['commands'][number] => ({
     database: one.database,
-    args: hasTexts && one.asked.name.startsWith('evalsha') ? withText(one.asked.name, one.args, server) : one.args,
+    args:
+      hasTexts && one.requested.name.startsWith('evalsha') ? withText(one.requested.name, one.args, server) : one.args,
   });
-  if (members) return { kind: 'transaction', commands: members.map(sent), watched, remember };
-  const kind = asked.kind === 'change' && asked.runRound && (asked.hasRounds?.(args) ?? true) ? 'part' : 'single';
-  return { kind, commands: [sent({ asked, args, database })], watched, remember };
+  if (members) return { kind: 'transaction', commands: members.map(toTaskCommand), watched, remember };
+  const kind =
+    requested.kind === 'change' && requested.runRound && (requested.hasRounds?.(args) ?? true) ? 'part' : 'single';
+  return { kind, commands: [toTaskCommand({ requested, args, database })], watched, remember };
 }
 
 /**

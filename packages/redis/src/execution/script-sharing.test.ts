@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type RelayMessage, RelayTopic } from '@dcache/protocol/commands';
 import type { RespClient } from '../command/command.js';
-import { checked } from '../connection/admission.js';
+import { admitCommand } from '../connection/admission.js';
 import { commands } from '../connection/table.js';
 import { Monitors } from '../shared/monitors.js';
 import { Scripts, sha1 } from '../shared/scripts.js';
@@ -23,7 +23,7 @@ function cluster() {
     const client = { access, authorization, writer: { version: 2 }, server } as unknown as RespClient;
     return (...words: readonly string[]): void => {
       const args = words.map((word) => Buffer.from(word));
-      const command = checked(commands.named(args[0]!), args, client);
+      const command = admitCommand(commands.named(args[0]!), args, client);
       if (command.kind === 'session') void command.run(args, client);
     };
   };

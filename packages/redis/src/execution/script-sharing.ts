@@ -24,7 +24,7 @@ export function ownerOf(client: Pick<RespClient, 'access' | 'authorization'>): O
 }
 
 /** Stores the script with this text on all nodes. Throws a `RespError` for an invalid first line. */
-export function learn(text: Uint8Array, owner: Owner, node: Node): Script {
+export function storeScript(text: Uint8Array, owner: Owner, node: Node): Script {
   return share(node.scripts.scriptOf(text), owner, node);
 }
 
@@ -37,20 +37,20 @@ export function share(script: Script, owner: Owner, { scripts, relay }: Node): S
 }
 
 /** Per node: the number of scripts sent, the latest confirmation request, and how many scripts that covers. */
-const confirmations = new WeakMap<Scripts, { sent: number; confirmed: number; answered: Promise<unknown> }>();
+const confirmations = new WeakMap<Scripts, { sent: number; confirmed: number; confirmation: Promise<unknown> }>();
 
 function confirmationsOf(scripts: Scripts): NonNullable<ReturnType<typeof confirmations.get>> {
-  const known = confirmations.get(scripts) ?? { sent: 0, confirmed: 0, answered: Promise.resolve() };
+  const known = confirmations.get(scripts) ?? { sent: 0, confirmed: 0, confirmation: Promise.resolve() };
   confirmations.set(scripts, known);
   return known;
 }
 
 /** Resolves once all responsive nodes have this node's scripts. An empty query suffices, as delivery is ordered. */
-export function shared({ scripts, relay }: Node): Promise<unknown> {
+export function waitUntilShared({ scripts, relay }: Node): Promise<unknown> {
   const known = confirmationsOf(scripts);
-  if (known.confirmed < known.sent) known.answered = relay.ask([]);
+  if (known.confirmed < known.sent) known.confirmation = relay.ask([]);
   known.confirmed = known.sent;
-  return known.answered;
+  return known.confirmation;
 }
 
 /** Stores a script that another node has sent. */

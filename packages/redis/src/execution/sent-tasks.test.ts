@@ -69,7 +69,7 @@ test('after the failure of the leader, a task with a receipt has its result, and
   await deliver();
   sent.confirm(receipt(0, [7]));
   state.term = 4;
-  sent.broken();
+  sent.onLinkBroken();
   // The receipt is in the log before the first entry of the next leader.
   sent.confirm(receipt(2, [8]));
   // A client of an earlier version can write receipts, but does not know the nonce.
@@ -86,7 +86,7 @@ test('a receipt has small reads, but no large replies', async () => {
   sent.confirm(receipt(1, [new Uint8Array(100_000), 2], 100_000));
   sent.confirm(receipt(2, [5, 3]));
   state.term = 4;
-  sent.broken();
+  sent.onLinkBroken();
   await turn();
   assert.deepEqual(results, [
     ['busy', 1],
@@ -99,7 +99,7 @@ test('a task is given back only when this node has applied an entry of the next 
   const { clock, state, sent, results, send, pass } = make();
   await send(['incr']);
   state.term = 0;
-  sent.broken();
+  sent.onLinkBroken();
   await pass(500);
   Object.assign(state, { term: 5, hasBarrier: false });
   await pass(50);
@@ -114,8 +114,8 @@ test('the result of a task is unknown after a snapshot, and after a long time wi
     const { state, sent, results, send, pass } = make();
     await send(['incr']);
     state.term = term;
-    if (term !== 0) sent.missed();
-    sent.broken();
+    if (term !== 0) sent.onLogGap();
+    sent.onLinkBroken();
     await pass(11_000);
     assert.deepEqual(results, ['unknown-outcome']);
   }
@@ -125,7 +125,7 @@ test('after a lost connection, the leader ends the request first, and does not r
   const { requests, running, sent, results, send, deliver, pass } = make();
   await send(['incr']);
   const late = requests.splice(0);
-  sent.broken();
+  sent.onLinkBroken();
   await pass(50);
   assert.deepEqual([results, decodeJobRequest(requests[0]!).jobs], [[], []]);
   await deliver();

@@ -7,7 +7,7 @@ import { bulks } from '../command/collections.js';
 import type { Entries, ReadCommand } from '../command/command.js';
 import { commands } from '../connection/table.js';
 import { encodedIfLarge } from './listing.js';
-import { combined, combineInSteps, isLargeCombination, plainly } from './set-algebra.js';
+import { combined, combineInSteps, isLargeCombination, unweighted } from './set-algebra.js';
 
 /** The sets `a` with the numbers from 0 to 2999, and `b` with those from 1500 to 4499. */
 function sets(): { readonly store: Store; readonly find: (key: string) => Collection } {
@@ -52,7 +52,7 @@ test('sets that change meanwhile are combined as they were', async () => {
     const work = {
       collections,
       *toSteps(found: readonly (Collection | undefined)[]) {
-        return new RespSet(bulks(yield* combined(found, plainly(how)), 'member'));
+        return new RespSet(bulks(yield* combined(found, unweighted(how)), 'member'));
       },
     };
     assert.ok(isLargeCombination(work));

@@ -21,7 +21,7 @@ import { syntaxError, word } from '../syntax/arguments.js';
 const stepItems = 1_000;
 
 /** In a difference, a set counts as small if the first set is at least this many times larger. */
-const smallShare = 8;
+const smallSetRatio = 8;
 
 /** A weighted input collection. Members of a plain set have score 1. */
 interface Operand {
@@ -90,10 +90,10 @@ const subtract: Combine = function* ([first, ...others]) {
   const found: Item[] = [];
   // Scan small sets once, and probe large sets for each member. This bounds the work by the total number of items.
   const size = first!.items?.size ?? 0;
-  const large = others.filter(({ items }) => items && items.size * smallShare > size);
+  const large = others.filter(({ items }) => items && items.size * smallSetRatio > size);
   const excluded = new TextSet();
   for (const other of others)
-    if (other.items && other.items.size * smallShare <= size)
+    if (other.items && other.items.size * smallSetRatio <= size)
       yield* forEach(other, ({ member }) => excluded.add(nameOf(member)).size > 0);
   yield* forEach(first!, (one) => {
     const isExcluded = excluded.size > 0 && excluded.has(nameOf(one.member));
@@ -117,7 +117,7 @@ export function combined(
 }
 
 /** A combination without weights. */
-export function plainly(how: Combining['how']): Combining {
+export function unweighted(how: Combining['how']): Combining {
   return { how, weights: [], aggregate: 'sum' };
 }
 
@@ -132,19 +132,19 @@ export function neededKeys(how: Combining['how'], keys: Arguments): Arguments {
 }
 
 /** A command that reads several collections. */
-export function combining(
-  about: Pick<Definition, 'syntax' | 'flags' | 'summary'>,
+export function defineCombination(
+  spec: Pick<Definition, 'syntax' | 'flags' | 'summary'>,
   combine: (...input: Parameters<NonNullable<ReadCommand['combine']>>) => Combination,
 ): Definition {
   const run: ReadCommand['run'] = (args, entries) => {
     const { collections, toSteps } = combine(args, entries);
     return finish(toSteps(collections, 2));
   };
-  return { ...about, combine, read: run };
+  return { ...spec, combine, read: run };
 }
 
 /** Counts the common members for SINTERCARD and ZINTERCARD. `[LIMIT limit]` begins at the argument `from`. */
-export function countingCommon(
+export function countIntersection(
   args: Arguments,
   from: number,
   collections: () => Combination['collections'],
@@ -158,7 +158,7 @@ export function countingCommon(
   return {
     collections: collections(),
     *toSteps(found) {
-      return (yield* combined(found, plainly('intersection'), maxCount || undefined)).length;
+      return (yield* combined(found, unweighted('intersection'), maxCount || undefined)).length;
     },
   };
 }

@@ -8,7 +8,7 @@ import type { Arguments, Division } from '../command/command.js';
 import { bytesOf } from '../node/reply-bytes.js';
 import { encodedIfLarge } from './listing.js';
 import { runTask } from './run-task.js';
-import { insideOf, maxAtOnce, Step } from './step.js';
+import { maxGroupedArguments, nestedOwner, Step } from './step.js';
 import { writeAlone } from './write-batch.js';
 
 /**
@@ -18,15 +18,15 @@ import { writeAlone } from './write-batch.js';
 export async function runInSlices(step: Step, { from, to, isCounted, check }: Division): Promise<RespReply> {
   const { args, owner } = step;
   const { slices } = owner.client.server.resources;
-  const listAt = (at: number): Arguments => args.slice(at, Math.min(to, at + maxAtOnce));
+  const listAt = (at: number): Arguments => args.slice(at, Math.min(to, at + maxGroupedArguments));
   // Validate everything first, so that an invalid argument rejects the whole command.
-  for (let at = from; check && at < to; at += maxAtOnce) {
+  for (let at = from; check && at < to; at += maxGroupedArguments) {
     for (const one of listAt(at)) check(one);
     await slices.next();
   }
   const replies: RespReply[] = [];
   let bytes = 0;
-  for (let at = from; at < to; at += maxAtOnce) {
+  for (let at = from; at < to; at += maxGroupedArguments) {
     const list = listAt(at);
     const head = isCounted ? [...args.slice(0, from - 1), Buffer.from(`${list.length}`)] : args.slice(0, from);
     try {
@@ -44,16 +44,16 @@ export async function runInSlices(step: Step, { from, to, isCounted, check }: Di
   return encodedIfLarge(replies.flat(), owner.client.writer.version, () => step.openReplyMemory().nextTurn());
 }
 
-async function runSlice({ owner, asked, database, remember }: Step, args: Arguments): Promise<RespReply> {
-  const slice = new Step(insideOf(owner), asked, args, database, remember);
+async function runSlice({ owner, requested, database, remember }: Step, args: Arguments): Promise<RespReply> {
+  const slice = new Step(nestedOwner(owner), requested, args, database, remember);
   for (const one of args) slice.bytes += one.length;
   try {
-    if (asked.kind === 'write' && !asked.insteadFor?.(args)) return await writeAlone(slice);
+    if (requested.kind === 'write' && !requested.insteadFor?.(args)) return await writeAlone(slice);
     while (!slice.isDone) await runTask([slice], { replyBytes: 0 });
     if (slice.error !== undefined) throw slice.error;
     return slice.reply;
   } finally {
-    slice.room?.release();
+    slice.replyMemory?.release();
   }
 }
 

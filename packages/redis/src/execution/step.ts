@@ -11,12 +11,12 @@ import type { ReplyRoom } from '../node/resources.js';
 import type { Message } from '../shared/message-batch.js';
 import { failureOf, toError } from '../syntax/errors.js';
 import { checkWrite } from '../syntax/sizes.js';
-import type { Remember } from './invoke.js';
+import type { TrackKeys } from './invoke.js';
 import { isForLeader } from './publishing.js';
 import { isShareable } from './single-write.js';
 
 /** A write with more arguments runs alone. */
-export const maxAtOnce = 10_000;
+export const maxGroupedArguments = 10_000;
 /** A `change` command that is converted to a plain write runs alone if its arguments exceed this size. */
 export const largeChangeBytes = 65_536;
 /** Converting a `change` command of this size to a write can take a second, so the node announces that it is busy. */
@@ -51,7 +51,7 @@ export interface StepOwner {
   /** Returns new memory for a reply. */
   readonly openReplyMemory: () => ReplyRoom;
   /** The time at which the commands that have arrived are admitted. */
-  readonly moment: () => ClockReading;
+  readonly clockReading: () => ClockReading;
   /** Called when a step has its reply. */
   readonly ended: (step: Step) => void;
 }
@@ -69,12 +69,12 @@ const noChecks: readonly Check[] = [];
 export class Step {
   readonly owner: StepOwner;
   /** The command that the client has named. */
-  readonly asked: RespCommand;
-  /** The definition to run. For some arguments, this is a simpler form of `asked` (see `plainForm`). */
+  readonly requested: RespCommand;
+  /** The definition to run. For some arguments, this is a simpler form of `requested` (see `plainForm`). */
   command: RespCommand;
   readonly args: Arguments;
   readonly database: number;
-  readonly remember: Remember | undefined;
+  readonly remember: TrackKeys | undefined;
   readonly startMs: number;
   /**
    * How the step would run by itself. A `read` or `write` may still join an adjacent step's task.
@@ -97,20 +97,20 @@ export class Step {
   /** The size of the arguments. */
   bytes = 0;
   /** The number of writes that precede this step in its batch's transaction. */
-  place = 0;
+  writeIndex = 0;
   early: EarlyBarrier | undefined = undefined;
   reply: RespReply = undefined;
   /** The cause of an error reply. */
   error: unknown = undefined;
   isDone = false;
   isSilent = false;
-  room: ReplyRoom | undefined = undefined;
+  replyMemory: ReplyRoom | undefined = undefined;
 
-  constructor(owner: StepOwner, asked: RespCommand, args: Arguments, database: number, remember?: Remember) {
+  constructor(owner: StepOwner, requested: RespCommand, args: Arguments, database: number, remember?: TrackKeys) {
     this.owner = owner;
-    this.startMs = owner.moment().startMs;
-    this.asked = asked;
-    this.command = asked;
+    this.startMs = owner.clockReading().startMs;
+    this.requested = requested;
+    this.command = requested;
     this.args = args;
     this.database = database;
     this.remember = remember;
@@ -123,8 +123,8 @@ export class Step {
 
   /** The memory for the reply. */
   openReplyMemory(): ReplyRoom {
-    this.room ??= this.owner.openReplyMemory();
-    return this.room;
+    this.replyMemory ??= this.owner.openReplyMemory();
+    return this.replyMemory;
   }
 
   end(reply: RespReply): void {
@@ -142,24 +142,25 @@ export class Step {
 
 /** Sets the `kind` of a data command's step, or finishes it if it has nothing to do. Throws a `RespError`. */
 export function classify(step: Step): Step {
-  const { asked, args, database, owner } = step;
+  const { requested, args, database, owner } = step;
   for (const one of args) step.bytes += one.length;
   const { server } = owner.client;
-  if (step.bytes >= announcedBytes && asked.kind === 'change' && asked.asWrite && server.hasCache)
+  if (step.bytes >= announcedBytes && requested.kind === 'change' && requested.asWrite && server.hasCache)
     server.cache.announceBusy?.();
-  const command = asked.kind === 'change' ? plainForm(asked, args) : asked;
+  const command = requested.kind === 'change' ? plainForm(requested, args) : requested;
   step.command = command;
-  step.division = args.length > maxAtOnce ? divisionOf(command, args) : undefined;
-  if (step.division || (step.bytes > largeChangeBytes && command !== asked && command.kind === 'write')) return step;
+  step.division = args.length > maxGroupedArguments ? divisionOf(command, args) : undefined;
+  if (step.division || (step.bytes > largeChangeBytes && command !== requested && command.kind === 'write'))
+    return step;
   if (command.kind === 'session' || (command.kind !== 'write' && command.toPlan?.(args))) return step;
   if (command.kind !== 'write' || command.insteadFor?.(args)) {
     step.kind = command.kind === 'read' ? 'read' : 'task';
     return step;
   }
   // A command that removes more than 99 items may need steps for its reply.
-  if (args.length > maxAtOnce || (command.removal?.(args) && (args[2]?.length ?? 0) > 2)) return step;
+  if (args.length > maxGroupedArguments || (command.removal?.(args) && (args[2]?.length ?? 0) > 2)) return step;
   // Validation happens later, for the whole batch. If any write is invalid, the writes are retried individually.
-  const write = command.toCommand(args, owner.moment(), database);
+  const write = command.toCommand(args, owner.clockReading(), database);
   step.write = write;
   if (!write) step.end(command.toReply(undefined, args));
   else if (isShareable(write)) step.kind = 'write';
@@ -168,7 +169,7 @@ export function classify(step: Step): Step {
 
 function divisionOf(command: RespCommand, args: Arguments): Division | undefined {
   const division = command.kind === 'write' || command.kind === 'change' ? command.divide?.(args) : undefined;
-  return division && division.to - division.from > maxAtOnce ? division : undefined;
+  return division && division.to - division.from > maxGroupedArguments ? division : undefined;
 }
 
 /** Some options of SET need a second write if the key has a collection. Nothing may come between the two. */
@@ -185,15 +186,15 @@ function plainForm(command: RespCommand & { kind: 'change' }, args: Arguments): 
 }
 
 /** The owner of steps whose replies become part of another reply. */
-export function insideOf({ client, openReplyMemory, moment }: StepOwner): StepOwner {
-  return { client, openReplyMemory, moment, ended: ignore };
+export function nestedOwner({ client, openReplyMemory, clockReading }: StepOwner): StepOwner {
+  return { client, openReplyMemory, clockReading, ended: ignore };
 }
 
 /** Makes `step` the transaction of these commands. The caller runs the session commands among them. */
 export function classifyTransaction(step: Step, queue: readonly Queued[], watched: readonly Check[]): Step {
   const { owner, remember } = step;
-  const inside = insideOf(owner);
-  const members = queue.map(({ command, args, database }) => new Step(inside, command, args, database, remember));
+  const memberOwner = nestedOwner(owner);
+  const members = queue.map(({ command, args, database }) => new Step(memberOwner, command, args, database, remember));
   step.members = members;
   step.watched = watched;
   const { limits } = owner.client.server;
@@ -202,8 +203,8 @@ export function classifyTransaction(step: Step, queue: readonly Queued[], watche
   let hasRead = false;
   for (const member of members) {
     try {
-      if (isForLeader(member.asked, member.args)) member.kind = 'task';
-      else if (member.asked.kind === 'session') member.end(undefined);
+      if (isForLeader(member.requested, member.args)) member.kind = 'task';
+      else if (member.requested.kind === 'session') member.end(undefined);
       else if (classify(member).write) checkWrite(member.write!, limits);
     } catch (error) {
       member.end(failureOf(error));

@@ -13,12 +13,12 @@ import type { RespServer } from '../command/command.js';
 import type { LeaderTask } from '../command/leader-task.js';
 import type { Transact } from '../node/cache.js';
 import { checkRefused } from '../syntax/arguments.js';
-import { isOfOneWrite } from '../syntax/errors.js';
+import { isCausedByContent } from '../syntax/errors.js';
 import { ParkedTasks, type QueuedTask } from './parked-tasks.js';
 import { type BatchedTask, TaskBatch } from './task-batch.js';
 
 /** Maximum number of tasks in one transaction. */
-const maxTogether = 256;
+const maxBatchTasks = 256;
 /**
  * Maximum attempts for a task whose checks fail. No write comes between a batch and its log entry, so a check fails
  * only if that entry first removes a key, such as an expired one. A retry nearly always succeeds.
@@ -54,13 +54,13 @@ export class TaskQueue {
   readonly #parked: ParkedTasks;
   #tasks: QueuedTask[] = [];
   /** True between calling `transact` and its request for the batch. */
-  #isAsking = false;
+  #isBatchRequested = false;
   /** The number of steps to retry individually, because the cache rejected their batch. */
   #singles = 0;
 
   constructor(server: () => RespServer) {
     this.#server = server;
-    this.#parked = new ParkedTasks(server, () => this.#ask());
+    this.#parked = new ParkedTasks(server, () => this.#requestBatch());
   }
 
   /** Queues a task and resolves with its result. Never rejects. A returned error applies to all steps. */
@@ -78,7 +78,7 @@ export class TaskQueue {
       };
       if (task.stop) task.stop.onStop = () => this.#stopWaiting(queued);
       this.#tasks.push(queued);
-      this.#ask();
+      this.#requestBatch();
     });
   }
 
@@ -95,35 +95,35 @@ export class TaskQueue {
     if (!queued.isParked || queued.isTaken) return;
     this.#parked.delete(queued);
     this.#tasks.push(queued);
-    this.#ask();
+    this.#requestBatch();
   }
 
-  #ask(): void {
-    if (this.#isAsking) return;
-    this.#isAsking = true;
+  #requestBatch(): void {
+    if (this.#isBatchRequested) return;
+    this.#isBatchRequested = true;
     const server = this.#server();
     let batch: TaskBatch | undefined;
     const compute: Transact = (find, nowMs) => {
       batch ??= this.#nextBatch();
       const taken = batch.taken;
       const write = batch.compute(find, nowMs);
-      this.#keepRest(batch, taken);
+      this.#requeueUnreached(batch, taken);
       return write;
     };
     server.cache
       .transact(compute, () => this.#tasks.length)
       .then(
-        (reply) => this.#applied(batch!, reply),
-        (error: unknown) => this.#failed(batch ?? this.#nextBatch(), error, batch === undefined),
+        (reply) => this.#onApplied(batch!, reply),
+        (error: unknown) => this.#onFailed(batch ?? this.#nextBatch(), error, batch === undefined),
       );
   }
 
   #nextBatch(): TaskBatch {
-    this.#isAsking = false;
+    this.#isBatchRequested = false;
     this.#dropOverdue();
     const isSingle = this.#singles > 0;
     if (isSingle) this.#singles--;
-    return new TaskBatch(this.#server(), this.#parked, this.#tasks.splice(0, maxTogether), isSingle);
+    return new TaskBatch(this.#server(), this.#parked, this.#tasks.splice(0, maxBatchTasks), isSingle);
   }
 
   /**
@@ -143,19 +143,19 @@ export class TaskQueue {
    * Returns the tasks that a batch did not reach to the front of the queue. `before` lists the tasks taken by its
    * previous computation. `#stopWaiting` ignored them while they were taken, so it must be called again.
    */
-  #keepRest(batch: TaskBatch, before: readonly BatchedTask[]): void {
+  #requeueUnreached(batch: TaskBatch, before: readonly BatchedTask[]): void {
     const rest = batch.tasks.filter(({ isTaken, isParked }) => !isTaken && !isParked);
     batch.tasks = batch.tasks.filter(({ isTaken, isParked }) => isTaken && !isParked);
     if (rest.length > 0) this.#tasks = [...rest, ...this.#tasks];
     for (const { queued } of before) if (queued.task.stop?.isStopped) this.#stopWaiting(queued);
     this.#parked.markReady(batch.unserved);
-    if (this.#tasks.length > 0) this.#ask();
+    if (this.#tasks.length > 0) this.#requestBatch();
   }
 
-  #applied(batch: TaskBatch, reply: Reply | undefined): void {
+  #onApplied(batch: TaskBatch, reply: Reply | undefined): void {
     const refused = new TextMap<Reply>();
     const results = reply?.results ?? [];
-    if (reply && reply.type !== ReplyType.ok) return this.#checksFailed(batch, reply);
+    if (reply && reply.type !== ReplyType.ok) return this.#onChecksFailed(batch, reply);
     for (let at = 0; at < results.length; at++) {
       const write = batch.writes[at]!;
       if (isRefused(results[at]!) && 'key' in write) refused.set(nameOf(write.key), results[at]!);
@@ -163,7 +163,7 @@ export class TaskQueue {
     if (refused.size > 0) this.#parked.markReady(batch.names);
     const isAllRefused = refused.size > 0 && results.every(isRefused);
     // A full cache judges a transaction by its first write. Retry separately, since a later step may only delete.
-    if (isAllRefused && batch.stepCount > 1) return this.#again(batch, batch.stepCount);
+    if (isAllRefused && batch.stepCount > 1) return this.#requeue(batch, batch.stepCount);
     const { guard, cache, publisher } = this.#server();
     const runEffects = (): void => {
       if (!isAllRefused) for (const effect of batch.effects) guard.run('client', effect);
@@ -183,23 +183,23 @@ export class TaskQueue {
     }
   }
 
-  #checksFailed(batch: TaskBatch, reply: Reply): void {
+  #onChecksFailed(batch: TaskBatch, reply: Reply): void {
     if (reply.type !== ReplyType.preconditionFailed)
-      return this.#failed(batch, new DcacheError('unknown-outcome', 'the response was lost'), false);
-    if (batch.taken.every(({ queued }) => ++queued.failures < maxFailures)) return this.#again(batch, 0);
+      return this.#onFailed(batch, new DcacheError('unknown-outcome', 'the response was lost'), false);
+    if (batch.taken.every(({ queued }) => ++queued.failures < maxFailures)) return this.#requeue(batch, 0);
     const message = `the command conflicted with other clients' writes ${maxFailures} times; nothing was done`;
-    this.#failed(batch, new DcacheError('busy', message), false);
+    this.#onFailed(batch, new DcacheError('busy', message), false);
   }
 
   /**
    * Handles a failed batch. `hasNotRun` means that the cache failed before requesting a batch, as on a follower. The
    * failure then applies to all queued and parked tasks too.
    */
-  #failed(batch: TaskBatch, error: unknown, hasNotRun: boolean): void {
+  #onFailed(batch: TaskBatch, error: unknown, hasNotRun: boolean): void {
     // The cause may be one step or the total size, so retry each step alone to keep errors with the right client. A
     // nearly full disk rejects only the steps that add data.
-    const isOfOne = isOfOneWrite(error) || (error instanceof DcacheError && error.code === 'disk-full');
-    if (batch.stepCount > 1 && isOfOne) return this.#again(batch, batch.stepCount);
+    const mayConcernOneStep = isCausedByContent(error) || (error instanceof DcacheError && error.code === 'disk-full');
+    if (batch.stepCount > 1 && mayConcernOneStep) return this.#requeue(batch, batch.stepCount);
     const result = error instanceof NotAppendedError ? notRun : toDcacheError(error);
     const others = hasNotRun ? [...this.#tasks.splice(0), ...this.#parked.all.filter(({ isTaken }) => !isTaken)] : [];
     for (const queued of [...batch.tasks, ...batch.taken.map((batched) => batched.queued), ...others])
@@ -210,13 +210,13 @@ export class TaskQueue {
   }
 
   /** Requeues a batch that had no effect, at the front. The first `singles` steps each get their own transaction. */
-  #again(batch: TaskBatch, singles: number): void {
+  #requeue(batch: TaskBatch, singles: number): void {
     batch.release();
     this.#singles += singles;
     this.#tasks = [...batch.tasks, ...this.#tasks];
     for (const { queued } of batch.taken) if (queued.task.stop?.isStopped) this.#stopWaiting(queued);
     this.#parked.markReady(batch.names);
-    if (this.#tasks.length > 0) this.#ask();
+    if (this.#tasks.length > 0) this.#requestBatch();
   }
 
   #settle(queued: QueuedTask, result: JobResult | DcacheError): void {

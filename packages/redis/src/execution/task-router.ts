@@ -41,9 +41,9 @@ export class TaskRouter {
     link.onLeave = (id) => guests.leave(id);
     link.onResults = (payload) => sent.receive(payload);
     link.onReceipt = (content) => sent.confirm(content);
-    link.onGap = () => sent.missed();
+    link.onGap = () => sent.onLogGap();
     link.onBreak = () => {
-      sent.broken();
+      sent.onLinkBroken();
       queue.releaseParked();
     };
     this.#peers = { link, sent };

@@ -7,7 +7,7 @@ import { isForLeader } from './publishing.js';
 import type { Step } from './step.js';
 
 /** The error for commands after a failed one. A write would overtake it, and a read would wait for a leader again. */
-export const overtaking = (): DcacheError =>
+export const pipelineFailedError = (): DcacheError =>
   new DcacheError(
     'no-leader',
     'the cluster was not available for an earlier command of this pipeline, so this one was not run; send both again',

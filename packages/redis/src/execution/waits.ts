@@ -3,12 +3,12 @@ import type { WaitPlan } from '../command/command.js';
 import { type LeaderTask, TaskStop } from '../command/leader-task.js';
 import { bytesOf } from '../node/reply-bytes.js';
 import { entriesOf } from './entries.js';
-import { runRead, whole } from './invoke.js';
-import { freeBytes } from './run-task.js';
+import { readWhole, runRead } from './invoke.js';
+import { unreservedBytes } from './run-task.js';
 import type { Step } from './step.js';
 
 /** If end of input follows a command within this time, the client probably sent both together. */
-const togetherMs = 100;
+const halfCloseGraceMs = 100;
 
 /**
  * Runs a blocking command, which waits on the leader as a task (docs/design/commands.md#blocking-commands). This node
@@ -20,11 +20,11 @@ export async function waitFor(step: Step, plan: WaitPlan): Promise<RespReply> {
   const startMs = clock.monotonicMs();
   const stop = new TaskStop();
   /** The reply if there are no items. */
-  let last = nullArray as RespReply;
+  let emptyReply = nullArray as RespReply;
   /** Set once the client can no longer receive items. Any items in flight are then put back. */
   let isGone = false;
   const finish = (reply: RespReply): void => {
-    if (!stop.isStopped || reply === noReply) last = reply;
+    if (!stop.isStopped || reply === noReply) emptyReply = reply;
     stop.stop();
   };
   client.waiting = {
@@ -33,16 +33,16 @@ export async function waitFor(step: Step, plan: WaitPlan): Promise<RespReply> {
     unblock: (error) => finish(error ?? nullArray),
     leave: (reason) => {
       // If items are available, Redis replies before it notices the end of input.
-      const isAnswered =
-        reason === 'closing' || (reason === 'end-of-input' && clock.monotonicMs() - startMs < togetherMs);
-      isGone ||= !isAnswered;
+      const canReceiveReply =
+        reason === 'closing' || (reason === 'end-of-input' && clock.monotonicMs() - startMs < halfCloseGraceMs);
+      isGone ||= !canReceiveReply;
       finish(noReply);
     },
   };
   const cancel = plan.timeoutMs > 0 ? clock.after(plan.timeoutMs, () => finish(nullArray)) : undefined;
   try {
     const reply = await take(step, plan, stop, () => isGone);
-    if (reply === nullArray) return last;
+    if (reply === nullArray) return emptyReply;
     if (!isGone || !plan.giveBack) {
       step.openReplyMemory().hold(bytesOf(reply));
       return reply;
@@ -52,7 +52,7 @@ export async function waitFor(step: Step, plan: WaitPlan): Promise<RespReply> {
     await cache.write({ type: CommandType.transaction, checks: [], writes: [plan.giveBack(reply)], atomic });
     return noReply;
   } catch (error) {
-    if (last === noReply) return noReply;
+    if (emptyReply === noReply) return noReply;
     throw error;
   } finally {
     cancel?.();
@@ -72,7 +72,7 @@ async function take(step: Step, plan: WaitPlan, stop: TaskStop, isGone: () => bo
         server.cache.readStore({ admit }, (find) => {
           const entries = entriesOf(server, find);
           return [
-            runRead({ command, args, database, remember }, entries, whole),
+            runRead({ command, args, database, remember }, entries, readWhole),
             plan.fix?.(args, entries) ?? args,
           ] as const;
         }),
@@ -82,7 +82,7 @@ async function take(step: Step, plan: WaitPlan, stop: TaskStop, isGone: () => bo
       owner.client.waiting!.isStarting = false;
     }
     // A popped item goes to one client, so the data size bounds its memory. A read is copied for every waiting client.
-    const maxBytes = command.kind === 'read' ? freeBytes : Number.MAX_SAFE_INTEGER;
+    const maxBytes = command.kind === 'read' ? unreservedBytes : Number.MAX_SAFE_INTEGER;
     const task: LeaderTask = {
       steps: [{ kind: 'wait', commands: [{ args, database }], watched: [], remember }],
       version: writer.version,

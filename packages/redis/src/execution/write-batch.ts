@@ -25,16 +25,16 @@ import { Allowance, metered } from '../node/allowance.js';
 import { bytesOf } from '../node/reply-bytes.js';
 import { revisionsOf } from '../shared/tracking.js';
 import { checkRefused } from '../syntax/arguments.js';
-import { isOfOneWrite } from '../syntax/errors.js';
+import { isCausedByContent } from '../syntax/errors.js';
 import { entriesOf } from './entries.js';
-import { runRead, type Seen, whole } from './invoke.js';
+import { type ReadableEntries, readWhole, runRead } from './invoke.js';
 import { encodedRemoval } from './listing.js';
-import { maxAtOnce, mayNeedTask, type Step } from './step.js';
+import { maxGroupedArguments, mayNeedTask, type Step } from './step.js';
 
 /** The replies to the reads of a batch need reserved memory beyond this size, in bytes. */
 export const maxReadBytes = 2_097_152;
 
-const missed = (): DcacheError =>
+const missedReadError = (): DcacheError =>
   new DcacheError('busy', 'this node could not read between the writes of the pipeline; send the read again');
 
 /** Returns how many transaction writes a command expands to. */
@@ -57,7 +57,7 @@ export class WriteBatch implements WriteReceiver {
   readonly #isPlain: boolean;
   readonly #onEnd: (reply: Reply | undefined, error?: unknown) => void;
   #endTracking: ((revisions: readonly number[]) => void) | undefined;
-  #entries: Seen | undefined;
+  #entries: ReadableEntries | undefined;
   #readCount = 0;
   #readBytes = 0;
 
@@ -86,7 +86,7 @@ export class WriteBatch implements WriteReceiver {
     const writes: TransactionWrite[] = [];
     const add = (step: Step): void => {
       const { write } = step;
-      step.place = writes.length;
+      step.writeIndex = writes.length;
       if (step.isDone) return;
       if (step.members) for (const one of step.members) add(one);
       else if (!write) this.#reads.push(step);
@@ -109,18 +109,18 @@ export class WriteBatch implements WriteReceiver {
   #read(...[applied, find, stampMs]: Parameters<WriteObserver>): void {
     for (
       let step = this.#reads[this.#readCount];
-      step && step.place <= applied;
+      step && step.writeIndex <= applied;
       step = this.#reads[++this.#readCount]
     ) {
       this.#entries ??= entriesOf(step.owner.client.server, metered(find), stampMs);
       try {
-        const reply = runRead(step, this.#entries, whole, new Allowance());
+        const reply = runRead(step, this.#entries, readWhole, new Allowance());
         const bytes = bytesOf(reply);
         this.#readBytes += bytes;
         // The replies exceed the planned size only if other clients have enlarged the values in the meantime.
         if (this.#readBytes <= maxReadBytes + smallBytes || this.#steps.at(-1)!.openReplyMemory().fits(this.#readBytes))
           step.reply = reply;
-        else step.error = missed();
+        else step.error = missedReadError();
       } catch (error) {
         step.error = error;
       }
@@ -143,7 +143,7 @@ export class WriteBatch implements WriteReceiver {
       } catch (error) {
         return this.reject(error);
       }
-      for (let at = this.#readCount; at < this.#reads.length; at++) this.#reads[at]!.error = missed();
+      for (let at = this.#readCount; at < this.#reads.length; at++) this.#reads[at]!.error = missedReadError();
       for (const step of this.#steps) endStep(step, results);
     }
     this.#endTracking?.(revisionsOf(this.#command, reply));
@@ -152,7 +152,7 @@ export class WriteBatch implements WriteReceiver {
   }
 
   reject(error: unknown): void {
-    const runsAgain = error instanceof NotAppendedError || (this.#steps.length > 1 && isOfOneWrite(error));
+    const runsAgain = error instanceof NotAppendedError || (this.#steps.length > 1 && isCausedByContent(error));
     if (!runsAgain) for (const step of this.#steps) step.fail(error);
     this.#endTracking?.([]);
     this.#onEnd(undefined, error);
@@ -175,16 +175,16 @@ function returnValues({ write }: Step): void {
 }
 
 function endStep(step: Step, results: readonly Reply[]): void {
-  const { members, write, place } = step;
+  const { members, write, writeIndex } = step;
   if (step.isDone) return;
   if (members) {
     for (const one of members) endStep(one, results);
     step.end(members.map(({ reply }) => reply));
   } else if (write?.type === CommandType.transaction || write?.type === CommandType.setMany) {
-    const own = results.slice(place, place + writeCount(write));
+    const own = results.slice(writeIndex, writeIndex + writeCount(write));
     const refusal = write.type === CommandType.setMany ? own.find(({ type }) => type !== ReplyType.ok) : undefined;
     endWrite(step, refusal ?? { type: ReplyType.ok, revision: 0, results: own });
-  } else if (write) endWrite(step, results[place]!);
+  } else if (write) endWrite(step, results[writeIndex]!);
   else if (step.error === undefined) step.end(step.reply);
   else step.fail(step.error);
 }
@@ -206,7 +206,7 @@ export async function writeAlone(step: Step): Promise<RespReply> {
   const { cache, limits, tracking } = client.server;
   const command = step.command as WriteCommand;
   const maxBytes = maxEntryBytes(limits.maxValueBytes, []);
-  if (args.length > maxAtOnce && step.bytes > maxBytes)
+  if (args.length > maxGroupedArguments && step.bytes > maxBytes)
     throw new RespError(
       `ERR ${oversize('batch', step.bytes)}, but one write may be at most ${maxBytes} bytes; split ` +
         `it${orRaiseValueLimit()}`,

@@ -30,7 +30,7 @@ export class Allowance implements Meter {
   /**
    * Large collections not yet added to the limit. This is deferred, because deduplicating is slow and rarely needed.
    */
-  #found: [key: Uint8Array, bytes: number][] | undefined;
+  #uncountedCollections: [key: Uint8Array, bytes: number][] | undefined;
   #counted: TextSet | undefined;
   /** The values and changes that a transaction keeps until it is in the log. They have the same limit, separately. */
   keptBytes = 0;
@@ -81,12 +81,12 @@ export class Allowance implements Meter {
 
   /** Raises the limit for all collections used so far, and returns the total increase. */
   countAddedBytes(): number {
-    this.#raise();
+    this.#raiseLimit();
     return this.#maxBytes - maxReadBytes;
   }
 
   /** Runs `work`, then releases the memory that it spent. The caller must not retain its copies. */
-  briefly<Result>(work: () => Result): Result {
+  withTemporaryMemory<Result>(work: () => Result): Result {
     const before = this.#heldBytes;
     try {
       return work();
@@ -100,8 +100,8 @@ export class Allowance implements Meter {
    */
   name(key: Uint8Array, bytes: number): void {
     if (bytes < largeCollectionBytes) return;
-    this.#found ??= [];
-    this.#found.push([key, bytes]);
+    this.#uncountedCollections ??= [];
+    this.#uncountedCollections.push([key, bytes]);
   }
 
   #checkHeap(bytes: number): void {
@@ -115,19 +115,19 @@ export class Allowance implements Meter {
     );
   }
 
-  #raise(): void {
+  #raiseLimit(): void {
     this.#counted ??= new TextSet();
-    for (const [key, more] of this.#found?.splice(0) ?? []) {
+    for (const [key, bytes] of this.#uncountedCollections?.splice(0) ?? []) {
       const name = nameOf(key);
       // Twice: for the items, and for the result that is made of them.
-      if (!this.#counted.has(name)) this.#maxBytes += 2 * more;
+      if (!this.#counted.has(name)) this.#maxBytes += 2 * bytes;
       this.#counted.add(name);
     }
   }
 
   #check(bytes: number): void {
     if (bytes <= this.#maxBytes) return;
-    this.#raise();
+    this.#raiseLimit();
     if (bytes > this.#maxBytes)
       throw new DcacheError(
         'too-large',
@@ -136,17 +136,17 @@ export class Allowance implements Meter {
   }
 }
 
-/** Like `Allowance.briefly`, for the running request. */
-export function briefly<Result>(work: () => Result): Result {
+/** Like `Allowance.withTemporaryMemory`, for the running request. */
+export function withTemporaryMemory<Result>(work: () => Result): Result {
   const allowance = Allowance.current;
-  return allowance ? allowance.briefly(work) : work();
+  return allowance ? allowance.withTemporaryMemory(work) : work();
 }
 
 /** Runs one command of a larger request. Afterwards, only its reply remains charged to the allowance. */
-export function replying(run: () => RespReply): RespReply {
+export function chargeOnlyReply(run: () => RespReply): RespReply {
   const allowance = Allowance.current;
   if (!allowance) return run();
-  const reply = allowance.briefly(run);
+  const reply = allowance.withTemporaryMemory(run);
   allowance.spend(bytesOf(reply));
   return reply;
 }

@@ -28,4 +28,3 @@ export interface RelayLinks {
   /** Called when a connection opens or closes. Messages may have been lost when it closes. */
   onChange: (id: number, isUp: boolean) => void;
 }
-

@@ -19,7 +19,7 @@ export interface TaskLink {
    */
   send(request: Uint8Array): boolean;
   /** On the leader: handles a request of the node `from`. `payload` is valid during the call. */
-  onRequest: (payload: Uint8Array, answer: SendResults, from: number) => void;
+  onRequest: (payload: Uint8Array, sendResults: SendResults, from: number) => void;
   /** Called on the leader when the connection to a node closes. */
   onLeave: (id: number) => void;
   /** Called with the encoded results that the leader sends back. */
@@ -34,4 +34,3 @@ export interface TaskLink {
   /** Called when receipts may have been skipped, such as after installing a snapshot. */
   onGap: () => void;
 }
-

@@ -72,13 +72,13 @@ function restore(args: Arguments, entries: Entries): RespReply {
   const expiresAtMs = ttlMs === 0 || isAbsolute ? ttlMs : Math.min(entries.nowMs + ttlMs, Number.MAX_SAFE_INTEGER);
   const exists = entries.find(key!) !== undefined;
   if (exists && !replaces) throw busyKey();
-  const dumped = parsed(payload!);
+  const dumped = parsePayload(payload!);
   if (!hasExpired(expiresAtMs, entries.nowMs)) write(entries, key!, dumped, expiresAtMs);
   else if (exists) entries.apply({ type: CommandType.delete, key: key! });
   return ok;
 }
 
-function parsed(payload: Uint8Array): Dumped {
+function parsePayload(payload: Uint8Array): Dumped {
   try {
     const dumped = readDump(payload);
     if (dumped) return dumped;
@@ -121,19 +121,19 @@ function asWrite(args: Arguments): Pick<WriteCommand, 'toCommand' | 'toReply'> |
   const [, key, , payload] = args as [Uint8Array, Uint8Array, Uint8Array, Uint8Array];
   if (payload.length <= largeChangeBytes || payload[0] === stringType) return undefined;
   const read = (): UpdateCommand | undefined => {
-    const dumped = parsed(payload);
+    const dumped = parsePayload(payload);
     return 'value' in dumped ? undefined : restoreItemsCommand(key, dumped);
   };
   const options = ifValid(() => optionsOf(args));
-  const filled = options && ifValid(() => new Allowance().run(read));
-  if (!filled) return undefined;
+  const restoreItems = options && ifValid(() => new Allowance().run(read));
+  if (!restoreItems) return undefined;
   const { replaces, ttlMs: ms, isAbsolute } = options;
   const timed = ms === 0 ? [] : [expiryCommand(key, isAbsolute ? atTime(ms) : { type: ExpiryType.after, ms })];
   return {
     toCommand: (_, { nowMs }) => ({
       type: CommandType.transaction,
       checks: replaces ? [] : [{ key, condition: ifAbsent }],
-      writes: isAbsolute && hasExpired(ms, nowMs) ? [{ type: CommandType.delete, key }] : [filled, ...timed],
+      writes: isAbsolute && hasExpired(ms, nowMs) ? [{ type: CommandType.delete, key }] : [restoreItems, ...timed],
       atomic: atomically,
     }),
     toReply: (reply) => {

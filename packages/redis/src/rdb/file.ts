@@ -12,7 +12,7 @@ import {
 } from '@dcache/protocol/commands';
 import { type FrozenEntry, hasExpired } from '@dcache/store';
 import { redisVersion } from '../syntax/version.js';
-import { collectionParts, fieldsVersion, latest, typeByte } from './payload.js';
+import { collectionParts, defaultRdbVersion, fieldsVersion, typeByte } from './payload.js';
 
 /*
  * Writes an RDB file in the format of Redis 7.0, or 7.4 if hash fields expire. Types and values are encoded as in DUMP,
@@ -38,13 +38,13 @@ export interface FileContent {
 
 /** Generates an RDB file in chunks that are each quick to produce. A chunk may be empty. */
 export function* fileChunks(content: FileContent): Generator<Uint8Array, void> {
-  let sum = 0n;
+  let checksum = 0n;
   let parts: Uint8Array[] = [];
   let bytes = 0;
   let work = 0;
   const take = (): Uint8Array => {
     const chunk = concatBytes(parts);
-    sum = crc64(chunk, sum);
+    checksum = crc64(chunk, checksum);
     parts = [];
     bytes = 0;
     work = 0;
@@ -63,7 +63,7 @@ export function* fileChunks(content: FileContent): Generator<Uint8Array, void> {
     if (work >= chunkParts) yield take();
   }
   yield take();
-  yield littleEndian(sum);
+  yield littleEndian(checksum);
 }
 
 function* stepsOf({
@@ -72,7 +72,7 @@ function* stepsOf({
   nowMs,
   hasShortSizes = false,
 }: FileContent): Generator<readonly Uint8Array[], void> {
-  yield [utf8(`REDIS${String(entries.hasExpiringFields ? fieldsVersion : latest).padStart(4, '0')}`)];
+  yield [utf8(`REDIS${String(entries.hasExpiringFields ? fieldsVersion : defaultRdbVersion).padStart(4, '0')}`)];
   yield [Uint8Array.of(FileMark.about), ...stringParts(utf8('redis-ver')), ...stringParts(utf8(redisVersion))];
   for (const code of libraries) yield [Uint8Array.of(FileMark.library), ...stringParts(code)];
   let selected: number | undefined;
@@ -92,9 +92,9 @@ function* stepsOf({
   yield [Uint8Array.of(FileMark.end)];
 }
 
-const number = new DataView(new ArrayBuffer(8));
+const scratch = new DataView(new ArrayBuffer(8));
 
 function littleEndian(value: bigint): Uint8Array {
-  number.setBigUint64(0, value, true);
-  return new Uint8Array(number.buffer).slice();
+  scratch.setBigUint64(0, value, true);
+  return new Uint8Array(scratch.buffer).slice();
 }

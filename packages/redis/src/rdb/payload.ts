@@ -18,7 +18,7 @@ import { dumpStream } from './streams.js';
  */
 
 /** The RDB version of Redis 7.0, which added functions and a new stream encoding. */
-export const latest = 10;
+export const defaultRdbVersion = 10;
 
 /** The RDB version of Redis 7.4, which added field expiry. Used only when needed, because Valkey rejects it. */
 export const fieldsVersion = 12;
@@ -50,13 +50,13 @@ export function* dumpCollection(collection: Collection, hasShortSizes = false): 
     yield;
   }
   if (collection.expiring > 0) return sealed(all, fieldsVersion);
-  return sealed(all, collection.type === CollectionType.stream ? latest : undefined);
+  return sealed(all, collection.type === CollectionType.stream ? defaultRdbVersion : undefined);
 }
 
 /** The reply to FUNCTION DUMP. */
 export function dumpLibraries({ all }: FunctionLibraries): Uint8Array {
   const parts = all.flatMap(({ code }) => [Uint8Array.of(FileMark.library), ...stringParts(code)]);
-  return sealed(parts, latest);
+  return sealed(parts, defaultRdbVersion);
 }
 
 /** Limits for one step: its items, and their bytes on average. */

@@ -1,7 +1,7 @@
 import { spend, TextMap } from '@dcache/base';
 import { type DumpedStream, lengthBytes, packed, sameFields, stringParts, timeBytes } from '@dcache/protocol/commands';
 import { nameOf } from '@dcache/state';
-import { briefly } from '../node/allowance.js';
+import { withTemporaryMemory } from '../node/allowance.js';
 import type { Stream } from '../types/stream-data.js';
 import { lastId, lastSequence, msOf, type StreamId, sequenceOf, writeId } from '../types/stream-ids.js';
 import type { Group, Pending, StreamEntry } from '../types/stream-items.js';
@@ -17,7 +17,7 @@ const idBytes = 16;
 /** Pending entries between two checks of the time. */
 const stepPending = 1_000;
 /** The value stored when a group's entries-read counter is unknown. */
-const unknown = lastSequence;
+const unknownEntriesRead = lastSequence;
 
 const idParts = (id: StreamId): readonly Uint8Array[] => [lengthBytes(msOf(id)), lengthBytes(sequenceOf(id))];
 
@@ -31,10 +31,10 @@ function rawId(id: StreamId): Uint8Array {
 export function* dumpStream(stream: Stream, hasShortSizes: boolean): Generator<undefined, readonly Uint8Array[]> {
   const nodes: Uint8Array[] = [];
   const next = (from: StreamId): readonly StreamEntry[] =>
-    briefly(() => stream.entries(from, lastId, { maxCount: nodeEntries }));
-  for (let read = next(0n); read.length > 0; read = nextOf(read, next))
+    withTemporaryMemory(() => stream.entries(from, lastId, { maxCount: nodeEntries }));
+  for (let read = next(0n); read.length > 0; read = nextPage(read, next))
     for (let at = 0; at < read.length; ) {
-      const entries = upTo(read.slice(at), nodeBytes);
+      const entries = takeUpToBytes(read.slice(at), nodeBytes);
       const node = nodeOf(entries, hasShortSizes);
       spend(node.length);
       nodes.push(...stringParts(rawId(entries[0]!.id)), ...stringParts(node));
@@ -50,17 +50,17 @@ export function* dumpStream(stream: Stream, hasShortSizes: boolean): Generator<u
   return all.flat();
 }
 
-/** Returns the page after `some`. `read` returns the page that starts at a given ID. */
-function nextOf<One extends { readonly id: StreamId }>(
-  some: readonly One[],
-  read: (from: StreamId) => readonly One[],
-): readonly One[] {
-  const last = some.at(-1)!.id;
+/** Returns the page after `page`. `read` returns the page that starts at a given ID. */
+function nextPage<Element extends { readonly id: StreamId }>(
+  page: readonly Element[],
+  read: (from: StreamId) => readonly Element[],
+): readonly Element[] {
+  const last = page.at(-1)!.id;
   return last === lastId ? [] : read(last + 1n);
 }
 
 /** Returns the leading entries that fit in `maxBytes`, but always at least one. */
-function upTo(entries: readonly StreamEntry[], maxBytes: number): readonly StreamEntry[] {
+function takeUpToBytes(entries: readonly StreamEntry[], maxBytes: number): readonly StreamEntry[] {
   let bytes = 0;
   const end = entries.findIndex(({ fields }, at) => {
     bytes += fields.reduce((sum, field) => sum + field.length, 0);
@@ -87,11 +87,11 @@ function nodeOf(entries: readonly StreamEntry[], hasShortSizes: boolean): Uint8A
 function* groupParts(stream: Stream, group: Group): Generator<undefined, readonly Uint8Array[]> {
   const consumers = stream.consumers(group);
   const owned = new TextMap<Uint8Array[]>(consumers.map(({ name }) => [nameOf(name), []]));
-  const parts = [...stringParts(group.name), ...idParts(group.lastId), lengthBytes(group.read ?? unknown)];
+  const parts = [...stringParts(group.name), ...idParts(group.lastId), lengthBytes(group.read ?? unknownEntriesRead)];
   parts.push(lengthBytes(stream.pendingCount(group)));
   const next = (from: StreamId): readonly Pending[] => stream.pending(group, from, lastId, stepPending);
-  for (let some = next(0n); some.length > 0; some = nextOf(some, next)) {
-    for (const { id, consumer, deliveredMs, deliveries } of some) {
+  for (let page = next(0n); page.length > 0; page = nextPage(page, next)) {
+    for (const { id, consumer, deliveredMs, deliveries } of page) {
       const bytes = rawId(id);
       parts.push(bytes, timeBytes(deliveredMs), lengthBytes(deliveries));
       owned.get(nameOf(consumer))?.push(bytes);

@@ -12,33 +12,36 @@ const space = /[ \n\r\t]+/y;
 const literal = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false/y;
 
 /**
- * Reads one command, `["SET", "a", 1]`, or an array of them, and runs the steps of `take` for each. Yields when other
- * clients should be served. Throws a `DcacheError`.
+ * Reads one command, `["SET", "a", 1]`, or an array of them, and runs the steps of `onCommand` for each. Yields when
+ * other clients should be served. Throws a `DcacheError`.
  *
  * `JSON.parse` would round integers of 64 bits, and would block the node while it builds megabytes of nested arrays.
  */
-export function* readCommands(body: Buffer, isMany: boolean, take: (words: Words) => Steps<void>): Steps<void> {
+export function* readCommands(body: Buffer, isMany: boolean, onCommand: (words: Words) => Steps<void>): Steps<void> {
   const json = new JsonText(body.toString('latin1'), isMany);
   let commands = 0;
   let allWords = 0;
   let pauseAt = stepBytes;
-  for (let hasCommand = !isMany || json.opens(); hasCommand; hasCommand = isMany && json.continues()) {
+  for (let hasCommand = !isMany || json.openArray(); hasCommand; hasCommand = isMany && json.nextElement()) {
     if (++commands > maxCommands) throw tooMany(maxCommands, 'commands');
     const words: string[] = [];
-    for (let hasWord = json.opens(); hasWord; hasWord = json.continues()) {
+    for (let hasWord = json.openArray(); hasWord; hasWord = json.nextElement()) {
       if (++allWords > maxWords) throw tooMany(maxWords, 'arguments');
       words.push(json.word());
       if (json.at < pauseAt) continue;
       pauseAt = json.at + stepBytes;
       yield;
     }
-    yield* take(words);
+    yield* onCommand(words);
   }
   json.end();
 }
 
 function tooMany(maxCount: number, what: string): DcacheError {
-  return new DcacheError('too-large', `the request has more than ${maxCount} ${what}, so nothing was done; split the request`);
+  return new DcacheError(
+    'too-large',
+    `the request has more than ${maxCount} ${what}, so nothing was done; split the request`,
+  );
 }
 
 /** The bytes for which the short escapes stand, by the character after the backslash. */
@@ -58,9 +61,9 @@ function codeUnitAt(bytes: Uint8Array, at: number): number {
 /** Writes a character in UTF-8, and returns its end. Half a surrogate pair becomes U+FFFD. */
 function putCharacter(bytes: Uint8Array, at: number, code: number): number {
   if (code >= 0xd800 && code < 0xe000) code = 0xfffd;
-  const more = code < 0x80 ? 0 : code < 0x800 ? 1 : code < 0x1_0000 ? 2 : 3;
-  bytes[at++] = more === 0 ? code : (0xff80 >> more) | (code >> (6 * more));
-  for (let shift = 6 * (more - 1); shift >= 0; shift -= 6) bytes[at++] = 0x80 | ((code >> shift) & 0x3f);
+  const continuationBytes = code < 0x80 ? 0 : code < 0x800 ? 1 : code < 0x1_0000 ? 2 : 3;
+  bytes[at++] = continuationBytes === 0 ? code : (0xff80 >> continuationBytes) | (code >> (6 * continuationBytes));
+  for (let shift = 6 * (continuationBytes - 1); shift >= 0; shift -= 6) bytes[at++] = 0x80 | ((code >> shift) & 0x3f);
   return at;
 }
 
@@ -97,20 +100,20 @@ class JsonText {
   }
 
   /** Consumes `[`. If the array is empty, also consumes `]` and returns false. */
-  opens(): boolean {
-    if (!this.#takes('[')) throw this.#expected('[');
-    return !this.#takes(']');
+  openArray(): boolean {
+    if (!this.#consume('[')) throw this.#expected('[');
+    return !this.#consume(']');
   }
 
   /** Reads what follows an element. Returns whether there is another one. */
-  continues(): boolean {
-    if (this.#takes(',')) return true;
-    if (this.#takes(']')) return false;
+  nextElement(): boolean {
+    if (this.#consume(',')) return true;
+    if (this.#consume(']')) return false;
     throw this.#expected('a comma or ]');
   }
 
   word(): string {
-    if (this.#takes('"')) return this.#string();
+    if (this.#consume('"')) return this.#string();
     literal.lastIndex = this.at;
     const found = literal.exec(this.#text)?.[0];
     if (found === undefined) throw this.#expected('a string, a number or a boolean');
@@ -139,7 +142,7 @@ class JsonText {
     return word;
   }
 
-  #takes(character: string): boolean {
+  #consume(character: string): boolean {
     this.#skipSpace();
     if (this.#text[this.at] !== character) return false;
     this.at++;

@@ -57,11 +57,11 @@ export class ReplyScanner {
     this.#line += chunk.toString('latin1', at, end === -1 ? chunk.length : end);
     if (end === -1) {
       if (this.#visitor.takesStatusParts && this.#line.length > longLine && this.#line[0] === '+') {
-        const begun = Buffer.from(this.#line, 'latin1');
+        const partialLine = Buffer.from(this.#line, 'latin1');
         this.#line = '';
         this.#isInStatus = true;
         this.#visitor.open('$', '', this.#missing.length);
-        this.push(begun.subarray(1));
+        this.push(partialLine.subarray(1));
       }
       return chunk.length;
     }

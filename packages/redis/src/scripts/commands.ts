@@ -1,17 +1,17 @@
 import { ok, RelayTopic, RespError, type RespReply } from '@dcache/protocol/commands';
 import type { Arguments, RespClient, RespCommand, RespServer } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
-import { readsOnly } from '../command/rights.js';
-import { learn, ownerOf, share, shared } from '../execution/script-sharing.js';
+import { readOnlySubcommands } from '../command/rights.js';
+import { ownerOf, share, storeScript, waitUntilShared } from '../execution/script-sharing.js';
 import { writers } from '../shared/script-cache.js';
-import { type Script, withoutFlags } from '../shared/scripts.js';
+import { parseShebang, type Script } from '../shared/scripts.js';
 import { textOf, word } from '../syntax/arguments.js';
 import { setDebugMode } from './debug/mode.js';
-import { evaluate, keyCount, permissions, type Seen, type Table } from './evaluate.js';
+import { evaluate, keyCount, permissions, type ScriptEntries, type Table } from './evaluate.js';
 
 /** EVAL and EVALSHA. They differ in how they identify the script. */
-function defineEval(name: 'eval' | 'evalsha', isReadOnly: boolean, all: Table): Definition {
-  const find = (args: Arguments, { server }: Seen): Script => {
+function defineEval(name: 'eval' | 'evalsha', isReadOnly: boolean, table: Table): Definition {
+  const find = (args: Arguments, { server }: ScriptEntries): Script => {
     const script = name === 'eval' ? server.scripts.scriptOf(args[1]!) : server.scripts.get(textOf(args[1]!));
     if (!script) throw new RespError('NOSCRIPT No matching script. Please use EVAL.');
     // Only clients with write access can send EVAL and EVALSHA.
@@ -28,36 +28,36 @@ function defineEval(name: 'eval' | 'evalsha', isReadOnly: boolean, all: Table): 
       if (!(error instanceof RespError)) throw error;
     }
   };
-  const described = {
+  const spec = {
     syntax: `${name}${isReadOnly ? '_ro' : ''} ${name === 'eval' ? 'script' : 'sha1'} numkeys [key ...] [arg ...]`,
     flags: `${isReadOnly ? 'readonly ' : ''}noscript stale skip_monitor no_mandatory_keys movablekeys`,
     summary: name === 'eval' ? 'Runs a script.' : 'Runs a cached script by its SHA-1 digest.',
   };
-  const run = (args: Arguments, entries: Seen, database: number): RespReply => {
+  const run = (args: Arguments, entries: ScriptEntries, database: number): RespReply => {
     // As in Redis, a digest of a wrong length is reported first.
     const end = name === 'evalsha' && args[1]!.length !== 40 ? 3 : 3 + keyCount(args);
     const source = find(args, entries);
     const { flags } = source;
     const allowed = flags ? permissions(flags, isReadOnly) : { isReadOnly, mayExceed: false };
-    return evaluate({ source, keys: args.slice(3, end), args: args.slice(end), allowed }, entries, database, all);
+    return evaluate({ source, keys: args.slice(3, end), args: args.slice(end), allowed }, entries, database, table);
   };
   const declaresNoWrites = ([, script]: Arguments, { scripts }: RespServer): boolean => {
     if (name === 'evalsha') return scripts.get(textOf(script!))?.flags?.includes('no-writes') ?? false;
     try {
-      return withoutFlags(script!).flags?.includes('no-writes') ?? false;
+      return parseShebang(script!).flags?.includes('no-writes') ?? false;
     } catch {
       // An invalid script only returns an error, so it writes nothing.
       return true;
     }
   };
-  return isReadOnly ? { ...described, read: run, onAdmit } : { ...described, change: run, declaresNoWrites };
+  return isReadOnly ? { ...spec, read: run, onAdmit } : { ...spec, change: run, declaresNoWrites };
 }
 
 /** Implements SCRIPT LOAD. Throws a `RespError` for an invalid script. */
 function load([, , text]: Arguments, client: RespClient): Script {
   const { scripts } = client.server;
   if (!scripts.cache.find(text!)) scripts.check(scripts.scriptOf(text!));
-  return learn(text!, ownerOf(client), client.server);
+  return storeScript(text!, ownerOf(client), client.server);
 }
 
 /** Runs SCRIPT LOAD before its transaction, so that the other commands can use the script. */
@@ -70,14 +70,14 @@ function beforeExec(args: Arguments, client: RespClient): void {
   }
 }
 
-function script(args: Arguments, client: RespClient, all: Table): RespReply | Promise<RespReply> {
+function script(args: Arguments, client: RespClient, table: Table): RespReply | Promise<RespReply> {
   const { server } = client;
   const { scripts } = server;
-  const what = word(args[1]);
-  switch (what) {
+  const subcommand = word(args[1]);
+  switch (subcommand) {
     case 'LOAD': {
       const { sha } = load(args, client);
-      return shared(server).then(() => sha);
+      return waitUntilShared(server).then(() => sha);
     }
     case 'EXISTS':
       return args.slice(2).map((digest) => {
@@ -87,7 +87,7 @@ function script(args: Arguments, client: RespClient, all: Table): RespReply | Pr
         return Number(found !== undefined);
       });
     case 'DEBUG':
-      return setDebugMode(args, client, all);
+      return setDebugMode(args, client, table);
     case 'FLUSH':
       if (args.length > 3 || (args.length === 3 && !['SYNC', 'ASYNC'].includes(word(args[2]))))
         throw new RespError('ERR SCRIPT FLUSH only support SYNC|ASYNC option');
@@ -99,12 +99,12 @@ function script(args: Arguments, client: RespClient, all: Table): RespReply | Pr
   }
 }
 
-export function scriptCommands(all: Table): readonly RespCommand[] {
+export function scriptCommands(table: Table): readonly RespCommand[] {
   return define('scripting', [
-    defineEval('eval', false, all),
-    defineEval('evalsha', false, all),
-    defineEval('eval', true, all),
-    defineEval('evalsha', true, all),
+    defineEval('eval', false, table),
+    defineEval('evalsha', false, table),
+    defineEval('eval', true, table),
+    defineEval('evalsha', true, table),
     {
       syntax: 'script',
       subcommands: {
@@ -116,8 +116,8 @@ export function scriptCommands(all: Table): readonly RespCommand[] {
       },
       summary: 'Stores scripts, which can then be run by their digest.',
       // A client that may only read can also store and debug a script with EVAL_RO.
-      right: readsOnly('LOAD', 'EXISTS', 'DEBUG', 'HELP'),
-      session: (args, client) => script(args, client, all),
+      right: readOnlySubcommands('LOAD', 'EXISTS', 'DEBUG', 'HELP'),
+      session: (args, client) => script(args, client, table),
       beforeExec,
     },
   ]);

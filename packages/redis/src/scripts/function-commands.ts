@@ -15,7 +15,7 @@ import {
 } from '@dcache/protocol/commands';
 import type { Arguments, Entries, RespCommand, RespServer } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
-import { readsOnly } from '../command/rights.js';
+import { readOnlySubcommands } from '../command/rights.js';
 import { dumpLibraries } from '../rdb/payload.js';
 import {
   type FunctionFlag,
@@ -28,12 +28,13 @@ import {
 import { sha1 } from '../shared/scripts.js';
 import { textOf, word } from '../syntax/arguments.js';
 import { checkPattern, limitedMatcher } from '../syntax/glob.js';
-import { misused } from '../syntax/subcommands.js';
-import { evaluate, keyCount, permissions, type Seen, type Table } from './evaluate.js';
+import { subcommandUsageError } from '../syntax/subcommands.js';
+import { evaluate, keyCount, permissions, type ScriptEntries, type Table } from './evaluate.js';
 
-type Read = Pick<Entries, 'find' | 'server'>;
+type LibrarySource = Pick<Entries, 'find' | 'server'>;
 
-const librariesOf = ({ find, server }: Read): FunctionLibraries => server.scripts.libraries(find(librariesKey)?.value);
+const librariesOf = ({ find, server }: LibrarySource): FunctionLibraries =>
+  server.scripts.libraries(find(librariesKey)?.value);
 
 /** The libraries for the interpreter. Their digests are computed once. */
 const sources = new WeakMap<FunctionLibrary, Omit<LuaSource, 'name'>>();
@@ -47,13 +48,13 @@ function sourceFor(library: FunctionLibrary): Omit<LuaSource, 'name'> {
   return source;
 }
 
-function defineFcall(isReadOnly: boolean, all: Table): Definition {
+function defineFcall(isReadOnly: boolean, table: Table): Definition {
   const spec = {
     syntax: `fcall${isReadOnly ? '_ro' : ''} function numkeys [key ...] [arg ...]`,
     flags: `${isReadOnly ? 'readonly ' : ''}noscript stale skip_monitor no_mandatory_keys movablekeys`,
     summary: isReadOnly ? 'Runs a read-only function.' : 'Runs a function.',
   };
-  const run = (args: Arguments, entries: Seen, database: number): RespReply => {
+  const run = (args: Arguments, entries: ScriptEntries, database: number): RespReply => {
     const found = librariesOf(entries).find(textOf(args[1]!));
     if (!found) throw new RespError('ERR Function not found');
     const [library, { name, flags }] = found;
@@ -68,7 +69,7 @@ function defineFcall(isReadOnly: boolean, all: Table): Definition {
       },
       entries,
       database,
-      all,
+      table,
     );
   };
   return isReadOnly ? { ...spec, read: run } : { ...spec, change: run, declaresNoWrites };
@@ -81,7 +82,7 @@ function declaresNoWrites([, name]: Arguments, server: RespServer): boolean {
 }
 
 /** Runs the code of a library to learn its functions. Throws a `RespError`. */
-function load(code: Uint8Array, name: string, entries: Seen, all: Table): FunctionLibrary {
+function load(code: Uint8Array, name: string, entries: ScriptEntries, table: Table): FunctionLibrary {
   const library = { name, code, functions: [] };
   let found: RespReply;
   try {
@@ -90,20 +91,20 @@ function load(code: Uint8Array, name: string, entries: Seen, all: Table): Functi
       { source, keys: [], args: [new Uint8Array()], allowed: { isReadOnly: true, mayExceed: false } },
       entries,
       0,
-      all,
+      table,
     );
   } catch (error) {
     if (!(error instanceof DcacheError) || error.code !== 'timeout') throw error;
     throw new RespError(`ERR Error registering functions: FUNCTION LOAD timeout: ${error.message}`);
   }
   if (found instanceof RespError) throw found;
-  const functions = (found as readonly RespReply[]).map(registered);
+  const functions = (found as readonly RespReply[]).map(parseFunction);
   if (functions.length === 0) throw new RespError('ERR No functions registered');
   return { ...library, functions };
 }
 
 /** Parses a function description returned by `functionPrelude`. */
-function registered(reply: RespReply): LibraryFunction {
+function parseFunction(reply: RespReply): LibraryFunction {
   const [name, description, flags] = reply as readonly [Uint8Array, Uint8Array | undefined, readonly Uint8Array[]];
   return {
     name: textOf(name),
@@ -120,7 +121,7 @@ function store({ all }: FunctionLibraries, entries: Entries): void {
   else apply({ type: CommandType.set, key: librariesKey, value: libraries.encode(), ttlMs: 0, flags: 0 });
 }
 
-function loadLibrary(args: Arguments, entries: Entries, all: Table): RespReply {
+function loadLibrary(args: Arguments, entries: Entries, table: Table): RespReply {
   const options = args.slice(2, -1);
   const unknown = options.find((option) => word(option) !== 'REPLACE');
   if (unknown) throw new RespError(`ERR Unknown option given: ${textOf(unknown)}`);
@@ -130,12 +131,12 @@ function loadLibrary(args: Arguments, entries: Entries, all: Table): RespReply {
   const replaces = options.length > 0;
   if (!replaces && libraries.all.some((one) => one.name === name))
     throw new RespError(`ERR Library '${name}' already exists`);
-  store(libraries.with([load(code, name, entries, all)], replaces), entries);
+  store(libraries.with([load(code, name, entries, table)], replaces), entries);
   return name;
 }
 
-function restore(args: Arguments, entries: Entries, all: Table): RespReply {
-  if (args.length > 4) throw misused(args);
+function restore(args: Arguments, entries: Entries, table: Table): RespReply {
+  if (args.length > 4) throw subcommandUsageError(args);
   const policy = args.length === 4 ? word(args[3]) : 'APPEND';
   if (!['APPEND', 'REPLACE', 'FLUSH'].includes(policy))
     throw new RespError('ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.');
@@ -146,7 +147,7 @@ function restore(args: Arguments, entries: Entries, all: Table): RespReply {
     while (!reader.isAtEnd) {
       if (reader.u8() !== FileMark.library) throw new RespError('ERR given type is not a function');
       const code = new Uint8Array(reader.string());
-      restored = restored.with([load(code, libraryName(code), entries, all)], false);
+      restored = restored.with([load(code, libraryName(code), entries, table)], false);
     }
   } catch (error) {
     if (!(error instanceof PayloadError)) throw error;
@@ -158,7 +159,7 @@ function restore(args: Arguments, entries: Entries, all: Table): RespReply {
 }
 
 function flush(args: Arguments, entries: Entries): RespReply {
-  if (args.length > 3) throw misused(args);
+  if (args.length > 3) throw subcommandUsageError(args);
   if (args.length === 3 && !['SYNC', 'ASYNC'].includes(word(args[2])))
     throw new RespError('ERR FUNCTION FLUSH only supports SYNC|ASYNC option');
   store(new FunctionLibraries([]), entries);
@@ -211,9 +212,9 @@ function stats({ all, functionCount }: FunctionLibraries): RespReply {
 }
 
 /** The subcommands that change nothing. */
-const reading: ReadonlySet<string> = new Set(['LIST', 'STATS', 'DUMP', 'KILL']);
+const readSubcommands: ReadonlySet<string> = new Set(['LIST', 'STATS', 'DUMP', 'KILL']);
 
-function read(args: Arguments, entries: Read): RespReply {
+function read(args: Arguments, entries: LibrarySource): RespReply {
   switch (word(args[1])) {
     case 'LIST':
       return list(args, librariesOf(entries));
@@ -227,10 +228,10 @@ function read(args: Arguments, entries: Read): RespReply {
   }
 }
 
-export function functionCommands(all: Table): readonly RespCommand[] {
+export function functionCommands(table: Table): readonly RespCommand[] {
   return define('scripting', [
-    defineFcall(false, all),
-    defineFcall(true, all),
+    defineFcall(false, table),
+    defineFcall(true, table),
     {
       syntax: 'function',
       subcommands: {
@@ -244,14 +245,14 @@ export function functionCommands(all: Table): readonly RespCommand[] {
         restore: 'serialized-value [FLUSH | APPEND | REPLACE]',
       },
       summary: 'Manages the function libraries that FCALL uses.',
-      right: readsOnly('LIST', 'STATS', 'DUMP', 'HELP'),
-      asRead: (args) => (reading.has(word(args[1])) ? { read } : undefined),
+      right: readOnlySubcommands('LIST', 'STATS', 'DUMP', 'HELP'),
+      asRead: (args) => (readSubcommands.has(word(args[1])) ? { read } : undefined),
       change: (args, entries) => {
         switch (word(args[1])) {
           case 'LOAD':
-            return loadLibrary(args, entries, all);
+            return loadLibrary(args, entries, table);
           case 'RESTORE':
-            return restore(args, entries, all);
+            return restore(args, entries, table);
           case 'FLUSH':
             return flush(args, entries);
           case 'DELETE': {

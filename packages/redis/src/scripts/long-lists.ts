@@ -1,9 +1,9 @@
 import { spend } from '@dcache/base';
 import type { LuaWriter } from '@dcache/lua';
 import type { RespReply } from '@dcache/protocol/commands';
-import { type ReadForm, whole } from '../execution/invoke.js';
+import { type ReadStrategy, readWhole } from '../execution/invoke.js';
 import { itemsOf, replyOf } from '../execution/listing.js';
-import { briefly } from '../node/allowance.js';
+import { withTemporaryMemory } from '../node/allowance.js';
 import { writeReply } from '../shared/lua-values.js';
 
 const sliceItems = 1_000;
@@ -12,15 +12,17 @@ const sliceItems = 1_000;
  * A read strategy for RESP2 scripts. It writes a large listing directly to `result` in slices and returns undefined,
  * because building a reply would take 250 bytes of heap per item.
  */
-export function writingLongLists(result: LuaWriter): ReadForm<RespReply> {
+export function longListStrategy(result: LuaWriter): ReadStrategy<RespReply> {
   return (command, call, entries) => {
     const listing = command.list?.(call.args, entries);
-    if (!listing) return whole(command, call, entries);
+    if (!listing) return readWhole(command, call, entries);
     const { count, rankOf, toElements } = listing;
     if (count <= sliceItems || rankOf) return replyOf(listing);
     for (let done = 0; done < count; done += sliceItems) {
       const before = result.length;
-      const slice = briefly(() => itemsOf(listing, done, Math.min(sliceItems, count - done)).map(toElements));
+      const slice = withTemporaryMemory(() =>
+        itemsOf(listing, done, Math.min(sliceItems, count - done)).map(toElements),
+      );
       if (done === 0) result.list(count * slice[0]!.length);
       for (const elements of slice) for (const element of elements) writeReply(result, element);
       spend(result.length - before);

@@ -35,7 +35,7 @@ export class Accounting {
   /** Error replies by their first word, for INFO. */
   readonly errors: Map<string, number> = new Map();
   /** The call counts at the last CONFIG RESETSTAT. They are subtracted, because the metrics are never reset. */
-  readonly #before = new Map<string, Calls>();
+  readonly #baseline = new Map<string, Calls>();
 
   constructor(metrics: Metrics) {
     this.#metrics = metrics;
@@ -50,10 +50,10 @@ export class Accounting {
   get calls(): readonly Calls[] {
     return this.#metrics.series
       .filter(({ protocol }) => protocol === 'resp')
-      .map((now) => {
-        const { verb, count, sumSeconds, counts } = now;
-        const before = this.#before.get(verb);
-        if (!before) return now;
+      .map((series) => {
+        const { verb, count, sumSeconds, counts } = series;
+        const before = this.#baseline.get(verb);
+        if (!before) return series;
         return {
           verb,
           count: count - before.count,
@@ -68,7 +68,7 @@ export class Accounting {
   reset(): void {
     this.errors.clear();
     for (const { protocol, verb, count, sumSeconds, counts } of this.#metrics.series)
-      if (protocol === 'resp') this.#before.set(verb, { verb, count, sumSeconds, counts: counts.slice() });
+      if (protocol === 'resp') this.#baseline.set(verb, { verb, count, sumSeconds, counts: counts.slice() });
   }
 
   /**

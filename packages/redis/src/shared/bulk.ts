@@ -2,14 +2,20 @@ const carriageReturn = 0x0d;
 const lineFeed = 0x0a;
 
 /**
- * Whether `bytes` contains `begin` at offset `at`. The range of `begin` from `nameAt` to `nameEnd` is an uppercase
+ * Whether `bytes` contains `prefix` at offset `at`. The range of `prefix` from `nameAt` to `nameEnd` is an uppercase
  * command name, which is matched case-insensitively.
  */
-export function beginsWith(bytes: Uint8Array, at: number, begin: Uint8Array, nameAt: number, nameEnd: number): boolean {
-  if (at + begin.length + 1 > bytes.length) return false;
-  for (let i = 0; i < begin.length; i++) {
+export function beginsWith(
+  bytes: Uint8Array,
+  at: number,
+  prefix: Uint8Array,
+  nameAt: number,
+  nameEnd: number,
+): boolean {
+  if (at + prefix.length + 1 > bytes.length) return false;
+  for (let i = 0; i < prefix.length; i++) {
     const byte = bytes[at + i]!;
-    if (byte !== begin[i] && !(i >= nameAt && i < nameEnd && byte === begin[i]! + 0x20)) return false;
+    if (byte !== prefix[i] && !(i >= nameAt && i < nameEnd && byte === prefix[i]! + 0x20)) return false;
   }
   return true;
 }

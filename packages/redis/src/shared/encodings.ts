@@ -26,8 +26,8 @@ export type EncodingLimits = Record<keyof typeof defaultLimits, number>;
 
 /** Returns the current name of an encoding setting, also accepting names from before Redis 7.0. */
 export function limitName(name: string): keyof EncodingLimits | undefined {
-  const present = name.replace('ziplist', 'listpack');
-  return Object.hasOwn(defaultLimits, present) ? (present as keyof EncodingLimits) : undefined;
+  const currentName = name.replace('ziplist', 'listpack');
+  return Object.hasOwn(defaultLimits, currentName) ? (currentName as keyof EncodingLimits) : undefined;
 }
 
 /** Returns the encoding that Redis would report. This is for compatibility, and does not reflect our storage. */

@@ -42,7 +42,7 @@ export interface FunctionLibrary {
   readonly functions: readonly LibraryFunction[];
 }
 
-const noSuchName =
+const invalidNameMessage =
   'ERR Library names can only contain letters, numbers, or underscores(_) and must be at least one character long';
 
 /**
@@ -60,7 +60,7 @@ export function libraryName(code: Uint8Array): string {
     name = option.slice(5);
   }
   if (name === undefined) throw new RespError('ERR Library name was not given');
-  if (!/^\w+$/.test(name)) throw new RespError(noSuchName);
+  if (!/^\w+$/.test(name)) throw new RespError(invalidNameMessage);
   if (!/^#!lua$/i.test(engine)) throw new RespError(`ERR Engine '${engine.slice(2)}' not found`);
   return name;
 }
@@ -120,10 +120,10 @@ export class FunctionLibraries {
     const writer = new ByteWriter(1_024).u8(format).varint(this.all.length);
     for (const { name, code, functions } of this.all) {
       writer.text(name).bytes(code).varint(functions.length);
-      for (const { name: own, description, flags } of functions) {
+      for (const { name: functionName, description, flags } of functions) {
         const bits = flags.reduce((sum, flag) => sum | (1 << functionFlags.indexOf(flag)), 0);
         writer
-          .text(own)
+          .text(functionName)
           .u8(Number(description !== undefined))
           .text(description ?? '')
           .u8(bits);
@@ -137,9 +137,11 @@ export class FunctionLibraries {
   static decode(bytes: Uint8Array | undefined): FunctionLibraries {
     if (!bytes) return new FunctionLibraries([]);
     const reader = new ByteReader(bytes);
-    const found = reader.u8();
-    if (found !== format)
-      throw new Error(`the stored functions have unsupported format ${found}; a newer version wrote them, so run that version`);
+    const storedFormat = reader.u8();
+    if (storedFormat !== format)
+      throw new Error(
+        `the stored functions have unsupported format ${storedFormat}; a newer version wrote them, so run that version`,
+      );
 
     const all = reader.many(() => ({
       name: reader.text(),

@@ -8,7 +8,7 @@ const pollIntervalMs = 1_000;
 const maxFailedChecks = 3 * timeoutScale;
 
 /** The error that an isolated node returns for health checks and for requests about other nodes. */
-export function cutOffError(reason = 'it cannot reach a leader or its engine'): RespError {
+export function isolatedError(reason = 'it cannot reach a leader or its engine'): RespError {
   return new RespError(`CLUSTERDOWN this node cannot serve requests because ${reason}; connect to another node`);
 }
 
@@ -44,10 +44,10 @@ export class IsolationMonitor {
 
   /** Whether the node is isolated or stuck. Becomes false as soon as it can serve again. */
   get isOn(): boolean {
-    return this.#isCutOff || this.whyStuck() !== undefined;
+    return this.#isIsolated || this.whyStuck() !== undefined;
   }
 
-  get #isCutOff(): boolean {
+  get #isIsolated(): boolean {
     return this.#availability.reason !== undefined || (this.#failedChecks >= maxFailedChecks && !this.#canServe());
   }
 
@@ -61,7 +61,7 @@ export class IsolationMonitor {
   }
 
   #apply(): void {
-    if (this.#isCutOff) this.#dismiss();
+    if (this.#isIsolated) this.#dismiss();
     for (const retry of this.#held) retry();
     this.#held.clear();
   }

@@ -3,10 +3,10 @@ import { RelayTopic } from '@dcache/protocol/commands';
 import type { RespRelay } from '../node/relay.js';
 import type { RespRole } from './roles.js';
 import type { Subscriptions } from './subscriptions.js';
-import { type Place, type Topology, watchedBy } from './topology.js';
+import { type Endpoint, sentinelEndpoints, type Topology } from './topology.js';
 
 /** The conventional master name. It is always listed, because some clients search the list of masters for theirs. */
-export const usualName = 'mymaster';
+export const defaultMasterName = 'mymaster';
 /** The channel on which a Sentinel names the new master. */
 export const switchChannel = '+switch-master';
 /** Interval of the check for a new master. An idle node wakes this often anyway. */
@@ -29,10 +29,10 @@ interface Watched extends Topology {
 export class MasterWatch {
   readonly role: 'mixed' | 'sentinel';
   /** Names by which clients call the master, and when this node last sent them to the others. */
-  readonly #names = new Map<string, number>([[usualName, Number.NEGATIVE_INFINITY]]);
+  readonly #names = new Map<string, number>([[defaultMasterName, Number.NEGATIVE_INFINITY]]);
   readonly #server: () => Watched;
   readonly #clock: Clock;
-  #master: Place | undefined;
+  #master: Endpoint | undefined;
   #stop: (() => void) | undefined;
 
   constructor(server: () => Watched, role: RespRole, clock: Clock) {
@@ -63,7 +63,7 @@ export class MasterWatch {
 
   /** Reports each change of the master from now on. */
   start(): void {
-    this.#master ??= watchedBy(this.#server(), this.role)[0];
+    this.#master ??= sentinelEndpoints(this.#server(), this.role)[0];
     this.#stop ??= this.#clock.every(pollIntervalMs, () => this.#poll());
   }
 
@@ -76,7 +76,7 @@ export class MasterWatch {
     const server = this.#server();
     // During an election, this node would name itself, and soon afterwards another node.
     if (server.status().leader === undefined) return;
-    const [next] = watchedBy(server, this.role);
+    const [next] = sentinelEndpoints(server, this.role);
     const last = this.#master!;
     if (next.host === last.host && next.port === last.port) return;
     this.#master = next;

@@ -13,7 +13,7 @@ function shown(...words: readonly string[]): string {
   const client = { address: 'a:1', database: 0, push, server: { clock: { wallMs: () => 1_000 } } };
   const monitors = new Monitors();
   monitors.add(client);
-  monitors.tell(
+  monitors.report(
     { name: words[0]!.toLowerCase() },
     words.map((one) => Buffer.from(one, 'latin1')),
     client,

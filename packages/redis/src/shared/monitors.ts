@@ -42,7 +42,7 @@ export class Monitors {
   }
 
   /** Reports a command of a client, with its arguments as the client sent them. */
-  tell(
+  report(
     { name }: { readonly name: string },
     args: Arguments,
     client: Monitored,
@@ -54,7 +54,7 @@ export class Monitors {
   }
 
   /** Reports a command that a script has called. */
-  tellOfScript(args: Arguments, database: number, wallMs: number): void {
+  reportScriptCall(args: Arguments, database: number, wallMs: number): void {
     if (this.isOn) this.#send(args, `${database} lua`, wallMs);
   }
 

@@ -9,13 +9,13 @@ const byteSteps = 16;
 const filterBits = 20;
 
 /** Adds a byte to the hash of an anchor. */
-function extended(hash: number, byte: number): number {
+function extendHash(hash: number, byte: number): number {
   return Math.imul(hash + byte + 1, 0x9e3779b1);
 }
 
-function placeOf(anchor: string): number {
+function filterIndexOf(anchor: string): number {
   let hash = 0;
-  for (let at = 0; at < anchor.length; at++) hash = extended(hash, anchor.charCodeAt(at));
+  for (let at = 0; at < anchor.length; at++) hash = extendHash(hash, anchor.charCodeAt(at));
   return hash >>> (32 - filterBits);
 }
 
@@ -40,7 +40,7 @@ export class PatternIndex {
     if (typeof others === 'object') others.add(pattern);
     else this.#patterns.set(anchor, others === undefined ? pattern : new Set([others, pattern]));
     this.#filter ??= new Int32Array(2 ** filterBits);
-    this.#filter[placeOf(anchor)]!++;
+    this.#filter[filterIndexOf(anchor)]!++;
   }
 
   /** The pattern must exist. */
@@ -50,7 +50,7 @@ export class PatternIndex {
     const patterns = this.#patterns.get(anchor)!;
     if (sizeOf(patterns) === 1) this.#patterns.delete(anchor);
     else (patterns as Set<string>).delete(pattern);
-    this.#filter![placeOf(anchor)]!--;
+    this.#filter![filterIndexOf(anchor)]!--;
   }
 
   /** Returns a superset of the matching patterns. Returns all patterns if the search would exceed the `work` budget. */
@@ -61,7 +61,7 @@ export class PatternIndex {
     const groups = new Set([this.#patterns.get('')]);
     for (let from = 0; from < text.length; from++)
       for (let to = from, hash = 0; to < text.length && to < from + anchorBytes; ) {
-        hash = extended(hash, text.charCodeAt(to++));
+        hash = extendHash(hash, text.charCodeAt(to++));
         if (filter[hash >>> (32 - filterBits)] !== 0) groups.add(this.#patterns.get(text.slice(from, to)));
       }
     const found: string[] = [];
@@ -82,9 +82,9 @@ export class PatternIndex {
         // Penalize short anchors, which occur in more texts.
         const weight = sizeOf(this.#patterns.get(anchor)) + anchorBytes - anchor.length;
         if (weight < fewest) {
-best = anchor;
-fewest = weight;
-}
+          best = anchor;
+          fewest = weight;
+        }
         if (fewest === 0 || --tries === 0) return best;
       }
     return best;

@@ -38,7 +38,7 @@ export class PatternMatcher extends PatternIndex {
     const matching: string[] = [];
     for (const [at, pattern] of patterns.entries()) {
       work.left -= patternSteps + (pattern.length >> 2);
-      const bytes = patterns.length > maxRecent ? briefBytesOf(pattern) : this.bytesOf(pattern);
+      const bytes = patterns.length > maxRecent ? scratchBytesOf(pattern) : this.bytesOf(pattern);
       const isMatch = matches(bytes, channel, work);
       if (work.left < 0) return { matching, untested: patterns.slice(at) };
       if (isMatch) matching.push(pattern);
@@ -70,7 +70,7 @@ interface Matched {
 let scratch = Buffer.alloc(0);
 
 /** Encodes a pattern into a scratch buffer, valid until the next call. Allocating would cost more than matching. */
-function briefBytesOf(pattern: string): Uint8Array {
+function scratchBytesOf(pattern: string): Uint8Array {
   if (scratch.length < pattern.length) scratch = Buffer.alloc(pattern.length);
   return scratch.subarray(0, scratch.write(pattern, 'latin1'));
 }

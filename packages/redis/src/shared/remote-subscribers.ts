@@ -2,11 +2,11 @@ import { type Clock, equalBytes, TextMap } from '@dcache/base';
 import { nameOf } from '@dcache/state';
 import type { RelayLinks } from '../node/relay.js';
 import { PatternMatcher } from './pattern-matcher.js';
-import { type Counted, decodeCounts, SubscriberFeed } from './subscriber-feed.js';
+import { decodeCounts, SubscriberFeed, type SubscriptionCount } from './subscriber-feed.js';
 import type { SubscriptionKind, Subscriptions } from './subscriptions.js';
 
 /** Both the request for a node's feed and its acknowledgment. A node that does not serve Redis sends an empty reply. */
-const question = Buffer.from('subscribers');
+const feedQuery = Buffer.from('subscribers');
 /** Interval at which nodes without a feed are asked again, in milliseconds. */
 const retryMs = 250;
 /** The retry interval after a timeout. It is longer, because the request itself may be keeping that node busy. */
@@ -19,7 +19,7 @@ interface Peer {
   validUntilMs: number;
   /** Whether the peer has disconnected or timed out. Publishers do not wait for silent peers. */
   isSilent: boolean;
-  asking: Promise<void> | undefined;
+  pendingQuery: Promise<void> | undefined;
 }
 
 /**
@@ -45,7 +45,7 @@ export class RemoteSubscribers {
       const peer = this.#peer(id);
       peer.isSilent = !isUp;
       this.#isSettled = false;
-      if (!isFed(peer)) peer.validUntilMs = 0;
+      if (!hasFeed(peer)) peer.validUntilMs = 0;
       if (isUp) return this.feed.send();
       // Usually the peer has exited and its clients are gone. If not, both sides restart their feeds.
       this.feed.forget(id);
@@ -98,10 +98,10 @@ export class RemoteSubscribers {
     const waits: Promise<void>[] = [];
     for (const id of this.#links.others()) {
       const peer = this.#peer(id);
-      if (peer.isSilent || isFed(peer)) continue;
+      if (peer.isSilent || hasFeed(peer)) continue;
       this.#isSettled = false;
-      const asking = this.#refresh(id, peer);
-      if (asking) waits.push(asking);
+      const pendingQuery = this.#refresh(id, peer);
+      if (pendingQuery) waits.push(pendingQuery);
     }
     return waits.length > 0 ? Promise.all(waits) : undefined;
   }
@@ -115,34 +115,34 @@ export class RemoteSubscribers {
   }
 
   /** Handles a peer's request for this node's feed. Returns undefined for other queries. */
-  answer([asked]: readonly Uint8Array[], from: number): readonly Uint8Array[] | undefined {
-    if (!asked || !equalBytes(asked, question)) return undefined;
+  answer([kind]: readonly Uint8Array[], from: number): readonly Uint8Array[] | undefined {
+    if (!kind || !equalBytes(kind, feedQuery)) return undefined;
     this.feed.copyTo(from);
-    return [question];
+    return [feedQuery];
   }
 
   #refresh(id: number, peer: Peer): Promise<void> | undefined {
     if (peer.validUntilMs > this.#clock.monotonicMs()) return undefined;
     const end = (isSilent: boolean) => (): void => {
       peer.isSilent = isSilent;
-      peer.asking = undefined;
-      if (isSilent && !isFed(peer)) peer.validUntilMs = this.#clock.monotonicMs() + silentMs;
+      peer.pendingQuery = undefined;
+      if (isSilent && !hasFeed(peer)) peer.validUntilMs = this.#clock.monotonicMs() + silentMs;
     };
-    peer.asking ??= this.#fetch(id, peer).then(end(false), end(true));
-    return peer.asking;
+    peer.pendingQuery ??= this.#fetch(id, peer).then(end(false), end(true));
+    return peer.pendingQuery;
   }
 
   /** Asks for the feed. */
   async #fetch(id: number, peer: Peer): Promise<void> {
-    const answer = await this.#links.ask(id, [question]);
-    if (!answer) throw new Error('the node did not respond');
-    if (answer.length === 0 && this.#peers.get(id) === peer) this.#replace(peer, [], Number.POSITIVE_INFINITY);
+    const reply = await this.#links.ask(id, [feedQuery]);
+    if (!reply) throw new Error('the node did not respond');
+    if (reply.length === 0 && this.#peers.get(id) === peer) this.#replace(peer, [], Number.POSITIVE_INFINITY);
   }
 
   #peer(id: number): Peer {
     let peer = this.#peers.get(id);
     if (!peer) {
-      peer = { counts: noCounts(), validUntilMs: 0, isSilent: false, asking: undefined };
+      peer = { counts: noCounts(), validUntilMs: 0, isSilent: false, pendingQuery: undefined };
       this.#peers.set(id, peer);
     }
     return peer;
@@ -154,14 +154,14 @@ export class RemoteSubscribers {
     return sum;
   }
 
-  #replace(peer: Peer, counts: readonly Counted[], validUntilMs: number): void {
+  #replace(peer: Peer, counts: readonly SubscriptionCount[], validUntilMs: number): void {
     for (const pattern of peer.counts.pattern.keys()) this.#set(peer, ['pattern', pattern, 0]);
     Object.assign(peer.counts, noCounts());
     for (const one of counts) this.#set(peer, one);
     peer.validUntilMs = validUntilMs;
   }
 
-  #set({ counts }: Peer, [kind, name, count]: Counted): void {
+  #set({ counts }: Peer, [kind, name, count]: SubscriptionCount): void {
     const isPattern = (): boolean => kind === 'pattern' && this.count(kind, name) > 0;
     const wasPattern = isPattern();
     if (count === 0) counts[kind].delete(name);
@@ -172,7 +172,7 @@ export class RemoteSubscribers {
   }
 }
 
-function isFed(peer: Peer): boolean {
+function hasFeed(peer: Peer): boolean {
   return peer.validUntilMs === Number.POSITIVE_INFINITY;
 }
 

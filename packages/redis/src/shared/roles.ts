@@ -8,9 +8,22 @@ import type { Arguments, CommandSpec } from '../syntax/command-spec.js';
  */
 export type RespRole = 'mixed' | 'standalone' | 'cluster' | 'sentinel';
 
-const ofSentinel: ReadonlySet<string> = new Set([
-  'acl', 'auth', 'client', 'command', 'hello', 'info', 'ping', 'quit', 'role', 'sentinel',
-  'psubscribe', 'publish', 'punsubscribe', 'subscribe', 'unsubscribe',
+const sentinelCommandNames: ReadonlySet<string> = new Set([
+  'acl',
+  'auth',
+  'client',
+  'command',
+  'hello',
+  'info',
+  'ping',
+  'quit',
+  'role',
+  'sentinel',
+  'psubscribe',
+  'publish',
+  'punsubscribe',
+  'subscribe',
+  'unsubscribe',
 ]);
 
 /** `redis_mode` of INFO, and `mode` of HELLO. */
@@ -20,7 +33,7 @@ export function modeOf(role: RespRole): string {
 
 /** Whether a port of this role knows the command. */
 export function hasCommand(role: RespRole, name: string): boolean {
-  return role === 'sentinel' ? ofSentinel.has(name) : name !== 'sentinel' || role === 'mixed';
+  return role === 'sentinel' ? sentinelCommandNames.has(name) : name !== 'sentinel' || role === 'mixed';
 }
 
 /** Throws a `RespError` for a command that Redis knows in this role, but refuses. */
@@ -32,7 +45,7 @@ export function checkRole(role: RespRole, { name, group }: Pick<CommandSpec, 'na
   if (role !== 'cluster') return;
   if (name === 'move' || name === 'swapdb' || (name === 'select' && integer(args[1]) !== 0n))
     throw new RespError(`ERR ${name.toUpperCase()} is not allowed in cluster mode`);
-  const at = name === 'copy' ? args.findIndex((one, place) => place > 2 && word(one) === 'DB') : -1;
+  const at = name === 'copy' ? args.findIndex((one, index) => index > 2 && word(one) === 'DB') : -1;
   if (at > 0 && args[at + 1] && integer(args[at + 1]) !== 0n)
     throw new RespError('ERR Copying to another database is not allowed in cluster mode');
 }

@@ -71,9 +71,9 @@ export class ScriptCache<Script extends Cached> {
   /** Stores a script, or notes that its owner has used it. Returns whether it is new for this owner. */
   keep(script: Script, owner: Owner): boolean {
     let share = this.#shares.get(owner);
-    const place = share?.scripts.get(script);
-    if (place) {
-      place.isUsed = true;
+    const usage = share?.scripts.get(script);
+    if (usage) {
+      usage.isUsed = true;
       return false;
     }
     share ??= { scripts: new Map(), bytes: 0 };
@@ -102,10 +102,10 @@ export class ScriptCache<Script extends Cached> {
   /** Evicts one script if the budget that applies to this owner is exceeded. Returns whether it did. */
   #evict(newcomer: Owner): boolean {
     const isWriter = newcomer === writers;
-    const rivals = [...this.#shares].filter(([owner]) => (owner === writers) === isWriter);
-    if (rivals.reduce((sum, [, { bytes }]) => sum + bytes, 0) <= (isWriter ? maxWriterBytes : maxReaderBytes))
+    const competingShares = [...this.#shares].filter(([owner]) => (owner === writers) === isWriter);
+    if (competingShares.reduce((sum, [, { bytes }]) => sum + bytes, 0) <= (isWriter ? maxWriterBytes : maxReaderBytes))
       return false;
-    const [owner, share] = rivals.reduce((largest, one) => (one[1].bytes > largest[1].bytes ? one : largest));
+    const [owner, share] = competingShares.reduce((largest, one) => (one[1].bytes > largest[1].bytes ? one : largest));
     for (const [script, { isUsed }] of share.scripts) {
       share.scripts.delete(script);
       if (isUsed) {

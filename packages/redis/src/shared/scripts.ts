@@ -47,7 +47,7 @@ export class Scripts {
     if (known) return known;
     const text = new Uint8Array(given);
     const sha = sha1(text);
-    return { sha, name: sha, text, ...withoutFlags(text) };
+    return { sha, name: sha, text, ...parseShebang(text) };
   }
 
   /** Decodes the libraries of functions. Undefined means that there are none. */
@@ -61,9 +61,9 @@ export class Scripts {
   /** Compiles a script. Throws a `RespError` that describes the syntax error. */
   check(script: Script): void {
     try {
-      this.#ready().check(script.source, timeLimit(this.#limit, noKeys));
+      this.#loadMachine().check(script.source, timeLimit(this.#limit, noKeys));
     } catch (error) {
-      throw translated(error);
+      throw translateError(error);
     }
   }
 
@@ -80,13 +80,13 @@ export class Scripts {
     largestSize: () => number = noKeys,
   ): RespReply {
     try {
-      return this.#ready().run(script, { keys, args }, host, timeLimit(this.#limit, usedKeys, largestSize));
+      return this.#loadMachine().run(script, { keys, args }, host, timeLimit(this.#limit, usedKeys, largestSize));
     } catch (error) {
-      throw translated(error);
+      throw translateError(error);
     }
   }
 
-  #ready(): LuaMachine<RespReply> {
+  #loadMachine(): LuaMachine<RespReply> {
     this.#machine ??= new LuaMachine({
       version: redisVersion,
       versionNumber: redisVersionNumber,
@@ -103,7 +103,7 @@ export class Scripts {
 }
 
 /** Converts a Lua error. Running out of memory becomes a `DcacheError`, so that the script's writes are discarded. */
-function translated(error: unknown): unknown {
+function translateError(error: unknown): unknown {
   if (!(error instanceof LuaError)) return error;
   if (error.code === 'invalid') return new RespError(error.message);
   return new DcacheError('too-large', `${error.message}; nothing was done`);
@@ -114,7 +114,7 @@ export function sha1(text: Uint8Array): string {
 }
 
 /** Parses a first line such as `#!lua flags=no-writes`. Throws Redis-compatible errors if it is invalid. */
-export function withoutFlags(text: Uint8Array): Pick<Script, 'source' | 'flags'> {
+export function parseShebang(text: Uint8Array): Pick<Script, 'source' | 'flags'> {
   if (text[0] !== 0x23 || text[1] !== 0x21) return { source: text, flags: undefined };
   const end = text.indexOf(0x0a);
   const [engine, ...options] = Buffer.from(text.subarray(0, end === -1 ? text.length : end))

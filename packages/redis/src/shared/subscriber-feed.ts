@@ -14,17 +14,20 @@ import { type SubscriptionKind, type Subscriptions, subscriptionKinds } from './
  * harmless.
  */
 
-type Named = readonly [kind: SubscriptionKind, name: string];
-export type Counted = readonly [...Named, count: number];
+type Subscription = readonly [kind: SubscriptionKind, name: string];
+export type SubscriptionCount = readonly [...Subscription, count: number];
 
 /** Other clients are served after a message of this size, in bytes. */
 const messageBytes = 65_536;
 
 /** Decodes a feed message, skipping unknown subscription kinds. Throws a `BytesError`. */
-export function decodeCounts(bytes: Uint8Array): { readonly isFirst: boolean; readonly counts: readonly Counted[] } {
+export function decodeCounts(bytes: Uint8Array): {
+  readonly isFirst: boolean;
+  readonly counts: readonly SubscriptionCount[];
+} {
   const reader = new ByteReader(bytes);
   const isFirst = reader.u8() === 1;
-  const counts: Counted[] = [];
+  const counts: SubscriptionCount[] = [];
   while (reader.remaining > 0) {
     const kind = subscriptionKinds[reader.u8()];
     const name = nameOf(reader.bytes());
@@ -39,8 +42,8 @@ export class SubscriberFeed {
   readonly #own: Subscriptions;
   readonly #links: RelayLinks;
   /** The peers whose feed is unbroken, each with the unsent remainder of its initial copy. */
-  readonly #fed = new Map<number, Iterator<Named>>();
-  #changed: Named[] = [];
+  readonly #feeds = new Map<number, Iterator<Subscription>>();
+  #changed: Subscription[] = [];
   /** The number of changes that have been taken from `#changed`. */
   #sent = 0;
   /** False until the first subscription, so that a node without subscribers opens no connections for the feed. */
@@ -52,7 +55,7 @@ export class SubscriberFeed {
     this.#links = links;
     own.onCount = (kind, name) => {
       this.#isUsed = true;
-      if (this.#fed.size > 0) this.#changed.push([kind, name]);
+      if (this.#feeds.size > 0) this.#changed.push([kind, name]);
       this.#sendSoon();
     };
   }
@@ -65,13 +68,13 @@ export class SubscriberFeed {
 
   /** Call when a peer may have missed a message, so that it gets a new copy. */
   forget(id: number): void {
-    this.#fed.delete(id);
+    this.#feeds.delete(id);
   }
 
   /** Begins a new copy for a node. */
   copyTo(id: number): void {
     const rest = this.#own.all();
-    this.#fed.set(id, rest);
+    this.#feeds.set(id, rest);
     this.#sendTo(id, this.#encode(rest, true).bytes);
   }
 
@@ -81,12 +84,12 @@ export class SubscriberFeed {
     this.#changed = this.#changed.slice(changes.count);
     this.#sent += changes.count;
     if (this.#changed.length > 0) this.#sendSoon();
-    for (const [id, rest] of this.#fed)
+    for (const [id, rest] of this.#feeds)
       for (const { bytes, count } of [changes, this.#encode(rest, false)]) if (count > 0) this.#sendTo(id, bytes);
     if (!this.#isUsed) return;
     // Probe with an empty message first, to avoid encoding a copy for a node that is down.
     for (const id of this.#links.others())
-      if (!this.#fed.has(id) && this.#sendTo(id, Uint8Array.of(0))) this.copyTo(id);
+      if (!this.#feeds.has(id) && this.#sendTo(id, Uint8Array.of(0))) this.copyTo(id);
   }
 
   #sendTo(id: number, bytes: Uint8Array): boolean {
@@ -105,7 +108,7 @@ export class SubscriberFeed {
     });
   }
 
-  #encode(names: Iterator<Named>, isFirst: boolean): { readonly bytes: Uint8Array; readonly count: number } {
+  #encode(names: Iterator<Subscription>, isFirst: boolean): { readonly bytes: Uint8Array; readonly count: number } {
     const writer = new ByteWriter(64).u8(Number(isFirst));
     let count = 0;
     for (; writer.length < messageBytes; count++) {

@@ -62,7 +62,7 @@ export class Subscriptions {
     kind: SubscriptionKind,
     names: readonly Uint8Array[],
     client: Subscriber,
-    added: (name: Uint8Array, heard: Promise<void> | undefined) => void,
+    added: (name: Uint8Array, confirmation: Promise<void> | undefined) => void,
   ): Steps<void> {
     const texts: string[] = [];
     const fresh = new TextSet();
@@ -117,10 +117,10 @@ export class Subscriptions {
     }
     this.#clients[kind].set(name, new Set([client]));
     if (kind === 'pattern') this.#patterns.add(name);
-    const heard = this.onInterest?.(kind, name, true);
-    if (!heard) return undefined;
+    const confirmation = this.onInterest?.(kind, name, true);
+    if (!confirmation) return undefined;
     const what = `${kind} ${name}`;
-    const waiting = heard.finally(() => {
+    const waiting = confirmation.finally(() => {
       if (this.#pending.get(what) === waiting) this.#pending.delete(what);
     });
     this.#pending.set(what, waiting);

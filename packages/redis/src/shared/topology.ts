@@ -12,7 +12,7 @@ import type { RespRole } from './roles.js';
  */
 
 /** A node as clients reach it. */
-export interface Place {
+export interface Endpoint {
   readonly name: string;
   readonly host: string;
   readonly port: number;
@@ -30,13 +30,13 @@ export interface Topology {
 }
 
 /** Returns the live nodes that have a port for this role, master first. This node must have such a port. */
-export function places({ status, isAlive, portOf }: Topology, role: RespRole): readonly [Place, ...Place[]] {
+export function endpointsOf({ status, isAlive, portOf }: Topology, role: RespRole): readonly [Endpoint, ...Endpoint[]] {
   const { id: self, rpcAddr, leader, servers } = status();
   const known = servers.filter(({ id }) => id === self || isAlive(id));
   const all = known.some(({ id }) => id === self) ? known : [{ id: self, rpcAddr }, ...known];
   const rankOf = (name: string): number => (name === leader ? 0 : name === self ? 1 : 2);
   const [first, ...rest] = all
-    .flatMap(({ id: name, rpcAddr: address }): Place[] => {
+    .flatMap(({ id: name, rpcAddr: address }): Endpoint[] => {
       const colon = address.lastIndexOf(':');
       const host = address.slice(0, colon).replace(/^\[|\]$/g, '');
       const port = role === 'mixed' ? Number(address.slice(colon + 1)) : portOf(name, role);
@@ -48,8 +48,8 @@ export function places({ status, isAlive, portOf }: Topology, role: RespRole): r
 }
 
 /** Returns the master and replicas for Sentinel replies. Standalone ports have no replicas: each acts as a master. */
-export function watchedBy(topology: Topology, role: RespRole): readonly [Place, ...Place[]] {
-  return role === 'sentinel' ? [places(topology, 'standalone')[0]] : places(topology, role);
+export function sentinelEndpoints(topology: Topology, role: RespRole): readonly [Endpoint, ...Endpoint[]] {
+  return role === 'sentinel' ? [endpointsOf(topology, 'standalone')[0]] : endpointsOf(topology, role);
 }
 
 /** `Place.id` of a node. */

@@ -37,7 +37,7 @@ export interface TrackingOptions {
 }
 
 /** An invalidation, which NOLOOP may hold back until it is known whether the client itself caused it. */
-interface Held {
+interface Invalidation {
   readonly name: string | undefined;
   readonly revision: number;
   /** For `isBroadcast`. */
@@ -52,7 +52,7 @@ export interface ClientTracking extends TrackingOptions {
    * client's own writes.
    */
   writing: number;
-  held: Held[];
+  held: Invalidation[];
   readonly own: QueueSet<number>;
   /** Changed keys by their prefix. Each prefix gets a message at the end of this turn, as in Redis. */
   readonly batches: Map<string, TextSet>;
@@ -163,7 +163,7 @@ export class Tracking {
       if (--tracking.writing > 0) return;
       const { held } = tracking;
       tracking.held = [];
-      for (const one of held) this.#tell(client, one);
+      for (const one of held) this.#notify(client, one);
     };
   }
 
@@ -198,21 +198,21 @@ export class Tracking {
     const revision = kind === 'expired' || kind === 'evicted' ? 0 : number;
     if (kind === 'clear' || kind === 'replaced') {
       this.#forget();
-      for (const client of this.#trackers) this.#tell(client, { name: undefined, revision });
+      for (const client of this.#trackers) this.#notify(client, { name: undefined, revision });
       return;
     }
     const name = nameOf(key);
-    const ofClient = nameOf(keyWithoutDatabase(key));
+    const clientKey = nameOf(keyWithoutDatabase(key));
     this.#invalidate({ name, revision });
     for (const client of this.#trackers) {
       const { isBroadcast, prefixes } = client.tracking!;
-      const prefix = prefixOf(ofClient, prefixes);
+      const prefix = prefixOf(clientKey, prefixes);
       // As in Redis, the same key in several databases is reported once.
-      if (isBroadcast && prefix !== undefined) this.#tell(client, { name: ofClient, revision, prefix });
+      if (isBroadcast && prefix !== undefined) this.#notify(client, { name: clientKey, revision, prefix });
     }
   }
 
-  #invalidate(change: Held & { readonly name: string }): void {
+  #invalidate(change: Invalidation & { readonly name: string }): void {
     const { name } = change;
     const readers = this.#readers.get(name);
     if (!readers) return;
@@ -221,11 +221,11 @@ export class Tracking {
     this.#items -= readers.size;
     for (const id of readers) {
       const client = this.#clients.get(id);
-      if (client?.tracking && !client.tracking.isBroadcast) this.#tell(client, change);
+      if (client?.tracking && !client.tracking.isBroadcast) this.#notify(client, change);
     }
   }
 
-  #tell(client: TrackedClient, change: Held): void {
+  #notify(client: TrackedClient, change: Invalidation): void {
     const { tracking } = client;
     if (!tracking || (change.revision > 0 && tracking.own.delete(change.revision))) return;
     if (tracking.writing > 0) tracking.held.push(change);
@@ -274,8 +274,8 @@ export class Tracking {
  */
 export function mayRedirect(client: TrackedClient, target: TrackedClient): boolean {
   if (client.access === 'write' || target === client) return true;
-  const hasAsked = target.writer.version === 2 || target.subscriptions.channel.has(channel);
-  return hasAsked && target.authorization === client.authorization;
+  const acceptsInvalidations = target.writer.version === 2 || target.subscriptions.channel.has(channel);
+  return acceptsInvalidations && target.authorization === client.authorization;
 }
 
 /** Finds a key's prefix by binary search. Prefixes do not overlap, so only the greatest one <= `key` can match. */

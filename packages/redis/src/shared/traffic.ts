@@ -1,12 +1,12 @@
 import type { Clock } from '@dcache/base';
 
 /** Bytes that a connection has received and sent. */
-export interface Moved {
+export interface TrafficBytes {
   readonly received: number;
   readonly sent: number;
 }
 
-interface Sample extends Moved {
+interface Sample extends TrafficBytes {
   readonly atMs: number;
   readonly commands: number;
 }
@@ -18,7 +18,7 @@ const shortestMs = 1_000;
 export class Traffic {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   /** Totals for closed connections. */
-  #past: Moved = { received: 0, sent: 0 };
+  #past: TrafficBytes = { received: 0, sent: 0 };
   /** An earlier reading, since which rates are calculated. */
   #from: Sample;
   #last: Sample;
@@ -30,12 +30,15 @@ export class Traffic {
   }
 
   /** Adds a closed connection's traffic to the totals. */
-  ended({ received, sent }: Moved): void {
+  ended({ received, sent }: TrafficBytes): void {
     this.#past = { received: this.#past.received + received, sent: this.#past.sent + sent };
   }
 
   /** The sums, and the rates per second since an earlier call. */
-  read(open: Iterable<Moved>, commands: number): Moved & { readonly perSecond: Moved & { readonly commands: number } } {
+  read(
+    open: Iterable<TrafficBytes>,
+    commands: number,
+  ): TrafficBytes & { readonly perSecond: TrafficBytes & { readonly commands: number } } {
     let { received, sent } = this.#past;
     for (const one of open) {
       received += one.received;

@@ -22,19 +22,19 @@ function readSequence(words: string[]): readonly Argument[] {
     const sequence = alternatives.at(-1)!;
     if (word === '|') alternatives.push([]);
     else if (word === '...') sequence.push(withFlag(sequence.pop()!, 'multiple'));
-    else if (word === '[') sequence.push(withFlag(together(readSequence(words)), 'optional'));
-    else if (word === '(') sequence.push(together(readSequence(words)));
+    else if (word === '[') sequence.push(withFlag(toBlock(readSequence(words)), 'optional'));
+    else if (word === '(') sequence.push(toBlock(readSequence(words)));
     else if (word !== word.toUpperCase()) sequence.push({ name: word, type: typeOf(word), flags: [] });
     else if (!/^[a-z(]/.test(words[0] ?? ''))
       sequence.push({ name: word.toLowerCase(), type: 'pure-token', token: word, flags: [] });
     else {
       const next = words.shift()!;
-      const value = next === '(' ? together(readSequence(words)) : { name: next, type: typeOf(next), flags: [] };
+      const value = next === '(' ? toBlock(readSequence(words)) : { name: next, type: typeOf(next), flags: [] };
       sequence.push({ ...value, token: word });
     }
   }
   if (alternatives.length === 1) return alternatives[0]!;
-  const parts = alternatives.map(together);
+  const parts = alternatives.map(toBlock);
   return [{ name: parts[0]!.name, type: 'oneof', flags: [], parts }];
 }
 
@@ -47,7 +47,7 @@ function withFlag(argument: Argument, flag: string): Argument {
 }
 
 /** Combines a sequence of several arguments into one. */
-function together(parts: readonly Argument[]): Argument {
+function toBlock(parts: readonly Argument[]): Argument {
   return parts.length === 1
     ? parts[0]!
     : { name: parts.map(({ name }) => name).join('-'), type: 'block', flags: [], parts };
@@ -116,8 +116,8 @@ export function keyRangeOf(parts: readonly Argument[]): KeyRange | undefined {
   while (!isRepeated(parts[at + count - 1]!) && parts[at + count] && isKey(parts[at + count]!)) count++;
   const last = parts[at + count - 1]!;
   if (!isRepeated(last)) return [first, first + count - 1, 1];
-  const behind = parts.slice(at + count).reduce((sum, part) => sum + sizeOf(part), 0);
-  return [first, -1 - behind, last.parts ? sizeOf(last) : 1];
+  const trailing = parts.slice(at + count).reduce((sum, part) => sum + sizeOf(part), 0);
+  return [first, -1 - trailing, last.parts ? sizeOf(last) : 1];
 }
 
 /** Derives `CommandSpec.keysAt` for commands with `numkeys`. Returns undefined for other commands. */
@@ -133,9 +133,9 @@ export function keysAtOf(parts: readonly Argument[]): CommandSpec['keysAt'] {
     const digit = given?.length === 1 ? given[0]! - 0x30 : -1;
     const count = digit >= 0 && digit <= 9 ? digit : Number(given && textOf(given));
     if (!(Number.isInteger(count) && count > 0 && step * count < args.length - at)) return undefined;
-    const places = new Array<number>(fixed.length + count);
-    for (let index = 0; index < places.length; index++)
-      places[index] = index < fixed.length ? fixed[index]! : at + 1 + step * (index - fixed.length);
-    return places;
+    const positions = new Array<number>(fixed.length + count);
+    for (let index = 0; index < positions.length; index++)
+      positions[index] = index < fixed.length ? fixed[index]! : at + 1 + step * (index - fixed.length);
+    return positions;
   };
 }

@@ -55,7 +55,7 @@ export function isUnavailable(error: unknown): boolean {
 }
 
 /** Whether the leader has refused a transaction because of its content, so that its writes may succeed one by one. */
-export function isOfOneWrite(error: unknown): boolean {
+export function isCausedByContent(error: unknown): boolean {
   return (
     error instanceof DcacheError &&
     ['too-large', 'bad-argument', 'unsupported', 'precondition-failed'].includes(error.code)

@@ -4,11 +4,11 @@ import { integer } from './arguments.js';
 export const never: Expiry = { type: ExpiryType.never, ms: 0 };
 
 /** The unit of each expiry option, and whether its time is absolute. */
-const words: Readonly<Record<string, { readonly unitMs: number; readonly isTimeOfDay: boolean }>> = {
-  EX: { unitMs: 1_000, isTimeOfDay: false },
-  PX: { unitMs: 1, isTimeOfDay: false },
-  EXAT: { unitMs: 1_000, isTimeOfDay: true },
-  PXAT: { unitMs: 1, isTimeOfDay: true },
+const words: Readonly<Record<string, { readonly unitMs: number; readonly isAbsolute: boolean }>> = {
+  EX: { unitMs: 1_000, isAbsolute: false },
+  PX: { unitMs: 1, isAbsolute: false },
+  EXAT: { unitMs: 1_000, isAbsolute: true },
+  PXAT: { unitMs: 1, isAbsolute: true },
 };
 
 /** The conditions of EXPIRE and HEXPIRE. */
@@ -32,13 +32,13 @@ export function expiryOf(command: string, word: string, time: Uint8Array, nowMs:
 
 /** Like `expiryOf`, but takes a parsed amount, which may be zero or negative. */
 export function timeOf(command: string, word: string, amount: bigint, nowMs: number): Expiry {
-  const { unitMs, isTimeOfDay } = words[word]!;
+  const { unitMs, isAbsolute } = words[word]!;
   const ms = amount * BigInt(unitMs);
-  const atMs = isTimeOfDay ? ms : ms + BigInt(Math.floor(nowMs));
+  const atMs = isAbsolute ? ms : ms + BigInt(Math.floor(nowMs));
   if (!isInteger64(ms) || !isInteger64(atMs)) throw invalidTime(command);
   // The entry never expires if the time exceeds the range of exact integers.
   if (atMs > BigInt(Number.MAX_SAFE_INTEGER)) return { type: ExpiryType.at, ms: Number.MAX_SAFE_INTEGER };
-  if (isTimeOfDay || ms <= 0n) return { type: ExpiryType.at, ms: Math.max(1, Number(atMs)) };
+  if (isAbsolute || ms <= 0n) return { type: ExpiryType.at, ms: Math.max(1, Number(atMs)) };
   return { type: ExpiryType.after, ms: Number(ms) };
 }
 

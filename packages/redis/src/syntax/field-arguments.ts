@@ -113,7 +113,7 @@ export interface FieldOptions {
 /** The options of HGETEX or HSETEX. */
 export function fieldOptions(command: 'hgetex' | 'hsetex', args: Arguments, nowMs: number): FieldOptions {
   const isSet = command === 'hsetex';
-  const timeless = isSet ? 'KEEPTTL' : 'PERSIST';
+  const noExpiryOption = isSet ? 'KEEPTTL' : 'PERSIST';
   let expiry: Expiry | undefined;
   let rules = 0;
   const fields = listOf(args, 2, isSet ? pairs : names, (at) => {
@@ -123,10 +123,11 @@ export function fieldOptions(command: 'hgetex' | 'hsetex', args: Arguments, nowM
       rules = option === 'FNX' ? PutRule.absent : PutRule.present;
       return 1;
     }
-    if (option !== timeless && !isExpiryWord(option)) return 0;
-    if (expiry) throw new RespError(`ERR Only one of EX, PX, EXAT, PXAT or ${timeless} arguments can be specified`);
-    expiry = option !== timeless ? fieldExpiry(command, option, args[at + 1], nowMs) : isSet ? keepExpiry : never;
-    return option === timeless ? 1 : 2;
+    if (option !== noExpiryOption && !isExpiryWord(option)) return 0;
+    if (expiry)
+      throw new RespError(`ERR Only one of EX, PX, EXAT, PXAT or ${noExpiryOption} arguments can be specified`);
+    expiry = option !== noExpiryOption ? fieldExpiry(command, option, args[at + 1], nowMs) : isSet ? keepExpiry : never;
+    return option === noExpiryOption ? 1 : 2;
   });
   return { fields, expiry, rules };
 }

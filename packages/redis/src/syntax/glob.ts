@@ -79,30 +79,30 @@ export function literalsOf(pattern: Uint8Array): readonly (readonly [from: numbe
 /** Costs at most the product of both lengths, because it only retries the last star. */
 function matchesSimply(pattern: Uint8Array, bytes: Uint8Array, work: Work): boolean {
   let at = 0;
-  let place = 0;
+  let position = 0;
   let steps = 0;
   let starAt = -1;
-  let starPlace = 0;
-  while (place < bytes.length && starAt !== pattern.length) {
+  let starPosition = 0;
+  while (position < bytes.length && starAt !== pattern.length) {
     if (pattern[at] === star) {
       starAt = ++at;
-      starPlace = place;
+      starPosition = position;
       steps++;
       continue;
     }
-    const next = at < pattern.length ? matchOne(pattern, at, bytes[place]!) : -at - 1;
+    const next = at < pattern.length ? matchOne(pattern, at, bytes[position]!) : -at - 1;
     steps += Math.abs(next) - at + 1;
     if (next > 0) {
       at = next;
-      place++;
+      position++;
     } else if (starAt !== -1) {
       at = starAt;
-      place = ++starPlace;
+      position = ++starPosition;
     } else break;
   }
   for (; pattern[at] === star; at++) steps++;
   work.left -= steps;
-  return at >= pattern.length && (place === bytes.length || starAt === at);
+  return at >= pattern.length && (position === bytes.length || starAt === at);
 }
 
 const automata = new WeakMap<Uint8Array, Automaton>();
@@ -161,9 +161,9 @@ class Automaton {
     // If the pattern ends with a star, the rest of the text does not matter.
     const finalBit = keeps[lastWord]! & lastBit;
     const end = Math.min(bytes.length, Math.max(0, Math.floor(work.left / (words + 1))) + 1);
-    let place = 0;
-    while (place < end && (states[lastWord]! & finalBit) === 0) {
-      const byte = bytes[place++]!;
+    let position = 0;
+    while (position < end && (states[lastWord]! & finalBit) === 0) {
+      const byte = bytes[position++]!;
       let carry = 0;
       let isAlive = 0;
       for (let word = 0, at = byte * words; word < words; word++, at++) {
@@ -175,7 +175,7 @@ class Automaton {
       }
       if (isAlive === 0) break;
     }
-    work.left -= place * (words + 1);
+    work.left -= position * (words + 1);
     return (states[lastWord]! & lastBit) !== 0;
   }
 }

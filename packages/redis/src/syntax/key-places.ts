@@ -6,9 +6,9 @@ import type { Arguments, CommandSpec } from './command-spec.js';
  * unknown.
  */
 export function forEachKey({ keys, keysAt }: CommandSpec, args: Arguments, visit: (at: number) => void): boolean {
-  const places = keysAt?.(args);
-  if (places) {
-    for (const at of places) visit(at);
+  const positions = keysAt?.(args);
+  if (positions) {
+    for (const at of positions) visit(at);
     return true;
   }
   if (keysAt || !keys) return false;

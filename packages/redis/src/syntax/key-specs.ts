@@ -119,7 +119,7 @@ function firstAt(first: First, args: Arguments): number | undefined {
 }
 
 /** The positions of the keys. Undefined if the arguments are wrong. */
-function placesOf({ first, find }: KeySpec, args: Arguments): readonly number[] | undefined {
+function positionsOf({ first, find }: KeySpec, args: Arguments): readonly number[] | undefined {
   const start = firstAt(first, args);
   if (start === undefined) return [];
   if (typeof find === 'string') {
@@ -163,9 +163,9 @@ export function keyUses(
   if (name === 'sort') return keysAt!(args)?.map((at) => [args[at]!, at === 1 ? reads : writes]);
   const uses: (readonly [Uint8Array, string])[] = [];
   for (const spec of specs.get(name)?.filter(isKey) ?? []) {
-    const places = placesOf(spec, args);
-    if (!places) return undefined;
-    for (const at of places) uses.push([args[at]!, variable[name]?.(args) ?? spec.flags]);
+    const positions = positionsOf(spec, args);
+    if (!positions) return undefined;
+    for (const at of positions) uses.push([args[at]!, variable[name]?.(args) ?? spec.flags]);
   }
   return uses;
 }
@@ -179,7 +179,7 @@ export function flagSet(flags: string): RespReply {
   );
 }
 
-function described(type: string, spec: readonly (readonly [RespReply, RespReply])[]): RespReply {
+function specReply(type: string, spec: readonly (readonly [RespReply, RespReply])[]): RespReply {
   return new RespMap([
     ['type', type],
     ['spec', new RespMap(spec)],
@@ -187,24 +187,24 @@ function described(type: string, spec: readonly (readonly [RespReply, RespReply]
 }
 
 function beginSearchOf(first: First): RespReply {
-  if (first === 'unknown') return described(first, []);
-  if (typeof first === 'number') return described('index', [['index', first]]);
+  if (first === 'unknown') return specReply(first, []);
+  if (typeof first === 'number') return specReply('index', [['index', first]]);
   const [keyword, from] = first;
-  return described('keyword', [
+  return specReply('keyword', [
     ['keyword', keyword],
     ['startfrom', from],
   ]);
 }
 
 function findKeysOf({ first, find }: KeySpec): RespReply {
-  if (first === 'unknown') return described(first, []);
+  if (first === 'unknown') return specReply(first, []);
   if (typeof find === 'string')
-    return described('keynum', [
+    return specReply('keynum', [
       ['keynumidx', 0],
       ['firstkey', 1],
       ['keystep', find === 'pairs' ? 2 : 1],
     ]);
-  return described('range', [
+  return specReply('range', [
     ['lastkey', find.last],
     ['keystep', find.step],
     ['limit', find.limit],

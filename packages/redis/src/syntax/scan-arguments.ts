@@ -59,7 +59,7 @@ export function scanItems(
   find: (key: Uint8Array) => Collection | undefined,
   toReplies: (item: Item) => readonly RespReply[],
 ): RespReply {
-  const place = cursorOf(args[2]!);
+  const cursor = cursorOf(args[2]!);
   const collection = find(args[1]!);
   if (!collection) return ['0', []];
   const { isMatch, count, omitsValues } = scanOptions(
@@ -67,7 +67,7 @@ export function scanItems(
     3,
     collection.type === CollectionType.hash ? 'NOVALUES' : undefined,
   );
-  const { items, next } = collection.scan(place, count);
+  const { items, next } = collection.scan(cursor, count);
   const found = isMatch ? items.filter(({ member }) => isMatch(member)) : items;
   return [String(next), omitsValues ? found.map(({ member }) => member) : found.flatMap(toReplies)];
 }

@@ -19,10 +19,10 @@ export function hasArity(arity: number, { length }: Arguments): boolean {
 /** Checks the name of the subcommand and the number of its arguments. Throws a `RespError`. */
 export function checkSubcommand({ name, subcommands }: CommandSpec, args: Arguments): void {
   if (!subcommands || args.length < 2) return;
-  const asked = textOf(args[1]!);
-  const known = subcommands.get(asked.toLowerCase());
-  if (!known) throw new UnknownSubcommandError(name, asked.slice(0, 128));
-  if (!hasArity(known.arity, args)) throw wrongArity(`${name}|${asked.toLowerCase()}`);
+  const requested = textOf(args[1]!);
+  const known = subcommands.get(requested.toLowerCase());
+  if (!known) throw new UnknownSubcommandError(name, requested.slice(0, 128));
+  if (!hasArity(known.arity, args)) throw wrongArity(`${name}|${requested.toLowerCase()}`);
 }
 
 /** No subcommand name is longer than this. */
@@ -32,12 +32,12 @@ const maxNameBytes = 32;
 export function fullName({ name, subcommands }: CommandSpec, args: Arguments): string {
   const first = args[1];
   if (!subcommands || !first || first.length > maxNameBytes) return name;
-  const asked = textOf(first).toLowerCase();
-  return subcommands.has(asked) ? `${name}|${asked}` : name;
+  const requested = textOf(first).toLowerCase();
+  return subcommands.has(requested) ? `${name}|${requested}` : name;
 }
 
 /** Redis's generic error for a subcommand with the wrong arguments. */
-export function misused([command, subcommand]: Arguments): RespError {
+export function subcommandUsageError([command, subcommand]: Arguments): RespError {
   const name = textOf(subcommand!).slice(0, 128);
   const container = textOf(command!).toUpperCase();
   return new RespError(`ERR unknown subcommand or wrong number of arguments for '${name}'. Try ${container} HELP.`);

@@ -49,10 +49,10 @@ function operationsOf(args: Arguments, maxValueBytes: number): readonly Operatio
   for (let at = 2; at < args.length; ) {
     const name = word(args[at]);
     if (name === 'OVERFLOW' && at + 1 < args.length) {
-      const asked = word(args[at + 1]);
-      if (asked !== 'WRAP' && asked !== 'SAT' && asked !== 'FAIL')
+      const mode = word(args[at + 1]);
+      if (mode !== 'WRAP' && mode !== 'SAT' && mode !== 'FAIL')
         throw new RespError('ERR Invalid OVERFLOW type specified');
-      overflow = asked;
+      overflow = mode;
       at += 2;
       continue;
     }
@@ -109,7 +109,7 @@ function read(value: Fields, operation: Operation): bigint {
 }
 
 /** The number to write. Undefined if it does not fit and the overflow mode is FAIL. */
-function fitted(number: bigint, { isSigned, bits, overflow }: Operation): bigint | undefined {
+function applyOverflow(number: bigint, { isSigned, bits, overflow }: Operation): bigint | undefined {
   const width = BigInt(bits);
   const [min, max] = isSigned ? [-(1n << (width - 1n)), (1n << (width - 1n)) - 1n] : [0n, (1n << width) - 1n];
   if (number >= min && number <= max) return number;
@@ -137,7 +137,7 @@ export function bitfield(args: Arguments, entries: Entries): RespReply {
     if (operation.name === 'GET') return before;
     const { amount, isSigned, name } = operation;
     const wanted = name === 'INCRBY' ? before + amount : isSigned ? amount : BigInt.asUintN(64, amount);
-    const after = fitted(wanted, operation);
+    const after = applyOverflow(wanted, operation);
     if (after === undefined) return undefined;
     if (after !== before) {
       write(value, operation, after);

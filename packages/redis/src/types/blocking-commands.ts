@@ -16,7 +16,7 @@ import { type Definition, define } from '../command/define.js';
 import { textOf } from '../syntax/arguments.js';
 import { checkDecimal } from '../syntax/decimal.js';
 import { popArguments } from '../syntax/pop-arguments.js';
-import { movedElement, moving, sideOf } from './lists.js';
+import { moveCommand, movedElement, sideOf } from './lists.js';
 
 const { list, sortedSet } = CollectionType;
 /** Longer timeouts are errors, as in Redis. */
@@ -34,7 +34,7 @@ function timeoutOf(argument: Uint8Array | undefined): number {
 }
 
 /** How a command takes items from one of its keys. */
-type Taking = (keys: readonly Uint8Array[]) => Omit<WaitPlan, 'timeoutMs'>;
+type PopPlanner = (keys: readonly Uint8Array[]) => Omit<WaitPlan, 'timeoutMs'>;
 
 /**
  * Plans a pop from one end of a list or sorted set. `toReply` receives at least one item. So that the pop can be
@@ -44,7 +44,7 @@ function planPop(
   type: typeof list | typeof sortedSet,
   { maxCount, isReverse }: { readonly maxCount: number; readonly isReverse: boolean },
   toReply: (key: Uint8Array, items: readonly Item[]) => RespReply,
-): Taking {
+): PopPlanner {
   const events: readonly [ItemsEvent, ItemsEvent] = type === list ? ['lpop', 'rpop'] : ['zpopmin', 'zpopmax'];
   const serve: WaitPlan['serve'] = (entries, key) => {
     const operation = cut(allRanks, { maxCount, isReverse, isReturned: true });
@@ -84,12 +84,12 @@ function undoPop(
 
 /** A command that waits until one of its keys has items. In a transaction, it returns `nothing` instead. */
 function defineBlocking(
-  about: Pick<Definition, 'syntax' | 'flags' | 'summary' | 'group'>,
+  spec: Pick<Definition, 'syntax' | 'flags' | 'summary' | 'group'>,
   nothing: RespReply,
   toPlan: (args: Arguments) => WaitPlan,
 ): Definition {
   return {
-    ...about,
+    ...spec,
     toPlan,
     change: (args, entries) => takeNow(toPlan(args), entries, nothing),
   };
@@ -134,14 +134,14 @@ function defineMultiPop(
   const group = isList ? 'list' : 'sorted-set';
   const syntax = `numkeys key ... (${Object.keys(sides).join(' | ')}) [COUNT count]`;
   const planOf = (args: Arguments, at: number, timeoutMs: number): WaitPlan => {
-    const asked = popArguments(args, at, sides);
-    const take = planPop(type, asked, (key, items) => [
+    const request = popArguments(args, at, sides);
+    const take = planPop(type, request, (key, items) => [
       key,
       items.map((one) => (isList ? one.value : [one.member, new RespDouble(one.score)])),
     ]);
-    return { ...take(asked.keys), timeoutMs };
+    return { ...take(request.keys), timeoutMs };
   };
-  const about = {
+  const spec = {
     syntax: `b${name} timeout ${syntax}`,
     flags: 'write blocking movablekeys',
     summary: `Like ${name.toUpperCase()}, but blocks until an item is available.`,
@@ -155,29 +155,39 @@ function defineMultiPop(
       group,
       change: (args, entries) => takeNow(planOf(args, 1, 0), entries, nullArray),
     },
-    defineBlocking(about, nullArray, (args) => planOf(args, 2, timeoutOf(args[1]))),
+    defineBlocking(spec, nullArray, (args) => planOf(args, 2, timeoutOf(args[1]))),
   ];
 }
 
 /** BLMOVE and BRPOPLPUSH. */
 function planMove(
   [, from, to]: Arguments,
-  sides: Parameters<typeof moving>[2],
+  sides: Parameters<typeof moveCommand>[2],
   timeout: Uint8Array | undefined,
 ): WaitPlan {
   return {
     type: list,
     keys: [from!],
     timeoutMs: timeoutOf(timeout),
-    serve: (entries, key) => movedElement(entries.apply(moving(key, to!, sides))),
+    serve: (entries, key) => movedElement(entries.apply(moveCommand(key, to!, sides))),
   };
 }
 
 export const blockingCommands: readonly RespCommand[] = define('list', [
   definePop('blpop', 'Removes the first element, or blocks until one is available.', list, false),
   definePop('brpop', 'Removes the last element, or blocks until one is available.', list, true),
-  definePop('bzpopmin', 'Removes the member with the lowest score, or blocks until one is available.', sortedSet, false),
-  definePop('bzpopmax', 'Removes the member with the highest score, or blocks until one is available.', sortedSet, true),
+  definePop(
+    'bzpopmin',
+    'Removes the member with the lowest score, or blocks until one is available.',
+    sortedSet,
+    false,
+  ),
+  definePop(
+    'bzpopmax',
+    'Removes the member with the highest score, or blocks until one is available.',
+    sortedSet,
+    true,
+  ),
   ...defineMultiPop('lmpop', 'Removes elements from the first list that is not empty.', list, {
     LEFT: false,
     RIGHT: true,

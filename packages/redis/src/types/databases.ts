@@ -31,7 +31,7 @@ export function selectedBy(args: Arguments, server: Pick<RespServer, 'engine'>):
 }
 
 /** Reports a command to the monitors. As in Redis, they see SELECT in the new database. */
-export function tellMonitors(
+export function notifyMonitors(
   command: { readonly name: string },
   args: Arguments,
   client: RespClient,
@@ -40,7 +40,7 @@ export function tellMonitors(
   const { server } = client;
   if (!server.monitors.isOn) return;
   const selected = command.name === 'select' ? selectedBy(args, server) : undefined;
-  server.monitors.tell(command, args, client, selected ?? database);
+  server.monitors.report(command, args, client, selected ?? database);
 }
 
 function select([, index]: Arguments, { engine }: Pick<RespServer, 'engine'>): number {

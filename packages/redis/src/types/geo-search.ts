@@ -3,7 +3,7 @@ import { RespError } from '@dcache/protocol/commands';
 import type { Arguments } from '../command/command.js';
 import { integer, syntaxError, textOf, word } from '../syntax/arguments.js';
 import { scoreOf } from '../syntax/scores.js';
-import { distanceOf, isPlace, type Place, placeOf, rangesAround } from './geohash.js';
+import { type Coordinates, decodeGeohash, distanceOf, isValidLocation, rangesAround } from './geohash.js';
 
 const units: Readonly<Record<string, number>> = { M: 1, KM: 1_000, FT: 0.3048, MI: 1_609.34 };
 
@@ -15,16 +15,16 @@ export function unitOf(argument: Uint8Array | undefined): number {
 }
 
 /** Parses and validates coordinates. Throws a `RespError`. */
-export function placeIn(longitude: Uint8Array, latitude: Uint8Array): Place {
+export function parseCoordinates(longitude: Uint8Array, latitude: Uint8Array): Coordinates {
   const place = { longitude: scoreOf(longitude), latitude: scoreOf(latitude) };
-  if (isPlace(place)) return place;
+  if (isValidLocation(place)) return place;
   const pair = `${place.longitude.toFixed(6)},${place.latitude.toFixed(6)}`;
   throw new RespError(`ERR invalid longitude,latitude pair ${pair}`);
 }
 
 /** What a search asks for. Lengths are in meters. */
 export interface Search {
-  center: Place | undefined;
+  center: Coordinates | undefined;
   radius: number | undefined;
   box: readonly [width: number, height: number] | undefined;
   unit: number;
@@ -62,10 +62,10 @@ export function readRadius(search: Search, args: Arguments, at: number): void {
 /**
  * Returns a member's coordinates, or throws a `RespError`. For a missing key they are arbitrary, as nothing matches.
  */
-export function placeOfMember(collection: Collection | undefined, member: Uint8Array): Place {
+export function coordinatesOfMember(collection: Collection | undefined, member: Uint8Array): Coordinates {
   const found = collection?.find(member);
   if (collection && !found) throw new RespError('ERR could not decode requested zset member');
-  return placeOf(found?.score ?? 0);
+  return decodeGeohash(found?.score ?? 0);
 }
 
 /** Which options a command has. */
@@ -102,9 +102,9 @@ export function readOptions(
       search.storesDistance = option === 'STOREDIST';
     } else if (isStoring && option === 'STOREDIST') search.storesDistance = true;
     else if (isSearch && option === 'FROMMEMBER' && left >= 1 && !seen.has('FROMLONLAT'))
-      search.center = placeOfMember(collection, args[++at]!);
+      search.center = coordinatesOfMember(collection, args[++at]!);
     else if (isSearch && option === 'FROMLONLAT' && left >= 2 && !seen.has('FROMMEMBER')) {
-      search.center = placeIn(args[at + 1]!, args[at + 2]!);
+      search.center = parseCoordinates(args[at + 1]!, args[at + 2]!);
       at += 2;
     } else if (isSearch && option === 'BYRADIUS' && left >= 2 && !seen.has('BYBOX')) {
       readRadius(search, args, at + 1);
@@ -133,7 +133,7 @@ export function readOptions(
 export interface Found {
   readonly member: Uint8Array;
   readonly hash: number;
-  readonly place: Place;
+  readonly place: Coordinates;
   /** In meters. */
   readonly distance: number;
 }
@@ -142,7 +142,7 @@ export interface Found {
 const partItems = 1_000;
 
 /** The distance of a place from the center. Undefined if it is outside of the area. */
-function distanceIn({ center, radius, box }: Search, place: Place): number | undefined {
+function distanceIn({ center, radius, box }: Search, place: Coordinates): number | undefined {
   if (box) {
     const [width, height] = box;
     if (distanceOf(center!, { ...center!, latitude: place.latitude }) > height / 2) return undefined;
@@ -179,7 +179,7 @@ export function* find(collection: Collection | undefined, search: Search): Gener
   for (const [from, end] of candidates(collection, search))
     for (let at = from; at < end && !isFull(); at += partItems) {
       for (const { member, score } of collection!.range(at, Math.min(partItems, end - at))) {
-        const place = placeOf(score);
+        const place = decodeGeohash(score);
         const distance = distanceIn(search, place);
         if (distance !== undefined && !isFull()) found.push({ member, hash: score, place, distance });
       }

@@ -10,26 +10,26 @@ import {
 import { changeOf, collectionOf, put } from '../command/collections.js';
 import type { Arguments, Entries, Reading, RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
-import { lookingUp } from '../execution/look-ups.js';
+import { memberLookup } from '../execution/look-ups.js';
 import { checkRefused, syntaxError, word } from '../syntax/arguments.js';
 import {
+  coordinatesOfMember,
   type Found,
   find,
   newSearch,
-  placeIn,
-  placeOfMember,
+  parseCoordinates,
   readOptions,
   readRadius,
   type Search,
   sizeOf,
   unitOf,
 } from './geo-search.js';
-import { distanceOf, geohashOf, hashOf, type Place, placeOf } from './geohash.js';
+import { type Coordinates, decodeGeohash, distanceOf, geohashOf, hashOf } from './geohash.js';
 
 const { sortedSet } = CollectionType;
 
 const unit = '(M | KM | FT | MI)';
-const asked = '[WITHCOORD] [WITHDIST] [WITHHASH] [COUNT count [ANY]] [ASC | DESC]';
+const searchOptions = '[WITHCOORD] [WITHDIST] [WITHHASH] [COUNT count [ANY]] [ASC | DESC]';
 const stored = '[STORE key | STOREDIST key]';
 const area = `(FROMMEMBER member | FROMLONLAT longitude latitude) (BYRADIUS radius ${unit} | BYBOX width height ${unit})`;
 
@@ -43,13 +43,13 @@ function additions(args: Arguments): ReturnType<typeof put> {
   if ((args.length - at) % 3 !== 0 || at === args.length || (allowed & both) === both) throw syntaxError();
   const items = Array.from({ length: (args.length - at) / 3 }, (_, i) => {
     const [longitude, latitude, member] = args.slice(at + 3 * i, at + 3 * i + 3);
-    return item(member!, undefined, hashOf(placeIn(longitude!, latitude!)));
+    return item(member!, undefined, hashOf(parseCoordinates(longitude!, latitude!)));
   });
   return put(items, allowed);
 }
 
 /** As in Redis, coordinates have up to 17 decimals. */
-function coordinates({ longitude, latitude }: Place): RespReply {
+function coordinates({ longitude, latitude }: Coordinates): RespReply {
   return [longitude, latitude].map((one) => new RespDouble(one, withoutZeros(one.toFixed(17))));
 }
 
@@ -78,13 +78,13 @@ function store(
   return items.length;
 }
 
-type Asked = readonly [collection: Collection | undefined, search: Search];
+type SearchRequest = readonly [collection: Collection | undefined, search: Search];
 
 /** Parses GEORADIUS or GEORADIUSBYMEMBER. `at` is the index of the radius argument. */
-function around(args: Arguments, entries: Pick<Entries, 'find'>, at: number, canStore: boolean): Asked {
+function around(args: Arguments, entries: Pick<Entries, 'find'>, at: number, canStore: boolean): SearchRequest {
   const collection = collectionOf(entries, args[1]!, sortedSet);
   const search = newSearch();
-  search.center = at === 4 ? placeIn(args[2]!, args[3]!) : placeOfMember(collection, args[2]!);
+  search.center = at === 4 ? parseCoordinates(args[2]!, args[3]!) : coordinatesOfMember(collection, args[2]!);
   // As in Redis, the radius around a member of a missing key is not checked.
   if (collection || at === 4) readRadius(search, args, at);
   readOptions(search, args, at + 2, collection, { canStore });
@@ -92,14 +92,14 @@ function around(args: Arguments, entries: Pick<Entries, 'find'>, at: number, can
 }
 
 /** A search that stores nothing. If the area has many places, it runs in steps. */
-function reading(ask: (args: Arguments, entries: Pick<Entries, 'find'>) => Asked): Reading {
+function reading(parseRequest: (args: Arguments, entries: Pick<Entries, 'find'>) => SearchRequest): Reading {
   return {
     read: (args, entries) => {
-      const [collection, search] = ask(args, entries);
+      const [collection, search] = parseRequest(args, entries);
       return reply(finish(find(collection, search)), search);
     },
     combine: (args, entries) => {
-      const [collection, search] = ask(args, entries);
+      const [collection, search] = parseRequest(args, entries);
       return {
         collections: [collection],
         size: sizeOf(collection, search),
@@ -113,15 +113,15 @@ function reading(ask: (args: Arguments, entries: Pick<Entries, 'find'>) => Asked
 
 /** Returns the positions of GEORADIUS's source key and its STORE key, if any. */
 function storedAt(args: Arguments): readonly number[] {
-  const places = [1];
-  for (let at = 5; at + 1 < args.length; at++) if (/^STORE(DIST)?$/.test(word(args[at]))) places[1] = ++at;
-  return places;
+  const positions = [1];
+  for (let at = 5; at + 1 < args.length; at++) if (/^STORE(DIST)?$/.test(word(args[at]))) positions[1] = ++at;
+  return positions;
 }
 
 function defineSearch(name: string, syntax: string, summary: string, at: number): readonly Definition[] {
   return [
     {
-      syntax: `${name} ${syntax} ${asked} ${stored}`,
+      syntax: `${name} ${syntax} ${searchOptions} ${stored}`,
       flags: 'write denyoom movablekeys',
       summary,
       keysAt: storedAt,
@@ -133,7 +133,7 @@ function defineSearch(name: string, syntax: string, summary: string, at: number)
       asRead: (args) => (storedAt(args).length === 1 ? reading((...input) => around(...input, at, true)) : undefined),
     },
     {
-      syntax: `${name}_ro ${syntax} ${asked}`,
+      syntax: `${name}_ro ${syntax} ${searchOptions}`,
       summary,
       ...reading((...input) => around(...input, at, false)),
     },
@@ -141,13 +141,17 @@ function defineSearch(name: string, syntax: string, summary: string, at: number)
 }
 
 /** Reads the locations of members. `toReply` gets undefined for those that are missing. */
-function defineLookup(name: string, summary: string, toReply: (place: Place | undefined) => RespReply): Definition {
+function defineLookup(
+  name: string,
+  summary: string,
+  toReply: (place: Coordinates | undefined) => RespReply,
+): Definition {
   return {
     syntax: `${name} key [member ...]`,
     summary,
-    ...lookingUp(sortedSet, (collection, member) => {
+    ...memberLookup(sortedSet, (collection, member) => {
       const found = collection?.find(member);
-      return toReply(found && placeOf(found.score));
+      return toReply(found && decodeGeohash(found.score));
     }),
   };
 }
@@ -169,15 +173,25 @@ export const geoCommands: readonly RespCommand[] = define('geo', [
       const one = collection?.find(from!);
       const other = collection?.find(to!);
       if (!one || !other) return undefined;
-      return (distanceOf(placeOf(one.score), placeOf(other.score)) / meters).toFixed(4);
+      return (distanceOf(decodeGeohash(one.score), decodeGeohash(other.score)) / meters).toFixed(4);
     },
   },
   defineLookup('geohash', 'Returns locations as geohashes.', (place) => place && geohashOf(place)),
   defineLookup('geopos', 'Returns the coordinates of locations.', (place) => (place ? coordinates(place) : nullArray)),
-  ...defineSearch('georadius', `key longitude latitude radius ${unit}`, 'Returns the locations within a radius of a point.', 4),
-  ...defineSearch('georadiusbymember', `key member radius ${unit}`, 'Returns the locations within a radius of a member.', 3),
+  ...defineSearch(
+    'georadius',
+    `key longitude latitude radius ${unit}`,
+    'Returns the locations within a radius of a point.',
+    4,
+  ),
+  ...defineSearch(
+    'georadiusbymember',
+    `key member radius ${unit}`,
+    'Returns the locations within a radius of a member.',
+    3,
+  ),
   {
-    syntax: `geosearch key ${area} ${asked}`,
+    syntax: `geosearch key ${area} ${searchOptions}`,
     summary: 'Returns the locations in an area.',
     ...reading((args, entries) => {
       const collection = collectionOf(entries, args[1]!, sortedSet);

@@ -1,7 +1,7 @@
 // Encodes coordinates as 52-bit geohashes, as Redis does. Longitude and latitude are each quantized to 26 bits and
 // interleaved, so the points in a grid cell form a contiguous range.
 
-export interface Place {
+export interface Coordinates {
   readonly longitude: number;
   readonly latitude: number;
 }
@@ -15,7 +15,7 @@ const alphabet = '0123456789bcdefghjkmnpqrstuvwxyz';
 /** A search subdivides its grid cells for as long as their number stays within this limit. */
 const maxRanges = 24;
 
-export function isPlace({ longitude, latitude }: Place): boolean {
+export function isValidLocation({ longitude, latitude }: Coordinates): boolean {
   return Math.abs(longitude) <= 180 && Math.abs(latitude) <= maxLatitude;
 }
 
@@ -51,12 +51,12 @@ function partOf(value: number, max: number): number {
   return Math.min(parts - 1, Math.floor(((value + max) / (2 * max)) * parts));
 }
 
-export function hashOf({ longitude, latitude }: Place, max: number = maxLatitude): number {
+export function hashOf({ longitude, latitude }: Coordinates, max: number = maxLatitude): number {
   return interleave(partOf(longitude, 180), partOf(latitude, max));
 }
 
 /** Decodes a geohash score to the center of its cell. */
-export function placeOf(score: number): Place {
+export function decodeGeohash(score: number): Coordinates {
   const [x, y] = score >= 0 && score < parts * parts ? separate(Math.floor(score)) : separateAny(score);
   const middle = (part: number, max: number): number => {
     const from = -max + (part / parts) * 2 * max;
@@ -67,7 +67,7 @@ export function placeOf(score: number): Place {
 }
 
 /** Returns the standard 11-character geohash string. The last character is always 0. */
-export function geohashOf({ longitude, latitude }: Place): string {
+export function geohashOf({ longitude, latitude }: Coordinates): string {
   // 180 and -180 are the same meridian, and Redis writes it as -180.
   const hash = hashOf({ longitude: longitude === 180 ? -180 : longitude, latitude }, 90);
   let text = '';
@@ -79,7 +79,7 @@ const radian = Math.PI / 180;
 const radians = (degrees: number): number => degrees * radian;
 
 /** The distance in meters on a sphere: https://en.wikipedia.org/wiki/Haversine_formula */
-export function distanceOf(one: Place, other: Place): number {
+export function distanceOf(one: Coordinates, other: Coordinates): number {
   const from = radians(one.latitude);
   const to = radians(other.latitude);
   const v = Math.sin((radians(other.longitude) - radians(one.longitude)) / 2);
@@ -96,7 +96,10 @@ interface Square {
 }
 
 /** Returns ascending score ranges that cover every point within `meters` of a location. */
-export function rangesAround({ longitude, latitude }: Place, meters: number): readonly (readonly [number, number])[] {
+export function rangesAround(
+  { longitude, latitude }: Coordinates,
+  meters: number,
+): readonly (readonly [number, number])[] {
   const angle = Math.min(meters / earthRadiusMeters, Math.PI);
   const height = (angle * 180) / Math.PI;
   const isAtPole = Math.abs(latitude) + height >= 90;

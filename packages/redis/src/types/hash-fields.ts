@@ -16,7 +16,7 @@ import { nameOf } from '@dcache/state';
 import { accepted, changeOf, collectionsOf, itemsIn } from '../command/collections.js';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
-import { lookingUp } from '../execution/look-ups.js';
+import { memberLookup } from '../execution/look-ups.js';
 import { ifValid } from '../syntax/arguments.js';
 import { never } from '../syntax/expiry-arguments.js';
 import { expireOptions, type FieldOptions, fieldExpiry, fieldOptions, fieldsOf } from '../syntax/field-arguments.js';
@@ -29,7 +29,7 @@ const timeOptions = 'EX seconds | PX milliseconds | EXAT unix-time-seconds | PXA
 
 /** The replies of Redis for a field that is missing, and for one without an expiry time. */
 const missing = -2;
-const lasting = -1;
+const noExpiry = -1;
 
 function expire(key: Uint8Array, members: Arguments, expiry: Expiry, only: ExpireOnly, isReturned = false): Command {
   return changeOf(key, hash, 'hexpire', { type: ItemsOperationType.expire, members, expiry, only, isReturned });
@@ -57,17 +57,17 @@ function defineExpire(name: string, unit: string, time: string, summary: string)
 }
 
 /** As in Redis, seconds are rounded up. */
-function defineTtl(name: string, unitMs: number, isTimeOfDay: boolean, summary: string): Definition {
+function defineTtl(name: string, unitMs: number, isAbsolute: boolean, summary: string): Definition {
   return {
     syntax: `${name} key ${fieldList}`,
     flags: 'readonly fast',
     summary,
-    ...lookingUp(
+    ...memberLookup(
       hash,
       (found, field, { nowMs }) => {
         const atMs = found?.expiryOf(field) ?? 0;
-        if (atMs === 0) return found?.has(field) ? lasting : missing;
-        return Math.ceil(Math.max(0, atMs - (isTimeOfDay ? 0 : Math.floor(nowMs))) / unitMs);
+        if (atMs === 0) return found?.has(field) ? noExpiry : missing;
+        return Math.ceil(Math.max(0, atMs - (isAbsolute ? 0 : Math.floor(nowMs))) / unitMs);
       },
       fieldsOf,
     ),
@@ -91,12 +91,13 @@ function getEach(args: Arguments, entries: Entries): RespReply {
   const { fields, expiry } = fieldOptions('hgetex', args, entries.nowMs);
   const values = fields.map((field) => found?.find(field)?.value);
   if (!expiry) return values;
-  const reply = accepted(entries.apply(expire(key, fields, expiry, onlyFor(expiry))));
+  const reply = accepted(entries.apply(expire(key, fields, expiry, conditionFor(expiry))));
   // A field that is named twice can be deleted the first time.
   return values.map((value, at) => (reply.value![at] === FieldOutcome.missing ? undefined : value));
 }
 
-const onlyFor = ({ type }: Expiry): ExpireOnly => (type === ExpiryType.never ? ExpireOnly.ifSome : ExpireOnly.always);
+const conditionFor = ({ type }: Expiry): ExpireOnly =>
+  type === ExpiryType.never ? ExpireOnly.ifSome : ExpireOnly.always;
 
 /** The options of HGETEX, as far as they do not depend on the time. Undefined for invalid ones. */
 function validOptions(args: Arguments): FieldOptions | undefined {
@@ -117,7 +118,7 @@ export const hashFieldCommands: readonly RespCommand[] = define('hash', [
     flags: 'write fast',
     summary: 'Removes the TTL of fields.',
     toCommand: (args) => expire(args[1]!, fieldsOf(args), never, ExpireOnly.ifSome),
-    toReply: (reply) => outcomesOf(reply, lasting),
+    toReply: (reply) => outcomesOf(reply, noExpiry),
   },
   {
     syntax: `hgetdel key ${fieldList}`,
@@ -132,7 +133,7 @@ export const hashFieldCommands: readonly RespCommand[] = define('hash', [
     summary: 'Returns the values of fields and changes their expiry.',
     toCommand: (args, { nowMs }) => {
       const { fields, expiry } = fieldOptions('hgetex', args, nowMs);
-      return expire(args[1]!, fields, expiry!, onlyFor(expiry!), true);
+      return expire(args[1]!, fields, expiry!, conditionFor(expiry!), true);
     },
     toReply: (reply, args) => valuesOf(reply, validOptions(args)!.fields),
     divide: (args) => {

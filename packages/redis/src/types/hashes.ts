@@ -13,8 +13,8 @@ import { accepted, changeOf, collectionsOf, countOf, put } from '../command/coll
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
 import type { Listing } from '../command/item-replies.js';
-import { listed, listing } from '../execution/listing.js';
-import { lookingUp } from '../execution/look-ups.js';
+import { createListing, listing } from '../execution/listing.js';
+import { memberLookup } from '../execution/look-ups.js';
 import { checkRefused, integer, textOf, wrongArity } from '../syntax/arguments.js';
 import { addDecimals, checkDecimal } from '../syntax/decimal.js';
 import { commonCommands } from './common-commands.js';
@@ -41,9 +41,9 @@ function defineSet(name: string, summary: string, toReply: (count: number) => Re
 }
 
 /** Returns all fields, all values, or both. */
-function listingAll(name: string, summary: string, shape: RespShape, toElements: Listing['toElements']): Definition {
+function defineListAll(name: string, summary: string, shape: RespShape, toElements: Listing['toElements']): Definition {
   return listing({ syntax: `${name} key`, summary }, ([, key], entries) =>
-    listed(hashOf(entries, key), shape, toElements),
+    createListing(hashOf(entries, key), shape, toElements),
   );
 }
 
@@ -78,11 +78,11 @@ export const hashCommands: readonly RespCommand[] = define('hash', [
     syntax: 'hmget key field ...',
     flags: 'readonly fast',
     summary: 'Returns the values of several fields.',
-    ...lookingUp(hash, (found, field) => found?.find(field)?.value),
+    ...memberLookup(hash, (found, field) => found?.find(field)?.value),
   },
-  listingAll('hgetall', 'Returns all fields with their values.', 'map', withValue),
-  listingAll('hkeys', 'Returns the names of all fields.', 'array', ({ member }) => [member]),
-  listingAll('hvals', 'Returns the values of all fields.', 'array', ({ value }) => [value]),
+  defineListAll('hgetall', 'Returns all fields with their values.', 'map', withValue),
+  defineListAll('hkeys', 'Returns the names of all fields.', 'array', ({ member }) => [member]),
+  defineListAll('hvals', 'Returns the values of all fields.', 'array', ({ value }) => [value]),
   {
     syntax: 'hexists key field',
     flags: 'readonly fast',

@@ -4,9 +4,16 @@ import { accepted, bulks, changeOf, collectionsOf, cut, itemsIn, put, randomRang
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
 import type { Combination } from '../command/item-replies.js';
-import { listed, listing } from '../execution/listing.js';
-import { lookingUp } from '../execution/look-ups.js';
-import { combined, combining, countingCommon, distinct, neededKeys, plainly } from '../execution/set-algebra.js';
+import { createListing, listing } from '../execution/listing.js';
+import { memberLookup } from '../execution/look-ups.js';
+import {
+  combined,
+  countIntersection,
+  defineCombination,
+  distinct,
+  neededKeys,
+  unweighted,
+} from '../execution/set-algebra.js';
 import { syntaxError } from '../syntax/arguments.js';
 import { popCount } from '../syntax/pop-arguments.js';
 import { commonCommands } from './common-commands.js';
@@ -22,10 +29,10 @@ function defineSetOperation(
   summary: string,
 ): readonly Definition[] {
   return [
-    combining({ syntax: `${name} key ...`, summary }, ([, ...keys], entries) => ({
+    defineCombination({ syntax: `${name} key ...`, summary }, ([, ...keys], entries) => ({
       collections: neededKeys(how, keys).map((key) => setOf(entries, key)),
       *toSteps(sets) {
-        return new RespSet(bulks(yield* combined(sets, plainly(how)), 'member'));
+        return new RespSet(bulks(yield* combined(sets, unweighted(how)), 'member'));
       },
     })),
     {
@@ -33,7 +40,7 @@ function defineSetOperation(
       flags: 'write denyoom',
       summary: `Stores the result of ${name.toUpperCase()}.`,
       toCommand: ([, target, ...keys]) => {
-        const operation = { type: ItemsOperationType.combine, keys: neededKeys(how, keys), combining: plainly(how) };
+        const operation = { type: ItemsOperationType.combine, keys: neededKeys(how, keys), combining: unweighted(how) };
         return changeOf(target!, set, `${name}store`, operation, { replaces: true });
       },
     },
@@ -46,7 +53,7 @@ function countCommon(args: Arguments, entries: Pick<Entries, 'find'>): Combinati
   if (keyCount > BigInt(args.length - 2))
     throw new RespError("ERR Number of keys can't be greater than number of args");
   const end = 2 + Number(keyCount);
-  return countingCommon(args, end, () => distinct(args.slice(2, end)).map((key) => setOf(entries, key)));
+  return countIntersection(args, end, () => distinct(args.slice(2, end)).map((key) => setOf(entries, key)));
 }
 
 export const setCommands: readonly RespCommand[] = define('set', [
@@ -92,15 +99,15 @@ export const setCommands: readonly RespCommand[] = define('set', [
     syntax: 'smismember key member ...',
     flags: 'readonly fast',
     summary: 'Returns whether a set contains each of the given members.',
-    ...lookingUp(CollectionType.set, (found, member) => Number(found?.has(member) ?? false)),
+    ...memberLookup(CollectionType.set, (found, member) => Number(found?.has(member) ?? false)),
   },
   listing({ syntax: 'smembers key', summary: 'Returns all members.' }, ([, key], entries) =>
-    listed(setOf(entries, key), 'set', ({ member }) => [member]),
+    createListing(setOf(entries, key), 'set', ({ member }) => [member]),
   ),
   ...defineSetOperation('sinter', 'intersection', 'Returns the intersection of the given sets.'),
   ...defineSetOperation('sunion', 'union', 'Returns the union of the given sets.'),
   ...defineSetOperation('sdiff', 'difference', 'Returns the members of the first set that are in none of the others.'),
-  combining(
+  defineCombination(
     {
       syntax: 'sintercard numkeys key ... [LIMIT limit]',
       flags: 'readonly movablekeys',

@@ -12,12 +12,12 @@ import { changeOf, countOf } from '../command/collections.js';
 import type { Arguments, Entries, Reading, WriteCommand } from '../command/command.js';
 import type { Definition } from '../command/define.js';
 import type { Combination } from '../command/item-replies.js';
-import { Allowance, briefly } from '../node/allowance.js';
+import { Allowance, withTemporaryMemory } from '../node/allowance.js';
 import { overheadBytes } from '../node/reply-bytes.js';
 import { checkRefused, count, ifValid, notDouble, syntaxError, word, wrongType } from '../syntax/arguments.js';
 import { charge, SortPattern, type Source } from './sort-pattern.js';
 
-type Seen = Pick<Entries, 'find'>;
+type EntryLookup = Pick<Entries, 'find'>;
 
 interface SortOptions {
   readonly by: SortPattern | undefined;
@@ -32,15 +32,15 @@ interface SortOptions {
 
 /** Returns the positions of SORT's source key and its STORE key, if any. */
 function sortedAt(args: Arguments): readonly number[] {
-  let places = [1];
+  let positions = [1];
   for (let at = 2; at + 1 < args.length; at++) {
     const option = word(args[at]);
     // The last STORE counts.
-    if (option === 'STORE') places = [1, at + 1];
+    if (option === 'STORE') positions = [1, at + 1];
     if (option === 'STORE' || option === 'BY' || option === 'GET') at++;
     if (option === 'LIMIT') at += 2;
   }
-  return places;
+  return positions;
 }
 
 function optionsOf(args: Arguments, canStore: boolean): SortOptions {
@@ -71,7 +71,7 @@ function optionsOf(args: Arguments, canStore: boolean): SortOptions {
 }
 
 /** A list, set or sorted set. Throws a `RespError` for another type. */
-function sortable({ find }: Seen, key: Uint8Array): Collection | undefined {
+function sortable({ find }: EntryLookup, key: Uint8Array): Collection | undefined {
   const found = find(key);
   const { collection } = found ?? {};
   if (found && !sortableTypes.includes(collection?.type)) throw wrongType();
@@ -87,7 +87,7 @@ function sortingOf({ by, isText, isDescending, offset, maxCount }: SortOptions):
   return { order, isDescending, offset, most: maxCount };
 }
 
-const rulesOfRedis: SortRules = {
+const redisSortRules: SortRules = {
   // As in C, leading spaces are skipped and an empty string is 0.
   toNumber: (text) => parseDouble(numberPartOf(text) || '0'),
   reversedTypes: sortableTypes,
@@ -102,7 +102,7 @@ const storedBytes = 4_096;
 function* sort(
   collection: Collection | undefined,
   options: SortOptions,
-  entries: Seen,
+  entries: EntryLookup,
   database: number,
 ): Generator<undefined, readonly (Uint8Array | undefined)[]> {
   const { by, shown, target } = options;
@@ -113,14 +113,14 @@ function* sort(
     return weight;
   };
   const weigh = by?.hasStar ? weightOf : undefined;
-  const selected = yield* sortingElements(collection, sortingOf(options), rulesOfRedis, weigh);
+  const selected = yield* sortingElements(collection, sortingOf(options), redisSortRules, weigh);
   if (!selected) throw notDouble();
   if (shown.length === 0) return selected;
   const found: (Uint8Array | undefined)[] = [];
   let cost = 0;
   for (const one of selected)
     for (const pattern of shown) {
-      const value = briefly(() => pattern.lookUp(one, source));
+      const value = withTemporaryMemory(() => pattern.lookUp(one, source));
       // Charge even for missing values and for `#`, which no copy has counted.
       spend((value?.length ?? 0) + overheadBytes);
       if (target) Allowance.current?.copy(storedBytes);
@@ -135,7 +135,7 @@ function* sort(
 
 function sortNow(
   args: Arguments,
-  entries: Seen,
+  entries: EntryLookup,
   options: SortOptions,
   database: number,
 ): readonly (Uint8Array | undefined)[] {
@@ -161,11 +161,11 @@ function sortAndStore(args: Arguments, entries: Entries, database: number): Resp
  * Converts SORT STORE to a plain write if it reads no other keys. Each node then sorts for itself, so the elements need
  * not be logged.
  */
-function storing(args: Arguments): Pick<WriteCommand, 'toCommand' | 'toReply'> | undefined {
+function storeAsWrite(args: Arguments): Pick<WriteCommand, 'toCommand' | 'toReply'> | undefined {
   const options = ifValid(() => optionsOf(args, true));
   if (!options) return undefined;
   const { target, shown, by, isDescending } = options;
-  // The log does not reverse a list or a set that keeps its order: see `rulesOfLog`.
+  // The log does not reverse a list or a set that keeps its order: see `logSortRules`.
   if (!target || shown.length > 0 || (by && (by.hasStar || isDescending))) return undefined;
   const operation = { type: ItemsOperationType.sort, from: args[1]!, ...sortingOf(options) } as const;
   return {
@@ -175,14 +175,14 @@ function storing(args: Arguments): Pick<WriteCommand, 'toCommand' | 'toReply'> |
 }
 
 const syntax = 'key [BY pattern] [LIMIT (offset count)] [GET pattern ...] [ASC | DESC] [ALPHA]';
-const described = {
+const spec = {
   summary: 'Sorts the items of a list, set or sorted set.',
   keysAt: sortedAt,
   categories: ['@set', '@sortedset', '@dangerous'],
 };
 
 /** A large collection is sorted in steps. They see the elements at one moment, and the current values of other keys. */
-function combine(args: Arguments, entries: Seen): Combination {
+function combine(args: Arguments, entries: EntryLookup): Combination {
   const options = optionsOf(args, false);
   const database = databaseOf(args[1]!);
   const sorted = sortable(entries, args[1]!);
@@ -203,12 +203,12 @@ const reading: Reading = {
 
 export const sortCommands: readonly Definition[] = [
   {
-    ...described,
+    ...spec,
     syntax: `sort ${syntax} [STORE destination]`,
     flags: 'write denyoom movablekeys',
     change: sortAndStore,
     asRead: (args) => (sortedAt(args).length === 1 ? reading : undefined),
-    asWrite: storing,
+    asWrite: storeAsWrite,
   },
-  { ...described, ...reading, syntax: `sort_ro ${syntax}`, flags: 'readonly movablekeys' },
+  { ...spec, ...reading, syntax: `sort_ro ${syntax}`, flags: 'readonly movablekeys' },
 ];

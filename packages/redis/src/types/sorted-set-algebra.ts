@@ -5,7 +5,14 @@ import { changeOf } from '../command/collections.js';
 import type { Arguments, Entries } from '../command/command.js';
 import type { Definition } from '../command/define.js';
 import type { Combination } from '../command/item-replies.js';
-import { aggregates, combined, combining, countingCommon, distinct, neededKeys } from '../execution/set-algebra.js';
+import {
+  aggregates,
+  combined,
+  countIntersection,
+  defineCombination,
+  distinct,
+  neededKeys,
+} from '../execution/set-algebra.js';
 import { ifValid, integer, syntaxError, textOf, word, wrongType } from '../syntax/arguments.js';
 import { scoredReply, scoreOf } from '../syntax/scores.js';
 
@@ -16,7 +23,7 @@ function aggregateIn(argument: Uint8Array | undefined): AggregateName | undefine
   return Object.hasOwn(aggregates, name) ? (name as AggregateName) : undefined;
 }
 
-interface Asked {
+interface CombineRequest {
   readonly keys: Arguments;
   readonly collections: Combination['collections'];
   readonly combining: Combining;
@@ -36,7 +43,7 @@ function keysFrom(args: Arguments, at: number): Arguments {
 const maxRepetitions = 16;
 
 /** Returns the keys. Throws a `RespError` if one occurs too often. */
-function withFewRepetitions(keys: Arguments): Arguments {
+function checkRepetitions(keys: Arguments): Arguments {
   if (keys.length <= maxRepetitions) return keys;
   const counts = new TextMap<number>();
   for (const name of keys.map(nameOf)) {
@@ -58,10 +65,15 @@ function inputOf(entries: Pick<Entries, 'find'>, key: Uint8Array): Collection | 
 const nothing: Pick<Entries, 'find'> = { find: () => undefined };
 
 /** Reads `numkeys key ... [WEIGHTS weight ...] [AGGREGATE ...] [WITHSCORES]`. ZDIFF has neither of the first two. */
-function askedIn(args: Arguments, at: number, entries: Pick<Entries, 'find'>, how: Combining['how']): Asked {
+function parseRequest(
+  args: Arguments,
+  at: number,
+  entries: Pick<Entries, 'find'>,
+  how: Combining['how'],
+): CombineRequest {
   const hasOptions = how !== 'difference';
   const keys = keysFrom(args, at);
-  const read = hasOptions ? withFewRepetitions(keys) : neededKeys(how, keys);
+  const read = hasOptions ? checkRepetitions(keys) : neededKeys(how, keys);
   const found = read.map((key) => inputOf(entries, key));
   let weights: readonly number[] = [];
   let aggregate: AggregateName = 'sum';
@@ -94,14 +106,14 @@ function defineSetOperation(
 ): readonly Definition[] {
   const options = how !== 'difference' ? ' [WEIGHTS weight ...] [AGGREGATE (SUM | MIN | MAX)]' : '';
   return [
-    combining(
+    defineCombination(
       { syntax: `${name} numkeys key ...${options} [WITHSCORES]`, flags: 'readonly movablekeys', summary },
       (args, entries) => {
-        const asked = askedIn(args, 1, entries, how);
+        const request = parseRequest(args, 1, entries, how);
         return {
-          collections: asked.collections,
+          collections: request.collections,
           *toSteps(collections) {
-            return scoredReply(sorted(yield* combined(collections, asked.combining)), asked.withScores);
+            return scoredReply(sorted(yield* combined(collections, request.combining)), request.withScores);
           },
         };
       },
@@ -111,16 +123,16 @@ function defineSetOperation(
       flags: 'write denyoom movablekeys',
       summary: `Stores the result of ${name.toUpperCase()}.`,
       toCommand: (args) => {
-        const { keys, combining } = askedIn(args, 2, nothing, how);
+        const { keys, combining } = parseRequest(args, 2, nothing, how);
 
         const operation = { type: ItemsOperationType.combine, keys, combining } as const;
         return changeOf(args[1]!, CollectionType.sortedSet, `${name}store`, operation, { replaces: true });
       },
       // As in Redis, a key of a wrong type is reported before wrong options.
       insteadFor: (args) => {
-        if (ifValid(() => askedIn(args, 2, nothing, how))) return undefined;
+        if (ifValid(() => parseRequest(args, 2, nothing, how))) return undefined;
         return (_, entries) => {
-          askedIn(args, 2, entries, how);
+          parseRequest(args, 2, entries, how);
           throw syntaxError();
         };
       },
@@ -131,14 +143,18 @@ function defineSetOperation(
 function countCommon(args: Arguments, entries: Pick<Entries, 'find'>): Combination {
   const keys = keysFrom(args, 1);
   const collections = distinct(keys).map((key) => inputOf(entries, key));
-  return countingCommon(args, 2 + keys.length, () => collections);
+  return countIntersection(args, 2 + keys.length, () => collections);
 }
 
 export const algebraCommands: readonly Definition[] = [
   ...defineSetOperation('zunion', 'union', 'Returns the union of the given sorted sets.'),
   ...defineSetOperation('zinter', 'intersection', 'Returns the intersection of the given sorted sets.'),
-  ...defineSetOperation('zdiff', 'difference', 'Returns the members of the first sorted set that are in none of the others.'),
-  combining(
+  ...defineSetOperation(
+    'zdiff',
+    'difference',
+    'Returns the members of the first sorted set that are in none of the others.',
+  ),
+  defineCombination(
     {
       syntax: 'zintercard numkeys key ... [LIMIT limit]',
       flags: 'readonly movablekeys',

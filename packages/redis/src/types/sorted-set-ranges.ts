@@ -5,7 +5,7 @@ import { changeOf, collectionOf } from '../command/collections.js';
 import type { Arguments, Entries } from '../command/command.js';
 import type { Definition } from '../command/define.js';
 import type { Listing } from '../command/item-replies.js';
-import { listed, listing } from '../execution/listing.js';
+import { createListing, listing } from '../execution/listing.js';
 import { count, syntaxError, word } from '../syntax/arguments.js';
 import { memberRange, scoredShape, scoreRange } from '../syntax/scores.js';
 
@@ -67,10 +67,10 @@ function selectionOf(args: Arguments, at: number, kind: Kind): Selection {
 function select(entries: Pick<Entries, 'find'>, key: Uint8Array, selection: Selection): Listing {
   const found = collectionOf(entries, key, sortedSet);
   const [shape, toElements] = scoredShape(selection.withScores);
-  if (!found) return listed(found, shape, toElements);
+  if (!found) return createListing(found, shape, toElements);
   const { offset, maxCount, isReverse } = selection;
   const part = partOf(selectedRanks(found, selection), { offset, most: maxCount, isReverse });
-  return listed(found, shape, toElements, part);
+  return createListing(found, shape, toElements, part);
 }
 
 function defineRange(name: string, syntax: string, summary: string, kind: Kind): Definition {

@@ -15,11 +15,11 @@ interface Claim {
   readonly deliveredMs: number;
   readonly deliveries: number | undefined;
   readonly isForced: boolean;
-  readonly isBrief: boolean;
+  readonly isJustId: boolean;
 }
 
 function afterClaim(old: Pending, consumer: Uint8Array, claim: Claim): Pending {
-  const deliveries = claim.deliveries ?? old.deliveries + (claim.isBrief ? 0 : 1);
+  const deliveries = claim.deliveries ?? old.deliveries + (claim.isJustId ? 0 : 1);
   return { id: old.id, consumer, deliveredMs: claim.deliveredMs, deliveries };
 }
 
@@ -43,7 +43,7 @@ function claimOne(
     return undefined;
   }
   stream.putPending(group, afterClaim(old, consumer, claim), isNew ? undefined : old);
-  return claim.isBrief ? utf8(idText(old.id)) : entryReply(entry);
+  return claim.isJustId ? utf8(idText(old.id)) : entryReply(entry);
 }
 
 /** The ids of XCLAIM end at the first argument that does not begin like one. */
@@ -58,39 +58,43 @@ function claim(args: Arguments, entries: Entries): RespReply {
   const first = rest.findIndex(isOption);
   const ids = (first < 0 ? rest : rest.slice(0, first)).map((id) => parseId(id));
   const { nowMs } = entries;
-  let how: Claim = { deliveredMs: nowMs, deliveries: undefined, isForced: false, isBrief: false };
+  let claimOptions: Claim = { deliveredMs: nowMs, deliveries: undefined, isForced: false, isJustId: false };
   let last: StreamId | undefined;
   for (let at = first < 0 ? rest.length : first; at < rest.length; at++) {
     const option = word(rest[at]);
     const value = rest[at + 1];
-    if (option === 'FORCE') how = { ...how, isForced: true };
-    else if (option === 'JUSTID') how = { ...how, isBrief: true };
+    if (option === 'FORCE') claimOptions = { ...claimOptions, isForced: true };
+    else if (option === 'JUSTID') claimOptions = { ...claimOptions, isJustId: true };
     else if (!value) throw new RespError(`ERR Unrecognized XCLAIM option '${textOf(rest[at]!)}'`);
     else {
       const number = (): number => numberOf(value, `${option} option argument for XCLAIM`);
-      if (option === 'IDLE') how = { ...how, deliveredMs: nowMs - number() };
-      else if (option === 'TIME') how = { ...how, deliveredMs: number() };
-      else if (option === 'RETRYCOUNT') how = { ...how, deliveries: number() < 0 ? undefined : number() };
+      if (option === 'IDLE') claimOptions = { ...claimOptions, deliveredMs: nowMs - number() };
+      else if (option === 'TIME') claimOptions = { ...claimOptions, deliveredMs: number() };
+      else if (option === 'RETRYCOUNT')
+        claimOptions = { ...claimOptions, deliveries: number() < 0 ? undefined : number() };
       else if (option === 'LASTID') last = parseId(value);
       else throw new RespError(`ERR Unrecognized XCLAIM option '${textOf(rest[at]!)}'`);
       at++;
     }
   }
-  how = { ...how, deliveredMs: how.deliveredMs < 0 ? nowMs : Math.min(nowMs, how.deliveredMs) };
+  claimOptions = {
+    ...claimOptions,
+    deliveredMs: claimOptions.deliveredMs < 0 ? nowMs : Math.min(nowMs, claimOptions.deliveredMs),
+  };
   if (last !== undefined && last > group.lastId) stream.putGroup({ ...group, lastId: last });
   const replies: RespReply[] = [];
   // The stream does not show changes before it is saved, and an id can occur twice.
   const claimed = new IdMap<Pending>();
   for (const id of ids) {
     const old = claimed.get(id) ?? stream.pendingEntry(group, id);
-    if (!old && !how.isForced) continue;
+    if (!old && !claimOptions.isForced) continue;
     if (old && isKept(stream, old, nowMs - minIdleMs)) continue;
     if (!old && !stream.entry(id)) continue;
     const pending = old ?? { id, consumer: consumer!, deliveredMs: nowMs, deliveries: 1 };
-    const reply = claimOne(stream, group, pending, consumer!, how, !old);
+    const reply = claimOne(stream, group, pending, consumer!, claimOptions, !old);
     if (reply === undefined) continue;
     replies.push(reply);
-    claimed.set(id, afterClaim(pending, consumer!, how));
+    claimed.set(id, afterClaim(pending, consumer!, claimOptions));
   }
   saveConsumer(stream, group, consumer!, entries, key!, replies.length > 0 ? 'served' : 'empty');
   return replies;
@@ -148,10 +152,10 @@ function autoClaim(args: Arguments, entries: Entries): RespReply {
   const minIdleMs = Math.max(0, numberOf(idle, 'min-idle-time argument for XAUTOCLAIM'));
   const [from] = rangeOf(start!, utf8('+'));
   let maxCount = 100;
-  let isBrief = false;
+  let isJustId = false;
   for (let at = 0; at < options.length; at++) {
     const option = word(options[at]);
-    if (option === 'JUSTID') isBrief = true;
+    if (option === 'JUSTID') isJustId = true;
     else if (option === 'COUNT' && at + 1 < options.length) {
       maxCount = Number(integer(options[++at], 'ERR COUNT must be > 0'));
       if (maxCount < 1 || maxCount >= 2 ** 59) throw new RespError('ERR COUNT must be > 0');
@@ -159,7 +163,7 @@ function autoClaim(args: Arguments, entries: Entries): RespReply {
   }
   const [stream, group] = groupIn(entries, key!, name!);
   const { nowMs } = entries;
-  const how = { deliveredMs: nowMs, deliveries: undefined, isForced: false, isBrief };
+  const claimOptions = { deliveredMs: nowMs, deliveries: undefined, isForced: false, isJustId };
   const found: RespReply[] = [];
   const deleted: RespReply[] = [];
   maxCount = Math.min(maxCount, maxDelivered(consumer!));
@@ -172,7 +176,7 @@ function autoClaim(args: Arguments, entries: Entries): RespReply {
       break;
     }
     if (isKept(stream, old, nowMs - minIdleMs)) continue;
-    const reply = claimOne(stream, group, old, consumer!, how);
+    const reply = claimOne(stream, group, old, consumer!, claimOptions);
     if (reply === undefined) deleted.push(utf8(idText(old.id)));
     else found.push(reply);
   }

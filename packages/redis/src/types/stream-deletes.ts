@@ -35,7 +35,7 @@ function parse(options: Arguments): { readonly mode: string; readonly ids: Argum
 }
 
 /** `first` is the position of the first option. */
-function dividing(first: number): Divide {
+function divideIds(first: number): Divide {
   return (args) => {
     const parsed = ifValid(() => parse(args.slice(first)));
     if (!parsed) return undefined;
@@ -93,13 +93,13 @@ export const streamDeleteCommands: readonly RespCommand[] = define('stream', [
     flags: 'write fast',
     summary: 'Deletes entries, with control over consumer group references.',
     change: ([, key, ...options], entries) => remove(key!, undefined, options, entries),
-    divide: dividing(2),
+    divide: divideIds(2),
   },
   {
     syntax: `xackdel key group ${idsSyntax}`,
     flags: 'write fast',
     summary: 'Acknowledges entries for a consumer group, and deletes them.',
     change: ([, key, group, ...options], entries) => remove(key!, group, options, entries),
-    divide: dividing(3),
+    divide: divideIds(3),
   },
 ]);

@@ -3,7 +3,7 @@ import { RespError, RespMap, type RespReply } from '@dcache/protocol/commands';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { define } from '../command/define.js';
 import { integer, word } from '../syntax/arguments.js';
-import { misused } from '../syntax/subcommands.js';
+import { subcommandUsageError } from '../syntax/subcommands.js';
 import { Stream } from './stream-data.js';
 import { hasGapAfter, noGroupIn, pendingOf, readUpTo } from './stream-groups.js';
 import { idText, lastId, type StreamId } from './stream-ids.js';
@@ -28,7 +28,7 @@ function lagOf(stream: Stream, { lastId: last, read }: Group): number | undefine
   return known === undefined ? undefined : added - known;
 }
 
-function aboutStream(stream: Stream): [RespReply, RespReply][] {
+function describeStream(stream: Stream): [RespReply, RespReply][] {
   const { length, about } = stream;
   const nodes = Math.ceil(length / nodeEntries);
   const [first] = stream.entries(0n, lastId, { maxCount: 1 });
@@ -43,7 +43,7 @@ function aboutStream(stream: Stream): [RespReply, RespReply][] {
   ];
 }
 
-function aboutGroup(stream: Stream, group: Group, maxCount: number): RespReply {
+function describeGroup(stream: Stream, group: Group, maxCount: number): RespReply {
   const listed = maxCount === 0 ? Number.POSITIVE_INFINITY : maxCount;
   const times = ({ id, deliveredMs, deliveries }: Pending): RespReply[] => [idReply(id), deliveredMs, deliveries];
   const pending = stream.pending(group, 0n, lastId, listed);
@@ -78,8 +78,9 @@ function describe(args: Arguments, entries: Pick<Entries, 'find' | 'nowMs'>): Re
   const isFull = subcommand === 'STREAM' && word(argument) === 'FULL';
   const stream = Stream.find(entries, key!);
   if (!stream) throw new RespError('ERR no such key');
-  if (subcommand === 'STREAM' && argument && !isFull) throw misused(args);
-  if (isFull && options.length > 0 && (options.length !== 2 || word(options[0]) !== 'COUNT')) throw misused(args);
+  if (subcommand === 'STREAM' && argument && !isFull) throw subcommandUsageError(args);
+  if (isFull && options.length > 0 && (options.length !== 2 || word(options[0]) !== 'COUNT'))
+    throw subcommandUsageError(args);
   const maxCount = options[1] ? Math.max(0, Number(integer(options[1]))) : maxListed;
   if (subcommand === 'GROUPS')
     return stream.groups.map(
@@ -107,16 +108,16 @@ function describe(args: Arguments, entries: Pick<Entries, 'find' | 'nowMs'>): Re
         ]),
     );
   }
-  const about = aboutStream(stream);
+  const summary = describeStream(stream);
   if (isFull) {
     const listed = stream.entries(0n, lastId, maxCount === 0 ? {} : { maxCount });
-    const groups = stream.groups.map((group) => aboutGroup(stream, group, maxCount));
-    return new RespMap([...about, ['entries', listed.map(entryReply)], ['groups', groups]]);
+    const groups = stream.groups.map((group) => describeGroup(stream, group, maxCount));
+    return new RespMap([...summary, ['entries', listed.map(entryReply)], ['groups', groups]]);
   }
   const [first] = stream.entries(0n, lastId, { maxCount: 1 });
   const [last] = stream.entries(0n, lastId, { maxCount: 1, isReverse: true });
   return new RespMap([
-    ...about,
+    ...summary,
     ['groups', stream.groupCount],
     ['first-entry', first && entryReply(first)],
     ['last-entry', last && entryReply(last)],

@@ -60,7 +60,7 @@ function hasOption(args: Arguments, ...options: readonly string[]): boolean {
  * The read-then-write form of SET. It is used if SET needs the old value, or replaces a collection with an expiry that
  * one log command cannot express.
  */
-function setAnew(args: Arguments, entries: Entries): RespReply {
+function setAfterRead(args: Arguments, entries: Entries): RespReply {
   const { expiry, condition, compared, wantsOld } = setOptions('set', args, 3, entries.nowMs);
   const [, key, value] = args;
   const found = entries.find(key!);
@@ -76,9 +76,10 @@ function setAnew(args: Arguments, entries: Entries): RespReply {
 export function replaceAny(entries: Entries, key: Uint8Array, value: Uint8Array, expiry: Expiry): void {
   const found = entries.find(key);
   const time = expiry === keepExpiry && found ? atTime(found.expiresAtMs) : expiry;
-  const needsTwo = found?.collection !== undefined && time.type === ExpiryType.at;
-  checkRefused(entries.apply(setCommand(key, value, needsTwo ? never : time)));
-  if (needsTwo) entries.apply(updateCommand(key, { type: UpdateType.expire, expiry: time, only: ExpireOnly.always }));
+  const needsTwoWrites = found?.collection !== undefined && time.type === ExpiryType.at;
+  checkRefused(entries.apply(setCommand(key, value, needsTwoWrites ? never : time)));
+  if (needsTwoWrites)
+    entries.apply(updateCommand(key, { type: UpdateType.expire, expiry: time, only: ExpireOnly.always }));
 }
 
 export function withWrite(reply: Reply | undefined): RespReply {
@@ -129,7 +130,7 @@ function defineSetWithTtl(name: string, summary: string, unit: 'EX' | 'PX'): Def
     toCommand: ([, key, time, value], { nowMs }) => setCommand(key!, value!, expiryOf(name, unit, time!, nowMs)),
     toReply: withWrite,
     replaceCollection: ([first, key, time, value], entries) =>
-      setAnew([first!, key!, value!, utf8(unit), time!], entries),
+      setAfterRead([first!, key!, value!, utf8(unit), time!], entries),
   };
 }
 
@@ -205,8 +206,8 @@ export const stringCommands: readonly RespCommand[] = define('string', [
     toReply: (reply, args) => (hasOption(args, 'GET') ? accepted(reply).value : withWrite(reply)),
     // These options need a read: the log cannot compare values, or return the old value when a condition fails.
     insteadFor: (args) =>
-      hasOption(args, 'IFEQ', 'IFNE') || (hasOption(args, 'GET') && hasOption(args, 'NX')) ? setAnew : undefined,
-    replaceCollection: setAnew,
+      hasOption(args, 'IFEQ', 'IFNE') || (hasOption(args, 'GET') && hasOption(args, 'NX')) ? setAfterRead : undefined,
+    replaceCollection: setAfterRead,
   },
   {
     syntax: 'setnx key value',
@@ -307,7 +308,9 @@ export const stringCommands: readonly RespCommand[] = define('string', [
   },
   defineIncrement('incr', 'key', 'Increments an integer value by one.', () => 1n),
   defineIncrement('decr', 'key', 'Decrements an integer value by one.', () => -1n),
-  defineIncrement('incrby', 'key increment', 'Increments an integer value by the given amount.', (args) => integer(args[2])),
+  defineIncrement('incrby', 'key increment', 'Increments an integer value by the given amount.', (args) =>
+    integer(args[2]),
+  ),
   defineIncrement('decrby', 'key decrement', 'Decrements an integer value by the given amount.', (args) => {
     const amount = -integer(args[2]);
     if (!isInteger64(amount)) throw new RespError('ERR decrement would overflow');

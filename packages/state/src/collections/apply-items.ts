@@ -61,8 +61,8 @@ export function updateItems(keyspace: Keyspace, key: Uint8Array, update: ItemsUp
         );
   if ('refusal' in outcome) return outcome.refusal;
   const { isChanged, isTargetChanged, said, events } = outcome;
-  if (isChanged && events) tellItems(keyspace, key, ++keyspace.revision, ...events);
-  else if (isChanged) tellChanged(keyspace, key, update, isTargetChanged);
+  if (isChanged && events) reportItemEvents(keyspace, key, ++keyspace.revision, ...events);
+  else if (isChanged) reportUpdate(keyspace, key, update, isTargetChanged);
   else if (isGone) keyspace.tell('delete', key, ++keyspace.revision);
   else return okWith(entries.peekMeta(key)?.revision ?? 0, said);
   return okWith(keyspace.revision, said);
@@ -104,7 +104,7 @@ function storeDerived(keyspace: Keyspace, key: Uint8Array, update: ItemsUpdate, 
   }
   const isGone = entries.delete(key);
   entries.assign(key, derived, { revision: keyspace.revision + 1, expiresAtMs: expiresAt(keyspace, update) });
-  if (count > 0) tellChanged(keyspace, key, update);
+  if (count > 0) reportUpdate(keyspace, key, update);
   else if (isGone) keyspace.tell('delete', key, ++keyspace.revision);
   return { type: ReplyType.ok, revision: count > 0 || isGone ? keyspace.revision : 0, count };
 }
@@ -161,7 +161,7 @@ export function moveEntry(keyspace: Keyspace, key: Uint8Array, { to, isCareful, 
 }
 
 /** Reports an update's events in Redis's order. For a list move, the push comes before the pop. */
-function tellChanged(
+function reportUpdate(
   keyspace: Keyspace,
   key: Uint8Array,
   { collection, event, operation }: ItemsUpdate,
@@ -170,20 +170,25 @@ function tellChanged(
   const revision = ++keyspace.revision;
   const isAdding = operation.type === ItemsOperationType.put || operation.type === ItemsOperationType.insert;
   if (isAdding) return keyspace.tell('set', key, revision, { by: event });
-  if (operation.type !== ItemsOperationType.transfer) return tellItems(keyspace, key, revision, event);
+  if (operation.type !== ItemsOperationType.transfer) return reportItemEvents(keyspace, key, revision, event);
   const { to, from, at } = operation;
   // Moving an element within a list is one write.
   if (!equalBytes(key, to) && isTargetChanged) keyspace.revision++;
   if (collection !== CollectionType.list) {
-    tellItems(keyspace, key, revision, 'srem');
-    if (isTargetChanged) tellItems(keyspace, to, keyspace.revision, 'sadd');
+    reportItemEvents(keyspace, key, revision, 'srem');
+    if (isTargetChanged) reportItemEvents(keyspace, to, keyspace.revision, 'sadd');
   } else {
-    tellItems(keyspace, to, keyspace.revision, at === 0 ? 'lpush' : 'rpush');
-    tellItems(keyspace, key, revision, from === 0 ? 'lpop' : 'rpop');
+    reportItemEvents(keyspace, to, keyspace.revision, at === 0 ? 'lpush' : 'rpush');
+    reportItemEvents(keyspace, key, revision, from === 0 ? 'lpop' : 'rpop');
   }
 }
 
-function tellItems(keyspace: Keyspace, key: Uint8Array, revision: number, ...events: readonly ItemsEvent[]): void {
+function reportItemEvents(
+  keyspace: Keyspace,
+  key: Uint8Array,
+  revision: number,
+  ...events: readonly ItemsEvent[]
+): void {
   for (const by of events) keyspace.tell('set', key, revision, { by });
   if (!keyspace.entries.peekMeta(key)) keyspace.tell('delete', key, revision);
 }

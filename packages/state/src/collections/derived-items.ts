@@ -8,7 +8,7 @@ import {
 import { type ItemsOperation, ItemsOperationType, ReplyType } from '@dcache/protocol/commands';
 import type { Store } from '@dcache/store';
 import { type Derivation, type Refusal, ranksOf } from './items.js';
-import { rulesOfLog, sortableTypes, sortingElements } from './sorted-elements.js';
+import { logSortRules, sortableTypes, sortingElements } from './sorted-elements.js';
 
 export function isDerivation(operation: ItemsOperation): operation is Derivation {
   const { type } = operation;
@@ -40,7 +40,7 @@ export function* derivingItems(
   if (isCombined) return yield* store.combining(type, collections, operation.combining);
   const source = collections[0];
   if (isSorted) {
-    const elements = yield* sortingElements(source, operation, rulesOfLog);
+    const elements = yield* sortingElements(source, operation, logSortRules);
     return elements ? yield* listOf(store, elements) : notNumber;
   }
   if (!source) return store.newDraft(type);

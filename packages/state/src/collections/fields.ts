@@ -59,10 +59,13 @@ export function withFixedTime(update: ItemsUpdate, stampMs: number): ItemsUpdate
 
 /** The first log time after `stampMs` at which the operation may have another result. Infinite if there is none. */
 export function nextEffectMs(operation: FieldsOperation, stampMs: number): number {
-  const later = (atMs: number): number => (atMs > stampMs ? atMs : Number.POSITIVE_INFINITY);
+  const futureOrInfinity = (atMs: number): number => (atMs > stampMs ? atMs : Number.POSITIVE_INFINITY);
   const { expiry } = operation;
-  if (expiry) return expiry.type === ExpiryType.after ? stampMs + 1 : later(expiresAt(expiry, 0, stampMs));
-  return (operation as PutTimed).items.reduce((minMs, one) => Math.min(minMs, later(one.score)), later(0));
+  if (expiry) return expiry.type === ExpiryType.after ? stampMs + 1 : futureOrInfinity(expiresAt(expiry, 0, stampMs));
+  return (operation as PutTimed).items.reduce(
+    (minMs, one) => Math.min(minMs, futureOrInfinity(one.score)),
+    futureOrInfinity(0),
+  );
 }
 
 /** The fields to which an operation can give an expiry time. */
@@ -74,11 +77,11 @@ export function* timedFields(
   if (effectOf(operation, stampMs) !== 'hexpire') return [];
   if (operation.type === ItemsOperationType.putTimed) return operation.items.map(({ member }) => member);
   const fields: Uint8Array[] = [];
-  yield* visiting(operation.members, (member) => hash?.has(member) && fields.push(member));
+  yield* visitInSteps(operation.members, (member) => hash?.has(member) && fields.push(member));
   return fields;
 }
 
-function* visiting<One>(all: readonly One[], visit: (one: One, at: number) => unknown): Steps<void> {
+function* visitInSteps<One>(all: readonly One[], visit: (one: One, at: number) => unknown): Steps<void> {
   for (let at = 0; at < all.length; at++) {
     if (at > 0 && at % partItems === 0) yield;
     visit(all[at]!, at);
@@ -96,7 +99,7 @@ function* expire(draft: CollectionDraft, operation: Expire, stampMs: number): St
     return setTime(draft, member, atMs, stampMs) ? FieldOutcome.changed : FieldOutcome.deleted;
   };
   const outcomes = new Uint8Array(members.length);
-  yield* visiting(members, (member, at) => (outcomes[at] = outcomeOf(member)));
+  yield* visitInSteps(members, (member, at) => (outcomes[at] = outcomeOf(member)));
   return {
     isChanged: outcomes.includes(FieldOutcome.changed) || outcomes.includes(FieldOutcome.deleted),
     said: { value: found ?? outcomes },
@@ -108,7 +111,7 @@ function* expire(draft: CollectionDraft, operation: Expire, stampMs: number): St
 function* reading(hash: Collection, fields: readonly Uint8Array[]): Steps<Uint8Array> {
   const writer = new ByteWriter(64);
   const seen = new TextSet();
-  yield* visiting(fields, (field) => {
+  yield* visitInSteps(fields, (field) => {
     const name = nameOf(field);
     const found = seen.has(name) ? undefined : hash.find(field);
     seen.add(name);
@@ -121,9 +124,9 @@ function* reading(hash: Collection, fields: readonly Uint8Array[]): Steps<Uint8A
 function* putTimed(draft: CollectionDraft, { items, rules, expiry }: PutTimed, stampMs: number): Steps<boolean> {
   let holds = true;
   if (rules !== 0)
-    yield* visiting(items, ({ member }) => (holds &&= draft.has(member) === (rules === PutRule.present)));
+    yield* visitInSteps(items, ({ member }) => (holds &&= draft.has(member) === (rules === PutRule.present)));
   if (!holds) return false;
-  yield* visiting(items, (one) => {
+  yield* visitInSteps(items, (one) => {
     const oldMs = expiry?.type === ExpiryType.keep ? draft.expiryOf(one.member) : 0;
     const atMs = expiry ? expiresAt(expiry, oldMs, stampMs) : one.score;
     draft.put(one);

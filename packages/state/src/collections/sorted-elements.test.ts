@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { rulesOfLog } from './sorted-elements.js';
+import { logSortRules } from './sorted-elements.js';
 
 test('the log reads the numbers of SORT as all released versions do', () => {
   const cases = [
@@ -16,5 +16,5 @@ test('the log reads the numbers of SORT as all released versions do', () => {
     [`${'1'.repeat(4_000_000)}x`, undefined],
     [`0x${'1'.repeat(4_000_000)}x`, undefined],
   ] as const;
-  for (const [text, value] of cases) assert.equal(rulesOfLog.toNumber(text), value, text.slice(0, 20));
+  for (const [text, value] of cases) assert.equal(logSortRules.toNumber(text), value, text.slice(0, 20));
 });

@@ -24,7 +24,7 @@ export interface SortRules {
 }
 
 /** Do not change these rules: existing log entries must replay with the same results. */
-export const rulesOfLog: SortRules = { toNumber: numberInLog, reversedTypes: [CollectionType.sortedSet] };
+export const logSortRules: SortRules = { toNumber: parseLogWeight, reversedTypes: [CollectionType.sortedSet] };
 
 /** Elements that are read in one step. */
 const stepItems = 1_000;
@@ -110,7 +110,7 @@ function* ordering(
  * Parses a sort weight. Unlike Redis, it rejects NUL bytes, and hexadecimal numbers whose mantissa or exponent alone is
  * out of range for a double.
  */
-function numberInLog(element: string): number | undefined {
+function parseLogWeight(element: string): number | undefined {
   const text = element.trimStart();
   const [, sign, whole = '', fraction = '', power = '0'] =
     /^([+-]?)0x([\da-f]*)(?:\.([\da-f]*))?(?:p([+-]?\d+))?$/i.exec(text) ?? [];

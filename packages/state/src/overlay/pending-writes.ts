@@ -44,13 +44,13 @@ interface KeyWrites {
 export class PendingWrites {
   readonly #writes: (TransactionWrite | undefined)[] = [];
   readonly #own = new Map<string, KeyWrites>();
-  readonly #tellsEach: boolean;
+  readonly #reportsEachWrite: boolean;
   /** The remaining part of the `maxTold` budget. */
   #toldBytes: number;
 
   /** Set `tellsEach` to keep writes separate, so that each produces a keyspace notification. */
   constructor(tellsEach = false) {
-    this.#tellsEach = tellsEach;
+    this.#reportsEachWrite = tellsEach;
     this.#toldBytes = tellsEach ? maxTold : 0;
   }
 
@@ -87,7 +87,7 @@ export class PendingWrites {
     // A large value is replaced only if its changes are about as large.
     const isShorter = result.large
       ? places.length >= Math.max(maxParts, result.large.length / partBytes)
-      : (isWhole && !this.#tellsEach) || places.length >= maxParts;
+      : (isWhole && !this.#reportsEachWrite) || places.length >= maxParts;
     if (isShorter) this.set(name, key, result, eventOf(update));
     else this.update(name, key, update);
   }
@@ -95,8 +95,8 @@ export class PendingWrites {
   /** Adds an update, merging it with the key's previous write if possible. */
   update(name: string, key: Uint8Array, update: Update): void {
     const own = this.#ownOf(name);
-    if (own.puts?.takes(update) || (!this.#tellsEach && this.#mergesWithLast(own, update))) return;
-    own.puts = this.#tellsEach ? undefined : MergedPuts.of(update);
+    if (own.puts?.takes(update) || (!this.#reportsEachWrite && this.#mergesWithLast(own, update))) return;
+    own.puts = this.#reportsEachWrite ? undefined : MergedPuts.of(update);
     this.#add(own, { type: CommandType.update, key, update: own.puts?.update ?? update });
   }
 
@@ -122,29 +122,29 @@ export class PendingWrites {
 
   /** Tries to merge a list update into the key's last write. Returns whether it succeeded. */
   #mergesWithLast({ places }: KeyWrites, next: Update): boolean {
-    const place = places.at(-1);
-    const last = place === undefined ? undefined : this.#writes[place];
+    const position = places.at(-1);
+    const last = position === undefined ? undefined : this.#writes[position];
     if (last?.type !== CommandType.update) return false;
     const update = mergedAtEnd(last.update, next);
-    if (update) this.#writes[place!] = { type: CommandType.update, key: last.key, update };
+    if (update) this.#writes[position!] = { type: CommandType.update, key: last.key, update };
     return update !== undefined;
   }
 
   #add(own: KeyWrites, write: TransactionWrite): void {
-    const place = this.#writes.push(write) - 1;
+    const position = this.#writes.push(write) - 1;
     // Pushing to an empty array allocates 17 slots, but most keys have only one write.
-    if (own.places.length === 0) own.places = [place];
-    else own.places.push(place);
+    if (own.places.length === 0) own.places = [position];
+    else own.places.push(position);
   }
 
   /** Drops a key's pending writes, because the next write replaces the whole key. */
   #renewed(name: string): KeyWrites {
     const own = this.#ownOf(name);
-    for (const place of own.places) {
-      assert(this.#writes[place] !== undefined, 'a key refers to a write that was already replaced');
-      const bytes = this.#toldBytes === 0 ? 0 : commandBytes(this.#writes[place]!);
+    for (const position of own.places) {
+      assert(this.#writes[position] !== undefined, 'a key refers to a write that was already replaced');
+      const bytes = this.#toldBytes === 0 ? 0 : commandBytes(this.#writes[position]!);
       if (bytes < this.#toldBytes) this.#toldBytes -= bytes;
-      else this.#writes[place] = undefined;
+      else this.#writes[position] = undefined;
     }
     own.places = [];
     own.isWhole = true;

@@ -126,7 +126,8 @@ export class SessionTable {
       const lowestUnanswered = reader.varint();
       const replies = new SessionReplies();
       const kept = reader.varint();
-      if (kept > maxUnanswered) throw new BytesError(`a session in the snapshot has ${kept} replies; the limit is ${maxUnanswered}`);
+      if (kept > maxUnanswered)
+        throw new BytesError(`a session in the snapshot has ${kept} replies; the limit is ${maxUnanswered}`);
       let bytes = 0;
       for (let j = 0; j < kept; j++) {
         const sequence = reader.varint();

@@ -79,7 +79,7 @@ class Result {
   /** The scores of a sorted set, and where its members are in the new tree: page and place. */
   readonly #scores: Float64Array;
   readonly #pages: Uint32Array;
-  readonly #places: Uint16Array;
+  readonly #positions: Uint16Array;
   #count = 0;
 
   /** `maxCount` is the maximum number of members. */
@@ -89,7 +89,7 @@ class Result {
     const scored = type === CollectionType.sortedSet ? maxCount : 0;
     this.#scores = new Float64Array(scored);
     this.#pages = new Uint32Array(scored);
-    this.#places = new Uint16Array(scored);
+    this.#positions = new Uint16Array(scored);
     this.#members = new TreeBuilder(trees.memory, SPARE_BYTES);
   }
 
@@ -115,7 +115,7 @@ class Result {
     }
     this.#scores[this.#count] = score;
     this.#pages[this.#count] = this.#members.lastPage;
-    this.#places[this.#count++] = this.#members.selectLastPosition();
+    this.#positions[this.#count++] = this.#members.selectLastPosition();
   }
 
   *finishing(): Steps<TreeItems> {
@@ -133,7 +133,7 @@ class Result {
     const { memory } = this.#trees;
     const scores = this.#scores.subarray(0, this.#count);
     const one = new Tree(memory);
-    const select = (at: number): Tree => one.show(this.#pages[at]!, this.#places[at]!);
+    const select = (at: number): Tree => one.show(this.#pages[at]!, this.#positions[at]!);
     const order = yield* orderingScores(scores, (at, view) => {
       const { bytes, keyAt, keyBytes } = select(at);
       view.bytes = bytes;

@@ -75,9 +75,9 @@ export class PageCursor {
   }
 
   /** Selects an item. */
-  protected item(place: number): void {
+  protected item(index: number): void {
     const { bytes, halves } = this;
-    const slot = this.#slot(place);
+    const slot = this.#slot(index);
     this.#head = (halves[slot]! << 16) | halves[slot + 1]!;
     let at = this.base + halves[slot + 2]!;
     let first = bytes[at++]!;
@@ -126,9 +126,9 @@ export class PageCursor {
     return this.keyBytes - keyBytes;
   }
 
-  /** Adds an item at a place. There must be room for it. */
+  /** Adds an item at `index`. There must be room for it. */
   protected put(
-    place: number,
+    index: number,
     head: number,
     key: Uint8Array,
     keyBytes: number,
@@ -142,7 +142,7 @@ export class PageCursor {
     const page = this.#page;
     const position = halves[page + USED]!;
     const count = halves[page + ITEMS]!;
-    const slot = this.#slot(place);
+    const slot = this.#slot(index);
     const end = this.#slot(count);
     if (slot - end > LOOP_WORDS) halves.copyWithin(end, end + SLOT_WORDS, slot + SLOT_WORDS);
     else for (let i = end; i < slot; i++) halves[i] = halves[i + SLOT_WORDS]!;
@@ -159,13 +159,13 @@ export class PageCursor {
   }
 
   /** Removes an item and closes the gap. */
-  protected cut(place: number): void {
+  protected cut(index: number): void {
     const { halves, base } = this;
     const page = this.#page;
     const used = halves[page + USED]!;
     const count = halves[page + ITEMS]!;
-    this.item(place);
-    const slot = this.#slot(place);
+    this.item(index);
+    const slot = this.#slot(index);
     const position = halves[slot + 2]!;
     const length = itemBytes(this.keyBytes, this.valueBytes) - 2 * SLOT_WORDS;
     if (position + length < used) this.bytes.copyWithin(base + position, base + position + length, base + used);
@@ -179,10 +179,10 @@ export class PageCursor {
     halves[page + ITEMS] = count - 1;
   }
 
-  /** Removes the items from `place` on. */
-  protected truncate(place: number): void {
-    if (place > 0) {
-      for (let last = this.count - 1; last >= place; last--) this.cut(last);
+  /** Removes the items from `index` on. */
+  protected truncate(index: number): void {
+    if (index > 0) {
+      for (let last = this.count - 1; last >= index; last--) this.cut(last);
       return;
     }
     this.halves[this.#page + USED] = HEAD_BYTES;
@@ -190,16 +190,16 @@ export class PageCursor {
   }
 
   /**
-   * Chooses where to split a full page before inserting an item of `bytes` at `place`. Returns the number of items that
+   * Chooses where to split a full page before inserting an item of `bytes` at `index`. Returns the number of items that
    * stay, and whether the new item goes to the right page. The halves are about equal, so each has room for an item of
    * half a page.
    */
-  protected middle(place: number, bytes: number): readonly [cut: number, isRight: boolean] {
+  protected middle(index: number, bytes: number): readonly [cut: number, isRight: boolean] {
     const half = (this.memory.pageBytes - HEAD_BYTES - this.room + bytes) / 2;
     let isRight = true;
     let cut = 0;
     for (let left = 0; ; ) {
-      const isNew = isRight && cut === place;
+      const isNew = isRight && cut === index;
       if (!isNew) this.item(cut);
       const size = isNew ? bytes : itemBytes(this.keyBytes, this.valueBytes);
       if (left + size / 2 >= half) return [cut, isRight];
@@ -213,8 +213,8 @@ export class PageCursor {
     return numberAt(this.bytes, at);
   }
 
-  #slot(place: number): number {
-    return this.#page + (this.memory.pageBytes >> 1) - SLOT_WORDS * (place + 1);
+  #slot(index: number): number {
+    return this.#page + (this.memory.pageBytes >> 1) - SLOT_WORDS * (index + 1);
   }
 }
 

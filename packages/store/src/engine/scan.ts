@@ -14,14 +14,14 @@ export function scan(engine: Engine, options: ScanOptions, engines: number): Sca
   const prefix = options.prefix ?? new Uint8Array(0);
   const entries: ScanEntry[] = [];
   let [hash, from] = readCursor(engine, options.cursor, engines);
-  let looked = 0;
+  let examined = 0;
   let last = 0;
   const visit = (_: number, id: number): boolean => {
-    if (entries.length === limit || looked === MAX_SCANNED) {
+    if (entries.length === limit || examined === MAX_SCANNED) {
       last = id;
       return false;
     }
-    looked++;
+    examined++;
     if (engine.isDue(id)) return true;
     const bytes = engine.read(id);
     const { keyAt, keyBytes, valueAt } = engine.record;
@@ -40,7 +40,7 @@ export function scan(engine: Engine, options: ScanOptions, engines: number): Sca
 /** See `Store.scanFrom`. */
 export function scanFrom(
   engine: Engine,
-  place: number,
+  position: number,
   limit: number,
   group?: number,
   prefix?: Uint8Array,
@@ -48,9 +48,9 @@ export function scanFrom(
   const entries: ScanEntry[] = [];
   let last = -1;
   let next = 0;
-  let looked = 0;
+  let examined = 0;
   const visit = (hash: number, id: number): boolean => {
-    if (hash !== last && (entries.length >= limit || looked >= MAX_SCANNED)) {
+    if (hash !== last && (entries.length >= limit || examined >= MAX_SCANNED)) {
       next = hash;
       return false;
     }
@@ -59,20 +59,20 @@ export function scanFrom(
     const bytes = engine.read(id);
     const { keyAt, keyBytes } = engine.record;
     if (group !== undefined && engine.local.groupOf(bytes, keyAt, keyBytes) !== group) {
-      looked++;
+      examined++;
       return true;
     }
     const key = bytes.slice(engine.record.keyAt, engine.record.valueAt);
     const collection = engine.collectionOf(id);
-    const about = collection && { items: visibleRanks(collection).count };
-    entries.push({ key, ...metaOf(engine, id), ...about });
+    const details = collection && { items: visibleRanks(collection).count };
+    entries.push({ key, ...metaOf(engine, id), ...details });
     return true;
   };
   const hasPrefix = (id: number): boolean => {
     const bytes = engine.read(id);
     return engine.record.keyBytes >= prefix!.length && equalAt(bytes, engine.record.keyAt, prefix!);
   };
-  for (let hash = place, wanted = 1.25 * limit + 16; hash < 2 ** 32; wanted *= 4) {
+  for (let hash = position, wanted = 1.25 * limit + 16; hash < 2 ** 32; wanted *= 4) {
     hash = engine.table.walkShard(hash, 0, visit, wanted, prefix && hasPrefix);
     if (next !== 0) return { entries, next };
     if (prefix) return { entries, next: hash % 2 ** 32 };

@@ -89,7 +89,7 @@ export class ExpiryTree {
     if (before === NEVER && timeMs === NEVER) return;
     this.#size += Number(before === NEVER) - Number(timeMs === NEVER);
     if (id >= this.#reached) this.#reach(id);
-    this.#play(id, before, timeMs);
+    this.#updateAncestors(id, before, timeMs);
   }
 
   /** The current times, for a snapshot, as a function of the id. */
@@ -116,7 +116,7 @@ export class ExpiryTree {
   }
 
   /** Updates the nodes above an id whose time has changed, up to the first one that stays the same. */
-  #play(id: number, beforeMs: number, timeMs: number): void {
+  #updateAncestors(id: number, beforeMs: number, timeMs: number): void {
     let node = id >>> FAN_SHIFT;
     let challenger = timeMs === NEVER ? 0 : id;
     let challengerMs = timeMs;

@@ -205,11 +205,11 @@ export class Arena implements SegmentOwner {
   /** Frees unused buffers, without waiting for the garbage collector. Call it between operations. */
   tidy(): void {
     this.#ownBuffers.tidy();
-    this.#freeUnseen();
+    this.#freeUnreferenced();
   }
 
   /** Frees the segments that only a closed view has seen. */
-  #freeUnseen(): void {
+  #freeUnreferenced(): void {
     if (this.#retired.length === 0) return;
     for (const one of this.#retired.splice(0)) {
       const [bytes, birth, end] = one;
@@ -241,7 +241,7 @@ export class Arena implements SegmentOwner {
 
   #allocate(): Uint8Array {
     if (this.#index) return this.#spare.pop() ?? this.#index.newSegment(this.segmentBytes);
-    this.#freeUnseen();
+    this.#freeUnreferenced();
     return this.#pool.take(this, this.#nextNumber());
   }
 

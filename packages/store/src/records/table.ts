@@ -95,7 +95,7 @@ export class Table {
       this.#makeRoom(shard);
       shard = this.#shardOf(hash);
     }
-    place(shard.slots, shard.size, hash, id);
+    insertSlot(shard.slots, shard.size, hash, id);
     shard.count++;
   }
 
@@ -175,7 +175,7 @@ export class Table {
     const size = Math.max(MIN_SLOTS, Math.ceil(slots));
     const resized = newShard(this.#pool, size, shard.depth);
     for (let i = 0; i < shard.slots.length; i += 2)
-      if (shard.slots[i + 1] !== 0) place(resized.slots, size, shard.slots[i]!, shard.slots[i + 1]!);
+      if (shard.slots[i + 1] !== 0) insertSlot(resized.slots, size, shard.slots[i]!, shard.slots[i + 1]!);
     this.#allocatedBytes += (size - shard.size) * 8;
     this.#pool.give(shard.slots);
     shard.slots = resized.slots;
@@ -203,7 +203,7 @@ export class Table {
     for (let i = 0; i < shard.slots.length; i += 2) {
       if (shard.slots[i + 1] === 0) continue;
       const half = halves[(shard.slots[i]! >>> shift) & 1]!;
-      place(half.slots, half.size, shard.slots[i]!, shard.slots[i + 1]!);
+      insertSlot(half.slots, half.size, shard.slots[i]!, shard.slots[i + 1]!);
       half.count++;
     }
     this.#allocatedBytes += (halves[0]!.size + halves[1]!.size - shard.size) * 8;
@@ -224,7 +224,7 @@ function home(hash: number, size: number): number {
   return ((Math.imul(hash, MULTIPLIER) >>> 0) * size * 2 ** -32) | 0;
 }
 
-function place(slots: Uint32Array, size: number, hash: number, id: number): void {
+function insertSlot(slots: Uint32Array, size: number, hash: number, id: number): void {
   let slot = home(hash, size);
   while (slots[slot * 2 + 1] !== 0) if (++slot === size) slot = 0;
   slots[slot * 2] = hash;

@@ -1,7 +1,7 @@
 import { mappedBytes } from '../memory/mapped-bytes.js';
 import {
   DIRECTORY_BITS,
-  directoryPlace,
+  directoryIndex,
   EMPTY,
   HEAD_WORDS,
   Head,
@@ -92,7 +92,7 @@ export class SharedIndex {
     this.#begin();
     if (this.#words[this.#base + Head.slots]! >= MAX_FULL) this.#words[this.#base + Head.omitted]!++;
     else {
-      const at = this.#place(hash, segment, offset);
+      const at = this.#allocateSlot(hash, segment, offset);
       this.#setNumbers(at, revision, expiresAtMs);
     }
     this.#end();
@@ -129,7 +129,7 @@ export class SharedIndex {
   }
 
   #select(hash: number): void {
-    const shard = this.directory[directoryPlace(hash)]!;
+    const shard = this.directory[directoryIndex(hash)]!;
     this.#words = this.slabs[Math.floor(shard / SHARDS_OF_SLAB)]!;
     this.#base = (shard % SHARDS_OF_SLAB) * SHARD_WORDS;
   }
@@ -163,7 +163,7 @@ export class SharedIndex {
   }
 
   /** Allocates an empty slot and returns its position. */
-  #place(hash: number, segment: number, offset: number): number {
+  #allocateSlot(hash: number, segment: number, offset: number): number {
     const words = this.#words;
     const first = this.#base + HEAD_WORDS;
     let slot = homeOf(hash);
@@ -208,7 +208,7 @@ export class SharedIndex {
 
   /** Moves half of the current shard to a new one. Returns false if its entries have too many hash bits in common. */
   #split(hash: number): boolean {
-    const shard = this.directory[directoryPlace(hash)]!;
+    const shard = this.directory[directoryIndex(hash)]!;
     const depth = this.#depths[shard]!;
     const words = this.#words;
     const base = this.#base;
@@ -227,14 +227,15 @@ export class SharedIndex {
       const isMoved = ((slots[at]! >>> (31 - depth)) & 1) === 1;
       this.#words = isMoved ? addedWords : words;
       this.#base = isMoved ? addedBase : base;
-      const to = this.#place(slots[at]!, slots[at + Slot.segment]!, slots[at + Slot.offset]!);
+      const to = this.#allocateSlot(slots[at]!, slots[at + Slot.segment]!, slots[at + Slot.offset]!);
       for (let word = Slot.revision; word < SLOT_WORDS; word++) this.#words[to + word] = slots[at + word]!;
     }
     const span = 2 ** (DIRECTORY_BITS - depth);
-    const from = Math.floor(directoryPlace(hash) / span) * span;
+    const from = Math.floor(directoryIndex(hash) / span) * span;
     // Must happen before the lock ends: a reader that does not find an entry in the old shard then searches the new
     // one. With a plain store, a reader on arm64 could see the new shard before its slots.
-    for (let place = from + span / 2; place < from + span; place++) Atomics.store(this.directory, place, added);
+    for (let position = from + span / 2; position < from + span; position++)
+      Atomics.store(this.directory, position, added);
     this.#words = words;
     this.#base = base;
     this.#end();

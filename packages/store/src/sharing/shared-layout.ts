@@ -47,7 +47,7 @@ export const HEADER_SMALL_CLOCK = 3;
 export const HEADER_MAIN_CLOCK = 4;
 
 /** The position in the directory for a hash. It contains the number of the shard. */
-export function directoryPlace(hash: number): number {
+export function directoryIndex(hash: number): number {
   return hash >>> (32 - DIRECTORY_BITS);
 }
 

@@ -81,8 +81,8 @@ export class SnapshotWriter implements StoreSnapshot {
     }
     if (writer.length > 0) yield this.#frame(FrameKind.entries);
     const [from, to] = this.#view.ghostRange;
-    for (let place = from; place < to; place++) {
-      const [a, b] = this.#view.ghostAt(place);
+    for (let position = from; position < to; position++) {
+      const [a, b] = this.#view.ghostAt(position);
       writer.u32(a).u32(b);
       if (writer.length >= CHUNK_BYTES) yield this.#frame(FrameKind.ghosts);
     }

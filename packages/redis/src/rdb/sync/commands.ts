@@ -9,13 +9,13 @@ import { CopyEnded } from './copy-output.js';
 /** Maximum number of copies that one node sends. Each can keep the old state of all entries in memory. */
 const maxCopies = 2;
 
-const asked = new WeakMap<RespClient, CopyOptions>();
+const requestedOptions = new WeakMap<RespClient, CopyOptions>();
 const running = new WeakMap<RespServer, Map<RespClient, Copy>>();
-const begun = new WeakMap<RespServer, number>();
+const startedCounts = new WeakMap<RespServer, number>();
 
 /** The number of copies that a node has begun to send. */
 export function copiesOf(server: RespServer): number {
-  return begun.get(server) ?? 0;
+  return startedCounts.get(server) ?? 0;
 }
 
 /** Whether the client is receiving a SYNC copy and has unread output. */
@@ -25,8 +25,8 @@ export function isBehindWithCopy(client: RespClient): boolean {
 
 function configure(args: Arguments, client: RespClient): RespReply {
   if (args.length % 2 === 0) throw syntaxError();
-  const options = asked.get(client) ?? {};
-  asked.set(client, options);
+  const options = requestedOptions.get(client) ?? {};
+  requestedOptions.set(client, options);
   for (let at = 1; at < args.length; at += 2) {
     const name = word(args[at]);
     const value = args[at + 1]!;
@@ -48,7 +48,7 @@ function configure(args: Arguments, client: RespClient): RespReply {
 
 function sync(_: Arguments, client: RespClient): RespReply {
   const { server } = client;
-  const options = asked.get(client);
+  const options = requestedOptions.get(client);
   const copies = running.get(server) ?? new Map<RespClient, Copy>();
   running.set(server, copies);
   if (copies.has(client)) return noReply;
@@ -59,7 +59,7 @@ function sync(_: Arguments, client: RespClient): RespReply {
     throw new RespError(`ERR this node is already sending ${maxCopies} copies; use another node, or try again later`);
   const copy = new Copy(client, { ...options });
   copies.set(client, copy);
-  begun.set(server, copiesOf(server) + 1);
+  startedCounts.set(server, copiesOf(server) + 1);
   void copy
     .send()
     .catch((error: unknown) => {
@@ -67,7 +67,10 @@ function sync(_: Arguments, client: RespClient): RespReply {
       if (!(error instanceof CopyEnded)) client.push(toError(error));
       const reason = (error as Error).message;
       if (reason !== '')
-        server.logger.warn({ client: client.id, address: client.address, reason }, 'stopped sending a copy of the data');
+        server.logger.warn(
+          { client: client.id, address: client.address, reason },
+          'stopped sending a copy of the data',
+        );
     })
     .finally(() => {
       copies.delete(client);

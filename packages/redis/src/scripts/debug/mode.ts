@@ -5,14 +5,14 @@ import { word } from '../../syntax/arguments.js';
 import type { Table } from '../evaluate.js';
 import { DebugSession } from './session.js';
 
-/** Implements SCRIPT DEBUG. Omit `all` on an engine node. Throws a `RespError`. */
-export function setDebugMode(args: Arguments, client: EngineUser, all?: Table): RespReply {
+/** Implements SCRIPT DEBUG. Omit `table` on an engine node. Throws a `RespError`. */
+export function setDebugMode(args: Arguments, client: EngineUser, table?: Table): RespReply {
   const mode = word(args[2]);
   if (!['YES', 'SYNC', 'NO'].includes(mode)) throw new RespError('ERR Use SCRIPT DEBUG YES/SYNC/NO');
-  client.debugger = mode === 'NO' ? undefined : new DebugMode(mode === 'SYNC', all);
+  client.debugger = mode === 'NO' ? undefined : new DebugMode(mode === 'SYNC', table);
   // Leave debug mode on so that it rejects scripts: `redis-cli --ldb` ignores this error, and its user expects that
   // nothing is written.
-  if (client.debugger && !all) throw notWithEngine();
+  if (client.debugger && !table) throw notWithEngine();
   return ok;
 }
 
@@ -23,31 +23,31 @@ function notWithEngine(): RespError {
 /** The state of a client after SCRIPT DEBUG. Its next EVAL begins a session, which then gets all of its commands. */
 class DebugMode {
   readonly #isSync: boolean;
-  readonly #all: Table | undefined;
+  readonly #table: Table | undefined;
   session: DebugSession | undefined;
   #mayWrite = false;
 
-  constructor(isSync: boolean, all: Table | undefined) {
+  constructor(isSync: boolean, table: Table | undefined) {
     this.#isSync = isSync;
-    this.#all = all;
+    this.#table = table;
   }
 
   replace(command: RespCommand | undefined): RespCommand | undefined {
     if (this.session) return this.#mayWrite ? writingRequest : readingRequest;
     if (!command || !/^eval(sha)?(_ro)?$/.test(command.name)) return command;
-    if (!beginnings.has(command)) beginnings.set(command, beginningOf(command));
-    return beginnings.get(command);
+    if (!startCommands.has(command)) startCommands.set(command, startCommandFor(command));
+    return startCommands.get(command);
   }
 
   begin({ name, kind }: RespCommand, args: Arguments, client: RespClient): Promise<RespReply> {
-    if (!this.#all) throw notWithEngine();
+    if (!this.#table) throw notWithEngine();
     if (name.startsWith('evalsha')) throw new RespError('ERR Please use EVAL instead of EVALSHA for debugging');
     if (client.transaction) {
       client.transaction.isBroken = true;
       throw new RespError('ERR a script cannot be debugged in a transaction');
     }
     this.#mayWrite = this.#isSync && kind !== 'read';
-    this.session = new DebugSession(client, this.#isSync, this.#all);
+    this.session = new DebugSession(client, this.#isSync, this.#table);
     return this.session.begin(args, kind === 'read');
   }
 
@@ -59,9 +59,9 @@ class DebugMode {
 const modeOf = (client: RespClient): DebugMode => client.debugger as DebugMode;
 
 /** The commands that run instead of EVAL and its variants. They need the same permission. */
-const beginnings = new Map<RespCommand, SessionCommand>();
+const startCommands = new Map<RespCommand, SessionCommand>();
 
-function beginningOf(command: RespCommand): SessionCommand {
+function startCommandFor(command: RespCommand): SessionCommand {
   const run: SessionCommand['run'] = (args, client) => modeOf(client).begin(command, args, client);
   return { ...command, kind: 'session', isImmediate: true, run };
 }

@@ -44,9 +44,12 @@ export class Recording {
   }
 
   /** Throws a `DcacheError` if there is no room for this number of additional bytes. */
-  checkRoom(bytes: number): void {
+  checkCapacity(bytes: number): void {
     if (this.bytes + bytes > maxBytes)
-      throw new DcacheError('too-large', `the script exceeded the debugger's memory limit of ${maxBytes} bytes; nothing was done`);
+      throw new DcacheError(
+        'too-large',
+        `the script exceeded the debugger's memory limit of ${maxBytes} bytes; nothing was done`,
+      );
   }
 
   addChecks(checks: readonly Check[]): void {
@@ -67,7 +70,7 @@ export class Recording {
   /** Copies arguments and counts their memory. The originals could keep a much larger buffer alive. */
   keep(args: Arguments): Arguments {
     for (const one of args) this.bytes += one.length + overheadBytes;
-    this.checkRoom(0);
+    this.checkCapacity(0);
     return args.map((one) => new Uint8Array(one));
   }
 }

@@ -7,16 +7,16 @@ import { writeReply, writeTypedReply } from '../../shared/lua-values.js';
 import { failureOf } from '../../syntax/errors.js';
 import { quoted } from '../../syntax/quoted.js';
 import { mayCall } from '../acl-check.js';
-import { answer, call, type Evaluated, type Table } from '../evaluate.js';
+import { call, callHostFunction, type ScriptCall, type Table } from '../evaluate.js';
 import { inspector } from './inspector.js';
 import { DebugOutput, type View } from './output.js';
 import { applyWrites, overheadBytes, type RecordedCall, type Recording } from './recording.js';
 
 /** A script that is debugged. */
-export interface Debugged {
-  readonly script: Evaluated;
+export interface DebugTarget {
+  readonly script: ScriptCall;
   readonly database: number;
-  readonly all: Table;
+  readonly table: Table;
   readonly recording: Recording;
   readonly view: View;
 }
@@ -50,30 +50,30 @@ export class Replay implements LuaHost, LuaDebugger {
   reason: string | undefined;
   /** Set if the script has ended. */
   end: { readonly reply: RespReply } | undefined;
-  readonly #debugged: Debugged;
+  readonly #target: DebugTarget;
   readonly #goal: Goal;
   readonly #entries: Entries;
   readonly #selected: { database: number };
   #isLive: boolean;
-  #isTyped = false;
+  #isResp3 = false;
   #hasBreakpoint = false;
   /** The number of recorded calls replayed so far, and the number of requests replayed at this position. */
   #usedCalls = 0;
   #usedRequests = 0;
 
-  constructor(debugged: Debugged, goal: Goal, entries: Entries) {
-    this.#debugged = debugged;
+  constructor(target: DebugTarget, goal: Goal, entries: Entries) {
+    this.#target = target;
     this.#goal = goal;
     this.#entries = entries;
-    this.#selected = { database: debugged.database };
-    this.#isLive = debugged.recording.position === 0;
-    this.seed = debugged.recording.seed;
-    this.output = new DebugOutput(debugged.view);
+    this.#selected = { database: target.database };
+    this.#isLive = target.recording.position === 0;
+    this.seed = target.recording.seed;
+    this.output = new DebugOutput(target.view);
   }
 
   /** Throws as `Scripts.run` does. */
   run(): void {
-    const { source, keys, args } = this.#debugged.script;
+    const { source, keys, args } = this.#target.script;
     try {
       this.end = { reply: this.#entries.server.scripts.run(source, keys.map(keyWithoutDatabase), args, this) };
     } catch (error) {
@@ -82,7 +82,7 @@ export class Replay implements LuaHost, LuaDebugger {
   }
 
   beginLine(line: number): boolean {
-    const { recording, view } = this.#debugged;
+    const { recording, view } = this.#target;
     this.line = line;
     this.position++;
     if (this.#isLive) {
@@ -100,10 +100,10 @@ export class Replay implements LuaHost, LuaDebugger {
   }
 
   call(args: Arguments, result: LuaWriter): boolean {
-    const { all, recording } = this.#debugged;
+    const { table, recording } = this.#target;
     const recorded = recording.calls[this.#usedCalls];
     // SELECT and PUBLISH change no entries. They run each time, so that the last run has their effects.
-    const isRepeated = all().named(args[0]!)?.kind === 'session';
+    const isRepeated = table().named(args[0]!)?.kind === 'session';
     if (recorded) {
       this.#usedCalls++;
       if (isRepeated) this.#run(args, this.messages, []);
@@ -113,34 +113,34 @@ export class Replay implements LuaHost, LuaDebugger {
     }
     const writes: Uint8Array[] = [];
     const reply = this.#run(args, isRepeated ? this.messages : this.reports, writes);
-    if (this.#isTyped) writeTypedReply(result, reply);
+    if (this.#isResp3) writeTypedReply(result, reply);
     else writeReply(result, reply);
     this.bytes += writes.reduce((sum, one) => sum + one.length + overheadBytes, result.length + overheadBytes);
-    recording.checkRoom(this.bytes);
+    recording.checkCapacity(this.bytes);
     const isError = reply instanceof RespError;
     this.calls.push({ reply: result.buffer.slice(0, result.length), isError, writes });
     const goal = this.#goal;
     if (typeof goal === 'string' ? goal === 'step' : nameOf(goal[0]!) === 'redis')
-      this.output.addCall(args, reply, this.#isTyped ? 3 : 2);
+      this.output.addCall(args, reply, this.#isResp3 ? 3 : 2);
     return isError;
   }
 
   ask(name: string, args: Arguments, result: LuaWriter): void {
-    const { all, script } = this.#debugged;
+    const { table, script } = this.#target;
     if (name === 'request') writeReply(result, this.#nextRequest());
-    else if (name === 'acl') writeReply(result, mayCall(args, script.allowed.isReadOnly, all()));
+    else if (name === 'acl') writeReply(result, mayCall(args, script.allowed.isReadOnly, table()));
     else if (name === 'quote') writeReply(result, quoted(args[0]!));
     else if (this.#handleWithoutResult(name, args[0] ? nameOf(args[0]) : '')) writeReply(result, undefined);
     else {
       const later = (report: () => void): void => void (this.#isLive && this.reports.push(report));
-      answer(name, args, result, script.source, { ...this.#entries, later });
+      callHostFunction(name, args, result, script.source, { ...this.#entries, later });
     }
   }
 
   /** Handles a function without a result. Returns false if it is unknown. */
   #handleWithoutResult(name: string, text: string): boolean {
     const output = this.#isLive ? this.output : undefined;
-    if (name === 'setresp') this.#isTyped = text === '3';
+    if (name === 'setresp') this.#isResp3 = text === '3';
     else if (name === 'breakpoint') this.#hasBreakpoint = this.#isLive;
     else if (name === 'say') output?.add(text);
     else if (name === 'value') output?.addValue(text);
@@ -154,7 +154,7 @@ export class Replay implements LuaHost, LuaDebugger {
   #nextRequest(): Arguments | undefined {
     // The request of this run is done.
     if (this.#isLive) throw stopped;
-    const { position, requests } = this.#debugged.recording;
+    const { position, requests } = this.#target.recording;
     const recorded = requests.get(this.position)?.[this.#usedRequests++];
     if (recorded || this.position < position) return recorded;
     this.#isLive = true;
@@ -163,7 +163,7 @@ export class Replay implements LuaHost, LuaDebugger {
 
   /** Runs a command, and adds its effects and its changes to the lists. */
   #run(args: Arguments, effects: (() => void)[], writes: Uint8Array[]): RespReply {
-    const { all, script } = this.#debugged;
+    const { table, script } = this.#target;
     const entries: Entries = {
       ...this.#entries,
       later: (effect) => void effects.push(effect),
@@ -176,7 +176,7 @@ export class Replay implements LuaHost, LuaDebugger {
       },
     };
     try {
-      return call(args, entries, script.allowed.isReadOnly, all, this.#selected);
+      return call(args, entries, script.allowed.isReadOnly, table, this.#selected);
     } catch (error) {
       return failureOf(error);
     }

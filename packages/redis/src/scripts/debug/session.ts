@@ -16,13 +16,13 @@ import { toError } from '../../syntax/errors.js';
 import { keyCount, permissions, type Table } from '../evaluate.js';
 import { DebugOutput, View } from './output.js';
 import { applyWrites, Recording } from './recording.js';
-import { type Debugged, type Goal, Replay } from './replay.js';
+import { type DebugTarget, type Goal, Replay } from './replay.js';
 import { interpret } from './requests.js';
 
 /** The approximate memory of a line of the source, with a breakpoint. */
 const lineBytes = 64;
 /** Reports a conflict. The debugger detects conflicts itself, because each run changes only its own overlay. */
-const changed = 'another client has changed a key that the script has used';
+const conflictMessage = 'another client has changed a key that the script has used';
 
 /**
  * The debugging of one script, from EVAL to the end of the connection. Between two commands, it holds only a
@@ -31,15 +31,15 @@ const changed = 'another client has changed a key that the script has used';
 export class DebugSession {
   readonly #client: RespClient;
   readonly #isSync: boolean;
-  readonly #all: Table;
+  readonly #table: Table;
   readonly #memory: Share;
-  #debugged: Debugged | undefined;
+  #target: DebugTarget | undefined;
 
   /** With `isSync`, the writes are applied when the script ends. */
-  constructor(client: RespClient, isSync: boolean, all: Table) {
+  constructor(client: RespClient, isSync: boolean, table: Table) {
     this.#client = client;
     this.#isSync = isSync;
-    this.#all = all;
+    this.#table = table;
     this.#memory = client.server.resources.requests.open(() => {
       client.push(
         new RespError(
@@ -56,7 +56,7 @@ export class DebugSession {
 
   /** Runs EVAL or EVAL_RO up to the first line. */
   begin(given: Arguments, isReadOnly: boolean): Promise<RespReply> {
-    return this.#answer(() => {
+    return this.#respond(() => {
       const { server, database } = this.#client;
       const end = 3 + keyCount(given);
       const recording = new Recording();
@@ -66,33 +66,33 @@ export class DebugSession {
       const view = new View(source.text);
       recording.bytes += source.text.length + view.lines.length * lineBytes;
       const script = { source, keys: args.slice(3, end), args: args.slice(end), allowed };
-      this.#debugged = { script, database, all: this.#all, recording, view };
+      this.#target = { script, database, table: this.#table, recording, view };
       return this.#advance('step');
     });
   }
 
   /** Runs a command of the debugger. */
   execute(args: Arguments): Promise<RespReply> {
-    return this.#answer(async () => {
-      const { script, recording, view } = this.#debugged!;
+    return this.#respond(async () => {
+      const { script, recording, view } = this.#target!;
       const output = new DebugOutput(view);
       const goal = interpret(args, view, recording.line, output);
       if (goal === undefined) return output.toReply();
       if (goal !== 'abort') return typeof goal === 'string' ? this.#advance(goal) : this.#inspect(goal);
-      const place = `script: ${script.source.name}, on @user_script:${recording.line}.`;
-      throw new RespError(`ERR script aborted for user request ${place}`);
+      const location = `script: ${script.source.name}, on @user_script:${recording.line}.`;
+      throw new RespError(`ERR script aborted for user request ${location}`);
     });
   }
 
   /** Runs a debugger action and accounts for its reply. An exception ends the session. */
-  async #answer(run: () => Promise<RespReply>): Promise<RespReply> {
-    const room = this.#client.openReplyMemory();
+  async #respond(run: () => Promise<RespReply>): Promise<RespReply> {
+    const memory = this.#client.openReplyMemory();
     this.#memory.moved();
-    const reply = await room
+    const reply = await memory
       .nextTurn()
       .then(run)
       .catch((error) => this.#end(new DebugOutput(new View(new Uint8Array())), toError(error)));
-    room.hold(bytesOf(reply));
+    memory.hold(bytesOf(reply));
     return reply;
   }
 
@@ -122,10 +122,10 @@ export class DebugSession {
 
   /** Runs the script again, and records what is new unless the run has failed. */
   async #run(goal: Goal): Promise<{ readonly replay: Replay; readonly error?: RespError }> {
-    const debugged = this.#debugged!;
-    const { recording } = debugged;
+    const target = this.#target!;
+    const { recording } = target;
     const run = (entries: Entries, overlay: Overlay): { replay: Replay; error?: RespError; overlay: Overlay } => {
-      const replay = new Replay(debugged, goal, entries);
+      const replay = new Replay(target, goal, entries);
       try {
         replay.run();
         return { replay, overlay };
@@ -134,7 +134,7 @@ export class DebugSession {
       }
     };
     const { server } = this.#client;
-    const [current, result] = await server.cache.readStore(
+    const [isCurrent, result] = await server.cache.readStore(
       {},
       (find) =>
         [
@@ -142,10 +142,10 @@ export class DebugSession {
           onOverlay(server, find, server.cache.nowMs(), { later: () => {} }, run),
         ] as const,
     );
-    if (!current) recording.isOutdated = true;
+    if (!isCurrent) recording.isOutdated = true;
     const { replay, overlay } = result;
     const effect = this.#isSync ? 'Its writes will not be applied.' : 'Its next commands see the change.';
-    if (!current) replay.output.add(`<hint> Meanwhile, ${changed}. ${effect}`);
+    if (!isCurrent) replay.output.add(`<hint> Meanwhile, ${conflictMessage}. ${effect}`);
     if (result.error) return result;
     recording.addChecks(overlay.checks);
     for (const one of replay.calls) recording.calls.push(one);
@@ -153,7 +153,7 @@ export class DebugSession {
     if (typeof goal !== 'string' && ['eval', 'redis'].includes(nameOf(goal[0]!))) recording.addRequest(goal);
     recording.position = replay.position;
     recording.line = replay.line;
-    recording.checkRoom(0);
+    recording.checkCapacity(0);
     if (recording.bytes > this.#memory.bytes && !this.#memory.take(recording.bytes - this.#memory.bytes))
       throw new RespError(
         `BUSY other clients need the memory that the debugger is using (${settingName('client-memory')}); nothing was done`,
@@ -164,7 +164,7 @@ export class DebugSession {
 
   /** In SYNC mode, applies a finished script's writes, provided that its keys have not changed. */
   async #commit({ messages }: Replay): Promise<void> {
-    const { script, recording } = this.#debugged!;
+    const { script, recording } = this.#target!;
     const { calls, checks, isOutdated } = recording;
     if (!this.#isSync || (messages.length === 0 && calls.every(({ writes }) => writes.length === 0))) return;
     const { server } = this.#client;
@@ -177,7 +177,7 @@ export class DebugSession {
     const prepare = (find: Find): Command => onOverlay(server, find, cache.nowMs(), { later: () => {} }, write);
     const reply = isOutdated ? undefined : await cache.write(await cache.readStore({}, prepare));
     for (const one of reply ? [reply, ...(reply.results?.filter(isRefused) ?? [])] : []) checkRefused(one);
-    if (reply?.type !== ReplyType.ok) throw new RespError(`ERR ${changed}; nothing was done`);
+    if (reply?.type !== ReplyType.ok) throw new RespError(`ERR ${conflictMessage}; nothing was done`);
     for (const message of messages) message();
   }
 }
