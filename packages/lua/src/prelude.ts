@@ -82,8 +82,10 @@ redis = {
   end,
   log = function(level, ...)
     if select('#', ...) == 0 then error('redis.log() requires two arguments or more.', 0) end
-    if type(level) ~= 'number' then error('First argument must be a number (log level).', 0) end
-    if level < 0 or level > 3 then error('Invalid log level.', 0) end
+    level = tonumber(level)
+    if not level then error('First argument must be a number (log level).', 0) end
+    if not (level > -1 and level < 4) then error('Invalid log level.', 0) end
+    level = level < 0 and 0 or floor(level)
     local words = { ... }
     for at = 1, select('#', ...) do words[at] = tostring(words[at]) end
     ask('log', tostring(level), concat(words, ' '))
