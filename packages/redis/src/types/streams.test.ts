@@ -131,3 +131,11 @@ test('an entry that is claimed by force counts as delivered before', () => {
     ['2-1', 'c', 0, 1],
   ]);
 });
+
+test('XREADGROUP does not mistake the name of a group or consumer for an option', () => {
+  const { toPlan } = commands.get('xreadgroup') as ChangeCommand;
+  const timeoutOf = (options: string) => toPlan!(`XREADGROUP ${options} STREAMS s >`.split(' ').map(utf8))?.timeoutMs;
+  assert.equal(timeoutOf('GROUP streams c BLOCK 500'), 500);
+  assert.equal(timeoutOf('GROUP g streams BLOCK 500'), 500);
+  assert.equal(timeoutOf('GROUP block c'), undefined);
+});
