@@ -25,7 +25,7 @@ export const commandBugs = [
     story: 'a rank of 2^52 or more cannot be encoded, and all writes of its log entry fail',
     file: 'protocol/dist/items-codec.js',
     edits: [['Math.max(-maxRank, Math.min(given, maxRank))', 'given']],
-    also: { file: 'protocol/dist/check-command.js', edits: [['writeCommand(rehearsal, command);', '']] },
+    also: { file: 'protocol/dist/check-command.js', edits: [['writeCommand(dryRun, command);', '']] },
   },
   {
     name: 'number-backtracks',

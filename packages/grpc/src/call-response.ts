@@ -23,11 +23,12 @@ export function sendMessage(host: CallHost, stream: Stream<StreamOwner>, message
 
 /** Ends the response. `failure` holds an error's headers. If no message was sent, this is a trailers-only response. */
 export function sendStatus(
-  { connection, sharedHeaders: { grpc } }: CallHost,
+  { connection, sharedHeaders }: CallHost,
   stream: Stream<StreamOwner>,
   failure: readonly string[] | undefined,
   hasMessage: boolean,
 ): void {
+  const grpc = sharedHeaders.forGrpc();
   if (hasMessage) connection.end(stream, failure ? { fixed: [], others: failure } : okTrailers);
   else connection.respond(stream, 200, failure ? grpc : [...grpc, okStatus], failure ?? [], true);
 }

@@ -162,7 +162,7 @@ test('an unknown method, service or encoding fails with UNIMPLEMENTED and names 
   }
   const encoded = await ask({ ':path': echo.path, 'grpc-encoding': 'br' }, message(Buffer.from('x'), 1));
   assert.deepEqual([encoded['grpc-status'], encoded['grpc-accept-encoding']], ['12', 'identity,deflate,gzip']);
-  assert.match(String(encoded['grpc-message']), /^grpc-encoding is br; allowed are identity,deflate,gzip$/);
+  assert.match(String(encoded['grpc-message']), /^grpc-encoding must be one of identity,deflate,gzip, got br$/);
   const identity = await ask({ ':path': echo.path, 'grpc-encoding': 'identity' }, message(Buffer.from('x'), 1));
   assert.equal(identity['grpc-status'], '13', 'compressed, and said to be not');
   const broken = await ask({ ':path': echo.path, 'grpc-encoding': 'gzip' }, message(Buffer.from('no gzip'), 1));

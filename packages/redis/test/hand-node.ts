@@ -167,7 +167,12 @@ export class HandNode {
     const { server } = this;
     const parts = { id: 1, address: '', server, writer: new RespReplyWriter(), sinceMs: 0, end: ignore };
     const client = new RespClient({ ...parts, access: 'write', push: () => true });
-    const owner = { client, openReplyMemory: () => endless, clockReading: () => new ClockReading(server), ended: ignore };
+    const owner = {
+      client,
+      openReplyMemory: () => endless,
+      clockReading: () => new ClockReading(server),
+      ended: ignore,
+    };
     return lines.map(argsOf).map((args) => classify(new Step(owner, commands.named(args[0]!)!, args, 0)));
   }
 

@@ -28,7 +28,10 @@ test('the client increments, touches, lists and deletes by prefix, and stores JS
   assert.equal(await client.increment('n'), 1);
   assert.equal(await client.increment('n', -11, { ttlMs: 1_000 }), -10);
   assert.equal(await client.increment('n', 2n ** 62n), 2n ** 62n - 10n);
-  await assert.rejects(client.increment('n', 2n ** 62n + 10n), { code: 'precondition-failed', message: /overflow a 64-bit/ });
+  await assert.rejects(client.increment('n', 2n ** 62n + 10n), {
+    code: 'precondition-failed',
+    message: /overflow a 64-bit/,
+  });
   assert.equal((await client.getEntry('n'))?.ttlMs, undefined, 'an entry that is there keeps its time');
   await client.set('text', 'x');
   await assert.rejects(client.increment('text'), {

@@ -68,7 +68,7 @@ test('the bytes of the fixed-size integers are big-endian', () => {
 });
 
 test('an incomplete value, a long varint and extra bytes are errors that name the offset', () => {
-  assert.throws(() => new ByteReader(new Uint8Array([0, 1])).u32(), /wanted a u32 at offset 0, but only 2 bytes/);
+  assert.throws(() => new ByteReader(new Uint8Array([0, 1])).u32(), /expected a u32 at offset 0, but only 2 bytes/);
   assert.throws(() => new ByteReader(new Uint8Array([0x80])).varint(), BytesError);
   assert.throws(() => new ByteReader(new Uint8Array(9).fill(0x80)).varint(), /varint at offset 0/);
   assert.throws(() => new ByteReader(new Uint8Array(8).fill(0xff)).u64(), /2\^53/);

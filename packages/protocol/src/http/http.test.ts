@@ -90,7 +90,7 @@ test('a ttl is a duration, a level is one of three, and other parameters are ref
     '9999999999d',
     '9'.repeat(400),
   ])
-    refuses(() => parseHttpRequest('PUT', `/k?ttl=${ttl}`, {}, defaultLimits), 'bad-argument', /ttl is/);
+    refuses(() => parseHttpRequest('PUT', `/k?ttl=${ttl}`, {}, defaultLimits), 'bad-argument', /^ttl must be /);
   refuses(() => parseHttpRequest('GET', '/k?consistency=strong', {}, defaultLimits), 'bad-argument', /linearizable/);
 });
 

@@ -147,7 +147,10 @@ test('decoding invalid bytes throws only RaftErrors', () => {
 });
 
 test('a count that exceeds the remaining bytes is refused before memory is allocated', () => {
-  assert.throws(() => decodeMessages(Buffer.from('01ffffffff0f', 'hex')), /4294967295 messages in 0 bytes/);
+  assert.throws(
+    () => decodeMessages(Buffer.from('01ffffffff0f', 'hex')),
+    /4294967295 messages cannot fit in the remaining 0 bytes/,
+  );
 });
 
 test('local message types, unknown fields and gaps between entries are refused', () => {
@@ -158,7 +161,7 @@ test('local message types, unknown fields and gaps between entries are refused',
   assert.throws(() => decodeMessages(Buffer.from('010103ffff0102', 'hex')), /unknown fields/);
   const entriesWithGap = [1, 3].map((index) => ({ index, term: 1, type: EntryType.normal, data: new Uint8Array(0) }));
   const gap = makeMessage(MessageType.append, 2, { from: 1, term: 1, entries: entriesWithGap });
-  assert.throws(() => decodeMessages(encodeMessages([gap])), /entry 3 after 1/);
+  assert.throws(() => decodeMessages(encodeMessages([gap])), /entry 3 after entry 1/);
 });
 
 test('indexes up to 2^53-1 are supported, and larger ones refused (pitfall 32)', () => {
